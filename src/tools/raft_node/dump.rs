@@ -61,16 +61,16 @@ async fn dump(options: &Options, output: &Output) -> Result<(), Failure> {
         target.write(part)
     };
     write(&begin)?;
-    let view = state.open_view();
+    let view = state.open_backup();
     while let Some(chunk) = state.next_chunk(view) {
         write(&writer.chunk(&chunk))?;
         write(&chunk)?;
         tokio::task::yield_now().await; // lets a signal interrupt the loop
     }
     write(&writer.end())?;
-    target.finish(state.store().len() as u64, options.force)?;
+    let (keys, version) = (state.store().len() - state.store().leases().key_count(), header.version);
+    target.finish(keys as u64, options.force)?;
 
-    let (keys, version) = (state.store().len(), header.version);
     if committed < last {
         let (what, hint) = if options.committed_only {
             ("left out of the backup", "they may contain acknowledged writes")

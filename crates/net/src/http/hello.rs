@@ -7,16 +7,17 @@
 //! netbelt-state: begun          "begun" if the sender has data, or "new" if it has none yet, see founding
 //! netbelt-knows: 70.. 17        the receiver's data directory id and latest boot number, if the sender has stored them
 //! netbelt-start: 9 d4..         the number and id of the sender's last boot that the receiver saw, if that is an older boot
-//! netbelt-skips: 1              the sender can apply a skip of versions, see http::raft::versions
+//! netbelt-applies: 3            the newest data format whose log the sender can apply, see http::raft::switch
 //! ```
 //!
-//! Older versions do not send `state`, `knows`, `start` or `skips`.
+//! Older versions do not send `state`, `knows`, `start` or `applies`.
 
 use std::str::FromStr;
 
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 
 use super::upgrade::{Version, parse_header};
+use crate::net::identity::data_dir::STORE_FORMAT;
 use crate::net::identity::known_peers::Hello;
 
 const CLUSTER: HeaderName = HeaderName::from_static("netbelt-cluster");
@@ -25,7 +26,7 @@ const STARTS: HeaderName = HeaderName::from_static("netbelt-starts");
 const START: HeaderName = HeaderName::from_static("netbelt-start");
 const STATE: HeaderName = HeaderName::from_static("netbelt-state");
 const KNOWS: HeaderName = HeaderName::from_static("netbelt-knows");
-pub(super) const SKIPS: HeaderName = HeaderName::from_static("netbelt-skips");
+pub(crate) const APPLIES: &str = "netbelt-applies";
 const NEW: &str = "new";
 const BEGUN: &str = "begun";
 
@@ -34,7 +35,7 @@ pub(super) fn introduce(hello: &Hello, headers: &mut HeaderMap) {
     let value = |text: String| HeaderValue::try_from(text).expect("digits are a header's value");
     headers.insert(INCARNATION, value(hello.incarnation.to_string()));
     headers.insert(STARTS, value(hello.starts.to_string()));
-    headers.insert(SKIPS, HeaderValue::from_static("1"));
+    headers.insert(APPLIES, HeaderValue::from(STORE_FORMAT));
     Version::put_own(headers);
     let state = hello.has_begun.map(|has_begun| if has_begun { BEGUN } else { NEW }.to_owned());
     let optional = [
@@ -46,6 +47,11 @@ pub(super) fn introduce(hello: &Hello, headers: &mut HeaderMap) {
     for (name, text) in optional {
         text.map(|text| headers.insert(name, value(text)));
     }
+}
+
+/// Returns true if the sender of `headers` can apply the log of a store that has switched.
+pub(super) fn supports_switch(headers: &HeaderMap) -> bool {
+    parse_header(headers, &HeaderName::from_static(APPLIES)) >= Some(STORE_FORMAT)
 }
 
 /// Parses a peer's identity. Returns `None` if a required header is missing or any header is invalid.

@@ -35,7 +35,7 @@ pub mod feed;
 mod gate;
 mod handshake;
 mod hangup;
-mod hello;
+pub(crate) mod hello;
 mod http2;
 pub mod kv;
 mod leadership;

@@ -93,6 +93,11 @@ impl Refusal {
         refusal
     }
 
+    /// Returns an error that programs recognise by its `code`.
+    pub(super) fn with_code(status: StatusCode, code: &str, message: &str) -> Self {
+        Self::with_body(status, &serde_json::json!({ "error": message, "code": code }))
+    }
+
     /// Returns an error with a custom JSON body.
     pub(super) fn with_body(code: StatusCode, body: &impl Serialize) -> Self {
         Self(Box::new(json(code, body)))

@@ -18,10 +18,15 @@ pub(super) const MAX_HEADER_BYTES: usize = 16 << 10;
 const MIN_REQUEST_TIMEOUT: Duration = Duration::from_millis(1);
 
 /// Decoded query parameters.
-pub(super) struct Parameters<'a>(Vec<(&'a str, Cow<'a, str>)>);
+pub(super) struct Parameters<'a>(Vec<(&'a str, Vec<u8>)>);
 
 impl<'a> Parameters<'a> {
     pub(super) fn parse(query: Option<&'a str>, known: &[&'a str]) -> Result<Self, Refusal> {
+        Self::parse_binary(query, known, &[])
+    }
+
+    /// Like `parse`, but the parameters in `binary` need not be UTF-8.
+    pub(super) fn parse_binary(query: Option<&'a str>, known: &[&'a str], binary: &[&str]) -> Result<Self, Refusal> {
         let mut parameters = Vec::new();
         for pair in query.unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
@@ -32,14 +37,20 @@ impl<'a> Parameters<'a> {
             if parameters.iter().any(|(given, _)| given == name) {
                 return Err(Refusal::bad_request(&format!("the parameter {name} is there twice")));
             }
-            let value = percent_decode(name, &value.replace('+', " "))?.into_owned();
-            parameters.push((*name, Cow::Owned(value)));
+            let value = value.replace('+', " ");
+            let value =
+                if binary.contains(name) { percent_bytes(name, &value)? } else { percent_decode(name, &value)?.into() };
+            parameters.push((*name, value));
         }
         Ok(Self(parameters))
     }
 
     pub(super) fn get(&self, name: &str) -> Option<&str> {
-        self.0.iter().find(|(known, _)| *known == name).map(|(_, value)| value.as_ref())
+        str::from_utf8(self.bytes(name)?).ok()
+    }
+
+    pub(super) fn bytes(&self, name: &str) -> Option<&[u8]> {
+        self.0.iter().find(|(known, _)| *known == name).map(|(_, value)| &value[..])
     }
 
     pub(super) fn timeout(&self) -> Result<Duration, Refusal> {
@@ -57,7 +68,11 @@ impl<'a> Parameters<'a> {
 }
 
 /// Decodes percent-encoded text from a path or query. `what` names the text in error messages.
-pub(super) fn percent_decode<'a>(what: &str, encoded: &'a str) -> Result<Cow<'a, str>, Refusal> {
+pub(super) fn percent_decode(what: &str, encoded: &str) -> Result<String, Refusal> {
+    String::from_utf8(percent_bytes(what, encoded)?).map_err(|_| Refusal::bad_request(&format!("{what} is not UTF-8")))
+}
+
+pub(super) fn percent_bytes(what: &str, encoded: &str) -> Result<Vec<u8>, Refusal> {
     let refuse = |why: &str| Refusal::bad_request(&format!("{what} {why}"));
     let is_byte = |after: &str| after.len() >= 2 && after.bytes().take(2).all(|digit| digit.is_ascii_hexdigit());
     if let Some((at, _)) = encoded.match_indices('%').find(|(at, _)| !is_byte(&encoded[at + 1..])) {
@@ -66,7 +81,7 @@ pub(super) fn percent_decode<'a>(what: &str, encoded: &'a str) -> Result<Cow<'a,
             "contains {wrong:?}, which is not a valid percent code. Write a percent sign as %25"
         )));
     }
-    percent_decode_str(encoded).decode_utf8().map_err(|_| refuse("is not UTF-8"))
+    Ok(Cow::from(percent_decode_str(encoded)).into_owned())
 }
 
 pub(super) fn node_id(text: &str) -> Result<NodeId, Refusal> {

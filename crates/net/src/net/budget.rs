@@ -74,6 +74,11 @@ impl Budget {
         if self.is_small() { 1 } else { MAX_BACKUPS }
     }
 
+    /// The number of concurrent requests whose replies can have 100,000 items, which take 24 MiB.
+    pub(crate) fn wide_requests(self) -> usize {
+        saturated(self.0 >> 28).clamp(1, 64)
+    }
+
     pub(crate) fn connections(self) -> usize {
         saturated(self.0 / PER_CONNECTION)
     }

@@ -188,12 +188,6 @@ impl SessionRequest {
         matches!(bytes, [FORMAT, 0, INIT_CLUSTER_KEEP_FORGOTTEN, ..])
     }
 
-    /// Returns true if `bytes` start like an encoded skip of versions, which has no session.
-    #[doc(hidden)]
-    pub const fn is_skip(bytes: &[u8]) -> bool {
-        matches!(bytes, [FORMAT, 0, DELETE, _, 0, 0, 0, 0, ..])
-    }
-
     /// Decodes the bytes of a log entry without copying them.
     /// Fails if the bytes are malformed or exceed a size limit.
     pub fn decode(mut bytes: Bytes) -> Result<Self, DecodeError> {

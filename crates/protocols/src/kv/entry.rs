@@ -149,15 +149,23 @@ impl EncodedRequest {
 }
 
 impl Reply {
-    pub(crate) fn to_outcome(&self) -> Outcome {
+    pub(crate) fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(128);
         self.put(&mut out);
-        Outcome::ConditionFailed { current: Some(Versioned { value: out.freeze(), version: 0 }) }
+        out.freeze()
+    }
+
+    pub(crate) fn decode(bytes: Bytes) -> Option<Self> {
+        decode(bytes).ok()
+    }
+
+    pub(crate) fn to_outcome(&self) -> Outcome {
+        Outcome::ConditionFailed { current: Some(Versioned { value: self.encode(), version: 0 }) }
     }
 
     /// Returns `None` if the cluster has rejected the request's session.
     pub fn in_outcome(outcome: &Outcome) -> Option<Self> {
         let Outcome::ConditionFailed { current: Some(Versioned { value, version: 0 }) } = outcome else { return None };
-        decode(value.clone()).ok()
+        Self::decode(value.clone())
     }
 }

@@ -19,22 +19,26 @@ use crate::mutant;
 
 /// Writes.
 impl State {
-    /// Applies an entry. Unless it `is_awaited` at this node, the outcome of a [`Request`] is meaningless.
+    /// Like `execute_entry`, with a reply inside the outcome.
     #[doc(hidden)]
     pub fn apply_entry(&mut self, entry: Entry, is_awaited: bool) -> Outcome {
-        let mut outcome = Outcome::FailedEarlier;
+        self.execute_entry(entry, is_awaited).map_or_else(|outcome| outcome, |reply| reply.to_outcome())
+    }
+
+    /// Applies an entry. Returns the reply to a [`Request`] that `is_awaited` at this node and has a usable session.
+    pub(crate) fn execute_entry(&mut self, entry: Entry, is_awaited: bool) -> Result<Reply, Outcome> {
+        let mut result = Err(Outcome::FailedEarlier); // no client waits for it
         match entry {
-            Entry::Plain(request) => return self.apply(request).0,
-            Entry::Request(session, request) => match self.execute_once(session, &request) {
-                Ok(effect) if is_awaited => outcome = self.reply(&request, effect).to_outcome(),
-                Ok(_) => {}
-                Err(refusal) => outcome = refusal,
-            },
+            Entry::Plain(request) => return Err(self.apply(request).0),
+            Entry::Request(session, request) if is_awaited => {
+                result = self.execute_once(session, &request).map(|effect| self.reply(&request, effect));
+            }
+            Entry::Request(session, request) => drop(self.execute_once(session, &request)),
             Entry::Tick(elapsed) => self.tick(elapsed),
             Entry::LimitHistory(bytes) => self.store.history_limit = Some(bytes),
         }
         self.store.end_command(); // after the reply, which may read the oldest version
-        outcome
+        result
     }
 
     /// Executes `request`, or returns the effect of its first attempt. Fails if its session is unusable.

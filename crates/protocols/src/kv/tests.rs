@@ -252,7 +252,7 @@ fn cluster_keeps_old_snapshot_format_until_upgraded() {
     assert_eq!(restored, state);
     let found = Operation::InitCluster { cluster: 2, keep_forgotten: true };
     assert_eq!(restored.apply(SessionRequest::once(found)).0, Outcome::ClusterInitialized { cluster: 1 });
-    assert_eq!(snapshot(&mut restored)[0][0], FORMAT);
+    assert_eq!(snapshot(&mut restored)[0][0], 2);
     assert!(matches!(set_old(&mut restored, "0"), Outcome::Set { .. }), "nobody kept its name");
     assert_eq!(set_old(&mut restored, "1"), Outcome::NameForgotten, "it had to go for 0");
     assert!(matches!(set_old(&mut state, "1"), Outcome::Set { version: 2 }), "here it is remembered");
@@ -310,7 +310,7 @@ fn snapshot_in_newer_format_is_rejected() {
     bytes[0] = FORMAT + 1;
     let error = restore([Bytes::from(bytes)]).unwrap_err();
     assert_eq!(error, SnapshotError::Format(FORMAT + 1));
-    assert!(error.to_string().contains("format 3") && error.to_string().contains("format 2"), "{error}");
+    assert!(error.to_string().contains("format 4") && error.to_string().contains("format 3"), "{error}");
 }
 
 #[test]

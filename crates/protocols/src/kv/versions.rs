@@ -50,7 +50,6 @@ mod tests {
         let mut state = State::default();
         for target in [NOW, 5] {
             let request = SessionRequest::once(Operation::skip_to(target)).encode().into_bytes();
-            assert!(SessionRequest::is_skip(&request));
             assert_eq!(state.apply(SessionRequest::decode(request).unwrap()).1, None);
             assert_eq!(state.store().version(), NOW);
         }

@@ -18,9 +18,9 @@ pub trait Application:
 
     fn decode(entry: Bytes) -> Result<Self::Command, Self::DecodeError>;
 
-    /// Like `apply`. Unless the command `is_awaited` at this node, the outcome is dropped.
-    fn execute(&mut self, command: Self::Command, _is_awaited: bool) -> Outcome {
-        self.apply(command)
+    /// Like `apply`. Unless the command `is_awaited` at this node, the answer is dropped.
+    fn execute(&mut self, command: Self::Command, _is_awaited: bool) -> Answer {
+        Answer::Written(self.apply(command))
     }
 
     /// Returns the command that assigns the cluster id, unless there is one.

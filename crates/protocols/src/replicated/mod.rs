@@ -12,7 +12,7 @@
 //! | topic | modules |
 //! |---|---|
 //! | the replicated state: the key-value store, or a user's machine | [`application`](self), [`store`](self), [`json`] |
-//! | requests, responses and messages between nodes | [`message`](self), [`wire`](self) |
+//! | requests, responses and messages between nodes | [`message`](self), [`replies`](self), [`wire`](self) |
 //! | the state of a node | [`node`](self), [`snapshots`](self), [`forwards`](self) |
 //! | local requests and forwarded requests | [`requests`](self), [`forwarding`](self) |
 //! | Raft events, applying entries, cluster initialisation | [`raft_events`](self), [`cluster_init`](self) |
@@ -41,6 +41,7 @@ mod node;
 mod own_snapshot;
 mod raft_events;
 mod recovery;
+mod replies;
 mod requests;
 mod snapshots;
 mod store;

@@ -5,7 +5,6 @@ use bytes::Bytes;
 use super::application::Application;
 use super::message::{Answer, Event, Forwarding, Message, RequestError, RequestId, Timer};
 use super::node::{Origin, Replicated, Request, Stage, Work};
-use crate::kv::Outcome;
 use crate::kv::entry::Tag;
 use crate::node_id::NodeId;
 use crate::protocol::{Effect, Effects, Input, Protocol, Time};
@@ -107,7 +106,7 @@ impl<A: Application> Replicated<A> {
             let origin = proposal.filter(|(position, _)| *position == entry.position).map(|(_, origin)| origin);
             match entry.payload {
                 Payload::Noop => init |= self.on_noop(entry.position.term, out),
-                Payload::Configuration(_) => origin.into_iter().for_each(|origin| self.respond(origin, None, out)),
+                Payload::Configuration(_) => self.on_members_committed(origin, out),
                 Payload::Command(bytes) => self.apply_command(bytes, entry.position, origin, out),
             }
             // Another leader's entry was committed at the index of this node's proposal, so the proposal can never take effect.
@@ -150,23 +149,25 @@ impl<A: Application> Replicated<A> {
         // Panic if the command cannot be decoded, because skipping it would make this node's state diverge. Leaders validate commands before
         // they propose them, so an undecodable command can only come from a newer version of the program.
         let command = A::decode(bytes).unwrap_or_else(|e| panic!("cannot apply {position:?}: {e}"));
-        let outcome = self.state.execute(command, origin.is_some());
-        if let Some(origin) = origin {
-            self.respond(origin, Some(outcome), out);
+        match origin {
+            Some(Origin::Local(id)) => {
+                let answer = self.state.execute(command, true);
+                self.answer(id, Ok(answer), out);
+            }
+            Some(Origin::Peer { node, id, term }) => {
+                out.send(node, Message::Forwarded { id, term, result: Forwarding::Applied(self.state.apply(command)) });
+            }
+            Some(Origin::Internal) | None => drop(self.state.execute(command, false)),
         }
     }
 
-    /// Reports that an entry is applied. A change of the members has no `outcome`.
-    fn respond(&mut self, origin: Origin, outcome: Option<Outcome>, out: &mut Effects<Self>) {
+    fn on_members_committed(&mut self, origin: Option<Origin>, out: &mut Effects<Self>) {
         match origin {
-            Origin::Internal => {}
-            Origin::Local(id) => self.answer(id, Ok(outcome.map_or(Answer::Done, Answer::Written)), out),
-            Origin::Peer { node, id, term } => {
-                out.send(
-                    node,
-                    Message::Forwarded { id, term, result: outcome.map_or(Forwarding::Done, Forwarding::Applied) },
-                );
+            Some(Origin::Local(id)) => self.answer(id, Ok(Answer::Done), out),
+            Some(Origin::Peer { node, id, term }) => {
+                out.send(node, Message::Forwarded { id, term, result: Forwarding::Done })
             }
+            Some(Origin::Internal) | None => {}
         }
     }
 

@@ -31,7 +31,7 @@ impl<A: Application> Replicated<A> {
             }
             Ask::Write(request) => match self.answer_without_log(&request) {
                 Some(reply) => {
-                    return out.emit(Event::Answered { id, answer: Ok(Answer::Written(reply.to_outcome())) });
+                    return out.emit(Event::Answered { id, answer: Ok(reply.into_answer()) });
                 }
                 None => Work::Write(request),
             },
@@ -64,7 +64,7 @@ impl<A: Application> Replicated<A> {
     }
 
     pub(super) fn look(&self, request: &EncodedRequest) -> Answer {
-        self.state.as_store().map_or(Answer::Done, |state| Answer::Written(state.read(&request.to_read()).to_outcome()))
+        self.state.as_store().map_or(Answer::Done, |state| state.read(&request.to_read()).into_answer())
     }
 
     /// Rejects a write that an older member could not apply.

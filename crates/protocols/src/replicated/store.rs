@@ -3,15 +3,14 @@
 use bytes::Bytes;
 
 use super::application::Application;
-use super::message::{Answer, Ask, Query};
+use super::message::{Answer, Query};
 use super::node::Replicated;
 use super::recovery::Replay;
 use crate::kv::command::DecodeError;
 use crate::kv::entry::Entry;
-use crate::kv::request::{Rejection, Reply, Request};
+use crate::kv::request::Reply;
 use crate::kv::{
-    Changes, EncodedRequest, Operation, Outcome, Restorer, SessionId, SessionRequest, SnapshotError, State, Store,
-    ViewId,
+    Changes, EncodedRequest, Operation, Outcome, Restorer, SessionRequest, SnapshotError, State, Store, ViewId,
 };
 use crate::memory::MAX_HISTORY_BYTES;
 use crate::raft::{Index, Payload};
@@ -32,21 +31,6 @@ impl Default for KeyValue {
         let mut state = State::default();
         state.keep_history(MAX_HISTORY_BYTES);
         Self { state }
-    }
-}
-
-impl Request {
-    /// Validates the request. `session` applies to writes, and `stale` to reads.
-    #[expect(clippy::needless_pass_by_value, reason = "like the other requests, which own their session")]
-    pub fn into_ask(self, session: Option<SessionId>, stale: bool) -> Result<Ask, Rejection> {
-        self.encode(session.as_ref(), stale).map(Ask::Write)
-    }
-}
-
-impl Reply {
-    /// Fails if the cluster has rejected the request's session.
-    pub fn from_answer(answer: Answer) -> Result<Self, Answer> {
-        if let Answer::Written(outcome) = &answer { Self::in_outcome(outcome) } else { None }.ok_or(answer)
     }
 }
 
@@ -87,8 +71,8 @@ impl Application for KeyValue {
         Entry::decode(entry)
     }
 
-    fn execute(&mut self, entry: Entry, is_awaited: bool) -> Outcome {
-        self.state.apply_entry(entry, is_awaited)
+    fn execute(&mut self, entry: Entry, is_awaited: bool) -> Answer {
+        self.state.execute_entry(entry, is_awaited).map_or_else(Answer::Written, Reply::into_answer)
     }
 
     fn init_command(cluster: u64) -> EncodedRequest {

@@ -408,10 +408,10 @@ fn follower_rejects_damaged_snapshot_chunk() {
 #[test]
 fn leader_rejects_forwarded_write_that_exceeds_the_limit() {
     let mut node = leader();
-    node.set_limits(Limits { data: 257, ..Limits::default() });
+    node.set_limits(Limits { data: 321, ..Limits::default() });
     let overloaded = Message::Forwarded { id: RequestId(7), term: Term(2), result: Forwarding::Overloaded };
     assert_eq!(receive(&mut node, forward(7, 2)), [overloaded]);
-    node.set_limits(Limits { data: 258, ..Limits::default() });
+    node.set_limits(Limits { data: 322, ..Limits::default() });
     assert_eq!(receive(&mut node, forward(8, 2)), []);
     assert_eq!(flush_and_count_entries(&mut node), 2);
 }

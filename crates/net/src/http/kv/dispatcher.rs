@@ -20,7 +20,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::pages::{Cursor, Pages, WATCH_SCAN_LIMIT};
+use super::pages::{Cursor, Filter, Pages, WATCH_SCAN_LIMIT};
 use crate::http::events;
 use crate::http::hangup::TimeSpent;
 use crate::http::reply::BrokenOff;
@@ -50,8 +50,7 @@ pub(crate) const WATCH_KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 #[derive(Debug)]
 pub(super) struct Watcher {
-    /// The watcher receives only changes to keys with this prefix.
-    pub(super) prefix: Bytes,
+    pub(super) filter: Filter,
     /// The position in the stream of changes up to which this watcher has been served.
     pub(super) cursor: Cursor,
     /// The channel to the watcher's connection. It holds one batch of events.
@@ -175,7 +174,7 @@ impl Dispatcher {
             let mut last = BytesMut::new();
             sse::put(&mut last, Some(cursor.after), "unavailable", &json!({ "error": why }));
             // No event can follow a partly sent one.
-            if cursor.value_offset > 0 || parts.try_send(Ok(last.freeze())).is_err() {
+            if cursor.is_within_event() || parts.try_send(Ok(last.freeze())).is_err() {
                 abort.cancel();
             }
         }
@@ -188,17 +187,17 @@ impl Dispatcher {
         }
         let id = self.next_id;
         self.next_id += 1;
-        self.groups.entry(watcher.prefix.clone()).or_default().insert(id);
+        self.groups.entry(watcher.filter.prefix.clone()).or_default().insert(id);
         self.watchers.insert(id, Entry { watcher, last_send: None, stall_start: None, is_queued: true });
         self.ready.push_back(id);
     }
 
     fn remove(&mut self, id: u64) {
         let Some(Entry { watcher, .. }) = self.watchers.remove(&id) else { return };
-        if let Some(group) = self.groups.get_mut(&watcher.prefix) {
+        if let Some(group) = self.groups.get_mut(&watcher.filter.prefix) {
             group.remove(&id);
             if group.is_empty() {
-                self.groups.remove(&watcher.prefix);
+                self.groups.remove(&watcher.filter.prefix);
             }
         }
     }
@@ -255,9 +254,17 @@ impl Dispatcher {
             return;
         }
         let new = changes.after(from).map(|new| {
-            let keys = new.take(WATCH_SCAN_LIMIT).take_while(|change| change.version <= through);
-            let mut keys: Vec<&[u8]> = keys.map(|change| &*change.key).collect();
-            self.scanned_version = from + keys.len() as u64; // each version has exactly one change
+            let mut keys: Vec<&[u8]> = Vec::new();
+            self.scanned_version = through;
+            for change in new {
+                if change.version > self.scanned_version {
+                    break;
+                }
+                keys.push(&change.key);
+                if keys.len() == WATCH_SCAN_LIMIT {
+                    self.scanned_version = change.version; // the rest of this version belongs to the scan
+                }
+            }
             keys.sort_unstable();
             keys
         });
@@ -298,14 +305,14 @@ impl Dispatcher {
             }
         };
         *stall_start = None;
-        let is_shared = self.groups.get(&watcher.prefix).is_some_and(|group| group.len() > 1);
+        let is_shared = self.groups.get(&watcher.filter.prefix).is_some_and(|group| group.len() > 1);
         if last_send.is_none() {
             *last_send = Some(now);
             permit.send(Ok(events::keep_alive(watcher.cursor.after)));
             return Next::Turn;
         }
         let (bytes, next) =
-            match self.pages.next(changes, self.scanned_version, &watcher.prefix, watcher.cursor, is_shared) {
+            match self.pages.next(changes, self.scanned_version, &watcher.filter, watcher.cursor, is_shared) {
                 Ok(page) if !page.bytes.is_empty() => {
                     watcher.cursor = page.end;
                     (page.bytes, Next::Turn)
@@ -321,7 +328,7 @@ impl Dispatcher {
                     }
                     (events::keep_alive(watcher.cursor.after), Next::Idle)
                 }
-                Err(gone) if watcher.cursor.value_offset == 0 => {
+                Err(gone) if !watcher.cursor.is_within_event() => {
                     (events::gone(&json!({ "error": gone.to_string(), "oldest": gone.oldest })), Next::Remove)
                 }
                 Err(_) => {
@@ -415,7 +422,8 @@ mod tests {
         let (parts, receiver) = mpsc::channel(1);
         let abort = CancellationToken::new();
         let (prefix, cursor) = (Bytes::from(prefix.to_owned()), Cursor::after(after));
-        dispatcher.join(Watcher { prefix, cursor, parts, abort: abort.clone() }, through);
+        dispatcher
+            .join(Watcher { filter: Filter { prefix, previous: false }, cursor, parts, abort: abort.clone() }, through);
         (receiver, abort)
     }
 

@@ -5,7 +5,7 @@ use hyper::header::{AUTHORIZATION, HeaderMap, HeaderValue, IF_MATCH, ORIGIN};
 use hyper::{Method, Request, Version};
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 
-use super::keys::{IDEMPOTENCY_KEY, condition_of, key_in_path, limit_of, parse_set_body, session_of};
+use super::keys::{IDEMPOTENCY_KEY, Set, condition_of, key_in_path, limit_of, parse_set_body, session_of};
 use crate::http::gate::{self, Caller};
 use crate::http::hello::{hello_in, introduce};
 use crate::http::reply::Refusal;
@@ -13,7 +13,8 @@ use crate::http::request::{Parameters, node_id};
 use crate::http::{events, origin, upgrade};
 use crate::net::tls::Keyring;
 use netbelt_protocols::defaults::{MAX_LIST_LIMIT, MAX_REQUEST_TIMEOUT};
-use netbelt_protocols::kv::{Condition, Operation, SessionRequest};
+use netbelt_protocols::kv::entry::Entry;
+use netbelt_protocols::kv::{self, Condition, Operation, SessionRequest};
 
 /// Passes the HTTP request in `bytes` to the parsers of all routes.
 ///
@@ -77,7 +78,15 @@ fn check_write(request: &Request<&[u8]>) {
         Operation::Delete { key, condition: condition.clone() }
     });
     let set = accepted(parse_set_body(request.body(), condition));
-    let set = set.map(|(key, value, condition)| Operation::Set { key, value, condition });
+    let set = set.map(|Set { key, value, condition, .. }| Operation::Set { key, value, condition });
+    let txn = accepted(super::txn::parse(request.body())).map(kv::request::Request::Txn).filter(|txn| !txn.is_read());
+    if let Some((txn, Ok(entry))) = txn.as_ref().map(|txn| (txn, txn.encode(session.as_ref(), false))) {
+        let again = Entry::decode(entry.clone().into_bytes());
+        assert!(
+            matches!(again, Ok(Entry::Request(_, again)) if again.encode(session.as_ref(), false) == Ok(entry)),
+            "{txn:?}"
+        );
+    }
     for operation in delete.into_iter().chain(set) {
         let write = SessionRequest { session: session.clone(), operation };
         assert_eq!(SessionRequest::decode(write.encode().into_bytes()), Ok(write));

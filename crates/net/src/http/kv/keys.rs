@@ -1,35 +1,41 @@
 //! Parses the keys, values, conditions and idempotency keys of requests.
 
-use std::borrow::Cow;
+use std::time::Duration;
 
 use hyper::StatusCode;
 use hyper::body::Bytes;
 use hyper::header::{HeaderMap, IF_MATCH, IF_NONE_MATCH};
 use serde::Deserialize;
 
+use super::binary::{optional, required};
 use crate::http::reply::Refusal;
-use crate::http::request::{Parameters, from_json, percent_decode};
+use crate::http::request::{Parameters, from_json, percent_bytes, percent_decode};
 use netbelt_protocols::defaults::{LIST_LIMIT, MAX_CLIENT_BYTES, MAX_KEY_BYTES, MAX_LIST_LIMIT, MAX_VALUE_BYTES};
 use netbelt_protocols::kv::command::{Condition, SessionId};
+use netbelt_protocols::kv::leases::LeaseId;
+use netbelt_protocols::kv::txn::Lifetime;
 
 /// The header that identifies a write, so that a client can retry the write safely.
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
-/// Parses the key, value and condition from the body of a write. `in_headers` is the condition from the headers, if any.
-pub(in crate::http) fn parse_set_body(
-    body: &[u8],
-    in_headers: Option<Condition>,
-) -> Result<(Bytes, Bytes, Option<Condition>), Refusal> {
-    let SetBody { key, value, if_value } = from_json(body)?;
-    let key = checked_key(&key)?;
-    let value = checked_value(&value)?;
-    let condition = match (in_headers, if_value) {
-        (condition, None) => condition,
-        (None, Some(None)) => Some(Condition::Absent),
-        (None, Some(Some(expected))) => Some(Condition::Value(checked_value(&expected)?)),
-        (Some(_), Some(_)) => return Err(two_conditions()),
-    };
-    Ok((key, value, condition))
+/// The body of `POST /kv`.
+pub(in crate::http) struct Set {
+    pub(in crate::http) key: Bytes,
+    pub(in crate::http) value: Bytes,
+    pub(in crate::http) condition: Option<Condition>,
+    pub(in crate::http) lifetime: Lifetime,
+}
+
+/// `in_headers` is the condition from the headers, if any.
+pub(in crate::http) fn parse_set_body(body: &[u8], in_headers: Option<Condition>) -> Result<Set, Refusal> {
+    let SetBody { key, key_base64, value, value_base64, if_value, if_value_base64, ttl, lease } = from_json(body)?;
+    let (key, value) = (required("key", key, key_base64)?, required("value", value, value_base64)?);
+    let (key, value) = (checked_key(key)?, checked_value(value)?);
+    let absent = (if_value == Some(None)).then_some(Condition::Absent);
+    let expected = optional("if_value", if_value.flatten(), if_value_base64)?.map(checked_value).transpose()?;
+    let mut conditions = [in_headers, absent, expected.map(Condition::Value)].into_iter().flatten();
+    let (condition, None) = (conditions.next(), conditions.next()) else { return Err(two_conditions()) };
+    Ok(Set { key, value, condition, lifetime: lifetime(ttl.as_deref(), lease.as_deref())? })
 }
 
 fn two_conditions() -> Refusal {
@@ -38,22 +44,40 @@ fn two_conditions() -> Refusal {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct SetBody<'a> {
-    #[serde(borrow)]
-    key: Cow<'a, str>,
-    #[serde(borrow)]
-    value: Cow<'a, str>,
+struct SetBody {
+    key: Option<String>,
+    key_base64: Option<String>,
+    value: Option<String>,
+    value_base64: Option<String>,
     /// If this field is missing, the write is unconditional. If it is null, the key must not exist.
-    #[serde(borrow, default, deserialize_with = "present")]
-    if_value: Option<Option<Cow<'a, str>>>,
+    #[serde(default, deserialize_with = "present")]
+    if_value: Option<Option<String>>,
+    if_value_base64: Option<String>,
+    ttl: Option<String>,
+    lease: Option<String>,
 }
 
 /// Distinguishes a JSON null from a missing field.
-fn present<'de: 'a, 'a, D>(deserializer: D) -> Result<Option<Option<Cow<'a, str>>>, D::Error>
-where
-    D: serde::Deserializer<'de>,
-{
+fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Option<String>>, D::Error> {
     Deserialize::deserialize(deserializer).map(Some)
+}
+
+pub(in crate::http) fn lifetime(ttl: Option<&str>, lease: Option<&str>) -> Result<Lifetime, Refusal> {
+    match (ttl, lease) {
+        (None, None) => Ok(Lifetime::Unlimited),
+        (Some(ttl), None) => ttl_of(ttl).map(Lifetime::Ttl),
+        (None, Some(id)) => lease_id(id).map(Lifetime::Lease),
+        (Some(_), Some(_)) => Err(Refusal::bad_request("a key can have a ttl or a lease, not both")),
+    }
+}
+
+pub(in crate::http) fn ttl_of(text: &str) -> Result<Duration, Refusal> {
+    let refusal = || Refusal::with_code(StatusCode::BAD_REQUEST, "bad_ttl", "ttl must be a duration such as \"10s\"");
+    crate::duration::parse(text).ok_or_else(refusal)
+}
+
+pub(in crate::http) fn lease_id(text: &str) -> Result<LeaseId, Refusal> {
+    text.parse().map_err(Refusal::bad_request)
 }
 
 /// Parses the `limit` parameter, which is the maximum number of keys in a listing.
@@ -65,23 +89,31 @@ pub(in crate::http) fn limit_of(parameters: &Parameters<'_>) -> Result<usize, Re
     }
 }
 
-fn checked_key(key: &str) -> Result<Bytes, Refusal> {
+fn checked_key(key: Bytes) -> Result<Bytes, Refusal> {
     match key.len() {
-        1..=MAX_KEY_BYTES => Ok(Bytes::from(key.to_owned())),
-        len => Err(Refusal::bad_request(&format!("a key has 1 to {MAX_KEY_BYTES} bytes, this one has {len}"))),
+        1..=MAX_KEY_BYTES => Ok(key),
+        len => {
+            let message = format!("a key has 1 to {MAX_KEY_BYTES} bytes, this one has {len}");
+            Err(Refusal::with_code(StatusCode::BAD_REQUEST, "bad_key", &message))
+        }
     }
 }
 
-fn checked_value(value: &str) -> Result<Bytes, Refusal> {
+fn checked_value(value: Bytes) -> Result<Bytes, Refusal> {
     if value.len() > MAX_VALUE_BYTES {
         let message = format!("a value has at most {MAX_VALUE_BYTES} bytes, this one has {}", value.len());
-        return Err(Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, &message));
+        return Err(Refusal::with_code(StatusCode::PAYLOAD_TOO_LARGE, "too_large", &message));
     }
-    Ok(Bytes::from(value.to_owned()))
+    Ok(value)
 }
 
+/// Decodes a key that must be UTF-8.
 pub(in crate::http) fn key_in_path(encoded: &str) -> Result<Bytes, Refusal> {
-    checked_key(&percent_decode("the key", encoded)?)
+    checked_key(percent_decode("the key", encoded)?.into())
+}
+
+pub(in crate::http) fn binary_key_in_path(encoded: &str) -> Result<Bytes, Refusal> {
+    checked_key(percent_bytes("the key", encoded)?.into())
 }
 
 /// Parses the condition in `If-Match` or `If-None-Match` (RFC 9110 §13.1). A key's version serves as its strong entity tag (ETag).

@@ -1,13 +1,16 @@
 //! Encodes changes into pages, which are size-limited batches of events. Watchers with the same prefix and position share one page.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
+use std::fmt::{Arguments, Write};
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use bytes::{BufMut, Bytes, BytesMut};
-use serde::Serialize;
 
-use netbelt_protocols::kv::changes::{Change, Changes, Gone};
-use netbelt_protocols::wire::sse;
+use super::binary::Named;
+use netbelt_protocols::kv::Versioned;
+use netbelt_protocols::kv::changes::{Change, Changes, Gone, Step};
+use netbelt_protocols::kv::record::Record;
 
 /// Maximum number of changes that are checked against watchers' prefixes in one step. A step blocks the node for tens of microseconds.
 pub(super) const WATCH_SCAN_LIMIT: usize = 1000;
@@ -19,19 +22,41 @@ const WATCH_BLOCK: u64 = 256;
 /// enough for watchers that are a second or two apart.
 const WATCH_PAGES_BYTES: usize = 8 << 20;
 
+/// What a watcher receives.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::http) struct Filter {
+    pub(in crate::http) prefix: Bytes,
+    /// Whether each event has the record that it has replaced.
+    pub(in crate::http) previous: bool,
+}
+
 /// A watcher's position in the stream of changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Cursor {
     /// All changes up to this version were sent, or do not match the watcher's prefix.
     pub(super) after: u64,
-    /// A large value is sent in pieces. This is the number of its bytes that have been sent, or 0 if no value is partly sent.
-    pub(super) value_offset: usize,
+    /// The same holds for this many changes of the next version.
+    steps: u64,
+    /// Set while a large event is sent in pieces.
+    piece: Option<Piece>,
+}
+
+/// A position in the values of an event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Piece {
+    is_previous: bool,
+    offset: usize,
+    is_text: bool,
 }
 
 impl Cursor {
-    /// Returns the position directly after the change with `version`.
+    /// Returns the position directly after the changes with `version`.
     pub(super) const fn after(version: u64) -> Self {
-        Self { after: version, value_offset: 0 }
+        Self { after: version, steps: 0, piece: None }
+    }
+
+    pub(super) const fn is_within_event(&self) -> bool {
+        self.piece.is_some()
     }
 }
 
@@ -45,28 +70,47 @@ pub(super) struct Page {
 }
 
 impl Page {
-    /// Encodes the changes to keys that start with `prefix` as one page. The page starts at the position `from`, and includes no version
-    /// newer than `through`.
-    fn encode(changes: &Changes, through: u64, prefix: &[u8], from: Cursor) -> Result<Self, Gone> {
+    /// Encodes the changes that pass `filter` as one page. The page starts at the position `from`, and includes no version newer than
+    /// `through`.
+    fn encode(changes: &Changes, through: u64, filter: &Filter, from: Cursor) -> Result<Self, Gone> {
         let (mut out, mut end) = (BytesMut::new(), from);
-        for change in changes.after(from.after)?.take(WATCH_SCAN_LIMIT).take_while(|change| change.version <= through) {
-            if change.key.starts_with(prefix) {
-                let len_before = out.len();
-                let is_small = end.value_offset == 0 && change.size() <= WATCH_PAGE_BYTES;
+        let is_match = |step: &Step| step.change().key.starts_with(&filter.prefix);
+        let mut steps =
+            changes.steps_from(from.after, from.steps)?.take_while(|step| step.change().version <= through).peekable();
+        for _ in 0..WATCH_SCAN_LIMIT {
+            let Some(step) = steps.next() else {
+                end = end.max(Cursor::after(through));
+                break;
+            };
+            let version = step.change().version;
+            let is_same_version = |next: &&Step| next.change().version == version;
+            let has_sibling = steps.peek().is_some_and(is_same_version);
+            if is_match(step) {
+                let is_last = !has_sibling
+                    || !changes.steps_from(end.after, end.steps + 1)?.take_while(is_same_version).any(is_match);
+                let event = Event {
+                    step,
+                    previous: step.previous().filter(|_| filter.previous),
+                    id: is_last.then_some(version),
+                };
+                let (len_before, is_small) = (out.len(), end.piece.is_none() && event.size() <= WATCH_PAGE_BYTES);
                 if is_small {
-                    put(&mut out, change);
+                    event.put(&mut out, None, usize::MAX);
                 }
                 if !is_small || out.len() > WATCH_PAGE_BYTES {
                     out.truncate(len_before);
-                    if len_before == 0 {
-                        end = put_piece(&mut out, change, end);
+                    if len_before > 0 {
+                        break;
                     }
-                    break;
+                    end.piece = event.put(&mut out, end.piece, WATCH_PAGE_BYTES);
+                    if end.piece.is_some() {
+                        break;
+                    }
                 }
             }
-            end = Cursor::after(change.version);
+            end = if has_sibling { Cursor { steps: end.steps + 1, ..end } } else { Cursor::after(version) };
             // Always end a page at a multiple of `WATCH_BLOCK`, so that different watchers need the same pages and can share them.
-            if !out.is_empty() && change.version % WATCH_BLOCK == 0 {
+            if !out.is_empty() && !has_sibling && version % WATCH_BLOCK == 0 {
                 break;
             }
         }
@@ -74,11 +118,11 @@ impl Page {
     }
 }
 
-/// A cache of recently encoded pages, which holds at most [`WATCH_PAGES_BYTES`]. The key is a page's start position and key prefix.
+/// A cache of recently encoded pages, which holds at most [`WATCH_PAGES_BYTES`]. The key is a page's start position and filter.
 #[derive(Debug, Default)]
 pub(super) struct Pages {
-    pages: BTreeMap<(Cursor, Bytes), Page>,
-    oldest_first: VecDeque<(Cursor, Bytes)>,
+    pages: BTreeMap<(Cursor, Filter), Page>,
+    oldest_first: VecDeque<(Cursor, Filter)>,
     bytes: usize,
 }
 
@@ -88,18 +132,18 @@ impl Pages {
         &mut self,
         changes: &Changes,
         through: u64,
-        prefix: &Bytes,
+        filter: &Filter,
         from: Cursor,
         shared: bool,
     ) -> Result<Page, Gone> {
         if !shared {
-            return Page::encode(changes, through, prefix, from);
+            return Page::encode(changes, through, filter, from);
         }
-        let key = (from, prefix.clone());
+        let key = (from, filter.clone());
         if let Some(page) = self.pages.get(&key) {
             return Ok(page.clone());
         }
-        let page = Page::encode(changes, through, prefix, from)?;
+        let page = Page::encode(changes, through, filter, from)?;
         if !page.bytes.is_empty() {
             self.bytes += page.bytes.len();
             self.oldest_first.push_back(key.clone());
@@ -114,45 +158,82 @@ impl Pages {
     }
 }
 
-#[derive(Serialize)]
-struct Data<'a> {
-    key: Cow<'a, str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    value: Option<Cow<'a, str>>,
-    version: u64,
+/// Number of bytes of a value that are encoded at a time. JSON escaping expands each byte to at most six bytes. Base64 needs a multiple of 3.
+const SLICE: usize = 1023;
+/// The most that an event has between or after its values.
+const SUFFIX_BYTES: usize = 160;
+
+struct Event<'a> {
+    step: &'a Step,
+    previous: Option<&'a Record>,
+    id: Option<u64>,
 }
 
-fn put(out: &mut BytesMut, Change { version, key, value }: &Change) {
-    let name = if value.is_some() { "set" } else { "delete" };
-    let value = value.as_ref().map(|value| String::from_utf8_lossy(value));
-    sse::put(out, Some(*version), name, &Data { key: String::from_utf8_lossy(key), value, version: *version });
+impl Event<'_> {
+    fn size(&self) -> usize {
+        self.step.change().size() + self.previous.map_or(0, |previous| previous.current.value.len())
+    }
+
+    /// Appends the event, or its rest after the position `at`, until `out` would exceed `limit`. Returns the position if a rest remains.
+    fn put(&self, out: &mut BytesMut, mut at: Option<Piece>, limit: usize) -> Option<Piece> {
+        let Change { version, key, value } = self.step.change();
+        let text = |out: &mut BytesMut, text: Arguments<'_>| out.write_fmt(text).expect("memory takes all");
+        if at.is_none() {
+            self.id.inspect(|id| text(out, format_args!("id: {id}\n")));
+            text(out, format_args!("event: {}\ndata: ", if value.is_some() { "set" } else { "delete" }));
+            serde_json::to_writer(out.writer(), &Named("key", key)).expect("memory takes all");
+            out.truncate(out.len() - 1); // the object continues
+        }
+        if at.is_none_or(|at| !at.is_previous) {
+            if let Some(value) = value {
+                let piece = at.take().unwrap_or_else(|| open_value(out, ",", value, false));
+                if let Some(rest) = put_value(out, value, piece, limit) {
+                    return Some(rest);
+                }
+            }
+            text(out, format_args!(",\"version\":{version}"));
+            self.step.lease().inspect(|id| text(out, format_args!(",\"lease\":\"{id}\"")));
+        }
+        if let Some(Record { current: Versioned { value, version }, .. }) = self.previous {
+            let piece = at.unwrap_or_else(|| open_value(out, ",\"previous\":{", value, true));
+            if let Some(rest) = put_value(out, value, piece, limit) {
+                return Some(rest);
+            }
+            text(out, format_args!(",\"version\":{version}}}"));
+        }
+        out.put_slice(b"}\n\n");
+        None
+    }
 }
 
-/// Number of bytes of a large value that are encoded at a time. JSON escaping expands each byte to at most six bytes.
-const STEP: usize = 1 << 10;
+fn open_value(out: &mut BytesMut, before: &str, value: &[u8], is_previous: bool) -> Piece {
+    let is_text = str::from_utf8(value).is_ok();
+    out.put_slice(before.as_bytes());
+    out.put_slice(if is_text { b"\"value\":\"" } else { b"\"value_base64\":\"" });
+    Piece { is_previous, offset: 0, is_text }
+}
 
-/// Appends the next piece of an event that is too large to send at once. Returns the position after the piece.
-fn put_piece(out: &mut BytesMut, change: &Change, mut at: Cursor) -> Cursor {
-    let value = change.value.as_deref().unwrap_or_default();
-    if at.value_offset == 0 {
-        let key = serde_json::to_string(&String::from_utf8_lossy(&change.key)).expect("a string");
-        out.put_slice(format!("id: {}\nevent: set\ndata: {{\"key\":{key},\"value\":\"", change.version).as_bytes());
-    }
-    while at.value_offset < value.len() {
-        if out.len() + 6 * STEP > WATCH_PAGE_BYTES {
-            return at;
+/// Continues an open JSON string, and closes it if the rest of `value` fits. Otherwise returns the position of that rest.
+fn put_value(out: &mut BytesMut, value: &[u8], mut at: Piece, limit: usize) -> Option<Piece> {
+    while at.offset < value.len() {
+        if out.len() + 6 * SLICE + SUFFIX_BYTES > limit {
+            return Some(at);
         }
-        let mut end = value.len().min(at.value_offset + STEP);
-        // Move `end` back to a UTF-8 character boundary. A character has at most four bytes.
-        for _ in 0..3 {
-            end -= usize::from(value.get(end).is_some_and(|byte| byte & 0xc0 == 0x80));
+        let mut end = value.len().min(at.offset + SLICE);
+        if at.is_text {
+            // Move `end` back to a UTF-8 character boundary.
+            while value.get(end).is_some_and(|byte| byte & 0xc0 == 0x80) {
+                end -= 1;
+            }
+            let text = serde_json::to_string(&String::from_utf8_lossy(&value[at.offset..end])).expect("a string");
+            out.put_slice(&text.as_bytes()[1..text.len() - 1]); // strip the quotes
+        } else {
+            out.put_slice(STANDARD.encode(&value[at.offset..end]).as_bytes());
         }
-        let text = serde_json::to_string(&String::from_utf8_lossy(&value[at.value_offset..end])).expect("a string");
-        out.put_slice(&text.as_bytes()[1..text.len() - 1]); // strip the quotes
-        at.value_offset = end;
+        at.offset = end;
     }
-    out.put_slice(format!("\",\"version\":{}}}\n\n", change.version).as_bytes());
-    Cursor::after(change.version)
+    out.put_u8(b'"');
+    None
 }
 
 #[cfg(test)]
@@ -160,59 +241,88 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use netbelt_protocols::kv::State;
+    use netbelt_protocols::kv::entry::Entry;
+    use netbelt_protocols::kv::request::Request;
+    use netbelt_protocols::kv::txn::{Delete, Op, Put, Span, Txn};
     use netbelt_protocols::wire::sse::Parser;
+    use serde_json::{Value, json};
 
-    fn changes_of(all: &[(String, Option<String>)]) -> Changes {
-        let mut changes = Changes::default();
-        for (version, (key, value)) in (1..).zip(all) {
-            let value = value.as_ref().map(|value| Bytes::from(value.clone()));
-            changes.push(Change { version, key: Bytes::from(key.clone()), value });
+    type Write = (String, Option<Vec<u8>>);
+
+    /// Applies each list of writes as one transaction.
+    fn state_after(txns: &[BTreeMap<String, Option<Vec<u8>>>]) -> State {
+        let op = |(key, value): Write| match value {
+            Some(value) => Op::Put(Put::new(key.into(), value.into())),
+            None => Op::Delete(Delete { span: Span::Key(key.into()), previous: false }),
+        };
+        let txns =
+            txns.iter().map(|writes| Txn { success: writes.clone().into_iter().map(op).collect(), ..Txn::default() });
+        let mut state = State::default();
+        for request in [Request::Switch].into_iter().chain(txns.map(Request::Txn)) {
+            state.apply_entry(Entry::Request(None, request), false);
         }
-        changes
+        state
     }
 
-    fn value() -> impl Strategy<Value = String> {
-        let text = prop_oneof![Just("\0"), Just("é"), Just("🦀"), Just("\u{7ff}"), Just("\""), Just("a")];
-        (proptest::collection::vec(text, 0..7), 0usize..6000).prop_map(|(part, times)| part.concat().repeat(times))
+    fn value() -> impl Strategy<Value = Vec<u8>> {
+        let parts = ["\0", "é", "🦀", "\u{7ff}", "\"", "a"].map(str::as_bytes).into_iter().chain([&b"\xff"[..]]);
+        let part = proptest::sample::select(parts.collect::<Vec<_>>());
+        (proptest::collection::vec(part, 0..5), 0usize..5000).prop_map(|(part, times)| part.concat().repeat(times))
+    }
+
+    fn expected_data(step: &Step, with_previous: bool) -> Value {
+        let of = |value: Option<&Bytes>, version: u64| {
+            let mut object = value.map_or_else(|| json!({}), |value| json!(Named("value", value)));
+            object["version"] = version.into();
+            object
+        };
+        let mut data = of(step.change().value.as_ref(), step.change().version);
+        data["key"] = str::from_utf8(&step.change().key).unwrap().into();
+        if let Some(Record { current, .. }) = step.previous().filter(|_| with_previous) {
+            data["previous"] = of(Some(&current.value), current.version);
+        }
+        data
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig::with_cases(64))]
+        #![proptest_config(ProptestConfig::with_cases(48))]
         #[test]
-        fn each_matching_change_is_encoded_exactly_once(
-            all in proptest::collection::vec(("[ab]{1,2}", proptest::option::of(value())), 1..12),
-            from in 0u64..12,
-            shared: bool,
+        fn each_matching_change_is_encoded_once_and_only_the_last_of_a_version_has_an_id(
+            txns in proptest::collection::vec(proptest::collection::btree_map("[ab]{1,2}", proptest::option::of(value()), 1..4), 1..8),
+            from in 0u64..4,
+            (shared, previous) in any::<(bool, bool)>(),
         ) {
-            let (changes, prefix) = (changes_of(&all), Bytes::from_static(b"a"));
-            let through = changes.latest() - changes.latest().min(1);
+            let (state, filter) = (state_after(&txns), Filter { prefix: Bytes::from_static(b"a"), previous });
+            let changes = state.store().changes();
+            let through = changes.latest().saturating_sub(1);
             let (mut pages, mut at, mut parser) = (Pages::default(), Cursor::after(from.min(through)), Parser::new(1 << 20));
             let mut received = Vec::new();
             while at.after < through {
-                let page = pages.next(&changes, through, &prefix, at, shared).unwrap();
+                let page = pages.next(changes, through, &filter, at, shared).unwrap();
                 prop_assert!(page.bytes.len() <= WATCH_PAGE_BYTES && at < page.end);
                 at = page.end;
                 parser.push(&page.bytes);
                 while let Some(message) = parser.next_message().unwrap() {
-                    received.push((message.id.unwrap(), message.data));
+                    received.push((message.id, serde_json::from_str::<Value>(&message.data).unwrap()));
                 }
             }
-            let expected: Vec<_> = (1u64..)
-                .zip(&all)
-                .filter(|(version, (key, _))| *version > from && *version <= through && key.starts_with('a'))
-                .map(|(version, (key, value))| {
-                    let data = Data { key: key.into(), value: value.as_ref().map(Cow::from), version };
-                    (version, serde_json::to_string(&data).unwrap())
-                })
-                .collect();
-            prop_assert_eq!(received, expected);
+            let is_wanted = |step: &&Step| step.change().version <= through && step.change().key.starts_with(b"a");
+            let steps: Vec<_> = changes.steps_after(from).unwrap().filter(is_wanted).collect();
+            let expected = steps.iter().enumerate().map(|(place, step)| {
+                let version = step.change().version;
+                let is_last = steps.get(place + 1).is_none_or(|next| next.change().version > version);
+                (is_last.then_some(version), expected_data(step, previous))
+            });
+            prop_assert_eq!(received, expected.collect::<Vec<_>>());
         }
     }
 
     #[test]
     fn watchers_share_cache_even_if_start_versions_differ() {
-        let all: Vec<_> = (0..1000).map(|number| (format!("k{number}"), Some("v".to_owned()))).collect();
-        let (changes, prefix, mut pages) = (changes_of(&all), Bytes::new(), Pages::default());
+        let all: Vec<_> = (0..1000).map(|number| [(format!("k{number}"), Some(vec![b'v']))].into()).collect();
+        let (changes, mut pages) = (state_after(&all).store().changes().clone(), Pages::default());
+        let prefix = Filter { prefix: Bytes::new(), previous: false };
         let mut places_from = |after| {
             let (mut at, mut places) = (Cursor::after(after), Vec::new());
             while at.after < 1000 {

@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use hyper::body::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::dispatcher::{self, Order, Watcher};
-use super::pages::Cursor;
+use super::pages::{Cursor, Filter};
 use crate::http::events;
 use crate::http::hangup::{StreamSlot, TimeSpent};
 use crate::http::reply::{Refusal, Reply};
@@ -64,16 +63,16 @@ impl Watchers {
         let _ = self.orders.send(Order::EndAll(why)).await; // fails if the streams have ended already
     }
 
-    /// Returns a response that streams changes to keys with `prefix`, starting after version `after`.
+    /// Returns a response that streams the changes that pass `filter`, starting after version `after`.
     pub(in crate::http) async fn subscribe(
         &self,
-        prefix: Bytes,
+        filter: Filter,
         after: u64,
         slot: OwnedSemaphorePermit,
     ) -> Result<Reply, Refusal> {
         let (parts, body) = mpsc::channel(1);
         let cut = CancellationToken::new();
-        let watcher = Watcher { prefix, cursor: Cursor::after(after), parts, abort: cut.clone() };
+        let watcher = Watcher { filter, cursor: Cursor::after(after), parts, abort: cut.clone() };
         self.orders.send(Order::Join(watcher)).await.map_err(|_| Stopped)?;
         Ok(events::reply(body, StreamSlot::new(cut, self.time_spent.clone(), slot)))
     }

@@ -1,8 +1,10 @@
 //! Converts the Raft machine's errors into HTTP error responses.
 
 use hyper::StatusCode;
+use serde_json::json;
 
 use crate::http::reply::Refusal;
+use netbelt_protocols::kv::request::{Rejection, Reply};
 use netbelt_protocols::raft;
 use netbelt_protocols::replicated::{Answer, RequestError};
 
@@ -22,6 +24,47 @@ impl From<RequestError> for Refusal {
             RequestError::Refused(why) => admin_error(why),
         }
     }
+}
+
+pub(in crate::http) trait Accepted: Sized {
+    /// Turns a rejection into its error response.
+    fn accepted(self) -> Result<Self, Refusal>;
+}
+
+impl Accepted for Reply {
+    fn accepted(self) -> Result<Self, Refusal> {
+        if let Self::Rejected { version, oldest, why } = self { Err(rejection(why, oldest, version)) } else { Ok(self) }
+    }
+}
+
+/// `oldest` and `latest` are the versions that can be read.
+pub(super) fn rejection(why: Rejection, oldest: u64, latest: u64) -> Refusal {
+    let (status, code) = match why {
+        Rejection::Compacted => {
+            let error = format!("{why}: the oldest is {oldest}. Read again without a version");
+            return Refusal::with_body(
+                StatusCode::GONE,
+                &json!({ "error": error, "code": "compacted", "oldest": oldest }),
+            );
+        }
+        Rejection::Future => {
+            let error = format!("{why}: the latest is {latest}");
+            return Refusal::with_body(
+                StatusCode::BAD_REQUEST,
+                &json!({ "error": error, "code": "future", "version": latest }),
+            );
+        }
+        Rejection::KeySize => (StatusCode::BAD_REQUEST, "bad_key"),
+        Rejection::ValueSize | Rejection::RequestSize => (StatusCode::PAYLOAD_TOO_LARGE, "too_large"),
+        Rejection::TooManyOperations => (StatusCode::BAD_REQUEST, "too_many_operations"),
+        Rejection::DuplicateKey => (StatusCode::BAD_REQUEST, "duplicate_key"),
+        Rejection::TtlRange => (StatusCode::BAD_REQUEST, "bad_ttl"),
+        Rejection::NoLease => (StatusCode::NOT_FOUND, "no_lease"),
+        Rejection::LeaseExists => (StatusCode::CONFLICT, "lease_exists"),
+        Rejection::NoKey => (StatusCode::NOT_FOUND, "no_key"),
+        Rejection::NotSwitched => (StatusCode::SERVICE_UNAVAILABLE, "not_switched"),
+    };
+    Refusal::with_code(status, code, &why.to_string())
 }
 
 /// Converts a rejected membership change or leadership transfer into an error response.

@@ -4,7 +4,9 @@ use serde::Serialize;
 
 use super::members_table::Members;
 use crate::http::upgrade::Version;
+use crate::net::identity::data_dir::{FORMAT, STORE_FORMAT};
 use crate::net::identity::random_id::MemberAddr;
+use netbelt_protocols::kv::State;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft;
 use netbelt_protocols::replicated::{Application, Replicated};
@@ -33,10 +35,15 @@ impl Member {
     }
 }
 
+pub(super) fn data_format(machine: &Replicated<impl Application>) -> u32 {
+    if machine.application().as_store().is_some_and(State::is_switched) { STORE_FORMAT } else { FORMAT }
+}
+
 /// Returns one row for each member of the cluster. `own_addr` is this node's listening address.
 pub(super) fn rows(machine: &Replicated<impl Application>, members: &Members, own_addr: &str) -> Vec<Member> {
     let raft = machine.raft();
     let links = members.links().states();
+    let has_switched = data_format(machine) == STORE_FORMAT;
     let mut versions = members.versions();
     let row = |(id, member): (&NodeId, &raft::Member)| {
         let link = links.get(id);
@@ -45,13 +52,17 @@ pub(super) fn rows(machine: &Replicated<impl Application>, members: &Members, ow
             None if *id == members.id() => members.own_addr(own_addr),
             None => MemberAddr::of(&member.addr).addr,
         };
+        let version = if *id == members.id() { Some(Version::own()) } else { versions.remove(id) };
         Member {
             id: id.as_str().to_owned(),
             addr,
             voter: member.voter,
             connected: (*id != members.id()).then(|| link.is_some_and(|link| link.is_up)),
             match_index: raft.progress().and_then(|progress| progress.get(id)).map(|progress| progress.match_index.0),
-            version: if *id == members.id() { Some(Version::own()) } else { versions.remove(id) },
+            version: version.map(|version| Version {
+                data_format: if has_switched { STORE_FORMAT } else { version.data_format },
+                ..version
+            }),
         }
     };
     raft.configuration().members().iter().map(row).collect()

@@ -45,10 +45,10 @@ struct View {
     leaving: BTreeMap<NodeId, String>,
     /// The netbelt version of each peer that has reported one.
     versions: BTreeMap<NodeId, Version>,
-    /// Whether a peer can apply a skip of versions, for each peer that has answered since this node started.
-    can_skip: BTreeMap<NodeId, bool>,
-    /// True once the log has held a skip of versions.
-    has_skip: bool,
+    /// Whether a peer can apply data format 3, for each peer that has answered since this node started.
+    can_switch: BTreeMap<NodeId, bool>,
+    /// True once the log has held the switch to that format.
+    has_switch: bool,
 }
 
 impl Members {
@@ -68,8 +68,8 @@ impl Members {
             addrs: PeerAddrs::given(given),
             leaving: BTreeMap::new(),
             versions: BTreeMap::new(),
-            can_skip: BTreeMap::new(),
-            has_skip: false,
+            can_switch: BTreeMap::new(),
+            has_switch: false,
         });
         let (service, keyring) = (None, Keyring::share_installed());
         let members =
@@ -95,7 +95,7 @@ impl Members {
             view.leaving.extend(before.into_iter().filter(|(id, _)| is_removed(id)));
             view.leaving.retain(|id, _| !configuration.contains(*id));
             view.versions.retain(|id, _| !is_removed(id));
-            view.can_skip.retain(|id, _| !is_removed(id));
+            view.can_switch.retain(|id, _| !is_removed(id));
             let has_moved = |id: &NodeId| {
                 addr(&view.configuration, id).is_some_and(|before| addr(&configuration, id) != Some(before))
             };
@@ -168,26 +168,26 @@ impl Members {
         self.view.borrow().versions.clone()
     }
 
-    pub(super) fn record_skip_support(&self, id: NodeId, can_skip: bool) {
+    pub(super) fn record_switch_support(&self, id: NodeId, can_switch: bool) {
         self.view.send_if_modified(|view| {
-            view.can_skip.insert(id, can_skip);
+            view.can_switch.insert(id, can_switch);
             false // no task waits for this change
         });
     }
 
-    /// Returns for each other member whether it can apply a skip of versions, or `None` if that is unknown.
-    pub(super) fn skip_support(&self) -> Vec<(NodeId, Option<bool>)> {
+    /// Returns for each other member whether it can apply data format 3, or `None` if that is unknown.
+    pub(super) fn switch_support(&self) -> Vec<(NodeId, Option<bool>)> {
         let view = self.view.borrow();
         let others = view.configuration.members().keys().filter(|id| **id != self.id);
-        others.map(|id| (*id, view.can_skip.get(id).copied())).collect()
+        others.map(|id| (*id, view.can_switch.get(id).copied())).collect()
     }
 
-    pub(super) fn require_skip_support(&self) {
-        self.view.send_modify(|view| view.has_skip = true);
+    pub(super) fn exclude_older_nodes(&self) {
+        self.view.send_modify(|view| view.has_switch = true);
     }
 
-    pub(super) fn requires_skip_support(&self) -> bool {
-        self.view.borrow().has_skip
+    pub(super) fn excludes_older_nodes(&self) -> bool {
+        self.view.borrow().has_switch
     }
 
     /// Maintains a link to every member whose address is known. Never returns.

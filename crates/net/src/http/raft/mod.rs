@@ -2,10 +2,8 @@
 //!
 //! | request | response |
 //! |---|---|
-//! | `POST /kv` `{"key","value","if_value"?}` | `{"key","value","version"}` |
-//! | `GET /kv/KEY` | `{"key","value","version"}`, or 404 |
-//! | `DELETE /kv/KEY` | `{"key","deleted"}` |
-//! | `GET /kv?prefix=&after=&limit=` | `{"items":[{"key","value","version"}],"more","next"}` |
+//! | `/kv`, `/txn` | see `keys` |
+//! | `/leases` | see `leases` |
 //! | `/members`, `/leader` | see `members` |
 //! | `POST /snapshot` | writes a snapshot into this node's log and discards the entries that it replaces: `{"snapshotIndex"}` |
 //! | `GET /snapshot` | a backup, see [`backup`] |
@@ -29,6 +27,7 @@ mod answers;
 pub mod backup;
 mod events;
 mod keys;
+mod leases;
 mod member_rows;
 mod members;
 mod members_table;
@@ -39,6 +38,7 @@ mod service;
 mod status;
 mod store;
 mod subscribers;
+mod switch;
 #[cfg(test)]
 mod tests;
 mod versions;
@@ -51,5 +51,5 @@ pub use routes::Api;
 pub(crate) use service::ServiceApi;
 pub use status::NodeInfo;
 pub(crate) use status::usage;
-pub(super) use store::StoreApi;
+pub(super) use store::{Call, StoreApi};
 pub use subscribers::Subscribers;

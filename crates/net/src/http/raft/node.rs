@@ -59,6 +59,7 @@ impl<A: Application> RaftApi<A> {
         timeout: Duration,
     ) -> Result<Result<T, RequestError>, Refusal> {
         let side_effect = match ask {
+            Ask::Write(ref request) if request.is_read() => SideEffect::ReadOnly,
             Ask::Write(_) | Ask::Administer(_) => SideEffect::StateChange,
             Ask::Snapshot => SideEffect::DiskWrite,
             Ask::Read(_)

@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 
 use super::members_table::Members;
 use crate::http::handshake::{self, Handshake};
-use crate::http::hello::{SKIPS, hello_in};
+use crate::http::hello::{hello_in, supports_switch};
 use crate::http::peers::{self, Call, Verdict};
 use crate::http::quota::Quota;
 use crate::http::reply::{Reply, error};
@@ -62,14 +62,14 @@ impl Call for RaftCall<'_> {
         let members = &self.from.members;
         let verdict = self.handshake.judge(status, headers, members.member_addr(self.to).as_ref());
         // While a cluster is founded, its nodes identify themselves in responses that open no link.
-        let can_skip = headers.contains_key(SKIPS);
+        let is_current = supports_switch(headers);
         if matches!(verdict, Verdict::Accept | Verdict::Skip) {
-            members.record_skip_support(self.to, can_skip);
+            members.record_switch_support(self.to, is_current);
         }
         if verdict == Verdict::Accept {
             members.record_version(self.to, Version::in_headers(headers));
-            if !can_skip && members.requires_skip_support() {
-                return Verdict::Reject("its netbelt is too old for the log of this restored cluster: upgrade it");
+            if !is_current && members.excludes_older_nodes() {
+                return Verdict::Reject("its netbelt is too old for the log of this cluster: upgrade it");
             }
         }
         verdict

@@ -13,7 +13,7 @@ use super::node::RaftApi;
 use super::status::NodeInfo;
 use super::store::StoreApi;
 use super::subscribers::Subscribers;
-use super::{backup, keys, members, versions, watch};
+use super::{backup, keys, leases, members, switch, versions, watch};
 use crate::http::machine::Halted;
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::Parameters;
@@ -43,9 +43,8 @@ impl Api {
     }
 
     pub(crate) fn of_store(node: Arc<RaftApi<KeyValue>>, subscribers: &Subscribers) -> Self {
+        tokio::spawn(subscribers.shutdown.clone().run_until_cancelled_owned(switch::run(Arc::clone(&node))));
         let store = Arc::new(StoreApi::new(node, subscribers));
-        let exclude = versions::exclude_older_nodes(store.machine.handle.clone(), Arc::clone(&store.info.members));
-        tokio::spawn(subscribers.shutdown.clone().run_until_cancelled_owned(exclude));
         tokio::spawn(subscribers.shutdown.clone().run_until_cancelled_owned(watch::supervise(Arc::clone(&store))));
         Self(store)
     }
@@ -102,6 +101,10 @@ async fn route_store(node: &Arc<StoreApi>, request: Request<Incoming>) -> Result
         (&Method::POST, "/kv") => keys::set(node, request).await,
         (&Method::GET, "/kv") => keys::list(node, &request).await,
         (&Method::DELETE, path) if let Some(key) = path.strip_prefix("/kv/") => keys::delete(node, &request, key).await,
+        (&Method::DELETE, "/kv") if uri.query().is_some() => keys::delete_prefix(node, &request).await,
+        (&Method::POST, "/txn") => keys::transaction(node, request).await,
+        (_, "/txn") => Err(Refusal::method("POST", "POST /txn {\"if\",\"then\",\"else\"} runs a transaction")),
+        (_, path) if leases::handles_path(path) => leases::route(node, &method, request).await,
         (&Method::GET, "/snapshot") => backup::start(node, &request).await,
         (&Method::GET, "/watch") => watch::start(node, &request).await,
         (&Method::POST, "/version") => versions::skip(node, request).await,

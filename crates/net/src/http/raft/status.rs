@@ -7,7 +7,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 use serde::Serialize;
 
-use super::member_rows::{Member, rows};
+use super::member_rows::{Member, data_format, rows};
 use super::members_table::Members;
 use crate::http::leadership::{NO_LEADER, health_code};
 use crate::http::metrics::{self, NodeMetrics, gauge};
@@ -123,7 +123,7 @@ impl NodeInfo {
         Status {
             node_id: name(self.id),
             netbelt: data_dir::VERSION,
-            data_format: data_dir::FORMAT,
+            data_format: data_format(machine),
             protocol: PROTOCOL,
             state,
             term: raft.hard_state().current_term.0,
@@ -299,6 +299,8 @@ fn collect_metrics(info: &NodeInfo, machine: &Replicated<impl Application>) -> N
             ("members", "Members of the cluster", gauge(raft.configuration().members().len() as u64)),
             ("reserve_bytes", "Space that is reserved for a full disk", gauge(info.reserve.bytes())),
             ("keys", "Keys in the store", of_store(|state| state.store().len())),
+            ("leases", "Leases in the store", of_store(|state| state.store().leases().count())),
+            ("history_bytes", "Memory of the history", of_store(|state| state.store().changes().memory() as usize)),
             ("requests_in_hand", "Requests in progress", gauge(machine.requests_in_hand() as u64)),
             ("links_up", "Peers this node is connected to", gauge(links_up as u64)),
             ("warnings", "Warnings in /status", gauge(info.warnings(machine).len() as u64)),

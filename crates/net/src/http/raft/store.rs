@@ -5,13 +5,20 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use netbelt_protocols::kv::EncodedRequest;
+use hyper::HeaderMap;
+use netbelt_protocols::defaults::MAX_LIST_LIMIT;
+use netbelt_protocols::kv::request::{Rejection, Reply, Request};
+use netbelt_protocols::kv::txn::{Delete, Get, Op, Span, Txn};
+use netbelt_protocols::kv::{EncodedRequest, SessionId};
 use netbelt_protocols::replicated::{Answer, Ask, KeyValue, Query, RaftKv, RequestError};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::answers::unwrap_answer;
 use super::node::{RaftApi, is_stale};
 use super::subscribers::Subscribers;
+use super::switch;
+use crate::http::kv::items::session_refusal;
+use crate::http::kv::keys::session_of;
 use crate::http::kv::watchers::Watchers;
 use crate::http::reply::Refusal;
 use crate::http::request::Parameters;
@@ -32,6 +39,7 @@ pub(in crate::http) struct StoreApi {
     /// True while the node ends its watches, because it receives no changes.
     pub(in crate::http) is_cut_off: AtomicBool,
     pub(super) backups: Arc<Semaphore>,
+    wide_requests: Semaphore,
 }
 
 impl Deref for StoreApi {
@@ -51,11 +59,12 @@ impl StoreApi {
             watchers,
             is_cut_off: AtomicBool::new(false),
             backups: Arc::new(Semaphore::new(Budget::of_process().backups())),
+            wide_requests: Semaphore::new(Budget::of_process().wide_requests()),
         }
     }
 
     /// Returns the response to a `write` that the machine has rejected as overloaded, which is also how a leader reports a full store.
-    pub(super) async fn explain_rejection(&self, write: EncodedRequest) -> Refusal {
+    async fn explain_rejection(&self, write: EncodedRequest) -> Refusal {
         let if_full = async || {
             let (info, write) = (self.info.clone(), write.clone());
             let check = self.machine.inspect(move |machine| {
@@ -72,31 +81,103 @@ impl StoreApi {
         usage.map_or_else(Refusal::overloaded, |usage| usage.refusal())
     }
 
-    /// Runs `query` with the `consistency` and `timeout` from `parameters`.
-    pub(super) async fn read<T: TryFrom<Answer>>(
-        &self,
-        query: Query,
-        parameters: &Parameters<'_>,
-    ) -> Result<Result<T, RequestError>, Refusal> {
-        let ask = if is_stale(parameters)? {
-            // A stale read may miss the latest writes, but must not return data that is not on disk yet. Respond at once if the result
-            // depends only on durable data. Otherwise the read has to wait for fsync.
-            let (announced, read) = (self.watchers.published_version(), query.clone());
-            let durable = self.machine.inspect(move |machine| {
-                // A node can have data but no cluster id, because the first write can be applied before the id is assigned.
-                let state = machine.state();
-                let has_data =
-                    state.cluster().is_some() || state.store().version() > 0 || matches!(read, Query::Version);
-                has_data.then(|| machine.read_durable(&read, announced))
-            });
-            if let Some(answer) = durable.await?.ok_or_else(no_data_error)? {
-                self.info.stale_reads.inc();
-                return Ok(Ok(unwrap_answer(answer)));
-            }
-            Ask::ReadStale(query)
-        } else {
-            Ask::Read(query)
+    /// Returns the version of the store, after all writes that were acknowledged before the call.
+    pub(super) async fn latest_version(&self, timeout: Duration) -> Result<u64, Refusal> {
+        Ok(self.request(Ask::Read(Query::Version), timeout).await??)
+    }
+
+    /// Passes `request` to the store. Waits for the switch if the request needs it.
+    pub(in crate::http) async fn execute(&self, request: Request, call: Call) -> Result<Reply, Refusal> {
+        let encoded = match request.encode(call.session.as_ref(), call.stale) {
+            Ok(encoded) => encoded,
+            Err(why) => return Ok(Reply::Rejected { version: self.watchers.published_version(), oldest: 0, why }),
         };
-        self.request(ask, parameters.timeout()?).await
+        let _turn = if is_wide(&request) { Some(Box::pin(self.wait_for_turn(call.timeout)).await?) } else { None };
+        if call.stale && encoded.is_read() {
+            if let Some(reply) = self.read_durable(request).await? {
+                return Ok(reply);
+            }
+        } else {
+            drop(request);
+        }
+        loop {
+            let answer = self.send(encoded.clone(), call.timeout).await?;
+            match Reply::from_answer(answer) {
+                Ok(Reply::Rejected { why: Rejection::NotSwitched, .. }) => {
+                    Box::pin(switch::wait(self, call.timeout)).await?
+                }
+                Ok(reply) => return Ok(reply),
+                Err(answer) => return Err(session_refusal(&unwrap_answer(answer))),
+            }
+        }
+    }
+
+    pub(super) async fn send(&self, request: EncodedRequest, timeout: Duration) -> Result<Answer, Refusal> {
+        match self.request(Ask::Write(request.clone()), timeout).await? {
+            Err(RequestError::Overloaded) if !request.is_read() => Err(Box::pin(self.explain_rejection(request)).await),
+            result => Ok(result?),
+        }
+    }
+
+    async fn wait_for_turn(&self, timeout: Duration) -> Result<SemaphorePermit<'_>, Refusal> {
+        let turn = tokio::time::timeout(timeout, self.wide_requests.acquire()).await;
+        turn.ok().and_then(Result::ok).ok_or_else(Refusal::overloaded)
+    }
+
+    /// Reads at the latest version that is on this node's disk, without waiting for the disk. Returns `None` if that is impossible.
+    async fn read_durable(&self, request: Request) -> Result<Option<Reply>, Refusal> {
+        let published = self.watchers.published_version();
+        let read = self.machine.inspect(move |machine| {
+            // A node can have data but no cluster id, because the first write can be applied before the id is assigned.
+            let state = machine.state();
+            let has_data = state.cluster().is_some() || state.store().version() > 0;
+            has_data.then(|| if let Request::Txn(txn) = &request { state.read_at(txn, published) } else { None })
+        });
+        let reply = read.await?.ok_or_else(no_data_error)?;
+        self.info.stale_reads.inc_by(reply.is_some().into());
+        Ok(reply)
+    }
+}
+
+/// How a request is passed to the store.
+#[derive(Clone, Debug)]
+pub(in crate::http) struct Call {
+    pub(in crate::http) session: Option<SessionId>,
+    pub(in crate::http) timeout: Duration,
+    /// Applies to reads.
+    pub(in crate::http) stale: bool,
+}
+
+impl Call {
+    pub(in crate::http) const fn within(timeout: Duration) -> Self {
+        Self { session: None, timeout, stale: false }
+    }
+
+    pub(super) fn of(parameters: &Parameters<'_>, headers: &HeaderMap) -> Result<Self, Refusal> {
+        Ok(Self { session: session_of(headers)?, stale: is_stale(parameters)?, ..Self::within(parameters.timeout()?) })
+    }
+}
+
+/// Returns true if the reply can have more items than a page of a listing.
+fn is_wide(request: &Request) -> bool {
+    fn most_items(txn: &Txn) -> u64 {
+        let of_op = |op: &Op| match op {
+            Op::Get(Get { span: Span::Key(_), .. }) | Op::Delete(Delete { span: Span::Key(_), .. }) | Op::Put(_) => 1,
+            Op::Get(get) => get.limit,
+            Op::Delete(delete) => {
+                if delete.previous {
+                    u64::MAX
+                } else {
+                    0
+                }
+            }
+            Op::Txn(txn) => most_items(txn),
+        };
+        txn.success.iter().chain(&txn.failure).map(of_op).fold(0, u64::saturating_add)
+    }
+    match request {
+        Request::Txn(txn) => most_items(txn) > MAX_LIST_LIMIT as u64,
+        Request::Leases { limit, .. } => *limit > MAX_LIST_LIMIT as u64 + 1,
+        _ => matches!(request, Request::Lease { with_keys: true, .. }),
     }
 }

@@ -19,6 +19,8 @@
 //! before the request. Versions are the same on all nodes, so a client can resume on any node after the last id that it received. If only
 //! keys outside `prefix` change, the node sends ids without an event, which advance the client's position.
 //!
+//! Only the last event of a version has an id, so a client never resumes in the middle of a transaction.
+//!
 //! A node keeps only the latest changes. If a client requests older changes or falls too far behind, the stream ends with `event: gone` and
 //! `{"error","oldest"}`, followed by `id: gone`. The client must then read the keys again and start a new watch. A browser reconnects
 //! automatically with the id `gone`, so the node responds with 204 to stop the browser. A client that falls behind in the middle of a large
@@ -39,11 +41,11 @@ use hyper::body::{Bytes, Incoming};
 
 use super::store::StoreApi;
 use crate::http::events;
+use crate::http::kv::pages::Filter;
 use crate::http::monitor::HEALTHY;
 use crate::http::reply::{Refusal, Reply, no_content};
 use crate::http::request::Parameters;
 use crate::net::driver::Stopped;
-use netbelt_protocols::replicated::Query;
 
 /// A node ends its watches after this many of its longest election timeouts without access to changes. An election needs one or two.
 const CUT_OFF_TIMEOUTS: u32 = 3;
@@ -81,7 +83,10 @@ async fn why_cut_off(node: &StoreApi) -> Result<Option<String>, Stopped> {
 
 /// Handles `GET /watch`.
 pub(super) async fn start(node: &StoreApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
-    let parameters = Parameters::parse(request.uri().query(), &["prefix", "after", "timeout"])?;
+    let parameters =
+        Parameters::parse_binary(request.uri().query(), &["prefix", "after", "previous", "timeout"], &["prefix"])?;
+    let previous = parameters.get("previous").map_or(Ok(false), str::parse);
+    let previous = previous.map_err(|_| Refusal::bad_request("previous is true or false"))?;
     let slot = node.watchers.reserve_slot()?;
     if events::is_reconnect_after_gone(request.headers()) {
         return Ok(no_content());
@@ -95,18 +100,18 @@ pub(super) async fn start(node: &StoreApi, request: &Request<Incoming>) -> Resul
     }
     let after = match after {
         Some(version) => version,
-        None => node.read(Query::Version, &parameters).await??,
+        None => node.latest_version(parameters.timeout()?).await?,
     };
     // Reject a start version that does not exist yet, because the client would miss all changes up to that version. A client can have such
     // a version from another cluster, or from the time before this cluster was restored from a backup.
     if after > node.watchers.published_version() {
-        let latest: u64 = node.read(Query::Version, &parameters).await??;
+        let latest = node.latest_version(parameters.timeout()?).await?;
         if after > latest {
-            return Err(Refusal::bad_request(&format!(
-                "version {after} does not exist yet; the latest is {latest}. List the keys, then watch again"
-            )));
+            let why =
+                format!("version {after} does not exist yet; the latest is {latest}. List the keys, then watch again");
+            return Err(Refusal::with_code(hyper::StatusCode::BAD_REQUEST, "future", &why));
         }
     }
-    let prefix = Bytes::from(parameters.get("prefix").unwrap_or_default().to_owned());
-    node.watchers.subscribe(prefix, after, slot).await
+    let prefix = Bytes::copy_from_slice(parameters.bytes("prefix").unwrap_or_default());
+    node.watchers.subscribe(Filter { prefix, previous }, after, slot).await
 }

@@ -1,5 +1,6 @@
 //! Background tasks of a Raft node: connecting to the other members, joining a cluster and storing the cluster ID.
 
+use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -9,8 +10,10 @@ use serde_json::{Value, json};
 
 use super::config::Notice;
 use crate::http::client::Client;
+use crate::http::hello::APPLIES;
 use crate::http::raft::{self, Dialler, Members};
 use crate::net::driver::{Handle, Stopped};
+use crate::net::identity::data_dir::{self, STORE_FORMAT};
 use crate::net::identity::random_id::RandomId;
 use crate::net::link::{self, Outbox};
 use crate::node::site::{SettingNames, Tasks};
@@ -56,6 +59,16 @@ pub(super) async fn learn_cluster(node: Handle<Replicated<impl Application>>, me
     let Ok(cluster) = node.until(|machine| machine.application().cluster()).await else { return };
     if let Err(error) = members.known_peers().set_cluster(RandomId(cluster)) {
         tracing::error!("{error}");
+    }
+}
+
+/// Marks the data directory once the store has switched. Until then, the previous release can still open it.
+pub(super) async fn record_switch(node: Handle<Replicated<impl Application>>, dir: PathBuf) {
+    let switched = node.until(|machine| machine.application().as_store()?.is_switched().then_some(()));
+    if switched.await.is_ok()
+        && let Err(error) = data_dir::mark_switched(&dir)
+    {
+        tracing::warn!("{error}"); // an older netbelt still rejects the log, and the next start tries again
     }
 }
 
@@ -144,7 +157,13 @@ impl Joiner {
         }
         // Wait slightly longer than the remote node's own timeout, so that its error response can arrive.
         let answer = client
-            .ask(Method::POST, "/members", Bytes::from(body.to_string()), &[], REQUEST_TIMEOUT + JOIN_PAUSE)
+            .ask(
+                Method::POST,
+                "/members",
+                Bytes::from(body.to_string()),
+                &[(APPLIES, STORE_FORMAT.to_string())],
+                REQUEST_TIMEOUT + JOIN_PAUSE,
+            )
             .await?;
         let json: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
         if !answer.status.is_success() {

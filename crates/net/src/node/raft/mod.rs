@@ -59,6 +59,7 @@ pub(crate) fn start<A: Application, H: AsyncHandler>(
     machine.set_limits(Budget::of_process().limits(u64::MAX));
     let quota = service.is_none().then(|| Arc::new(Quota::open(site.id, config.max_data, dir.path())));
     let reserve = reserve(&mut log, machine.application().snapshot_bytes());
+    let path = quota.as_ref().map(|_| dir.path().to_owned());
     let (writer, disk) = start_writer(log, Some(&known), RECORDS, (dir, released))?;
     let (links, subscribers, halted, tasks) =
         (Links::default(), Subscribers::default(), Halted::default(), site.tasks());
@@ -97,6 +98,9 @@ pub(crate) fn start<A: Application, H: AsyncHandler>(
     tasks.spawn(warn_if_unreachable(config.place.clone(), config.peers.into_values().collect()));
     tasks.spawn(membership::begin(handle.clone(), Arc::clone(&members)));
     tasks.spawn(membership::learn_cluster(handle.clone(), Arc::clone(&members)));
+    if let Some(path) = path {
+        tasks.spawn(membership::record_switch(handle.clone(), path));
+    }
     let dialler = Dialler { id: site.id, place: config.place, members };
     tasks.spawn(membership::follow(dialler.clone(), tasks.clone()));
     let api = Arc::new(RaftApi::new(handle.clone(), info, &subscribers, first_request(), halted.clone()));

@@ -12,8 +12,10 @@ use crate::net::identity::files::{DataDirError, IDENTITY, VERSION, io_error, rea
 use crate::net::identity::random_id::RandomId;
 use crate::net::private;
 
-/// The newest format of a data directory that this netbelt knows.
+/// The format of a new data directory.
 pub const FORMAT: u32 = 2;
+/// The format of a raft-node's directory once its store has switched.
+pub(crate) const STORE_FORMAT: u32 = 3;
 
 /// The file that a process locks while it uses the directory.
 pub(super) const LOCK: &str = "LOCK";
@@ -58,7 +60,11 @@ impl FileId {
 impl Identity {
     /// Reads the identity file in the directory `path`. Returns `None` if the file is missing.
     pub(super) fn read(path: &Path) -> Result<Option<Self>, DataDirError> {
-        read_json(&path.join(IDENTITY), FORMAT).map_err(|error| match error {
+        let known = match read_json::<Self>(&path.join(IDENTITY), STORE_FORMAT) {
+            Ok(Some(identity)) if identity.tool != "raft-node" => FORMAT,
+            Ok(_) | Err(_) => STORE_FORMAT,
+        };
+        read_json(&path.join(IDENTITY), known).map_err(|error| match error {
             DataDirError::Newer { format, known, .. } => DataDirError::Newer { path: path.to_owned(), format, known },
             error => error,
         })
@@ -73,12 +79,12 @@ impl Identity {
 
     /// Returns true if the stored format, protocol or netbelt version differs from the current one.
     pub(super) fn is_of_another_version(&self, protocol: u32) -> bool {
-        (self.format, self.protocol, self.netbelt.as_str()) != (FORMAT, protocol, VERSION)
+        self.format < FORMAT || (self.protocol, self.netbelt.as_str()) != (protocol, VERSION)
     }
 
     /// Sets the format, protocol and netbelt version to the current values.
     pub(super) fn stamp(&mut self, protocol: u32) {
-        (self.format, self.protocol, self.netbelt) = (FORMAT, protocol, VERSION.to_owned());
+        (self.format, self.protocol, self.netbelt) = (self.format.max(FORMAT), protocol, VERSION.to_owned());
     }
 
     /// Checks that the directory belongs to the program `tool` and to the node named `id`.
