@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `/kv`, `/txn` | see `keys` |
 //! | `/leases` | see `leases` |
+//! | `/locks/NAME` | see `locks` |
 //! | `/members`, `/leader` | see `members` |
 //! | `POST /snapshot` | writes a snapshot into this node's log and discards the entries that it replaces: `{"snapshotIndex"}` |
 //! | `GET /snapshot` | a backup, see [`backup`] |
@@ -28,6 +29,7 @@ pub mod backup;
 mod events;
 mod keys;
 mod leases;
+pub(super) mod locks;
 mod member_rows;
 mod members;
 mod members_table;

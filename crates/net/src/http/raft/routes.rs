@@ -13,7 +13,7 @@ use super::node::RaftApi;
 use super::status::NodeInfo;
 use super::store::StoreApi;
 use super::subscribers::Subscribers;
-use super::{backup, keys, leases, members, switch, versions, watch};
+use super::{backup, keys, leases, locks, members, switch, versions, watch};
 use crate::http::machine::Halted;
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::Parameters;
@@ -105,6 +105,7 @@ async fn route_store(node: &Arc<StoreApi>, request: Request<Incoming>) -> Result
         (&Method::POST, "/txn") => keys::transaction(node, request).await,
         (_, "/txn") => Err(Refusal::method("POST", "POST /txn {\"if\",\"then\",\"else\"} runs a transaction")),
         (_, path) if leases::handles_path(path) => leases::route(node, &method, request).await,
+        (_, path) if let Some(name) = path.strip_prefix("/locks/") => locks::route(node, &method, request, name).await,
         (&Method::GET, "/snapshot") => backup::start(node, &request).await,
         (&Method::GET, "/watch") => watch::start(node, &request).await,
         (&Method::POST, "/version") => versions::skip(node, request).await,

@@ -12,6 +12,7 @@ use netbelt_protocols::kv::txn::{Delete, Get, Op, Span, Txn};
 use netbelt_protocols::kv::{EncodedRequest, SessionId};
 use netbelt_protocols::replicated::{Answer, Ask, KeyValue, Query, RaftKv, RequestError};
 use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio_util::sync::CancellationToken;
 
 use super::answers::unwrap_answer;
 use super::node::{RaftApi, is_stale};
@@ -26,6 +27,8 @@ use crate::net::budget::Budget;
 
 /// How long the response to a rejected write can wait for the exact reason.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(500);
+/// Maximum number of requests that wait for locks at a node. Each costs two lookups per batch of changes.
+const MAX_LOCK_WAITERS: usize = 1000;
 
 /// Returns the error for reading the local store of a node that has never joined a cluster. An empty result would be misleading.
 pub(super) fn no_data_error() -> Refusal {
@@ -39,6 +42,8 @@ pub(in crate::http) struct StoreApi {
     /// True while the node ends its watches, because it receives no changes.
     pub(in crate::http) is_cut_off: AtomicBool,
     pub(super) backups: Arc<Semaphore>,
+    pub(super) lock_waiters: Semaphore,
+    pub(super) shutdown: CancellationToken,
     wide_requests: Semaphore,
 }
 
@@ -59,6 +64,8 @@ impl StoreApi {
             watchers,
             is_cut_off: AtomicBool::new(false),
             backups: Arc::new(Semaphore::new(Budget::of_process().backups())),
+            lock_waiters: Semaphore::new(MAX_LOCK_WAITERS),
+            shutdown: subscribers.shutdown.clone(),
             wide_requests: Semaphore::new(Budget::of_process().wide_requests()),
         }
     }
