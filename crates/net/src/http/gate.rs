@@ -76,7 +76,7 @@ fn precedes_login<B>(request: &Request<B>) -> bool {
     }
 }
 
-fn speaks_grpc<B>(request: &Request<B>) -> bool {
+pub(super) fn speaks_grpc<B>(request: &Request<B>) -> bool {
     request.version() == Version::HTTP_2 && is_grpc(request.headers())
 }
 

@@ -24,7 +24,8 @@
 //! | 8 | number of chunks |
 //! | 4 | CRC-32C of the checksums of all chunks, followed by the number of chunks |
 //!
-//! Numbers are big-endian.
+//! Numbers are big-endian. A backup from etcd's API continues with zeros up to a multiple of 512 bytes, and a SHA-256 that only etcd's
+//! clients check.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use thiserror::Error;
@@ -37,6 +38,13 @@ pub const MAGIC: [u8; 8] = *b"netbelt\x1a";
 pub const FORMAT: u8 = 1;
 
 const HEADER_BYTES: usize = 30;
+const ETCD_DIGEST_BYTES: usize = 32;
+
+/// Returns the number of zeros that follow a backup of `len` bytes in etcd's API.
+#[doc(hidden)]
+pub const fn etcd_padding(len: u64) -> usize {
+    (len.next_multiple_of(512) - len) as usize
+}
 
 /// Maximum length of a chunk. A chunk can exceed `CHUNK_BYTES` by one key-value pair, because pairs are never split.
 const MAX_CHUNK: usize = CHUNK_BYTES + MAX_KEY_BYTES + MAX_VALUE_BYTES + 1024;
@@ -147,7 +155,7 @@ impl Reader {
         match self.section {
             Section::Header => self.header(),
             Section::Chunks => self.chunk(),
-            Section::End if self.buffer.is_empty() => Ok(None),
+            Section::End if self.has_etcd_suffix_so_far() => Ok(None),
             Section::End => Err(BackupError::TooLong(self.offset)),
         }
     }
@@ -156,8 +164,14 @@ impl Reader {
     pub fn finish(&self) -> Result<(), BackupError> {
         match self.section {
             Section::Header | Section::Chunks => Err(BackupError::Truncated(self.offset + self.buffer.len() as u64)),
-            Section::End => Ok(()),
+            Section::End if [0, etcd_padding(self.offset) + ETCD_DIGEST_BYTES].contains(&self.buffer.len()) => Ok(()),
+            Section::End => Err(BackupError::TooLong(self.offset)),
         }
+    }
+
+    fn has_etcd_suffix_so_far(&self) -> bool {
+        let padding = etcd_padding(self.offset);
+        self.buffer.len() <= padding + ETCD_DIGEST_BYTES && self.buffer.iter().take(padding).all(|byte| *byte == 0)
     }
 
     fn header(&mut self) -> Result<Option<Part>, BackupError> {
@@ -276,6 +290,8 @@ mod tests {
             }
             let longer = [&file[..], &[0]].concat();
             prop_assert_eq!(read(&longer, longer.len()), Err(BackupError::TooLong(file.len() as u64)));
+            let from_etcd = [&file[..], &vec![0; etcd_padding(file.len() as u64)], &[7; ETCD_DIGEST_BYTES]].concat();
+            prop_assert_eq!(read(&from_etcd, 64), read(&file, 64));
         }
     }
 

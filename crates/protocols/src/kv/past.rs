@@ -75,6 +75,23 @@ impl<'a> Past<'a> {
     }
 }
 
+impl Store {
+    /// Passes the records of `span` at `version` to `take`, in the order of their keys. Returns false if the history lacks that version.
+    #[doc(hidden)]
+    pub fn visit_at(
+        &self,
+        span: &Span,
+        version: u64,
+        take: &mut dyn FnMut(&Bytes, &Record) -> ControlFlow<()>,
+    ) -> bool {
+        let exists = (self.changes.base_version()..=self.version()).contains(&version);
+        if exists {
+            Past::at_version(self, version).visit(span, false, take);
+        }
+        exists
+    }
+}
+
 fn holds(compare: &Compare, record: Option<&Record>) -> bool {
     let number = |field: fn(&Record) -> u64| record.map_or(0, field).cast_signed();
     let order = match &compare.target {

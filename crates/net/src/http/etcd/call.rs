@@ -27,6 +27,8 @@ const HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
 const GATEWAY_HAS_LEADER: HeaderName = HeaderName::from_static("grpc-metadata-hasleader");
 /// A response up to this size counts as a part of its stream.
 const SMALL_RESPONSE: usize = 1024;
+/// A larger response is encoded by another thread, so that it does not delay writes.
+const LARGE_RESPONSE: usize = 256 << 10;
 
 pub(super) struct Call {
     body: Incoming,
@@ -78,6 +80,10 @@ impl Call {
         self.is_read_only
     }
 
+    pub(super) fn share(&self) -> Arc<Share> {
+        Arc::clone(&self.share)
+    }
+
     pub(super) fn fail(self, status: Status) -> Reply {
         failure(self.encoding, status)
     }
@@ -96,9 +102,11 @@ impl Call {
         let _guard = vigil.filter(|_| waits).map(Vigil::begin);
         let result = serve(request).await;
         drop(charge);
-        result
-            .and_then(|response| respond(encoding, &share, response))
-            .unwrap_or_else(|status| failure(encoding, status))
+        let reply = match result {
+            Ok(response) => respond(encoding, &share, response).await,
+            Err(status) => Err(status),
+        };
+        reply.unwrap_or_else(|status| failure(encoding, status))
     }
 
     /// Returns the response, which the caller must pass on at once, and the ends for the task that serves the call.
@@ -119,16 +127,23 @@ async fn read_one(mut inbox: Inbox) -> Result<streams::Arrived, Status> {
     }
 }
 
-fn respond(encoding: Encoding, share: &Arc<Share>, response: impl Message) -> Result<Reply, Status> {
-    let mut bytes = match encoding {
+async fn respond(encoding: Encoding, share: &Arc<Share>, response: impl Message) -> Result<Reply, Status> {
+    // Clients repeat only reads after this code.
+    let no_memory =
+        || Status::new(Code::Unavailable, "the request was carried out, but the node lacks memory for its response");
+    let size = response.encoded_len();
+    let encode: Box<dyn FnOnce() -> Bytes + Send> = Box::new(move || match encoding {
         Encoding::Grpc => streams::frame(&[response]),
-        Encoding::Json => Bytes::from(response.to_json().to_string()),
+        Encoding::Json => Bytes::from(response.to_json()),
+    });
+    let mut bytes = if size > LARGE_RESPONSE {
+        let _charge = share.charge(Kind::Message, size).ok_or_else(no_memory)?;
+        tokio::task::spawn_blocking(encode).await.map_err(|_| no_memory())?
+    } else {
+        encode()
     };
     if bytes.len() > SMALL_RESPONSE {
-        // Clients repeat only reads after this code.
-        let why = "the request was carried out, but the node lacks memory for its response";
-        let charge = share.charge(Kind::Message, bytes.len()).ok_or_else(|| Status::new(Code::Unavailable, why))?;
-        bytes = charge.attach(bytes);
+        bytes = share.charge(Kind::Message, bytes.len()).ok_or_else(no_memory)?.attach(bytes);
     }
     Ok(reply::of_type(content_type(encoding), Body::from(bytes)))
 }

@@ -1,11 +1,26 @@
 //! etcd's v3 API over the keys of a Raft node, as gRPC and as etcd's JSON gateway. A revision of etcd is our version + 1.
+//!
+//! - `wire`, `messages`: the messages, in protobuf and in JSON.
+//! - `framing`, `streams`, `status`, `call`: carry the messages of one call.
+//! - `shared`, `context`, `convert`: connect a call to the store.
+//! - `kv` with `operations` and `scan`, `watch`, `lease`, `lock`, `maintenance`: the services.
+//! - `routes`: the table of methods.
 
 mod call;
+mod context;
+mod convert;
 pub(crate) mod framing;
+mod kv;
+mod lease;
+mod maintenance;
 pub(crate) mod messages;
+mod operations;
+mod routes;
+mod scan;
 mod shared;
 pub(super) mod status;
 mod streams;
 pub(crate) mod wire;
 
+pub(super) use routes::{answer, handles, version};
 pub(super) use shared::Etcd;

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::replicated::RaftKv;
 
 use super::messages::ResponseHeader;
@@ -35,7 +34,7 @@ impl Etcd {
             None::<()>
         };
         tokio::spawn(async move { handle.until(update).await }); // ends when the driver stops
-        Arc::new(Self { member_id: member_id(node.info.id), node, raft })
+        Arc::new(Self { member_id: member_id(node.info.id.as_str()), node, raft })
     }
 
     /// Returns the header of a response from the store at `version`.
@@ -54,7 +53,7 @@ impl Etcd {
 }
 
 /// Returns a hash of the name. It is never 0, which means "no member".
-pub(super) fn member_id(name: NodeId) -> u64 {
-    let hash = blake3::hash(name.as_str().as_bytes());
+pub(super) fn member_id(name: &str) -> u64 {
+    let hash = blake3::hash(name.as_bytes());
     u64::from_be_bytes(*hash.as_bytes().first_chunk().expect("a hash has 32 bytes")).max(1)
 }

@@ -4,7 +4,7 @@
 //! compiled once instead of once for each message.
 
 use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use bytes::{Bytes, BytesMut};
 use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint, encoded_len_varint, key_len};
 use serde_json::Value as Json;
@@ -22,7 +22,7 @@ pub(crate) trait Message: Sized + Send + 'static {
     fn encode(&self, out: &mut BytesMut);
     fn encoded_len(&self) -> usize;
     fn from_json(json: &Json) -> Result<Self, Invalid>;
-    fn to_json(&self) -> Json;
+    fn to_json(&self) -> String;
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -58,8 +58,8 @@ pub(crate) trait Field {
     fn size(&self, number: u32) -> usize;
     fn put(&self, number: u32, out: &mut BytesMut);
     fn merge(&mut self, raw: Raw, decoder: &mut Decoder) -> Result<(), Invalid>;
-    /// Returns `None` if the field is left out.
-    fn json(&self) -> Option<Json>;
+    fn is_left_out(&self) -> bool;
+    fn put_json(&self, out: &mut String);
     fn merge_json(&mut self, json: &Json, decoder: &mut Decoder) -> Result<(), Invalid>;
 }
 
@@ -70,7 +70,7 @@ pub(crate) trait Value: Default {
     fn varint(&self) -> u64;
     fn put_content(&self, _out: &mut BytesMut) {}
     fn read(&mut self, raw: Raw, decoder: &mut Decoder) -> Result<(), Invalid>;
-    fn write_json(&self) -> Json;
+    fn write_json(&self, out: &mut String);
     fn read_json(&mut self, json: &Json, decoder: &mut Decoder) -> Result<(), Invalid>;
 }
 
@@ -197,8 +197,13 @@ fn put_table(table: &dyn Table, out: &mut BytesMut) {
     fields(table).for_each(|(number, _, field)| field.put(number, out));
 }
 
-fn table_json(table: &dyn Table) -> Json {
-    Json::Object(fields(table).filter_map(|(_, name, field)| Some((name.to_owned(), field.json()?))).collect())
+fn put_table_json(table: &dyn Table, out: &mut String) {
+    out.push('{');
+    for (index, (_, name, field)) in fields(table).filter(|(.., field)| !field.is_left_out()).enumerate() {
+        out.extend([if index == 0 { "\"" } else { ",\"" }, name, "\":"]);
+        field.put_json(out);
+    }
+    out.push('}');
 }
 
 impl<T: Table + Default + Send + 'static> Message for T {
@@ -223,8 +228,10 @@ impl<T: Table + Default + Send + 'static> Message for T {
         Ok(message)
     }
 
-    fn to_json(&self) -> Json {
-        table_json(self)
+    fn to_json(&self) -> String {
+        let mut out = String::new();
+        put_table_json(self, &mut out);
+        out
     }
 }
 
@@ -241,8 +248,8 @@ impl<T: Table + Default> Value for T {
         decoder.read(self, raw.content()?)
     }
 
-    fn write_json(&self) -> Json {
-        table_json(self)
+    fn write_json(&self, out: &mut String) {
+        put_table_json(self, out);
     }
 
     fn read_json(&mut self, json: &Json, decoder: &mut Decoder) -> Result<(), Invalid> {
@@ -263,14 +270,17 @@ impl Value for Bytes {
         raw.content().map(|content| *self = content)
     }
 
-    fn write_json(&self) -> Json {
-        Json::String(STANDARD.encode(self))
+    fn write_json(&self, out: &mut String) {
+        out.push('"');
+        STANDARD.encode_string(self, out);
+        out.push('"');
     }
 
     fn read_json(&mut self, json: &Json, decoder: &mut Decoder) -> Result<(), Invalid> {
-        // Some clients break base64 into lines, which etcd accepts.
-        let text = json.as_str().map(|text| text.replace(['\r', '\n'], ""));
-        let bytes = text.and_then(|text| STANDARD.decode(text).ok());
+        // etcd also accepts line breaks, the alphabet for URLs, and text without padding.
+        let lenient = |text: &str| text.replace(['\r', '\n', '='], "").replace('-', "+").replace('_', "/");
+        let decode = |text| STANDARD.decode(text).or_else(|_| STANDARD_NO_PAD.decode(lenient(text))).ok();
+        let bytes = json.as_str().and_then(decode);
         bytes.map(|bytes| *self = bytes.into()).ok_or(decoder.expected("a string in base64"))
     }
 }
@@ -288,8 +298,8 @@ impl Value for String {
         Self::from_utf8(raw.content()?.to_vec()).map(|text| *self = text).map_err(|_| Invalid::Protobuf)
     }
 
-    fn write_json(&self) -> Json {
-        Json::String(self.clone())
+    fn write_json(&self, out: &mut String) {
+        out.push_str(&Json::from(self.as_str()).to_string());
     }
 
     fn read_json(&mut self, json: &Json, decoder: &mut Decoder) -> Result<(), Invalid> {
@@ -308,8 +318,8 @@ impl Value for bool {
         raw.varint().map(|number| *self = number != 0)
     }
 
-    fn write_json(&self) -> Json {
-        Json::Bool(*self)
+    fn write_json(&self, out: &mut String) {
+        out.push_str(if *self { "true" } else { "false" });
     }
 
     fn read_json(&mut self, json: &Json, decoder: &mut Decoder) -> Result<(), Invalid> {
@@ -331,8 +341,9 @@ macro_rules! integers {
                 raw.varint().map(|number| *self = number as Self)
             }
 
-            fn write_json(&self) -> Json {
-                if Self::BITS == 64 { Json::String(self.to_string()) } else { Json::from(*self) }
+            fn write_json(&self, out: &mut String) {
+                let quote = if Self::BITS == 64 { "\"" } else { "" };
+                out.extend([quote, &self.to_string(), quote]);
             }
 
             fn read_json(&mut self, json: &Json, decoder: &mut Decoder) -> Result<(), Invalid> {
@@ -375,8 +386,12 @@ impl<T: Value> Field for T {
         self.read(raw, decoder)
     }
 
-    fn json(&self) -> Option<Json> {
-        (self.varint() != 0).then(|| self.write_json())
+    fn is_left_out(&self) -> bool {
+        self.varint() == 0
+    }
+
+    fn put_json(&self, out: &mut String) {
+        self.write_json(out);
     }
 
     fn merge_json(&mut self, json: &Json, decoder: &mut Decoder) -> Result<(), Invalid> {
@@ -399,8 +414,14 @@ impl<T: Value> Field for Option<T> {
         self.get_or_insert_default().read(raw, decoder)
     }
 
-    fn json(&self) -> Option<Json> {
-        self.as_ref().map(T::write_json)
+    fn is_left_out(&self) -> bool {
+        self.is_none()
+    }
+
+    fn put_json(&self, out: &mut String) {
+        if let Some(value) = self {
+            value.write_json(out);
+        }
     }
 
     fn merge_json(&mut self, json: &Json, decoder: &mut Decoder) -> Result<(), Invalid> {
@@ -431,12 +452,16 @@ impl<T: Value> Field for Vec<T> {
         }
     }
 
-    fn json(&self) -> Option<Json> {
-        let mut list = Vec::with_capacity(self.len());
-        for value in self {
-            list.push(value.write_json());
+    fn is_left_out(&self) -> bool {
+        self.is_empty()
+    }
+
+    fn put_json(&self, out: &mut String) {
+        for (index, value) in self.iter().enumerate() {
+            out.push(if index == 0 { '[' } else { ',' });
+            value.write_json(out);
         }
-        (!list.is_empty()).then_some(Json::Array(list))
+        out.push(']');
     }
 
     fn merge_json(&mut self, json: &Json, decoder: &mut Decoder) -> Result<(), Invalid> {
@@ -516,8 +541,11 @@ macro_rules! enumerations {
                     raw.varint().map(|number| *self = Self::numbered(number))
                 }
 
-                fn write_json(&self) -> serde_json::Value {
-                    Self::KNOWN.get(*self as usize).map_or_else(|| self.varint().into(), |(_, name)| (*name).into())
+                fn write_json(&self, out: &mut String) {
+                    match Self::KNOWN.get(*self as usize) {
+                        Some((_, name)) => out.extend(["\"", name, "\""]),
+                        None => out.push_str("-1"),
+                    }
                 }
 
                 fn read_json(&mut self, json: &serde_json::Value, decoder: &mut Decoder) -> Result<(), Invalid> {

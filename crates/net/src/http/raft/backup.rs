@@ -6,6 +6,7 @@
 //! has consumed the previous chunk. If the client stops reading, it is disconnected and the view is closed.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use hyper::body::{Bytes, Incoming};
 use hyper::header::{CONTENT_DISPOSITION, CONTENT_TYPE, HeaderName, HeaderValue};
@@ -20,6 +21,7 @@ use crate::http::request::Parameters;
 use netbelt_protocols::defaults::{CLIENT_STALL, REQUEST_TIMEOUT};
 use netbelt_protocols::kv::backup::{Header, Writer};
 use netbelt_protocols::kv::view::ViewId;
+use netbelt_protocols::raft::Index;
 use netbelt_protocols::replicated::{Ask, OpenedView, RequestError};
 
 /// Response header with the index of the last log entry that the backup includes.
@@ -31,7 +33,30 @@ pub const LAST: HeaderName = HeaderName::from_static("netbelt-last");
 pub(super) async fn start(node: &Arc<StoreApi>, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["consistency", "timeout"])?;
     let open_timeout = parameters.timeout()?;
-    let ask = if is_stale(&parameters)? { Ask::OpenStaleView } else { Ask::OpenView };
+    let Opened { header, through, last, parts } = open(node, is_stale(&parameters)?, open_timeout).await?;
+    let mut reply = Response::new(Body::Stream(parts));
+    let name = format!("attachment; filename=\"netbelt-{}.backup\"", header.version);
+    reply.headers_mut().insert(THROUGH, HeaderValue::from(through.0));
+    reply.headers_mut().insert(LAST, HeaderValue::from(last.0));
+    reply.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
+    reply.headers_mut().insert(CONTENT_DISPOSITION, HeaderValue::try_from(name).expect("a number is a header"));
+    Ok(reply)
+}
+
+/// A backup that has begun.
+pub(in crate::http) struct Opened {
+    pub(in crate::http) header: Header,
+    through: Index,
+    last: Index,
+    pub(in crate::http) parts: mpsc::Receiver<Result<Bytes, BrokenOff>>,
+}
+
+pub(in crate::http) async fn open(
+    node: &Arc<StoreApi>,
+    stale: bool,
+    open_timeout: Duration,
+) -> Result<Opened, Refusal> {
+    let ask = if stale { Ask::OpenStaleView } else { Ask::OpenView };
     let slot = Arc::clone(&node.backups).try_acquire_owned();
     let slot = slot.map_err(|_| Refusal::unavailable("too many backups").retry_after(5))?;
     let (opened, open_result) = oneshot::channel();
@@ -58,13 +83,7 @@ pub(super) async fn start(node: &Arc<StoreApi>, request: &Request<Incoming>) -> 
         }
     });
     let (header, through, last) = open_result.await.unwrap_or_else(|_| Err(RequestError::NoLeader.into()))?;
-    let mut reply = Response::new(Body::Stream(body));
-    let name = format!("attachment; filename=\"netbelt-{}.backup\"", header.version);
-    reply.headers_mut().insert(THROUGH, HeaderValue::from(through.0));
-    reply.headers_mut().insert(LAST, HeaderValue::from(last.0));
-    reply.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
-    reply.headers_mut().insert(CONTENT_DISPOSITION, HeaderValue::try_from(name).expect("a number is a header"));
-    Ok(reply)
+    Ok(Opened { header, through, last, parts: body })
 }
 
 /// Sends the whole backup. Returns `None` if the client disconnects or stops reading, or if the data can no longer be read.

@@ -14,10 +14,10 @@ use netbelt_protocols::replicated::{Application, Replicated};
 /// One member in the response to `/status` or `/members`.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Member {
-    pub(super) id: String,
-    pub(super) addr: String,
-    pub(super) voter: bool,
+pub(in crate::http) struct Member {
+    pub(in crate::http) id: String,
+    pub(in crate::http) addr: String,
+    pub(in crate::http) voter: bool,
     /// Whether this node is connected to the member. `None` for this node itself.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) connected: Option<bool>,
@@ -40,7 +40,7 @@ pub(super) fn data_format(machine: &Replicated<impl Application>) -> u32 {
 }
 
 /// Returns one row for each member of the cluster. `own_addr` is this node's listening address.
-pub(super) fn rows(machine: &Replicated<impl Application>, members: &Members, own_addr: &str) -> Vec<Member> {
+pub(in crate::http) fn rows(machine: &Replicated<impl Application>, members: &Members, own_addr: &str) -> Vec<Member> {
     let raft = machine.raft();
     let links = members.links().states();
     let has_switched = data_format(machine) == STORE_FORMAT;

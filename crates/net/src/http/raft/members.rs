@@ -199,7 +199,7 @@ async fn change_leader(node: &RaftApi<impl Application>, request: Request<Incomi
 }
 
 /// Asks the leader to change the membership or to transfer its leadership.
-pub(super) async fn administer(
+pub(in crate::http) async fn administer(
     node: &RaftApi<impl Application>,
     what: Administration,
     timeout: Duration,

@@ -12,6 +12,7 @@
 //! | `GET /watch?prefix=&after=` | a stream of changes, see `watch` |
 //! | `GET /events` | a stream of the node's events, see `events` |
 //! | `GET /status`, `GET /debug`, `GET /health`, `GET /readyz`, `GET /metrics` | see `status` |
+//! | `GET /version`, `/v3/...`, gRPC | see `http::etcd` |
 //! | `GET /livez` | 200 as long as the process responds |
 //!
 //! `Idempotency-Key: CLIENT:SEQ` identifies a write, so that it is executed only once even if it is retried through another node. `CLIENT`
@@ -46,6 +47,8 @@ mod tests;
 mod versions;
 mod watch;
 
+pub(super) use member_rows::rows as member_rows;
+pub(super) use members::administer;
 pub use members_table::Members;
 pub(crate) use node::RaftApi;
 pub use peers::{Dialler, dial};

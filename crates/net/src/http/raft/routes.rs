@@ -14,6 +14,7 @@ use super::status::NodeInfo;
 use super::store::StoreApi;
 use super::subscribers::Subscribers;
 use super::{backup, keys, leases, locks, members, switch, versions, watch};
+use crate::http::etcd::{self, Etcd};
 use crate::http::machine::Halted;
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::Parameters;
@@ -27,7 +28,7 @@ use netbelt_protocols::replicated::{Application, Ask, KeyValue, RaftKv};
 
 /// The HTTP API of a Raft node.
 #[derive(Clone)]
-pub struct Api(pub(super) Arc<StoreApi>);
+pub struct Api(pub(super) Arc<StoreApi>, Arc<Etcd>);
 
 impl Api {
     /// Creates the API of `node`. `first_request` must exceed every request id from earlier starts of this node.
@@ -46,7 +47,7 @@ impl Api {
         tokio::spawn(subscribers.shutdown.clone().run_until_cancelled_owned(switch::run(Arc::clone(&node))));
         let store = Arc::new(StoreApi::new(node, subscribers));
         tokio::spawn(subscribers.shutdown.clone().run_until_cancelled_owned(watch::supervise(Arc::clone(&store))));
-        Self(store)
+        Self(Arc::clone(&store), Etcd::new(store))
     }
 
     /// Transfers the leadership to another voter if this node is the leader. Waits at most `timeout`.
@@ -75,7 +76,7 @@ impl AsyncHandler for Api {
     }
 
     async fn answer(&self, request: Request<Incoming>, on_loopback: bool) -> Reply {
-        let Self(node) = self;
+        let Self(node, etcd) = self;
         if let Err(refusal) = node.check_origin(&request, on_loopback) {
             return refusal.into_reply();
         }
@@ -84,6 +85,7 @@ impl AsyncHandler for Api {
         // hyper copies this future for each request, so it should be small. Only the route that reads a key is therefore not boxed.
         let reply = match request.uri().path().strip_prefix("/kv/") {
             Some(key) if is_read => keys::get(node, &request, key).await,
+            None if etcd::handles(&request) => return etcd::answer(etcd, request).await,
             Some(_) | None => Box::pin(route_store(node, request)).await,
         };
         let reply = reply.unwrap_or_else(Refusal::into_reply);
@@ -109,9 +111,11 @@ async fn route_store(node: &Arc<StoreApi>, request: Request<Incoming>) -> Result
         (&Method::GET, "/snapshot") => backup::start(node, &request).await,
         (&Method::GET, "/watch") => watch::start(node, &request).await,
         (&Method::POST, "/version") => versions::skip(node, request).await,
-        (_, "/version") => {
-            Err(Refusal::method("POST", "POST /version {\"min\"} skips versions; GET /status shows the version"))
-        }
+        (&Method::GET, "/version") => Ok(etcd::version()),
+        (_, "/version") => Err(Refusal::method(
+            "GET, HEAD, POST",
+            "POST /version {\"min\"} skips versions; GET /status shows the version",
+        )),
         (&Method::GET, "/debug") => {
             let (info, halted) = (node.info.clone(), node.machine.halted.get().cloned());
             let status = node.machine.inspect(move |machine| info.status(machine, halted.as_deref(), true)).await?;

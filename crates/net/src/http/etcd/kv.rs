@@ -1,0 +1,108 @@
+//! The KV service.
+
+use netbelt_protocols::kv::record::Item;
+use netbelt_protocols::kv::request::{MAX_REPLY_BYTES, MAX_REPLY_ITEMS, OpResult, Rejection, Request};
+use netbelt_protocols::kv::txn::{Get, MAX_OPERATIONS, Op};
+
+use super::context::{Context, Executed, results_lost};
+use super::convert::{key_value, revision};
+use super::messages::{
+    CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, Done, KeyValue, PutRequest, PutResponse, RangeRequest,
+    RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
+};
+use super::status::{Code, Status};
+use super::{operations, scan};
+
+pub(super) async fn range(context: &Context, request: RangeRequest) -> Result<RangeResponse, Status> {
+    scan::range(context, operations::get(&request)?, request.serializable).await
+}
+
+pub(super) async fn put(context: &Context, request: PutRequest) -> Result<PutResponse, Status> {
+    let Executed { version, mut results, .. } =
+        context.transact(Op::Put(operations::put(&request)?).into(), false).await?;
+    let Some(OpResult::Put { items, .. }) = results.pop() else { return Err(results_lost()) };
+    Ok(PutResponse { header: context.header(version), prev_kv: key_values(items).pop() })
+}
+
+pub(super) async fn delete_range(
+    context: &Context,
+    request: DeleteRangeRequest,
+) -> Result<DeleteRangeResponse, Status> {
+    let delete = operations::delete(&request)?;
+    let span = delete.span.clone();
+    let Executed { version, mut results, .. } = context.transact(Op::Delete(delete).into(), false).await?;
+    let Some(OpResult::Delete { deleted, items, more, .. }) = results.pop() else { return Err(results_lost()) };
+    let prev_kvs = if more {
+        let before = Get { at: Some(version - 1), ..Get::new(span) };
+        Box::pin(scan::range(context, before, false)).await.map_err(|_| results_lost())?.kvs
+    } else {
+        key_values(items)
+    };
+    Ok(DeleteRangeResponse { header: context.header(version), deleted: deleted.cast_signed(), prev_kvs })
+}
+
+pub(super) async fn txn(context: &Context, request: TxnRequest) -> Result<TxnResponse, Status> {
+    let txn = operations::txn(&request, MAX_OPERATIONS)?;
+    let is_read = txn.is_read();
+    let is_serializable = |op: &RequestOp| op.request_range.as_ref().is_some_and(|range| range.serializable);
+    let has_operations = !request.success.is_empty() || !request.failure.is_empty();
+    let stale = has_operations && request.success.iter().chain(&request.failure).all(is_serializable);
+    let Executed { version, succeeded, results } = context.transact(txn, stale).await?;
+    let response = txn_response(&request, succeeded, results).ok_or_else(|| {
+        let why = format!("its results exceed {MAX_REPLY_ITEMS} keys or {} MiB", MAX_REPLY_BYTES >> 20);
+        if is_read {
+            Status::new(Code::ResourceExhausted, format!("the transaction failed, because {why}: use Range"))
+        } else {
+            Status::new(Code::Unknown, format!("the transaction was carried out, but {why}"))
+        }
+    })?;
+    Ok(TxnResponse { header: context.header(version), ..response })
+}
+
+pub(super) async fn compact(context: &Context, request: CompactionRequest) -> Result<Done, Status> {
+    let version = operations::version(request.revision).ok_or(Rejection::Compacted)?;
+    Ok(Done { header: context.header(context.complete(Request::Compact(version)).await?) })
+}
+
+/// Returns `None` if the limits of a reply have cut a result short.
+fn txn_response(request: &TxnRequest, succeeded: bool, results: Vec<OpResult>) -> Option<TxnResponse> {
+    let requests = if succeeded { &request.success } else { &request.failure };
+    let responses = requests.iter().zip(results).map(|(request, result)| response(request, result));
+    Some(TxnResponse {
+        header: Some(ResponseHeader::default()),
+        succeeded,
+        responses: responses.collect::<Option<_>>()?,
+    })
+}
+
+fn response(request: &RequestOp, result: OpResult) -> Option<ResponseOp> {
+    let header = |version| Some(ResponseHeader { revision: revision(version), ..ResponseHeader::default() });
+    let mut response = ResponseOp::default();
+    match result {
+        OpResult::Put { more: true, .. } | OpResult::Delete { more: true, .. } => return None,
+        OpResult::Put { version, items, .. } => {
+            response.response_put = Some(PutResponse { header: header(version), prev_kv: key_values(items).pop() });
+        }
+        OpResult::Delete { version, deleted, items, .. } => {
+            let (deleted, prev_kvs) = (deleted.cast_signed(), key_values(items));
+            response.response_delete_range = Some(DeleteRangeResponse { header: header(version), deleted, prev_kvs });
+        }
+        OpResult::Get { version, count, items, more } => {
+            let RangeRequest { limit, count_only, .. } = *request.request_range.as_ref()?;
+            let more = more && !count_only;
+            if more && (limit <= 0 || (items.len() as i64) < limit) {
+                return None;
+            }
+            let (kvs, count) = (key_values(items), count.cast_signed());
+            response.response_range = Some(RangeResponse { header: header(version), kvs, more, count });
+        }
+        OpResult::Txn { succeeded, results } => {
+            response.response_txn = Some(txn_response(request.request_txn.as_ref()?, succeeded, results)?);
+        }
+    }
+    Some(response)
+}
+
+fn key_values(items: Vec<Item>) -> Vec<KeyValue> {
+    items.into_iter().map(|Item { key, record }| key_value(key, &record)).collect()
+}

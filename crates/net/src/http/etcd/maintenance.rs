@@ -1,0 +1,183 @@
+//! The Maintenance service, and the supported methods of Cluster and Auth.
+
+use bytes::{Bytes, BytesMut};
+use netbelt_protocols::kv::backup::etcd_padding;
+use netbelt_protocols::kv::record::Record;
+use netbelt_protocols::kv::txn::{Get, Span, Txn};
+use netbelt_protocols::replicated::{Administration, RaftKv};
+use sha2::{Digest, Sha256};
+
+use super::call::{Receiver, Sender};
+use super::context::{Context, invalid};
+use super::convert::{key_value, revision};
+use super::messages::{
+    AlarmAction, AlarmRequest, AlarmResponse, AuthenticateRequest, AuthenticateResponse, Done, Empty, HashKvRequest,
+    HashKvResponse, HashResponse, KeyValue, Member, MemberListRequest, MemberListResponse, MoveLeaderRequest,
+    SnapshotResponse, StatusResponse,
+};
+use super::operations;
+use super::scan::{Visitor, scan};
+use super::shared::member_id;
+use super::status::{Code, Status};
+use super::wire::Message;
+use crate::http::monitor::HEALTHY;
+use crate::http::raft::{administer, backup, member_rows};
+
+/// The release of etcd whose behaviour we match. kube-apiserver chooses its features by it.
+pub(super) const ETCD_VERSION: &str = "3.5.16";
+/// The size of the data is reported in whole pages, because some clients take 0 for a failure.
+const PAGE_BYTES: u64 = 4096;
+
+fn local_version(context: &Context) -> u64 {
+    context.etcd.node.watchers.published_version()
+}
+
+pub(super) async fn member_list(context: &Context, request: MemberListRequest) -> Result<MemberListResponse, Status> {
+    if request.linearizable {
+        context.transact(Txn::default(), false).await?;
+    }
+    let info = context.etcd.node.info.clone();
+    let scheme = if info.members.keyring.is_some() { "https" } else { "http" };
+    let rows =
+        context.etcd.node.machine.inspect(move |machine| member_rows(machine, &info.members, &info.addr)).await?;
+    let members = rows.into_iter().map(|row| {
+        let urls = vec![format!("{scheme}://{}", row.addr)];
+        Member {
+            id: member_id(&row.id),
+            name: row.id,
+            peer_urls: urls.clone(),
+            client_urls: urls,
+            is_learner: !row.voter,
+        }
+    });
+    Ok(MemberListResponse { header: context.header(local_version(context)), members: members.collect() })
+}
+
+pub(super) async fn status(context: &Context, _: Empty) -> Result<StatusResponse, Status> {
+    let node = &context.etcd.node;
+    let (info, halted) = (node.info.clone(), node.machine.halted.get().cloned());
+    let status = node.machine.inspect(move |machine: &RaftKv| {
+        let (raft, size) = (machine.raft(), machine.state().store().memory().max(1).next_multiple_of(PAGE_BYTES));
+        let health = info.health(machine, halted.as_deref());
+        StatusResponse {
+            header: None,
+            version: ETCD_VERSION.to_owned(),
+            db_size: size.cast_signed(),
+            leader: raft.leader().filter(|_| halted.is_none()).map_or(0, |leader| member_id(leader.as_str())),
+            raft_index: raft.commit_index().0,
+            raft_term: raft.hard_state().current_term.0,
+            raft_applied_index: raft.last_applied().0,
+            errors: Vec::from_iter((health != HEALTHY).then_some(health)),
+            db_size_in_use: size.cast_signed(),
+            is_learner: raft.configuration().members().get(&info.id).is_some_and(|member| !member.voter),
+        }
+    });
+    let status = status.await?;
+    Ok(StatusResponse { header: context.header(local_version(context)), ..status })
+}
+
+/// No alarm is ever active: a full store rejects only the writes that do not fit.
+pub(super) async fn alarm(context: &Context, request: AlarmRequest) -> Result<AlarmResponse, Status> {
+    match request.action {
+        AlarmAction::Get | AlarmAction::Deactivate => {
+            Ok(AlarmResponse { header: context.header(local_version(context)), alarms: Vec::new() })
+        }
+        AlarmAction::Activate | AlarmAction::Unknown => {
+            Err(Status::new(Code::Unimplemented, "raft-node has no alarms"))
+        }
+    }
+}
+
+/// The store never needs it.
+pub(super) async fn defragment(_: &Context, _: Empty) -> Result<Done, Status> {
+    Ok(Done::default())
+}
+
+pub(super) async fn hash(context: &Context, _: Empty) -> Result<HashResponse, Status> {
+    let HashKvResponse { header, hash, .. } = hash_kv(context, HashKvRequest::default()).await?;
+    Ok(HashResponse { header, hash })
+}
+
+/// Hashes this node's keys at one revision. Unlike etcd's hash, it does not cover the history.
+pub(super) async fn hash_kv(context: &Context, request: HashKvRequest) -> Result<HashKvResponse, Status> {
+    let at = operations::version(request.revision);
+    let all = Get { at, ..Get::new(Span::From(Bytes::new())) };
+    let (Checksum(hash, _), version) = scan(context, all, true, Checksum(u32::MAX, BytesMut::new())).await?;
+    let compacted = context.etcd.node.machine.inspect(|machine| machine.state().store().compacted()).await?;
+    Ok(HashKvResponse {
+        header: context.header(version),
+        hash,
+        compact_revision: compacted.map_or(-1, revision),
+        hash_revision: revision(at.unwrap_or(version)),
+    })
+}
+
+/// A CRC-32C, and a buffer.
+struct Checksum(u32, BytesMut);
+
+impl Visitor for Checksum {
+    fn visit(&mut self, key: &Bytes, record: &Record) -> usize {
+        let Self(checksum, buffer) = self;
+        let kv = key_value(key.clone(), record);
+        buffer.clear();
+        KeyValue::encode(&kv, buffer);
+        *checksum = crc32c::crc32c_append(*checksum, buffer);
+        8 + buffer.len() / 64
+    }
+}
+
+pub(super) async fn move_leader(context: &Context, request: MoveLeaderRequest) -> Result<Done, Status> {
+    context.require_writer()?;
+    let node = &context.etcd.node;
+    let find = move |machine: &RaftKv| {
+        let target = machine.raft().configuration().voters().find(|id| member_id(id.as_str()) == request.target_id);
+        target.map(|target| (target, machine.raft().leader() == Some(target)))
+    };
+    match node.machine.inspect(find).await? {
+        None => Err(Status::new(Code::FailedPrecondition, "etcdserver: bad leader transferee")),
+        Some((_, true)) => Ok(Done::default()),
+        Some((target, false)) => {
+            administer(node, Administration::Transfer(Some(target)), context.timeout).await?;
+            Ok(Done { header: context.header(local_version(context)) })
+        }
+    }
+}
+
+/// Streams a backup, with the padding and the SHA-256 that etcd's clients check. Its size is unknown, so `remaining_bytes` is only a lower
+/// bound.
+pub(super) async fn snapshot(
+    context: Context,
+    _: Receiver<Empty>,
+    responses: Sender<SnapshotResponse>,
+) -> Result<(), Status> {
+    let backup::Opened { header, mut parts, .. } = backup::open(&context.etcd.node, false, context.timeout).await?;
+    let (mut digest, mut size) = (Sha256::new(), 0);
+    let response =
+        |blob, remaining_bytes| SnapshotResponse { header: context.header(header.version), remaining_bytes, blob };
+    while let Some(part) = parts.recv().await {
+        let part = part.map_err(|error| Status::new(Code::Unavailable, error.to_string()))?;
+        digest.update(&part);
+        size += part.len() as u64;
+        if responses.send(&response(part, Sha256::output_size() as u64)).await.is_err() {
+            return Ok(());
+        }
+    }
+    let mut end = vec![0; etcd_padding(size)];
+    end.extend(digest.chain_update(&end).finalize());
+    let _ = responses.send(&response(end.into(), 0)).await; // fails if the client has left
+    Ok(())
+}
+
+/// Takes any user. The password is a token of the key, and is returned as the token of the session.
+pub(super) async fn authenticate(
+    context: &Context,
+    request: AuthenticateRequest,
+) -> Result<AuthenticateResponse, Status> {
+    let Some(keyring) = &context.etcd.node.info.members.keyring else {
+        return Err(Status::new(Code::FailedPrecondition, "etcdserver: authentication is not enabled"));
+    };
+    match keyring.access(request.password.as_bytes()) {
+        Some(_) => Ok(AuthenticateResponse { header: context.header(local_version(context)), token: request.password }),
+        None => Err(invalid("etcdserver: authentication failed, invalid user ID or password")),
+    }
+}

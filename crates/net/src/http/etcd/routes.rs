@@ -1,0 +1,108 @@
+//! Routes the paths of gRPC and of the gateway to the services.
+
+use std::pin::Pin;
+use std::sync::Arc;
+
+use hyper::body::Incoming;
+use hyper::{Method, Request, StatusCode};
+use serde_json::json;
+
+use super::call::{Call, Receiver, Sender};
+use super::context::{Context, no_leader};
+use super::maintenance::ETCD_VERSION;
+use super::shared::Etcd;
+use super::status::{Code, Status};
+use super::wire::Message;
+use super::{kv, lease, maintenance};
+use crate::http::gate;
+use crate::http::reply::{self, Reply};
+
+type Answer = Pin<Box<dyn Future<Output = Reply> + Send>>;
+type Handler = fn(Context, Call) -> Answer;
+
+macro_rules! unary {
+    ($serve:path) => {
+        |context, call| Box::pin(async move { call.unary(async |request| $serve(&context, request).await).await })
+    };
+}
+
+macro_rules! streaming {
+    ($serve:path) => {
+        |context, call| ready(stream(context, call, $serve))
+    };
+}
+
+/// The path in gRPC, the paths in the gateway after `/v3/`, and the handler. Frequent methods come first.
+const METHODS: &[(&str, &[&str], Handler)] = &[
+    ("/etcdserverpb.KV/Range", &["kv/range"], unary!(kv::range)),
+    ("/etcdserverpb.KV/Put", &["kv/put"], unary!(kv::put)),
+    ("/etcdserverpb.KV/Txn", &["kv/txn"], unary!(kv::txn)),
+    ("/etcdserverpb.KV/DeleteRange", &["kv/deleterange"], unary!(kv::delete_range)),
+    ("/etcdserverpb.KV/Compact", &["kv/compaction"], unary!(kv::compact)),
+    ("/etcdserverpb.Lease/LeaseGrant", &["lease/grant"], unary!(lease::grant)),
+    ("/etcdserverpb.Lease/LeaseRevoke", &["lease/revoke", "kv/lease/revoke"], unary!(lease::revoke)),
+    ("/etcdserverpb.Lease/LeaseKeepAlive", &["lease/keepalive"], streaming!(lease::keep_alive)),
+    ("/etcdserverpb.Lease/LeaseTimeToLive", &["lease/timetolive", "kv/lease/timetolive"], unary!(lease::time_to_live)),
+    ("/etcdserverpb.Lease/LeaseLeases", &["lease/leases", "kv/lease/leases"], unary!(lease::list)),
+    ("/etcdserverpb.Cluster/MemberList", &["cluster/member/list"], unary!(maintenance::member_list)),
+    ("/etcdserverpb.Maintenance/Status", &["maintenance/status"], unary!(maintenance::status)),
+    ("/etcdserverpb.Maintenance/Alarm", &["maintenance/alarm"], unary!(maintenance::alarm)),
+    ("/etcdserverpb.Maintenance/Hash", &["maintenance/hash"], unary!(maintenance::hash)),
+    ("/etcdserverpb.Maintenance/HashKV", &["maintenance/hashkv"], unary!(maintenance::hash_kv)),
+    ("/etcdserverpb.Maintenance/Defragment", &["maintenance/defragment"], unary!(maintenance::defragment)),
+    ("/etcdserverpb.Maintenance/Snapshot", &["maintenance/snapshot"], streaming!(maintenance::snapshot)),
+    ("/etcdserverpb.Maintenance/MoveLeader", &["maintenance/transfer-leadership"], unary!(maintenance::move_leader)),
+    ("/etcdserverpb.Auth/Authenticate", &["auth/authenticate"], unary!(maintenance::authenticate)),
+];
+
+pub(in crate::http) fn handles<B>(request: &Request<B>) -> bool {
+    gate::is_etcd_path(request.uri().path()) || gate::speaks_grpc(request)
+}
+
+/// Answers a call of any service, also of one that does not exist.
+pub(in crate::http) fn answer(etcd: &Arc<Etcd>, request: Request<Incoming>) -> Answer {
+    let handler = find(request.method(), request.uri().path());
+    let call = Call::new(request, &etcd.node.memory);
+    match handler {
+        Ok(_) if call.requires_leader() && !etcd.has_leader() => ready(call.fail(no_leader())),
+        Ok(handler) => handler(Context::new(etcd, &call), call),
+        Err(why) => ready(call.fail(Status::new(Code::Unimplemented, why))),
+    }
+}
+
+/// Answers `GET /version`.
+pub(in crate::http) fn version() -> Reply {
+    reply::json(StatusCode::OK, &json!({ "etcdserver": ETCD_VERSION, "etcdcluster": "3.5.0" }))
+}
+
+fn find(method: &Method, path: &str) -> Result<Handler, String> {
+    let in_gateway = path.strip_prefix("/v3/").or_else(|| path.strip_prefix("/v3beta/"));
+    let found =
+        METHODS.iter().find(|(grpc, gateway, _)| in_gateway.map_or(*grpc == path, |path| gateway.contains(&path)));
+    match found {
+        Some((.., handler)) if method == Method::POST => Ok(*handler),
+        Some(_) => Err(format!("method not allowed: use POST {path}")),
+        None => Err(format!("raft-node does not implement {path}")),
+    }
+}
+
+fn ready(reply: Reply) -> Answer {
+    Box::pin(std::future::ready(reply))
+}
+
+/// Serves a streaming call in a task of its own.
+fn stream<Req: Message, Resp: Message, F: Future<Output = Result<(), Status>> + Send + 'static>(
+    context: Context,
+    call: Call,
+    serve: fn(Context, Receiver<Req>, Sender<Resp>) -> F,
+) -> Reply {
+    let (reply, requests, responses) = call.stream();
+    let serving = serve(context, requests, responses.clone());
+    tokio::spawn(async move {
+        tokio::select! {
+            result = serving => responses.finish(result.err().unwrap_or(Status::OK)),
+            () = responses.closed() => {}
+        }
+    });
+    reply
+}
