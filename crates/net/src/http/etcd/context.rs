@@ -17,6 +17,8 @@ use crate::http::share::Share;
 pub(super) struct Context {
     pub(super) etcd: Arc<Etcd>,
     pub(super) timeout: Duration,
+    /// The time that the client waits.
+    pub(super) deadline: Option<Duration>,
     /// The memory of the call's connection.
     pub(super) share: Arc<Share>,
     is_read_only: bool,
@@ -31,7 +33,13 @@ pub(super) struct Executed {
 
 impl Context {
     pub(super) fn new(etcd: &Arc<Etcd>, call: &Call) -> Self {
-        Self { etcd: Arc::clone(etcd), timeout: call.timeout(), share: call.share(), is_read_only: call.is_read_only() }
+        Self {
+            etcd: Arc::clone(etcd),
+            timeout: call.timeout(),
+            deadline: call.deadline(),
+            share: call.share(),
+            is_read_only: call.is_read_only(),
+        }
     }
 
     pub(super) fn header(&self, version: u64) -> Option<ResponseHeader> {

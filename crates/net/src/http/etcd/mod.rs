@@ -12,6 +12,7 @@ mod convert;
 pub(crate) mod framing;
 mod kv;
 mod lease;
+mod lock;
 mod maintenance;
 pub(crate) mod messages;
 mod operations;

@@ -13,7 +13,7 @@ use super::maintenance::ETCD_VERSION;
 use super::shared::Etcd;
 use super::status::{Code, Status};
 use super::wire::Message;
-use super::{kv, lease, maintenance};
+use super::{kv, lease, lock, maintenance};
 use crate::http::gate;
 use crate::http::reply::{self, Reply};
 
@@ -44,6 +44,13 @@ const METHODS: &[(&str, &[&str], Handler)] = &[
     ("/etcdserverpb.Lease/LeaseKeepAlive", &["lease/keepalive"], streaming!(lease::keep_alive)),
     ("/etcdserverpb.Lease/LeaseTimeToLive", &["lease/timetolive", "kv/lease/timetolive"], unary!(lease::time_to_live)),
     ("/etcdserverpb.Lease/LeaseLeases", &["lease/leases", "kv/lease/leases"], unary!(lease::list)),
+    ("/v3lockpb.Lock/Lock", &["lock/lock"], unary!(lock::lock)),
+    ("/v3lockpb.Lock/Unlock", &["lock/unlock"], unary!(lock::unlock)),
+    ("/v3electionpb.Election/Campaign", &["election/campaign"], unary!(lock::campaign)),
+    ("/v3electionpb.Election/Proclaim", &["election/proclaim"], unary!(lock::proclaim)),
+    ("/v3electionpb.Election/Leader", &["election/leader"], unary!(lock::leader)),
+    ("/v3electionpb.Election/Observe", &["election/observe"], streaming!(lock::observe)),
+    ("/v3electionpb.Election/Resign", &["election/resign"], unary!(lock::resign)),
     ("/etcdserverpb.Cluster/MemberList", &["cluster/member/list"], unary!(maintenance::member_list)),
     ("/etcdserverpb.Maintenance/Status", &["maintenance/status"], unary!(maintenance::status)),
     ("/etcdserverpb.Maintenance/Alarm", &["maintenance/alarm"], unary!(maintenance::alarm)),

@@ -42,7 +42,7 @@ pub(in crate::http) struct StoreApi {
     /// True while the node ends its watches, because it receives no changes.
     pub(in crate::http) is_cut_off: AtomicBool,
     pub(super) backups: Arc<Semaphore>,
-    pub(super) lock_waiters: Semaphore,
+    pub(in crate::http) lock_waiters: Semaphore,
     pub(super) shutdown: CancellationToken,
     wide_requests: Semaphore,
 }

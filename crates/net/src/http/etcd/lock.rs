@@ -1,0 +1,206 @@
+//! The services Lock and Election, on the queues of `kv::lock`. etcd gives all their own errors the code `Unknown`.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use netbelt_protocols::defaults::REQUEST_TIMEOUT;
+use netbelt_protocols::kv::changes::Step;
+use netbelt_protocols::kv::leases::LeaseId;
+use netbelt_protocols::kv::lock;
+use netbelt_protocols::kv::record::Item;
+use netbelt_protocols::kv::request::{OpResult, Rejection};
+use netbelt_protocols::kv::txn::{Compare, Delete, Get, Lifetime, Op, Put, Relation, Span, Target, Txn};
+use netbelt_protocols::replicated::RaftKv;
+
+use super::call::{Receiver, Sender};
+use super::context::{Context, invalid, no_leader, results_lost};
+use super::convert::{key_value, revision};
+use super::messages::{
+    CampaignRequest, CampaignResponse, Done, KeyValue, LeaderKey, LeaderRequest, LeaderResponse, LeaseGrantRequest,
+    LockRequest, LockResponse, ProclaimRequest, ResignRequest, UnlockRequest,
+};
+use super::status::{Code, Status};
+use super::{lease, operations};
+use crate::http::raft::locks::{Acquired, acquire};
+use crate::http::reply::Refusal;
+
+/// The time of the lease that a contender without a lease gets, as in etcd.
+const DEFAULT_TTL_SECONDS: i64 = 60;
+const CUT_OFF_CHECK: Duration = Duration::from_millis(250);
+
+fn failed(message: &'static str) -> Status {
+    Status::new(Code::Unknown, message)
+}
+
+pub(super) async fn lock(context: &Context, request: LockRequest) -> Result<LockResponse, Status> {
+    let (item, version) = contend(context, &request.name, request.lease, None).await?;
+    Ok(LockResponse { header: context.header(version), key: item.key })
+}
+
+pub(super) async fn unlock(context: &Context, request: UnlockRequest) -> Result<Done, Status> {
+    let key = operations::key(&request.key).map_err(|status| Status { code: Code::Unknown, ..status })?;
+    Ok(Done { header: context.header(context.transact(delete(key).into(), false).await?.version) })
+}
+
+pub(super) async fn campaign(context: &Context, request: CampaignRequest) -> Result<CampaignResponse, Status> {
+    let (item, version) = contend(context, &request.name, request.lease, Some(request.value)).await?;
+    Ok(CampaignResponse { header: context.header(version), leader: Some(leader_key(request.name, &item)) })
+}
+
+pub(super) async fn proclaim(context: &Context, request: ProclaimRequest) -> Result<Done, Status> {
+    let leader = required(request.leader)?;
+    let lifetime = LeaseId::new(leader.lease).map_or(Lifetime::Unlimited, Lifetime::Lease);
+    let put = Op::Put(Put { lifetime, ..Put::new(leader.key.clone(), request.value) });
+    let executed = context.transact(if_in_queue(&leader, put), false).await?;
+    executed.succeeded.then(|| Done { header: context.header(executed.version) }).ok_or(failed("election: not leader"))
+}
+
+pub(super) async fn resign(context: &Context, request: ResignRequest) -> Result<Done, Status> {
+    let leader = required(request.leader)?;
+    let executed = context.transact(if_in_queue(&leader, delete(leader.key.clone())), false).await?;
+    Ok(Done { header: context.header(executed.version) })
+}
+
+pub(super) async fn leader(context: &Context, request: LeaderRequest) -> Result<LeaderResponse, Status> {
+    let (version, kv) = holder(context, &request.name, None).await?;
+    Ok(LeaderResponse { header: context.header(version), kv: Some(kv.ok_or(failed("election: no leader"))?) })
+}
+
+/// Sends the leader, and then each new leader or value. It skips ahead only if it falls behind the history.
+pub(super) async fn observe(
+    context: Context,
+    mut requests: Receiver<LeaderRequest>,
+    responses: Sender<LeaderResponse>,
+) -> Result<(), Status> {
+    let Some(request) = requests.next().await else { return Err(invalid("this method takes exactly one request")) };
+    let (name, node) = (request?.name, &context.etcd.node);
+    let _slot = node.lock_waiters.try_acquire().map_err(|_| Status::overloaded())?;
+    let (mut at, mut sent) = (None, None);
+    loop {
+        let (version, kv) = match holder(&context, &name, at).await {
+            Err(status) if status == Rejection::Compacted.into() => holder(&context, &name, None).await?,
+            found => found?,
+        };
+        if let Some(kv) = kv.filter(|kv| sent.replace((kv.key.clone(), kv.mod_revision)) != sent)
+            && responses.send(&LeaderResponse { header: context.header(version), kv: Some(kv) }).await.is_err()
+        {
+            return Ok(());
+        }
+        let is_cut_off = async {
+            tokio::time::sleep(CUT_OFF_CHECK).await;
+            while !node.is_cut_off.load(Ordering::Relaxed) {
+                tokio::time::sleep(CUT_OFF_CHECK).await;
+            }
+        };
+        at = tokio::select! {
+            changed = node.machine.handle.until(next_change(name.clone(), version)) => changed.map_err(Refusal::from)?,
+            () = is_cut_off => return Err(no_leader()),
+            () = responses.closed() => return Ok(()),
+        };
+    }
+}
+
+/// Finds the first version after `seen` that changes the queue of `name`. The version is `None` if the history has lost it.
+fn next_change(name: Bytes, mut seen: u64) -> impl FnMut(&RaftKv) -> Option<Option<u64>> {
+    move |machine| {
+        let Ok(steps) = machine.changes().steps_after(seen) else { return Some(None) };
+        seen = seen.max(machine.changes().latest());
+        let is_in_queue = |key: &[u8]| key.starts_with(&name) && lock::name_of(key) == Some(&name);
+        steps.map(Step::change).find(|change| is_in_queue(&change.key)).map(|change| Some(change.version))
+    }
+}
+
+/// Returns the version that was read, and the first key of the queue.
+async fn holder(context: &Context, name: &[u8], at: Option<u64>) -> Result<(u64, Option<KeyValue>), Status> {
+    let read = async |get| {
+        let mut executed = context.transact(Op::Get(get).into(), false).await?;
+        let Some(OpResult::Get { items, .. }) = executed.results.pop() else { return Err(results_lost()) };
+        Ok((at.unwrap_or(executed.version), items))
+    };
+    let (version, queue) = read(Get { at, ..lock::queue(name) }).await?;
+    let Some(first) = queue.into_iter().find(|item| lock::name_of(&item.key) == Some(name)) else {
+        return Ok((version, None));
+    };
+    let (_, mut with_value) = read(Get { at: Some(version), ..Get::new(Span::Key(first.key)) }).await?;
+    Ok((version, with_value.pop().map(|Item { key, record }| key_value(key, &record))))
+}
+
+/// Waits until `lease` holds the lock. A candidate has a `value`, which replaces the value of its earlier campaign.
+async fn contend(context: &Context, name: &Bytes, lease: i64, value: Option<Bytes>) -> Result<(Item, u64), Status> {
+    context.require_writer()?;
+    if name.len() > lock::MAX_NAME_BYTES {
+        return Err(Rejection::KeySize.into());
+    }
+    let lease = match lease {
+        0 => lease::grant(context, LeaseGrantRequest { ttl: DEFAULT_TTL_SECONDS, id: 0 }).await?.id,
+        given => given,
+    };
+    let lease = LeaseId::new(lease).ok_or_else(results_lost)?;
+    let acquire = |wait| acquire(&context.etcd.node, name, lease, value.clone().unwrap_or_default(), wait);
+    let (item, held_at) = match acquire(Some(Duration::ZERO)).await? {
+        Acquired::Held { item, version } => (item, Some(version)),
+        Acquired::Waiting { item, .. } => (item, None),
+        Acquired::LeaseEnded => return Err(Status { code: Code::Unknown, ..Rejection::NoLease.into() }),
+    };
+    let mut waiter = Waiter { context, leave: held_at.is_none().then(|| leave_queue(name, &item)) };
+    if let Some(value) = value.clone().filter(|value| *value != item.record.current.value) {
+        proclaim(context, ProclaimRequest { leader: Some(leader_key(name.clone(), &item)), value }).await?;
+    }
+    if let Some(version) = held_at {
+        return Ok((item, version));
+    }
+    match acquire(context.deadline).await? {
+        Acquired::Held { item, version } => {
+            waiter.leave = None;
+            Ok((item, version))
+        }
+        Acquired::Waiting { .. } => Err(Status::new(Code::DeadlineExceeded, "context deadline exceeded")),
+        Acquired::LeaseEnded => Err(failed("mutex: session is expired")),
+    }
+}
+
+/// Takes a contender out of the queue if its call fails or is cancelled.
+struct Waiter<'a> {
+    context: &'a Context,
+    leave: Option<Txn>,
+}
+
+impl Drop for Waiter<'_> {
+    fn drop(&mut self) {
+        if let Some(leave) = self.leave.take() {
+            let mut context = self.context.clone();
+            context.timeout = REQUEST_TIMEOUT;
+            tokio::spawn(async move { drop(context.transact(leave, false).await) }); // after a failure, the lease ends the key
+        }
+    }
+}
+
+/// Deletes a contender's key unless it holds the lock by then, because the client may have repeated its call at another node.
+fn leave_queue(name: &Bytes, item: &Item) -> Txn {
+    let target = Target::Created(item.record.created.cast_signed() - 1);
+    let is_oldest = Compare { span: lock::queue(name).span, relation: Relation::Greater, target };
+    let leave = if_in_queue(&leader_key(name.clone(), item), delete(item.key.clone()));
+    Txn { compares: vec![is_oldest], success: Vec::new(), failure: vec![Op::Txn(leave)] }
+}
+
+fn leader_key(name: Bytes, Item { key, record }: &Item) -> LeaderKey {
+    LeaderKey { name, key: key.clone(), rev: revision(record.created), lease: record.lease.map_or(0, LeaseId::get) }
+}
+
+fn required(leader: Option<LeaderKey>) -> Result<LeaderKey, Status> {
+    leader.filter(|leader| !leader.key.is_empty()).ok_or(failed("\"leader\" field must be provided"))
+}
+
+/// Runs `op` if the key still has the place that `leader` names.
+fn if_in_queue(leader: &LeaderKey, op: Op) -> Txn {
+    let target = Target::Created(if leader.rev > 1 { leader.rev - 1 } else { -1 });
+    Txn {
+        compares: vec![Compare { span: Span::Key(leader.key.clone()), relation: Relation::Equal, target }],
+        ..op.into()
+    }
+}
+
+const fn delete(key: Bytes) -> Op {
+    Op::Delete(Delete { span: Span::Key(key), previous: false })
+}
