@@ -21,6 +21,7 @@ mod scan;
 mod shared;
 pub(super) mod status;
 mod streams;
+mod watch;
 pub(crate) mod wire;
 
 pub(super) use routes::{answer, handles, version};

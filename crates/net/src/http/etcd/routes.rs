@@ -13,7 +13,7 @@ use super::maintenance::ETCD_VERSION;
 use super::shared::Etcd;
 use super::status::{Code, Status};
 use super::wire::Message;
-use super::{kv, lease, lock, maintenance};
+use super::{kv, lease, lock, maintenance, watch};
 use crate::http::gate;
 use crate::http::reply::{self, Reply};
 
@@ -39,6 +39,7 @@ const METHODS: &[(&str, &[&str], Handler)] = &[
     ("/etcdserverpb.KV/Txn", &["kv/txn"], unary!(kv::txn)),
     ("/etcdserverpb.KV/DeleteRange", &["kv/deleterange"], unary!(kv::delete_range)),
     ("/etcdserverpb.KV/Compact", &["kv/compaction"], unary!(kv::compact)),
+    ("/etcdserverpb.Watch/Watch", &["watch"], |context, call| ready(watch::serve(&context.etcd, call))),
     ("/etcdserverpb.Lease/LeaseGrant", &["lease/grant"], unary!(lease::grant)),
     ("/etcdserverpb.Lease/LeaseRevoke", &["lease/revoke", "kv/lease/revoke"], unary!(lease::revoke)),
     ("/etcdserverpb.Lease/LeaseKeepAlive", &["lease/keepalive"], streaming!(lease::keep_alive)),

@@ -7,10 +7,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use netbelt_protocols::replicated::RaftKv;
 
 use super::messages::ResponseHeader;
+use super::watch::dispatcher::Dispatcher;
 use crate::http::raft::StoreApi;
 
 pub(in crate::http) struct Etcd {
     pub(super) node: Arc<StoreApi>,
+    pub(super) watches: Arc<Dispatcher>,
     member_id: u64,
     raft: Arc<RaftState>,
 }
@@ -34,7 +36,12 @@ impl Etcd {
             None::<()>
         };
         tokio::spawn(async move { handle.until(update).await }); // ends when the driver stops
-        Arc::new(Self { member_id: member_id(node.info.id.as_str()), node, raft })
+        Arc::new(Self {
+            watches: Dispatcher::start(Arc::clone(&node)),
+            member_id: member_id(node.info.id.as_str()),
+            node,
+            raft,
+        })
     }
 
     /// Returns the header of a response from the store at `version`.

@@ -49,6 +49,11 @@ impl Watchers {
         *self.published_version.borrow()
     }
 
+    /// Returns the published version as it changes, and the token that is cancelled when it no longer does.
+    pub(in crate::http) fn publication(&self) -> (watch::Receiver<u64>, CancellationToken) {
+        (self.published_version.clone(), self.shutdown.clone())
+    }
+
     /// Reserves a slot for a new watcher. Fails if the node is stopping or has too many watchers.
     pub(in crate::http) fn reserve_slot(&self) -> Result<OwnedSemaphorePermit, Refusal> {
         if self.shutdown.is_cancelled() {

@@ -89,7 +89,7 @@ impl StoreApi {
     }
 
     /// Returns the version of the store, after all writes that were acknowledged before the call.
-    pub(super) async fn latest_version(&self, timeout: Duration) -> Result<u64, Refusal> {
+    pub(in crate::http) async fn latest_version(&self, timeout: Duration) -> Result<u64, Refusal> {
         Ok(self.request(Ask::Read(Query::Version), timeout).await??)
     }
 

@@ -1,0 +1,118 @@
+//! Connects one call of Watch with the hub.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use tokio::sync::Notify;
+use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
+
+use crate::http::etcd::call::{Call, Receiver, Sender};
+use crate::http::etcd::context::no_leader;
+use crate::http::etcd::messages::{ResponseHeader, WatchRequest, WatchResponse};
+use crate::http::etcd::shared::Etcd;
+use crate::http::etcd::status::{Code, Status};
+use crate::http::reply::Reply;
+
+/// The interval of `progress_notify`. It is much shorter than etcd's ten minutes, because a client can resume only within the history.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+/// This many requests that have arrived share one read of the current version.
+const MAX_REQUESTS: usize = 256;
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
+/// While memory is short, a stream ends if its client takes longer for a page.
+const SLOW_CLIENT: Duration = Duration::from_secs(1);
+
+pub(in crate::http::etcd) fn serve(etcd: &Arc<Etcd>, call: Call) -> Reply {
+    let (bell, requires_leader) = (Arc::new(Notify::new()), call.requires_leader());
+    let Some(id) = etcd.watches.with_hub(|hub| hub.open(Arc::clone(&bell))) else {
+        return call.fail(Status::overloaded());
+    };
+    let (reply, requests, responses) = call.stream();
+    let session = Session { etcd: Arc::clone(etcd), id, responses };
+    tokio::spawn(async move {
+        let status = tokio::select! {
+            Err(status) = session.run(requests, &bell) => status,
+            () = session.etcd.watches.cut_off.notified(), if requires_leader => no_leader(),
+            () = session.responses.closed() => Status::OK,
+        };
+        session.responses.finish(status);
+    });
+    reply
+}
+
+struct Session {
+    etcd: Arc<Etcd>,
+    id: u64,
+    responses: Sender<WatchResponse>,
+}
+
+impl Session {
+    /// A client that has closed its side is served until its last watcher ends.
+    async fn run(&self, mut requests: Receiver<WatchRequest>, bell: &Notify) -> Result<Infallible, Status> {
+        let (watches, mut is_open, mut wants_progress) = (&self.etcd.watches, true, false);
+        let mut ticks = interval_at(Instant::now() + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        while is_open || !watches.with_hub(|hub| hub.is_drained(self.id)) {
+            tokio::select! {
+                () = bell.notified() => {}
+                first = requests.next(), if is_open => {
+                    is_open = first.is_some();
+                    let arrived = std::iter::from_fn(|| requests.next().now_or_never().flatten());
+                    let batch: Vec<_> = first.into_iter().chain(arrived).take(MAX_REQUESTS).collect::<Result<_, _>>()?;
+                    let mut created = batch.iter().flat_map(|request| &request.create_request);
+                    if !wants_progress && created.any(|request| request.progress_notify) {
+                        wants_progress = true;
+                        ticks.reset();
+                    }
+                    if is_open {
+                        self.submit(&batch).await;
+                    }
+                }
+                _ = ticks.tick(), if wants_progress => watches.with_hub(|hub| hub.notify_progress(self.id)),
+            }
+            self.send().await?;
+        }
+        Err(Status::OK)
+    }
+
+    async fn submit(&self, requests: &[WatchRequest]) {
+        let node = &self.etcd.node;
+        // With a linearizable read, a watch "from now" never has an event that is older than the request, even on a node that is behind.
+        // Without a leader the watch starts at the local version, as in etcd.
+        let is_cut_off = node.is_cut_off.load(Ordering::Relaxed);
+        let current = if is_cut_off { None } else { node.latest_version(READ_TIMEOUT).await.ok() };
+        let published = node.watchers.published_version();
+        let now = published.max(current.unwrap_or(0));
+        self.etcd.watches.with_hub(|hub| requests.iter().for_each(|one| hub.request(self.id, one, now, published)));
+    }
+
+    async fn send(&self) -> Result<(), Status> {
+        let watches = &self.etcd.watches;
+        let mut page = watches.with_hub(|hub| hub.take(self.id));
+        let node = self.etcd.header(0);
+        for header in page.iter_mut().flat_map(|response| &mut response.header) {
+            *header = ResponseHeader { revision: header.revision, ..node };
+        }
+        let evicted = async {
+            sleep(SLOW_CLIENT).await;
+            while !watches.with_hub(|hub| hub.is_short_of_memory()) {
+                sleep(SLOW_CLIENT).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            sent = self.responses.send_all(&page) => sent.map_err(|_| Status::OK)?,
+            () = evicted => return Err(Status::new(Code::Unavailable, "the client reads its events too slowly")),
+        }
+        watches.with_hub(|hub| hub.sent(self.id));
+        Ok(())
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.etcd.watches.with_hub(|hub| hub.close(self.id));
+    }
+}

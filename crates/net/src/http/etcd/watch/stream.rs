@@ -1,0 +1,176 @@
+//! The watchers of one stream, and its one ordered queue of responses.
+//!
+//! A stream is served in laps. A lap takes each watcher that has changes up to one version, its limit. Progress is reported only at the end
+//! of a lap, so it neither overtakes an event nor lags behind one, and continuous writes cannot delay it for ever.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
+
+use netbelt_protocols::kv::changes::Changes;
+
+use super::index::Index;
+use super::watcher::{Allowance, Position, RESPONSE_WORK, Watcher, response};
+use crate::http::etcd::convert::revision;
+use crate::http::etcd::messages::{WatchCreateRequest, WatchResponse};
+
+/// The id in a response that concerns no single watcher.
+const NO_WATCHER: i64 = -1;
+
+/// The state that the watchers of all streams share.
+#[derive(Debug)]
+pub(super) struct Registry {
+    pub(super) index: Index,
+    /// The index has recorded all changes up to this version.
+    pub(super) scanned: u64,
+    /// Memory that is left for further watchers.
+    pub(super) room: usize,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Stream {
+    id: u64,
+    watchers: BTreeMap<i64, Watcher>,
+    /// [`Watcher::after`] and the id of each watcher.
+    starts: BTreeSet<(u64, i64)>,
+    next_id: i64,
+    /// The watchers that have not reached the limit of the current lap.
+    due: BTreeSet<i64>,
+    limit: u64,
+    /// The watchers of the next lap. A watcher that is in neither lap is idle in its group.
+    later: BTreeSet<i64>,
+    /// The lowest version that can answer the client's request for progress.
+    requested_progress: Option<u64>,
+    is_notification_due: bool,
+    pub(super) outbox: Vec<WatchResponse>,
+}
+
+impl Stream {
+    pub(super) fn new(id: u64) -> Self {
+        Self { id, ..Self::default() }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.watchers.is_empty()
+    }
+
+    /// `now` is the current version of the store.
+    pub(super) fn create(&mut self, request: &WatchCreateRequest, now: u64, registry: &mut Registry) {
+        let answer = match self.admit(request, now, registry) {
+            Ok(id) => response(id, now),
+            Err(why) => WatchResponse { canceled: true, cancel_reason: why.to_owned(), ..response(NO_WATCHER, now) },
+        };
+        self.outbox.push(WatchResponse { created: true, ..answer });
+    }
+
+    fn admit(&mut self, request: &WatchCreateRequest, now: u64, registry: &mut Registry) -> Result<i64, &'static str> {
+        let watcher = Watcher::new(request, now).ok_or("mvcc: watcher range is empty")?;
+        if request.watch_id != 0 && self.watchers.contains_key(&request.watch_id) {
+            return Err("mvcc: duplicate watch ID provided on the WatchStream");
+        }
+        registry.room = registry.room.checked_sub(watcher.memory()).ok_or("this node has too many watchers")?;
+        let mut id = request.watch_id;
+        if id == 0 {
+            id = (self.next_id..).find(|id| !self.watchers.contains_key(id)).expect("the range has no end");
+            self.next_id = id + 1;
+        }
+        registry.index.join(&watcher.span, registry.scanned);
+        self.requested_progress = self.requested_progress.map(|version| version.max(watcher.after));
+        self.starts.insert((watcher.after, id));
+        self.watchers.insert(id, watcher);
+        // The current lap lacks the new watcher, so it starts again.
+        self.later.extend(mem::take(&mut self.due));
+        self.later.insert(id);
+        Ok(id)
+    }
+
+    pub(super) fn cancel(&mut self, id: i64, now: u64, registry: &mut Registry) {
+        if self.remove(id, registry) {
+            self.outbox.push(WatchResponse { canceled: true, ..response(id, now) });
+        }
+    }
+
+    pub(super) fn clear(&mut self, registry: &mut Registry) {
+        while let Some((&id, _)) = self.watchers.first_key_value() {
+            self.remove(id, registry);
+        }
+    }
+
+    fn remove(&mut self, id: i64, registry: &mut Registry) -> bool {
+        let Some(watcher) = self.watchers.remove(&id) else { return false };
+        registry.index.leave(&watcher.span, (self.id, id));
+        registry.room += watcher.memory();
+        self.starts.remove(&(watcher.after, id));
+        self.due.remove(&id);
+        self.later.remove(&id);
+        self.requested_progress = self.requested_progress.filter(|_| !self.watchers.is_empty());
+        true
+    }
+
+    /// As in etcd, a stream without watchers gets no answer. A client resumes all its watchers after the reported revision, so the answer
+    /// also waits for watchers that start in the future.
+    pub(super) fn request_progress(&mut self, now: u64) {
+        self.requested_progress = self.starts.last().map(|(after, _)| now.max(*after));
+    }
+
+    /// Makes the next lap end with a notification for each quiet watcher that has asked for them.
+    pub(super) const fn notify_progress(&mut self) {
+        self.is_notification_due = true;
+    }
+
+    /// Queues an idle watcher, whose keys may have changed at `version`.
+    pub(super) fn wake(&mut self, id: i64, version: u64) {
+        self.watchers.get_mut(&id).expect("the index has only existing watchers").skip_to(version);
+        self.later.insert(id);
+    }
+
+    pub(super) fn has_work(&self, scanned: u64) -> bool {
+        !(self.due.is_empty() && self.later.is_empty())
+            || self.is_notification_due
+            || self.requested_progress.is_some_and(|version| version <= scanned)
+    }
+
+    pub(super) const fn awaited_version(&self) -> Option<u64> {
+        self.requested_progress
+    }
+
+    /// Continues the current lap, or starts the next one.
+    pub(super) fn serve(&mut self, changes: &Changes, registry: &mut Registry, allowance: &mut Allowance) {
+        if self.due.is_empty() {
+            (self.due, self.limit) = (mem::take(&mut self.later), registry.scanned);
+        }
+        while let Some(&id) = self.due.first() {
+            if allowance.is_spent() {
+                return;
+            }
+            let watcher = self.watchers.get_mut(&id).expect("a lap has only existing watchers");
+            let group = registry.index.group(&watcher.span);
+            match watcher.advance(id, (changes, self.limit), group, allowance, &mut self.outbox) {
+                Position::Behind => return,
+                Position::AtLimit => _ = self.later.insert(id),
+                Position::Idle => _ = group.idle.insert((self.id, id)),
+                Position::Compacted(oldest) => {
+                    self.remove(id, registry);
+                    let (compact_revision, empty) = (revision(oldest), response(id, self.limit));
+                    self.outbox.push(WatchResponse { canceled: true, compact_revision, ..empty });
+                }
+            }
+            self.due.remove(&id);
+        }
+        self.report_progress(allowance);
+    }
+
+    fn report_progress(&mut self, allowance: &mut Allowance) {
+        if mem::take(&mut self.is_notification_due) {
+            allowance.charge(self.watchers.len());
+            for (id, watcher) in self.watchers.iter_mut().filter(|(_, watcher)| watcher.wants_progress) {
+                if mem::replace(&mut watcher.is_quiet, true) && watcher.after <= self.limit {
+                    allowance.charge(RESPONSE_WORK);
+                    self.outbox.push(response(*id, self.limit));
+                }
+            }
+        }
+        if self.requested_progress.take_if(|version| *version <= self.limit).is_some() {
+            self.outbox.push(response(NO_WATCHER, self.limit));
+        }
+    }
+}
