@@ -14,6 +14,7 @@ use crate::tools::{client, guard, keygen, user_dir};
 mod backup;
 mod bench;
 mod failure;
+mod import;
 mod input;
 mod keys;
 mod lease;
@@ -99,6 +100,8 @@ enum Command {
     Snapshot(backup::Options),
     /// Write a backup into an empty cluster, or with --force into any
     Restore(restore::Options),
+    /// Copy the keys and leases of a running etcd into an empty cluster, and optionally follow its changes
+    Import(import::Options),
     /// Skip all versions that may have been issued before; for a cluster that was started from old copies of its directories
     ///
     /// restore and raft-node --force-new-cluster do this themselves. All watches end with a gap.
@@ -166,6 +169,7 @@ impl Tool for Args {
             Command::Lock(options) => lock::run(&client, &options, self.common.quiet, output).await,
             Command::Status(options) => status::run(client, &options, self.timeout, output).await,
             Command::Restore(options) => restore::run(&client, &options, output).await,
+            Command::Import(options) => import::run(&client, options, output).await,
             Command::Snapshot(options) => backup::run(client, &options, output).await,
             Command::Lease(options) => lease::run(client, &options, output).await,
             Command::Set(options) => interruptible(keys::set(&client, options, output)).await,

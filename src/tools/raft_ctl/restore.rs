@@ -67,7 +67,7 @@ pub(super) async fn skip_versions(client: &Client, output: &Output) -> Result<()
     output.result(&json!({ "version": version }), || format!("ok, new writes get versions above {version}"))
 }
 
-fn progress_bar(total: u64, output: &Output) -> ProgressBar {
+pub(super) fn progress_bar(total: u64, output: &Output) -> ProgressBar {
     let shown = io::stderr().is_terminal() && !output.is_json();
     let target = if shown { ProgressDrawTarget::stderr() } else { ProgressDrawTarget::hidden() };
     let style = ProgressStyle::with_template("[{bar:30}] {pos}/{len} keys, {per_sec}, {eta} left");

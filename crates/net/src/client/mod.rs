@@ -14,6 +14,8 @@ pub mod bench;
 pub mod binary;
 pub mod dht;
 mod error;
+#[doc(hidden)]
+pub mod import;
 mod lease;
 mod lock;
 mod name;

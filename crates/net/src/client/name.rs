@@ -62,9 +62,7 @@ impl ClientName {
 impl Client {
     /// Sends a write with an idempotency key. If the node rejects the key, retries once with a new client name.
     pub(super) async fn write(&self, mut request: Request) -> Result<Response, Error> {
-        let idle = || self.idle_names.lock().unwrap_or_else(PoisonError::into_inner);
-        let name = idle().pop();
-        let mut name = if let Some(name) = name { name } else { self.lease_name().await? };
+        let mut name = self.idle_name().await?;
         request.idempotency_key = Some(name.next_key());
         let mut result = self.send(&request).await;
         if result.as_ref().is_ok_and(is_idempotency_key_rejected) {
@@ -72,8 +70,21 @@ impl Client {
             request.idempotency_key = Some(name.next_key());
             result = self.send(&request).await;
         }
-        idle().extend(name.name.contains(SINCE).then_some(name));
+        self.keep_name(name);
         result
+    }
+
+    /// Returns a name that no write of this process is using.
+    pub(super) async fn idle_name(&self) -> Result<ClientName, Error> {
+        let name = self.idle_names.lock().unwrap_or_else(PoisonError::into_inner).pop();
+        if let Some(name) = name { Ok(name) } else { self.lease_name().await }
+    }
+
+    pub(super) fn keep_name(&self, name: ClientName) {
+        self.idle_names
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .extend(name.name.contains(SINCE).then_some(name));
     }
 
     /// Reserves a client name that an earlier process saved and no other process is using. Creates a new name if there is none.

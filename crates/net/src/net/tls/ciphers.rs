@@ -11,7 +11,7 @@ use rustls::crypto::{CryptoProvider, ring};
     deprecated,
     reason = "ring has no post-quantum key exchange, but sync-peer needs it anyway, and it builds quickly"
 )]
-pub(super) fn provider() -> CryptoProvider {
+pub(crate) fn provider() -> CryptoProvider {
     let cipher_suites = vec![TLS13_AES_128_GCM_SHA256, TLS13_AES_256_GCM_SHA384, TLS13_CHACHA20_POLY1305_SHA256];
     CryptoProvider { cipher_suites, ..ring::default_provider() }
 }

@@ -7,7 +7,7 @@
 //! - `ciphers`: the algorithms.
 //! - [`keyring`]: the keys of a process, and the TLS settings that result from them.
 
-mod ciphers;
+pub(crate) mod ciphers;
 mod files;
 pub mod key;
 pub mod keyring;

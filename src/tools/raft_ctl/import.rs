@@ -1,0 +1,121 @@
+//! `raft-ctl import`, which copies a running etcd into a cluster.
+
+use std::cell::Cell;
+use std::path::PathBuf;
+
+use serde_json::json;
+use tokio_util::sync::CancellationToken;
+
+use super::restore::progress_bar;
+use crate::client::Client;
+use crate::client::import::{self, Access, Endpoint, ImportError, Progress};
+use crate::command::signals::Signals;
+use crate::command::{Failure, Kind, Output};
+
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = "Examples:\n  \
+    raft-ctl import 10.0.0.1:2379\n  \
+    raft-ctl import 10.0.0.1:2379,10.0.0.2:2379 --follow    # stop the clients, then press Ctrl-C\n  \
+    raft-ctl import https://etcd:2379 --cacert ca.crt --cert client.crt --key client.key")]
+pub(super) struct Options {
+    /// Members of etcd, as HOST:PORT or URLs
+    #[arg(required = true, value_name = "ENDPOINT,...", value_delimiter = ',')]
+    endpoints: Vec<Endpoint>,
+    /// Then apply the changes of etcd; SIGINT or SIGTERM applies the rest and exits with 0
+    #[arg(long)]
+    follow: bool,
+    /// Delete the keys of the cluster first
+    #[arg(long)]
+    force: bool,
+    /// Use TLS, and verify etcd with these CA certificates
+    #[arg(long, env = "ETCDCTL_CACERT", value_name = "FILE")]
+    cacert: Option<PathBuf>,
+    /// Client certificate for etcd
+    #[arg(long, env = "ETCDCTL_CERT", value_name = "FILE", requires_all = ["key", "cacert"])]
+    cert: Option<PathBuf>,
+    /// Private key of the client certificate
+    #[arg(long, env = "ETCDCTL_KEY", value_name = "FILE", requires = "cert")]
+    key: Option<PathBuf>,
+    /// User of etcd that can read all keys
+    #[arg(long, env = "ETCDCTL_USER", value_name = "NAME[:PASSWORD]", hide_env_values = true)]
+    user: Option<String>,
+    /// Password of that user; the variable hides it from other local users
+    #[arg(long, env = "ETCDCTL_PASSWORD", hide_env_values = true, requires = "user")]
+    password: Option<String>,
+}
+
+pub(super) async fn run(client: &Client, options: Options, output: &Output) -> Result<(), Failure> {
+    let Options { endpoints, follow, force, cacert, cert, key, user, password } = options;
+    let user = user.map(|user| with_password(user, password)).transpose()?;
+    let access = Access { endpoints, authority: cacert, identity: cert.zip(key), user };
+    let (mut signals, switch, bar) = (Signals::install()?, CancellationToken::new(), progress_bar(0, output));
+    let latest = Cell::new(None::<Progress>);
+    let is_copied = |progress: Option<Progress>| progress.is_some_and(|progress| progress.revision.is_some());
+    let report = |progress: Progress| {
+        if is_copied(latest.replace(Some(progress))) {
+            return;
+        }
+        bar.set_length(progress.total);
+        bar.set_position(progress.keys);
+        if follow && is_copied(Some(progress)) {
+            bar.finish_and_clear();
+            // A closed stdout must not end the import. The summary reports it.
+            drop(print("copied", progress, ". Following; stop the clients of etcd, then press Ctrl-C", output));
+        }
+    };
+    let interrupted = async {
+        let signal = signals.stop().await;
+        if follow && is_copied(latest.get()) {
+            switch.cancel();
+            std::future::pending::<()>().await;
+        }
+        crate::tools::interrupted(signal)
+    };
+    let result = tokio::select! {
+        result = import::run(client, access, force, follow.then(|| switch.cancelled()), &report) => result.map_err(failure),
+        failure = interrupted => Err(failure),
+    };
+    bar.finish_and_clear();
+    let has = match latest.get() {
+        None => return result.map(drop),
+        Some(Progress { revision: Some(revision), .. }) => format!("has reached revision {revision}"),
+        Some(Progress { keys, total, .. }) => format!("has copied {keys} of {total} keys"),
+    };
+    let progress = result.map_err(|failure| failure.remedy(format!(". The import {has}; repeat it with --force")))?;
+    print("summary", progress, "", output)
+}
+
+fn with_password(user: String, password: Option<String>) -> Result<(String, String), Failure> {
+    let split = user.split_once(':').map(|(name, password)| (name.to_owned(), password.to_owned()));
+    let pair = password.map(|password| (user, password)).or(split);
+    pair.ok_or_else(|| Failure::usage("--user has no password. Set ETCDCTL_PASSWORD"))
+}
+
+fn print(event: &str, progress: Progress, advice: &str, output: &Output) -> Result<(), Failure> {
+    let Progress { keys, leases, changes, revision, .. } = progress;
+    let json = json!({ "event": event, "keys": keys, "leases": leases, "changes": changes, "revision": revision });
+    let (changes, revision) =
+        (if changes > 0 { format!(", {changes} changes") } else { String::new() }, revision.unwrap_or(0));
+    output.result(&json, || {
+        format!("{keys} keys{changes} and {leases} leases imported, up to revision {revision}{advice}")
+    })
+}
+
+fn failure(error: ImportError) -> Failure {
+    let (kind, remedy) = match error {
+        ImportError::Cluster(error) => return error.into(),
+        ImportError::File(..) => (Kind::Local, ""),
+        ImportError::NoAuthority(_) => (Kind::Usage, ". Add --cacert"),
+        ImportError::OtherCluster | ImportError::SameCluster => (Kind::Usage, ""),
+        ImportError::Unreachable(..) => (Kind::Unreachable, ""),
+        ImportError::NotEmpty => (Kind::No, ". --force deletes its keys"),
+        ImportError::KeySize(_) | ImportError::ValueSize(..) => (Kind::No, ". Delete or shorten it in etcd"),
+        ImportError::TooLarge { .. } => (Kind::Peer, ". Give the nodes more memory, or raise --max-data"),
+        ImportError::Compacted(_)
+        | ImportError::Rejected(..)
+        | ImportError::Foreign(..)
+        | ImportError::ResponseSize(_)
+        | ImportError::LeaseEnded(_) => (Kind::Peer, ""),
+    };
+    Failure::of(kind, error).remedy(remedy)
+}
