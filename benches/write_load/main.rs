@@ -4,10 +4,12 @@
 //! `write_load SERVER ADDR CLIENTS SECONDS VALUE_BYTES` prints four tab-separated numbers: writes per second, then the median, 99th
 //! percentile and maximum write latency in microseconds. The exit code is 1 if a write fails.
 //!
-//! Each client has its own connection, except with `etcd-shared`, where all clients share one.
+//! Each client has its own connection, except with `etcd-shared`, where all clients share one. `etcd-read` is like `etcd-shared`, with
+//! linearizable reads of those keys. The module `bulk` has further commands for etcd's API.
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark reads the real clock")]
 
+mod bulk;
 mod grpc;
 mod text;
 
@@ -24,12 +26,13 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::{JoinSet, LocalSet};
 
-use crate::grpc::Etcd;
+use crate::grpc::{Etcd, PUT, RANGE};
 use crate::text::Text;
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
-const USAGE: &str = "usage: write_load replica|raft|etcd|etcd-shared|redis|redis-wait ADDR CLIENTS SECONDS VALUE_BYTES";
+const USAGE: &str = "usage: write_load replica|raft|etcd|etcd-shared|etcd-read|redis|redis-wait ADDR CLIENTS SECONDS \
+    VALUE_BYTES, or watch ADDR CONNECTIONS WATCHERS_EACH VALUE_BYTES, or fill|list ADDR KEYS VALUE_BYTES";
 const KEYS: u64 = 10_000;
 /// Initial period whose writes are not counted, because connections are still being opened. Capped at half of the benchmark's duration.
 const WARM_UP: Duration = Duration::from_secs(1);
@@ -66,7 +69,8 @@ fn protocol(server: &str, addr: &str) -> Result<Box<dyn Protocol>> {
         "raft" => Box::new(Text::Raft),
         "redis" => Box::new(Text::Redis),
         "redis-wait" => Box::new(Text::RedisWait),
-        "etcd" | "etcd-shared" => Box::new(Etcd::new(addr)),
+        "etcd" | "etcd-shared" => Box::new(Etcd::new(addr, PUT)),
+        "etcd-read" => Box::new(Etcd::new(addr, RANGE)),
         _ => return Err(USAGE.into()),
     })
 }
@@ -120,7 +124,7 @@ async fn run(server: &str, addr: &str, clients: usize, seconds: f64, size: usize
         next_key: 0,
         nanos: Histogram::new_with_bounds(1000, 60_000_000_000, 3)?,
     }));
-    let (connections, clients_each) = if server == "etcd-shared" { (1, clients) } else { (clients, 1) };
+    let (connections, clients_each) = if server.starts_with("etcd-") { (1, clients) } else { (clients, 1) };
     let mut running = JoinSet::new();
     for _ in 0..connections {
         running.spawn_local(connection(protocol(server, addr)?, clients_each, Rc::clone(&load)));
@@ -138,7 +142,16 @@ async fn run(server: &str, addr: &str, clients: usize, seconds: f64, size: usize
 fn main() -> Result<()> {
     // `cargo bench` adds --bench.
     let args: Vec<String> = std::env::args().skip(1).filter(|arg| arg != "--bench").collect();
-    let [server, addr, clients, seconds, size] = &args[..] else { return Err(USAGE.into()) };
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    LocalSet::new().block_on(&runtime, run(server, addr, clients.parse()?, seconds.parse()?, size.parse()?))
+    match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        ["watch", addr, connections, each, size] => {
+            bulk::watch(addr, connections.parse()?, each.parse()?, size.parse()?)
+        }
+        ["fill", addr, keys, size] => bulk::fill(addr, keys.parse()?, size.parse()?),
+        ["list", addr, keys, size] => bulk::list(addr, keys.parse()?, size.parse()?),
+        [server, addr, clients, seconds, size] => {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+            LocalSet::new().block_on(&runtime, run(server, addr, clients.parse()?, seconds.parse()?, size.parse()?))
+        }
+        _ => Err(USAGE.into()),
+    }
 }
