@@ -13,6 +13,7 @@ mod hostile;
 mod identity;
 mod life_cycle;
 mod linearizability;
+mod locks;
 mod lost_majority;
 mod members;
 mod origin;
