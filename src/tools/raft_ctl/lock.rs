@@ -39,7 +39,7 @@ pub(super) struct Options {
     /// Name of the lock
     #[arg(value_parser = name)]
     name: String,
-    /// How long the lock outlasts a holder that has died or is cut off. CMD survives an outage of half this time
+    /// How long the lock outlasts a holder that has died or is cut off. CMD survives an outage of about half this time
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = ttl)]
     ttl: Duration,
     /// Give up after this time [default: never]
