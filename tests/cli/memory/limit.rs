@@ -8,7 +8,7 @@ use crate::common::replicas::Replicas;
 use crate::common::{TestNode, eventually, http, node_in, raft_ctl, raft_node, run};
 
 const LIMIT: u64 = 100 << 10;
-/// A key of two bytes with such a value counts 10,258 bytes, so nine fit.
+/// A key of two bytes with such a value counts 10,322 bytes, so nine fit.
 const VALUE: usize = 10_000;
 
 fn wait_for_limit(addr: SocketAddr, limit: u64) {
@@ -25,11 +25,11 @@ fn data_warnings(addr: SocketAddr) -> Vec<String> {
 fn check_full_store(store: Store, addr: SocketAddr, small: &str) {
     assert_eq!(data_warnings(addr), [""; 0]);
     let (stored, refusal) = store.fill(addr, VALUE);
-    let why = format!("the data takes 90.2 KiB of the 100.0 KiB that --max-data of {small} allows");
+    let why = format!("the data takes 90.7 KiB of the 100.0 KiB that --max-data of {small} allows");
     assert_eq!((stored, &refusal.json()["code"]), (9, &"full".into()));
     assert!(refusal.error().contains(&why), "{refusal:?}");
     assert!(data_warnings(addr)[0].starts_with(&why));
-    assert_eq!(metric(addr, "data_bytes"), 9 * 10_258);
+    assert_eq!(metric(addr, "data_bytes"), 9 * 10_322);
     assert!(metric(addr, "resident_memory_bytes") > 1 << 20);
 
     store.request(addr, "GET", "k9").expect(404);
@@ -123,6 +123,6 @@ fn restore_replaces_a_full_store_and_rejects_a_backup_that_is_too_large() {
 
     let small = start("m1", "64KiB");
     small.set("kept", "1");
-    ctl(&small, &["restore", "--force", "full"]).expect(5).expect_stderr(&["needs 92322 bytes", "allows 65536"]);
+    ctl(&small, &["restore", "--force", "full"]).expect(5).expect_stderr(&["needs 92898 bytes", "allows 65536"]);
     assert_eq!(small.value("kept").as_deref(), Some("1"));
 }

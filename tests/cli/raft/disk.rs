@@ -259,6 +259,7 @@ fn node_compacts_log_if_disk_is_full() {
     let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "68m") else { return };
     let mut command = node_in(&mount.0, "n1");
     command.args(["--snapshot-every", "1GiB"]); // prevents periodic snapshots
+    command.args(["--max-data", "4MiB"]); // shortens the history, which a snapshot contains
     let mut node = TestNode::start(command);
     node.wait_healthy();
     let reserve = mount.0.join("n1/log/reserve");

@@ -68,7 +68,7 @@ fn non_http_input_is_rejected_or_disconnected() {
         client_hello,
         b"EHLO mail.example\r\n",
         b"SSH-2.0-OpenSSH_9.9\r\n",
-        b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
+        b"PRX * HTTP/2.0\r\n\r\nSM\r\n\r\n",
         b"GET\r\n\r\n",
         b"GET /status HTTP/9.9\r\n\r\n",
         b"GET http://[::1/ HTTP/1.1\r\n\r\n",

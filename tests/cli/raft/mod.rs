@@ -19,6 +19,7 @@ mod members;
 mod origin;
 mod partition;
 mod store;
+mod switch;
 mod upgrades;
 mod versions;
 mod watch;

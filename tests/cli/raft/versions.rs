@@ -1,16 +1,14 @@
 //! Tests that no version is issued again after data has moved to another cluster.
 
 use std::fs;
-use std::io::{Read, Write};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 
 use tempfile::TempDir;
 
-use crate::common::cluster::{Cluster, reserve_port};
+use crate::common::cluster::Cluster;
 use crate::common::http::{self, Http, listing, set_body};
 use crate::common::replicas::Replicas;
-use crate::common::{ProcessResult, TestNode, eventually, node_in, raft_ctl, replica_node, run, run_with};
+use crate::common::{ProcessResult, TestNode, eventually, raft_ctl, replica_node, run, run_with};
 
 fn alone() -> (TestNode, TempDir) {
     let dir = tempfile::tempdir().unwrap();
@@ -92,75 +90,6 @@ fn clusters_forced_from_two_survivors_share_no_version() {
         write(cluster.node(number))
     });
     assert!(first < second, "{first}, then {second}");
-}
-
-/// Joins n2 to the cluster of `first`, behind a proxy that hides its support for skips.
-fn join_as_older_node(first: &TestNode, dir: &Path) -> TestNode {
-    fn pump(mut from: TcpStream, mut to: TcpStream) {
-        let mut buffer = [0; 16 << 10];
-        while let Ok(len @ 1..) = from.read(&mut buffer) {
-            if let Some(at) = buffer[..len].windows(13).position(|text| text == b"netbelt-skips") {
-                buffer[at] = b'x';
-            }
-            if to.write_all(&buffer[..len]).is_err() {
-                break;
-            }
-        }
-        let _ = to.shutdown(Shutdown::Both);
-    }
-    let (proxy, own) = (TcpListener::bind("127.0.0.1:0").unwrap(), SocketAddr::from(([127, 0, 0, 1], reserve_port())));
-    let mut command = crate::common::raft_node();
-    command.args(["--id", "n2", "--json", "--listen", &own.to_string(), "--join", &first.addr.to_string()]);
-    command.args(["--advertise", &proxy.local_addr().unwrap().to_string(), "--data-dir"]).arg(dir.join("n2"));
-    std::thread::spawn(move || {
-        for near in proxy.incoming().map_while(Result::ok) {
-            let Ok(far) = TcpStream::connect(own) else { continue };
-            let (near_again, far_again) = (near.try_clone().unwrap(), far.try_clone().unwrap());
-            std::thread::spawn(move || pump(near, far));
-            std::thread::spawn(move || pump(far_again, near_again));
-        }
-    });
-    TestNode::start(command)
-}
-
-#[test]
-fn restore_with_older_member_fails_before_first_write() {
-    let ((source, source_dir), (node, dir)) = (alone(), alone());
-    let file = back_up(&source, source_dir.path());
-    let older = join_as_older_node(&node, dir.path());
-    older.wait_healthy();
-    ctl(&node, &["restore", &file]).expect(5).expect_stderr(&["n2 is too old"]);
-    assert_eq!(node.get("/status").json()["version"], 0);
-}
-
-#[test]
-fn older_node_does_not_receive_log_with_skip() {
-    let (mut node, dir) = alone();
-    ctl(&node, &["skip-versions"]).expect(0);
-    node.stop();
-    let node = TestNode::start(node_in(dir.path(), "n1"));
-    let older = join_as_older_node(&node, dir.path());
-    node.process.err.line_with("too old for the log");
-    assert_eq!(older.get("/status").json()["lastIndex"], 0);
-}
-
-#[test]
-fn skip_requires_that_stopped_member_was_seen() {
-    let mut cluster = Cluster::of_three();
-    let leader = cluster.leader();
-    let (stopped, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    write(cluster.node(leader));
-    cluster.converged();
-    cluster.kill(stopped);
-    cluster.kill(other);
-    cluster.restart(other);
-    cluster.leader();
-    let why = format!("the netbelt on {} is unknown", Cluster::id(stopped));
-    ctl(cluster.node(other), &["skip-versions"]).expect(3).expect_stderr(&[&why]);
-    ctl(cluster.node(leader), &["skip-versions"]).expect(0);
-    cluster.restart(stopped);
-    let version = write(cluster.node(leader));
-    assert_eq!(cluster.converged()["stock"].1, version);
 }
 
 #[test]

@@ -59,7 +59,10 @@ fn invalid_body_gets_400_with_reason() {
         (r#"{"key":["a"],"value":"1"}"#, "expected a string"),
         (r#"{"key":"a","value":null}"#, "expected a string"),
         (r#"{"key":"a","value":"1","if_value":1}"#, "expected a string"),
-        (r#"{"key":"a","value":"1","ttl":5}"#, "unknown field `ttl`"),
+        (r#"{"key":"a","value":"1","ttl":5}"#, "expected a string"),
+        (r#"{"key":"a","value":"1","expires":5}"#, "unknown field `expires`"),
+        (r#"{"key":"a","value":"1","value_base64":"MQ=="}"#, "not both"),
+        (r#"{"key":"a","value_base64":"M"}"#, "not base64"),
         (r#"{"key":"a","key":"b","value":"1"}"#, "duplicate field"),
         (r#"{"key":"a","value":"1"} x"#, "trailing characters"),
         (r#"{"key":"a","value":"\ud800"}"#, "bad JSON"),
@@ -91,7 +94,7 @@ fn key_of_invalid_length_gets_400() {
     for response in answers {
         assert!(response.clone().expect(400).error().contains("1 to 1024 bytes"), "{response:?}");
     }
-    assert!(node.get("/kv/%ff").expect(400).error().contains("UTF-8"));
+    assert_eq!(node.get("/kv/%ff").expect(404).json()["key_base64"], "/w==");
 }
 
 #[test]
@@ -198,7 +201,8 @@ fn invalid_query_parameter_gets_400() {
         ("/kv?limit=ten", "from 1 to 1000"),
         ("/kv?limit=", "from 1 to 1000"),
         ("/kv?prefx=a", "prefix"),
-        ("/kv?prefix=%ff", "UTF-8"),
+        ("/kv?limit=%ff", "UTF-8"),
+        ("/kv/a?version=-1", "a number"),
         ("/kv/a?consistency=eventual", "linearizable or stale"),
         ("/kv/a?consistency=", "linearizable or stale"),
         ("/kv/a?timeout=5", "500ms"),

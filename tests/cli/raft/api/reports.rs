@@ -39,11 +39,11 @@ fn status_endpoint_returns_all_documented_fields() {
     let term = status.as_object_mut().unwrap().remove("term").and_then(|term| term.as_u64());
     assert!(term.is_some_and(|term| term >= 1));
     assert_eq!(status.as_object_mut().unwrap().remove("lastTerm").and_then(|term| term.as_u64()), term);
-    // The Raft log has four entries: the leader's first entry, the cluster ID and two writes.
+    // The Raft log has five entries: the leader's first entry, the cluster ID, the switch and two writes.
     let expected = json!({
-        "nodeId": "n1", "state": "leader", "leaderId": "n1", "votedFor": "n1", "logLength": 4, "firstIndex": 1,
-        "lastIndex": 4, "commitIndex": 4, "lastApplied": 4, "snapshotIndex": 0, "members": members, "health": "ok",
-        "warnings": [], "keys": 2, "dataBytes": 516, "version": 2, "electionReason": "start",
+        "nodeId": "n1", "state": "leader", "leaderId": "n1", "votedFor": "n1", "logLength": 5, "firstIndex": 1,
+        "lastIndex": 5, "commitIndex": 5, "lastApplied": 5, "snapshotIndex": 0, "members": members, "health": "ok",
+        "warnings": [], "keys": 2, "dataBytes": 644, "version": 2, "electionReason": "start",
     });
     assert_eq!(status, expected);
     for path in ["/health", "/readyz", "/livez"] {
@@ -112,7 +112,7 @@ fn metrics_use_prometheus_text_format() {
     for line in [
         "netbelt_raft_is_leader 1",
         "netbelt_raft_keys 1",
-        "netbelt_raft_proposals_total 1",
+        "netbelt_raft_proposals_total 2",
         "netbelt_raft_reads_total 1",
         "netbelt_raft_forwarded_total 0",
         "netbelt_raft_elections_total 1",
@@ -120,7 +120,7 @@ fn metrics_use_prometheus_text_format() {
         "netbelt_raft_term 1",
         "netbelt_raft_role{role=\"leader\"} 1",
         "netbelt_raft_role{role=\"follower\"} 0",
-        "netbelt_raft_commit_index 3",
+        "netbelt_raft_commit_index 4",
         "netbelt_raft_apply_lag 0",
         "netbelt_raft_sessions 0",
         "netbelt_raft_members 1",

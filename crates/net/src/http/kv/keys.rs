@@ -45,8 +45,10 @@ fn two_conditions() -> Refusal {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct SetBody {
+    #[serde(default, deserialize_with = "present")]
     key: Option<String>,
     key_base64: Option<String>,
+    #[serde(default, deserialize_with = "present")]
     value: Option<String>,
     value_base64: Option<String>,
     /// If this field is missing, the write is unconditional. If it is null, the key must not exist.
@@ -58,7 +60,7 @@ struct SetBody {
 }
 
 /// Distinguishes a JSON null from a missing field.
-fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Option<String>>, D::Error> {
+fn present<'de, D: serde::Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Option<T>, D::Error> {
     Deserialize::deserialize(deserializer).map(Some)
 }
 

@@ -15,6 +15,7 @@ use super::store::StoreApi;
 use super::subscribers::Subscribers;
 use super::{backup, keys, leases, locks, members, switch, versions, watch};
 use crate::http::etcd::{self, Etcd};
+use crate::http::hello::supports_switch;
 use crate::http::machine::Halted;
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::Parameters;
@@ -152,7 +153,13 @@ pub(super) async fn route(node: &RaftApi<impl Application>, request: Request<Inc
             monitor::get(&request, source, &node.info, node.machine.halted.get().cloned()).await
         }
         (&Method::GET, upgrade::PATH) => {
-            Ok(peers::accept(request, &node.info.members, &node.peer_streams, &node.machine.handle))
+            let (from, is_current) = (upgrade::dialler(&request), supports_switch(request.headers()));
+            let reply = peers::accept(request, &node.info.members, &node.peer_streams, &node.machine.handle);
+            // A founder may have received its peers' calls without having dialled them, and can lead at once.
+            if let Some(from) = from.filter(|_| !reply.status().is_client_error() && supports_switch(reply.headers())) {
+                node.info.members.record_switch_support(from, is_current);
+            }
+            Ok(reply)
         }
         (_, "/cut") if node.info.may_cut => {
             Err(Refusal::method("POST", "POST /cut {\"peers\":[\"ID\"]} ignores peers"))

@@ -131,14 +131,22 @@ impl StoreApi {
         turn.ok().and_then(Result::ok).ok_or_else(Refusal::overloaded)
     }
 
-    /// Reads at the latest version that is on this node's disk, without waiting for the disk. Returns `None` if that is impossible.
+    /// Reads without waiting for the disk. Returns `None` if the result may depend on a change that is not durable yet.
     async fn read_durable(&self, request: Request) -> Result<Option<Reply>, Refusal> {
         let published = self.watchers.published_version();
         let read = self.machine.inspect(move |machine| {
             // A node can have data but no cluster id, because the first write can be applied before the id is assigned.
             let state = machine.state();
             let has_data = state.cluster().is_some() || state.store().version() > 0;
-            has_data.then(|| if let Request::Txn(txn) = &request { state.read_at(txn, published) } else { None })
+            has_data.then(|| {
+                let Request::Txn(txn) = &request else { return None };
+                let is_affected = machine.changes().after(published).ok()?.any(|change| reads_key(txn, &change.key));
+                if is_affected {
+                    None
+                } else {
+                    state.read_at(txn, published).filter(|reply| matches!(reply, Reply::Txn { .. }))
+                }
+            })
         });
         let reply = read.await?.ok_or_else(no_data_error)?;
         self.info.stale_reads.inc_by(reply.is_some().into());
@@ -163,6 +171,15 @@ impl Call {
     pub(super) fn of(parameters: &Parameters<'_>, headers: &HeaderMap) -> Result<Self, Refusal> {
         Ok(Self { session: session_of(headers)?, stale: is_stale(parameters)?, ..Self::within(parameters.timeout()?) })
     }
+}
+
+fn reads_key(txn: &Txn, key: &[u8]) -> bool {
+    let reads = |op: &Op| match op {
+        Op::Get(get) => get.span.contains(key),
+        Op::Txn(txn) => reads_key(txn, key),
+        Op::Put(_) | Op::Delete(_) => false,
+    };
+    txn.compares.iter().any(|compare| compare.span.contains(key)) || txn.success.iter().chain(&txn.failure).any(reads)
 }
 
 /// Returns true if the reply can have more items than a page of a listing.

@@ -18,7 +18,7 @@ use super::site::{Node, Site};
 use super::storage::{first_request, reserve, start_writer};
 use super::{loading, upkeep};
 use crate::http::machine::Halted;
-use crate::http::quota::Quota;
+use crate::http::quota::{Quota, Usage};
 use crate::http::raft::{Api, Dialler, Members, NodeInfo, RaftApi, Subscribers, usage};
 use crate::http::server::AsyncHandler;
 use crate::net::budget::Budget;
@@ -35,6 +35,14 @@ pub(crate) const RECORDS: RecordKind<Record> = RecordKind {
 };
 
 pub type Notify = Arc<dyn Fn(Notice) + Send + Sync>;
+
+/// Adds the keys of a large delete, which stay in the history until the next write.
+fn usage_with_deleted(machine: &Replicated<impl Application>, quota: &Quota) -> Usage {
+    let (mut usage, store) = (usage(machine, quota), machine.application().as_store());
+    let limit = Budget::of_process().limits(usage.max_data_bytes).history;
+    usage.data_bytes += store.map_or(0, |state| state.store().changes().memory().saturating_sub(limit));
+    usage
+}
 
 pub fn start_store(site: Site, config: Config, notify: Notify) -> Result<Node, Error> {
     start(site, config, None, notify, Api::of_store).map(|(node, _)| node)
@@ -110,7 +118,7 @@ pub(crate) fn start<A: Application, H: AsyncHandler>(
     if let Some(quota) = quota {
         let compacting = Arc::clone(&api);
         let compact = async move || compacting.compact().await;
-        tasks.spawn(upkeep::run(handle.clone(), quota, usage, Replicated::set_limits, compact));
+        tasks.spawn(upkeep::run(handle.clone(), quota, usage_with_deleted, Replicated::set_limits, compact));
     }
     let (ended, connected) = (tasks.until_end(std::future::pending::<()>()), Arc::clone(&api));
     tokio::spawn(async move {

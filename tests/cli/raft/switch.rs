@@ -1,0 +1,120 @@
+//! Tests of the switch to data format 3. A proxy makes a node look older, by hiding its support for that format.
+
+use std::io::{Read, Write};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::Value;
+
+use crate::common::cluster::{Cluster, reserve_port};
+use crate::common::{TestNode, eventually, raft_ctl, raft_node, run};
+
+/// Returns the address of a proxy for `to`.
+fn hiding_proxy(to: SocketAddr) -> SocketAddr {
+    fn pump(mut from: TcpStream, mut to: TcpStream) {
+        let mut buffer = [0; 16 << 10];
+        while let Ok(len @ 1..) = from.read(&mut buffer) {
+            if let Some(at) = buffer[..len].windows(15).position(|text| text == b"netbelt-applies") {
+                buffer[at] = b'x';
+            }
+            if to.write_all(&buffer[..len]).is_err() {
+                break;
+            }
+        }
+        let _ = to.shutdown(Shutdown::Both);
+    }
+    let proxy = TcpListener::bind("127.0.0.1:0").unwrap();
+    let addr = proxy.local_addr().unwrap();
+    std::thread::spawn(move || {
+        for near in proxy.incoming().map_while(Result::ok) {
+            let Ok(far) = TcpStream::connect(to) else { continue };
+            let (near_again, far_again) = (near.try_clone().unwrap(), far.try_clone().unwrap());
+            std::thread::spawn(move || pump(near, far));
+            std::thread::spawn(move || pump(far_again, near_again));
+        }
+    });
+    addr
+}
+
+fn free_addr() -> SocketAddr {
+    SocketAddr::from(([127, 0, 0, 1], reserve_port()))
+}
+
+fn node(id: &str, listen: SocketAddr, dir: &Path, arguments: &[&str]) -> Command {
+    let mut command = raft_node();
+    command
+        .args(["--id", id, "--json", "--listen", &listen.to_string()])
+        .args(arguments)
+        .arg("--data-dir")
+        .arg(dir.join(id));
+    command.args(["--election-timeout", "1s..2s"]);
+    command
+}
+
+fn format_on_disk(dir: &Path, id: &str) -> Value {
+    serde_json::from_slice::<Value>(&std::fs::read(dir.join(id).join("netbelt.json")).unwrap()).unwrap()["format"]
+        .clone()
+}
+
+#[test]
+fn cluster_switches_when_its_last_member_is_upgraded() {
+    let (dir, addrs) = (tempfile::tempdir().unwrap(), [free_addr(), free_addr()]);
+    let start = |number: usize, other: SocketAddr| {
+        let (id, peer) = (format!("n{}", number + 1), format!("n{}={other}", 2 - number));
+        TestNode::start(node(&id, addrs[number], dir.path(), &["--peer", &peer]))
+    };
+    let mut nodes = [start(0, hiding_proxy(addrs[1])), start(1, hiding_proxy(addrs[0]))];
+    nodes.iter().for_each(TestNode::wait_healthy);
+    nodes[0].set("a", "1");
+    nodes[0].set("a", "2");
+    for (path, body) in
+        [("/leases", r#"{"ttl":"1s"}"#), ("/kv", r#"{"key":"b","value":"","ttl":"1s"}"#), ("/version", r#"{"min":9}"#)]
+    {
+        let refusal = nodes[0].request("POST", path, body).expect(503);
+        assert!(refusal.error().contains("n2 is too old") && refusal.json()["code"] == "old_member", "{refusal:?}");
+    }
+    let mut restore = raft_ctl();
+    let backup = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/raft-node-2/whole.backup");
+    restore.args(["--nodes", &addrs[0].to_string(), "restore", "--force"]).arg(backup);
+    run(restore).expect(3).expect_stderr(&["n2 is too old"]);
+    assert_eq!((nodes[1].value("a").as_deref(), format_on_disk(dir.path(), "n1")), (Some("2"), 2.into()));
+
+    nodes.iter_mut().for_each(|node| drop(node.stop()));
+    let nodes = [start(0, addrs[1]), start(1, addrs[0])];
+    nodes.iter().for_each(TestNode::wait_healthy);
+    let txn = r#"{"then":[{"put":{"key":"a","value":"3","previous":true}}]}"#;
+    let previous = &nodes[1].request("POST", "/txn", txn).expect(200).json()["results"][0]["put"]["previous"];
+    assert_eq!([&previous["version"], &previous["created"], &previous["writes"]], [2, 2, 1]);
+    eventually("format 3", || {
+        ["n1", "n2"].iter().all(|id| format_on_disk(dir.path(), id) == 3).then_some(()).ok_or("2")
+    });
+}
+
+#[test]
+fn older_node_cannot_join_after_the_switch() {
+    let dir = tempfile::tempdir().unwrap();
+    let first = TestNode::alone(dir.path());
+    let older =
+        TestNode::start(node("n2", free_addr(), dir.path(), &["--join", &hiding_proxy(first.addr).to_string()]));
+    older.process.err.line_with("the netbelt on n2 is too old");
+    assert_eq!(first.get("/members").json()["members"].as_array().map(Vec::len), Some(1));
+}
+
+#[test]
+fn older_member_gets_no_log_after_the_switch() {
+    let (dir, own) = (tempfile::tempdir().unwrap(), free_addr());
+    let first = TestNode::alone(dir.path());
+    let arguments = ["--join", &first.addr.to_string(), "--advertise", &hiding_proxy(own).to_string()];
+    let older = TestNode::start(node("n2", own, dir.path(), &arguments));
+    first.process.err.line_with("too old for the log");
+    assert_eq!(older.get("/status").json()["lastIndex"], 0);
+}
+
+#[test]
+fn new_cluster_has_leases_even_if_a_founder_fails_at_once() {
+    let mut cluster = Cluster::of_three();
+    let leader = cluster.leader();
+    cluster.kill((leader + 1) % 3);
+    cluster.node((leader + 2) % 3).request("POST", "/leases", r#"{"ttl":"1s"}"#).expect(200);
+}
