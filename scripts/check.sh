@@ -43,7 +43,7 @@ else
 fi
 if command -v ruff >/dev/null && command -v mypy >/dev/null; then
     ruff check --no-cache benches tests
-    mypy --strict --ignore-missing-imports --cache-dir "$outputs/mypy" benches/libtorrent_node.py benches/memory.py
+    mypy --strict --ignore-missing-imports --cache-dir "$outputs/mypy" benches/libtorrent_node.py benches/memory.py benches/store.py
 else
     echo "SKIPPED the check of the Python code: needs ruff and mypy" >&2
 fi

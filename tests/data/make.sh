@@ -8,6 +8,7 @@
 #   raft-node-1        raft     7f6ea27, the last with data format 1
 #   raft-node-2-early  raft     the parent of 106e255, between 7f6ea27 and 7e886a0; without log/reserve
 #   raft-node-2        raft     7e886a0
+#   raft-node-3        switched the first with data format 3
 #   replica-node       replica  7e886a0
 #   bully-elect        bully    7e886a0
 #   sync-peer          peers    7e886a0
@@ -80,6 +81,26 @@ raft() {
     rctl set tail 'the last write'
     raft-ctl --nodes "$nodes" list --json >"$sample/list.jsonl"
     rctl snapshot --out "$sample/whole.backup"
+    stop n1
+    pack n1
+}
+
+# Leases, transactions with sessions, a compaction and binary data, each in a snapshot and in the log after it.
+switched() {
+    nodes=127.0.0.1:21911
+    rctl() { raft-ctl --nodes "$nodes" -q --timeout 60s "$@"; }
+    start n1 raft-node --id n1 --listen "$nodes" --data-dir n1 --snapshot-every 1GiB
+    for part in snapshot log; do
+        rctl set "$part/old" 1
+        rctl set "$part/leased" 2 --lease "$(rctl lease grant 50years)"
+        rctl set "$part/ttl" 3 --ttl 50years
+        rctl set "$(printf '%s/\377' $part)" "$(printf '\376')"
+        http "http://$nodes/txn" -H "Idempotency-Key: $part:1" -o "$sample/$part.json" -d '{"if":[{"key":"'$part'/old","value":"1"}],
+            "then":[{"delete":{"key":"'$part'/old","previous":true}},{"put":{"key":"'$part'/new","value":"4"}},{"get":{"prefix":""}}]}'
+        [ $part = log ] || { http "http://$nodes/v3/kv/compaction" -d '{"revision":3}' && rctl snapshot; }
+    done
+    rctl list --json >"$sample/list.jsonl"
+    rctl watch --after 1 --count 11 --previous --json >"$sample/changes.jsonl"
     stop n1
     pack n1
 }

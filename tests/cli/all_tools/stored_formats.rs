@@ -144,6 +144,38 @@ fn assert_raft_node_opens(sample: &str, format: u64) {
 }
 
 #[test]
+fn raft_node_opens_format_3() {
+    let (sample, dir) = ("raft-node-3", tempfile::tempdir().unwrap());
+    unpack(sample, dir.path());
+    let mut start = node_in(dir.path(), "n1");
+    start.arg("--moved");
+    let node = TestNode::start(start);
+    node.wait_healthy();
+    let ctl = |arguments: &[&str]| {
+        let mut ctl = raft_ctl();
+        ctl.args(["--nodes", &node.addr.to_string(), "--json"]).args(arguments);
+        json_lines(&run(ctl).expect(0).stdout)
+    };
+    let changes = |lines: Vec<Value>| lines.into_iter().filter(|line| line["event"] != "summary").collect::<Vec<_>>();
+    assert_eq!(ctl(&["list"]), json_lines(&sample_text(sample, "list.jsonl")));
+    let watched = changes(ctl(&["watch", "--after", "1", "--count", "11", "--previous"]));
+    assert_eq!(watched, changes(json_lines(&sample_text(sample, "changes.jsonl"))));
+    assert_eq!(node.get("/kv/snapshot%2Fold?version=2").expect(200).json()["value"], "1");
+    node.get("/kv/snapshot%2Fold?version=1").expect(410);
+
+    for part in ["snapshot", "log"] {
+        let lease = node.get(&format!("/kv/{part}%2Fleased")).json()["lease"].clone();
+        let shown = node.get(&format!("/leases/{}", lease.as_str().unwrap())).expect(200).json();
+        assert_eq!(shown["keys"], json!([{ "key": format!("{part}/leased") }]));
+        let (old, new) = (format!("{part}/old"), format!("{part}/new"));
+        let then = json!([{ "delete": { "key": old, "previous": true } }, { "put": { "key": new, "value": "4" } }, { "get": { "prefix": "" } }]);
+        let (txn, key) = (json!({ "if": [{ "key": old, "value": "1" }], "then": then }), format!("idempotency-key: {part}:1"));
+        let retried = Http::connect(node.addr).unwrap().request("POST", "/txn", &[&key], txn.to_string().as_bytes()).unwrap();
+        assert_eq!(retried.text(), sample_text(sample, &format!("{part}.json")));
+    }
+}
+
+#[test]
 fn raft_ctl_restores_backups() {
     for sample in ["raft-node-1", "raft-node-2-early", "raft-node-2"] {
         let dir = tempfile::tempdir().unwrap();

@@ -1,0 +1,131 @@
+#!/usr/bin/env python3
+"""Upgrades three raft-nodes one by one under load: upgrade.py OLD NEW, where each is a directory with raft-node and raft-ctl."""
+
+import http.client
+import itertools
+import json
+import random
+import socket
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+
+OLD, NEW = sys.argv[1:]
+HOME = tempfile.TemporaryDirectory()
+SOCKETS = [socket.create_server(("127.0.0.1", 0)) for _ in range(4)]
+PORTS = [listener.getsockname()[1] for listener in SOCKETS]
+for listener in SOCKETS:
+    listener.close()
+NODES = ",".join(f"127.0.0.1:{port}" for port in PORTS[:3])
+processes, acknowledged, stop = {}, {}, threading.Event()
+
+
+def call(number, method, path, body=None, headers=None):
+    connection = http.client.HTTPConnection("127.0.0.1", PORTS[number], timeout=10)
+    try:
+        connection.request(method, path, body and json.dumps(body), headers or {})
+        response = connection.getresponse()
+        return response.status, json.loads(response.read())
+    except (OSError, http.client.HTTPException):
+        return 0, {}
+    finally:
+        connection.close()
+
+
+def until(condition):
+    end = time.monotonic() + 30
+    while not condition():
+        assert time.monotonic() < end, "timed out"
+        time.sleep(0.05)
+
+
+def command(build, number):
+    own = ["--id", f"n{number}", "--listen", f"127.0.0.1:{PORTS[number]}", "--data-dir", f"{HOME.name}/{number}"]
+    return [f"{build}/raft-node", "-q", *own, "--snapshot-every", "64KiB", "--election-timeout", "500ms..1s"]
+
+
+def start(build, number):
+    peers = [f"--peer=n{other}=127.0.0.1:{PORTS[other]}" for other in range(3) if other != number]
+    processes[number] = subprocess.Popen(command(build, number) + peers, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+
+
+def load(writes):
+    goal = len(acknowledged) + writes
+    until(lambda: len(acknowledged) >= goal)
+
+
+def restart(build, number):
+    processes[number].terminate()
+    assert processes[number].wait() == 0
+    start(build, number)
+    until(lambda: call(number, "GET", "/kv/ready")[0] == 404)
+    load(300)
+
+
+def write(client):
+    for sequence in itertools.takewhile(lambda _: not stop.is_set(), itertools.count(1)):
+        body, headers, status = {"key": f"{client}/{sequence}", "value": "v"}, {"Idempotency-Key": f"c{client}:{sequence}"}, 0
+        while status != 200 and not stop.is_set():
+            status, reply = call(random.randrange(3), "POST", "/kv", body, headers)
+        if status == 200:
+            acknowledged[body["key"]] = reply["version"]
+
+
+def ctl(build, *arguments):
+    return subprocess.run([f"{build}/raft-ctl", "--nodes", NODES, *arguments], check=True, capture_output=True, text=True).stdout
+
+
+def grant(number):
+    return call(number, "POST", "/leases", {"ttl": "60s"})
+
+
+def main():
+    for number in range(3):
+        start(OLD, number)
+    until(lambda: call(0, "GET", "/kv/ready")[0] == 404)
+    with open(f"{HOME.name}/changes", "w") as changes:
+        watch = [f"{NEW}/raft-ctl", "--nodes", NODES, "watch", "--after", "0", "--json"]
+        processes["watch"] = subprocess.Popen(watch, stdout=changes)
+    writers = [threading.Thread(target=write, args=[client]) for client in range(4)]
+    for writer in writers:
+        writer.start()
+    load(300)
+    for build, number in [(NEW, 0), (OLD, 0), (NEW, 0), (NEW, 1)]:
+        restart(build, number)
+    status, refusal = grant(0)
+    assert status == 503 and "n2 is too old" in refusal["error"], refusal
+    print("two of three upgraded, after one rollback:", refusal["error"])
+    restart(NEW, 2)
+    assert [grant(number)[0] for number in range(3)] == [200] * 3
+    restart(NEW, 0)
+    stop.set()
+    for writer in writers:
+        writer.join()
+
+    stored = {item["key"]: item["version"] for item in map(json.loads, ctl(OLD, "list", "--json").splitlines())}
+    assert acknowledged.items() <= stored.items() and sorted(stored.values()) == list(range(1, len(stored) + 1))
+
+    def watched():
+        with open(f"{HOME.name}/changes") as changes:
+            return [json.loads(line).get("version") for line in changes if line.endswith("\n")]
+
+    until(lambda: len(watched()) >= len(stored))
+    assert watched() == list(range(1, len(stored) + 1))
+    print(f"switched; {len(acknowledged)} acknowledged writes are stored once, and a watcher has each in order")
+    print("the older raft-ctl:", ctl(OLD, "snapshot", "--out", f"{HOME.name}/backup").split(": ", 1)[1], end="")
+
+    joiner = [*command(OLD, 3), "--join", f"127.0.0.1:{PORTS[0]}"]
+    processes[3] = subprocess.Popen(joiner, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
+    print("an older node:", next(line for line in processes[3].stderr if "too old" in line).split(": ", 1)[1], end="")
+    assert len(call(0, "GET", "/members")[1]["members"]) == 3
+
+
+try:
+    main()
+finally:
+    stop.set()
+    for process in processes.values():
+        process.kill()
+        process.wait()
