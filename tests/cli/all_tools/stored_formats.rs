@@ -169,8 +169,10 @@ fn raft_node_opens_format_3() {
         assert_eq!(shown["keys"], json!([{ "key": format!("{part}/leased") }]));
         let (old, new) = (format!("{part}/old"), format!("{part}/new"));
         let then = json!([{ "delete": { "key": old, "previous": true } }, { "put": { "key": new, "value": "4" } }, { "get": { "prefix": "" } }]);
-        let (txn, key) = (json!({ "if": [{ "key": old, "value": "1" }], "then": then }), format!("idempotency-key: {part}:1"));
-        let retried = Http::connect(node.addr).unwrap().request("POST", "/txn", &[&key], txn.to_string().as_bytes()).unwrap();
+        let (txn, key) =
+            (json!({ "if": [{ "key": old, "value": "1" }], "then": then }), format!("idempotency-key: {part}:1"));
+        let retried =
+            Http::connect(node.addr).unwrap().request("POST", "/txn", &[&key], txn.to_string().as_bytes()).unwrap();
         assert_eq!(retried.text(), sample_text(sample, &format!("{part}.json")));
     }
 }
