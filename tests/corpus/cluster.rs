@@ -11,6 +11,8 @@ use crc32c::{crc32c, crc32c_append};
 use netbelt_net::net::disk::Log;
 use netbelt_net::net::tls::{Key, Keyring};
 use netbelt_protocols::kv::backup::{BackupError, Header, Part, Reader, Writer};
+use netbelt_protocols::kv::entry::Entry;
+use netbelt_protocols::kv::request::Request;
 use netbelt_protocols::kv::{Operation, Outcome, Restorer, SessionId, SessionRequest, SnapshotError, State};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::wire::{Wire, envelope};
@@ -212,4 +214,21 @@ pub(crate) fn http_request(bytes: &[u8]) {
         Keyring::new(Key::parse_all(include_bytes!("../data/key-file/cluster.key")).unwrap(), None).unwrap()
     });
     netbelt_net::http::kv::fuzzing::check_request(bytes, &KEYRING);
+}
+
+pub(crate) fn etcd_message(bytes: &[u8]) {
+    netbelt_net::http::check_etcd_message(bytes);
+}
+
+/// Applies the pieces of `bytes` as entries of raft-node. The state must not depend on whether a node builds the replies.
+pub(crate) fn store_entry(bytes: &[u8]) {
+    let [answering, silent] = [true, false].map(|is_awaited| {
+        let mut state = State::default();
+        let start = [Entry::Request(None, Request::Switch), Entry::LimitHistory(4096)];
+        let entries = pieces(bytes).into_iter().flat_map(|piece| Entry::decode(Bytes::copy_from_slice(piece)));
+        start.into_iter().chain(entries).for_each(|entry| drop(state.apply_entry(entry, is_awaited)));
+        state
+    });
+    assert_eq!(answering, silent);
+    check_state(silent);
 }

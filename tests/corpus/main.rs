@@ -85,3 +85,13 @@ fn key_files_round_trip() {
 fn accepted_requests_survive_the_log() {
     replay("http_request", cluster::http_request);
 }
+
+#[test]
+fn etcd_messages_survive_both_encodings_and_the_log() {
+    replay("etcd_message", cluster::etcd_message);
+}
+
+#[test]
+fn store_entries_give_a_state_that_survives_a_snapshot() {
+    replay("store_entry", cluster::store_entry);
+}

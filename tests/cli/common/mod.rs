@@ -138,6 +138,13 @@ pub(crate) fn inside(mut outer: Command, inner: &Command) -> Command {
     outer
 }
 
+/// Returns a command whose allocations fail beyond 128 MiB.
+pub(crate) fn with_128_mib(command: &Command) -> Command {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", "ulimit -c 0 && ulimit -d 131072 && exec \"$@\"", "sh"]);
+    inside(shell, command)
+}
+
 /// Returns a `raft-node` command for node `id`, with a free port, data in `dir`, and timeouts that are long enough for a busy machine.
 pub(crate) fn node_in(dir: &Path, id: &str) -> Command {
     let mut command = raft_node();

@@ -121,6 +121,11 @@ fn only_the_certificate_of_a_node_can_act_as_that_node() {
         assert!(refused.contains(why) && refused.ends_with("403"), "{refused}");
         node.process.err.line_with(why);
     }
+    keys.keygen(&["--etcd", "a", "--out", "etcd"], "stdout");
+    let as_client = ["--cert", "etcd/client.crt", "--key", "etcd/client.key"];
+    for name in ["n2", "etcd", "client", "client/etcd"] {
+        assert!(dial(name, &as_client).stdout.ends_with("403"), "a client acts as {name}");
+    }
     assert!(dial("n2", &as_n2).stdout.ends_with("426"), "n2 passes the check of its certificate");
     assert_ne!(dial("n4", &["--cert", "n4.pem", "--key", "n4.key"]).code, Some(0));
     node.process

@@ -7,16 +7,14 @@ use std::sync::Barrier;
 use super::{MIB, Store, metric};
 use crate::common::cluster::Cluster;
 use crate::common::replicas::Replicas;
-use crate::common::{Server, eventually, http, inside, node_in};
+use crate::common::{Server, eventually, http, node_in, with_128_mib};
 
 /// The default limit under `ulimit -d` of 128 MiB.
 const LIMIT: u64 = 16 * MIB;
 const VALUE: usize = 500_000;
 
 fn start_limited(command: &Command) -> Server {
-    let mut shell = Command::new("sh");
-    shell.args(["-c", "ulimit -c 0 && ulimit -d 131072 && exec \"$@\"", "sh"]);
-    Server::start(inside(shell, command))
+    Server::start(with_128_mib(command))
 }
 
 fn wait_until_ready(node: &Server) {

@@ -8,6 +8,7 @@ mod disk;
 mod durability;
 mod failover;
 mod founding;
+mod grpc;
 mod healthy_cluster;
 mod hostile;
 mod identity;

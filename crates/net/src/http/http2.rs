@@ -1,6 +1,6 @@
 //! Serves an HTTP/2 connection, and adds gRPC's trailers to its responses.
 //!
-//! hyper's own limits on streams, resets and small frames break ordinary gRPC clients (`tests/interop/etcd/http2-bursts.py`). They are
+//! hyper's own limits on streams, resets and small frames break ordinary gRPC clients. They are
 //! raised here. Instead, each stream counts against the memory of the node ([`super::share`]), and [`super::paced`] limits the reading.
 
 use std::convert::Infallible;

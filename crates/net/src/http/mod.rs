@@ -65,3 +65,5 @@ mod share;
 mod socket;
 mod tether;
 pub mod upgrade;
+#[doc(hidden)]
+pub use etcd::fuzzing::check_etcd_message;

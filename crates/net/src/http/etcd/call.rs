@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::framing::Encoding;
 use super::status::{Code, GRPC, Status, is_grpc};
 use super::streams::{self, Inbox};
-pub(super) use super::streams::{Closed, Receiver, Sender};
+pub(super) use super::streams::{Receiver, Sender};
 use super::wire::Message;
 use crate::http::gate::ReadOnly;
 use crate::http::hangup::Vigil;

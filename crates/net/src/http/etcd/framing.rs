@@ -134,7 +134,7 @@ fn split<'a>(encoding: Encoding, parts: impl IntoIterator<Item = &'a [u8]>) -> (
 }
 
 /// For the fuzzer: panics if the messages in `bytes` depend on how the bytes arrive.
-pub(crate) fn fuzz(bytes: &[u8]) {
+pub(super) fn fuzz(bytes: &[u8]) {
     let Some((size, body)) = bytes.split_first() else { return };
     for encoding in [Encoding::Grpc, Encoding::Json] {
         let whole = split(encoding, [body]);

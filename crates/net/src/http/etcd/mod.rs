@@ -5,11 +5,13 @@
 //! - `shared`, `context`, `convert`: connect a call to the store.
 //! - `kv` with `operations` and `scan`, `watch`, `lease`, `lock`, `maintenance`: the services.
 //! - `routes`: the table of methods.
+//! - `fuzzing`: passes arbitrary bytes to the decoders.
 
 mod call;
 mod context;
 mod convert;
 pub(crate) mod framing;
+pub(super) mod fuzzing;
 mod kv;
 mod lease;
 mod lock;
