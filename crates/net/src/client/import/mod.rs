@@ -22,7 +22,7 @@ pub use grpc::Endpoint;
 use leases::Leases;
 pub use source::Access;
 use source::Source;
-use target::{Batch, Target, check_size};
+use target::{Batch, Target, check_size, lock_of};
 
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Progress {
@@ -109,12 +109,21 @@ struct Import<'a> {
 
 impl Import<'_> {
     async fn copy(&mut self, revision: i64) -> Result<(), ImportError> {
-        let mut pages = self.source.pages(revision);
+        let (mut pages, mut contenders) = (self.source.pages(revision), Vec::new());
         while let Some(page) = pages.next().await? {
             for kv in page {
-                self.add(kv, false).await?;
-                self.progress.keys += 1;
+                if lock_of(&kv).is_some() {
+                    contenders.push(kv);
+                } else {
+                    self.add(kv, false).await?;
+                    self.progress.keys += 1;
+                }
             }
+        }
+        contenders.sort_by_key(|kv| kv.create_revision);
+        for kv in contenders {
+            self.add(kv, false).await?;
+            self.progress.keys += 1;
         }
         self.progress.leases = self.leases.update().await?;
         self.progress.revision = Some(revision);

@@ -9,6 +9,7 @@ use hyper::{Method, StatusCode};
 use netbelt_protocols::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES, RECONNECT};
 use netbelt_protocols::kv::request::MAX_REQUEST_BYTES;
 use netbelt_protocols::kv::txn::MAX_OPERATIONS;
+use netbelt_protocols::kv::{leases::LeaseId, lock};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -32,8 +33,11 @@ pub(super) struct Batch {
 }
 
 impl Batch {
-    pub(super) fn has_room_for<'a>(&self, more: impl ExactSizeIterator<Item = &'a KeyValue>) -> bool {
+    /// Each contender for a lock needs a version of its own, because that is its place in the queue.
+    pub(super) fn has_room_for<'a>(&self, more: impl ExactSizeIterator<Item = &'a KeyValue> + Clone) -> bool {
+        let has_rival = |name| self.writes.keys().any(|key| lock::name_of(key) == Some(name));
         self.writes.len() + more.len() <= MAX_OPERATIONS
+            && !more.clone().filter_map(lock_of).any(has_rival)
             && self.bytes + more.map(size).sum::<usize>() <= MAX_REQUEST_BYTES
     }
 
@@ -42,6 +46,12 @@ impl Batch {
         self.bytes += size(&kv);
         self.writes.insert(kv.key.clone(), (!is_deleted).then_some(kv));
     }
+}
+
+/// Returns the name of the lock or election in whose queue `kv` is.
+pub(super) fn lock_of(kv: &KeyValue) -> Option<&[u8]> {
+    let lease = LeaseId::new(kv.lease)?;
+    lock::name_of(&kv.key).filter(|name| lock::key(name, lease) == kv.key)
 }
 
 fn size(kv: &KeyValue) -> usize {
