@@ -25,6 +25,10 @@ const TOKEN: HeaderName = HeaderName::from_static("token");
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ReadOnly;
 
+/// Marks a request that is served without a token, with the address of its sender.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Stranger(pub(super) IpAddr);
+
 /// The other side of a connection.
 #[derive(Clone, Debug)]
 pub(super) struct Caller {
@@ -52,9 +56,8 @@ pub(super) fn admit<B>(request: &mut Request<B>, caller: &Caller, keyring: &Keyr
         if keyring.allows_plain { Ok(None) } else { Err(refuse_plain(request, caller, keyring)) }
     } else if path == upgrade::PATH {
         check_peer(request, caller, keyring)
-    } else if OPEN_PATHS.contains(&path) || probe::is_preflight(request) {
-        Ok(None) // a browser sends no token with a preflight request
-    } else if has_etcd && precedes_login(request) {
+    } else if OPEN_PATHS.contains(&path) || probe::is_preflight(request) || has_etcd && precedes_login(request) {
+        request.extensions_mut().insert(Stranger(caller.ip));
         Ok(None)
     } else {
         let is_etcd = has_etcd && is_etcd_path(path);

@@ -23,7 +23,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
 use super::accept::ServerStream;
 use super::etcd::status::{Ending, GRPC_STATUS, Status, is_grpc};
-use super::gate::is_etcd_path;
+use super::gate::{Stranger, is_etcd_path};
 use super::hangup::StreamSlot;
 use super::memory::LARGE_ANSWER;
 use super::paced::Paced;
@@ -46,20 +46,28 @@ const HEADER_BYTES: usize = 128;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Serves requests until the client leaves, idles or stalls, or the server stops. `answer` returns the response or a future of it.
+/// Serves requests until the client leaves, idles or stalls, or the server stops. `answer` gets those that pass `refuse`.
 pub(super) async fn serve<F: Future<Output = Reply> + Send + 'static>(
     stream: ServerStream,
     pools: Arc<Pools>,
-    answer: impl Fn(Request<Incoming>) -> Result<F, Box<Reply>>,
+    refuse: impl Fn(&mut Request<Incoming>) -> Option<Box<Reply>>,
+    answer: impl Fn(Request<Incoming>) -> F,
 ) {
-    let (share, activity) = (Share::new(Arc::clone(&pools)), Arc::new(Activity::default()));
+    let [share, stranger] = [false, true].map(|is_stranger| Share::new(Arc::clone(&pools), is_stranger));
+    let activity = Arc::new(Activity::default());
     let (own_share, own_activity) = (Arc::clone(&share), Arc::clone(&activity));
     let service = service_fn(move |mut request: Request<Incoming>| {
         let (activity, is_head) = (Arc::clone(&own_activity), request.method() == Method::HEAD);
-        let charge = own_share.charge(Kind::Stream, memory_of(&request));
-        let answering = if charge.is_some() {
-            request.extensions_mut().insert(Arc::clone(&own_share));
-            answer(request).inspect(|_| activity.has_served.store(true, Relaxed))
+        let refusal = refuse(&mut request);
+        let share =
+            if refusal.is_some() || request.extensions().get::<Stranger>().is_some() { &stranger } else { &own_share };
+        let charge = share.charge(Kind::Stream, memory_of(&request));
+        let answering = if let Some(refusal) = refusal {
+            Err(refusal)
+        } else if charge.is_some() {
+            request.extensions_mut().insert(Arc::clone(share));
+            activity.has_served.store(true, Relaxed);
+            Ok(answer(request))
         } else if is_grpc(request.headers()) {
             Err(Box::new(Status::overloaded().into_grpc()))
         } else {
@@ -141,7 +149,8 @@ fn outgoing(reply: Reply, is_head: bool, charge: Option<Charge>, activity: Arc<A
     head.headers.remove(CONNECTION);
     let needs_trailers = is_grpc(&head.headers) && !head.headers.contains_key(GRPC_STATUS);
     let (ending, _slot) = (head.extensions.remove(), head.extensions.remove());
-    let body = if is_head { Body::from(Bytes::new()) } else { body };
+    // Without a charge, a body must not wait for the client's window.
+    let body = if is_head || charge.is_none() { Body::from(Bytes::new()) } else { body };
     Response::from_parts(head, Outgoing { body, needs_trailers, ending, charge, activity, _slot })
 }
 

@@ -7,7 +7,7 @@
 //! - `events`, `hangup`: send server-sent events, and detect when the client disconnects.
 //! - [`feed`], `leadership`: serve the events of a node, and add the age of its leadership to its status.
 //! - [`page`]: serves one HTML page with a feed.
-//! - `request`, [`reply`], `memory`: parse requests, build responses, and limit the memory of their bodies.
+//! - `request`, `json_scan`, [`reply`], `memory`: parse requests, build responses, and limit the memory of their bodies.
 //! - [`machine`], `pending`: send requests to the machine, and track the requests in flight.
 //! - `monitor`, `probe`, `loading`: the routes for monitoring, the checks of load balancers, and the responses before the data is loaded.
 //! - `quota`: agrees with the peers on the limit of the data.
@@ -37,6 +37,7 @@ mod handshake;
 mod hangup;
 pub(crate) mod hello;
 mod http2;
+mod json_scan;
 pub mod kv;
 mod leadership;
 pub mod loader;

@@ -222,12 +222,12 @@ async fn serve_connection<H: AsyncHandler>(
     let accepted = stop.run_until_cancelled(tokio::time::timeout(limits.header_timeout, accepted)).await;
     let Some(Ok(Some(Accepted { stream, caller, is_http2 }))) = accepted else { return };
     if let Some(pools) = pools.filter(|_| is_http2) {
-        let answer = move |mut request| {
-            policy.apply(&mut request, &caller, &tether).map_or(Ok(()), Err)?;
+        let refuse = move |request: &mut _| policy.apply(request, &caller, &tether);
+        let answer = move |request| {
             let handle = handle.clone();
-            Ok(async move { handle.answer(request, on_loopback).await })
+            async move { handle.answer(request, on_loopback).await }
         };
-        return Box::pin(http2::serve(stream, pools, answer)).await;
+        return Box::pin(http2::serve(stream, pools, refuse, answer)).await;
     }
     let service_events = events.clone();
     let service = service_fn(move |mut request: Request<Incoming>| {

@@ -14,6 +14,7 @@ use crate::net::budget::Budget;
 
 /// The part of each pool that a connection gets even if the pool is empty.
 pub(super) const GUARANTEED: usize = 32 << 10;
+const STRANGER_MEMORY: usize = 1 << 20;
 const MAX_STREAM_MEMORY: usize = 128 << 20;
 /// The lower bound lets one connection receive the largest request.
 const MESSAGE_MEMORY: (usize, usize) = (6 << 20, 256 << 20);
@@ -23,6 +24,8 @@ const MESSAGE_MEMORY: (usize, usize) = (6 << 20, 256 << 20);
 pub struct Pools {
     streams: Pool,
     messages: Pool,
+    /// For both kinds of memory of requests that need no token, so that these cannot keep others out.
+    strangers: Pool,
     /// Cancelled when the server stops.
     pub(super) stopping: CancellationToken,
 }
@@ -43,7 +46,12 @@ impl Default for Pools {
 impl Pools {
     pub(super) fn new(streams: usize, messages: usize) -> Self {
         let pool = |size| Pool { size, used: AtomicUsize::new(0) };
-        Self { streams: pool(streams), messages: pool(messages), stopping: CancellationToken::new() }
+        Self {
+            streams: pool(streams),
+            messages: pool(messages),
+            strangers: pool(STRANGER_MEMORY),
+            stopping: CancellationToken::new(),
+        }
     }
 }
 
@@ -58,17 +66,19 @@ pub(super) enum Kind {
 #[derive(Debug)]
 pub(super) struct Share {
     pub(super) pools: Arc<Pools>,
+    is_stranger: bool,
     streams: AtomicUsize,
     messages: AtomicUsize,
 }
 
 impl Share {
-    pub(super) fn new(pools: Arc<Pools>) -> Arc<Self> {
-        Arc::new(Self { pools, streams: AtomicUsize::new(0), messages: AtomicUsize::new(0) })
+    pub(super) fn new(pools: Arc<Pools>, is_stranger: bool) -> Arc<Self> {
+        Arc::new(Self { pools, is_stranger, streams: AtomicUsize::new(0), messages: AtomicUsize::new(0) })
     }
 
     fn counters(&self, kind: Kind) -> (&AtomicUsize, &Pool) {
         match kind {
+            _ if self.is_stranger => (&self.streams, &self.pools.strangers),
             Kind::Stream => (&self.streams, &self.pools.streams),
             Kind::Message => (&self.messages, &self.pools.messages),
         }
@@ -150,13 +160,16 @@ mod tests {
         const POOL: usize = 8 << 20;
         let pools = Arc::new(Pools::new(POOL, POOL));
         let fill = || {
-            let share = Share::new(Arc::clone(&pools));
+            let share = Share::new(Arc::clone(&pools), false);
             std::iter::from_fn(|| share.charge(Kind::Stream, 1024)).collect::<Vec<_>>()
         };
         let all: Vec<_> = (0..100).map(|_| fill()).collect();
         assert_eq!([0, 1, 99].map(|index| all[index].len() << 10), [POOL / 2, POOL / 4, GUARANTEED]);
-        assert!(Share::new(Arc::clone(&pools)).has_room(Kind::Message, 2 * POOL));
+        assert!(Share::new(Arc::clone(&pools), false).has_room(Kind::Message, 2 * POOL));
         drop(all);
+        let stranger = Share::new(Arc::clone(&pools), true);
+        let taken: Vec<_> = std::iter::from_fn(|| stranger.charge(Kind::Stream, 1024)).collect();
+        assert_eq!(taken.len() << 10, STRANGER_MEMORY / 2);
         assert_eq!(fill().len() << 10, POOL / 2);
     }
 }

@@ -69,6 +69,11 @@ impl Budget {
         saturated(self.0 / 16)
     }
 
+    /// Limits the keys and values in one message, which take several times their size while they are encoded. A page always fits.
+    pub(crate) fn results(self) -> usize {
+        (self.responses() / 4).clamp(6 << 20, 64 << 20)
+    }
+
     /// The number of concurrent backups. Each can keep a copy of the data.
     pub(crate) const fn backups(self) -> usize {
         if self.is_small() { 1 } else { MAX_BACKUPS }

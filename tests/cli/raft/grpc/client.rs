@@ -94,7 +94,8 @@ impl Grpc {
 
     /// Sends one request. A watch requires a leader.
     pub(super) async fn open(&self, method: &str, message: &Proto) -> Result<Responses> {
-        let request = Request::post(format!("http://localhost/etcdserverpb.{method}"));
+        let package = if method.contains('.') { "" } else { "etcdserverpb." };
+        let request = Request::post(format!("http://localhost/{package}{method}"));
         let request = request.header("hasleader", (method == "Watch/Watch").to_string());
         let request = request.header("content-type", "application/grpc").body(())?;
         let (response, mut body) = self.0.clone().ready().await?.send_request(request, false)?;

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{Alone, post};
-use crate::common::TestNode;
+use crate::common::{TestNode, node_in, with_128_mib};
 
 const UNKNOWN: &str = "00000000deadbeef";
 
@@ -115,4 +115,24 @@ fn full_store_rejects_whole_transaction_and_accepts_deletes() {
     alone.prints("del --prefix a");
     alone.prints(&format!("lease revoke {lease}"));
     node.set("d", &"v".repeat(60 << 10));
+}
+
+#[test]
+fn costly_transaction_is_rejected_before_it_harms_the_node() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = &TestNode::start(with_128_mib(&node_in(dir.path(), "n1")));
+    node.wait_healthy();
+    rejects(node, "POST /txn", &json!({ "if": vec![json!({}); 300_000] }), 400, Some("too_many_operations"));
+
+    for batch in 0..8 {
+        let puts = (0..125).map(|number| json!({ "put": { "key": format!("k{batch}/{number}"), "value": "" } }));
+        post(node, "/txn", &json!({ "then": puts.collect::<Vec<_>>() }));
+    }
+    let scans = json!({ "txn": { "if": vec![json!({ "prefix": "k", "exists": true }); 100] } });
+    post(node, "/txn", &json!({ "then": vec![&scans; 10] }));
+    rejects(node, "POST /txn", &json!({ "then": vec![&scans; 11] }), 400, Some("too_many_operations"));
+
+    node.set("zeros", &"\0".repeat(150_000));
+    let reads = json!({ "then": vec![json!({ "get": { "key": "zeros" } }); 128] });
+    rejects(node, "POST /txn", &reads, 503, None);
 }

@@ -15,11 +15,11 @@ use super::status::{Code, GRPC, Status, is_grpc};
 use super::streams::{self, Inbox};
 pub(super) use super::streams::{Receiver, Sender};
 use super::wire::Message;
-use crate::http::gate::ReadOnly;
+use crate::http::gate::{ReadOnly, Stranger};
 use crate::http::hangup::Vigil;
 use crate::http::memory::Memory;
 use crate::http::reply::{self, Body, Reply};
-use crate::http::share::{Kind, Share};
+use crate::http::share::{Charge, Kind, Share};
 
 const JSON: &str = "application/json";
 const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
@@ -39,6 +39,7 @@ pub(super) struct Call {
     deadline: Option<Duration>,
     requires_leader: bool,
     is_read_only: bool,
+    pub(super) stranger: Option<Stranger>,
     /// True for a lock or a campaign, which must stop waiting when its client leaves.
     waits: bool,
 }
@@ -48,10 +49,15 @@ impl Call {
         let (mut head, body) = request.into_parts();
         let is_grpc = head.version == Version::HTTP_2 && is_grpc(&head.headers);
         let has_leader = if is_grpc { HAS_LEADER } else { GATEWAY_HAS_LEADER };
+        let stranger = head.extensions.remove();
         Self {
             body,
+            stranger,
             encoding: if is_grpc { Encoding::Grpc } else { Encoding::Json },
-            share: head.extensions.remove().unwrap_or_else(|| Share::new(Arc::clone(&memory.pools))),
+            share: head
+                .extensions
+                .remove()
+                .unwrap_or_else(|| Share::new(Arc::clone(&memory.pools), stranger.is_some())),
             vigil: head.extensions.remove(),
             deadline: head.headers.get(GRPC_TIMEOUT).and_then(|value| parse_timeout(value.as_bytes())),
             requires_leader: head.headers.get(has_leader).is_some_and(|value| value == "true"),
@@ -93,6 +99,7 @@ impl Call {
         self,
         serve: impl AsyncFnOnce(Req) -> Result<Resp, Status>,
     ) -> Reply {
+        let timeout = self.timeout();
         let Self { body, encoding, share, vigil, waits, .. } = self;
         let read = read_one(Inbox::new(body, encoding, Arc::clone(&share))).await;
         let (request, charge) = match read.and_then(|(bytes, charge)| Ok((streams::decode(encoding, bytes)?, charge))) {
@@ -100,8 +107,9 @@ impl Call {
             Err(status) => return failure(encoding, status),
         };
         let _guard = vigil.filter(|_| waits).map(Vigil::begin);
+        let mut in_flight = InFlight { charge: Some(charge), timeout };
         let result = serve(request).await;
-        drop(charge);
+        in_flight.charge = None;
         let reply = match result {
             Ok(response) => respond(encoding, &share, response).await,
             Err(status) => Err(status),
@@ -116,6 +124,24 @@ impl Call {
         let mut reply = reply::of_type(content_type(self.encoding), Body::Stream(parts));
         reply.extensions_mut().insert(ending);
         (reply, receiver, sender)
+    }
+}
+
+/// The memory of a request. If the call is cancelled, the store can keep the request until its timeout.
+struct InFlight {
+    charge: Option<Charge>,
+    timeout: Duration,
+}
+
+impl Drop for InFlight {
+    fn drop(&mut self) {
+        if let Some(charge) = self.charge.take() {
+            let timeout = self.timeout;
+            tokio::spawn(async move {
+                tokio::time::sleep(timeout).await;
+                drop(charge);
+            });
+        }
     }
 }
 

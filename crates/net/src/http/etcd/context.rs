@@ -10,6 +10,7 @@ use super::call::Call;
 use super::messages::ResponseHeader;
 use super::shared::Etcd;
 use super::status::{Code, Status};
+use crate::http::gate::Stranger;
 use crate::http::raft::Call as StoreCall;
 use crate::http::share::Share;
 
@@ -21,6 +22,7 @@ pub(super) struct Context {
     pub(super) deadline: Option<Duration>,
     /// The memory of the call's connection.
     pub(super) share: Arc<Share>,
+    pub(super) stranger: Option<Stranger>,
     is_read_only: bool,
 }
 
@@ -38,6 +40,7 @@ impl Context {
             timeout: call.timeout(),
             deadline: call.deadline(),
             share: call.share(),
+            stranger: call.stranger,
             is_read_only: call.is_read_only(),
         }
     }

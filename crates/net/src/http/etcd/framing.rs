@@ -3,6 +3,7 @@
 use bytes::{Buf, Bytes};
 
 use super::status::{Code, Status};
+use crate::http::json_scan::{JsonScan, MAX_JSON_VALUES};
 
 /// A flag for compression, and the length in four bytes.
 pub(super) const PREFIX_BYTES: usize = 5;
@@ -10,8 +11,6 @@ pub(super) const PREFIX_BYTES: usize = 5;
 const MAX_MESSAGE_BYTES: usize = 2 << 20;
 /// The same in base64.
 const MAX_JSON_BYTES: usize = MAX_MESSAGE_BYTES / 3 * 4;
-/// A parsed JSON value takes about a hundred bytes, even if its text has one.
-const MAX_JSON_VALUES: usize = 16 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Encoding {
@@ -24,20 +23,12 @@ pub(super) struct Splitter {
     encoding: Encoding,
     /// The received part of the current message. It is a copy, because a slice would keep the connection's whole buffer alive.
     partial: Vec<u8>,
-    json: JsonPosition,
-}
-
-#[derive(Debug, Default)]
-struct JsonPosition {
-    depth: usize,
-    values: usize,
-    in_string: bool,
-    after_backslash: bool,
+    json: JsonScan,
 }
 
 impl Splitter {
     pub(super) fn new(encoding: Encoding) -> Self {
-        Self { encoding, partial: Vec::new(), json: JsonPosition::default() }
+        Self { encoding, partial: Vec::new(), json: JsonScan::default() }
     }
 
     pub(super) const fn is_between_messages(&self) -> bool {
@@ -88,34 +79,17 @@ impl Splitter {
                 return Err(Status::new(Code::InvalidArgument, "bad JSON: expected an object"));
             }
         }
-        let end = input.iter().position(|byte| self.json.is_closed_by(*byte));
+        let end = self.json.find_end(input);
         let size = self.partial.len() + end.map_or(input.len(), |end| end + 1);
-        if size > MAX_JSON_BYTES || self.json.values > MAX_JSON_VALUES {
+        if size > MAX_JSON_BYTES || self.json.has_too_many_values() {
             let message = format!("the message has more than {MAX_JSON_BYTES} bytes or {MAX_JSON_VALUES} values");
             return Err(Status::new(Code::ResourceExhausted, message));
         }
         self.fill(input, size);
         Ok(end.map(|_| {
-            self.json = JsonPosition::default();
+            self.json = JsonScan::default();
             std::mem::take(&mut self.partial).into()
         }))
-    }
-}
-
-impl JsonPosition {
-    /// Advances by one byte, and returns true if it ends the outermost object. The parser checks the syntax later.
-    const fn is_closed_by(&mut self, byte: u8) -> bool {
-        match byte {
-            _ if self.after_backslash => self.after_backslash = false,
-            b'\\' if self.in_string => self.after_backslash = true,
-            b'"' => self.in_string = !self.in_string,
-            _ if self.in_string => {}
-            b'{' | b'[' => (self.depth, self.values) = (self.depth + 1, self.values + 1),
-            b'}' | b']' => self.depth -= 1,
-            b',' => self.values += 1,
-            _ => {}
-        }
-        self.depth == 0
     }
 }
 

@@ -12,6 +12,7 @@ use super::messages::{
 };
 use super::status::{Code, Status};
 use super::{operations, scan};
+use crate::http::share::Kind;
 
 pub(super) async fn range(context: &Context, request: RangeRequest) -> Result<RangeResponse, Status> {
     scan::range(context, operations::get(&request)?, request.serializable).await
@@ -42,6 +43,7 @@ pub(super) async fn delete_range(
 }
 
 pub(super) async fn txn(context: &Context, request: TxnRequest) -> Result<TxnResponse, Status> {
+    let _charge = context.share.charge(Kind::Message, memory(&request)).ok_or_else(Status::overloaded)?;
     let txn = operations::txn(&request, MAX_OPERATIONS)?;
     let is_read = txn.is_read();
     let is_serializable = |op: &RequestOp| op.request_range.as_ref().is_some_and(|range| range.serializable);
@@ -57,6 +59,12 @@ pub(super) async fn txn(context: &Context, request: TxnRequest) -> Result<TxnRes
         }
     })?;
     Ok(TxnResponse { header: context.header(version), ..response })
+}
+
+/// Returns the memory of the decoded lists, with their spare capacity and their copies for the store.
+fn memory(request: &TxnRequest) -> usize {
+    let of_op = |op: &RequestOp| 2 * size_of_val(op) + op.request_txn.as_ref().map_or(0, memory);
+    2 * size_of_val(&request.compare[..]) + request.success.iter().chain(&request.failure).map(of_op).sum::<usize>()
 }
 
 pub(super) async fn compact(context: &Context, request: CompactionRequest) -> Result<Done, Status> {

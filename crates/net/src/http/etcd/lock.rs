@@ -1,10 +1,9 @@
 //! The services Lock and Election, on the queues of `kv::lock`. etcd gives all their own errors the code `Unknown`.
 
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use netbelt_protocols::defaults::REQUEST_TIMEOUT;
 use netbelt_protocols::kv::changes::Step;
 use netbelt_protocols::kv::leases::LeaseId;
 use netbelt_protocols::kv::lock;
@@ -22,12 +21,11 @@ use super::messages::{
 };
 use super::status::{Code, Status};
 use super::{lease, operations};
-use crate::http::raft::locks::{Acquired, acquire};
+use crate::http::raft::locks::{Acquired, acquire, stop_waiting, until_cut_off};
 use crate::http::reply::Refusal;
 
 /// The time of the lease that a contender without a lease gets, as in etcd.
 const DEFAULT_TTL_SECONDS: i64 = 60;
-const CUT_OFF_CHECK: Duration = Duration::from_millis(250);
 
 fn failed(message: &'static str) -> Status {
     Status::new(Code::Unknown, message)
@@ -75,7 +73,7 @@ pub(super) async fn observe(
 ) -> Result<(), Status> {
     let Some(request) = requests.next().await else { return Err(invalid("this method takes exactly one request")) };
     let (name, node) = (request?.name, &context.etcd.node);
-    let _slot = node.lock_waiters.try_acquire().map_err(|_| Status::overloaded())?;
+    let _slot = context.etcd.observers.try_acquire().map_err(|_| Status::overloaded())?;
     let (mut at, mut sent) = (None, None);
     loop {
         let (version, kv) = match holder(&context, &name, at).await {
@@ -87,15 +85,9 @@ pub(super) async fn observe(
         {
             return Ok(());
         }
-        let is_cut_off = async {
-            tokio::time::sleep(CUT_OFF_CHECK).await;
-            while !node.is_cut_off.load(Ordering::Relaxed) {
-                tokio::time::sleep(CUT_OFF_CHECK).await;
-            }
-        };
         at = tokio::select! {
             changed = node.machine.handle.until(next_change(name.clone(), version)) => changed.map_err(Refusal::from)?,
-            () = is_cut_off => return Err(no_leader()),
+            () = until_cut_off(node) => return Err(no_leader()),
             () = responses.closed() => return Ok(()),
         };
     }
@@ -138,21 +130,22 @@ async fn contend(context: &Context, name: &Bytes, lease: i64, value: Option<Byte
     };
     let lease = LeaseId::new(lease).ok_or_else(results_lost)?;
     let acquire = |wait| acquire(&context.etcd.node, name, lease, value.clone().unwrap_or_default(), wait);
+    let mut waiter = Waiter { context, name, lease: Some(lease) };
     let (item, held_at) = match acquire(Some(Duration::ZERO)).await? {
         Acquired::Held { item, version } => (item, Some(version)),
         Acquired::Waiting { item, .. } => (item, None),
         Acquired::LeaseEnded => return Err(Status { code: Code::Unknown, ..Rejection::NoLease.into() }),
     };
-    let mut waiter = Waiter { context, leave: held_at.is_none().then(|| leave_queue(name, &item)) };
     if let Some(value) = value.clone().filter(|value| *value != item.record.current.value) {
         proclaim(context, ProclaimRequest { leader: Some(leader_key(name.clone(), &item)), value }).await?;
     }
     if let Some(version) = held_at {
+        waiter.lease = None;
         return Ok((item, version));
     }
     match acquire(context.deadline).await? {
         Acquired::Held { item, version } => {
-            waiter.leave = None;
+            waiter.lease = None;
             Ok((item, version))
         }
         Acquired::Waiting { .. } => Err(Status::new(Code::DeadlineExceeded, "context deadline exceeded")),
@@ -163,25 +156,18 @@ async fn contend(context: &Context, name: &Bytes, lease: i64, value: Option<Byte
 /// Takes a contender out of the queue if its call fails or is cancelled.
 struct Waiter<'a> {
     context: &'a Context,
-    leave: Option<Txn>,
+    name: &'a Bytes,
+    /// `None` once the contender holds the lock.
+    lease: Option<LeaseId>,
 }
 
 impl Drop for Waiter<'_> {
     fn drop(&mut self) {
-        if let Some(leave) = self.leave.take() {
-            let mut context = self.context.clone();
-            context.timeout = REQUEST_TIMEOUT;
-            tokio::spawn(async move { drop(context.transact(leave, false).await) }); // after a failure, the lease ends the key
+        if let Some(lease) = self.lease {
+            let (node, name) = (Arc::clone(&self.context.etcd.node), self.name.clone());
+            tokio::spawn(async move { drop(stop_waiting(&node, &name, lease).await) }); // after a failure, the lease ends the key
         }
     }
-}
-
-/// Deletes a contender's key unless it holds the lock by then, because the client may have repeated its call at another node.
-fn leave_queue(name: &Bytes, item: &Item) -> Txn {
-    let target = Target::Created(item.record.created.cast_signed() - 1);
-    let is_oldest = Compare { span: lock::queue(name).span, relation: Relation::Greater, target };
-    let leave = if_in_queue(&leader_key(name.clone(), item), delete(item.key.clone()));
-    Txn { compares: vec![is_oldest], success: Vec::new(), failure: vec![Op::Txn(leave)] }
 }
 
 fn leader_key(name: Bytes, Item { key, record }: &Item) -> LeaderKey {

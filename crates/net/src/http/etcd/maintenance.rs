@@ -22,6 +22,7 @@ use super::status::{Code, Status};
 use super::wire::Message;
 use crate::http::monitor::HEALTHY;
 use crate::http::raft::{administer, backup, member_rows};
+use crate::http::refusal_log;
 
 /// The release of etcd whose behaviour we match. kube-apiserver chooses its features by it.
 pub(super) const ETCD_VERSION: &str = "3.5.16";
@@ -178,6 +179,11 @@ pub(super) async fn authenticate(
     };
     match keyring.access(request.password.as_bytes()) {
         Some(_) => Ok(AuthenticateResponse { header: context.header(local_version(context)), token: request.password }),
-        None => Err(invalid("etcdserver: authentication failed, invalid user ID or password")),
+        None => {
+            context
+                .stranger
+                .inspect(|from| refusal_log::log(None, from.0, "the password is wrong. Use the token of the key"));
+            Err(invalid("etcdserver: authentication failed, invalid user ID or password"))
+        }
     }
 }

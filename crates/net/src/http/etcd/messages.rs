@@ -171,6 +171,3 @@ messages! {
     SnapshotResponse { 1 header: Option<ResponseHeader>, 2 remaining_bytes: u64, 3 blob: Bytes }
     AuthenticateResponse { 1 header: Option<ResponseHeader>, 2 token: String }
 }
-
-pub(crate) type LeaseGrantResponse = LeaseResponse;
-pub(crate) type LeaseKeepAliveResponse = LeaseResponse;

@@ -5,14 +5,19 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use netbelt_protocols::replicated::RaftKv;
+use tokio::sync::Semaphore;
 
 use super::messages::ResponseHeader;
 use super::watch::dispatcher::Dispatcher;
 use crate::http::raft::StoreApi;
 
+/// Maximum number of streams that observe elections. Each examines every change.
+const MAX_OBSERVERS: usize = 1000;
+
 pub(in crate::http) struct Etcd {
     pub(super) node: Arc<StoreApi>,
     pub(super) watches: Arc<Dispatcher>,
+    pub(super) observers: Semaphore,
     member_id: u64,
     raft: Arc<RaftState>,
 }
@@ -38,6 +43,7 @@ impl Etcd {
         tokio::spawn(async move { handle.until(update).await }); // ends when the driver stops
         Arc::new(Self {
             watches: Dispatcher::start(Arc::clone(&node)),
+            observers: Semaphore::new(MAX_OBSERVERS),
             member_id: member_id(node.info.id.as_str()),
             node,
             raft,

@@ -194,7 +194,7 @@ impl<M: Message> Sender<M> {
         }
         // Some clients of the gateway expect one message in each chunk.
         for message in messages {
-            self.outbox.send(|| format!("{{\"result\":{}}}\n", message.to_json()).into()).await?;
+            self.outbox.send(|| ["{\"result\":", &message.to_json(), "}\n"].concat().into()).await?;
         }
         Ok(())
     }

@@ -1,10 +1,12 @@
 //! The JSON of transactions and of their results.
 
 use bytes::Bytes;
+use hyper::StatusCode;
 use serde::{Deserialize, Serialize};
 
 use super::binary::{Named, optional, required};
 use super::keys::{lease_id, lifetime};
+use crate::http::json_scan::{JsonScan, MAX_JSON_VALUES};
 use crate::http::reply::Refusal;
 use crate::http::request::from_json;
 use netbelt_protocols::defaults::{MAX_LIST_BYTES, MAX_LIST_LIMIT};
@@ -13,6 +15,12 @@ use netbelt_protocols::kv::request::OpResult;
 use netbelt_protocols::kv::txn::{Compare, Delete, Get, Op, Put, Relation, Span, Target, Txn};
 
 pub(in crate::http) fn parse(body: &[u8]) -> Result<Txn, Refusal> {
+    let mut scan = JsonScan::default();
+    scan.find_end(body);
+    if scan.has_too_many_values() {
+        let why = format!("a transaction has at most {MAX_JSON_VALUES} JSON values");
+        return Err(Refusal::with_code(StatusCode::BAD_REQUEST, "too_many_operations", &why));
+    }
     from_json::<TxnJson>(body)?.convert()
 }
 
@@ -117,12 +125,12 @@ impl CompareJson {
     fn convert(mut self) -> Result<Compare, Refusal> {
         let span = self.take_span()?;
         let relation = match (self.is.as_deref(), self.exists) {
-            (None, Some(true)) | (Some("!="), None) => Relation::NotEqual,
-            (None, _) | (Some("="), None) => Relation::Equal,
+            (None | Some("="), Some(true)) | (Some("!="), None | Some(false)) => Relation::NotEqual,
+            (None | Some("=" | "!="), _) => Relation::Equal,
             (Some("<"), None) => Relation::Less,
             (Some(">"), None) => Relation::Greater,
             (Some(_), _) => {
-                return Err(Refusal::bad_request("\"is\" must be =, !=, < or >, and does not apply to exists"));
+                return Err(Refusal::bad_request("\"is\" must be =, !=, < or >, and = or != for exists"));
             }
         };
         let targets = [

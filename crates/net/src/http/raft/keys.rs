@@ -6,11 +6,13 @@ use hyper::{Request, StatusCode};
 use super::answers::{Accepted, unwrap_answer};
 use super::node::is_stale;
 use super::store::{Call, StoreApi};
+use super::{cost, switch};
 use crate::http::kv::items::{deleted, item, listing, not_found, not_written};
 use crate::http::kv::keys::{Set, binary_key_in_path, condition_of, limit_of, parse_set_body};
 use crate::http::kv::txn::{self, TxnReply};
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::Parameters;
+use crate::net::budget::Budget;
 use netbelt_protocols::kv::command::{Condition, Operation, Outcome, SessionRequest, Versioned};
 use netbelt_protocols::kv::leases::LeaseId;
 use netbelt_protocols::kv::record::Item;
@@ -23,6 +25,9 @@ pub(super) async fn set(node: &StoreApi, request: Request<Incoming>) -> Result<R
     let (condition, call) = (condition_of(&head.headers)?, Call::of(&parameters, &head.headers)?);
     let (body, reservation) = node.memory.body(body).await?;
     let Set { key, value, condition, lifetime } = parse_set_body(&body, condition)?;
+    if str::from_utf8(&key).and(str::from_utf8(&value)).is_err() {
+        Box::pin(switch::wait(node, call.timeout)).await?; // an older member would serve other bytes
+    }
     let (outcome, lease) = if lifetime == Lifetime::Unlimited {
         (write(node, Operation::Set { key: key.clone(), value: value.clone(), condition }, call).await?, None)
     } else {
@@ -121,7 +126,8 @@ pub(super) async fn transaction(node: &StoreApi, request: Request<Incoming>) -> 
     let (version, succeeded, results) = run(node, txn, call).await?;
     let reply = |results| json(StatusCode::OK, &TxnReply::new(succeeded, version, results));
     // A write has taken effect, so it is confirmed even if the memory for its results is short.
-    let whole = node.memory.try_reserve(reply(results.as_deref()));
+    let fits = results.as_deref().map_or(0, cost::bytes_in) <= Budget::of_process().results();
+    let whole = fits.then(|| reply(results.as_deref())).and_then(|whole| node.memory.try_reserve(whole));
     whole.or_else(|| (!is_read).then(|| reply(None))).ok_or_else(Refusal::overloaded)
 }
 

@@ -32,7 +32,7 @@ use netbelt_protocols::kv::leases::LeaseId;
 use netbelt_protocols::kv::lock::{self, MAX_NAME_BYTES, Place};
 use netbelt_protocols::kv::record::Item;
 use netbelt_protocols::kv::request::{OpResult, Rejection, Reply, Request as StoreRequest};
-use netbelt_protocols::kv::txn::{Delete, Get, Op, Span};
+use netbelt_protocols::kv::txn::{Compare, Delete, Get, Op, Relation, Span, Target, Txn};
 use netbelt_protocols::replicated::RaftKv;
 
 /// How often a waiter checks whether its node is cut off.
@@ -62,8 +62,6 @@ pub(in crate::http) async fn acquire(
     wait: Option<Duration>,
 ) -> Result<Acquired, Refusal> {
     let end = wait.and_then(|wait| Instant::now().checked_add(wait));
-    let too_many = |_| Refusal::unavailable("too many requests wait for locks").retry_after(1);
-    let _slot = node.lock_waiters.try_acquire().map_err(too_many)?;
     let execute = |txn| node.execute(StoreRequest::Txn(txn), Call::within(REQUEST_TIMEOUT));
     // A repeated request needs no log entry, and so also works if the store is full.
     let mut reply = read(node, Get::new(Span::Key(lock::key(name, lease))), Call::within(REQUEST_TIMEOUT)).await?;
@@ -83,6 +81,13 @@ pub(in crate::http) async fn acquire(
                 Place::Lost => return Ok(Acquired::LeaseEnded),
                 Place::Behind(behind) => behind,
             };
+            if wait == Some(Duration::ZERO) {
+                return Ok(Acquired::Waiting { item, behind });
+            }
+            let _slot = node
+                .lock_waiters
+                .try_acquire()
+                .map_err(|_| Refusal::unavailable("too many requests wait for locks"))?;
             tokio::select! {
                 biased;
                 () = node.shutdown.cancelled() => return Err(Stopped.into()),
@@ -99,6 +104,22 @@ pub(in crate::http) async fn acquire(
     })
 }
 
+/// Leaves the queue unless `lease` holds the lock, because its client may have repeated the request at another node.
+pub(in crate::http) async fn stop_waiting(node: &StoreApi, name: &[u8], lease: LeaseId) -> Result<(), Refusal> {
+    let execute = |txn| node.execute(StoreRequest::Txn(txn), Call::within(REQUEST_TIMEOUT));
+    let span = Span::Key(lock::key(name, lease));
+    let Some(own) = lock::entered(&execute(Op::Get(Get::new(span.clone())).into()).await?) else { return Ok(()) };
+    let (created, delete) = (own.record.created, Op::Delete(Delete { span, previous: false }));
+    let exists = |Item { key, record }: &Item| {
+        let target = Target::Created(record.created.cast_signed());
+        Compare { span: Span::Key(key.clone()), relation: Relation::Equal, target }
+    };
+    while let Place::Behind(rival) = lock::place(&execute(lock::look(name, lease, created)).await?, created) {
+        execute(Txn { compares: vec![exists(&own), exists(&rival)], ..delete.clone().into() }).await?.accepted()?;
+    }
+    Ok(())
+}
+
 /// Waits until this node has applied the deletion of one of `items`, which it has read.
 async fn until_either_ends(node: &StoreApi, items: [&Item; 2]) -> Result<(), Stopped> {
     let (keys, mut checked) = (items.map(|item| (item.key.clone(), item.record.created)), None);
@@ -110,7 +131,7 @@ async fn until_either_ends(node: &StoreApi, items: [&Item; 2]) -> Result<(), Sto
     node.machine.handle.until(has_ended).await
 }
 
-async fn until_cut_off(node: &StoreApi) {
+pub(in crate::http) async fn until_cut_off(node: &StoreApi) {
     sleep(CUT_OFF_CHECK).await; // the flag can be older than the read that has just succeeded
     while !node.is_cut_off.load(Ordering::Relaxed) {
         sleep(CUT_OFF_CHECK).await;

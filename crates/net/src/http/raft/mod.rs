@@ -27,6 +27,7 @@
 
 mod answers;
 pub mod backup;
+mod cost;
 mod events;
 mod keys;
 mod leases;

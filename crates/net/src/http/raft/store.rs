@@ -5,16 +5,16 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use hyper::HeaderMap;
-use netbelt_protocols::defaults::MAX_LIST_LIMIT;
+use hyper::{HeaderMap, StatusCode};
 use netbelt_protocols::kv::request::{Rejection, Reply, Request};
-use netbelt_protocols::kv::txn::{Delete, Get, Op, Span, Txn};
+use netbelt_protocols::kv::txn::{Op, Span, Txn};
 use netbelt_protocols::kv::{EncodedRequest, SessionId};
 use netbelt_protocols::replicated::{Answer, Ask, KeyValue, Query, RaftKv, RequestError};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
 
 use super::answers::unwrap_answer;
+use super::cost::{MAX_SCANNED_KEYS, collect_scans, has_too_many_keys, is_wide};
 use super::node::{RaftApi, is_stale};
 use super::subscribers::Subscribers;
 use super::switch;
@@ -42,7 +42,7 @@ pub(in crate::http) struct StoreApi {
     /// True while the node ends its watches, because it receives no changes.
     pub(in crate::http) is_cut_off: AtomicBool,
     pub(super) backups: Arc<Semaphore>,
-    pub(in crate::http) lock_waiters: Semaphore,
+    pub(super) lock_waiters: Semaphore,
     pub(super) shutdown: CancellationToken,
     wide_requests: Semaphore,
 }
@@ -99,6 +99,13 @@ impl StoreApi {
             Ok(encoded) => encoded,
             Err(why) => return Ok(Reply::Rejected { version: self.watchers.published_version(), oldest: 0, why }),
         };
+        if let Request::Txn(txn) = &request {
+            let mut scans = Vec::new();
+            collect_scans(txn, &mut scans);
+            if !scans.is_empty() {
+                Box::pin(self.check_scans(scans)).await?;
+            }
+        }
         let _turn = if is_wide(&request) { Some(Box::pin(self.wait_for_turn(call.timeout)).await?) } else { None };
         if call.stale && encoded.is_read() {
             if let Some(reply) = self.read_durable(request).await? {
@@ -111,7 +118,7 @@ impl StoreApi {
             let answer = self.send(encoded.clone(), call.timeout).await?;
             match Reply::from_answer(answer) {
                 Ok(Reply::Rejected { why: Rejection::NotSwitched, .. }) => {
-                    Box::pin(switch::wait(self, call.timeout)).await?
+                    Box::pin(switch::wait(self, call.timeout)).await?;
                 }
                 Ok(reply) => return Ok(reply),
                 Err(answer) => return Err(session_refusal(&unwrap_answer(answer))),
@@ -124,6 +131,14 @@ impl StoreApi {
             Err(RequestError::Overloaded) if !request.is_read() => Err(Box::pin(self.explain_rejection(request)).await),
             result => Ok(result?),
         }
+    }
+
+    async fn check_scans(&self, scans: Vec<Span>) -> Result<(), Refusal> {
+        if self.machine.inspect(move |machine| has_too_many_keys(machine.state().store(), &scans)).await? {
+            let why = format!("a transaction compares or counts at most {MAX_SCANNED_KEYS} keys. Use smaller ranges");
+            return Err(Refusal::with_code(StatusCode::BAD_REQUEST, "too_many_operations", &why));
+        }
+        Ok(())
     }
 
     async fn wait_for_turn(&self, timeout: Duration) -> Result<SemaphorePermit<'_>, Refusal> {
@@ -180,28 +195,4 @@ fn reads_key(txn: &Txn, key: &[u8]) -> bool {
         Op::Put(_) | Op::Delete(_) => false,
     };
     txn.compares.iter().any(|compare| compare.span.contains(key)) || txn.success.iter().chain(&txn.failure).any(reads)
-}
-
-/// Returns true if the reply can have more items than a page of a listing.
-fn is_wide(request: &Request) -> bool {
-    fn most_items(txn: &Txn) -> u64 {
-        let of_op = |op: &Op| match op {
-            Op::Get(Get { span: Span::Key(_), .. }) | Op::Delete(Delete { span: Span::Key(_), .. }) | Op::Put(_) => 1,
-            Op::Get(get) => get.limit,
-            Op::Delete(delete) => {
-                if delete.previous {
-                    u64::MAX
-                } else {
-                    0
-                }
-            }
-            Op::Txn(txn) => most_items(txn),
-        };
-        txn.success.iter().chain(&txn.failure).map(of_op).fold(0, u64::saturating_add)
-    }
-    match request {
-        Request::Txn(txn) => most_items(txn) > MAX_LIST_LIMIT as u64,
-        Request::Leases { limit, .. } => *limit > MAX_LIST_LIMIT as u64 + 1,
-        _ => matches!(request, Request::Lease { with_keys: true, .. }),
-    }
 }

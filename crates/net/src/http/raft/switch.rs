@@ -61,12 +61,14 @@ async fn exclude_older_nodes(node: &RaftApi<KeyValue>, switch: EncodedRequest) -
 
 /// Waits until this node has applied the switch. Fails with the names of the members that prevent it.
 pub(super) async fn wait(node: &RaftApi<KeyValue>, timeout: Duration) -> Result<(), Refusal> {
+    let is_switched = || node.machine.inspect(|machine| machine.state().is_switched());
+    if is_switched().await? {
+        return Ok(());
+    }
     node.request::<u64>(Ask::Read(Query::Version), timeout).await??; // this node may lag
     let has_older = node.info.members.switch_support().iter().any(|(_, can)| *can == Some(false));
     let switched = node.machine.handle.until(|machine| machine.state().is_switched().then_some(()));
-    if node.machine.inspect(|machine| machine.state().is_switched()).await?
-        || !has_older && tokio::time::timeout(PATIENCE.min(timeout), switched).await.is_ok()
-    {
+    if is_switched().await? || !has_older && tokio::time::timeout(PATIENCE.min(timeout), switched).await.is_ok() {
         return Ok(());
     }
     Err(refusal(&node.info.members))

@@ -9,11 +9,11 @@ use netbelt_protocols::kv::txn::{Delete, Op, Put, Span, Txn};
 use proptest::prelude::*;
 
 use super::hub::{Hub, ROUND_WORK};
-use super::watcher::MAX_REVISION_BYTES;
 use crate::http::etcd::convert::{revision, span};
 use crate::http::etcd::messages::{
     EventType, FilterType, WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
 };
+use crate::net::budget::Budget;
 
 /// A store whose changes are published at once, and a hub with the streams 1 and 2.
 struct Node {
@@ -267,7 +267,8 @@ fn large_revision_is_whole_or_in_fragments() {
 #[test]
 fn revision_beyond_the_memory_limit_counts_as_compacted() {
     let (mut node, value) = (Node::new(), Bytes::from(vec![0; 1 << 20]));
-    (0..MAX_REVISION_BYTES >> 20).for_each(|number| node.write([put(&number.to_string(), value.clone())]));
+    (0..Budget::of_process().results().div_ceil(1 << 20))
+        .for_each(|number| node.write([put(&number.to_string(), value.clone())]));
     node.create(1, WatchCreateRequest { prev_kv: true, ..all(0) });
     node.write([delete("")]);
     assert_eq!(node.read()[1..], [format!("0: compacted {}", revision(node.version()) + 1)]);

@@ -12,12 +12,10 @@ use crate::http::etcd::convert::{key_value, revision, span};
 use crate::http::etcd::messages::{
     Event, EventType, FilterType, KeyValue, ResponseHeader, WatchCreateRequest, WatchResponse,
 };
+use crate::net::budget::Budget;
 
 /// Memory of a watcher with a group of its own, without its keys.
 const WATCHER_MEMORY: usize = 1536;
-/// The events of one revision are held at once, because a revision is never split. A larger revision counts as compacted, so that the
-/// client lists the keys again.
-pub(super) const MAX_REVISION_BYTES: usize = 64 << 20;
 /// A fragment has at most this size, or one event.
 const FRAGMENT_BYTES: usize = 1 << 20;
 /// Making an event and sending it takes about as long as reading this many steps.
@@ -184,7 +182,8 @@ impl Watcher {
                 allowance.charge(EVENT_WORK);
                 allowance.used_bytes += size(&event);
                 events.push(event);
-                if allowance.used_bytes - whole.1 > MAX_REVISION_BYTES {
+                // A revision is never split. If it is too large, it counts as compacted, so that the client lists the keys again.
+                if allowance.used_bytes - whole.1 > Budget::of_process().results() {
                     events.truncate(whole.0);
                     events.shrink_to_fit();
                     allowance.used_bytes = whole.1;
