@@ -123,7 +123,10 @@ fn pure_modules_use_only_deterministic_apis() {
             let path: Vec<_> = bad.split("::").collect();
             let words = file.tokens.iter().filter(|token| token.text == *bad).map(|token| token.line);
             let paths = names.iter().filter(|named| {
-                named.path.len() >= path.len() && path.iter().zip(&named.path).all(|(bad, name)| bad == name)
+                // A shared pointer is deterministic.
+                named.path.get(2).is_none_or(|name| name != "Arc")
+                    && named.path.len() >= path.len()
+                    && path.iter().zip(&named.path).all(|(bad, name)| bad == name)
             });
             let lines = words.chain(paths.map(|named| named.line));
             wrong.extend(lines.map(|line| format!("{}:{line}: {bad}", file.path.display())));

@@ -159,7 +159,7 @@ pub(super) async fn delete(client: &Client, options: &Del, output: &Output) -> R
     let key = options.key.as_bytes();
     if options.prefix {
         let deleted = client.delete_prefix(key).await.map_err(of_write)?;
-        output.result(&pair("prefix", key, "deleted", deleted), || deleted_keys(deleted))
+        output.result(&pair("prefix", key, "deleted", deleted), || deleted.map_or("deleted".into(), deleted_keys))
     } else if client.delete(key, options.if_version).await.map_err(of_write)? {
         output.result(&pair("key", key, "deleted", true), || format!("deleted {}", escaped_bytes(key)))
     } else {

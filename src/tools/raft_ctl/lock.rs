@@ -60,7 +60,7 @@ pub(super) struct Options {
     /// Print the holder and the waiters
     #[arg(long, conflicts_with_all = ["ttl", "wait", "no_wait", "conflict_exit_code", "value", "grace", "command"])]
     show: bool,
-    /// Command to run. It ends with all its children before the lock can pass on [default: hold the lock until interrupted]
+    /// Command to run. It ends with all its children before the lease can expire [default: hold the lock until interrupted]
     #[arg(last = true, value_name = "CMD")]
     command: Vec<OsString>,
 }
@@ -196,7 +196,7 @@ async fn run_command(
 ) -> Result<Option<u8>, Failure> {
     let grace = options.grace.unwrap_or(options.ttl / 5);
     let spec = CommandSpec {
-        tool: super::NAME,
+        tool: "raft-ctl",
         command: options.command.clone(),
         variables: vec![
             ("RAFT_LOCK_TOKEN", lock.token().to_string()),

@@ -25,8 +25,6 @@ mod status;
 mod txn;
 mod watch;
 
-const NAME: &str = "raft-ctl";
-
 /// Client for a cluster of raft-node
 #[derive(Debug, Parser)]
 #[command(
@@ -141,7 +139,7 @@ enum Command {
 }
 
 impl Tool for Args {
-    const NAME: &'static str = NAME;
+    const NAME: &'static str = "raft-ctl";
 
     /// The command of `lock` would inherit a raised limit, so `run` raises it only for the other subcommands.
     const TAKES_ALL_FILES: bool = false;
@@ -153,7 +151,7 @@ impl Tool for Args {
     async fn run(self, output: &Output) -> Result<(), Failure> {
         match self.command {
             Command::Keygen(options) => return keygen::run(&options, output),
-            Command::Guard(options) => return guard::run(NAME, options).await,
+            Command::Guard(options) => return guard::run(Self::NAME, options).await,
             Command::Launch(options) => return Err(guard::launch(&options)),
             Command::Lock(_) => {}
             _ => raise_file_limit(),

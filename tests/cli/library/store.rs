@@ -82,6 +82,6 @@ async fn long_list_shows_one_version_while_writes_go_on() {
         }
     };
     tokio::select! { () = write => {}, () = read => {} }
-    assert_eq!(client.delete_prefix(b"\xff").await.unwrap(), 1100);
+    assert_eq!(client.delete_prefix(b"\xff").await.unwrap(), Some(1100));
     assert_eq!(client.list("", Some(2)).await.unwrap().items.len(), 200);
 }

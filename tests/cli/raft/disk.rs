@@ -255,8 +255,8 @@ fn no_write_is_lost_if_disk_fills_during_snapshot() {
 #[test]
 fn node_compacts_log_if_disk_is_full() {
     let dir = tempfile::tempdir().unwrap();
-    // The disk holds three log segments of 16 MiB, plus the 16 MiB file that reserves space for compaction.
-    let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "68m") else { return };
+    // The disk holds three log segments of 16 MiB, plus the file that reserves space for compaction. That grows to 32 MiB with the history.
+    let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "84m") else { return };
     let mut command = node_in(&mount.0, "n1");
     command.args(["--snapshot-every", "1GiB"]); // prevents periodic snapshots
     command.args(["--max-data", "4MiB"]); // shortens the history, which a snapshot contains
@@ -264,15 +264,15 @@ fn node_compacts_log_if_disk_is_full() {
     node.wait_healthy();
     let reserve = mount.0.join("n1/log/reserve");
     let reserve_size = || fs::metadata(&reserve).map_or(0, |file| file.len());
-    let is_kept = || if reserve_size() == 16 << 20 { Ok(()) } else { Err(reserve_size().to_string()) };
-    eventually("space that is kept back", is_kept);
+    let is_kept = |mib: u64| if reserve_size() == mib << 20 { Ok(()) } else { Err(reserve_size().to_string()) };
+    eventually("space that is kept back", || is_kept(16));
     let value = "x".repeat(300 << 10);
     let mut connection = Http::connect(node.addr).unwrap();
     let mut write = |number: usize| {
         let body = set_body(&format!("key/{}", number % 3), &format!("{number} {value}"));
         connection.request("POST", "/kv", &[], body.as_bytes()).unwrap().expect(200);
     };
-    // Write nearly twice the size of the disk.
+    // Write more than the size of the disk.
     (0..400).for_each(&mut write);
     node.process.err.line_with("the disk is full: used the reserve");
     node.process.err.line_with("the log begins with a new snapshot");
@@ -280,10 +280,10 @@ fn node_compacts_log_if_disk_is_full() {
     eventually("space that is kept back again", || {
         write(last); // the node checks for freed space only when it writes
         last += 1;
-        is_kept()
+        is_kept(32)
     });
     let metric = node.get("/metrics").text();
-    assert!(metric.contains("netbelt_raft_reserve_bytes 16777216\n"), "{metric}");
+    assert!(metric.contains("netbelt_raft_reserve_bytes 33554432\n"), "{metric}");
 
     // When another program fills the rest of the disk, the node compacts its log again.
     let filler = mount.0.join("filler");

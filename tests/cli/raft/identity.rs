@@ -328,8 +328,9 @@ fn repeated_connection_failures_are_logged_once() {
         let names = [Cluster::id(victim), Cluster::id(killed), Cluster::id(leader)];
         for name in names {
             assert!(
-                // The rejection may be logged twice, because the message changes once the cluster id is known.
-                lines(&format!("refused {name}: ")) <= 2 && lines(&format!("cannot connect to {name} ")) <= 3,
+                // The rejection may be logged twice, because the message changes once the cluster id is known. Each of the two
+                // starts of a peer can first refuse a connection, and then close one.
+                lines(&format!("refused {name}: ")) <= 2 && lines(&format!("cannot connect to {name} ")) <= 4,
                 "{log}"
             );
         }

@@ -68,19 +68,22 @@ fn cluster_switches_when_its_last_member_is_upgraded() {
     nodes.iter().for_each(TestNode::wait_healthy);
     nodes[0].set("a", "1");
     nodes[0].set("a", "2");
-    for (path, body) in
-        [("/leases", r#"{"ttl":"1s"}"#), ("/kv", r#"{"key":"b","value":"","ttl":"1s"}"#), ("/version", r#"{"min":9}"#)]
-    {
+    for (path, body) in [
+        ("/leases", r#"{"ttl":"1s"}"#),
+        ("/kv", r#"{"key":"b","value":"","ttl":"1s"}"#),
+        ("/kv", r#"{"key":"b","value_base64":"/w=="}"#),
+        ("/version", r#"{"min":9}"#),
+    ] {
         let refusal = nodes[0].request("POST", path, body).expect(503);
         assert!(refusal.error().contains("n2 is too old") && refusal.json()["code"] == "old_member", "{refusal:?}");
     }
     let mut restore = raft_ctl();
     let backup = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/raft-node-2/whole.backup");
     restore.args(["--nodes", &addrs[0].to_string(), "restore", "--force"]).arg(backup);
-    run(restore).expect(3).expect_stderr(&["n2 is too old"]);
+    run(restore).expect(5).expect_stderr(&["n2 is too old"]);
     assert_eq!((nodes[1].value("a").as_deref(), format_on_disk(dir.path(), "n1")), (Some("2"), 2.into()));
 
-    nodes.iter_mut().for_each(|node| drop(node.stop()));
+    nodes.iter_mut().for_each(|node| assert!(node.stop().success()));
     let nodes = [start(0, addrs[1]), start(1, addrs[0])];
     nodes.iter().for_each(TestNode::wait_healthy);
     let txn = r#"{"then":[{"put":{"key":"a","value":"3","previous":true}}]}"#;

@@ -423,19 +423,11 @@ fn raft_ctl_watch_leaves_removed_node_without_gap() {
 
 #[test]
 fn raft_ctl_watch_tries_other_nodes_before_it_reports_gap() {
-    let mut cluster = Cluster::of_three();
-    let leader = cluster.leader();
-    let restarted = (leader + 1) % 3;
-    cluster.node(leader).set("a", "1");
-    cluster.converged();
-    cluster.node(restarted).request("POST", "/snapshot", "").expect(200);
-    cluster.stop(restarted);
-    cluster.restart(restarted);
-    cluster.node(restarted).wait_healthy();
-    let watch = |nodes: &str| run(ctl(cluster.node(leader), &["--nodes", nodes, "watch", "--after", "0", "-n", "1"]));
-    watch(&cluster.addr(restarted).to_string()).expect(1);
-    assert_eq!(
-        watch(&format!("{},{}", cluster.addr(restarted), cluster.addr(leader))).expect(0).stdout,
-        "1\tset\ta\t1\n"
-    );
+    // Members have different histories only before the switch, so two clusters stand in for them.
+    let [(whole, _first), (short, _second)] = [alone(), alone()];
+    whole.set("a", "1");
+    short.request("POST", "/version", r#"{"min":9}"#).expect(200);
+    let watch = |nodes: &str| run(ctl(&whole, &["--nodes", nodes, "watch", "--after", "0", "-n", "1"]));
+    watch(&short.addr.to_string()).expect(1);
+    assert_eq!(watch(&format!("{},{}", short.addr, whole.addr)).expect(0).stdout, "1\tset\ta\t1\n");
 }

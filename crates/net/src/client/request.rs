@@ -161,12 +161,12 @@ pub(super) fn is_too_old(path: &str, answer: &Response) -> bool {
         let body = answer.json();
         body["code"].is_null() && body["error"].as_str().is_some_and(|why| words.iter().any(|word| why.contains(word)))
     };
-    let is_on = |routes: [&str; 2]| routes.iter().any(|route| path.starts_with(route));
+    let is_on = |routes: &[&str]| routes.iter().any(|route| path.starts_with(route));
     match answer.status {
-        StatusCode::NOT_FOUND => is_on(["/txn", "/leases"]) && says(&["not found"]),
+        StatusCode::NOT_FOUND => is_on(&["/txn", "/leases", "/locks"]) && says(&["not found"]),
         StatusCode::METHOD_NOT_ALLOWED => path.starts_with("/kv?"),
         StatusCode::BAD_REQUEST => {
-            is_on(["/kv", "/watch"]) && says(&["unknown parameter", "unknown field", "is not UTF-8"])
+            is_on(&["/kv", "/watch"]) && says(&["unknown parameter", "unknown field", "is not UTF-8"])
         }
         _ => false,
     }

@@ -174,11 +174,12 @@ impl Client {
         Ok(parse::<Value>(&self.write(request).await?, key)?["deleted"] == true)
     }
 
-    /// Deletes the keys that start with `prefix` at one version, and returns their number. The prefix must not be empty.
-    pub async fn delete_prefix(&self, prefix: impl AsRef<[u8]>) -> Result<u64, Error> {
+    /// Deletes the keys that start with `prefix` at one version. The prefix must not be empty. Returns their number, unless the history
+    /// has lost it before a retry.
+    pub async fn delete_prefix(&self, prefix: impl AsRef<[u8]>) -> Result<Option<u64>, Error> {
         #[derive(Deserialize)]
         struct Deleted {
-            deleted: u64,
+            deleted: Option<u64>,
         }
         let request = Request::new(Method::DELETE, format!("/kv?prefix={}", encoded(&prefix)));
         Ok(parse::<Deleted>(&self.write(request).await?, prefix)?.deleted)

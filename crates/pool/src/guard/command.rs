@@ -85,7 +85,7 @@ impl GuardedCommand {
         let mark = format!("{}-{:016x}", spec.tool, getrandom::u64().map_err(io::Error::other)?);
         let (mut ours, theirs) = net::UnixStream::pair()?;
         if spec.reads_stdin {
-            protocol::send_stdin(&ours, io::stdin())?;
+            protocol::send_stdin(&ours, io::stdin().as_fd())?;
         } else {
             protocol::send_stdin(&ours, File::open("/dev/null")?)?;
         }

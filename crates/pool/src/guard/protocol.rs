@@ -44,8 +44,10 @@ pub(super) fn send_stdin(socket: impl AsFd, stdin: impl AsFd) -> io::Result<()> 
 pub(super) fn receive_stdin() -> Option<OwnedFd> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
-    retry_on_intr(|| recvmsg(io::stdin(), &mut [IoSliceMut::new(&mut [0])], &mut control, RecvFlags::CMSG_CLOEXEC))
-        .ok()?;
+    retry_on_intr(|| {
+        recvmsg(io::stdin().as_fd(), &mut [IoSliceMut::new(&mut [0])], &mut control, RecvFlags::CMSG_CLOEXEC)
+    })
+    .ok()?;
     let RecvAncillaryMessage::ScmRights(mut files) = control.drain().next()? else { return None };
     files.next()
 }
