@@ -47,6 +47,10 @@ pub const REPLICA_LAG: u64 = 1 << 20;
 
 pub const MAX_KEY_BYTES: usize = 1024;
 pub const MAX_VALUE_BYTES: usize = 1 << 20;
+/// A transaction can store a larger value, because the objects of Kubernetes exceed 1 MiB. A frame between peers must hold a snapshot's
+/// chunk with two such values.
+#[doc(hidden)]
+pub const MAX_STORED_VALUE_BYTES: usize = 1500 << 10;
 /// Default number of items on one page of a key listing.
 pub const LIST_LIMIT: usize = 100;
 /// Maximum number of items on one page of a key listing.

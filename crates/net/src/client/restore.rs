@@ -8,7 +8,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
 use hyper::{Method, StatusCode};
+use serde_json::json;
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -22,7 +25,7 @@ use crate::backoff::Backoff;
 use crate::escape::{escaped, escaped_bytes};
 use crate::helpers::unix_time;
 use crate::http::client::{Client as Connection, Response};
-use netbelt_protocols::defaults::{MAX_LIST_LIMIT, RECONNECT, RESTORE_WRITERS, WAIT_PAUSE};
+use netbelt_protocols::defaults::{MAX_LIST_LIMIT, MAX_VALUE_BYTES, RECONNECT, RESTORE_WRITERS, WAIT_PAUSE};
 use netbelt_protocols::kv::backup::Header;
 use netbelt_protocols::kv::store::KEY_MEMORY;
 use netbelt_protocols::kv::versions::skip_target;
@@ -56,9 +59,18 @@ pub async fn raft(client: &Client, backup: &mut Backup, force: bool, on_done: &O
     backup.rewind()?;
     let mut writers = Writers::start(client, on_done);
     while let Some((key, value)) = backup.next_item()? {
-        writers.submit(String::new(), Request::post("/kv", &Lifetime::Unlimited.put(&key, &value))).await?;
+        writers.submit(String::new(), put(&key, &value)).await?;
     }
     Ok(writers.finish().await?)
+}
+
+/// Only a transaction takes the largest values, and only in base64 do they always fit into a body.
+fn put(key: &[u8], value: &[u8]) -> Request {
+    if value.len() <= MAX_VALUE_BYTES {
+        return Request::post("/kv", &Lifetime::Unlimited.put(key, value));
+    }
+    let put = json!({ "key_base64": BASE64_STANDARD.encode(key), "value_base64": BASE64_STANDARD.encode(value) });
+    Request::post("/txn", &json!({ "then": [{ "put": put }] }))
 }
 
 /// Fails if the backup does not fit into the cluster, or is binary and a node is too old for that.

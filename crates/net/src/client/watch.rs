@@ -13,13 +13,13 @@ use super::{Client, Error, Item, LeaseId};
 use crate::backoff::Backoff;
 use crate::escape::escaped;
 use crate::http::client::Stream;
-use netbelt_protocols::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES, RECONNECT};
+use netbelt_protocols::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES, RECONNECT};
 use netbelt_protocols::wire::sse::{LAST_EVENT_ID, Parser};
 
 /// A watch switches to another node if it receives nothing for this time. A healthy node sends two keep-alives in this time.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(40);
 /// Maximum length of a line in the event stream. The largest key and two values fit in it, even if JSON escapes every byte as `\u0000`.
-const MAX_EVENT_LINE: usize = 8 * (2 * MAX_VALUE_BYTES + MAX_KEY_BYTES);
+const MAX_EVENT_LINE: usize = 8 * (2 * MAX_STORED_VALUE_BYTES + MAX_KEY_BYTES);
 
 /// A committed change of one key.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]

@@ -14,13 +14,14 @@ use thiserror::Error;
 use tokio_util::sync::CancellationToken;
 
 use super::tls::Keyring;
-use netbelt_protocols::defaults::{MAX_APPEND_BYTES, MAX_VALUE_BYTES};
+use netbelt_protocols::defaults::{CHUNK_BYTES, MAX_APPEND_BYTES, MAX_STORED_VALUE_BYTES, MAX_VALUE_BYTES};
 use netbelt_protocols::wire::Wire;
 use netbelt_protocols::wire::envelope::{self, EnvelopeError};
 
 /// Maximum size of a frame from a peer. The largest message is a Raft append, which can exceed `MAX_APPEND_BYTES` by one log entry. An
 /// entry holds up to two values: the new value and the expected value. The remaining 256 KiB are for headers.
 const MAX_FRAME_BYTES: usize = MAX_APPEND_BYTES + 2 * MAX_VALUE_BYTES + (256 << 10);
+const _: () = assert!(CHUNK_BYTES + 2 * MAX_STORED_VALUE_BYTES + (64 << 10) <= MAX_FRAME_BYTES);
 /// Maximum size of an encrypted record, including its authentication tag of `TAG_BYTES` (Noise specification, revision 34, §3).
 const MAX_RECORD_BYTES: usize = 65_535;
 const TAG_BYTES: usize = 16;

@@ -30,7 +30,7 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use thiserror::Error;
 
-use crate::defaults::{CHUNK_BYTES, MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use crate::defaults::{CHUNK_BYTES, MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 
 pub const MAGIC: [u8; 8] = *b"netbelt\x1a";
 
@@ -47,7 +47,7 @@ pub const fn etcd_padding(len: u64) -> usize {
 }
 
 /// Maximum length of a chunk. A chunk can exceed `CHUNK_BYTES` by one key-value pair, because pairs are never split.
-const MAX_CHUNK: usize = CHUNK_BYTES + MAX_KEY_BYTES + MAX_VALUE_BYTES + 1024;
+const MAX_CHUNK: usize = CHUNK_BYTES + MAX_KEY_BYTES + MAX_STORED_VALUE_BYTES + 1024;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {

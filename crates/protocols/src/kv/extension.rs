@@ -14,7 +14,7 @@ use super::key::{Key, Keyed, Probe};
 use super::leases::{Lease, LeaseId, Leases, check_ttl};
 use super::record::{Item, Record};
 use super::store::{Store, Switch};
-use crate::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use crate::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 use crate::mutant;
 use crate::wire::WireError;
 
@@ -181,7 +181,7 @@ fn own_record(mut record: Record, latest: u64) -> Result<Record, WireError> {
     let Record { current, created, writes, .. } = &mut record;
     let has_versions =
         current.version <= latest && [*created, *writes].iter().all(|n| (1..=current.version).contains(n));
-    if !has_versions || current.value.len() > MAX_VALUE_BYTES {
+    if !has_versions || current.value.len() > MAX_STORED_VALUE_BYTES {
         return Err(WireError::Bad("record"));
     }
     current.value = Bytes::copy_from_slice(&current.value);

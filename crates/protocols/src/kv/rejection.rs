@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-use crate::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use crate::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 
 /// Maximum size of an encoded request.
 pub const MAX_REQUEST_BYTES: usize = 3 << 19;
@@ -13,7 +13,7 @@ pub const MAX_OPERATIONS: usize = 128;
 pub enum Rejection {
     #[error("a key has 1 to {MAX_KEY_BYTES} bytes")]
     KeySize,
-    #[error("a value has at most {MAX_VALUE_BYTES} bytes")]
+    #[error("a value has at most {MAX_STORED_VALUE_BYTES} bytes")]
     ValueSize,
     #[error("a request has at most {MAX_REQUEST_BYTES} bytes")]
     RequestSize,

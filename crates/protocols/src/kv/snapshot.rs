@@ -46,7 +46,7 @@ use super::forgotten::{FORGOTTEN_GENERATION, FORGOTTEN_GENERATIONS};
 use super::leases::LeaseId;
 use super::record::Record;
 use super::sessions::{AppliedRequest, Client, Effect, MAX_CLIENTS, SESSION_WINDOW, Sessions, StoredOutcome};
-use crate::defaults::{MAX_CLIENT_BYTES, MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use crate::defaults::{MAX_CLIENT_BYTES, MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 use crate::wire::{WireError, put_sized, take};
 
 /// The newest snapshot format. The format is the first byte of a snapshot.
@@ -350,7 +350,7 @@ fn take_item(from: &mut Bytes, latest: u64) -> Result<(Bytes, Versioned), Snapsh
         return Err(SnapshotError::Bad("version of a key"));
     }
     let len = from.try_get_u32()? as usize;
-    if len > MAX_VALUE_BYTES {
+    if len > MAX_STORED_VALUE_BYTES {
         return Err(SnapshotError::Bad("length of a value"));
     }
     Ok((key, Versioned { value: take_copy(from, len)?, version }))

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use super::leases::{LeaseId, check_ttl};
 pub use super::rejection::MAX_OPERATIONS;
 use super::rejection::Rejection;
-use crate::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use crate::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Txn {
@@ -169,7 +169,7 @@ impl Put {
         if !(1..=MAX_KEY_BYTES).contains(&self.key.len()) {
             return Err(Rejection::KeySize);
         }
-        if self.value.as_ref().is_some_and(|value| value.len() > MAX_VALUE_BYTES) {
+        if self.value.as_ref().is_some_and(|value| value.len() > MAX_STORED_VALUE_BYTES) {
             return Err(Rejection::ValueSize);
         }
         if let Lifetime::Ttl(ttl) = self.lifetime { check_ttl(ttl) } else { Ok(()) }

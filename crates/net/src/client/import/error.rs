@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use netbelt_protocols::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use netbelt_protocols::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 
 use crate::client::Error;
 
@@ -35,7 +35,7 @@ pub enum ImportError {
     NotEmpty,
     #[error("the key {} has {} bytes, and the limit is {MAX_KEY_BYTES}", shown(.0), .0.len())]
     KeySize(Bytes),
-    #[error("the value of {} has {} bytes, and the limit is {MAX_VALUE_BYTES}", shown(.0), .1)]
+    #[error("the value of {} has {} bytes, and the limit is {MAX_STORED_VALUE_BYTES}", shown(.0), .1)]
     ValueSize(Bytes, usize),
     #[error("the keys of etcd need {needed} bytes, and the cluster allows {limit}")]
     TooLarge { needed: u64, limit: u64 },

@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use hyper::{Method, StatusCode};
-use netbelt_protocols::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES, RECONNECT};
+use netbelt_protocols::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES, RECONNECT};
 use netbelt_protocols::kv::request::MAX_REQUEST_BYTES;
 use netbelt_protocols::kv::txn::MAX_OPERATIONS;
 use netbelt_protocols::kv::{leases::LeaseId, lock};
@@ -61,7 +61,7 @@ fn size(kv: &KeyValue) -> usize {
 pub(super) fn check_size(kv: &KeyValue) -> Result<(), ImportError> {
     if kv.key.len() > MAX_KEY_BYTES {
         return Err(ImportError::KeySize(kv.key.clone()));
-    } else if kv.value.len() > MAX_VALUE_BYTES {
+    } else if kv.value.len() > MAX_STORED_VALUE_BYTES {
         return Err(ImportError::ValueSize(kv.key.clone(), kv.value.len()));
     }
     Ok(())
