@@ -56,11 +56,17 @@ impl Tag {
 }
 
 impl Entry {
-    /// Fails if the entry is malformed, exceeds a limit, or only reads.
-    pub fn decode(mut entry: Bytes) -> Result<Self, DecodeError> {
+    /// Returns the request as its client has encoded it.
+    pub fn without_tag(mut entry: Bytes) -> Bytes {
         if Tag::of(&entry).is_some() {
             entry.advance(TAG_BYTES);
         }
+        entry
+    }
+
+    /// Fails if the entry is malformed, exceeds a limit, or only reads.
+    pub fn decode(entry: Bytes) -> Result<Self, DecodeError> {
+        let mut entry = Self::without_tag(entry);
         let session_bytes = entry.get(1).map_or(0, |len| if *len == 0 { 0 } else { usize::from(*len) + 8 });
         let Some(&kind @ WRITE..) = entry.get(2 + session_bytes) else {
             return SessionRequest::decode(entry).map(Self::Plain);

@@ -121,8 +121,8 @@ impl ExtensionReader {
     }
 
     fn take_step(&mut self, from: &mut Bytes) -> Result<(), WireError> {
-        let ((key, version), (record, previous)): ((Bytes, u64), (Option<Record>, Option<Option<Record>>)) =
-            Field::take(from, 0)?;
+        let (key, version): (Bytes, u64) = Field::take(from, 0)?;
+        let (record, previous): (Option<Record>, Option<Option<Record>>) = Field::take(from, 0)?;
         let key = own_key(&key)?;
         let earlier = self.latest_steps.insert(key.clone(), self.changes.end()).unwrap_or(0);
         let is_in_order = (self.changes.latest().max(self.extension.base + 1)..=self.version).contains(&version);

@@ -93,7 +93,7 @@ impl Leases {
     }
 
     /// Returns an unused id. It depends on the `cluster`, so that a client of an earlier cluster does not renew another client's lease.
-    pub(super) fn choose_id(&mut self, cluster: u64) -> LeaseId {
+    pub fn choose_id(&mut self, cluster: u64) -> LeaseId {
         loop {
             self.chosen = self.chosen.wrapping_add(1);
             // The odd factor makes the low 60 bits a permutation. The bit above them gives every id 16 digits.

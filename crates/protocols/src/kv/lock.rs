@@ -64,6 +64,8 @@ pub fn entered(reply: &Reply) -> Option<Item> {
 pub fn look(name: &[u8], lease: LeaseId, created: u64) -> Txn {
     let own = Get { keys_only: true, ..Get::new(Span::Key(key(name, lease))) };
     let before = Get { created: (0, created.saturating_sub(1)), descending: true, ..queue(name) };
+    let by_key = || Get::new(Span::Between(Bytes::copy_from_slice(name), key(name, lease)));
+    let before = if mutant!("lock_ordered_by_key") { by_key() } else { before };
     Txn { success: vec![Op::Get(own), Op::Get(before)], ..Txn::default() }
 }
 

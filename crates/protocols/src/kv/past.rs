@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::changes::Position;
 use super::key::{Key, Keyed, Probe};
+use super::leases::LeaseId;
 use super::record::Record;
 use super::store::Store;
 use super::txn::{Compare, Relation, Span, Target, Txn};
@@ -102,7 +103,7 @@ fn holds(compare: &Compare, record: Option<&Record>) -> bool {
         Target::Version(version) => number(|record| record.current.version).cmp(version),
         Target::Created(version) => number(|record| record.created).cmp(version),
         Target::Writes(count) => number(|record| record.writes).cmp(count),
-        Target::Lease(id) => record.and_then(|record| record.lease).map_or(0, |lease| lease.get()).cmp(id),
+        Target::Lease(id) => record.and_then(|record| record.lease).map_or(0, LeaseId::get).cmp(id),
     };
     match compare.relation {
         Relation::Equal => order.is_eq(),

@@ -101,6 +101,7 @@ impl From<TryGetError> for SnapshotError {
     }
 }
 
+#[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
 pub(super) fn damage(error: WireError) -> SnapshotError {
     match error {
         WireError::Truncated => SnapshotError::Truncated,

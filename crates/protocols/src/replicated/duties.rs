@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::application::Application;
 use super::message::{Message, RequestId};
 use super::node::{Origin, Replicated};
+use crate::kv::State;
 use crate::kv::entry::Entry;
 use crate::kv::leases::{MAX_TICK, MIN_TICK_INTERVAL, TICK_INTERVAL};
 use crate::kv::request::Request;
@@ -20,7 +21,7 @@ const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(2);
 impl<A: Application> Replicated<A> {
     /// Runs after each input.
     pub(super) fn do_duties(&mut self, now: Time, out: &mut Effects<Self>) {
-        let Some(store) = self.switched().map(|state| state.store()) else { return };
+        let Some(store) = self.switched().map(State::store) else { return };
         let (clock, until_end, limit) =
             (store.leases().clock(), store.leases().until_first_end(), store.history_limit());
         let term = self.raft.hard_state().current_term;
@@ -28,7 +29,9 @@ impl<A: Application> Replicated<A> {
         let was_leading = std::mem::replace(&mut self.duties.was_leading, leads);
         if std::mem::replace(&mut self.duties.clock, clock) != clock {
             self.duties.is_tick_in_flight = false;
-            if !was_leading && !mutant!("lease_clock_of_follower") {
+            // The append that deposes a leader can commit a tick of its successor.
+            let is_own_tick = was_leading && (leads || mutant!("lease_counts_time_of_successor"));
+            if !is_own_tick && !mutant!("lease_clock_of_follower") {
                 self.duties.ticked_at = now;
             }
         }
@@ -78,14 +81,21 @@ impl<A: Application> Replicated<A> {
             let sent = self.duties.sent_commit.entry(follower).or_default();
             if *sent >= commit {
                 continue;
-            } else if now >= due {
+            }
+            let Some(notice) = self.raft.commit_notice(follower) else {
+                if mutant!("commit_not_announced_after_probe") {
+                    *sent = commit;
+                }
+                continue;
+            };
+            if now >= due {
                 self.duties.announced_at = now;
             } else if !self.duties.waiting.contains(&follower) {
                 self.deadlines.set(now, due, out);
                 continue;
             }
             *sent = commit;
-            self.raft.commit_notice(follower).into_iter().for_each(|notice| out.send(follower, Message::Raft(notice)));
+            out.send(follower, Message::Raft(notice));
         }
         self.duties.waiting.clear();
     }

@@ -165,7 +165,7 @@ impl<A: Application> Replicated<A> {
         match origin {
             Some(Origin::Local(id)) => self.answer(id, Ok(Answer::Done), out),
             Some(Origin::Peer { node, id, term }) => {
-                out.send(node, Message::Forwarded { id, term, result: Forwarding::Done })
+                out.send(node, Message::Forwarded { id, term, result: Forwarding::Done });
             }
             Some(Origin::Internal) | None => {}
         }

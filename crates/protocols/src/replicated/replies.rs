@@ -40,7 +40,7 @@ impl Reply {
         {
             let mut items = items.drain(..);
             reply.for_each_item(&mut |item| {
-                (item.key, item.record.current) = items.next().unwrap_or((Bytes::new(), EMPTY))
+                (item.key, item.record.current) = items.next().unwrap_or((Bytes::new(), EMPTY));
             });
             return Ok(reply);
         }

@@ -1,0 +1,127 @@
+//! The lease clock, prompt commits and tagged writes.
+
+use std::time::Duration;
+
+use super::{answer, leader, write};
+use crate::kv::entry::Entry;
+use crate::kv::leases::{LeaseId, MAX_TICK, TICK_INTERVAL};
+use crate::kv::request::Request;
+use crate::kv::{EncodedRequest, Outcome};
+use crate::node_id::NodeId;
+use crate::protocol::Input;
+use crate::protocol::testing::{Bench, StepEffects};
+use crate::raft::{self, Append, AppendOutcome, Ballot, Body, Payload, Position, Round, Term};
+use crate::replicated::{Answer, Ask, Command, Message, RaftKv, RequestId, Timer};
+
+const TTL: Duration = Duration::from_secs(1);
+
+impl Bench<RaftKv> {
+    /// Returns the leader of term 2, with the lease 1. Only n2 has responded to it.
+    fn with_lease() -> Self {
+        let mut bench = Self::unstarted(leader());
+        for request in [Request::Switch, Request::Grant { id: LeaseId::new(1), ttl: TTL }] {
+            bench.ask(request.encode(None, false).unwrap());
+            bench.commit();
+        }
+        bench
+    }
+
+    fn ask(&mut self, request: EncodedRequest) -> StepEffects<RaftKv> {
+        let id = RequestId(self.records.len() as u64);
+        self.step(Input::Requested(Command { id, ask: Ask::Write(request), timeout: 100 * TTL }))
+    }
+
+    fn deliver(&mut self, from: usize, term: Term, body: Body) -> StepEffects<RaftKv> {
+        let message = Message::Raft(raft::Message { term, body });
+        self.step(Input::Received { from: NodeId::numbered(from), message })
+    }
+
+    fn acknowledge(&mut self, from: usize) -> StepEffects<RaftKv> {
+        let Position { term, index } = self.machine.raft().log().last();
+        self.deliver(from, term, Body::Appended { round: Round::default(), outcome: AppendOutcome::Matched(index) })
+    }
+
+    fn commit(&mut self) -> StepEffects<RaftKv> {
+        self.fire(Timer::Raft(raft::Timer::Flush));
+        self.acknowledge(2)
+    }
+
+    /// Delivers a committed entry from n2, as the leader of term 3.
+    fn follow(&mut self, payload: Payload) -> StepEffects<RaftKv> {
+        let prev = self.machine.raft().log().last();
+        let position = Position { term: Term(3), index: prev.index.next() };
+        let entries = vec![raft::Entry { position, payload }];
+        self.deliver(
+            2,
+            Term(3),
+            Body::Append(Append { prev, entries, commit: position.index, round: Round::default() }),
+        )
+    }
+
+    fn lease_clock(&self) -> Duration {
+        self.machine.store().leases().clock()
+    }
+}
+
+#[test]
+fn paused_leader_ends_no_lease_whose_keep_alive_waits() {
+    let mut bench = Bench::with_lease();
+    bench.advance_time(10 * TTL);
+    bench.fire(Timer::Deadline);
+    bench.ask(Request::KeepAlive(LeaseId::new(1).into_iter().collect()).encode(None, false).unwrap());
+    bench.commit();
+    assert_eq!((bench.machine.store().leases().count(), bench.lease_clock()), (1, MAX_TICK));
+}
+
+/// The append that deposes the leader also has its successor's tick.
+#[test]
+fn returning_leader_counts_no_time_twice() {
+    let mut bench = Bench::with_lease();
+    bench.advance_time(TICK_INTERVAL);
+    bench.follow(Payload::Command(Entry::tick(TICK_INTERVAL).into_bytes()));
+    bench.deliver(2, Term(3), Body::TimeoutNow);
+    bench.deliver(2, Term(4), Body::Vote { ballot: Ballot::Vote, granted: true });
+    for _ in 0..2 {
+        bench.commit();
+        bench.commit();
+        assert_eq!(bench.lease_clock(), bench.now.since_epoch());
+        bench.advance_time(TICK_INTERVAL);
+    }
+}
+
+#[test]
+fn leader_ignores_forwarded_tick() {
+    let mut bench = Bench::with_lease();
+    let message = Message::Forward { id: RequestId(1), term: Term(2), request: Entry::tick(TTL).into_bytes() };
+    bench.step(Input::Received { from: NodeId::numbered(2), message });
+    bench.commit();
+    assert_eq!(bench.lease_clock(), Duration::ZERO);
+}
+
+#[test]
+fn commit_is_announced_also_to_follower_that_answers_its_probe_later() {
+    let mut bench = Bench::with_lease();
+    bench.follow(Payload::Noop);
+    bench.deliver(2, Term(3), Body::TimeoutNow);
+    bench.deliver(2, Term(4), Body::Vote { ballot: Ballot::Vote, granted: true });
+    let noop = bench.machine.raft().log().last().index;
+    for follower in [2, 3] {
+        bench.advance_time(Duration::from_millis(5));
+        let sent = bench.acknowledge(follower).sent;
+        let [(to, Message::Raft(raft::Message { body: Body::Append(notice), .. }))] = &sent[..] else {
+            panic!("n{follower}: {sent:?}")
+        };
+        assert_eq!((*to, notice.commit), (NodeId::numbered(follower), noop));
+    }
+}
+
+#[test]
+fn follower_answers_forwarded_write_from_its_own_log() {
+    let mut bench = Bench::with_lease();
+    bench.follow(Payload::Noop);
+    let Some((_, Message::Forward { request, .. })) = bench.ask(write(None)).sent.pop() else {
+        panic!("not forwarded")
+    };
+    let answered = bench.follow(Payload::Command(request)).events.into_iter().find_map(answer);
+    assert_eq!(answered, Some(Ok(Answer::Written(Outcome::Set { version: 1 }))));
+}
