@@ -10,7 +10,7 @@
 //! - [`observe`], [`trace`], [`jsonl`]: describe machines and messages, record them in order, and write them as JSON for `draw`;
 //! - [`script`]: runs nodes under the control of a script, one command at a time;
 //! - [`history`]: checks client histories for linearizability;
-//! - [`raft`], [`bully`], `replica`, `kademlia`: the scenarios and scripts of each protocol. The other modules are generic.
+//! - [`raft`], `store`, [`bully`], `replica`, `kademlia`: the scenarios and scripts of each protocol. The other modules are generic.
 
 pub mod bully;
 #[doc(hidden)]
@@ -26,6 +26,8 @@ pub mod raft;
 pub mod replica;
 pub mod scenario;
 pub mod script;
+#[doc(hidden)]
+pub mod store;
 #[doc(hidden)]
 pub mod summary;
 pub mod sweep;

@@ -46,6 +46,7 @@ pub struct Args {
 #[derive(Debug, clap::Subcommand)]
 enum Command {
     Raft(protocols::RaftOptions),
+    Store(protocols::StoreOptions),
     Bully(protocols::BullyOptions),
     Replica(protocols::ReplicaOptions),
     Dht(dht::Options),
@@ -64,6 +65,7 @@ impl Tool for Args {
     async fn run(self, output: &Output) -> Result<(), Failure> {
         match self.what {
             Command::Raft(options) => protocols::raft(options, &self.common, output).await,
+            Command::Store(options) => protocols::store(options, &self.common, output).await,
             Command::Bully(options) => protocols::bully(options, &self.common, output).await,
             Command::Replica(options) => protocols::replica(options, &self.common, output).await,
             Command::Dht(options) => dht::run(options, &self.common, output).await,

@@ -1,4 +1,4 @@
-//! The options of `netsim raft`, `bully`, `replica` and `sync`.
+//! The options of `netsim raft`, `store`, `bully`, `replica` and `sync`.
 
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use crate::command::{Common, Failure, Output};
 use crate::sim::bully::{electors::Electors, script::BullyScript};
 use crate::sim::raft::{self, script::RaftScript};
 use crate::sim::replica::{self, script::ReplicaScript};
+use crate::sim::store;
 use crate::sim::sync::storm::Storm;
 use crate::sim::{scenario::Experiment, script::Scripted};
 
@@ -81,6 +82,29 @@ pub(super) struct RaftOptions {
 
 pub(super) async fn raft(options: RaftOptions, common: &Common, output: &Output) -> Result<(), Failure> {
     options.files.run::<RaftScript, _>("raft", &options.sweep, &[], common, output).await
+}
+
+/// Simulate transactions, leases, locks and watches on a Raft cluster with random faults
+///
+/// All answers must be strictly serializable, and each watcher must get each change once, in order. A lease must end neither early
+/// nor late, and a lock never has two holders. When the faults end, all nodes must have the same data and no lease within 6 s.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:\n  \
+    netsim store --seeds 0..1000\n  \
+    netsim store --seeds 0..100 --nodes 5 --faults pause,drift,transfer\n  \
+    netsim store --seed 7 --until 2s --trace - | netsim draw - > run.svg")]
+pub(super) struct StoreOptions {
+    #[command(flatten)]
+    sweep: SeedOptions<store::cluster::Cluster>,
+    /// Write all events to FILE as JSON lines, or to stdout instead of the results if FILE is -. With --seeds, only the first
+    /// seed that fails has a trace
+    #[arg(long, value_name = "FILE")]
+    trace: Option<String>,
+}
+
+pub(super) async fn store(options: StoreOptions, common: &Common, output: &Output) -> Result<(), Failure> {
+    let results = Results { output, common, trace: options.trace.as_deref() };
+    sweep::run("store", "--seeds 0..100 or --seed 17", &options.sweep, &[], &results).await
 }
 
 const BULLY_EXAMPLES: &[&str] = &[

@@ -8,6 +8,7 @@ mod disks;
 mod replica;
 mod scripts;
 mod service;
+mod store;
 mod traps;
 mod wipes;
 

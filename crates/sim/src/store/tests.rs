@@ -1,0 +1,135 @@
+//! Compares one store with the full copies of the model, on random logs.
+
+use std::ops::ControlFlow;
+
+use netbelt_protocols::defaults::CHUNK_BYTES;
+use netbelt_protocols::kv::entry::Entry;
+use netbelt_protocols::kv::request::{Reply, Request};
+use netbelt_protocols::kv::txn::{Get, Op, Span, Txn};
+use netbelt_protocols::kv::{Operation, Restorer, SessionId, SessionRequest, State, ViewId};
+use netbelt_protocols::replicated::Answer;
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::SeedableRng;
+
+use super::model::{Model, base_of, events_in};
+use super::requests::Dice;
+use crate::faults::pick;
+use crate::scenario::catch_panic;
+
+/// A snapshot that is read while writes continue.
+struct Transfer {
+    view: ViewId,
+    restorer: Restorer,
+    /// The model and the length of the log when the view was opened.
+    model: Model,
+    entries: usize,
+}
+
+#[derive(Default)]
+struct Pair {
+    state: State,
+    model: Model,
+    log: Vec<Entry>,
+    transfer: Option<Transfer>,
+}
+
+impl Pair {
+    fn apply(&mut self, entry: Entry) {
+        let seen = Reply::from_answer(Answer::Written(self.state.apply_entry(entry.clone(), true)));
+        if let Some(expected) = self.model.apply(self.log.len(), &entry) {
+            assert!(seen == expected, "wrong answer to {entry:?}");
+        }
+        self.model.check_base(base_of(self.state.store().changes())).unwrap();
+        self.log.push(entry);
+    }
+
+    /// With `is_long`, the history grows over several segments. Otherwise it is trimmed often, and a snapshot has several chunks.
+    fn step(&mut self, dice: &mut Dice<'_>, is_long: bool) {
+        let session = dice.one_in(2).then(|| SessionId { client: dice.serial.to_string().into(), sequence: 1 });
+        let is_switched = self.state.is_switched();
+        let entry = match (dice.below(40), dice.request()) {
+            (0, _) => Entry::Request(None, Request::Switch),
+            (1, _) if !is_long => {
+                let value = vec![dice.serial as u8; CHUNK_BYTES].into();
+                SessionRequest::once(Operation::Set { key: dice.key(), value, condition: None }).into()
+            }
+            (2..5, _) => return self.continue_transfer(),
+            (5, _) if is_switched && is_long => Entry::LimitHistory(pick(dice.rng, &[80_000, 150_000])),
+            (5, _) if is_switched => Entry::LimitHistory(pick(dice.rng, &[0, 1000, 10_000, 1 << 20])),
+            (6..9, _) if is_switched => Entry::Tick(dice.millis(250)),
+            (9..12, _) if is_switched => pick(dice.rng, &self.log[self.log.len().saturating_sub(20)..]),
+            (12.., request) if request.is_read() => {
+                let expected = self.model.answer(&request, base_of(self.state.store().changes()));
+                return assert!(self.state.read(&request) == expected, "wrong answer to {request:?}");
+            }
+            (15.., request) if is_switched && !(is_long && matches!(request, Request::Compact(_))) => {
+                let entry = Entry::decode(request.encode(session.as_ref(), false).unwrap().into_bytes()).unwrap();
+                assert!(matches!(&entry, Entry::Request(_, decoded) if *decoded == request), "{request:?}");
+                entry
+            }
+            _ => SessionRequest { session, operation: dice.plain() }.into(),
+        };
+        self.apply(entry);
+    }
+
+    /// Reads a chunk. After the last one, the restored state catches up, and takes the place of the original.
+    fn continue_transfer(&mut self) {
+        let Some(mut transfer) = self.transfer.take() else {
+            let (view, model) = (self.state.open_view(), self.model.clone());
+            self.transfer = Some(Transfer { view, restorer: Restorer::default(), model, entries: self.log.len() });
+            return;
+        };
+        if let Some(chunk) = self.state.next_chunk(transfer.view) {
+            transfer.restorer.push(chunk).unwrap();
+            self.transfer = Some(transfer);
+            return;
+        }
+        let mut restored = transfer.restorer.finish().unwrap();
+        restored.keep_history(5000);
+        check_past(&restored, &mut transfer.model);
+        self.log[transfer.entries..].iter().for_each(|entry| drop(restored.apply_entry(entry.clone(), false)));
+        assert!(restored == self.state, "the restored state has diverged");
+        assert_eq!(restored.store().memory(), self.state.store().memory());
+        check_past(&self.state, &mut self.model);
+        self.state.replace(restored);
+    }
+}
+
+/// Reads every version in both directions, and those just outside the history.
+fn check_past(state: &State, model: &mut Model) {
+    let (store, all) = (state.store(), Span::From("".into()));
+    let base = base_of(store.changes());
+    model.check_base(base).unwrap();
+    assert!(events_in(store.changes(), base).unwrap() == model.events_after(base), "wrong changes after {base}");
+    for version in base.saturating_sub(1)..=model.version() + 1 {
+        let mut copy = model.keys_at(version).iter();
+        let exists = store.visit_at(&all, version, &mut |key, record| {
+            assert!(copy.next() == Some((key, record)), "{key:?} is wrong at version {version}");
+            ControlFlow::Continue(())
+        });
+        assert_eq!(exists, (base..=model.version()).contains(&version), "version {version}");
+        assert!(!exists || copy.next().is_none(), "a key is missing at version {version}");
+        let get = Get { at: Some(version), descending: true, ..Get::new(all.clone()) };
+        let request = Request::Txn(Txn::from(Op::Get(get)));
+        assert!(state.read(&request) == model.answer(&request, base), "wrong list at version {version}");
+    }
+}
+
+#[test]
+fn reads_of_the_past_equal_full_copies() {
+    let mut longest = 0;
+    for seed in 0..40 {
+        let (mut rng, mut pair) = (ChaCha8Rng::seed_from_u64(seed), Pair::default());
+        pair.state.keep_history(2000);
+        let run = || {
+            for serial in 1..=1000 {
+                pair.step(&mut Dice { rng: &mut rng, version: pair.model.version(), serial }, seed % 4 == 0);
+            }
+            check_past(&pair.state, &mut pair.model);
+            Ok(())
+        };
+        assert!(catch_panic(run).is_ok(), "seed {seed}");
+        longest = longest.max(pair.model.events_after(base_of(pair.state.store().changes())).len());
+    }
+    assert!(longest > 256, "a history must exceed one segment, but the longest had {longest} steps");
+}

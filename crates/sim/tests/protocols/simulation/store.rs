@@ -1,0 +1,33 @@
+//! Simulates the store with transactions, leases, locks and watches.
+
+use std::time::Duration;
+
+use netbelt_sim::run;
+use netbelt_sim::scenario::Plan;
+use netbelt_sim::store::cluster::{Cluster, Figures};
+use netbelt_sim::trace::Keep;
+
+use super::seeds;
+
+#[test]
+fn every_seed_of_store_simulation_is_safe() {
+    let mut sum = Figures::default();
+    for seed in 0..seeds() {
+        let nodes = [3, 3, 5, 3, 4, 3, 2, 3, 5, 1][(seed % 10) as usize];
+        let plan = Plan { nodes, faults_for: Duration::from_secs(6), keep: Keep::Nothing, ..Plan::default() };
+        let report = run::<Cluster>(seed, &plan);
+        sum += report.unwrap_or_else(|e| panic!("{e} (netsim store --seed {seed} --nodes {nodes} --until 6s)")).figures;
+    }
+    println!("{} seeds: {sum}", seeds());
+    let counts = [sum.repeated, sum.leases_expired, sum.fenced_writes, sum.changes_watched];
+    assert!(counts.iter().all(|count| *count as u64 > 3 * seeds()), "the runs must do something: {sum}");
+}
+
+#[test]
+fn same_seed_gives_same_store_trace() {
+    let plan = Plan { nodes: 3, faults_for: Duration::from_secs(5), ..Plan::default() };
+    for seed in 0..4 {
+        let hash = || run::<Cluster>(seed, &plan).unwrap_or_else(|e| panic!("seed {seed}: {e}")).trace_hash;
+        assert_eq!(hash(), hash(), "seed {seed}");
+    }
+}
