@@ -76,6 +76,10 @@ row() {
         merge_* | plan_*) unit=netbelt_sync tests=merge:: storms=storms seeds=every_seed ;;
         sync_*) unit=netbelt_sync tests=sync:: storms=storms seeds=every_seed ;;
         refused_after_proposal) unit=netbelt_net tests=http:: storms='' seeds='' ;;
+        watch_*) unit=netbelt_net tests='http::kv::dispatcher:: http::etcd::watch::' storms='' seeds='' ;;
+        txn_* | history_* | compaction_* | lease_* | lock_* | follower_answers_* | commit_not_announced* | lost_write_*)
+            unit=netbelt_protocols tests='kv::lock:: kv::tests::requests:: replicated::' storms=protocols seeds=simulation::store::every_seed
+            ;;
         bully_*) unit=netbelt_protocols tests=bully:: storms=protocols seeds=simulation::bully::every_seed ;;
         dht_*) unit=netbelt_protocols tests='dht:: kademlia::' storms=protocols seeds=simulation::dht::every_seed NETBELT_SEEDS=$((SEEDS / 4)) ;; # these simulations are slow
         replica_*) unit=netbelt_protocols tests=replica:: storms=protocols seeds=simulation::replica::every_seed ;;
@@ -94,7 +98,10 @@ row() {
     cell=none
     case $mutant in
         bully_*) instrument model "$MUTANTS_OUT/protocols" --nocapture bully_model:: ;;
-        dht_* | merge_* | plan_* | replica_* | sync_* | refused_after_proposal) ;;
+        dht_* | merge_* | plan_* | replica_* | sync_* | watch_* | refused_after_proposal) ;;
+        # The model checker has no store of data format 3. Its place is taken by the comparison with the store's model.
+        txn_* | history_* | compaction_* | lease_*) instrument model "$MUTANTS_OUT/netbelt_sim" store:: ;;
+        lock_* | follower_answers_* | commit_not_announced* | lost_write_*) ;;
         *) instrument model "$MUTANTS_OUT/protocols" --nocapture --skip bully_model:: model:: ;;
     esac
     echo "$row | $cell |" >"$MUTANTS_OUT/$mutant.row"

@@ -27,6 +27,7 @@ use crate::http::reply::BrokenOff;
 use crate::net::driver::Handle;
 use netbelt_protocols::defaults::CLIENT_STALL;
 use netbelt_protocols::kv::changes::Changes;
+use netbelt_protocols::mutant;
 use netbelt_protocols::protocol::Protocol;
 use netbelt_protocols::wire::sse;
 
@@ -160,6 +161,7 @@ impl Dispatcher {
     fn execute(&mut self, order: Order, through: u64) {
         match order {
             Order::Join(watcher) => self.join(watcher, through),
+            Order::EndAll(_) if mutant!("watch_outlives_leader") => {}
             Order::EndAll(why) => self.end_all(&why),
         }
     }
@@ -328,6 +330,10 @@ impl Dispatcher {
                     }
                     (events::keep_alive(watcher.cursor.after), Next::Idle)
                 }
+                Err(gone) if mutant!("watch_skips_lost_changes") => {
+                    watcher.cursor = Cursor::after(gone.oldest - 1);
+                    return Next::Turn;
+                }
                 Err(gone) if !watcher.cursor.is_within_event() => {
                     (events::gone(&json!({ "error": gone.to_string(), "oldest": gone.oldest })), Next::Remove)
                 }
@@ -346,7 +352,9 @@ impl Entry {
     /// Marks the watcher as queued, and advances its cursor to `version`. A cursor that is already further ahead stays unchanged.
     fn queue(&mut self, version: u64) {
         self.is_queued = true;
-        self.watcher.cursor = self.watcher.cursor.max(Cursor::after(version));
+        if self.watcher.cursor < Cursor::after(version) || mutant!("watch_cursor_rewinds") {
+            self.watcher.cursor = Cursor::after(version);
+        }
     }
 }
 
@@ -526,7 +534,7 @@ mod tests {
         run_until_idle(&mut dispatcher, &mut [&mut idle], &all, 1);
         dispatcher.scan(&all, 4);
         let (mut behind, _) = join(&mut dispatcher, "b", 2, 4);
-        dispatcher.end_all("no leader");
+        dispatcher.execute(Order::EndAll("no leader".to_owned()), 4);
         for (receiver, id) in [(&mut idle, 4), (&mut behind, 2)] {
             let expected = format!("id: {id}\nevent: unavailable\ndata: {{\"error\":\"no leader\"}}\n\n");
             assert_eq!(receiver.try_recv().unwrap().unwrap(), expected);

@@ -7,6 +7,7 @@ use std::mem;
 use std::sync::Arc;
 
 use netbelt_protocols::kv::changes::Changes;
+use netbelt_protocols::mutant;
 use tokio::sync::Notify;
 
 use super::index::Index;
@@ -63,7 +64,8 @@ impl Hub {
 
     /// Returns the id of a new stream, or `None` if there are too many.
     pub(super) fn open(&mut self, bell: Arc<Notify>) -> Option<u64> {
-        self.registry.room = self.registry.room.checked_sub(STREAM_MEMORY)?;
+        self.registry.room =
+            self.registry.room.checked_sub(STREAM_MEMORY).or(mutant!("watch_streams_unlimited").then_some(0))?;
         self.next_id += 1;
         let entry = Entry { stream: Stream::new(self.next_id), bell, held: 0, is_ready: false, awaits: None };
         self.streams.insert(self.next_id, entry);
@@ -175,6 +177,9 @@ impl Hub {
                         break;
                     }
                     *scanned = change.version;
+                    if mutant!("watch_wakes_all_watchers") {
+                        index.record_gap((change.version, change.version), &mut woken);
+                    }
                     work += index.record(&change.key, change.version, &mut woken);
                 }
             }

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
 use netbelt_protocols::kv::changes::Changes;
+use netbelt_protocols::mutant;
 
 use super::index::Index;
 use super::watcher::{Allowance, Position, RESPONSE_WORK, Watcher, response};
@@ -145,6 +146,7 @@ impl Stream {
             let watcher = self.watchers.get_mut(&id).expect("a lap has only existing watchers");
             let group = registry.index.group(&watcher.span);
             match watcher.advance(id, (changes, self.limit), group, allowance, &mut self.outbox) {
+                Position::Behind if mutant!("watch_progress_overtakes_events") => break,
                 Position::Behind => return,
                 Position::AtLimit => _ = self.later.insert(id),
                 Position::Idle => _ = group.idle.insert((self.id, id)),
@@ -163,7 +165,8 @@ impl Stream {
         if mem::take(&mut self.is_notification_due) {
             allowance.charge(self.watchers.len());
             for (id, watcher) in self.watchers.iter_mut().filter(|(_, watcher)| watcher.wants_progress) {
-                if mem::replace(&mut watcher.is_quiet, true) && watcher.after <= self.limit {
+                let has_started = watcher.after <= self.limit || mutant!("watch_of_future_gets_progress");
+                if mem::replace(&mut watcher.is_quiet, true) && has_started {
                     allowance.charge(RESPONSE_WORK);
                     self.outbox.push(response(*id, self.limit));
                 }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use netbelt_protocols::defaults::MAX_KEY_BYTES;
 use netbelt_protocols::kv::changes::{Changes, Step};
 use netbelt_protocols::kv::txn::Span;
+use netbelt_protocols::mutant;
 
 use super::index::Group;
 use crate::http::etcd::convert::{key_value, revision, span};
@@ -110,7 +111,7 @@ impl Watcher {
 
     /// Skips the versions before `version`, which do not concern this watcher.
     pub(super) fn skip_to(&mut self, version: u64) {
-        self.next = self.next.max(version);
+        self.next = if mutant!("watch_cursor_rewinds") { version } else { self.next.max(version) };
     }
 
     /// Appends the events of whole versions up to `limit` to `out`.
@@ -130,7 +131,7 @@ impl Watcher {
         self.is_quiet = false;
         allowance.charge(RESPONSE_WORK);
         let empty = response(id, limit.min(self.next - 1));
-        if self.wants_fragments {
+        if self.wants_fragments || mutant!("watch_splits_revision") {
             let mut bytes = 0;
             for event in mem::take(&mut events) {
                 bytes += size(&event);
@@ -157,6 +158,10 @@ impl Watcher {
             allowance.charge(EVENT_WORK);
             let steps = match changes.steps_after(self.next - 1) {
                 Ok(steps) => steps,
+                Err(gone) if mutant!("watch_skips_lost_changes") => {
+                    self.next = gone.oldest;
+                    continue;
+                }
                 Err(gone) => return Position::Compacted(gone.oldest),
             };
             let Some((first, last)) = group.run_from(self.next) else { return Position::Idle };
