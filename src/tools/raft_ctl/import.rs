@@ -72,7 +72,9 @@ pub(super) async fn run(client: &Client, options: Options, output: &Output) -> R
         crate::tools::interrupted(signal)
     };
     let result = tokio::select! {
-        result = import::run(client, access, force, follow.then(|| switch.cancelled()), &report) => result.map_err(failure),
+        result = import::run(client, access, force, follow.then(|| switch.cancelled()), &report) => {
+            result.map_err(|error| failure(error, latest.get().is_some()))
+        }
         failure = interrupted => Err(failure),
     };
     bar.finish_and_clear();
@@ -101,13 +103,16 @@ fn print(event: &str, progress: Progress, advice: &str, output: &Output) -> Resu
     })
 }
 
-fn failure(error: ImportError) -> Failure {
+fn failure(error: ImportError, has_begun: bool) -> Failure {
     let (kind, remedy) = match error {
         ImportError::Cluster(error) => return error.into(),
         ImportError::File(..) => (Kind::Local, ""),
         ImportError::NoAuthority(_) => (Kind::Usage, ". Add --cacert"),
         ImportError::OtherCluster | ImportError::SameCluster => (Kind::Usage, ""),
-        ImportError::Unreachable(..) => (Kind::Unreachable, ""),
+        ImportError::Unreachable(..) if has_begun => (Kind::Unreachable, ""),
+        ImportError::Unreachable(..) => {
+            (Kind::Unreachable, ". Check the address; TLS needs version 1.3, --cacert, and perhaps --cert")
+        }
         ImportError::NotEmpty => (Kind::No, ". --force deletes its keys"),
         ImportError::KeySize(_) | ImportError::ValueSize(..) => (Kind::No, ". Delete or shorten it in etcd"),
         ImportError::TooLarge { .. } => (Kind::Peer, ". Give the nodes more memory, or raise --max-data"),

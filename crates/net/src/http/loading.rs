@@ -3,9 +3,10 @@
 use hyper::{Request, StatusCode};
 use serde_json::json;
 
+use super::etcd::status::{Code, Status};
 use super::monitor::HEALTHY;
 use super::reply::{self, Refusal, Reply};
-use super::upgrade;
+use super::{gate, upgrade};
 
 const LOADING: &str = "this node is loading its data directory";
 
@@ -15,6 +16,22 @@ pub(crate) async fn answer<B>(request: &Request<B>) -> Reply {
         "/health" | "/readyz" => reply::json(StatusCode::SERVICE_UNAVAILABLE, &json!({ "status": LOADING })),
         // A peer would take a response for a rejection. Without one, it dials again.
         upgrade::PATH => std::future::pending().await,
+        // Patroni tries another node only after this code.
+        path if gate::is_etcd_path(path) => Status::new(Code::Unavailable, LOADING).into_gateway(),
         _ => Refusal::unavailable(LOADING).retry_after(1).into_reply(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use http_body_util::BodyExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn client_of_etcd_gets_the_code_unavailable() {
+        let reply = answer(&Request::post("/v3/kv/range").body(()).unwrap()).await;
+        let body = reply.into_body().collect().await.unwrap().to_bytes();
+        assert_eq!(serde_json::from_slice::<serde_json::Value>(&body).unwrap()["code"], 14);
     }
 }
