@@ -97,3 +97,8 @@ pub(super) fn from_json<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Ref
     }
     serde_json::from_slice(body).map_err(|error| refuse(&error))
 }
+
+/// Like [`from_json`], with an `example` in the error.
+pub(super) fn from_json_like<'a, T: Deserialize<'a>>(body: &'a [u8], example: &str) -> Result<T, Refusal> {
+    from_json(body).map_err(|refusal| Refusal::bad_request(&format!("{}. Send {example}", refusal.into_parts().1)))
+}

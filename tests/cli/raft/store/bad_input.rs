@@ -44,6 +44,9 @@ fn invalid_request_changes_nothing() {
     for request in ["DELETE /kv?prefix=", "GET /kv?version=x", "GET /leases/x", "GET /watch?previous=x"] {
         rejects(node, request, &Value::Null, 400, None);
     }
+    for (request, example) in [("POST /leases", "30s"), ("POST /locks/a", "POST /leases")] {
+        assert!(rejects(node, request, &json!({ "ttl": 30 }), 400, None).to_string().contains(example));
+    }
     rejects(node, "POST /leases", &json!({ "ttl": "0s" }), 400, Some("bad_ttl"));
     for (put, status, code) in [
         (json!({ "key": "k", "value": "", "lease": UNKNOWN }), 404, Some("no_lease")),

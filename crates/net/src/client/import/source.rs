@@ -91,6 +91,9 @@ impl Source {
             };
             self.connection.lock().await.1 = None;
             untried = untried.saturating_sub(1);
+            if end.is_none() && self.cluster_id.get().is_some() && matches!(error, ImportError::Unreachable(..)) {
+                tracing::warn!("{error}; trying again for {PATIENCE:?}");
+            }
             let end = *end.get_or_insert_with(|| Instant::now() + PATIENCE);
             if untried == 0 && (self.cluster_id.get().is_none() || Instant::now() >= end) {
                 return Err(error);

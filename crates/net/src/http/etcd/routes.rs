@@ -90,6 +90,9 @@ fn find(method: &Method, path: &str) -> Result<Handler, String> {
     match found {
         Some((.., handler)) if method == Method::POST => Ok(*handler),
         Some(_) => Err(format!("method not allowed: use POST {path}")),
+        None if path.contains("Cluster/Member") || path.contains("cluster/member") => {
+            Err(format!("raft-node does not implement {path}. Use raft-ctl members"))
+        }
         None => Err(format!("raft-node does not implement {path}")),
     }
 }

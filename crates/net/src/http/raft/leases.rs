@@ -9,7 +9,7 @@ use super::store::{Call, StoreApi};
 use crate::http::kv::binary::Named;
 use crate::http::kv::keys::{lease_id, limit_of, ttl_of};
 use crate::http::reply::{Refusal, Reply, json};
-use crate::http::request::{Parameters, from_json};
+use crate::http::request::{Parameters, from_json_like};
 use netbelt_protocols::kv::leases::LeaseId;
 use netbelt_protocols::kv::request::{self as store, LeaseInfo, Rejection};
 
@@ -29,7 +29,7 @@ pub(super) async fn route(node: &StoreApi, method: &Method, request: Request<Inc
     let call = Call::of(&parameters, &head.headers)?;
     match (method, id, id.and_then(|id| id.strip_suffix("/keep-alive"))) {
         (&Method::POST, None, _) => {
-            let Grant { ttl } = from_json(&node.memory.body(body).await?.0)?;
+            let Grant { ttl } = from_json_like(&node.memory.body(body).await?.0, r#"{"ttl":"30s"}"#)?;
             show(node, store::Request::Grant { id: None, ttl: ttl_of(&ttl)? }, call).await
         }
         (&Method::GET, None, _) => list(node, &parameters, call).await,

@@ -25,7 +25,7 @@ use crate::helpers::or_never;
 use crate::http::kv::binary;
 use crate::http::kv::keys::lease_id;
 use crate::http::reply::{self, Refusal};
-use crate::http::request::{Parameters, from_json, percent_bytes};
+use crate::http::request::{Parameters, from_json_like, percent_bytes};
 use crate::net::driver::Stopped;
 use netbelt_protocols::defaults::{MAX_LIST_LIMIT, REQUEST_TIMEOUT};
 use netbelt_protocols::kv::leases::LeaseId;
@@ -185,7 +185,8 @@ struct TakeBody {
 async fn take(node: &StoreApi, request: Request<Incoming>, name: &[u8]) -> Result<Value, Refusal> {
     let wait = Parameters::parse(request.uri().query(), &["timeout"])?.timeout()?;
     let (body, _reservation) = node.memory.body(request.into_body()).await?;
-    let TakeBody { lease, value, value_base64 } = from_json(&body)?;
+    let TakeBody { lease, value, value_base64 } =
+        from_json_like(&body, r#"{"lease":"ID"}, with an id from POST /leases"#)?;
     let value = binary::optional("value", value, value_base64)?.unwrap_or_default();
     match acquire(node, name, lease_id(&lease)?, value, Some(wait)).await? {
         Acquired::Held { item, .. } => Ok(contender(&item)),
