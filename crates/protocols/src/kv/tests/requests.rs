@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::{chunks, restore, set, snapshot};
-use crate::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use crate::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 use crate::kv::entry::Entry;
 use crate::kv::leases::{LeaseId, MAX_ENDS_PER_TICK, MAX_TICK, MAX_TTL};
 use crate::kv::lock::gets;
@@ -94,9 +94,9 @@ fn request_beyond_a_limit_is_not_encoded() {
         (txn([put("")]), Some(Rejection::KeySize)),
         (txn([put(&"k".repeat(MAX_KEY_BYTES))]), None),
         (txn([put(&"k".repeat(MAX_KEY_BYTES + 1))]), Some(Rejection::KeySize)),
-        (txn([put_bytes("a", MAX_VALUE_BYTES)]), None),
-        (txn([put_bytes("a", MAX_VALUE_BYTES + 1)]), Some(Rejection::ValueSize)),
-        (txn(["a", "b"].map(|key| put_bytes(key, MAX_VALUE_BYTES))), Some(Rejection::RequestSize)),
+        (txn([put_bytes("a", MAX_STORED_VALUE_BYTES)]), None),
+        (txn([put_bytes("a", MAX_STORED_VALUE_BYTES + 1)]), Some(Rejection::ValueSize)),
+        (txn(["a", "b"].map(|key| put_bytes(key, MAX_STORED_VALUE_BYTES))), Some(Rejection::RequestSize)),
         (txn(lists(MAX_OPERATIONS)), None),
         (txn(lists(MAX_OPERATIONS + 1)), Some(Rejection::TooManyOperations)),
         (txn([Op::Txn(branch(lists(MAX_OPERATIONS)))]), Some(Rejection::TooManyOperations)),
