@@ -30,7 +30,9 @@ impl<A: Application> Replicated<A> {
                 Effect::Persist(record) => out.persist(record),
                 Effect::Send { to, message } => {
                     if let Body::Append(append) = &message.body {
-                        self.duties.sent_commit.insert(to, append.commit);
+                        // A follower commits only up to the end of the append.
+                        let end = append.entries.last().map_or(append.prev, |entry| entry.position).index;
+                        self.duties.sent_commit.insert(to, append.commit.min(end));
                     }
                     out.send(to, Message::Raft(message));
                 }

@@ -112,6 +112,7 @@ fn commit_is_announced_also_to_follower_that_answers_its_probe_later() {
             panic!("n{follower}: {sent:?}")
         };
         assert_eq!((*to, notice.commit), (NodeId::numbered(follower), noop));
+        bench.fire(Timer::Raft(raft::Timer::Heartbeat)); // the one for n3 ends before the no-op
     }
 }
 
