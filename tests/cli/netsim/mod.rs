@@ -14,7 +14,7 @@ mod sync;
 
 #[test]
 fn help_examples_fit_in_80_columns() {
-    for protocol in ["raft", "bully", "replica", "dht", "sync"] {
+    for protocol in ["raft", "store", "bully", "replica", "dht", "sync"] {
         let help = sim(&[protocol, "--help"]).expect(0).stdout;
         let examples = help.split("Examples:\n").nth(1).unwrap_or_else(|| panic!("no examples in:\n{help}"));
         let long: Vec<_> = examples.lines().filter(|line| line.len() > 80).collect();

@@ -27,7 +27,7 @@ use super::gate::{Stranger, is_etcd_path};
 use super::hangup::StreamSlot;
 use super::memory::LARGE_ANSWER;
 use super::paced::Paced;
-use super::reply::{Body, BrokenOff, Refusal, Reply};
+use super::reply::{Body, BoxedReply, BrokenOff, Refusal, Reply};
 use super::request::MAX_HEADER_BYTES;
 use super::share::{Charge, GUARANTEED, Kind, Pools, Share};
 
@@ -46,13 +46,12 @@ const HEADER_BYTES: usize = 128;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
+// These are trait objects, so that the server is compiled once instead of once for each handler.
+type Refuse = Box<dyn Fn(&mut Request<Incoming>) -> Option<Box<Reply>> + Send>;
+type Answer = Box<dyn Fn(Request<Incoming>) -> BoxedReply + Send>;
+
 /// Serves requests until the client leaves, idles or stalls, or the server stops. `answer` gets those that pass `refuse`.
-pub(super) async fn serve<F: Future<Output = Reply> + Send + 'static>(
-    stream: ServerStream,
-    pools: Arc<Pools>,
-    refuse: impl Fn(&mut Request<Incoming>) -> Option<Box<Reply>>,
-    answer: impl Fn(Request<Incoming>) -> F,
-) {
+pub(super) async fn serve(stream: ServerStream, pools: Arc<Pools>, refuse: Refuse, answer: Answer) {
     let [share, stranger] = [false, true].map(|is_stranger| Share::new(Arc::clone(&pools), is_stranger));
     let activity = Arc::new(Activity::default());
     let (own_share, own_activity) = (Arc::clone(&share), Arc::clone(&activity));

@@ -17,6 +17,7 @@ use crate::net::driver::Stopped;
 pub(super) const NEEDS_KEY: HeaderName = HeaderName::from_static("netbelt-needs-key");
 
 pub type Reply = Response<Body>;
+pub(super) type BoxedReply = Pin<Box<dyn Future<Output = Reply> + Send>>;
 
 #[derive(Debug)]
 pub enum Body {

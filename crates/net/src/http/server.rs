@@ -24,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 use super::accept::{Accepted, TLS_HANDSHAKE, accept};
 use super::gate::{self, Caller};
 use super::hangup::{EventStream, HangupAware, StreamSlot};
-use super::reply::{Body, Refusal, Reply};
+use super::reply::{Body, BoxedReply, Refusal, Reply};
 use super::request::MAX_HEADER_BYTES;
 use super::share::Pools;
 use super::socket::prepare;
@@ -196,6 +196,13 @@ pub trait AsyncHandler: Clone + Send + 'static {
     /// Handles one request. `on_loopback` is true if the request arrived on a loopback address.
     fn answer(&self, request: Request<Incoming>, on_loopback: bool) -> impl Future<Output = Reply> + Send;
 
+    /// Like `answer`, for HTTP/2, where the future gets a task and is copied eight times on its way.
+    #[doc(hidden)]
+    fn answer_boxed(&self, request: Request<Incoming>, on_loopback: bool) -> BoxedReply {
+        let handle = self.clone();
+        Box::pin(async move { handle.answer(request, on_loopback).await })
+    }
+
     /// Returns the memory for the calls of etcd's API, if the handler has that API.
     #[doc(hidden)]
     fn etcd_pools(&self) -> Option<Arc<Pools>> {
@@ -223,11 +230,8 @@ async fn serve_connection<H: AsyncHandler>(
     let Some(Ok(Some(Accepted { stream, caller, is_http2 }))) = accepted else { return };
     if let Some(pools) = pools.filter(|_| is_http2) {
         let refuse = move |request: &mut _| policy.apply(request, &caller, &tether);
-        let answer = move |request| {
-            let handle = handle.clone();
-            async move { handle.answer(request, on_loopback).await }
-        };
-        return Box::pin(http2::serve(stream, pools, refuse, answer)).await;
+        let answer = move |request| handle.answer_boxed(request, on_loopback);
+        return Box::pin(http2::serve(stream, pools, Box::new(refuse), Box::new(answer))).await;
     }
     let service_events = events.clone();
     let service = service_fn(move |mut request: Request<Incoming>| {

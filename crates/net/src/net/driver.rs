@@ -52,7 +52,9 @@ impl<P: Protocol> Handle<P> {
 
     /// Delivers an application's command to the state machine. Waits while the input queue is full.
     pub async fn request(&self, command: P::Command) -> Result<(), Stopped> {
-        self.enqueue(QueueItem::Input(Input::Requested(command))).await
+        // Unlike `enqueue`, this keeps no copies of the item in the future of each request.
+        self.queue.reserve().await.map_err(|_| Stopped)?.send(QueueItem::Input(Input::Requested(command)));
+        Ok(())
     }
 
     /// Runs `callback` on the current state of the state machine. This state may not be on the disk yet, so use the result only for

@@ -186,10 +186,16 @@ impl Changes {
         if version >= self.latest {
             return self.end;
         }
+        // Most versions have one step, so this guess usually saves a search through cold memory.
+        let guess = self.end.saturating_sub(self.latest - version);
+        let is_after = |position| self.get(position).map(|step| step.change.version > version);
+        if is_after(guess) == Some(true) && is_after(guess - 1) == Some(false) {
+            return guess;
+        }
         let (mut low, mut high) = (self.first, self.end);
         while low < high {
             let middle = low + (high - low) / 2;
-            if self.get(middle).is_some_and(|step| step.change.version <= version) {
+            if is_after(middle) == Some(false) {
                 low = middle + 1;
             } else {
                 high = middle;

@@ -15,7 +15,13 @@ use super::{operations, scan};
 use crate::http::share::Kind;
 
 pub(super) async fn range(context: &Context, request: RangeRequest) -> Result<RangeResponse, Status> {
-    scan::range(context, operations::get(&request)?, request.serializable).await
+    let get = operations::get(&request)?;
+    if !request.range_end.is_empty() || request.count_only {
+        return Box::pin(scan::range(context, get, request.serializable)).await;
+    }
+    let Executed { version, mut results, .. } = context.transact(Op::Get(get).into(), request.serializable).await?;
+    let Some(OpResult::Get { count, items, more, .. }) = results.pop() else { return Err(results_lost()) };
+    Ok(RangeResponse { header: context.header(version), kvs: key_values(items), more, count: count.cast_signed() })
 }
 
 pub(super) async fn put(context: &Context, request: PutRequest) -> Result<PutResponse, Status> {

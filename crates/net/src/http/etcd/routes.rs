@@ -1,6 +1,5 @@
 //! Routes the paths of gRPC and of the gateway to the services.
 
-use std::pin::Pin;
 use std::sync::Arc;
 
 use hyper::body::Incoming;
@@ -15,10 +14,9 @@ use super::status::{Code, Status};
 use super::wire::Message;
 use super::{kv, lease, lock, maintenance, watch};
 use crate::http::gate;
-use crate::http::reply::{self, Reply};
+use crate::http::reply::{self, BoxedReply, Reply};
 
-type Answer = Pin<Box<dyn Future<Output = Reply> + Send>>;
-type Handler = fn(Context, Call) -> Answer;
+type Handler = fn(Context, Call) -> BoxedReply;
 
 macro_rules! unary {
     ($serve:path) => {
@@ -68,7 +66,7 @@ pub(in crate::http) fn handles<B>(request: &Request<B>) -> bool {
 }
 
 /// Answers a call of any service, also of one that does not exist.
-pub(in crate::http) fn answer(etcd: &Arc<Etcd>, request: Request<Incoming>) -> Answer {
+pub(in crate::http) fn answer(etcd: &Arc<Etcd>, request: Request<Incoming>) -> BoxedReply {
     let handler = find(request.method(), request.uri().path());
     let call = Call::new(request, &etcd.node.memory);
     match handler {
@@ -97,7 +95,7 @@ fn find(method: &Method, path: &str) -> Result<Handler, String> {
     }
 }
 
-fn ready(reply: Reply) -> Answer {
+fn ready(reply: Reply) -> BoxedReply {
     Box::pin(std::future::ready(reply))
 }
 

@@ -17,7 +17,7 @@ use super::{backup, keys, leases, locks, members, switch, versions, watch};
 use crate::http::etcd::{self, Etcd};
 use crate::http::hello::supports_switch;
 use crate::http::machine::Halted;
-use crate::http::reply::{Refusal, Reply, json};
+use crate::http::reply::{BoxedReply, Refusal, Reply, json};
 use crate::http::request::Parameters;
 use crate::http::server::{self, AsyncHandler};
 use crate::http::share::Pools;
@@ -74,6 +74,14 @@ impl Api {
 impl AsyncHandler for Api {
     fn etcd_pools(&self) -> Option<Arc<Pools>> {
         Some(Arc::clone(&self.0.memory.pools))
+    }
+
+    fn answer_boxed(&self, request: Request<Incoming>, on_loopback: bool) -> BoxedReply {
+        if etcd::handles(&request) && self.0.check_origin(&request, on_loopback).is_ok() {
+            return etcd::answer(&self.1, request);
+        }
+        let api = self.clone();
+        Box::pin(async move { api.answer(request, on_loopback).await })
     }
 
     async fn answer(&self, request: Request<Incoming>, on_loopback: bool) -> Reply {

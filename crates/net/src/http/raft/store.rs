@@ -108,7 +108,7 @@ impl StoreApi {
         }
         let _turn = if is_wide(&request) { Some(Box::pin(self.wait_for_turn(call.timeout)).await?) } else { None };
         if call.stale && encoded.is_read() {
-            if let Some(reply) = self.read_durable(request).await? {
+            if let Some(reply) = Box::pin(self.read_durable(request)).await? {
                 return Ok(reply);
             }
         } else {
