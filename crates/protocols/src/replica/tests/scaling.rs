@@ -48,8 +48,8 @@ fn scaled_backlog_is_half_the_data_within_the_limit_of_the_log() {
         let [_, snapshots] = starts(Config { backlog: 70_000, hash_every: 0, ..config(1) }, scaling, log);
         snapshots.windows(2).map(|pair| pair[1] - pair[0]).collect::<Vec<_>>()
     };
-    // A key takes 1,256 bytes, and its write about 1,400.
+    // A key takes 1,320 bytes, and its write about 1,400.
     assert_eq!(intervals(false, u64::MAX), [51; 6]);
-    assert_eq!(intervals(true, u64::MAX), [51, 83, 151]);
-    assert_eq!(intervals(true, 280_000), [51, 83, 101, 101]);
+    assert_eq!(intervals(true, u64::MAX), [51, 91, 173]);
+    assert_eq!(intervals(true, 280_000), [51, 91, 101, 101]);
 }
