@@ -1,0 +1,51 @@
+#!/bin/sh
+# Installs the programs of run.sh into a directory, on Debian 12 or later: install.sh [--all] [DIR]
+#
+# DIR is target/ci-tools/etcd by default, where run.sh looks. --all adds Patroni, PostgreSQL and the suites of three client libraries.
+# It needs python3-venv, and micromamba for Kubernetes and PostgreSQL.
+set -eu
+all=''
+[ "${1:-}" != --all ] || { all=yes && shift; }
+dir=${1:-$(dirname "$0")/../../target/ci-tools/etcd}
+mkdir -p "$dir/bin"
+cd "$dir"
+export PIP_DISABLE_PIP_VERSION_CHECK=1
+
+# Debian 12 has only etcd 3.4. This unpacks 3.5.16 from Debian 13, and leaves the state of the machine's apt alone.
+if [ ! -x bin/etcdctl ]; then
+    # shellcheck disable=SC2016  # apt expands it
+    mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' | grep -m 1 '/debian/$')
+    mkdir -p apt/lists/partial apt/parts
+    echo "deb [target=Packages signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror trixie main" >apt/sources.list
+    (
+        cd apt
+        set -- -qq -o Dir::Etc::sourcelist="$PWD/sources.list" -o Dir::Etc::sourceparts="$PWD/parts" \
+            -o Dir::State::lists="$PWD/lists" -o Dir::Cache="$PWD"
+        apt-get "$@" update
+        apt-get "$@" download etcd-server/trixie etcd-client/trixie
+        for package in *.deb; do dpkg -x "$package" .; done
+    )
+    mv apt/usr/bin/etcd apt/usr/bin/etcdctl bin
+    rm -r apt
+fi
+
+[ -x python/bin/pip ] || /usr/bin/python3 -m venv python
+python/bin/pip install --quiet aetcd==1.0.0 'h2==4.*' 'pytest==9.*'
+[ -x kubernetes/bin/kubectl ] ||
+    micromamba create -y -q -p "$PWD/kubernetes" -c conda-forge kubernetes-server=1.34.3 kubernetes-client=1.34.3
+[ -n "$all" ] || exit 0
+
+# libprotobuf has protoc, which the crate etcd-client needs.
+[ -x postgres/bin/protoc ] || micromamba create -y -q -p "$PWD/postgres" -c conda-forge postgresql=17 libprotobuf
+python/bin/pip install --quiet --use-pep517 'patroni[etcd3]==4.1.*' psycopg2-binary etcd3gw==2.8.0 oslotest pytest-asyncio pytest-mock
+if [ ! -d suites/aetcd-1.0.0 ]; then
+    python/bin/pip download --quiet --no-deps --no-binary aetcd --dest suites aetcd==1.0.0
+    tar -xf suites/aetcd-1.0.0.tar.gz -C suites
+fi
+if [ ! -d suites/etcd-client-0.21.1 ]; then
+    cargo info --quiet etcd-client@0.21.1 >/dev/null # downloads the source
+    cp -r "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/etcd-client-0.21.1 suites
+    echo '[workspace]' >>suites/etcd-client-0.21.1/Cargo.toml
+fi
+PROTOC=$PWD/postgres/bin/protoc CARGO_PROFILE_DEV_DEBUG=0 cargo test --quiet --locked --no-run --test client --test namespace \
+    --manifest-path suites/etcd-client-0.21.1/Cargo.toml --target-dir suites/target

@@ -1,0 +1,55 @@
+#!/bin/sh
+# Tests raft-node with etcd's clients, and beside a real etcd: run.sh [PART...] [OPTION of pytest...]
+#
+#   differential  random requests to both stores; RUNS (4) sequences from SEED (1) on
+#   services      what random requests do not reach: streams, expiry, locks, elections, large data, bursts
+#   etcdctl       all its commands
+#   keys          certificates and tokens
+#   import        raft-ctl import, and the way back
+#   kubernetes    kube-apiserver on three nodes with a key, whose leader is killed
+#   patroni       two PostgreSQL servers under three kinds of failure
+#   suites        the tests of etcd3gw, aetcd and the crate etcd-client, on both stores
+#
+# Without a part, all run. install.sh installs the programs; ETCD_TOOLS is its directory. Each part has its own network and processes.
+set -eu
+root=$(cd "$(dirname "$0")/../.." && pwd)
+name=etcd
+# shellcheck source=scripts/lib.sh
+. "$root/scripts/lib.sh"
+parts=''
+while [ $# -gt 0 ] && [ "${1#-}" = "$1" ]; do
+    [ -f "$root/tests/etcd/test_$1.py" ] || fail "there is no part $1: see the top of $0"
+    parts="$parts $1"
+    shift
+done
+find_tools raft-node raft-ctl
+ETCD_TOOLS=$(realpath -m "${ETCD_TOOLS:-$root/target/ci-tools/etcd}")
+PATH=$NETBELT_BIN:$ETCD_TOOLS/bin:$ETCD_TOOLS/python/bin:$ETCD_TOOLS/kubernetes/bin:$PATH
+work=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-$name.XXXXXX")
+clean() { rm -rf "$work"; }
+end_with clean
+apart='unshare --net --pid --fork --kill-child --mount-proc'
+
+failed=''
+for part in ${parts:-differential services etcdctl keys import kubernetes patroni suites}; do
+    case $part in
+    kubernetes) needed=kubernetes/bin/kube-apiserver option='' ;;
+    patroni) needed=python/bin/patroni option=' --all' ;;
+    suites) needed=suites/target option=' --all' ;;
+    *) needed=python/bin/pytest option='' ;;
+    esac
+    if [ ! -e "$ETCD_TOOLS/$needed" ]; then
+        echo "SKIPPED $name $part: needs the programs of tests/etcd/install.sh$option" >&2
+    elif ! $apart ip link set lo up 2>/dev/null; then
+        echo "SKIPPED $name $part: needs root and iproute2" >&2
+    else
+        step "$name: $part"
+        # Proxies and the user's variables for etcdctl and raft-ctl must not apply. The data is in memory, because a busy disk causes time-outs.
+        # shellcheck disable=SC2016,SC2086
+        env -i PATH="$PATH" HOME="$work" TMPDIR="$work" ETCD_TOOLS="$ETCD_TOOLS" RUNS="${RUNS:-4}" SEED="${SEED:-1}" \
+            LANG=C.UTF-8 PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 PYTHONDONTWRITEBYTECODE=1 GRPC_VERBOSITY=none GRPC_ENABLE_FORK_SUPPORT=0 \
+            $apart sh -c 'ip link set lo up && mount -t tmpfs none "$HOME" && "$@"' sh \
+            pytest --quiet --capture=no --tb=short -p no:cacheprovider "$root/tests/etcd/test_$part.py" "$@" || failed="$failed $part"
+    fi
+done
+[ -z "$failed" ] || fail "these parts:$failed"

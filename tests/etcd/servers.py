@@ -1,0 +1,129 @@
+"""Starts clusters of raft-node, etcd and other programs. The ports are fixed, so the tests need the network namespace of run.sh."""
+
+import itertools
+import json
+import os
+import select
+import socket
+import ssl
+import subprocess
+import tempfile
+import time
+from pathlib import Path
+
+from api import TIMEOUT, Gateway
+
+PORTS = itertools.count(22000)
+
+
+def until(condition, seconds=TIMEOUT):
+    """Returns the first true result. A refused or broken connection counts as false."""
+    end = time.monotonic() + seconds
+    while True:
+        try:
+            if result := condition():
+                return result
+        except (ConnectionError, ssl.SSLEOFError):
+            pass
+        assert time.monotonic() < end, "the condition did not come true"
+        time.sleep(0.05)
+
+
+def run(*command, status=0, stdin="", timeout=2 * TIMEOUT, **options):
+    """Returns stdout, or both outputs after a failure. `status` is the expected exit status, or None for any."""
+    done = subprocess.run(list(map(str, command)), input=stdin, capture_output=True, errors="replace", timeout=timeout, **options)
+    assert status in (None, done.returncode), f"{command} exits with {done.returncode}: {done.stdout}{done.stderr}"
+    return done.stdout + (done.stderr if done.returncode else "")
+
+
+class Process(subprocess.Popen):
+    """A program in the background, which is killed at the end of its `with` block."""
+
+    def __init__(self, *command, log=None):
+        output = log.open("a") if log else subprocess.PIPE
+        super().__init__(list(map(str, command)), stdin=subprocess.PIPE, stdout=output, stderr=subprocess.STDOUT, bufsize=0)
+
+    def has_output(self, seconds):
+        return bool(select.select([self.stdout], [], [], seconds)[0])
+
+    def line(self):
+        assert self.has_output(TIMEOUT), f"{self.args} prints nothing"
+        return self.stdout.readline().decode().rstrip("\n")
+
+    def end(self):
+        self.kill()
+        self.wait()
+
+    def __exit__(self, *_):
+        self.end()
+
+
+class Servers:
+    def __init__(self, size, port):
+        assert "ETCD_TOOLS" in os.environ, "use run.sh"
+        self.dir, self.processes = Path(tempfile.mkdtemp()), {}
+        self.addrs = {f"n{n + 1}": f"127.0.0.1:{port + n if port else next(PORTS)}" for n in range(size)}
+        self.endpoints = ",".join(self.addrs.values())
+
+    def start(self, name):
+        self.processes[name] = Process(*self.command(name), log=self.dir / f"{name}.log")
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, failure, *_):
+        for name, process in self.processes.items():
+            process.end()
+            log = (self.dir / f"{name}.log").read_text()
+            assert "panicked" not in log, log
+            if failure:
+                print(f"\nthe log of {name} ends with:\n{log[-1000:]}")
+
+
+class Etcd(Servers):
+    def __init__(self, *options, port=None, scheme="http"):
+        super().__init__(1, port)
+        self.addr, self.options, self.scheme = self.endpoints, options, scheme
+        self.start("n1")
+        until(lambda: socket.create_connection(self.addr.split(":")))
+        until(lambda: "ready to serve client requests" in (self.dir / "n1.log").read_text())
+
+    def command(self, name):
+        url, peer = f"{self.scheme}://{self.addr}", f"http://127.0.0.1:{next(PORTS)}"
+        urls = ["--listen-client-urls", url, "--advertise-client-urls", url, "--listen-peer-urls", peer]
+        return ["etcd", "--data-dir", self.dir / name, "--bcrypt-cost=4", *urls, *self.options]
+
+
+class Cluster(Servers):
+    """`addr` is that of a follower, if there is one. With `key`, `certs` has the files of `keygen --etcd`."""
+
+    def __init__(self, *options, size=3, key=False, port=None):
+        super().__init__(size, port)
+        self.key, self.certs, self.tls = self.dir / "belt.key", self.dir / "certs", {}
+        if key:
+            run("raft-node", "keygen", "--out", self.key)
+            run("raft-node", "keygen", "--etcd", self.key, "--out", self.certs)
+            self.tls = {"ca": self.certs / "ca.crt", "identity": (self.certs / "client.crt", self.certs / "client.key")}
+        with_key = ["--key-file", self.key] * key
+        # A busy machine must not cause an election.
+        self.options = [*options, *with_key, "--busy-poll=0s", *["--election-timeout=2s..3s", "--heartbeat=200ms"] * (size > 1)]
+        self.ctl = ["raft-ctl", "--nodes", self.endpoints, "--timeout=30s", *with_key]
+        for name in self.addrs:
+            self.start(name)
+        self.wait()
+        leader = self.leader()
+        self.follower = min(self.addrs, key=lambda name: name == leader)
+        self.addr = self.addrs[self.follower]
+
+    def command(self, name):
+        peers = [f"--peer={peer}={addr}" for peer, addr in self.addrs.items() if peer != name]
+        return ["raft-node", "--id", name, "--listen", self.addrs[name], "--data-dir", self.dir / name, *peers, *self.options]
+
+    def wait(self):
+        until(lambda: all("code" not in Gateway(addr, **self.tls).call("lease/leases", {}) for addr in self.addrs.values()))
+
+    def leader(self):
+        return run(*self.ctl, "leader").strip()
+
+    def json(self, *arguments):
+        return json.loads(run(*self.ctl, "--json", *arguments))
