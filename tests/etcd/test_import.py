@@ -71,6 +71,14 @@ def test_copy_shows_one_revision(etcd, node):
     assert "compacted" in target.call("kv/range", {"key": b"a", "revision": summary["revision"]})["message"]
 
 
+def test_contenders_keep_their_order(etcd, node):
+    source, order = Gateway(etcd.addr), [3, 1, 2]
+    for lease in order:
+        source.put(b"l/%x" % lease, lease=source.grant(ID=lease))
+    node.json("import", etcd.addr)
+    assert [int(lease) for _, lease in Gateway(node.addr).items(sort_target="CREATE").values()] == order
+
+
 def test_follow_survives_failures_until_the_switch(etcd):
     source = Gateway(etcd.addr)
     fill(source, 300)

@@ -11,8 +11,12 @@ from servers import Cluster, Etcd, run
 SUITES = Path(os.environ["ETCD_TOOLS"], "suites")
 EXCEPTIONS = {
     "etcd3gw": {},
-    "aetcd": {},
-    "etcd-client": {},
+    "aetcd": {
+        "users and roles": "test_auth",
+        "no alarm can be raised": "test_create_alarm_all_members test_create_alarm_specific_member test_list_alarms test_disarm_alarm",
+        "`etcdctl snapshot status` reads only etcd's file format": "test_snapshot",
+    },
+    "etcd-client": {"users and roles": "test_auth test_role test_user"},
 }
 
 
@@ -44,7 +48,8 @@ def test_suite_passes_where_it_passes_with_etcd(suite):
             if store is Cluster:
                 run(*servers.ctl, "transfer", "n2")  # the suites call n1
             output, results = outcomes(suite)
-        print(f"\n{suite} on {name}:", dict(collections.Counter(results.values())), end="")
+        failed = [test for test, result in results.items() if result == "failed"]
+        print(f"\n{suite} on {name}:", dict(collections.Counter(results.values())), *failed, end="")
         passed.append({test for test, result in results.items() if result == "passed"})
         assert passed[-1], output
     assert passed[0] - passed[1] == {test for tests in EXCEPTIONS[suite].values() for test in tests.split()}, output
