@@ -78,8 +78,12 @@ tests/packages.sh "$outputs/packages"
 finish lints
 step "beside other programs, and in containers"
 together containers sh -c 'scripts/docker-raft.sh && scripts/docker-replica.sh && scripts/docker-queue.sh'
+together kubernetes tests/etcd/run.sh kubernetes
+together etcd tests/etcd/run.sh differential services etcdctl keys import
 tests/interop/run.sh
 finish containers
+finish kubernetes
+finish etcd
 step "tests"
 unset NETBELT_BIN
 scripts/test.sh
