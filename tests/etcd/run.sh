@@ -44,7 +44,7 @@ for part in ${parts:-differential services etcdctl keys import kubernetes patron
         echo "SKIPPED $name $part: needs root and iproute2" >&2
     else
         step "$name: $part"
-        # Proxies and the user's variables for etcdctl and raft-ctl must not apply. The data is in memory, because a busy disk causes time-outs.
+        # The user's proxies and other variables must not apply. The data is in memory, because a busy disk causes time-outs.
         # shellcheck disable=SC2016,SC2086
         env -i PATH="$PATH" HOME="$work" TMPDIR="$work" ETCD_TOOLS="$ETCD_TOOLS" RUNS="${RUNS:-4}" SEED="${SEED:-1}" \
             LANG=C.UTF-8 PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 PYTHONDONTWRITEBYTECODE=1 GRPC_VERBOSITY=none GRPC_ENABLE_FORK_SUPPORT=0 \

@@ -134,7 +134,11 @@ def test_bad_input_changes_nothing(etcd):
         fails(2, "no password", etcd.addr, "--user=root")
         fails(3, "refused", f"127.0.0.1:{next(PORTS)}", "--force")
         fails(6, "not a certificate", etcd.addr, "--cacert", __file__)
-        for key, size, status, text in ((b"k" * 1025, 0, 1, "1025 bytes"), (b"k", 1510 << 10, 1, "value of k"), (b"k", 1 << 20, 5, "--max-data")):
+        for key, size, status, text in (
+            (b"k" * 1025, 0, 1, "1025 bytes"),
+            (b"k", 1510 << 10, 1, "value of k"),
+            (b"k", 1 << 20, 5, "--max-data"),
+        ):
             source.put(key, bytes(size))
             fails(status, text, etcd.addr, "--force")
             source.ok("kv/deleterange", key=key)

@@ -221,6 +221,8 @@ def test_odd_requests_get_the_answers_of_etcd(etcd, cluster, kind):
         ("kv/range", {"key": b"n" * 5000}),
         ("kv/range", {"key": b"none", "revision": 2**63 - 1}),
         ("kv/deleterange", {"key": b"n" * 5000}),
+        ("kv/put", {"key": b"none", "lease": 404, "ignore_value": True}),
+        ("kv/txn", {"success": [{"request_put": {"key": b"none", "lease": 404, "ignore_value": True}}]}),
         ("kv/txn", {"success": [{}]}),
         ("kv/txn", {"compare": [{"key": b"none", "target": "MOD", "result": "LESS", "mod_revision": 1}]}),
         ("kv/txn", {"compare": [{"key": b"none", "target": "CREATE", "result": "GREATER", "create_revision": -1}]}),

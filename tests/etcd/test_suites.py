@@ -29,7 +29,9 @@ def outcomes(suite):
     if suite == "etcd3gw":
         output, found = with_pytest("--pyargs", "etcd3gw.tests.test_etcd3gw", cwd=SUITES)
     elif suite == "aetcd":
-        output, found = with_pytest("-p", "asyncio", "-p", "pytest_mock", "tests/integration", cwd=next(SUITES.glob("aetcd-*/tests")).parent)
+        output, found = with_pytest(
+            "-p", "asyncio", "-p", "pytest_mock", "tests/integration", cwd=next(SUITES.glob("aetcd-*/tests")).parent
+        )
     else:
         for command in ("add root:rootpwd", "grant-role root root"):  # the suite expects this user
             run("etcdctl", "user", *command.split(), status=None)
