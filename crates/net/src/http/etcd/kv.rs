@@ -7,11 +7,11 @@ use netbelt_protocols::kv::txn::{Get, MAX_OPERATIONS, Op};
 use super::context::{Context, Executed, results_lost};
 use super::convert::{key_value, revision};
 use super::messages::{
-    CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, Done, KeyValue, PutRequest, PutResponse, RangeRequest,
-    RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
+    CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, Done, KeyValue, LeaseTimeToLiveRequest, PutRequest,
+    PutResponse, RangeRequest, RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
 };
 use super::status::{Code, Status};
-use super::{operations, scan};
+use super::{lease, operations, scan};
 use crate::http::share::Kind;
 
 pub(super) async fn range(context: &Context, request: RangeRequest) -> Result<RangeResponse, Status> {
@@ -25,8 +25,15 @@ pub(super) async fn range(context: &Context, request: RangeRequest) -> Result<Ra
 }
 
 pub(super) async fn put(context: &Context, request: PutRequest) -> Result<PutResponse, Status> {
-    let Executed { version, mut results, .. } =
-        context.transact(Op::Put(operations::put(&request)?).into(), false).await?;
+    let executed = context.transact(Op::Put(operations::put(&request)?).into(), false).await;
+    // If both the key and the lease are missing, etcd reports the lease here, and the key in a transaction.
+    if request.lease != 0 && executed.as_ref().is_err_and(|status| *status == Status::from(Rejection::NoKey)) {
+        let read = LeaseTimeToLiveRequest { id: request.lease, keys: false };
+        if Box::pin(lease::time_to_live(context, read)).await?.ttl < 0 {
+            return Err(Rejection::NoLease.into());
+        }
+    }
+    let Executed { version, mut results, .. } = executed?;
     let Some(OpResult::Put { items, .. }) = results.pop() else { return Err(results_lost()) };
     Ok(PutResponse { header: context.header(version), prev_kv: key_values(items).pop() })
 }
