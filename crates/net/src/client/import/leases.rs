@@ -1,6 +1,7 @@
 //! Gives the cluster the leases of etcd, with the same ids. Their owners still renew them at etcd, so the import renews the copies.
 //!
-//! A copy is renewed until etcd has ended its lease, and then runs out. The deletions of its keys arrive earlier, through the watch.
+//! A copy is renewed until etcd has ended its lease, and then runs out or is revoked at the switch. The deletions of its keys
+//! arrive earlier, through the watch.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -27,15 +28,21 @@ pub(super) struct Leases<'a> {
     client: &'a Client,
     /// The time to live of each copy, and when it is renewed next.
     copies: Mutex<BTreeMap<i64, (Duration, Instant)>>,
+    /// The copies whose leases have ended in etcd, and when they run out.
+    ended: Mutex<BTreeMap<i64, Instant>>,
 }
 
 impl<'a> Leases<'a> {
     pub(super) const fn new(source: &'a Source, client: &'a Client) -> Self {
-        Self { source, client, copies: Mutex::new(BTreeMap::new()) }
+        Self { source, client, copies: Mutex::new(BTreeMap::new()), ended: Mutex::new(BTreeMap::new()) }
     }
 
     fn copies(&self) -> MutexGuard<'_, BTreeMap<i64, (Duration, Instant)>> {
         self.copies.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn ended(&self) -> MutexGuard<'_, BTreeMap<i64, Instant>> {
+        self.ended.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Makes sure that the cluster has these leases.
@@ -59,18 +66,26 @@ impl<'a> Leases<'a> {
 
     /// Copies the new leases of etcd, also those without keys, and forgets the ended ones. Returns the number of leases.
     pub(super) async fn update(&self) -> Result<usize, ImportError> {
+        self.ended().retain(|_, end| *end > Instant::now());
         let listed = self.source.leases().await?;
         let unlisted: Vec<_> = self.copies().keys().copied().filter(|id| !listed.contains(id)).collect();
         // The list is that of one member, and can be stale.
         self.for_each(&unlisted, async |_, id| {
             if self.source.granted_ttl(id).await?.is_none() {
-                self.copies().remove(&id);
+                let copy = self.copies().remove(&id);
+                self.ended().extend(copy.map(|(ttl, _)| (id, Instant::now() + ttl)));
             }
             Ok(())
         })
         .await?;
         self.copy(listed.iter().copied()).await?;
         Ok(listed.len())
+    }
+
+    /// Revokes the copies of ended leases, which their owners could otherwise renew after the switch.
+    pub(super) async fn revoke_ended(&self) -> Result<(), ImportError> {
+        let ended: Vec<_> = self.ended().keys().copied().filter(|id| !self.copies().contains_key(id)).collect();
+        self.for_each(&ended, async |target, id| Ok(target.revoke(id).await?)).await
     }
 
     pub(super) async fn keep_updating(&self) -> Result<Infallible, ImportError> {

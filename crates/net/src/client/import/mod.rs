@@ -69,6 +69,7 @@ pub async fn run(
                 Err(error) = leases.keep_updating() => return Err(error),
             }
             import.progress.leases = leases.update().await?;
+            leases.revoke_ended().await?;
         }
         leases.renew(None).await
     };

@@ -152,10 +152,15 @@ impl<'a> Target<'a> {
             if self.keep_alive(id).await? == Some(ttl) {
                 return Ok(());
             }
-            self.send(&Request::new(Method::DELETE, format!("/leases/{id:016x}"))).await?;
+            self.revoke(id).await?;
             response = self.send(&grant).await?;
         }
         parse::<Value>(&response, "a lease").map(drop)
+    }
+
+    /// The lease need not exist.
+    pub(super) async fn revoke(&mut self, id: i64) -> Result<(), Error> {
+        self.send(&Request::new(Method::DELETE, format!("/leases/{id:016x}"))).await.map(drop)
     }
 
     /// Returns the seconds for which the lease was granted, or `None` if it has ended.
