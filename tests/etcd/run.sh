@@ -3,7 +3,7 @@
 #
 #   differential  random requests to both stores; RUNS (4) sequences from SEED (1) on
 #   services      what random requests do not reach: streams, expiry, locks, elections, large data, bursts
-#   etcdctl       all its commands
+#   etcdctl       its commands, except the load generators of `check`
 #   keys          certificates and tokens
 #   import        raft-ctl import, and the way back
 #   kubernetes    kube-apiserver on three nodes with a key, whose leader is killed

@@ -15,7 +15,7 @@ from servers import PORTS, Cluster, Etcd, Process, run, until
 
 @pytest.fixture
 def etcd():
-    with Etcd() as servers:
+    with Etcd("--max-txn-ops=100000") as servers:
         yield servers
 
 
