@@ -116,6 +116,35 @@ impl<P: Protocol> Host<P> {
         self.timers.values().min().copied()
     }
 
+    /// Returns the time at which `timer` expires, if it is running.
+    #[doc(hidden)]
+    pub fn deadline(&self, timer: P::Timer) -> Option<Time> {
+        self.timers.get(&timer).copied()
+    }
+
+    /// Returns an independent copy, from which a simulation can continue.
+    #[doc(hidden)]
+    pub fn fork(&self) -> Self
+    where
+        P: Clone,
+        P::Event: Clone,
+    {
+        let copy = |output: &Output<P>| match output {
+            Output::Send { to, message } => Output::Send { to: *to, message: message.clone() },
+            Output::Emit(event) => Output::Emit(event.clone()),
+        };
+        Self {
+            machine: self.machine.clone(),
+            timers: self.timers.clone(),
+            jitter: self.jitter.clone(),
+            effects: Effects::new(),
+            records: self.records.clone(),
+            outputs: self.outputs.iter().map(|(needs, output)| (*needs, copy(output))).collect(),
+            immediate: self.immediate.iter().map(copy).collect(),
+            ..*self
+        }
+    }
+
     /// Fires all timers that have expired by `now`, earliest first. This includes timers that are set during the call.
     pub fn fire_due(&mut self, now: Time) {
         while let Some((&timer, _)) =

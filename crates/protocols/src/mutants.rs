@@ -1,7 +1,7 @@
 //! Known bugs that can be activated to prove that the tests find them. `scripts/mutants.sh` shows which test finds which bug.
 //!
 //! Each bug is enabled by the condition `mutant!("its_name")`. The macro is the constant `false` unless the crate is built with the feature
-//! `mutants`, which no release uses. With the feature, the environment variable `NETBELT_MUTANT` selects the active bug.
+//! `mutants`, which no server uses. With the feature, the environment variable `NETBELT_MUTANT` selects the active bug.
 
 pub const NAMES: &[&str] = &[
     // Elections.
@@ -178,7 +178,7 @@ const fn are_equal(left: &[u8], right: &[u8]) -> bool {
 }
 
 /// Returns true if `NETBELT_MUTANT` names this bug.
-#[cfg(feature = "mutants")]
+#[cfg(all(feature = "mutants", not(target_family = "wasm")))]
 #[must_use]
 pub fn is_chosen(name: &str) -> bool {
     static CHOSEN: std::sync::LazyLock<String> = std::sync::LazyLock::new(|| {
@@ -187,6 +187,23 @@ pub fn is_chosen(name: &str) -> bool {
         chosen
     });
     *CHOSEN == name
+}
+
+#[cfg(all(feature = "mutants", target_family = "wasm"))]
+pub use switch::{choose, is_chosen};
+
+/// WebAssembly has no environment, so the page selects the bug.
+#[cfg(all(feature = "mutants", target_family = "wasm"))]
+mod switch {
+    thread_local!(static CHOSEN: std::cell::RefCell<String> = const { std::cell::RefCell::new(String::new()) });
+
+    pub fn choose(name: &str) {
+        CHOSEN.set(name.to_owned());
+    }
+
+    pub fn is_chosen(name: &str) -> bool {
+        CHOSEN.with_borrow(|chosen| chosen == name)
+    }
 }
 
 /// Always returns false, because this build lacks the feature `mutants`.

@@ -88,7 +88,7 @@ impl FrozenSteps {
 }
 
 /// Collects the leases and the steps of a snapshot.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct ExtensionReader {
     extension: Extension,
     version: u64,

@@ -11,7 +11,7 @@ use super::state::State;
 use super::store::Store;
 
 /// Builds a state from snapshot chunks. Allocates only for data that has arrived, so a corrupt count in the header cannot exhaust memory.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Restorer {
     reader: Reader,
     items: Vec<(Key, Record)>,

@@ -111,7 +111,7 @@ pub(super) fn damage(error: WireError) -> SnapshotError {
 }
 
 /// A decoder that reads a snapshot chunk by chunk. It collects the client sessions, but passes each key-value pair to a callback.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Reader {
     header: Option<Header>,
     pub(super) clients: Vec<(Bytes, Client)>,

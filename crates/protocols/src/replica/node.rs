@@ -22,7 +22,7 @@ use crate::node_id::NodeId;
 use crate::one_way::OneWay;
 use crate::protocol::Time;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Replica {
     pub(super) config: Config,
     /// Current term and vote. The node stores them on disk before it sends any message that depends on them.

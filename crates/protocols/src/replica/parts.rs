@@ -47,7 +47,7 @@ pub(super) struct Undo {
 }
 
 /// The data needed to roll back the most recently applied entries, in log order.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct UndoList {
     entries: VecDeque<Undo>,
     /// Size of the old values in `entries`.
@@ -104,7 +104,7 @@ impl Undo {
 }
 
 /// The latest complete snapshot of this node, and the snapshot that is being written.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct OwnSnapshot {
     /// Offset of the last entry that the latest snapshot covers.
     pub(super) at: Offset,
@@ -115,7 +115,7 @@ pub(super) struct OwnSnapshot {
     pub(super) in_progress: Option<SnapshotInProgress>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct SnapshotInProgress {
     pub(super) view: ViewId,
     pub(super) base: Base,
@@ -144,7 +144,7 @@ pub struct Scaling {
 }
 
 /// State of the consistency check: the hash that is being computed, and the finished hashes.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Hashing {
     pub(super) running: Option<RunningHash>,
     /// Latest hash of this node's state.
@@ -157,7 +157,7 @@ pub(super) struct Hashing {
     pub(super) follower_hashes: (Position, BTreeMap<NodeId, StateHash>),
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct RunningHash {
     pub(super) at: Position,
     pub(super) view: ViewId,

@@ -12,14 +12,14 @@ use crate::kv::view::ViewId;
 use crate::node_id::NodeId;
 use crate::protocol::Time;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Role {
     Follower(Follower),
     Candidate(Candidate),
     Leader(Leader),
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Follower {
     pub(super) leader: Option<Leadership>,
     /// The reason that this node will report if its election timeout expires and it starts an election.
@@ -56,7 +56,7 @@ pub(super) struct Objection {
     pub(super) is_overruled: bool,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Incoming {
     pub(super) base: Base,
     pub(super) next_chunk: u64,
@@ -66,19 +66,19 @@ pub(super) struct Incoming {
     pub(super) complete_state: Option<State>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Candidate {
     pub(super) reason: Reason,
     pub(super) stage: Stage,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Stage {
     PreVote { grants: BTreeSet<NodeId> },
     Vote { votes: BTreeSet<NodeId> },
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Leader {
     pub(super) epoch: Epoch,
     /// Offset of the first entry that this leader has appended.
@@ -118,7 +118,7 @@ impl Transfer {
 }
 
 /// Replication progress of one follower, as tracked by the leader.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Progress {
     /// Offset of the last entry that is known to be on the follower's disk.
     pub(super) matched: Offset,
@@ -153,7 +153,7 @@ pub(super) struct Progress {
 }
 
 /// How the leader sends entries to a follower.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Flow {
     /// Sends one append at a time until the logs are known to match. `sent` is true while an append is in flight.
     Probe { sent: bool },
@@ -163,7 +163,7 @@ pub(super) enum Flow {
     Install(Box<Install>),
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Install {
     pub(super) view: ViewId,
     /// The chunk that is in flight.
