@@ -1,19 +1,22 @@
-//! A read-only server for one HTML page: `GET /` returns the page, and `GET /events` replays a feed and then follows it.
+//! Servers for one HTML page, which `GET /` returns.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use hyper::body::{Bytes, Incoming};
 use hyper::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use hyper::{Method, Request, StatusCode};
+use serde_json::Value;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::feed::Feed;
+use super::memory::Memory;
 use super::origin;
-use super::reply::{Refusal, Reply, no_content, of_type};
+use super::reply::{Refusal, Reply, json, no_content, of_type};
 use super::server::{self, AsyncHandler};
 
+/// A read-only page. `GET /events` replays a feed and then follows it.
 pub struct Page {
     /// Returns the current HTML of the page.
     pub html: Box<dyn Fn() -> String + Send + Sync>,
@@ -39,24 +42,67 @@ impl Page {
             return Err(Refusal::method("GET, HEAD", "this page is read-only"));
         }
         match request.uri().path() {
-            "/" => Ok(self.reply()),
+            "/" => Ok(document((self.html)().into(), &self.content_security_policy)),
             "/events" => self.feed.replay(request),
             _ => Err(Refusal::new(StatusCode::NOT_FOUND, "not found")),
         }
     }
+}
 
-    fn reply(&self) -> Reply {
-        let mut reply = of_type("text/html; charset=utf-8", Bytes::from((self.html)()).into());
-        let headers = reply.headers_mut();
-        headers.insert(CONTENT_SECURITY_POLICY, self.content_security_policy.clone());
-        headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-        headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-        reply
-    }
+fn document(html: Bytes, policy: &HeaderValue) -> Reply {
+    let mut reply = of_type("text/html; charset=utf-8", html.into());
+    let headers = reply.headers_mut();
+    headers.insert(CONTENT_SECURITY_POLICY, policy.clone());
+    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    reply
 }
 
 impl AsyncHandler for Arc<Page> {
     async fn answer(&self, request: Request<Incoming>, on_loopback: bool) -> Reply {
         self.route(&request, on_loopback).unwrap_or_else(Refusal::into_reply)
+    }
+}
+
+/// Starts a task that serves a page, and passes the body of each `POST /call` to `answer`, which must return soon.
+#[doc(hidden)]
+pub fn serve_interactive(
+    listener: TcpListener,
+    html: String,
+    policy: HeaderValue,
+    answer: impl FnMut(&[u8]) -> Value + Send + 'static,
+    stop: CancellationToken,
+) -> JoinHandle<()> {
+    let page = Interactive { html: html.into(), policy, answer: Mutex::new(answer), memory: Memory::default() };
+    tokio::spawn(server::serve(listener, Arc::new(page), stop))
+}
+
+struct Interactive<F> {
+    html: Bytes,
+    policy: HeaderValue,
+    answer: Mutex<F>,
+    memory: Memory,
+}
+
+impl<F: FnMut(&[u8]) -> Value> Interactive<F> {
+    async fn route(&self, request: Request<Incoming>, on_loopback: bool) -> Result<Reply, Refusal> {
+        origin::check_client(&request, on_loopback, &[])?;
+        match (request.method(), request.uri().path()) {
+            (&Method::GET | &Method::HEAD, "/") => Ok(document(self.html.clone(), &self.policy)),
+            (&Method::POST, "/call") => {
+                let (body, _room) = self.memory.body(request.into_body()).await?;
+                let mut answer = self.answer.lock().map_err(|_| Refusal::unavailable("an earlier call has crashed"))?;
+                Ok(json(StatusCode::OK, &answer(&body)))
+            }
+            (_, "/") => Err(Refusal::method("GET, HEAD", "use GET")),
+            (_, "/call") => Err(Refusal::method("POST", "use POST")),
+            _ => Err(Refusal::new(StatusCode::NOT_FOUND, "not found")),
+        }
+    }
+}
+
+impl<F: FnMut(&[u8]) -> Value + Send + 'static> AsyncHandler for Arc<Interactive<F>> {
+    async fn answer(&self, request: Request<Incoming>, on_loopback: bool) -> Reply {
+        self.route(request, on_loopback).await.unwrap_or_else(Refusal::into_reply)
     }
 }
