@@ -28,6 +28,10 @@ pub struct Frame {
     /// A sentence about how long the leader has led, and why it was elected.
     pub tenure: Option<String>,
     pub nodes: Vec<Row>,
+    /// The groups of answering nodes that have no contact with each other. Empty without a partition.
+    pub partition: Vec<Vec<String>>,
+    /// True if several nodes report that they lead.
+    pub has_rival_leaders: bool,
     /// Sentences about the nodes that do not answer, disagree or warn.
     pub notes: Vec<String>,
     /// The events since the previous frame.
@@ -42,7 +46,7 @@ pub enum Health {
     Ok,
     /// The cluster works, but a member does not answer, is not healthy, or disagrees.
     Degraded,
-    /// The cluster has no leader that answers, or too few voters.
+    /// The cluster has no leader that answers, several leaders, or too few voters.
     Down,
 }
 
@@ -85,6 +89,8 @@ impl Frame {
             nodes.iter().map(|node| Row { lag: lag(node, newest), ..Row::of(node, cluster, agreed, now) }).collect();
         let working_voters = rows.iter().filter(|row| row.is_working_voter).count();
         let needed = cluster.reference().map_or(1, |report| report.quorum_size);
+        let partition = partition(&nodes);
+        let leaders = || rows.iter().filter(|row| row.state == "leader");
         let mut frame = Self {
             time_us: now.time_us(),
             ts: now.timestamp(),
@@ -95,7 +101,9 @@ impl Frame {
             term: agreed.map(|role| role.term),
             may_fail: agreed.and(working_voters.checked_sub(needed)),
             tenure: leader_report.filter(|report| report.is_leader()).and_then(tenure),
-            notes: notes(&nodes, &rows),
+            notes: notes(&nodes, &rows, &partition),
+            partition,
+            has_rival_leaders: leaders().count() > 1 && leaders().any(|row| row.disagrees),
             nodes: rows,
             events,
         };
@@ -119,9 +127,9 @@ impl Frame {
     }
 
     fn health(&self) -> Health {
-        if !self.has_answering_leader() || self.may_fail.is_none() {
+        if !self.has_answering_leader() || self.has_rival_leaders || self.may_fail.is_none() {
             Health::Down
-        } else if self.members().any(|row| !row.is_healthy || row.disagrees) {
+        } else if !self.partition.is_empty() || self.members().any(|row| !row.is_healthy || row.disagrees) {
             Health::Degraded
         } else {
             Health::Ok
@@ -234,16 +242,55 @@ fn tenure(leader: &Status) -> Option<String> {
     })
 }
 
-fn notes(nodes: &[&Node], rows: &[Row]) -> Vec<String> {
-    let states = nodes.iter().zip(rows).filter_map(|(node, row)| state_note(node, row));
+/// Two nodes are apart only if both report it, because the last status of a node that has just failed is outdated.
+fn partition(nodes: &[&Node]) -> Vec<Vec<String>> {
+    let misses = |one: &Node, other: &Node| {
+        let mut members = one.report().into_iter().flat_map(|report| &report.members);
+        members
+            .find(|member| other.is(member))
+            .map(|member| [member.is_connected, member.is_alive].contains(&Some(false)))
+    };
+    let mut sides: Vec<Vec<usize>> = Vec::new();
+    for (place, node) in nodes.iter().enumerate().filter(|(_, node)| node.report().is_some()) {
+        let is_near =
+            |other: &usize| misses(node, nodes[*other]).zip(misses(nodes[*other], node)) != Some((true, true));
+        let mut side: Vec<_> = sides.extract_if(.., |side| side.iter().any(is_near)).flatten().chain([place]).collect();
+        side.sort_unstable();
+        sides.push(side);
+    }
+    sides.sort();
+    let names = |side: &Vec<usize>| side.iter().map(|place| nodes[*place].name().to_owned()).collect();
+    if sides.len() > 1 { sides.iter().map(names).collect() } else { Vec::new() }
+}
+
+/// One line about a partition replaces the disagreements and the lost connections that it explains.
+fn notes(nodes: &[&Node], rows: &[Row], partition: &[Vec<String>]) -> Vec<String> {
+    let names = |side: &Vec<String>| side.iter().map(|name| spoken(name)).collect::<Vec<_>>().join(", ");
+    let sides: Vec<_> = partition.iter().map(names).collect();
+    let summary = (!sides.is_empty()).then(|| format!("The network is partitioned: {}", sides.join(" | ")));
+    let states = nodes
+        .iter()
+        .zip(rows)
+        .filter(|(_, row)| partition.is_empty() || !row.disagrees)
+        .filter_map(|(node, row)| state_note(node, row));
     let mut problems: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for report in nodes.iter().filter_map(|node| node.report()) {
-        report.warnings.iter().for_each(|problem| problems.entry(problem).or_default().push(spoken(&report.id)));
+        let is_repeated = |warning: &str| {
+            let mut beyond = partition.iter().filter(|side| !side.contains(&report.id)).flatten();
+            // Other refusals stay, because they name the cause of the partition.
+            [" is not connected", " as POST /cut asked"].iter().any(|end| warning.ends_with(end))
+                && beyond.any(|name| warning.starts_with(&format!("{name} ")))
+        };
+        report
+            .warnings
+            .iter()
+            .filter(|warning| !is_repeated(warning))
+            .for_each(|problem| problems.entry(problem).or_default().push(spoken(&report.id)));
     }
     let problems = problems.into_iter().map(|(problem, ids)| {
         format!("{} {}: {problem}", ids.join(", "), if ids.len() == 1 { "warns" } else { "warn" })
     });
-    states.chain(problems).take(MAX_NOTES).collect()
+    summary.into_iter().chain(states).chain(problems).take(MAX_NOTES).collect()
 }
 
 fn state_note(node: &Node, row: &Row) -> Option<String> {

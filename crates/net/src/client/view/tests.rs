@@ -66,6 +66,23 @@ fn newest_term_wins_and_other_nodes_are_named() {
     let frame = frame(&mut cluster_of(&[raft(1, 5, Some(1)), raft(2, 6, Some(3)), raft(3, 6, Some(3))]));
     assert_eq!(frame.headline, "n3 leads term 6; n1 is a second leader; 3 of 3 nodes answer, no more may fail");
     assert_eq!(frame.notes, ["n1 disagrees: it reports that it leads term 5"]);
+    assert_eq!(frame.health, Health::Down);
+}
+
+#[test]
+fn partition_needs_both_sides_and_replaces_only_its_own_warnings() {
+    let mut statuses = [raft(1, 5, None), raft(2, 6, Some(3)), raft(3, 6, Some(3))];
+    for status in &mut statuses[1..] {
+        status["members"][0]["connected"] = json!(false);
+        status["warnings"] = json!(["n1 at 127.0.0.1:7001 is not connected", "low on memory"]);
+    }
+    statuses[0]["warnings"] = json!(["n2 at 127.0.0.1:7002 refuses this node: n2 ignores n1, as POST /cut asked"]);
+    for member in [1, 2] {
+        assert!(frame(&mut cluster_of(&statuses)).partition.is_empty());
+        statuses[0]["members"][member]["connected"] = json!(false);
+    }
+    let notes = frame(&mut cluster_of(&statuses)).notes;
+    assert_eq!(notes, ["The network is partitioned: n1 | n2, n3", "n2, n3 warn: low on memory"]);
 }
 
 #[test]
