@@ -13,11 +13,12 @@ usage: scripts/release.sh [DIR]
 Writes a .tar.gz, a .deb and SHA256SUMS to DIR (default: target/packages). Each has the executable 'netbelt' with the queue, a link for each
 tool, man pages, completions, systemd units and the manual. The packages need the glibc of this machine, or a newer one.
 
+With Rust's target wasm32-unknown-unknown, it also writes the page of 'netsim play' as one HTML file (scripts/play.sh).
 On x86_64, it also builds for arm64 if aarch64-linux-gnu-gcc and Rust's target aarch64-unknown-linux-gnu are installed.
 
 Environment:
   PROFILE      cargo's profile (default: dist)
-  NETBELT_BIN  pack the 'netbelt' in this directory, and build nothing
+  NETBELT_BIN  pack the 'netbelt' in this directory, instead of building it
 END
 }
 
@@ -47,13 +48,15 @@ build() {
     echo "$root/target/${1:+$1/}$(echo "$profile" | sed 's/^dev$/debug/')"
 }
 
-# Prints the licences of the crates in the executable, most of which require that a copy goes with it.
+# licences PATTERN CARGO_OPTION...: prints the licences of the crates in a program, most of which require that a copy goes with it.
+# Leaves out the files whose names match PATTERN.
 licences() {
-    cargo tree --manifest-path "$root/Cargo.toml" --locked --package netbelt --features nats --edges normal,no-proc-macro --prefix none \
-        --format '{p} {l}' >"$work/crates"
+    skipped=$1
+    shift
+    cargo tree "$@" --locked --edges normal,no-proc-macro --prefix none --format '{p} {l}' >"$work/crates"
     grep -v '^netbelt' "$work/crates" | sed 's/ (\*)$//' | sort -u | while read -r crate release licence; do
         printf '\n==== %s %s: %s\n' "$crate" "$release" "$licence"
-        find "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/"$crate-${release#v}" -maxdepth 2 -type f \
+        find "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/"$crate-${release#v}" -maxdepth 2 -type f ! -iname "$skipped" \
             \( -iname 'licen[cs]e*' -o -iname 'copying*' -o -iname 'notice*' \) | sort | while read -r file; do cat "$file"; done
     done
 }
@@ -70,7 +73,7 @@ stage_common() {
     cp "$root"/systemd/*.service "$to/lib/systemd/system"
     cp "$root"/systemd/user/*.service "$to/lib/systemd/user"
     cp -R "$root"/*.md "$root"/LICENSE-* "$root/docs" "$doc"
-    licences >"$doc/THIRD-PARTY"
+    licences '' --manifest-path "$root/Cargo.toml" --package netbelt --features nats >"$doc/THIRD-PARTY"
     gzip -9n "$doc/THIRD-PARTY"
     chmod -R u+w,go=rX "$to"
 }
@@ -122,6 +125,17 @@ END
     dpkg-deb --root-owner-group -Zgzip -z6 --build "$deb" "$work/files/netbelt_${version}_$2.deb" >/dev/null
 }
 
+# The crates in the page that offer Apache-2.0 also offer a shorter licence.
+pack_page() {
+    page=$work/files/netbelt-$version-play.html
+    if "$root/scripts/play.sh" "$page" >/dev/null; then
+        licences '*apache*' --manifest-path "$root/wasm/Cargo.toml" --target wasm32-unknown-unknown >"$work/notices"
+        { echo '<!--' && sed 's/--/- /g' "$root/LICENSE-MIT" "$work/notices" && echo '-->'; } >>"$page"
+    else
+        [ $? = 3 ] || fail "the build of the HTML file failed"
+    fi
+}
+
 arm64=aarch64-unknown-linux-gnu
 if [ -n "${NETBELT_BIN:-}" ] || [ "$(uname -m)" != x86_64 ]; then
     arm64=''
@@ -134,6 +148,7 @@ find_tools netbelt
 [ "$("$NETBELT_BIN/netbelt" --version)" = "netbelt $version" ] || fail "$NETBELT_BIN/netbelt is not version $version"
 mkdir "$work/files"
 stage_common
+pack_page
 pack "$NETBELT_BIN/netbelt" "$(uname -m)" strip
 if [ -n "$arm64" ]; then
     export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc

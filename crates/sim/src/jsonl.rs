@@ -36,8 +36,9 @@ pub fn flight(flight: &Flight) -> Value {
     json.into()
 }
 
-fn moment(moment: &Moment) -> Value {
-    let (event, facts) = match &moment.what {
+/// Returns the name and the fields of an event.
+pub(crate) fn event(what: &What) -> (&'static str, Value) {
+    match what {
         What::Sent(message) => ("send", flight_with_id(message)),
         What::Delivered(message) => ("deliver", flight_with_id(message)),
         What::Lost(message, why) => {
@@ -59,14 +60,18 @@ fn moment(moment: &Moment) -> Value {
         What::Joined { from, to } => ("join", json!({ "from": from, "to": to })),
         What::Healed => ("heal", json!({})),
         What::Line { number, text } => ("line", json!({ "line": number, "text": text })),
-    };
+    }
+}
+
+fn moment(moment: &Moment) -> Value {
+    let (event, facts) = event(&moment.what);
     let mut json = json!({ "time_us": moment.at.as_micros() as u64, "step": moment.step, "event": event });
     merge_fields(&mut json, facts);
     json
 }
 
 /// Returns the JSON form of a message, with its id in the field `msg`.
-fn flight_with_id(message: &Flight) -> Value {
+pub(crate) fn flight_with_id(message: &Flight) -> Value {
     let mut json = json!({ "msg": message.id });
     merge_fields(&mut json, flight(message));
     json

@@ -8,7 +8,7 @@
 //! - [`scenario`]: the simulated test of a protocol, and [`run`], which injects faults and then checks the recovery;
 //! - [`sweep`](mod@sweep): runs many seeds in parallel, and `summary` reports them;
 //! - [`observe`], [`trace`], [`jsonl`]: describe machines and messages, record them in order, and write them as JSON for `draw`;
-//! - [`script`]: runs nodes under the control of a script, one command at a time;
+//! - [`script`]: runs nodes under the control of a script, one command at a time; `play` steps through a script for a page;
 //! - [`history`]: checks client histories for linearizability;
 //! - [`raft`], `store`, [`bully`], `replica`, `kademlia`: the scenarios and scripts of each protocol. The other modules are generic.
 
@@ -22,6 +22,8 @@ pub mod history;
 pub mod jsonl;
 pub mod kademlia;
 pub mod observe;
+#[doc(hidden)]
+pub mod play;
 pub mod raft;
 pub mod replica;
 pub mod scenario;

@@ -105,7 +105,7 @@ impl Loss {
 }
 
 /// Records the events of a simulation. `Keep` selects the level of detail.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Trace {
     keep: Keep,
     hash: Fnv1a,
@@ -158,7 +158,7 @@ impl Trace {
 }
 
 /// The 64-bit FNV-1a hash, used to compare traces. Its value does not depend on the platform or the version.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Fnv1a(u64);
 
 impl Write for Fnv1a {

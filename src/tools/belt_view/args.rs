@@ -17,16 +17,16 @@ use crate::tools::key_options::{KeyFiles, server_name};
     name = "belt-view",
     version,
     after_help = "Examples:\n  \
-        belt-view 127.0.0.1:7001\n  \
+        belt-view\n  \
         belt-view --web 127.0.0.1:7001 127.0.0.1:7002     # open http://127.0.0.1:7070\n  \
         belt-view --once 127.0.0.1:4001\n  \
         belt-view --json --duration 30s 127.0.0.1:7001 | netsim draw - > cluster.svg\n\n\
-        Exit codes: 0 done, 2 wrong command line, 3 with --once: the cluster does not work,\n\
+        Exit codes: 0 done, 2 wrong command line, 3 with --once: no working leader, or two,\n\
         5 with --once: the key is wrong, 6 problem with the port or the output"
 )]
 pub struct Args {
     /// Addresses of one or more nodes; belt-view finds the other members
-    #[arg(value_name = "HOST:PORT", required = true, value_delimiter = ',', value_parser = args::node_address)]
+    #[arg(value_name = "HOST:PORT", env = "RAFT_NODES", default_value = "127.0.0.1:7001", value_delimiter = ',', value_parser = args::node_address)]
     pub(super) nodes: Vec<String>,
     /// Serve a page for the browser
     #[arg(long)]

@@ -10,6 +10,7 @@ use crate::command::signals::{self, Signal, Signals};
 use crate::command::{Common, Failure, Kind, OrFail, Output, Tool, closed};
 
 mod args;
+pub(super) mod document;
 mod terminal;
 mod web;
 
@@ -94,8 +95,11 @@ fn print_changes(previous: Option<&Frame>, frame: &Frame, colours: bool, output:
     for event in &frame.events {
         output.result(event, || terminal::timed_line(&event.ts, &event.text))?;
     }
-    if previous.is_some_and(|previous| previous.headline != frame.headline) {
-        output.result(&frame.json("state"), || terminal::timed_line(&frame.ts, &frame.headline))?;
+    if previous.is_some_and(|previous| (&previous.headline, &previous.partition) != (&frame.headline, &frame.partition))
+    {
+        let partition = frame.notes.first().filter(|_| !frame.partition.is_empty());
+        let text = partition.map_or_else(|| frame.headline.clone(), |note| format!("{}. {note}", frame.headline));
+        output.result(&frame.json("state"), || terminal::timed_line(&frame.ts, &text))?;
     }
     Ok(())
 }

@@ -3,14 +3,11 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use hyper::header::HeaderValue;
 use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
 use tokio::sync::watch;
 
 use super::args::Args;
+use super::document::{assemble, content_security_policy};
 use crate::client::view::{Frame, POLL_INTERVAL, Watcher};
 use crate::command::{Failure, Output, ready, signals};
 use crate::http::feed::Feed;
@@ -50,9 +47,10 @@ pub(super) async fn serve(args: &Args, mut watcher: Watcher, output: &Output) ->
 
     let latest = history.latest.subscribe();
     let host = listen.and_then(|listen| listen.rsplit_once(':')).map(|(host, _)| host.to_owned());
+    let template = assemble(PAGE, &[]);
     let page = Page {
-        html: Box::new(move || html(&latest.borrow())),
-        content_security_policy: content_security_policy(),
+        content_security_policy: content_security_policy(&template),
+        html: Box::new(move || html(&template, &latest.borrow())),
         feed: history.feed.clone(),
         names: host.into_iter().chain(args.server_name.clone()).collect(),
     };
@@ -98,22 +96,6 @@ impl History {
 }
 
 /// Returns the page with `frame` in it. Each `<` is escaped, so that no text from a node can end the element that holds the frame.
-fn html(frame: &Value) -> String {
-    PAGE.replacen(PLACEHOLDER, &frame.to_string().replace('<', "\\u003c"), 1)
-}
-
-/// Allows only the page's own script and style, and requests to its own server.
-fn content_security_policy() -> HeaderValue {
-    let hash = |element: &str| {
-        let (_, rest) = PAGE.split_once(&format!("<{element}>")).expect("the page has the element");
-        let (content, _) = rest.split_once(&format!("</{element}>")).expect("the element ends");
-        STANDARD.encode(Sha256::digest(content))
-    };
-    let policy = format!(
-        "default-src 'none'; script-src 'sha256-{}'; style-src 'sha256-{}'; connect-src 'self'; img-src data:; base-uri 'none'; \
-         form-action 'none'; frame-ancestors 'none'",
-        hash("script"),
-        hash("style")
-    );
-    HeaderValue::try_from(policy).expect("the policy is ASCII")
+fn html(template: &str, frame: &Value) -> String {
+    template.replacen(PLACEHOLDER, &frame.to_string().replace('<', "\\u003c"), 1)
 }

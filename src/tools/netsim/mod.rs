@@ -3,6 +3,7 @@
 //! - `protocols` and `dht` define the options of each protocol.
 //! - `sweep` runs a scenario with one seed or a range of seeds.
 //! - `script` runs a script, and lists the script commands in `--help`.
+//! - `play` serves the page for a browser.
 //! - `draw` draws a trace as a picture.
 //! - `results` writes results and traces.
 
@@ -12,6 +13,7 @@ use crate::command::{Common, Failure, Output, Tool};
 
 mod dht;
 mod draw;
+mod play;
 mod protocols;
 mod results;
 mod script;
@@ -26,6 +28,7 @@ mod sweep;
     name = "netsim",
     version,
     after_help = "Examples:\n  \
+        netsim play\n  \
         netsim raft --seeds 0..1000\n  \
         netsim raft --seed 5 --faults crash --trace - | netsim draw - > run.svg\n  \
         netsim bully --seeds 0..1000 --quorum\n  \
@@ -52,6 +55,7 @@ enum Command {
     Dht(dht::Options),
     Sync(protocols::SyncOptions),
     Draw(draw::Options),
+    Play(play::Options),
 }
 
 impl Tool for Args {
@@ -71,6 +75,7 @@ impl Tool for Args {
             Command::Dht(options) => dht::run(options, &self.common, output).await,
             Command::Sync(options) => protocols::sync(options, &self.common, output).await,
             Command::Draw(options) => draw::run(&options, output),
+            Command::Play(options) => play::run(&options, output).await,
         }
     }
 }

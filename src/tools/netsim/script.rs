@@ -18,7 +18,7 @@ const DESCRIPTION: usize = 30;
 
 /// Runs the script at `path`. Each response is printed before the next line is read, so the script can be interactive.
 pub(super) fn run<S: Scripted>(path: &str, results: &Results<'_>) -> Result<(), Failure> {
-    let mut script = Script::<S>::new(if results.trace.is_some() { Keep::Moments } else { Keep::Nothing });
+    let mut script = Script::<S>::new(if results.trace.is_some() { Keep::Moments } else { Keep::Hash });
     let played = play(path, &mut script, results);
     results.trace(script.most_nodes(), true, &script.take_moments())?;
     played?;

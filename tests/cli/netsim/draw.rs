@@ -334,6 +334,12 @@ fn example_picture_is_at_most_900_pixels_wide() {
 }
 
 #[test]
+fn html_output_has_no_markup_from_the_trace() {
+    let page = picture("nodes 1\npropose 1 <!--<script>\n", &["--html"]);
+    assert!(page.contains("\\u003c!--\\u003cscript>") && !page.contains("<!--<"), "{page}");
+}
+
+#[test]
 fn html_output_lists_events_of_each_step() {
     let page =
         picture("nodes 3 prevote=off\nfire 1 election\ndeliver all\npropose 1 </script>\ndeliver all\n", &["--html"]);

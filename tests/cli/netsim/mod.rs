@@ -7,10 +7,12 @@ use crate::common::{ProcessResult, netsim, run, run_with};
 mod bully;
 mod dht;
 mod draw;
+mod play;
 mod replica;
 mod script;
 mod sweep;
 mod sync;
+mod tab;
 
 #[test]
 fn help_examples_fit_in_80_columns() {

@@ -211,6 +211,32 @@ fn trace_replaces_normal_output_if_written_to_stdout() {
     assert_eq!(json_lines(&failed)[0]["event"], "trace", "what happened until then");
 }
 
+#[test]
+fn messages_travel_while_time_passes() {
+    let start = "nodes 4 prevote=off\nfire 1 election\n";
+    assert_eq!(json_lines(&script(&format!("{start}pending\n")).expect(0))[3]["msg"], 2);
+    let travel = "lose 1\ndelay 2 10\npass 14\nexpect 4 term=0\npass 1\nexpect 4 term=1\nexpect 3 term=0\n\
+        pass 10\nexpect 3 term=1\nexpect 2 term=0\n";
+    script(&format!("{start}{travel}")).expect(0);
+}
+
+#[test]
+fn paused_leader_is_replaced_and_handles_its_messages_later() {
+    let all = after_election(
+        "pause 1\npropose 1 x\npass 1000\ndeliver all\nexpect 1 state=leader term=1\nexpect 2 term=2\nresume 1\ndeliver all\nexpect 1 term=2\n",
+    );
+    assert_eq!(all[1]["error"], "node 1 is paused");
+}
+
+#[test]
+fn hash_depends_on_events_and_not_on_lines() {
+    let hash = after_election("propose 1 x\npass 100\nhash\n")[2]["trace_hash"].as_str().unwrap().to_owned();
+    after_election(&format!("propose n1 x\npass 7\nstate\npass 93\nhash {hash}\n"));
+    script(&format!("{ELECTED}propose 1 y\npass 100\nhash {hash}\n"))
+        .expect(1)
+        .expect_stderr(&["the run has trace_hash="]);
+}
+
 /// Only `scripts/mutants.sh` runs this test. The test needs a safety violation, so that script injects a bug into Raft.
 #[test]
 #[cfg_attr(not(feature = "mutants"), ignore = "needs a build with the feature mutants, and NETBELT_MUTANT")]

@@ -9,6 +9,7 @@ use super::fake::FakeNode;
 use super::view;
 use crate::common::browser::Browser;
 use crate::common::cluster::Cluster;
+use crate::common::electors::Electors;
 use crate::common::http::{self, Http};
 use crate::common::{Server, eventually};
 
@@ -45,6 +46,7 @@ fn browser_shows_failover_and_loss_of_majority() {
         if healthy.iter().all(|text| headline.contains(text)) { Ok(()) } else { Err(headline) }
     });
     assert!(!browser.text("#events").contains("no heartbeat arrived"));
+    assert_eq!(browser.evaluate("!!document.querySelector('.past #marks .down')"), true);
     browser.evaluate("slider.value = slider.max; slider.dispatchEvent(new Event('input'))");
     browser.wait_for("h1", &[&lost]);
 
@@ -54,6 +56,21 @@ fn browser_shows_failover_and_loss_of_majority() {
     assert_eq!(browser.evaluate("table.scrollWidth - table.clientWidth"), 0);
     assert!(page.stop().success());
     browser.wait_for("#banner", &["belt-view does not answer"]);
+}
+
+#[test]
+fn browser_draws_a_partition_with_two_leaders() {
+    let Some(mut browser) = Browser::start(None) else { return };
+    let electors = Electors::of(2, &[]).started();
+    electors.wait_for(2);
+    electors.cut(1, &[2]);
+    electors.cut(2, &[1]);
+    let page = serve(electors.addr(1));
+    browser.open(&format!("http://{}/", page.addr));
+    eventually("two red leaders, two walls and a red headline", || {
+        let count = browser.evaluate("document.querySelectorAll('.split g.leader, line.cut, h1.down').length");
+        if count == 5 { Ok(()) } else { Err(count) }
+    });
 }
 
 #[test]

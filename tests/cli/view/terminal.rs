@@ -2,11 +2,12 @@
 
 use std::net::{SocketAddr, TcpListener};
 
+use super::fake::FakeNode;
 use super::view;
 use crate::common::cluster::{Cluster, reserve_port};
 use crate::common::electors::Electors;
 use crate::common::replicas::Replicas;
-use crate::common::{Process, ReadMode, TestNode, eventually, netsim, run, run_with};
+use crate::common::{Process, ReadMode, TestNode, belt_view, eventually, netsim, run, run_with};
 use crate::pool::terminal::Terminal;
 
 #[track_caller]
@@ -31,7 +32,20 @@ fn view_names_the_second_leader_of_a_split_brain() {
     electors.cut(3, &[1, 2]);
     electors.cut(2, &[3]);
     electors.cut(1, &[3]);
-    shows(electors.addr(1), "; node 3 is a second leader; ");
+    let texts = ["; node 3 is a second leader; ", "\n\nThe network is partitioned: node 1, node 2 | node 3\n"];
+    let shown = eventually("two leaders", || {
+        let shown = run(view(electors.addr(1), &["--once"]));
+        if shown.stdout.contains(texts[0]) && shown.stdout.ends_with(texts[1]) { Ok(shown) } else { Err(shown.stdout) }
+    });
+    shown.expect(3);
+}
+
+#[test]
+fn address_has_the_default_of_raft_ctl() {
+    let (node, mut command) = (FakeNode::start("n7", "none"), belt_view());
+    command.arg("--once").env("RAFT_NODES", node.addr.to_string());
+    assert!(run(command).expect(0).stdout.starts_with("n7 leads"));
+    assert!(run(view(node.addr, &["--help"])).expect(0).stdout.contains("[default: 127.0.0.1:7001]"));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use netbelt_protocols::bully::{Id, Promise, Term};
 
 /// Records the leader of each term and the votes (`Promise`) of each node.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Checker {
     leaders: BTreeMap<Term, Id>,
     /// The durable votes of each node, by term.

@@ -3,6 +3,8 @@
 //! In quorum mode, two properties are checked after each script line: every term has at most one leader, and every node votes at most once
 //! per term. Without quorum mode, a script may `expect` two leaders.
 
+use std::time::Duration;
+
 use serde_json::json;
 
 use super::checker::Checker;
@@ -12,7 +14,7 @@ use crate::script::{Alarm, Answer, Field, Nodes, Refusal, Scripted, Words, switc
 use netbelt_protocols::bully::{Bully, Command, Config, Event, Id, Promise, RoleName, Rule, Timer, invariants};
 use netbelt_protocols::protocol::Input;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct BullyScript {
     checker: Checker,
 }
@@ -54,6 +56,7 @@ impl Scripted for BullyScript {
     const OWN: &'static [&'static str] = &["resign N", "ended N"];
     const OPTIONS: &'static str = "rule=highest|lowest, quorum=on|off and sticky=on|off";
     const MESSAGE_TYPES: &'static [&'static str] = MESSAGE_TYPES;
+    const LATENCY: Duration = Duration::from_millis(70);
     const FIELDS: &'static [Field] = &[
         Field::plain("up"),
         Field::plain("state"),

@@ -22,8 +22,8 @@ pub fn page(window: &Timeline, title: Option<&str>, theme: Theme) -> String {
         Theme::Light => "light",
         Theme::Dark => "dark",
     };
-    // Escape `</`, which could close the `<script>` element.
-    let data = data.to_string().replace("</", "<\\/");
+    // Escape each `<`: `</script>` would close the `<script>` element, and `<!--<script>` would keep it open.
+    let data = data.to_string().replace('<', "\\u003c");
     let parts = [
         ("{scheme}", scheme),
         ("{title}", &escape(title.unwrap_or("netsim: step by step"))),

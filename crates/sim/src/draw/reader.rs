@@ -231,7 +231,7 @@ impl Reader {
         {
             self.proposal = Some((at, node, data.to_owned()));
         }
-        let looks = ["state", "pending", "progress", "expect"];
+        let looks = ["state", "pending", "progress", "expect", "hash"];
         if !looks.contains(&text.split_whitespace().next().unwrap_or_default()) {
             self.timeline.lines.push((at, line.index("line").unwrap_or_default(), text));
         }

@@ -6,7 +6,7 @@ use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{Entry, Index, Position, Raft, Record, RoleName, Term, invariants};
 
 /// Records all events of a simulation, and checks each new event against the earlier ones.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Checker {
     pub(super) leaders: BTreeMap<Term, NodeId>,
     /// Every entry that was ever durable on any node, with the position of its predecessor.
@@ -19,7 +19,7 @@ pub(super) struct Checker {
 }
 
 /// The model of the log on a node's disk.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Disk {
     log: LogPositions,
     /// Set while a snapshot is being written. Holds the log that will replace `log` once the snapshot is complete.
@@ -27,7 +27,7 @@ struct Disk {
 }
 
 /// The positions of consecutive log entries that follow `base`.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct LogPositions {
     base: Position,
     after: Vec<Position>,

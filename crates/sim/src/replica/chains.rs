@@ -11,7 +11,7 @@ use netbelt_protocols::replica::{Entry, Epoch, Offset, Payload, Position, Term};
 pub(super) type Write = (Bytes, Option<Bytes>);
 
 /// All known entries, grouped by epoch (period of leadership).
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Chains {
     chains: BTreeMap<Epoch, Chain>,
     /// The position of the entry that wrote each value. Every written value is unique.
@@ -19,7 +19,7 @@ pub(super) struct Chains {
 }
 
 /// The consecutive entries that one leader has appended.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Chain {
     /// Position of the entry that precedes the first entry of the epoch.
     before: Position,

@@ -36,7 +36,7 @@ impl Guarantees {
 }
 
 /// Records all events of a simulation, and checks each new event against the earlier ones.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Checker {
     /// A script sets these after its nodes have started, because only then is their configuration known.
     pub(super) guarantees: Guarantees,

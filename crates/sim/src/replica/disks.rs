@@ -6,7 +6,7 @@ use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::replica::{Base, Entry, Offset, Payload, Position, Promise, Record};
 
 /// The model of a node's disk: its vote and the positions of its log entries.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Disk {
     pub(super) promise: Promise,
     pub(super) log: LogPositions,
@@ -15,7 +15,7 @@ pub(super) struct Disk {
 }
 
 /// The positions of consecutive log entries that follow `base`.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct LogPositions {
     base: Position,
     after: Vec<Position>,

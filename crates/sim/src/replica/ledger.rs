@@ -7,7 +7,7 @@ use super::chains::Chains;
 use netbelt_protocols::protocol::Time;
 use netbelt_protocols::replica::{Epoch, Offset, Position};
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Ledger {
     acknowledged: BTreeMap<(Epoch, Offset), Times>,
     /// Writes whose value a client has read.

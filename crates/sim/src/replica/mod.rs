@@ -13,6 +13,6 @@ mod clients;
 pub mod cluster;
 mod disks;
 mod ledger;
-mod observe;
+pub(crate) mod observe;
 mod operator;
 pub mod script;

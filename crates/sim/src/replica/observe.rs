@@ -50,7 +50,7 @@ pub(super) fn text(bytes: &[u8]) -> String {
 }
 
 /// Returns the JSON form of a log entry for traces.
-pub(super) fn entry_facts(entry: &Entry) -> Value {
+pub(crate) fn entry_facts(entry: &Entry) -> Value {
     let kind = match &entry.payload {
         Payload::Write(_) => "command",
         Payload::InSync(_) => "configuration",

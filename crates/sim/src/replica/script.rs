@@ -25,7 +25,7 @@ use netbelt_protocols::replica::{
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct ReplicaScript {
     checker: Checker,
     pending: BTreeMap<RequestId, (usize, PendingRequest)>,
@@ -48,6 +48,7 @@ pub struct ReplicaScript {
     shown_logs: BTreeMap<usize, (Offset, Vec<Position>)>,
 }
 
+#[derive(Clone)]
 struct Acknowledged {
     /// The node that acknowledged the write.
     node: usize,
@@ -88,7 +89,7 @@ pub struct Settings {
 }
 
 /// The simulated application of a node. Before the node rolls back writes, the application must save them in a file.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Application {
     saves_by_hand: bool,
     waiting: Vec<Rejected>,
@@ -140,6 +141,7 @@ impl Scripted for ReplicaScript {
     const OPTIONS: &'static str = "rule=lowest|highest|vote, replication=async|semi-sync|sync, min-replicas=N, \
                                    lag-timeout=MS, sticky=on|off and saves=at-once|by-hand";
     const MESSAGE_TYPES: &'static [&'static str] = MESSAGE_TYPES;
+    const LATENCY: Duration = Duration::from_millis(120);
     const FIELDS: &'static [Field] = &[
         Field::plain("up"),
         Field::plain("state"),

@@ -59,12 +59,7 @@ pub enum Command<S: Scripted> {
 impl<S: Scripted> Command<S> {
     /// Parses a line. Returns `None` for a blank line or a comment. An error describes the mistake and shows the correct usage.
     pub fn parse(line: &str) -> Result<Option<Self>, String> {
-        let comment = line.match_indices('#').find(|(at, _)| line[..*at].ends_with(char::is_whitespace) || *at == 0);
-        let line = comment.map_or(line, |(at, _)| &line[..at]).trim();
-        if line.is_empty() {
-            return Ok(None);
-        }
-        let (name, rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
+        let Some((name, rest)) = split(line) else { return Ok(None) };
         let mut words = Words::new(usage::<S>(name), rest);
         let command = match name {
             "nodes" => nodes(&mut words)?,
@@ -95,16 +90,27 @@ impl<S: Scripted> Command<S> {
     }
 }
 
+/// Returns the name and the arguments of the command in a line, or `None` for a blank line or a comment.
+pub(crate) fn split(line: &str) -> Option<(&str, &str)> {
+    let comment = line.match_indices('#').find(|(at, _)| line[..*at].ends_with(char::is_whitespace) || *at == 0);
+    let line = comment.map_or(line, |(at, _)| &line[..at]).trim();
+    (!line.is_empty()).then(|| line.split_once(char::is_whitespace).unwrap_or((line, "")))
+}
+
 /// The script commands that all protocols share, with their descriptions.
 pub const SHARED_COMMANDS: &[(&str, &str)] = &[
     ("elapse MS [N]", "Let MS milliseconds pass for all nodes, or for N only. Timers expire, and messages wait"),
+    ("pass MS", "Let MS milliseconds pass. Timers expire, and messages arrive after a fixed latency"),
     (
         "deliver A B [TYPE] [COUNT]",
         "Deliver the oldest message from A to B, or the COUNT oldest; with TYPE, only this type",
     ),
     ("deliver all", "Deliver messages, the oldest first, until none is in flight"),
+    ("next COUNT", "Deliver the COUNT oldest messages"),
     ("drop A B [TYPE] [COUNT]", "Lose the messages that `deliver` would deliver"),
     ("drop all", "Lose all messages in flight"),
+    ("lose ID", "Lose one message. ID is its `msg` in `pending`"),
+    ("delay ID MS", "Let `pass` deliver this message MS milliseconds later"),
     ("dup A B", "Send the oldest message from A to B a second time"),
     ("reorder A B", "Reverse the order of the messages from A to B"),
     ("cut A B", "Lose messages from A to B: new ones at once, those in flight when they are delivered"),
@@ -113,12 +119,15 @@ pub const SHARED_COMMANDS: &[(&str, &str)] = &[
     ("heal", "End all cuts"),
     ("hold-disk N", "Make nothing durable on the disk of N until `sync`"),
     ("sync N", "Make durable what the disk of N holds back"),
+    ("pause N", "Freeze N. Its clock runs on, and its timers and messages wait"),
+    ("resume N", "End the pause of N"),
     ("crash N", "Stop N, which loses what is not durable"),
     ("restart N [OPTION..]", "Start N again, with the same options except these"),
     ("wipe N", "Delete the disk of N, and start N as a new node"),
     ("state [N]", "Show N, or all nodes"),
     ("pending", "Show the messages in flight"),
     ("expect N FIELD=VALUE..", "End the script with exit code 1 unless N has these values. `none` means no value"),
+    ("hash [HASH]", "Show the hash of the trace so far. Exit with 1 if it is not HASH"),
 ];
 
 fn usages<S: Scripted>() -> impl Iterator<Item = &'static str> {
@@ -133,7 +142,7 @@ fn name_of(usage: &str) -> &str {
     usage.split(' ').next().unwrap_or_default()
 }
 
-fn usage<S: Scripted>(name: &str) -> String {
+pub(super) fn usage<S: Scripted>(name: &str) -> String {
     usages::<S>().filter(|usage| name_of(usage) == name).collect::<Vec<_>>().join(" | ")
 }
 
@@ -219,6 +228,7 @@ fn expectations<S: Scripted>(words: &mut Words<'_>) -> Result<Vec<(Field, String
 mod tests {
     use super::*;
     use crate::raft::script::RaftScript;
+    use crate::script::live::Live;
 
     type Line = Command<RaftScript>;
 
@@ -241,6 +251,7 @@ mod tests {
                     .replace("FIELD=VALUE..", "term=1 state=leader")
                     .replace("COUNT", "3")
                     .replace("MS", "10")
+                    .replace("ID", "7")
                     .replace("TEXT", "a b")
                     .replace("BYTES", "1");
                 let line = line
@@ -250,6 +261,9 @@ mod tests {
                     .replace("[N]", "2")
                     .replace('N', "1");
                 let line = line.replace(['[', ']'], "");
+                if matches!(Live::parse::<RaftScript>(&line), Ok(Some(_))) {
+                    continue;
+                }
                 let read = Line::parse(&line);
                 assert!(matches!(read, Ok(Some(_))), "{line}: {:?}", read.err());
             }

@@ -4,9 +4,10 @@ use serde_json::{Map, Value, json};
 
 use super::answer::{Answer, Late, Refusal, Unmet, Violation};
 use super::command::Command;
+use super::live::Live;
 use super::nodes::Scripted;
 use super::play::Script;
-use crate::jsonl::flight;
+use crate::jsonl::flight_with_id;
 use crate::summary::merge_fields;
 
 /// The reason why a script ends early.
@@ -15,7 +16,7 @@ pub enum Stop {
     /// The line is invalid.
     #[error("{0}")]
     Mistake(String),
-    /// An `expect` command has failed.
+    /// An `expect` or `hash` command has failed.
     #[error("{0}")]
     Unmet(String),
     #[error(transparent)]
@@ -26,19 +27,26 @@ impl<S: Scripted> Script<S> {
     /// Parses and runs line `number`, and appends its answers to `out`, also if the script ends.
     #[doc(hidden)]
     pub fn run_line(&mut self, number: usize, text: &str, out: &mut Vec<Value>) -> Result<(), Stop> {
-        let Some(command) = Command::parse(text).map_err(Stop::Mistake)? else { return Ok(()) };
-        let answer = self.run(number, text, &command).map_err(|violation| {
+        let (command, answer) = if let Some(live) = Live::parse::<S>(text).map_err(Stop::Mistake)? {
+            (None, self.run_live(number, text, &live))
+        } else {
+            let Some(command) = Command::parse(text).map_err(Stop::Mistake)? else { return Ok(()) };
+            let answer = self.run(number, text, &command);
+            (Some(command), answer)
+        };
+        let answer = answer.map_err(|violation| {
             out.push(json!({ "violation": violation.0, "line": number, "command": text }));
             Stop::Violation(violation)
         })?;
         let result = match (&command, &answer) {
             (_, Answer::Refused(Refusal::Mistake(what))) => return Err(Stop::Mistake(what.clone())),
-            (Command::Expect(node, _), Answer::Unmet(unmet)) => Err(Stop::Unmet(describe_mismatch(*node, unmet))),
+            (Some(Command::Expect(node, _)), Answer::Unmet(unmet)) => Err(mismatch(&format!("n{node}"), unmet)),
+            (_, Answer::Unmet(unmet)) => Err(mismatch("the run", unmet)),
             _ => Ok(()),
         };
         let late = self.take_late();
         if answer != Answer::Asked || late.is_empty() {
-            out.extend(answers(&command, answer, number, self));
+            out.extend(answers(command.as_ref(), answer, number, self));
         }
         for Late { ok, facts } in late {
             merge_fields(out.push_mut(json!({ "ok": ok, "line": number })), facts.into());
@@ -47,22 +55,22 @@ impl<S: Scripted> Script<S> {
     }
 }
 
-/// Describes a failed `expect` command: the actual values and the expected values.
-fn describe_mismatch(node: usize, unmet: &[Unmet]) -> String {
+/// Describes a failed check: the actual values and the expected values.
+fn mismatch(subject: &str, unmet: &[Unmet]) -> Stop {
     let fields = |value: fn(&Unmet) -> &str| {
         unmet.iter().map(|unmet| format!("{}={}", unmet.field, value(unmet))).collect::<Vec<_>>().join(" ")
     };
-    format!("n{node} has {}, not {}", fields(|unmet| &unmet.found), fields(|unmet| &unmet.expected))
+    Stop::Unmet(format!("{subject} has {}, not {}", fields(|unmet| &unmet.found), fields(|unmet| &unmet.expected)))
 }
 
 /// Converts a command's result into JSON objects. Most commands yield one object. The command `state` yields one per node, and the command
 /// `pending` yields one per message plus a final object.
-fn answers<S: Scripted>(command: &Command<S>, answer: Answer, line: usize, script: &Script<S>) -> Vec<Value> {
+fn answers<S: Scripted>(command: Option<&Command<S>>, answer: Answer, line: usize, script: &Script<S>) -> Vec<Value> {
     let mut object = json!({ "ok": true, "line": line });
     let mut before = Vec::new();
     match command {
-        Command::Own(own) => merge_fields(&mut object, S::repeats(own).into()),
-        Command::Expect(node, _) => object["id"] = json!(node),
+        Some(Command::Own(own)) => merge_fields(&mut object, S::repeats(own).into()),
+        Some(Command::Expect(node, _)) => object["id"] = json!(node),
         _ => {}
     }
     match answer {
@@ -78,7 +86,7 @@ fn answers<S: Scripted>(command: &Command<S>, answer: Answer, line: usize, scrip
             }
         }
         Answer::States(states) => return states.into_iter().map(Value::Object).collect(),
-        Answer::Pending(flights) => before = flights.iter().map(flight).collect(),
+        Answer::Pending(flights) => before = flights.iter().map(flight_with_id).collect(),
         Answer::Listed(lines) => before = lines.into_iter().map(Value::Object).collect(),
         Answer::Unmet(unmet) => {
             let fields = |value: fn(&Unmet) -> &str| {

@@ -8,11 +8,12 @@
 //!
 //! The modules `words` and `command` parse a line, `play` executes the command, and `answer` defines its result. `nodes` has the simulated
 //! nodes and the trait [`Scripted`], which each protocol implements. `network` holds the messages in flight, and `lines` formats the
-//! answers.
+//! answers. `live` has the commands with which time flows and messages travel.
 
 mod answer;
 mod command;
 mod lines;
+mod live;
 mod network;
 mod nodes;
 mod play;
@@ -22,7 +23,11 @@ pub use answer::{Answer, Late, LostWrite, Refusal, Unmet, Violation};
 pub use command::{Command, settings};
 pub use nodes::{Alarm, Field, Node, Nodes, Scripted, Up};
 pub use play::Script;
-pub(crate) use words::switch;
 pub use words::{Link, MOST_NODES, Words};
 #[doc(hidden)]
 pub use {command::SHARED_COMMANDS, lines::Stop};
+pub(crate) use {
+    command::split,
+    nodes::DELIVERY_INTERVAL,
+    words::{LONGEST_ELAPSE, milliseconds, switch},
+};

@@ -1,30 +1,56 @@
 //! The simulated network for scripts. It keeps each sent message in flight until the script delivers or drops that message.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use super::words::Link;
+use crate::jsonl;
 use crate::observe::Observable;
 use crate::trace::{Flight, Loss, Trace, What};
 use netbelt_protocols::protocol::Time;
 
 /// Holds a script's trace and the time for new trace entries. That time changes only when the script advances all nodes' clocks at once.
+#[derive(Clone)]
 pub(super) struct Recorder {
     pub(super) trace: Trace,
     pub(super) now: Time,
 }
 
 impl Recorder {
+    /// Records an event. The hash leaves out lines and steps, so two scripts that cause the same events have the same hash.
     pub(super) fn record(&mut self, what: impl FnOnce() -> What) {
-        self.trace.moment(self.now, what);
+        if !self.trace.keeps_anything() {
+            return;
+        }
+        let what = what();
+        match &what {
+            What::Line { .. } => {}
+            // Nearly all events are messages, for which the general form is too slow.
+            What::Sent(Flight { from, to, label, .. }) => {
+                let facts = serde_json::to_string(&label.facts).expect("facts are JSON");
+                self.trace.hash_in(self.now, format_args!("send {from} {to} {} {facts}", label.kind));
+            }
+            What::Delivered(flight) => self.trace.hash_in(self.now, format_args!("deliver {}", flight.id)),
+            other => {
+                let (event, facts) = jsonl::event(other);
+                self.trace.hash_in(self.now, format_args!("{event} {facts}"));
+            }
+        }
+        self.trace.moment(self.now, || what);
     }
 }
 
+#[derive(Clone)]
 pub(super) struct Sent<P: Observable> {
-    id: u64,
+    pub(super) id: u64,
+    pub(super) at: Time,
+    /// Time that the command `delay` has added to the latency.
+    pub(super) delay: Duration,
     pub(super) link: Link,
     pub(super) message: P::Message,
 }
 
+#[derive(Clone)]
 pub(super) struct Network<P: Observable> {
     /// Messages in the order in which they were sent.
     in_flight: Vec<Sent<P>>,
@@ -39,7 +65,7 @@ impl<P: Observable> Network<P> {
 
     pub(super) fn send(&mut self, link: Link, message: P::Message, recorder: &mut Recorder) {
         self.last_message_id += 1;
-        let sent = Sent { id: self.last_message_id, link, message };
+        let sent = Sent { id: self.last_message_id, at: recorder.now, delay: Duration::ZERO, link, message };
         recorder.record(|| What::Sent(sent.flight()));
         if self.is_cut(link) {
             recorder.record(|| What::Lost(sent.flight(), Loss::Cut));
@@ -61,10 +87,14 @@ impl<P: Observable> Network<P> {
         &self.in_flight
     }
 
+    pub(super) fn find(&mut self, id: u64) -> Option<&mut Sent<P>> {
+        self.in_flight.iter_mut().find(|sent| sent.id == id)
+    }
+
     /// Removes and returns the oldest message that matches `filter`. If `link` is given, considers only messages on that link.
-    pub(super) fn take(&mut self, link: Option<Link>, filter: impl Fn(&P::Message) -> bool) -> Option<Sent<P>> {
+    pub(super) fn take(&mut self, link: Option<Link>, filter: impl Fn(&Sent<P>) -> bool) -> Option<Sent<P>> {
         let mut sent = self.in_flight.iter();
-        let place = sent.position(|sent| link.is_none_or(|link| sent.link == link) && filter(&sent.message))?;
+        let place = sent.position(|sent| link.is_none_or(|link| sent.link == link) && filter(sent))?;
         Some(self.in_flight.remove(place))
     }
 
@@ -72,7 +102,7 @@ impl<P: Observable> Network<P> {
     pub(super) fn drop_messages(
         &mut self,
         link: Option<Link>,
-        filter: impl Fn(&P::Message) -> bool,
+        filter: impl Fn(&Sent<P>) -> bool,
         max: usize,
         recorder: &mut Recorder,
     ) -> usize {

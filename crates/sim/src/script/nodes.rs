@@ -1,12 +1,12 @@
 //! The nodes of a script, and the trait that a protocol implements to support scripts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use super::answer::{Answer, Late, LostWrite, Unmet};
-use super::network::{Network, Recorder};
+use super::network::{Network, Recorder, Sent};
 use super::words::{Link, Words};
 use crate::observe::{Facts, Look, Observable, changed, object};
 use crate::trace::{Keep, Loss, Trace, What};
@@ -14,7 +14,7 @@ use netbelt_protocols::host::{Host, Output};
 use netbelt_protocols::protocol::{Input, Protocol, Time};
 
 /// Virtual time between two rounds of message delivery during a `run` command.
-const DELIVERY_INTERVAL: Duration = Duration::from_millis(100);
+pub(crate) const DELIVERY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The type that identifies a node in protocol `S`.
 type PeerOf<S> = <<S as Scripted>::Machine as Protocol>::Peer;
@@ -46,6 +46,9 @@ pub trait Scripted: Default {
     const MESSAGE_TYPES: &'static [&'static str];
     /// The fields of a node that the `expect` command can check.
     const FIELDS: &'static [Field];
+    /// Time that a message travels during the command `pass`.
+    #[doc(hidden)]
+    const LATENCY: Duration = Duration::from_millis(15);
 
     fn peer(number: usize) -> PeerOf<Self>;
 
@@ -227,6 +230,35 @@ pub struct Nodes<S: Scripted> {
     pub began: usize,
     pub(super) network: Network<S::Machine>,
     pub(super) recorder: Recorder,
+    pub(super) paused: BTreeSet<usize>,
+    /// True if a disk or a look has changed since `pass` checked the invariants.
+    pub(super) has_changed: bool,
+}
+
+impl<S: Scripted<Machine: Clone + Protocol<Event: Clone>, Application: Clone> + Clone> Nodes<S> {
+    /// Returns an independent copy.
+    pub(super) fn fork(&self) -> Self {
+        let up = |up: &Up<S>| Up {
+            host: up.host.fork(),
+            application: up.application.clone(),
+            last_looks: up.last_looks.clone(),
+        };
+        let node = |node: &Node<S>| Node {
+            settings: node.settings.clone(),
+            up: node.up.as_ref().map(up),
+            disk: node.disk.clone(),
+            ..*node
+        };
+        Self {
+            nodes: self.nodes.iter().map(|(number, state)| (*number, node(state))).collect(),
+            own: self.own.clone(),
+            settings: self.settings.clone(),
+            network: self.network.clone(),
+            recorder: self.recorder.clone(),
+            paused: self.paused.clone(),
+            ..*self
+        }
+    }
 }
 
 impl<S: Scripted> Nodes<S> {
@@ -238,6 +270,8 @@ impl<S: Scripted> Nodes<S> {
             began: 0,
             network: Network::new(),
             recorder: Recorder { trace: Trace::new(keep), now: Time::ZERO },
+            paused: BTreeSet::new(),
+            has_changed: false,
         }
     }
 
@@ -339,7 +373,7 @@ impl<S: Scripted> Nodes<S> {
 
     /// Runs a node until it is idle: fires due timers, writes records, sends messages and handles events.
     pub(super) fn settle(&mut self, node: usize) -> Result<(), String> {
-        loop {
+        while !self.paused.contains(&node) {
             let state = self.node_mut(node);
             let (now, held) = (state.now, state.held);
             let Some(Up { host, application, .. }) = &mut state.up else { return Ok(()) };
@@ -355,6 +389,7 @@ impl<S: Scripted> Nodes<S> {
             let outputs: Vec<_> = std::iter::from_fn(|| host.next_output()).collect();
             if let Some(records) = &batch {
                 self.recorder.record(|| What::Persisted { node, records: records.len() });
+                self.has_changed = true;
                 self.own.on_durable(node, records)?;
             } else if outputs.is_empty() {
                 break;
@@ -377,14 +412,15 @@ impl<S: Scripted> Nodes<S> {
 
     /// Checks a node's state and records any changes in the trace. Does nothing while the node has pending disk writes.
     fn record_changes(&mut self, node: usize) -> Result<(), String> {
-        let Self { nodes, own, recorder, .. } = self;
+        let Self { nodes, own, recorder, has_changed, .. } = self;
         let up = nodes.get_mut(&node).and_then(|node| node.up.as_mut());
         let Some(up) = up.filter(|up| up.host.is_settled()) else { return Ok(()) };
         let machine = up.host.machine();
-        let more = if recorder.trace.keeps_moments() { own.look(node, machine) } else { None };
+        let more = if recorder.trace.keeps_anything() { own.look(node, machine) } else { None };
         let looks = machine.looks(S::number);
         for look in more.iter().chain(changed(&up.last_looks, &looks)) {
             recorder.record(|| What::Changed { node, look: look.clone() });
+            *has_changed = true;
         }
         up.last_looks = looks;
         own.on_settled(node, machine, &mut up.application)
@@ -393,20 +429,27 @@ impl<S: Scripted> Nodes<S> {
     /// Delivers up to `max` messages, oldest first, and returns how many it delivered. `link` and `kind` are optional filters.
     pub fn deliver(&mut self, link: Option<Link>, kind: Option<&str>, max: usize) -> Result<usize, String> {
         for delivered in 0..max {
-            let is_meant = |message: &_| kind.is_none_or(|kind| S::is_called(message, kind));
+            let is_meant = |sent: &Sent<S::Machine>| {
+                !self.paused.contains(&sent.link.to) && kind.is_none_or(|kind| S::is_called(&sent.message, kind))
+            };
             let Some(sent) = self.network.take(link, is_meant) else { return Ok(delivered) };
-            self.recorder.trace.next_step();
-            let Link { from, to } = sent.link;
-            if self.network.is_cut(sent.link) {
-                self.recorder.record(|| What::Lost(sent.flight(), Loss::Cut));
-            } else if self.machine(to).is_none() {
-                self.recorder.record(|| What::Lost(sent.flight(), Loss::Down));
-            } else {
-                self.recorder.record(|| What::Delivered(sent.flight()));
-                self.step(to, Input::Received { from: S::peer(from), message: sent.message })?;
-            }
+            self.arrive(sent)?;
         }
         Ok(max)
+    }
+
+    pub(super) fn arrive(&mut self, sent: Sent<S::Machine>) -> Result<(), String> {
+        self.recorder.trace.next_step();
+        let Link { from, to } = sent.link;
+        if self.network.is_cut(sent.link) {
+            self.recorder.record(|| What::Lost(sent.flight(), Loss::Cut));
+        } else if self.machine(to).is_none() {
+            self.recorder.record(|| What::Lost(sent.flight(), Loss::Down));
+        } else {
+            self.recorder.record(|| What::Delivered(sent.flight()));
+            self.step(to, Input::Received { from: S::peer(from), message: sent.message })?;
+        }
+        Ok(())
     }
 
     pub(super) fn fire(&mut self, node: usize, alarm: Alarm<TimerOf<S>>) -> Result<Answer, String> {
@@ -423,6 +466,7 @@ impl<S: Scripted> Nodes<S> {
         if self.node_mut(node).up.take().is_none() {
             return Answer::is_down(node);
         }
+        self.paused.remove(&node);
         self.own.on_crashed(node);
         self.recorder.record(|| What::Crashed { node });
         Answer::Done
@@ -441,15 +485,18 @@ impl<S: Scripted> Nodes<S> {
         Ok(Answer::Done)
     }
 
+    /// Returns the time until the next timer of a node fires.
+    pub(super) fn until_timer(&self, node: usize) -> Option<Duration> {
+        let state = &self.nodes[&node];
+        let up = state.up.as_ref().filter(|_| !self.paused.contains(&node))?;
+        Some(up.host.next_deadline()?.since(state.now))
+    }
+
     /// Advances the clocks of `nodes` by `time` and fires their timers in deadline order. On a tie, the lower node number goes first.
     pub fn elapse(&mut self, time: Duration, nodes: &[usize]) -> Result<Answer, String> {
         let mut left = time;
         loop {
-            let due = |node: &usize| {
-                let state = &self.nodes[node];
-                let deadline = state.up.as_ref()?.host.next_deadline()?;
-                Some((deadline.since(state.now), *node))
-            };
+            let due = |node: &usize| Some((self.until_timer(*node)?, *node));
             let next = nodes.iter().filter_map(due).min().filter(|(after, _)| *after <= left);
             let pass = next.map_or(left, |(after, _)| after);
             left -= pass;

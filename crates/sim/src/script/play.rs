@@ -2,10 +2,12 @@
 
 use super::answer::{Answer, Late, LostWrite, Refusal, Violation};
 use super::command::Command;
+use super::live::Live;
 use super::network::Sent;
 use super::nodes::{Nodes, Scripted};
 use crate::scenario::catch_panic;
 use crate::trace::{Keep, Moment, What};
+use netbelt_protocols::protocol::Protocol;
 
 /// `deliver all` reports a livelock after this many messages. Timers do not fire during that command, so correct nodes stop sending long
 /// before this limit.
@@ -34,6 +36,26 @@ impl<S: Scripted> Script<S> {
         catch_panic(|| self.execute(command))
             .and_then(|answer| S::check(&self.nodes).map(|()| answer))
             .map_err(Violation)
+    }
+
+    /// Like [`run`](Self::run), for the commands that [`Command`] lacks.
+    pub(super) fn run_live(&mut self, line: usize, text: &str, command: &Live) -> Result<Answer, Violation> {
+        if !matches!(command, Live::Hash(_)) {
+            self.nodes.recorder.trace.next_step();
+        }
+        self.nodes.recorder.record(|| What::Line { number: line, text: text.to_owned() });
+        match self.check_exist(command.node().as_slice()) {
+            Ok(()) => catch_panic(|| self.nodes.obey(command)).map_err(Violation),
+            Err(mistake) => Ok(Answer::Refused(Refusal::Mistake(mistake))),
+        }
+    }
+
+    /// Returns an independent copy.
+    pub(crate) fn fork(&self) -> Self
+    where
+        S: Scripted<Machine: Clone + Protocol<Event: Clone>, Application: Clone> + Clone,
+    {
+        Self { nodes: self.nodes.fork() }
     }
 
     /// Removes and returns the responses that have arrived since the last call.
@@ -68,9 +90,18 @@ impl<S: Scripted> Script<S> {
         if let Err(mistake) = self.check_numbers(command) {
             return Ok(Answer::Refused(Refusal::Mistake(mistake)));
         }
+        let asked = match command {
+            Command::Fire(node, _) => Some(*node),
+            Command::Own(own) if !S::only_looks(own) => S::names(own).first().copied(),
+            _ => None,
+        };
+        if let Some(node) = asked.filter(|node| self.nodes.is_paused(*node)) {
+            return Ok(Answer::not_now(format!("node {node} is paused")));
+        }
         let Nodes { network, recorder, .. } = &mut self.nodes;
-        let is_meant =
-            |kind: Option<&'static str>| move |message: &_| kind.is_none_or(|kind| S::is_called(message, kind));
+        let is_meant = |kind: Option<&'static str>| {
+            move |sent: &Sent<S::Machine>| kind.is_none_or(|kind| S::is_called(&sent.message, kind))
+        };
         let moved = |count| Ok(Answer::Moved(count));
         match *command {
             Command::Nodes { count, ref settings } => {
@@ -107,7 +138,7 @@ impl<S: Scripted> Script<S> {
             }
             Command::DeliverAll => {
                 let delivered = self.nodes.deliver(None, None, MAX_DELIVERIES)?;
-                if self.in_flight() == 0 {
+                if self.nodes.deliverable() == 0 {
                     return moved(delivered);
                 }
                 return Err(format!(
@@ -168,6 +199,10 @@ impl<S: Scripted> Script<S> {
             | Command::State(None)
             | Command::Pending => Vec::new(),
         };
+        self.check_exist(&named)
+    }
+
+    fn check_exist(&self, named: &[usize]) -> Result<(), String> {
         if self.nodes.nodes.is_empty() {
             return Err("the script has no nodes yet: start it with 'nodes COUNT'".to_owned());
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 /// Maximum time by which one command may advance a clock.
-pub(super) const LONGEST_ELAPSE: Duration = Duration::from_secs(3600);
+pub(crate) const LONGEST_ELAPSE: Duration = Duration::from_secs(3600);
 
 pub const MOST_NODES: usize = 99;
 
@@ -110,9 +110,7 @@ impl<'a> Words<'a> {
     /// Parses a duration of up to one hour, written as `1500` or `1500ms`.
     pub fn milliseconds(&mut self) -> Result<Duration, String> {
         let word = self.word()?;
-        let number = word.strip_suffix("ms").unwrap_or(word).parse::<u64>().ok();
-        let time = number.map(Duration::from_millis).filter(|time| *time <= LONGEST_ELAPSE);
-        time.ok_or_else(|| self.wrong(word, "a number of milliseconds up to an hour"))
+        milliseconds(word).ok_or_else(|| self.wrong(word, "a number of milliseconds up to an hour"))
     }
 
     pub(super) fn end(&self) -> Result<(), String> {
@@ -121,6 +119,11 @@ impl<'a> Words<'a> {
             None => Ok(()),
         }
     }
+}
+
+pub(crate) fn milliseconds(word: &str) -> Option<Duration> {
+    let number = word.strip_suffix("ms").unwrap_or(word).parse::<u64>().ok();
+    number.map(Duration::from_millis).filter(|time| *time <= LONGEST_ELAPSE)
 }
 
 /// Parses the value of an option that is either `yes` or `no`.

@@ -28,7 +28,7 @@ pub enum Own {
     Progress(usize),
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct RaftScript {
     pub(super) checker: Checker,
     pub(super) latest_ticket: u64,
@@ -77,7 +77,7 @@ impl Default for Settings {
     }
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Application {
     /// The commit index that script output shows. Updated only when the node has no pending disk writes.
     pub(super) commit: Index,

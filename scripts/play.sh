@@ -1,0 +1,46 @@
+#!/bin/sh
+# Builds the page of netsim play as one HTML file: see --help.
+set -eu
+name=play.sh
+root=$(cd "$(dirname "$0")/.." && pwd)
+# shellcheck source=scripts/lib.sh
+. "$root/scripts/lib.sh"
+target=wasm32-unknown-unknown
+
+usage() {
+    cat <<END
+usage: scripts/play.sh [FILE]
+
+Writes the page of 'netsim play' to FILE (default: target/netsim-play.html), with the simulator and the known bugs as WebAssembly.
+Exits with 3 if Rust's target $target is missing.
+
+Environment:
+  WASM_TOOLCHAIN  a directory with the cargo and rustc to use
+END
+}
+
+case $#:${1:-} in
+1:-h | 1:--help) usage && exit ;;
+0: | 1:[!-]*) ;;
+*) usage >&2 && exit 2 ;;
+esac
+out=${1:-$root/target/netsim-play.html}
+PATH=${WASM_TOOLCHAIN:+$WASM_TOOLCHAIN:}$PATH
+need_cargo
+if [ ! -d "$(rustc --print target-libdir --target $target)" ]; then
+    echo "no HTML file of netsim play: run rustup target add $target" >&2
+    exit 3
+fi
+cargo build --manifest-path "$root/wasm/Cargo.toml" --target-dir "$root/target/wasm" --target $target --release --locked --quiet
+
+while IFS= read -r line; do
+    file=${line#'/* '}
+    file=${file%' */'}
+    case $line in
+    '/* simulator.base64 */') base64 <"$root/target/wasm/$target/release/netbelt_wasm.wasm" ;;
+    '/* shared.'*) cat "$root/src/tools/belt_view/$file" ;;
+    '/* '*) cat "$root/src/tools/netsim/play/$file" ;;
+    *) printf '%s\n' "$line" ;;
+    esac
+done <"$root/src/tools/netsim/play/page.html" >"$out"
+echo "$out has $(wc -c <"$out") bytes."

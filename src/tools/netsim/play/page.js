@@ -1,0 +1,241 @@
+// Turns clicks and the passing of time into requests. The simulator decides everything else.
+const END = 2 ** 52, STEP_MS = 2200, MAX_FRAME_MS = 100, MAX_FILE_BYTES = 1 << 20;
+const PROTOCOLS = new Map([['raft', 'Raft'], ['bully', 'Bully'], ['replica', 'replica-node']]);
+const [tab] = crypto.getRandomValues(new Uint32Array(1));
+let catalogue, scene, setup, view;
+let end = 1; // the last position of the script
+let lessonScript = null; // differs from the view's script once the user has interfered
+let choice = {}; // the id of the selected `node`, and of the selected `message`
+let signs = new Map(); // the signs that have appeared on messages, with their meanings
+let isPlaying = false, lastFrame = 0, unspentMs = 0;
+let queue = Promise.resolve(), pending = 0, interruptions = 0;
+
+const isLessonOver = () => view.is_at_end && view.script === lessonScript;
+const isFlowing = () => isPlaying && (view.flows || view.is_at_end);
+const protocolOf = name => name.split(/[-.]/)[0];
+const menuOf = ({ bug, conclusion }) => bug ? 'rules' : conclusion ? 'lessons' : 'free';
+
+function draw(flightMs = 0) {
+  const leaders = view.nodes.filter(node => node.state === 'leader').sort((one, other) => other.term - one.term);
+  const chosen = view.messages.find(({ id }) => id === choice.message) ?? view.nodes.find(({ id }) => id === choice.node)
+    ?? leaders[0] ?? view.nodes[0];
+  view.messages.forEach(({ sign, meaning }) => signs.set(sign, meaning));
+  drawRing(view, chosen, { isFlowing: isFlowing(), flightMs });
+  drawLegend(signs);
+  drawActions(view, chosen);
+  drawLogs(view.nodes);
+  drawStory(view, isFlowing(), isLessonOver() && !view.is_violated && scene.conclusion);
+  drawScript(view);
+  show('play', isPlaying ? 'Pause' : 'Play');
+  show('clock', seconds(view.time_ms));
+  set($('back'), { 'aria-disabled': view.at <= 1 });
+  ['play', 'forward'].forEach(id => set($(id), { 'aria-disabled': view.is_violated }));
+  if (pending <= 1) Object.assign($('slider'), { max: end, value: view.at });
+}
+
+function drawScene() {
+  const prefix = scene.conclusion ? `${PROTOCOLS.get(setup.protocol)}: ` : '';
+  show('title', prefix + scene.title);
+  show('introduction', scene.introduction);
+  for (const menu of ['free', 'lessons', 'rules']) $(menu).value = menu === menuOf(scene) ? scene.name ?? '' : '';
+  const bug = scene.bug ?? setup.bug;
+  $('bug').hidden = !bug;
+  $('explore').hidden = !setup.bug || !scene.conclusion;
+  Object.assign($('broken'), { checked: !!setup.bug, disabled: !catalogue.has_bugs });
+  show('bug-name', catalogue.has_bugs ? `Run with the bug ${bug}` : 'The rule holds here. Only the HTML file of a release contains the bug.');
+}
+
+// Runs tasks one after the other. A failed task leaves the view as it was.
+function enqueue(task) {
+  pending++;
+  queue = queue.then(task).catch(error => {
+    isPlaying = false;
+    show('error', error.message);
+    if (view) [drawScene, draw].forEach(redraw => redraw());
+  }).finally(() => pending--);
+}
+
+// A long replay takes many calls, between which the browser draws and takes clicks.
+async function ask(play) {
+  const before = interruptions;
+  let answer = await call({ play });
+  while (answer.again) {
+    show('clock', `${seconds(answer.time_ms)}…`);
+    await new Promise(resolve => setTimeout(resolve));
+    if (interruptions !== before) throw new Error('The replay was stopped.');
+    answer = await call(answer.again);
+  }
+  return answer;
+}
+
+async function act(action, at = view.at) {
+  view = await ask({ setup, script: view.script, at, action });
+  if (view.is_at_end) end = view.at;
+  if (view.is_violated || isLessonOver()) isPlaying = false;
+  draw(action === 'forward' ? FLIGHT_MS / Math.max($('speed').value, 1) : 0);
+}
+
+// Queues a task of the user, which dismisses the last error and link.
+function request(task) {
+  enqueue(() => {
+    show('error');
+    $('link').hidden = true;
+    return task();
+  });
+}
+
+function move(action, position = () => view.at) {
+  isPlaying = false;
+  request(() => act(action, position()));
+}
+
+// Plays the whole script first, to find its mistakes and its length. A lesson then returns to its beginning.
+async function load(next, bug) {
+  const play = { setup: { tab, protocol: next.protocol ?? protocolOf(next.name), bug }, script: next.script, action: 'show' };
+  const last = await ask({ ...play, at: END });
+  view = next.conclusion ? await ask({ ...play, at: last.beginning }) : last;
+  [scene, setup, end, choice, signs, unspentMs] = [next, play.setup, last.at, {}, new Map(), 0];
+  lessonScript = next.conclusion ? view.script : null;
+  isPlaying = !!next.name && !next.conclusion && !reducedMotion.matches;
+  drawScene();
+  draw();
+}
+
+function loadScene(name, bug) {
+  const next = catalogue.scenes.find(one => one.name === name);
+  if (!next) throw new Error('This link is damaged: it names no lesson.');
+  return load(next, bug ?? (catalogue.has_bugs ? next.bug : null));
+}
+
+// The first line of a saved script names its protocol and its bug.
+function loadScript(script, title) {
+  const [, bug, named] = script.match(/^# (?:NETBELT_MUTANT=(\S+) )?netsim (\S+) --script/) ?? [];
+  const protocol = named ?? (PROTOCOLS.has(protocolOf(title)) ? protocolOf(title) : setup.protocol);
+  return load({ protocol, script, title, bug, introduction: 'Go back to watch this run, or play on from its end.' }, bug);
+}
+
+function loadLink() {
+  const [, encoded] = location.hash.match(/^#run=(.*)/) ?? [];
+  if (encoded === undefined) return loadScene(location.hash.slice(1) || 'raft');
+  let script = '';
+  try {
+    script = new TextDecoder('utf-8', { fatal: true }).decode(fromBase64(encoded));
+  } catch { /* reported below */ }
+  if (!/\nhash \w{16}\n$/.test(script)) throw new Error('This link is damaged or incomplete. Copy all of it.');
+  return loadScript(script, 'A shared run');
+}
+
+function switchTo(loader) {
+  interruptions++;
+  request(loader);
+}
+
+const saved = async () => (await ask({ setup, script: view.script, at: view.at, action: 'save' })).saved;
+
+function addLines(template) {
+  const value = $('value').value.trim().replace(/[\s#]/g, '_') || 'x';
+  if (template.includes('VALUE') && /^[a-z]$/.test(value)) $('value').value = value === 'z' ? 'a' : String.fromCharCode(value.charCodeAt(0) + 1);
+  request(() => act({ lines: template.replace('VALUE', () => value) }));
+}
+
+function activate(target) {
+  const { node, message, lines } = target.closest('[data-key], [data-lines]')?.dataset ?? {};
+  if (lines && target.ariaDisabled !== 'true') {
+    // The panel stays with its node, also if the click ends that node's leadership.
+    choice.node ??= Number($('nodes').querySelector('[aria-pressed=true]')?.dataset.node) || undefined;
+    addLines(lines);
+  }
+  if (node) choice = { node: Number(node) };
+  if (message) [choice.message, isPlaying] = [Number(message), false];
+  if (node || message) draw();
+}
+
+function onFrame(now) {
+  requestAnimationFrame(onFrame);
+  if (pending) return;
+  unspentMs += isPlaying ? Math.min(now - lastFrame, MAX_FRAME_MS) * $('speed').value : 0;
+  lastFrame = now;
+  if (isFlowing()) {
+    const pass = Math.floor(unspentMs * view.pace_ms / 1000);
+    unspentMs -= pass * 1000 / view.pace_ms;
+    if (pass > 0) enqueue(() => act({ pass }));
+  } else if (isPlaying && unspentMs >= (view.script === lessonScript ? STEP_MS : 2 * FLIGHT_MS)) {
+    unspentMs = 0;
+    enqueue(() => act('forward'));
+  }
+}
+
+function onKey(event) {
+  const { key, target } = event;
+  if (key === 'Escape') interruptions++;
+  if (event.altKey || event.ctrlKey || event.metaKey || target.matches('input, select, pre, ul, #scroller')) return;
+  const button = { ArrowLeft: 'back', ArrowRight: 'forward', Home: 'restart', ' ': !target.matches('button') && 'play' }[key];
+  if (target.matches('g') && (key === 'Enter' || key === ' ')) activate(target);
+  else if (button) $(button).click();
+  else return;
+  event.preventDefault();
+}
+
+function connectControls() {
+  document.onkeydown = onKey;
+  document.onclick = event => activate(event.target);
+  // A message would move away before the click is complete.
+  $('messages').onpointerdown = event => activate(event.target);
+  $('play').onclick = () => request(() => {
+    isPlaying = !isPlaying && !view.is_violated;
+    unspentMs = isFlowing() ? 0 : STEP_MS;
+    draw();
+  });
+  $('forward').onclick = () => move('forward');
+  $('back').onclick = () => move('back');
+  $('restart').onclick = () => scene.conclusion ? switchTo(() => load(scene, setup.bug)) : move('show', () => 1);
+  $('slider').oninput = () => {
+    const at = Number($('slider').value), own = ++interruptions;
+    move('show', () => own === interruptions ? at : view.at);
+  };
+  $('command').onkeydown = ({ key, target }) => {
+    if (key === 'Enter' && target.value.trim()) request(() => act({ lines: target.value }).then(() => target.value = ''));
+  };
+}
+
+function connectScenes() {
+  for (const one of catalogue.scenes) {
+    const menu = $(menuOf(one)), label = PROTOCOLS.get(protocolOf(one.name));
+    if (menu.lastChild.label !== label) menu.append(element('optgroup', { label }));
+    menu.lastChild.append(element('option', { value: one.name }, one.title));
+    menu.onchange = ({ target: { value } }) => {
+      history.replaceState(null, '', `#${value}`);
+      switchTo(() => loadScene(value));
+    };
+  }
+  onhashchange = () => switchTo(loadLink);
+  $('broken').onchange = ({ target: { checked } }) => switchTo(() => load(scene, checked ? scene.bug : null));
+  // The last free scene of each protocol has the options under which its rules matter.
+  $('explore').onclick = () => switchTo(() =>
+    loadScene(catalogue.scenes.findLast(one => !one.conclusion && protocolOf(one.name) === setup.protocol).name, setup.bug));
+}
+
+function connectFiles() {
+  $('save').onclick = () => request(async () => {
+    const href = `data:application/octet-stream,${encodeURIComponent(await saved())}`;
+    element('a', { href, download: `${setup.protocol}-played.netsim` }).click();
+  });
+  $('share').onclick = () => request(async () => {
+    history.replaceState(null, '', `#run=${btoa(String.fromCharCode(...new TextEncoder().encode(await saved())))}`);
+    Object.assign($('link'), { hidden: false, value: location.href }).select();
+  });
+  $('open').onclick = () => $('file').click();
+  $('file').onchange = ({ target: { files: [file] } }) => file && switchTo(async () => {
+    const script = await file.slice(0, MAX_FILE_BYTES).text();
+    $('file').value = '';
+    await loadScript(script, file.name);
+  });
+}
+
+enqueue(async () => {
+  catalogue = await call('catalogue');
+  await loadScene('raft');
+  [connectControls, connectScenes, connectFiles].forEach(connect => connect());
+  requestAnimationFrame(onFrame);
+  if (location.hash) await loadLink();
+});
