@@ -4,7 +4,7 @@ const SYMBOLS = new Map(Object.entries({ leader: '\u2605', follower: '\u25CF', l
 const $ = id => document.getElementById(id);
 
 function element(name, attributes, ...children) {
-  const isSvg = ['g', 'circle', 'line', 'text'].includes(name);
+  const isSvg = ['g', 'circle', 'line', 'path', 'text'].includes(name);
   const made = isSvg ? document.createElementNS($('ring').namespaceURI, name) : document.createElement(name);
   for (const [key, value] of Object.entries(attributes)) made.setAttribute(key, value);
   made.append(...children);

@@ -54,6 +54,7 @@ const fn routine(sign: (&'static str, &'static str), text: &'static str) -> Phra
 const YES: (&str, &str) = ("✓", "yes");
 const NO: (&str, &str) = ("−", "no");
 const VOTE: (&str, &str) = ("V", "request for a vote");
+pub(super) const LIFE: (&str, &str) = ("·", "sign of life");
 const BEAT: (&str, &str) = ("H", "heartbeat");
 
 /// Describes the messages that several protocols have.
@@ -61,8 +62,8 @@ fn shared(kind: &str) -> Phrase {
     match kind {
         "heartbeat" => routine(BEAT, "sends a heartbeat to {to}"),
         "heartbeat_reply" | "following" => routine(YES, "confirms the heartbeat of {to}"),
-        "alive" => routine(("·", "sign of life"), "sends a sign of life to {to}"),
-        "ping" => routine(("·", "sign of life"), "pings {to} after a long silence"),
+        "alive" => routine(LIFE, "sends a sign of life to {to}"),
+        "ping" => routine(LIFE, "pings {to} after a long silence"),
         "pre_vote" | "canvass" => routine(("?", "pre-vote"), "asks {to} whether it could win an election"),
         "pre_vote_reply" | "willing" => news(YES, "would vote for {to}"),
         "request_vote" | "claim" => news(VOTE, "asks {to} for a vote in term {term}"),

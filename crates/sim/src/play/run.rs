@@ -185,7 +185,7 @@ impl<S: Playable> Run<S> {
         };
         if is_stop || self.violation.is_some() {
             self.place.stop = self.place.at;
-            if interest == Interest::Nothing {
+            if interest == Interest::Nothing || interest == Interest::Routine && matches!(shape, Shape::Deliver(1..)) {
                 self.story.tell_quiet(line);
             }
         }

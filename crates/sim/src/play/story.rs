@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde_json::Value;
 
-use super::protocols::{Phrase, Playable};
+use super::protocols::{LIFE, Phrase, Playable};
 use crate::observe::{Facts, Label, Look};
 use crate::script::{Nodes, split};
 use crate::trace::{Flight, Loss, Moment, What};
@@ -74,27 +74,13 @@ impl Story {
             }
         }
         news.extend(answers.iter().filter_map(answer));
-        let mut routine = Vec::new();
-        let sent: Vec<(_, Phrase)> = sent.into_iter().map(|message| (message, S::phrase(nodes, message))).collect();
-        for group in sent.chunk_by(|one, next| (one.0.from, one.1) == (next.0.from, next.1)) {
-            let (message, phrase) = group[0];
-            let is_in_vain = group.iter().all(|(one, _)| nodes.is_cut(one.from, one.to) || nodes.up(one.to).is_none());
-            let text = sending(message.from, phrase, &message.label, group.iter().map(|(one, _)| one.to));
-            if phrase.is_routine || is_in_vain { routine.push(text) } else { news.push(text) }
-        }
-        for (loss, why) in [
-            (Loss::Cut, "the link is cut"),
-            (Loss::Down, "the receiver is down"),
-            (Loss::Dropped, "the network drops them"),
-        ] {
-            let to = names(lost.iter().filter(|(_, of)| *of == loss).map(|(message, _)| message.to));
-            routine.extend((!to.is_empty()).then(|| format!("Messages to {to} are lost, because {why}.")));
-        }
+        let mut routine = sendings(nodes, sent, &mut news);
+        routine.extend(losses(&lost));
         if news.is_empty() && routine.is_empty() {
             if received.is_empty() {
                 return Interest::Nothing;
             }
-            routine.push(format!("Messages arrive at {}, and cause no reply.", names(received)));
+            routine.push(format!("The delivery to {} needs no reply.", names(received)));
         }
         self.lost = lost.into_iter().take(MAX_ITEMS).map(|(message, _)| message.clone()).collect();
         self.step = news.iter().cloned().chain(routine).take(MAX_ITEMS).collect();
@@ -142,12 +128,38 @@ impl Story {
     }
 }
 
+/// Adds the sentences about notable messages to `news`, and returns those about the other messages.
+fn sendings<S: Playable>(nodes: &Nodes<S>, messages: Vec<&Flight>, news: &mut Vec<String>) -> Vec<String> {
+    let mut sent: Vec<_> = messages.into_iter().map(|message| (message, S::phrase(nodes, message))).collect();
+    sent.retain(|(_, phrase)| news.is_empty() || phrase.sign != LIFE);
+    sent.sort_by_key(|(message, _)| message.from);
+    let kind = |(message, phrase): &(&Flight, Phrase)| (message.from, *phrase, message.label.facts["term"].as_u64());
+    let mut routine = Vec::new();
+    for group in sent.chunk_by(|one, next| kind(one) == kind(next)) {
+        let (message, phrase) = group[group.len() - 1];
+        let is_in_vain = group.iter().all(|(one, _)| nodes.is_cut(one.from, one.to) || nodes.up(one.to).is_none());
+        let text = sending(message.from, phrase, &message.label, group.iter().map(|(one, _)| one.to));
+        if phrase.is_routine || is_in_vain { routine.push(text) } else { news.push(text) }
+    }
+    routine
+}
+
+fn losses(lost: &[(&Flight, Loss)]) -> impl Iterator<Item = String> {
+    let places = [(Loss::Cut, "at the cut"), (Loss::Down, "at a crashed node"), (Loss::Dropped, "in the network")];
+    places.into_iter().filter_map(|(loss, place)| match lost.iter().filter(|(_, why)| *why == loss).count() {
+        0 => None,
+        1 => Some(format!("A message is lost {place}.")),
+        count => Some(format!("{count} messages are lost {place}.")),
+    })
+}
+
 fn role(before: &Facts, after: &Facts, cause: Cause<'_>) -> Option<String> {
     if ["state", "term", "leader", "pre_vote"].iter().all(|fact| before.get(*fact) == after.get(*fact)) {
         return None;
     }
     let (state, term, has_led) = (after["state"].as_str()?, &after["term"], before["state"] == "leader");
     let what = match (state, after["leader"].as_u64()) {
+        ("leader", _) if has_led => format!("moves its leadership to term {term}"),
         ("leader", _) => format!("leads term {term}"),
         ("follower", Some(leader)) if has_led => format!("steps down and follows n{leader} in term {term}"),
         ("follower", Some(leader)) => return Some(format!("follows n{leader} in term {term}")),
@@ -159,7 +171,9 @@ fn role(before: &Facts, after: &Facts, cause: Cause<'_>) -> Option<String> {
     };
     let why = match cause {
         Cause::Command => return Some(what),
-        Cause::Timer if has_led => "it could not confirm its leadership with a majority in time".to_owned(),
+        Cause::Timer if has_led && state != "leader" => {
+            "it could not confirm its leadership with a majority in time".to_owned()
+        }
         Cause::Timer if state == "leader" => "no better node has answered in time".to_owned(),
         Cause::Timer if before["state"] == "leaving" => "its work has had time to end".to_owned(),
         Cause::Timer if before["leader"].is_null() => "its timer has expired without a leader".to_owned(),
@@ -167,6 +181,7 @@ fn role(before: &Facts, after: &Facts, cause: Cause<'_>) -> Option<String> {
         Cause::Message(Flight { from, label, .. }) => match (label.kind, state) {
             ("request_vote_reply" | "promise", "leader") => format!("the vote of n{from} gives it a majority"),
             ("pre_vote_reply" | "willing", "candidate") => "a majority would vote for it".to_owned(),
+            ("released", _) => format!("n{from} has stepped down"),
             ("timeout_now" | "take_over", _) => format!("n{from} has handed over"),
             ("election" | "coordinator", "candidate" | "leader") => format!("it has a better id than n{from}"),
             _ if label.facts["term"].as_u64() > before["term"].as_u64() => format!("n{from} has a higher term"),

@@ -78,7 +78,7 @@ function drawMessages(messages, centres, chosen, taken, { isFlowing, flightMs, l
   const isExact = isFlowing && !reducedMotion.matches, crowded = [];
   reconcile('messages', messages.filter(message => centres.has(message.to)), {
     key: message => message.id,
-    create: () => control(element('circle', { class: 'halo', r: 15 }), element('text', { class: 'tip', x: 12 }, '►'),
+    create: () => control(element('circle', { class: 'halo', r: 15 }), element('path', { class: 'tip', d: 'M7-6 15 0 7 6' }),
       element('circle', { class: 'dot', r: 9.5 }), element('text', { class: 'sign' })),
     update(group, message, isNew) {
       const [, tip, , sign] = group.children, way = route(centres, message), start = isNew ? translate(way.at(0)) : group.style.transform;
