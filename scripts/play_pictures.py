@@ -12,6 +12,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+from collections import Counter
 from pathlib import Path
 from typing import Any
 
@@ -69,7 +70,7 @@ class Browser:
 
 def film(browser: Browser, out: Path) -> None:
     browser.look(720, 330, "light")
-    browser.run("document.querySelectorAll('body > :not(main), #actions, #legend').forEach(part => part.hidden = true)")
+    browser.run("document.querySelectorAll('body > :not(main), #actions, .legend').forEach(part => part.hidden = true)")
     browser.run("loadScript('nodes 5 prevote=off checkquorum=off', 'raft').then(() => isPlaying = true)")
     frames = []
     for line, ms, step in FILM:
@@ -79,7 +80,10 @@ def film(browser: Browser, out: Path) -> None:
     samples = Image.new("RGB", (720, 330 * len(frames[::8])))
     for place, frame in enumerate(frames[::8]):
         samples.paste(frame, (0, 330 * place))
-    palette = samples.quantize(31, Image.Quantize.MAXCOVERAGE)
+    # The colours of large areas stay exact, and the others serve the edges.
+    exact = Counter(zip(*(band.tobytes() for band in samples.split()))).most_common(10)
+    palette = samples.quantize(21, Image.Quantize.MAXCOVERAGE)
+    palette.putpalette([part for colour, _ in exact for part in colour] + (palette.getpalette() or []))
     first, *rest = (frame.quantize(palette=palette, dither=Image.Dither.NONE) for frame in frames)
     first.save(out, save_all=True, append_images=rest, duration=[170] * len(rest) + [2500], loop=0, optimize=True)
 

@@ -74,7 +74,6 @@ fn file_plays_each_lesson_and_breaks_each_rule() {
         tab.assert_shows("alerts", &format!("Violated: {property}"));
         eprintln!("{name}: {}", tab.text("alerts"));
         tab.click("#broken");
-        tab.click("#slider");
         step_to_the_end(&mut tab);
         assert!(tab.text("alerts").starts_with("End of the lesson"), "{name}");
     }
@@ -93,6 +92,7 @@ fn clicks_and_keys_become_a_script_and_a_link() {
         tab.click(&format!("[data-lines^={fault}]"));
     }
     tab.click("#links g");
+    tab.click("[data-node='2']");
     let lines = ["heal", "propose", "read", "hold-disk", "sync", "pause", "resume", "isolate", "crash", "restart"];
     for line in lines {
         tab.click(&format!("[data-lines^={line}]"));

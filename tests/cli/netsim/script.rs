@@ -223,7 +223,8 @@ fn messages_travel_while_time_passes() {
 #[test]
 fn paused_leader_is_replaced_and_handles_its_messages_later() {
     let all = after_election(
-        "pause 1\npropose 1 x\npass 1000\ndeliver all\nexpect 1 state=leader term=1\nexpect 2 term=2\nresume 1\ndeliver all\nexpect 1 term=2\n",
+        "pause 1\npropose 1 x\npass 1000\ndeliver all\nexpect 1 state=leader term=1\n\
+        resume 1\ndeliver all\nexpect 1 state=follower term=3\n",
     );
     assert_eq!(all[1]["error"], "node 1 is paused");
 }

@@ -1,5 +1,5 @@
 // Draws the parts around the ring.
-const SHOWN_INDEXES = 30;
+const SHOWN_INDEXES = 30, LIST = new Intl.ListFormat('en-GB');
 const seconds = ms => `${(ms / 1000).toFixed(3)} s`;
 const shortened = (text, length) => text.length > length ? `${text.slice(0, length - 1)}…` : text;
 
@@ -38,9 +38,16 @@ function drawLogs(nodes) {
   $('entries').hidden = !nodes[0].log;
 }
 
+// Joins sentences, and merges those that differ only in their node.
+function paragraph(sentences) {
+  const groups = Map.groupBy(new Set(sentences), sentence => sentence.replace(/^n\d+ /, ''));
+  const subjects = group => LIST.format(group.map(sentence => sentence.split(' ')[0]).sort());
+  return [...groups].map(([rest, group]) => group.length > 1 ? `Each of ${subjects(group)} ${rest}` : group[0]).join(' ');
+}
+
 function drawStory(view, isFlowing, conclusion) {
   const card = (kind, title, text) => element('p', { class: `card ${kind}` }, element('strong', {}, `${title}. `), text);
-  show('sentence', (isFlowing ? view.news : view.step).join(' '));
+  show('sentence', paragraph(isFlowing ? view.news : view.step));
   show('alerts', ...view.alerts.map(({ title, text }) => card('alert', `▲ ${title}`, text)),
     ...conclusion ? [card('conclusion', 'End of the lesson', conclusion)] : []);
   show('history', ...view.history.map(([ms, text]) => element('li', {}, element('time', {}, seconds(ms)), element('span', {}, text))));
