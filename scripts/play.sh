@@ -26,6 +26,7 @@ case $#:${1:-} in
 esac
 out=${1:-$root/target/netsim-play.html}
 PATH=${WASM_TOOLCHAIN:+$WASM_TOOLCHAIN:}$PATH
+need gzip base64
 need_cargo
 if [ ! -d "$(rustc --print target-libdir --target $target)" ]; then
     echo "no HTML file of netsim play: run rustup target add $target" >&2
@@ -37,7 +38,7 @@ while IFS= read -r line; do
     file=${line#'/* '}
     file=${file%' */'}
     case $line in
-    '/* simulator.base64 */') base64 <"$root/target/wasm/$target/release/netbelt_wasm.wasm" ;;
+    '/* simulator.base64 */') gzip -9n <"$root/target/wasm/$target/release/netbelt_wasm.wasm" | base64 ;;
     '/* shared.'*) cat "$root/src/tools/belt_view/$file" ;;
     '/* '*) cat "$root/src/tools/netsim/play/$file" ;;
     *) printf '%s\n' "$line" ;;

@@ -52,7 +52,7 @@ has_queue() { worker-pool results nats://127.0.0.1:4222/none || [ $? = 3 ]; }
 check "worker-pool has the queue" has_queue
 check "the executable has no switch for the known bugs" not grep -q 'NETBELT_MUTANT: there is no bug' /usr/bin/netbelt
 if [ -e "netbelt-$(version)-play.html" ]; then
-    check "the HTML file contains WebAssembly" grep -q '^AGFzbQ' "netbelt-$(version)-play.html"
+    check "the HTML file contains the packed simulator" grep -q '^H4sI' "netbelt-$(version)-play.html"
 else
     echo "SKIPPED the HTML file of the release: needs Rust's target wasm32-unknown-unknown" >&2
 fi

@@ -56,7 +56,7 @@ fn served_page_plays_each_lesson_at_phone_width() {
 fn file_plays_each_lesson_and_breaks_each_rule() {
     let Some(mut tab) = Tab::of_file() else { return };
     let bytes = fs::metadata(FILE).unwrap().len();
-    assert!(bytes < 2_000_000, "{bytes} bytes");
+    assert!(bytes < 1_500_000, "{bytes} bytes");
     play_each_lesson(&mut tab);
     let properties = [
         "leader completeness",
@@ -161,15 +161,15 @@ fn damaged_input_gives_a_message_and_text_stays_text() {
 fn hour_of_raft_keeps_memory_flat_and_the_page_responsive() {
     let Some(mut tab) = Tab::of_file() else { return };
     tab.choose("lessons", "raft-replication");
-    tab.get("{ window.turns = 0; setInterval(() => turns++); }");
-    let [before, after] = ["pass 300000", "pass 3300000"].map(|line| {
-        tab.command(line);
+    tab.get("{ window.turns = 0; setInterval(() => turns += pending); }");
+    let [before, after] = [1, 11].map(|count| {
+        (0..count).for_each(|_| tab.command("pass 300000"));
         let (module, turns) = (tab.get("simulator.memory.buffer.byteLength"), tab.get("turns"));
         tab.browser.call("HeapProfiler.collectGarbage", &json!({}));
         let heap = tab.browser.call("Runtime.getHeapUsage", &json!({}));
         (module.as_f64().unwrap() + heap["usedSize"].as_f64().unwrap(), turns.as_u64().unwrap())
     });
-    eprintln!("bytes and turns of the event loop: {before:?} after 5 minutes, {after:?} after an hour");
+    eprintln!("bytes and turns of the busy event loop: {before:?} after 5 minutes, {after:?} after an hour");
     tab.assert_shows("clock", "3600.000 s");
     assert!(after.0 < before.0 + 2e6 && after.1 > before.1 + 50);
     tab.click("#back");

@@ -4,8 +4,13 @@ const isServed = $('module').textContent.includes('*');
 const fromBase64 = text => Uint8Array.from(atob(text), character => character.charCodeAt(0));
 let simulator = null;
 
+async function instantiate() {
+  const unpacked = new Response(fromBase64($('module').textContent)).body.pipeThrough(new DecompressionStream('gzip'));
+  return (await WebAssembly.instantiate(await new Response(unpacked).arrayBuffer())).instance.exports;
+}
+
 async function callModule(request) {
-  simulator ??= (await WebAssembly.instantiate(fromBase64($('module').textContent))).instance.exports;
+  simulator ??= await instantiate();
   const { memory, reserve, answer, address, length } = simulator;
   const bytes = new TextEncoder().encode(request), start = reserve(bytes.length);
   const read = () => new TextDecoder().decode(new Uint8Array(memory.buffer, address(), length()));
