@@ -65,7 +65,7 @@ impl Story {
                         received.push(message.to);
                     }
                     What::Changed { node, look } => {
-                        news.extend(self.change::<S>(*node, look, cause).map(|text| format!("n{node} {text}.")))
+                        news.extend(self.change::<S>(*node, look, cause).map(|text| format!("n{node} {text}.")));
                     }
                     What::Started { node, .. } => drop(self.roles.remove(node)),
                     What::Wiped { node } => drop(self.last_indexes.remove(node)),

@@ -115,7 +115,7 @@ fn alerts<S: Playable>(run: &Run<S>, nodes: &[Value]) -> Vec<Value> {
         [] => {}
         [only] => alerts.push(alert("A lost write", &format!("{}.", only.text))),
         all @ [first, ..] => {
-            alerts.push(alert(&format!("{} lost writes", all.len()), &format!("The first: {}.", first.text)))
+            alerts.push(alert(&format!("{} lost writes", all.len()), &format!("The first: {}.", first.text)));
         }
     }
     alerts
