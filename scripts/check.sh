@@ -35,6 +35,7 @@ end_with end_jobs
 
 step "format"
 cargo fmt --all --check
+cargo fmt --manifest-path wasm/Cargo.toml --check
 step "scripts"
 if command -v shellcheck >/dev/null; then
     find . \( -name target -o -name node_modules \) -prune -o -name '*.sh' -exec shellcheck -x .ci/run {} +
@@ -42,8 +43,8 @@ else
     echo "SKIPPED the check of the scripts: needs shellcheck" >&2
 fi
 if command -v ruff >/dev/null && command -v mypy >/dev/null; then
-    ruff check --no-cache benches tests
-    mypy --strict --ignore-missing-imports --cache-dir "$outputs/mypy" benches/libtorrent_node.py benches/memory.py benches/store.py
+    ruff check --no-cache benches scripts tests
+    mypy --strict --ignore-missing-imports --cache-dir "$outputs/mypy" benches/libtorrent_node.py benches/memory.py benches/store.py scripts/*.py
 else
     echo "SKIPPED the check of the Python code: needs ruff and mypy" >&2
 fi

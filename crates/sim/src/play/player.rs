@@ -188,6 +188,9 @@ fn saved<S: Playable>(tape: &Tape<S>, Setup { protocol, bug, .. }: &Setup) -> St
     let variable = bug.as_ref().map(|bug| format!("NETBELT_MUTANT={bug} ")).unwrap_or_default();
     let mut lines = tape.run.played(&tape.lines);
     lines.retain(|line| shape::<S>(line) != Shape::Silent);
+    if bug.is_some() {
+        lines.insert(0, "# Only the HTML file and a build with the feature mutants have this bug.".to_owned());
+    }
     format!(
         "# {variable}netsim {protocol} --script FILE\n{}\nhash {}\n",
         lines.join("\n"),

@@ -13,6 +13,7 @@ const INTERVAL_MS: u64 = DELIVERY_INTERVAL.as_millis() as u64;
 const BEGINNING: &str = "# The picture begins here";
 const MAX_NODES: usize = 9;
 const MAX_IN_FLIGHT: usize = 5000;
+const MAX_DELIVERED: usize = 100_000;
 const MAX_RECORDS: usize = 50_000;
 /// Maximum number of ticks with events during which a disk has unsynced records. The node's replies pile up meanwhile.
 const MAX_STALLED_TICKS: u64 = 1500;
@@ -239,6 +240,7 @@ impl<S: Playable> Run<S> {
         let limits = [
             (all.len(), MAX_NODES, "nodes"),
             (self.script.in_flight(), MAX_IN_FLIGHT, "messages in flight"),
+            (self.place.delivered, MAX_DELIVERED, "deliveries at one moment"),
             (records, MAX_RECORDS, "records on the disks"),
         ];
         match limits.into_iter().find(|(count, max, _)| count > max) {

@@ -60,7 +60,7 @@ async function ask(play) {
   const before = interruptions;
   let answer = await call({ play });
   while (answer.again) {
-    show('clock', `${seconds(answer.time_ms)}…`);
+    show('clock', `${seconds(answer.time_ms)}… Esc stops`);
     await new Promise(resolve => setTimeout(resolve));
     if (interruptions !== before) throw new Error('The replay was stopped.');
     answer = await call(answer.again);
@@ -111,7 +111,7 @@ function loadScene(name, bug) {
 function loadScript(script, title) {
   const [, bug, named] = script.match(/^# (?:NETBELT_MUTANT=(\S+) )?netsim (\S+) --script/) ?? [];
   const protocol = named ?? (PROTOCOLS.has(protocolOf(title)) ? protocolOf(title) : setup.protocol);
-  return load({ protocol, script, title, bug, introduction: 'Go back to watch this run, or play on from its end.' }, bug);
+  return load({ protocol, script, title, bug, introduction: `Go back to watch this run of ${PROTOCOLS.get(protocol)}, or play on from its end.` }, bug);
 }
 
 function loadLink() {
