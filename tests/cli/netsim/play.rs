@@ -86,7 +86,7 @@ fn clicks_and_keys_become_a_script_and_a_link() {
     let Some(mut tab) = Tab::of_server(&server) else { return };
     tab.click("[data-node='2']");
     tab.click("[data-lines='fire 2 election']");
-    tab.assert_shows("sentence", "n2 starts an election, because its timer has expired");
+    tab.assert_shows("sentence", "n2 starts an election with a pre-vote, because its timer has expired");
     for fault in ["lose", "delay"] {
         tab.click("[data-message]");
         tab.click(&format!("[data-lines^={fault}]"));

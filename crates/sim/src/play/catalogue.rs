@@ -183,7 +183,7 @@ const SCENES: &[Scene] = &[
     lesson!(
         "raft-figure-8",
         "Commit an entry of an earlier term",
-        "A leader may count copies only for entries of its own term. Watch entry 2, as in Figure 8 of the Raft paper.",
+        "A leader may count copies only for entries of its own term. With the bug, n1 commits 1/2 (term 1, entry 2) and crashes, as in Figure 8 of the Raft paper.",
         "Entry 2 was on a majority, and was still replaced. No node had committed it."
     )
     .broken_by("commit_old_term"),

@@ -82,7 +82,7 @@ impl Playable for RaftScript {
     const TWO_LEADERS: (&'static str, &'static str) =
         ("A stale leader", "A majority has left the older term, so its leader can commit no new write.");
     const COMMITS: Option<&'static str> =
-        Some("commits its log up to entry {commit}, because a majority has confirmed it");
+        Some("commits its log up to entry {commit}, because a majority has confirmed it, and can answer its clients");
 
     fn phrase(nodes: &Nodes<Self>, Flight { from, label, .. }: &Flight) -> Phrase {
         let is_denied = |fact| label.facts.get(fact) == Some(&Value::Bool(false));

@@ -54,13 +54,24 @@ impl Story {
         let mut news = Vec::from_iter(command(name, rest).filter(|_| !is_refused));
         let usual = if matches!(name, "pass" | "elapse" | "fire" | "resume") { Cause::Timer } else { Cause::Command };
         let (mut sent, mut lost, mut received) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut routine, mut ignoring) = (Vec::new(), Vec::new());
         for step in moments.chunk_by(|one, next| one.step == next.step) {
+            if let [Moment { what: What::Delivered(message), .. }] = step
+                && message.label.kind == "pre_vote"
+                && self.roles.get(&message.to).is_some_and(|role| !role["leader"].is_null())
+            {
+                ignoring.push(message.to);
+            }
             let mut cause = usual;
             for moment in step {
                 match &moment.what {
                     What::Sent(message) => sent.push(message),
                     What::Lost(message, why) => lost.push((message, *why)),
                     What::Delivered(message) => {
+                        // The sending of a message is told before its effect.
+                        if sent.iter().any(|one: &&Flight| one.id == message.id) {
+                            routine.extend(sendings(nodes, std::mem::take(&mut sent), &mut news));
+                        }
                         cause = Cause::Message(message);
                         received.push(message.to);
                     }
@@ -74,7 +85,10 @@ impl Story {
             }
         }
         news.extend(answers.iter().filter_map(answer));
-        let mut routine = sendings(nodes, sent, &mut news);
+        if !ignoring.is_empty() {
+            news.push(format!("The pre-vote is ignored by {}, because the leader still works.", names(ignoring)));
+        }
+        routine.extend(sendings(nodes, sent, &mut news));
         routine.extend(losses(&lost));
         if news.is_empty() && routine.is_empty() {
             if received.is_empty() {
@@ -165,6 +179,7 @@ fn role(before: &Facts, after: &Facts, cause: Cause<'_>) -> Option<String> {
         ("follower", Some(leader)) => return Some(format!("follows n{leader} in term {term}")),
         _ if has_led => "steps down".to_owned(),
         ("candidate", _) if before["term"] != *term => format!("is a candidate in term {term}"),
+        ("candidate", _) if after.contains_key("pre_vote") => "starts an election with a pre-vote".to_owned(),
         ("candidate", _) => "starts an election".to_owned(),
         _ if before["term"] != *term => format!("enters term {term}"),
         _ => "waits for a leader".to_owned(),
@@ -181,6 +196,7 @@ fn role(before: &Facts, after: &Facts, cause: Cause<'_>) -> Option<String> {
         Cause::Message(Flight { from, label, .. }) => match (label.kind, state) {
             ("request_vote_reply" | "promise", "leader") => format!("the vote of n{from} gives it a majority"),
             ("pre_vote_reply" | "willing", "candidate") => "a majority would vote for it".to_owned(),
+            ("alive", "leader") => "it ranks first among the nodes that it reaches".to_owned(),
             ("released", _) => format!("n{from} has stepped down"),
             ("timeout_now" | "take_over", _) => format!("n{from} has handed over"),
             ("election" | "coordinator", "candidate" | "leader") => format!("it has a better id than n{from}"),
@@ -202,14 +218,17 @@ fn command(name: &str, rest: &str) -> Option<String> {
         "wipe" => format!("n{first} loses its disk, and restarts."),
         "pause" => format!("n{first} is paused. Its messages and timers wait."),
         "resume" => format!("n{first} resumes."),
-        "hold-disk" => format!("The disk of n{first} stalls, so new entries and votes stay unsynced."),
+        "hold-disk" => {
+            format!("The disk of n{first} stalls. New entries and votes stay unsynced, and the node waits for them.")
+        }
         "sync" => format!("The disk of n{first} catches up."),
         "cut" => format!("The link from n{first} to n{second} is cut."),
         "join" => format!("The link from n{first} to n{second} works again."),
         "isolate" => format!("The network cuts off {}.", names(numbers())),
         "heal" => "The network heals.".to_owned(),
-        "lose" => format!("Message {first} is dropped."),
-        "delay" => format!("Message {first} is delayed."),
+        "lose" => "The network drops a message.".to_owned(),
+        "delay" => "The network delays a message.".to_owned(),
+        "snapshot" => format!("n{first} replaces its committed entries with a snapshot."),
         "propose" | "put" | "delete" => format!("A client sends a write to n{first}."),
         "read" | "get" => format!("A client sends a read to n{first}."),
         _ => return None,

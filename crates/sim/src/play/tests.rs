@@ -188,3 +188,9 @@ fn bad_script_gives_a_message() {
     assert!(page.ask(&json!({ "lines": "crash 1\nnonsense" }))["error"].is_string());
     assert_eq!(page.ask(&json!("show")), page.view);
 }
+
+#[test]
+fn ignored_pre_vote_is_explained() {
+    let page = Page::open("raft", "nodes 3\nfire 1 election\ndeliver all\nfire 2 election\ndeliver all", END);
+    assert!(page.view.to_string().contains("The pre-vote is ignored by n1 and n3"), "{}", page.view);
+}

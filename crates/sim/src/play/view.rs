@@ -42,7 +42,7 @@ fn node<S: Playable>(nodes: &Nodes<S>, id: usize) -> Value {
     let button = |(label, line): (&str, &str), is_possible: bool| json!({ "label": label, "lines": is_possible.then(|| line.replace('N', &id.to_string())) });
     let faults = [
         button(if is_up { ("Crash", "crash N") } else { ("Restart", "restart N") }, true),
-        button(if is_paused { ("Resume", "resume N") } else { ("Pause", "pause N") }, is_up),
+        button(if is_paused { ("Resume", "resume N") } else { ("Pause node", "pause N") }, is_up),
         button(("Cut off", "isolate N"), true),
         button(if node.held { ("Sync disk", "sync N") } else { ("Stall disk", "hold-disk N") }, true),
         button(("Time out", &format!("fire N {name}")), timer.is_some() && !is_paused),

@@ -13,7 +13,7 @@ let queue = Promise.resolve(), pending = 0, interruptions = 0;
 const isLessonOver = () => view.is_at_end && view.script === lessonScript;
 const isFlowing = () => isPlaying && (view.flows || view.is_at_end);
 const protocolOf = name => name.split(/[-.]/)[0];
-const menuOf = ({ bug, conclusion }) => bug ? 'rules' : conclusion ? 'lessons' : 'free';
+const menuOf = ({ bug, conclusion }) => !conclusion ? 'free' : bug ? 'rules' : 'lessons';
 
 function draw(flightMs = 0) {
   const leaders = view.nodes.filter(node => node.state === 'leader').sort((one, other) => other.term - one.term);
@@ -73,6 +73,7 @@ async function act(action, at = view.at) {
   if (view.is_at_end) end = view.at;
   if (view.is_violated || isLessonOver()) isPlaying = false;
   draw(action === 'forward' ? FLIGHT_MS / Math.max($('speed').value, 1) : 0);
+  if (view.is_violated) $('alerts').scrollIntoView({ block: 'center' });
 }
 
 // Queues a task of the user, which dismisses the last error and link.
@@ -178,7 +179,10 @@ function onKey(event) {
 
 function connectControls() {
   document.onkeydown = onKey;
-  document.onclick = event => activate(event.target);
+  // The second click of a double click would hit the button that has replaced the first.
+  document.onclick = ({ target, detail }) => {
+    if (detail < 2 || !target.closest('#faults')) activate(target);
+  };
   // A message would move away before the click is complete.
   $('messages').onpointerdown = event => activate(event.target);
   $('play').onclick = () => request(() => {
@@ -209,7 +213,10 @@ function connectScenes() {
     };
   }
   onhashchange = () => switchTo(loadLink);
-  $('broken').onchange = ({ target: { checked } }) => switchTo(() => load(scene, checked ? scene.bug : null));
+  $('broken').onchange = ({ target: { checked } }) => switchTo(() => {
+    const bug = scene.bug ?? setup.bug, script = scene.script.replace(/^hash .*\n/m, '');
+    return load({ ...scene, bug, script }, checked ? bug : null);
+  });
   // The last free scene of each protocol has the options under which its rules matter.
   $('explore').onclick = () => switchTo(() =>
     loadScene(catalogue.scenes.findLast(one => !one.conclusion && protocolOf(one.name) === setup.protocol).name, setup.bug));
