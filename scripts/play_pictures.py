@@ -69,17 +69,17 @@ class Browser:
 
 
 def film(browser: Browser, out: Path) -> None:
-    browser.look(720, 330, "light")
-    browser.run("document.querySelectorAll('body > :not(main), #actions, .legend').forEach(part => part.hidden = true)")
+    browser.look(720, 340, "light")
+    browser.run("document.querySelectorAll('body > :not(main), #actions, .legend').forEach(one => one.style.display = 'none')")
     browser.run("loadScript('nodes 5 prevote=off checkquorum=off', 'raft').then(() => isPlaying = true)")
     frames = []
     for line, ms, step in FILM:
         for action in [{"lines": line}, *[{"pass": step}] * (ms // step)]:
             browser.run(f"act({json.dumps(action)})")
             frames.append(browser.picture())
-    samples = Image.new("RGB", (720, 330 * len(frames[::8])))
+    samples = Image.new("RGB", (720, 340 * len(frames[::8])))
     for place, frame in enumerate(frames[::8]):
-        samples.paste(frame, (0, 330 * place))
+        samples.paste(frame, (0, 340 * place))
     # The colours of large areas stay exact, and the others serve the edges.
     exact = Counter(zip(*(band.tobytes() for band in samples.split()))).most_common(10)
     palette = samples.quantize(21, Image.Quantize.MAXCOVERAGE)
