@@ -46,12 +46,12 @@ impl Tab {
 
     /// Asks for reduced motion, with which no time passes until the user starts it.
     fn start(url: String) -> Option<Self> {
-        let mut tab = Self { browser: Browser::start(None)?, url: url.clone(), files: tempfile::tempdir().unwrap() };
+        let mut tab = Self { browser: Browser::start(None)?, url, files: tempfile::tempdir().unwrap() };
         tab.browser
             .call("Browser.setDownloadBehavior", &json!({ "behavior": "allow", "downloadPath": tab.files.path() }));
         tab.prefer(&[("prefers-reduced-motion", "reduce")]);
         tab.resize(1200, 800);
-        tab.open(&url);
+        tab.open(&tab.url.clone());
         Some(tab)
     }
 
