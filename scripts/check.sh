@@ -64,6 +64,7 @@ step "clippy and docs, beside the demo and the exercises"
 together lints sh -c 'cargo clippy --locked --features nats --all-targets -- -D warnings &&
     RUSTDOCFLAGS="-D warnings" cargo doc --locked --features nats --no-deps --document-private-items --quiet &&
     cargo clippy --locked -- -D warnings && crates=$(cargo tree --locked --edges normal) && ! echo "$crates" | grep "async-nats"'
+together page sh -c 'scripts/play.sh || [ $? = 3 ]' # 3: without the target, which the packages report
 scripts/demo.sh
 for exercise in basics failover partition persistence disaster; do
     step "exercise: $exercise"
@@ -74,6 +75,7 @@ EXAMPLES=target/debug/examples scripts/examples.sh
 step "exercise: dht-nat"
 scripts/dht-nat.sh </dev/null
 step "packages"
+finish page
 scripts/release.sh "$outputs/packages"
 tests/packages.sh "$outputs/packages"
 finish lints

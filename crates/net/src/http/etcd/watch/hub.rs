@@ -6,7 +6,7 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::mem;
 use std::sync::Arc;
 
-use netbelt_protocols::kv::changes::Changes;
+use netbelt_protocols::kv::changes::{Changes, Step};
 use netbelt_protocols::mutant;
 use tokio::sync::Notify;
 
@@ -171,7 +171,7 @@ impl Hub {
         let (mut woken, mut work, mut through) = (Vec::new(), 0, published);
         match changes.steps_after(*scanned) {
             Ok(steps) => {
-                for change in steps.map(|step| step.change()).take_while(|change| change.version <= published) {
+                for change in steps.map(Step::change).take_while(|change| change.version <= published) {
                     if change.version > *scanned && work >= ROUND_WORK {
                         through = *scanned;
                         break;
