@@ -5,6 +5,7 @@ import http.client
 import itertools
 import json
 import random
+import signal
 import socket
 import subprocess
 import sys
@@ -43,7 +44,7 @@ def until(condition):
 
 def command(build, number):
     own = ["--id", f"n{number}", "--listen", f"127.0.0.1:{PORTS[number]}", "--data-dir", f"{HOME.name}/{number}"]
-    return [f"{build}/raft-node", "-q", *own, "--snapshot-every", "64KiB", "--election-timeout", "500ms..1s"]
+    return [f"{build}/raft-node", *own, "--snapshot-every", "64KiB", "--election-timeout", "500ms..1s"]
 
 
 def start(build, number):
@@ -118,6 +119,8 @@ def main():
 
     joiner = [*command(OLD, 3), "--join", f"127.0.0.1:{PORTS[0]}"]
     processes[3] = subprocess.Popen(joiner, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
+    signal.signal(signal.SIGALRM, lambda *_: sys.exit("the older node was not refused"))
+    signal.alarm(30)
     print("an older node:", next(line for line in processes[3].stderr if "too old" in line).split(": ", 1)[1], end="")
     assert len(call(0, "GET", "/members")[1]["members"]) == 3
 
