@@ -97,6 +97,15 @@ pub struct LeaseInfo {
     pub keys: Vec<Bytes>,
 }
 
+impl Reply {
+    /// Returns the key that a transaction with one read has found.
+    pub fn first_item(&self) -> Option<Item> {
+        let Self::Txn { results: Some(results), .. } = self else { return None };
+        let [OpResult::Get { items, .. }] = &results[..] else { return None };
+        items.first().cloned()
+    }
+}
+
 impl Request {
     /// Returns true if the request is served without a log entry.
     pub fn is_read(&self) -> bool {

@@ -9,6 +9,8 @@ use super::recovery::Replay;
 use crate::kv::command::DecodeError;
 use crate::kv::entry::Entry;
 use crate::kv::request::Reply;
+use crate::kv::request::Request;
+use crate::kv::txn::{Get, Op, Span};
 use crate::kv::{
     Changes, EncodedRequest, Operation, Outcome, Restorer, SessionRequest, SnapshotError, State, Store, ViewId,
 };
@@ -48,7 +50,13 @@ impl StateMachine for KeyValue {
     fn query(&self, query: &Query) -> Answer {
         let store = self.state.store();
         match query {
-            Query::Get { key } => Answer::Value(store.get(key).cloned()),
+            Query::Get { key } => match store.record(key) {
+                // The released answer has no room for a lease.
+                Some(record) if record.lease.is_some() => {
+                    self.state.read(&Request::Txn(Op::Get(Get::new(Span::Key(key.clone()))).into())).into_answer()
+                }
+                record => Answer::Value(record.map(|record| record.current.clone())),
+            },
             Query::Version => Answer::Version(store.version()),
             Query::List { prefix, after, limit } => Answer::Page(store.list(prefix, after.as_deref(), *limit)),
         }

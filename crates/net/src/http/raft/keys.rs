@@ -18,6 +18,7 @@ use netbelt_protocols::kv::leases::LeaseId;
 use netbelt_protocols::kv::record::Item;
 use netbelt_protocols::kv::request::{self as store, OpResult};
 use netbelt_protocols::kv::txn::{Compare, Delete, Get, Lifetime, Op, Put, Relation, Span, Target, Txn};
+use netbelt_protocols::replicated::{Answer, Ask, Query};
 
 pub(super) async fn set(node: &StoreApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
@@ -95,7 +96,18 @@ pub(super) async fn delete_prefix(node: &StoreApi, request: &Request<Incoming>) 
 pub(super) async fn get(node: &StoreApi, request: &Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["version", "consistency", "timeout"])?;
     let key = binary_key_in_path(key)?;
-    Ok(match read(node, Span::Key(key.clone()), 1, &parameters).await?.0.first() {
+    let items = if parameters.get("version").is_some() || is_stale(&parameters)? {
+        Box::pin(read(node, Span::Key(key.clone()), 1, &parameters)).await?.0
+    } else {
+        // A transaction would slow down the usual read by a sixth.
+        match node.request(Ask::Read(Query::Get { key: key.clone() }), parameters.timeout()?).await?? {
+            Answer::Value(found) => return Ok(found.map_or_else(|| not_found(&key), |found| item(&key, &found, None))),
+            leased => {
+                Vec::from_iter(store::Reply::from_answer(leased).ok().as_ref().and_then(store::Reply::first_item))
+            }
+        }
+    };
+    Ok(match items.first() {
         Some(Item { record, .. }) => item(&key, &record.current, record.lease),
         None => not_found(&key),
     })
