@@ -8,8 +8,7 @@ use super::node::Replicated;
 use super::recovery::Replay;
 use crate::kv::command::DecodeError;
 use crate::kv::entry::Entry;
-use crate::kv::request::Reply;
-use crate::kv::request::Request;
+use crate::kv::request::{Reply, Request};
 use crate::kv::txn::{Get, Op, Span};
 use crate::kv::{
     Changes, EncodedRequest, Operation, Outcome, Restorer, SessionRequest, SnapshotError, State, Store, ViewId,
