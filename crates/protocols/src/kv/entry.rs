@@ -6,7 +6,7 @@
 //! | 6, 7 | a `Request` that only reads, linearizably or from the local state. It never enters a log |
 //! | 8 | the time of a tick of the [lease clock](super::leases) |
 //! | 9 | the limit of the history, in bytes |
-//! | 10 | a [`Tag`], and another entry |
+//! | 10 | a `Tag`, and another entry |
 //!
 //! The released `Ask` and `Answer` cannot grow, so a read travels in `Ask::Write`, and a [`Reply`] in the value of a failed condition.
 

@@ -24,7 +24,7 @@
 //! | 21 each | sequence number (8), operation checksum (4), kind (1), detail (8) |
 //!
 //! An outcome has kind 1 for a set, 2 for a deletion, and 3 for a failed condition. Its detail is the new version for a set, 1 for the
-//! deletion of an existing key, and otherwise 0. Format 3 has more kinds, and an [extension](super::extension).
+//! deletion of an existing key, and otherwise 0. Format 3 has more kinds, and an `extension`.
 //!
 //! The [names of evicted clients](super::forgotten) follow as 8-byte hashes, in sorted batches. The keys come last, in ascending order:
 //!
