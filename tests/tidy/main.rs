@@ -23,6 +23,7 @@ const PURE: &[(&str, bool)] = &[
     ("crates/protocols/src", true),
     ("crates/protocols/src/mutants.rs", false),
     ("crates/sim/src/kademlia/witness", true),
+    ("crates/sim/src/store/node.rs", true),
     ("crates/sync/src/merge", true),
 ];
 

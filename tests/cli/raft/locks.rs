@@ -115,7 +115,7 @@ fn bad_input_changes_nothing() {
     let (node, _dir) = one_node();
     let lease = grant(&node, "1h");
     let (good, long) = (json!({ "lease": lease }).to_string(), format!("/locks/{}", "n".repeat(1007)));
-    let large = json!({ "lease": lease, "value": "v".repeat((1 << 20) + 1) }).to_string();
+    let large = json!({ "lease": lease, "value": "v".repeat((1500 << 10) + 1) }).to_string();
     for (method, path, body, status) in [
         ("POST", "/locks/a", "{}", 400),
         ("POST", "/locks/a", r#"{"lease":"0"}"#, 400),
