@@ -26,7 +26,7 @@ async def term(nodes: list[Node]) -> int:
 
 
 async def leases(nodes: list[Node]) -> None:
-    leader, ttl = nodes[0], max(5, COUNT // 3000)
+    leader, ttl = nodes[0], max(5, COUNT // 1600)
     ids: list[str] = []
     grant = "POST", "/leases", b'{"ttl":"%ds"}' % ttl
     grants = (grant for _ in range(COUNT))
