@@ -46,6 +46,7 @@ fn guests_of(program: Program) {
     let ours = store("us", &["", "salted"], &mut tools);
     find(&theirs, Program::Netbelt, &mut tools);
     find(&ours, program, &mut *nodes[2]);
+    assert_eq!(nodes[2].peers(&"11".repeat(20)), [], "a lookup without a result must return, so that `find` can retry");
 }
 
 #[test]

@@ -4,6 +4,7 @@ With --bans, the node bans an address that sends too much, as libtorrent does by
 """
 
 import collections
+import faulthandler
 import hashlib
 import json
 import sys
@@ -20,17 +21,21 @@ class Alerts:
     def __init__(self, session):
         self.session, self.popped = session, collections.deque()
 
-    def next(self, kind, about=lambda _: True):
-        """Returns the next alert of this kind, and discards earlier alerts. The result is valid only until the next call."""
-        deadline = time.monotonic() + PATIENCE
+    def within(self, seconds, kind, about):
+        """Returns the next alert of this kind or None, and discards earlier alerts. The result is valid only until the next call."""
+        deadline = time.monotonic() + seconds
         while time.monotonic() < deadline:
             while self.popped:
                 one = self.popped.popleft()
                 if isinstance(one, kind) and about(one):
                     return one
-            self.session.wait_for_alert(1000)
+            # wait_for_alert can crash: it returns a pointer into a queue that libtorrent's thread may reallocate.
+            time.sleep(0.005)
             self.popped.extend(self.session.pop_alerts())
-        sys.exit(f"no {kind.__name__} within {PATIENCE} s")
+        return None
+
+    def next(self, kind, about=lambda _: True):
+        return self.within(PATIENCE, kind, about) or sys.exit(f"no {kind.__name__} within {PATIENCE} s")
 
 
 def expanded(seed):
@@ -79,11 +84,14 @@ def answer(session, alerts, question):
         return {"port": session.listen_port()}
     if do == "peers":
         session.dht_get_peers(target)
-        return {"peers": [f"{ip}:{port}" for ip, port in alerts.next(lt.dht_get_peers_reply_alert).peers()]}
+        # libtorrent posts no alert if a lookup finds no peer, for example because the announcement is still in flight.
+        found = alerts.within(2, lt.dht_get_peers_reply_alert, lambda one: one.info_hash == target)
+        return {"peers": [f"{ip}:{port}" for ip, port in found.peers()] if found else []}
     sys.exit(f"no such question: {do}")
 
 
 def main():
+    faulthandler.enable()
     session = lt.session({
         "listen_interfaces": "127.0.0.1:0",
         "enable_dht": True,
@@ -105,7 +113,7 @@ def main():
     while others and not sum(bucket["num_nodes"] for bucket in known(session, alerts)):
         for host, udp in others:
             session.add_dht_node((host, int(udp)))
-        session.wait_for_alert(100)
+        time.sleep(0.02)
     print(json.dumps({"port": port}), flush=True)
     for line in sys.stdin:
         print(json.dumps(answer(session, alerts, json.loads(line))), flush=True)

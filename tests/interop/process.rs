@@ -31,7 +31,8 @@ impl Process {
 
     /// Waits for the next line of output, and parses it as JSON.
     pub(crate) fn line(&mut self) -> Value {
-        let line = self.lines.recv_timeout(PATIENCE).expect("it answers in time");
+        let line = self.lines.recv_timeout(PATIENCE);
+        let line = line.unwrap_or_else(|error| panic!("no response: {error}; exit: {:?}", self.child.try_wait()));
         serde_json::from_str(&line).unwrap()
     }
 
