@@ -57,7 +57,7 @@ impl Cluster {
         Self::with_election_timeout(ELECTION_TIMEOUT)
     }
 
-    /// Starts three nodes with the given election timeout and waits for a leader.
+    /// Starts three nodes with the given election timeout, and waits until they have a leader and have stored the cluster's id.
     #[track_caller]
     pub(crate) fn with_election_timeout(election_timeout: &'static str) -> Self {
         // Another process may take a reserved port before the node binds it. In that case, retry with new ports.
@@ -66,11 +66,22 @@ impl Cluster {
             let dir = tempfile::tempdir().expect("a temporary directory");
             let mut cluster = Self { members: members.collect(), dir, election_timeout };
             if (0..3).all(|number| cluster.try_start(number).is_ok()) {
+                (0..3).for_each(|number| cluster.wait_for_stored_id(number));
                 cluster.leader();
                 return cluster;
             }
         }
         panic!("no free ports");
+    }
+
+    /// The first leader commits the id only after its election.
+    #[track_caller]
+    fn wait_for_stored_id(&self, number: usize) {
+        eventually("a stored cluster id", || {
+            let text = std::fs::read_to_string(self.dir().join(Self::id(number)).join("peers.json"))?;
+            let is_stored = status(self.addr(number))?["clusterId"].as_str().is_some_and(|id| text.contains(id));
+            if is_stored { Ok(()) } else { Err(io::Error::other(text)) }
+        });
     }
 
     /// Creates a cluster of three nodes without starting them.

@@ -102,16 +102,23 @@ async fn cluster_forwards_compacts_grows_shrinks_and_restarts() {
         nodes.push(start(config).await);
     }
     assert_eq!(first(&nodes[0], 1).await, "");
-    // More than a leader retains after a snapshot, so the new node needs a snapshot of many chunks.
-    let texts = ["a", "b"].map(str::to_owned).into_iter().chain((0..10).map(|_| "x".repeat(600_000)));
-    for (number, text) in texts.enumerate() {
-        assert_eq!(nodes[number % 3].apply(&text).await.unwrap(), number + 1);
+    // Write until all logs have lost their start, so that the new node needs a snapshot of many chunks.
+    let is_compacted = async || {
+        let status = ctl(nodes[0].addr(), &["status", "--json"]).await.stdout;
+        status.matches("\"firstIndex\":").count() == 3 && !status.contains("\"firstIndex\":1,")
+    };
+    let mut length = 0;
+    while length < 12 || !is_compacted().await {
+        assert!(length < 100, "the logs are not compacted");
+        let text = ["a", "b"].get(length).map_or_else(|| "x".repeat(600_000), |text| (*text).to_owned());
+        assert_eq!(nodes[length % 3].apply(&text).await.unwrap(), length + 1);
+        length += 1;
     }
     configs[3].join = Some(nodes[1].addr().to_string());
     let joined = start(&configs[3]).await;
     assert_eq!(first(&joined, 2).await, "ab");
     let status = ctl(joined.addr(), &["status", "--json"]).await.expect(0).stdout;
-    assert!(status.contains("\"version\":12") && !status.contains("\"snapshotIndex\":0"), "{status}");
+    assert!(status.contains(&format!("\"version\":{length}")) && !status.contains("\"snapshotIndex\":0"), "{status}");
 
     let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
     while let Err(error) = joined.remove_member(id(3)).await {
@@ -125,7 +132,7 @@ async fn cluster_forwards_compacts_grows_shrinks_and_restarts() {
     }
     let (one, _two) = (start(&configs[0]).await, start(&configs[1]).await);
     assert_eq!(first(&one, 2).await, "ab");
-    assert_eq!(one.apply(&"c".to_owned()).await.unwrap(), 13, "n1 and n2 are a majority without n3");
+    assert_eq!(one.apply(&"c".to_owned()).await.unwrap(), length + 1, "n1 and n2 are a majority without n3");
 }
 
 #[tokio::test]

@@ -156,7 +156,10 @@ fn cut_leader_is_replaced_and_catches_up_after_heal() {
     place.cluster("cut n1 n2 n3").expect(1).expect_stderr(&["all the nodes"]);
     place.cluster("cut n4").expect(1).expect_stderr(&["n1 to n3"]);
     place.cluster("heal").expect(0);
-    place.ctl(&format!("transfer {old}")).expect(0);
+    eventually("the old leader reconnects and takes over", || {
+        let transfer = place.ctl(&format!("transfer {old}"));
+        if transfer.code == Some(0) { Ok(()) } else { Err(transfer.stderr) }
+    });
 }
 
 #[test]

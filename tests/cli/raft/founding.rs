@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::common::cluster::{Cluster, assert_no_leader, status, wait_for_health};
 use crate::common::http::set_body;
-use crate::common::{TestNode, eventually, raft_ctl, run};
+use crate::common::{TestNode, raft_ctl, run};
 
 /// Two of three nodes lose their data. They must not create a new cluster, or the acknowledged writes on the third node would be lost.
 #[test]
@@ -16,11 +16,6 @@ fn wiped_nodes_form_no_new_cluster_if_peer_has_data() {
         cluster.node(survivor).set("precious", "acknowledged");
         cluster.converged();
         let id = status(cluster.addr(survivor)).unwrap()["clusterId"].as_str().expect("it has one").to_owned();
-        let book = cluster.dir().join(Cluster::id(survivor)).join("peers.json");
-        eventually("a node that has written down its cluster", || match fs::read_to_string(&book)? {
-            text if text.contains(&id) => Ok(()),
-            text => Err(std::io::Error::other(text)),
-        });
         for number in wiped {
             cluster.kill(number);
             fs::remove_dir_all(cluster.dir().join(Cluster::id(number))).unwrap();

@@ -66,6 +66,8 @@ fn tshark_reads_capture_without_errors() {
     assert_eq!(stop_listener(&mut server)["truncated"], 6);
     let mut tshark = Command::new("tshark");
     tshark.args(["-o", "udp.check_checksum:TRUE", "-o", "ip.check_checksum:TRUE", "-T", "fields", "-r"]).arg(&file);
+    // The ports are random, and tshark would take some of them for other protocols, or for traceroute.
+    tshark.args(["-d", "udp.port==1-65535,data"]);
     for field in ["udp.dstport", "udp.length", "frame.cap_len", "ip.checksum.status", "_ws.malformed", "_ws.expert"] {
         tshark.args(["-e", field]);
     }
@@ -82,7 +84,8 @@ fn tshark_reads_capture_without_errors() {
         let kept = header + bytes.min(3);
         let expected = [port.to_string(), (bytes + 8).to_string(), kept.to_string(), good.to_owned()];
         assert_eq!(row[..4], expected, "{text}");
-        assert_eq!(row[4..].concat(), "", "{text}");
+        let remarks = row[4..].concat();
+        assert!(remarks.split("Expert Info").all(|it| it.is_empty() || it.contains("Possible traceroute")), "{text}");
     }
 }
 
