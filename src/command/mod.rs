@@ -195,12 +195,16 @@ fn parse<T: Parser>(complete: fn(Vec<OsString>) -> Vec<OsString>) -> Result<T, c
 /// Raises the limit of open files to the maximum. The usual soft limit of 1024 exists only for programs that use `select`. With that limit,
 /// a thousand idle clients could use up all of a server's sockets.
 pub(crate) fn raise_file_limit() {
+    use rustix::fd::AsFd;
     use rustix::process::{Resource, getrlimit, setrlimit};
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
     if let Err(error) = setrlimit(Resource::Nofile, limit) {
         tracing::debug!("cannot raise the limit of open files: {error}");
     }
+    // Grow the kernel's table of descriptors while the process has one thread. Later, each doubling would block for about 20 ms.
+    let highest = limit.maximum.unwrap_or(u64::MAX).min(1 << 14) as i32 - 1;
+    drop(rustix::io::fcntl_dupfd_cloexec(std::io::stderr().as_fd(), highest));
 }
 
 /// Prints a clap error and returns the exit code. clap also reports `--help` and `--version` as errors; these go to stdout and count as

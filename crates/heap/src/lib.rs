@@ -1,9 +1,14 @@
-//! Makes glibc's allocator return free memory to the system. This is a crate of its own, because all others forbid `unsafe`.
+//! Speeds up glibc's allocator, and makes it return free memory. This is a crate of its own, because all others forbid `unsafe`.
+
+mod cache;
+
+pub use cache::{Allocator, cache_up_to};
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod glibc {
     use std::ffi::c_int;
 
+    pub(super) const M_TRIM_THRESHOLD: c_int = -1;
     pub(super) const M_MMAP_THRESHOLD: c_int = -3;
 
     // SAFETY: these are the signatures in <malloc.h>. The functions take no pointers, and lock the arenas themselves.
@@ -16,6 +21,7 @@ mod glibc {
 /// Releases the free pages in the middle of the heap.
 #[doc(hidden)]
 pub fn trim() {
+    cache::flush();
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     glibc::malloc_trim(0);
 }
@@ -25,4 +31,17 @@ pub fn trim() {
 pub fn map_large_allocations() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     glibc::mallopt(glibc::M_MMAP_THRESHOLD, 128 << 10);
+}
+
+/// Releases the free end of the calling thread's heap, which `trim` does only for the main thread. Afterwards, blocks of up to 4 MiB
+/// reuse freed memory instead of fresh pages.
+#[doc(hidden)]
+pub fn trim_thread() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    {
+        glibc::mallopt(glibc::M_MMAP_THRESHOLD, 4 << 20);
+        glibc::mallopt(glibc::M_TRIM_THRESHOLD, 0);
+        drop(std::hint::black_box(Vec::<u8>::with_capacity(128 << 10))); // glibc trims when it frees a large block
+        glibc::mallopt(glibc::M_TRIM_THRESHOLD, 16 << 20);
+    }
 }
