@@ -9,6 +9,7 @@
 #   raft-node-2-early  raft     the parent of 106e255, between 7f6ea27 and 7e886a0; without log/reserve
 #   raft-node-2        raft     7e886a0
 #   raft-node-3        switched the first with data format 3
+#   raft-node-3-alarms alarms   the first with etcd's alarms
 #   replica-node       replica  7e886a0
 #   bully-elect        bully    7e886a0
 #   sync-peer          peers    7e886a0
@@ -101,6 +102,19 @@ switched() {
     done
     rctl list --json >"$sample/list.jsonl"
     rctl watch --after 1 --count 11 --previous --json >"$sample/changes.jsonl"
+    stop n1
+    pack n1
+}
+
+# One alarm in a snapshot, and one in the log after it.
+alarms() {
+    nodes=127.0.0.1:21911
+    raise() { http "http://$nodes/v3/maintenance/alarm" -d '{"action":"ACTIVATE","alarm":"NOSPACE","memberID":'"$1}"; }
+    start n1 raft-node --id n1 --listen "$nodes" --data-dir n1 --snapshot-every 1GiB
+    raft-ctl --nodes "$nodes" set leased 1 --ttl 50years
+    raise 0
+    raft-ctl --nodes "$nodes" snapshot
+    raise "$(http "http://$nodes/v3/maintenance/status" -d {} | jq .leader)"
     stop n1
     pack n1
 }

@@ -236,6 +236,33 @@ def test_odd_requests_get_the_answers_of_etcd(etcd, cluster, kind):
     assert ours == theirs
 
 
+@pytest.mark.parametrize("kind", [Gateway, Grpc])
+def test_alarm_stops_new_data_as_in_etcd(etcd, cluster, kind):
+    def alarm(action, alarm="NOSPACE"):
+        return "maintenance/alarm", {"action": action, "alarm": alarm}
+
+    put, delete = ("kv/put", {"key": b"alarmed", "value": b"v"}), ("kv/deleterange", {"key": b"alarmed"})
+    calls = [alarm("ACTIVATE", "NONE"), put, alarm("ACTIVATE"), alarm("ACTIVATE"), delete, put, ("lease/grant", {"TTL": 9})]
+    calls += [alarm("GET", "CORRUPT"), alarm("DEACTIVATE", "NONE"), alarm("GET", "NONE"), alarm("DEACTIVATE"), alarm("GET"), put, delete]
+    theirs, ours = ([body(client.call(*call)) | {"status": None} for call in calls] for client in (kind(etcd.addr), kind(cluster.addr)))
+    assert ours == theirs
+    assert "database space exceeded" in str(ours[5])
+
+
+def test_alarm_shows_in_status_and_stops_a_restore_before_it_deletes(tmp_path):
+    with Cluster() as servers:
+        client, backup = Gateway(servers.addr), tmp_path / "backup"
+        client.ok("kv/put", key=b"old", value=b"v")
+        run(*servers.ctl, "snapshot", "--out", backup)
+        client.ok("kv/deleterange", key=b"old")
+        client.ok("kv/put", key=b"new", value=b"kept")
+        client.ok("maintenance/alarm", action="ACTIVATE", alarm="NOSPACE")
+        assert "alarm NOSPACE" in run(*servers.ctl, "set", "more", "v", status=None)
+        assert "alarm NOSPACE" in run(*servers.ctl, "status", "--json", status=None)
+        assert "allows 0, so nothing was restored" in run(*servers.ctl, "restore", "--force", backup, status=None)
+        assert run(*servers.ctl, "get", "new").strip() == "kept"
+
+
 def test_status_names_members(client):
     status, members = client.ok("maintenance/status"), client.ok("cluster/member/list", linearizable=True)["members"]
     assert {status["leader"], status["header"]["member_id"]} <= {member["ID"] for member in members}

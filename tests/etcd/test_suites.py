@@ -13,7 +13,6 @@ EXCEPTIONS = {
     "etcd3gw": {},
     "aetcd": {
         "users and roles": "test_auth",
-        "no alarm can be raised": "test_create_alarm_all_members test_create_alarm_specific_member test_list_alarms test_disarm_alarm",
         "`etcdctl snapshot status` reads only etcd's file format": "test_snapshot",
     },
     "etcd-client": {"users and roles": "test_auth test_role test_user"},

@@ -1,6 +1,6 @@
 //! How much memory a replicated node may use. The sizes include the overhead of each entry, which is most of the cost of small ones.
 
-use crate::defaults::MAX_UNCOMMITTED_BYTES;
+use crate::defaults::{CHUNK_BYTES, MAX_UNCOMMITTED_BYTES};
 use crate::host::MAX_BATCH_BYTES;
 
 /// Default limit of the changes that are kept for watchers.
@@ -52,9 +52,13 @@ impl Written {
         self.since_sync = 0;
     }
 
-    /// Returns true if a whole batch waits for the disk. More chunks would only pile up in memory.
-    pub(crate) const fn is_disk_busy(&self) -> bool {
-        self.since_sync >= MAX_BATCH_BYTES as u64
+    /// Returns true if the next chunk must wait for the disk. `by_clients` is what clients have written since the snapshot began.
+    ///
+    /// A client's write waits for all chunks of its batch, so a batch gets only one chunk. It gets more if the snapshot is behind `due`
+    /// (from `snapshot_pace`), or behind twice `by_clients`, which the disk's reserve assumes. More than a batch would pile up in memory.
+    pub(crate) fn is_disk_busy(&self, due: u64, by_clients: u64) -> bool {
+        let yields = by_clients > 0 && self.bytes >= due.max(2 * by_clients);
+        self.since_sync >= if yields { CHUNK_BYTES } else { MAX_BATCH_BYTES } as u64
     }
 }
 

@@ -106,7 +106,7 @@ pub(super) struct Args {
     #[arg(long, value_name = "SIZE", value_parser = backlog)]
     pub(super) backlog: Option<u64>,
     /// Number of writes after which all nodes compare a hash of their data with that of the leader; 0 turns this off [default: 10000, or
-    /// half the number of keys if that is more]
+    /// half the number of keys if that is more, and at most every 5s]
     #[arg(long, value_name = "N")]
     pub(super) hash_every: Option<u64>,
     /// Time for which a busy node polls for the next request before it sleeps; 0s turns polling off

@@ -178,6 +178,20 @@ fn raft_node_opens_format_3() {
 }
 
 #[test]
+fn raft_node_keeps_stored_alarms() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack("raft-node-3-alarms", dir.path());
+    let mut start = node_in(dir.path(), "n1");
+    start.arg("--moved");
+    let node = TestNode::start(start);
+    node.wait_healthy();
+    assert_eq!(node.get("/kv/leased").expect(200).json()["value"], "1");
+    let listed = Http::connect(node.addr).unwrap().request("POST", "/v3/maintenance/alarm", &[], b"{}").unwrap();
+    let alarms = json!([{ "alarm": "NOSPACE" }, { "memberID": "11700524330237869755", "alarm": "NOSPACE" }]);
+    assert_eq!(listed.json()["alarms"], alarms);
+}
+
+#[test]
 fn raft_ctl_restores_backups() {
     for sample in ["raft-node-1", "raft-node-2-early", "raft-node-2"] {
         let dir = tempfile::tempdir().unwrap();

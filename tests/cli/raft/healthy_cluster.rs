@@ -146,3 +146,12 @@ fn misconfigured_node_logs_why_it_cannot_connect() {
     let after = status(cluster.addr(0)).unwrap();
     assert_eq!((&before["term"], &before["leaderId"]), (&after["term"], &after["leaderId"]), "nobody was disturbed");
 }
+
+/// The kernel blocks a process with threads while it grows this table.
+#[test]
+fn descriptor_table_has_room_before_clients_arrive() {
+    let cluster = Cluster::of_three();
+    let status = std::fs::read_to_string(format!("/proc/{}/status", cluster.node(0).process.pid())).unwrap();
+    let size: u32 = status.lines().find_map(|line| line.strip_prefix("FDSize:")).unwrap().trim().parse().unwrap();
+    assert!(size >= 1024, "{size}");
+}

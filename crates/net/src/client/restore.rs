@@ -85,7 +85,9 @@ async fn check_items(client: &Client, backup: &mut Backup) -> Result<(), BackupE
         check_binary(client).await?;
     }
     let statuses = client.statuses().await;
-    match statuses.values().flatten().filter_map(|status| status.json["maxDataBytes"].as_u64()).max() {
+    let limits = statuses.values().flatten().filter_map(|status| status.json["maxDataBytes"].as_u64());
+    // 0 is an alarm, which a lagging node does not show yet.
+    match limits.max_by_key(|limit| (*limit == 0, *limit)) {
         Some(limit) if needed > limit => Err(BackupError::TooLarge { needed, limit }),
         Some(_) | None => Ok(()),
     }

@@ -53,21 +53,31 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
 
     /// Sends a command to the state machine and waits slightly longer than `timeout` for the response. The closure `command` builds the
     /// command from a request id, which is unique across restarts.
-    pub(super) async fn request(
+    ///
+    /// The command is sent by the call, not by the future. An `async fn` would keep two copies of its arguments, and each caller's future
+    /// too. Hundreds of such futures do not fit into the processor's cache.
+    pub(super) fn request<C: FnOnce(u64) -> P::Command>(
         &self,
-        command: impl FnOnce(u64) -> P::Command,
+        command: C,
         side_effect: SideEffect,
         timeout: Duration,
-    ) -> Result<A, Refusal> {
-        if let Some(why) = self.halted.get() {
-            return Err(Refusal::unavailable(why).retry_after(5));
-        }
-        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
+    ) -> impl Future<Output = Result<A, Refusal>> {
         // Wait a little longer, so that the state machine's own error arrives first. That error is more specific than a plain timeout.
         let until = Instant::now() + timeout + ANSWER_GRACE;
-        let (answered, _forget) = self.pending.register(id, until);
-        self.handle.request(command(id)).await?;
-        answered.await.map_err(|_| self.no_response_error(side_effect, until))
+        let mut sent = if let Some(why) = self.halted.get() {
+            Err(why)
+        } else {
+            let id = self.next_id.fetch_add(1, Ordering::Relaxed);
+            let waiting = self.pending.register(id, until);
+            Ok((waiting, self.handle.try_request(command(id)).map(|command| Box::pin(self.handle.request(command)))))
+        };
+        async move {
+            let (waiting, sending) = sent.as_mut().map_err(|why| Refusal::unavailable(why).retry_after(5))?;
+            if let Some(sending) = sending {
+                sending.await?;
+            }
+            (&mut waiting.answer).await.map_err(|_| self.no_response_error(side_effect, until))
+        }
     }
 
     fn no_response_error(&self, side_effect: SideEffect, until: Instant) -> Refusal {

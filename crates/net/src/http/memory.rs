@@ -14,6 +14,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::BytesMut;
+use futures_util::future::poll_immediate;
 use http_body_util::BodyExt;
 use hyper::StatusCode;
 use hyper::body::{Body as _, Bytes, Incoming};
@@ -82,8 +83,17 @@ impl Memory {
     }
 
     /// Reads a complete request body and returns it with its memory reservation.
-    pub(super) async fn body(&self, body: Incoming) -> Result<(Bytes, Reservation), Refusal> {
-        self.bodies.collect(body).await
+    pub(super) async fn body(&self, mut body: Incoming) -> Result<(Bytes, Reservation), Refusal> {
+        // Nearly every body is small and has arrived with its head, so it needs neither a timer nor a reservation.
+        let is_small = body.size_hint().exact().is_some_and(|size| size <= SMALL_BODY as u64);
+        let start = match poll_immediate(async { if is_small { body.frame().await } else { None } }).await.flatten() {
+            Some(frame) => frame.map_err(|error| unreadable(&error))?.into_data().unwrap_or_default(),
+            None => Bytes::new(),
+        };
+        if is_small && body.is_end_stream() {
+            return Ok((start, None));
+        }
+        Box::pin(self.bodies.collect(start, body)).await
     }
 
     /// Reserves memory for a large response until its last byte is sent. Returns `None` if the budget is exhausted.
@@ -225,7 +235,7 @@ impl Upload<'_> {
                 frame = body.frame() => frame,
             };
             let Some(frame) = frame else { return Ok(()) };
-            let frame = frame.map_err(|error| Refusal::bad_request(&format!("cannot read the body: {error}")))?;
+            let frame = frame.map_err(|error| unreadable(&error))?;
             let Ok(data) = frame.into_data() else { continue }; // trailers
             let size = self.bytes.len() + data.len();
             if size > MAX_BODY_BYTES {
@@ -261,6 +271,10 @@ async fn wait_for_eviction(token: Option<&CancellationToken>) {
     }
 }
 
+fn unreadable(error: &hyper::Error) -> Refusal {
+    Refusal::bad_request(&format!("cannot read the body: {error}"))
+}
+
 fn evicted() -> Refusal {
     let message = "overloaded: this large request arrived too slowly, and smaller ones needed its memory";
     Refusal::unavailable(message).retry_after(1)
@@ -286,13 +300,14 @@ impl Bodies {
         Upload { bodies: self, id, bytes: Bytes::new(), reservation: None, awaited_bytes: 0, eviction: None }
     }
 
-    /// Reads a complete body within the size and time limits. Memory is reserved only once the data arrives.
-    async fn collect(&self, body: Incoming) -> Result<(Bytes, Reservation), Refusal> {
+    /// Reads the rest of a body within the size and time limits. Memory is reserved only once the data arrives.
+    async fn collect(&self, start: Bytes, body: Incoming) -> Result<(Bytes, Reservation), Refusal> {
         let announced = body.size_hint().lower();
         if announced > MAX_BODY_BYTES as u64 {
             return Err(too_large(&announced.to_string()));
         }
         let mut arriving = self.begin(self.next_id.fetch_add(1, Ordering::Relaxed));
+        arriving.bytes = start;
         let read = tokio::time::timeout(BODY_TIMEOUT, arriving.read(body)).await;
         read.unwrap_or_else(|_| {
             let message = format!("the body did not arrive within {BODY_TIMEOUT:?}");

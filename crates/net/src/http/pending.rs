@@ -39,12 +39,11 @@ impl<A> PendingRequests<A> {
         self.lock().clear();
     }
 
-    /// Registers request `id`, which expires shortly after `deadline`. Returns a channel for the response, and a guard. Dropping the guard
-    /// unregisters the request.
-    pub(super) fn register(&self, id: u64, deadline: Instant) -> (oneshot::Receiver<A>, RequestGuard<'_, A>) {
+    /// Registers request `id`, which expires shortly after `deadline`.
+    pub(super) fn register(&self, id: u64, deadline: Instant) -> Waiting<'_, A> {
         let (answer, answered) = oneshot::channel();
         self.lock().insert(id, Pending { answer, deadline });
-        (answered, RequestGuard { requests: self, id })
+        Waiting { answer: answered, requests: self, id }
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Pending<A>>> {
@@ -69,13 +68,16 @@ impl<A: Send + 'static> PendingRequests<A> {
 }
 
 /// Removes a request from the pending table when dropped.
-pub(super) struct RequestGuard<'a, A> {
+pub(super) struct Waiting<'a, A> {
+    pub(super) answer: oneshot::Receiver<A>,
     requests: &'a PendingRequests<A>,
     id: u64,
 }
 
-impl<A> Drop for RequestGuard<'_, A> {
+impl<A> Drop for Waiting<'_, A> {
     fn drop(&mut self) {
-        self.requests.lock().remove(&self.id);
+        if !self.answer.is_terminated() {
+            self.requests.lock().remove(&self.id);
+        }
     }
 }

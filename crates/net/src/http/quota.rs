@@ -127,7 +127,7 @@ impl Quota {
         let members = peers.iter().filter(|(id, _)| is_member(**id)).map(|(id, limit)| (*limit, *id));
         let (stated, of) = members.fold((self.own, self.id), Ord::min);
         let (Stated::Given(max_data_bytes) | Stated::FromMemory(max_data_bytes)) = stated;
-        Usage { data_bytes, max_data_bytes, stated, of }
+        Usage { data_bytes, max_data_bytes, stated, of, has_alarm: false }
     }
 }
 
@@ -141,9 +141,16 @@ pub(crate) struct Usage {
     stated: Stated,
     #[serde(skip)]
     of: NodeId,
+    #[serde(skip)]
+    has_alarm: bool,
 }
 
 impl Usage {
+    /// etcd's alarm NOSPACE lowers the limit to 0.
+    pub(super) const fn with_alarm(self, has_alarm: bool) -> Self {
+        if has_alarm { Self { max_data_bytes: 0, has_alarm, ..self } } else { self }
+    }
+
     /// Returns a warning from 80 % of the limit on.
     pub(super) fn warning(&self) -> Option<String> {
         (self.data_bytes >= self.max_data_bytes - self.max_data_bytes / 5).then(|| self.to_string())
@@ -174,6 +181,9 @@ impl Usage {
 
 impl fmt::Display for Usage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.has_alarm {
+            return f.write_str("a client has raised the alarm NOSPACE. Run etcdctl alarm disarm");
+        }
         let (data, limit, node) = (size(self.data_bytes), size(self.max_data_bytes), self.of);
         write!(f, "the data takes {data} of the {limit} that ")?;
         match self.stated {

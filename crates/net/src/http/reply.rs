@@ -152,12 +152,12 @@ pub(super) fn json(code: StatusCode, body: &impl Serialize) -> Reply {
     let mut bytes = Vec::with_capacity(TYPICAL_RESPONSE_BYTES);
     serde_json::to_writer(&mut bytes, body).expect("answers have string keys");
     bytes.push(b'\n');
-    let mut reply = Response::new(Body::from(Bytes::from(bytes)));
+    let mut reply = of_type("application/json", Body::from(Bytes::from(bytes)));
     *reply.status_mut() = code;
-    reply.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     reply
 }
 
+#[inline] // so that the header is checked at compile time
 pub(super) fn of_type(content_type: &'static str, body: Body) -> Reply {
     let mut reply = Response::new(body);
     reply.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));

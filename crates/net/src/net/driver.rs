@@ -52,9 +52,14 @@ impl<P: Protocol> Handle<P> {
 
     /// Delivers an application's command to the state machine. Waits while the input queue is full.
     pub async fn request(&self, command: P::Command) -> Result<(), Stopped> {
-        // Unlike `enqueue`, this keeps no copies of the item in the future of each request.
-        self.queue.reserve().await.map_err(|_| Stopped)?.send(QueueItem::Input(Input::Requested(command)));
-        Ok(())
+        self.enqueue(QueueItem::Input(Input::Requested(command))).await
+    }
+
+    /// Like [`Handle::request`], but returns the command instead of waiting or failing.
+    pub(crate) fn try_request(&self, command: P::Command) -> Option<P::Command> {
+        let Ok(permit) = self.queue.try_reserve() else { return Some(command) };
+        permit.send(QueueItem::Input(Input::Requested(command)));
+        None
     }
 
     /// Runs `callback` on the current state of the state machine. This state may not be on the disk yet, so use the result only for

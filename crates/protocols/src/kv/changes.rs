@@ -171,6 +171,14 @@ impl Changes {
         (self.first, self.memory) = (self.first + 1, self.memory - step.memory());
     }
 
+    /// Drops the segments that end before `position`. Afterwards, only [`Self::get`] is valid.
+    pub(super) fn release_before(&mut self, position: Position) {
+        while self.first / SEGMENT < position / SEGMENT {
+            self.segments.pop_front();
+            self.first = (self.first / SEGMENT + 1) * SEGMENT;
+        }
+    }
+
     /// Records that the store has reached `version` without a change.
     pub(super) const fn skip_to(&mut self, version: u64) {
         self.latest = version;

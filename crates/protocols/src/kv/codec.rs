@@ -151,7 +151,7 @@ structs! {
 enums! {
     Request {
         0 Txn(txn), 1 Grant { id, ttl }, 2 KeepAlive(ids), 3 Revoke(id), 4 Lease { id, with_keys }, 5 Leases { after, limit },
-        6 Compact(version), 7 Switch
+        6 Compact(version), 7 Switch, 8 Alarm { member, is_active }
     }
     Op { 0 Put(put), 1 Delete(delete), 2 Get(get), 3 Txn(txn) }
     Span { 0 Key(key), 1 Between(start, end), 2 From(start) }

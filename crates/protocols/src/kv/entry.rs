@@ -132,7 +132,8 @@ impl Request {
             | Self::Lease { .. }
             | Self::Leases { .. }
             | Self::Compact(_)
-            | Self::Switch => encode(session, WRITE, self),
+            | Self::Switch
+            | Self::Alarm { .. } => encode(session, WRITE, self),
         };
         if encoded.as_bytes().len() > MAX_REQUEST_BYTES { Err(Rejection::RequestSize) } else { Ok(encoded) }
     }

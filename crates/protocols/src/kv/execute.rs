@@ -78,6 +78,8 @@ impl State {
             Request::Revoke(id) if !self.store.leases.contains(*id) => return Err(Rejection::NoLease),
             Request::Revoke(id) => _ = self.revoke(*id),
             Request::Compact(version) => self.compact(*version)?,
+            Request::Alarm { member, is_active: true } => _ = self.store.alarms.insert(*member),
+            Request::Alarm { member, is_active: false } => _ = self.store.alarms.remove(member),
             Request::Lease { .. } | Request::Leases { .. } => {}
         }
         Ok(Effect::Done { version: self.store.version() })
@@ -180,6 +182,7 @@ impl State {
     pub fn would_exceed(&self, request: &EncodedRequest, limit: u64) -> bool {
         /// A put takes at least 12 bytes of a request, and its key counts twice if it has a lease.
         const MOST_PER_BYTE: usize = (KEY_MEMORY + ATTACHMENT_MEMORY + LEASE_MEMORY) / 12 + 2;
+        let limit = if self.store.alarms.is_empty() { limit } else { 0 };
         let (bytes, room) = (request.as_bytes(), limit.saturating_sub(self.store.memory()));
         if (bytes.len() * MOST_PER_BYTE) as u64 <= room {
             return false;

@@ -22,9 +22,11 @@ use crate::wire::WireError;
 pub(super) const LEASE_BYTES: usize = 8 + 8 + 8 + 1;
 /// By how much a key is larger than in format 2, at most.
 pub(super) const EXTRA_ITEM_BYTES: usize = 2 + 8 + 8 + 9;
-pub(super) const EXTENSION_BYTES: usize = 8 * 7 + 1;
+pub(super) const EXTENSION_BYTES: usize = 8 * 7 + 1 + 4;
+/// Set in the number of leases if a list of alarms follows.
+const HAS_ALARMS: u64 = 1 << 63;
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Extension {
     /// The snapshot has the steps after this version.
     base: u64,
@@ -34,6 +36,7 @@ pub(super) struct Extension {
     clock: Duration,
     chosen_ids: u64,
     leases: u64,
+    alarms: Vec<u64>,
 }
 
 impl Extension {
@@ -47,17 +50,25 @@ impl Extension {
             clock: store.leases.clock(),
             chosen_ids: store.leases.chosen(),
             leases: store.leases.count() as u64,
+            alarms: store.alarms.iter().copied().collect(),
         }
     }
 
     pub(super) fn put(&self, out: &mut BytesMut) {
         let history = ((self.base, self.compacted), (self.history_limit, self.steps));
-        (history, (self.clock, (self.chosen_ids, self.leases))).put(out);
+        let flag = if self.alarms.is_empty() { 0 } else { HAS_ALARMS };
+        (history, (self.clock, (self.chosen_ids, self.leases | flag))).put(out);
+        if flag != 0 {
+            self.alarms.put(out);
+        }
     }
 
     pub(super) fn take(from: &mut Bytes, version: u64) -> Result<Self, WireError> {
-        let (((base, compacted), (history_limit, steps)), (clock, (chosen_ids, leases))) = Field::take(from, 0)?;
-        let extension = Self { base, compacted, history_limit, steps, clock, chosen_ids, leases };
+        let (((base, compacted), (history_limit, steps)), (clock, chosen_ids)) = Field::take(from, 0)?;
+        let leases = <u64 as Field>::take(from, 0)?;
+        let alarms = if leases & HAS_ALARMS == 0 { Vec::new() } else { Field::take(from, 0)? };
+        let extension =
+            Self { base, compacted, history_limit, steps, clock, chosen_ids, leases: leases & !HAS_ALARMS, alarms };
         if base <= version && compacted <= Some(version) { Ok(extension) } else { Err(WireError::Bad("history")) }
     }
 }
@@ -83,6 +94,7 @@ impl FrozenSteps {
         step.change().version.put(out);
         (step.record(), (step.earlier < self.first).then(|| step.previous().cloned())).put(out);
         self.next += 1;
+        self.changes.release_before(self.next); // freeing all steps at the end would pause the node
         true
     }
 }
@@ -138,7 +150,8 @@ impl ExtensionReader {
 
     /// Adds the leases and the history to `store`, which has the keys of the same snapshot.
     pub(super) fn finish(mut self, store: &mut Store) -> Result<(), WireError> {
-        let Extension { base, compacted, history_limit, clock, chosen_ids, .. } = self.extension;
+        let Extension { base, compacted, history_limit, clock, chosen_ids, alarms, .. } = self.extension;
+        store.alarms = alarms.into_iter().collect();
         store.leases = Leases::restore(clock, chosen_ids, self.leases);
         for (key, slot) in &store.map {
             if slot.record.lease.is_some_and(|id| !store.leases.contains(id)) {

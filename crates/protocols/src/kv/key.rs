@@ -57,6 +57,11 @@ fn head_of(bytes: &[u8]) -> u128 {
     u128::from_be_bytes(head)
 }
 
+/// Compares keys with equal heads. A short one is a prefix of the other, so its bytes need not be fetched.
+fn compare_tails(a: &[u8], b: &[u8]) -> Ordering {
+    if a.len().min(b.len()) <= HEAD_BYTES { a.len().cmp(&b.len()) } else { a.cmp(b) }
+}
+
 impl Keyed for Key {
     fn head(&self) -> u128 {
         self.head
@@ -85,7 +90,7 @@ impl<'a> Borrow<dyn Keyed + 'a> for Key {
 
 impl Ord for dyn Keyed + '_ {
     fn cmp(&self, other: &Self) -> Ordering {
-        self.head().cmp(&other.head()).then_with(|| self.bytes().cmp(other.bytes()))
+        self.head().cmp(&other.head()).then_with(|| compare_tails(self.bytes(), other.bytes()))
     }
 }
 
@@ -105,7 +110,7 @@ impl Eq for dyn Keyed + '_ {}
 
 impl Ord for Key {
     fn cmp(&self, other: &Self) -> Ordering {
-        self.head.cmp(&other.head).then_with(|| self.bytes.cmp(&other.bytes))
+        self.head.cmp(&other.head).then_with(|| compare_tails(&self.bytes, &other.bytes))
     }
 }
 

@@ -38,6 +38,13 @@ impl<'a> Past<'a> {
         descending: bool,
         mut take: impl FnMut(&'a Bytes, &'a Record) -> ControlFlow<()>,
     ) {
+        if let Span::Key(key) = span {
+            let probe: &dyn Keyed = &Probe::new(key);
+            let live = self.store.map.get_key_value(probe).map(|(key, slot)| (key, Some(&slot.record), slot.step));
+            let latest = live.or_else(|| self.store.deleted.get_key_value(probe).map(|(key, step)| (key, None, *step)));
+            latest.and_then(|(key, record, step)| Some(take(key.get(), self.trace_back(record, step)?)));
+            return;
+        }
         let take = |(key, record, step): Latest<'a>| {
             self.trace_back(record, step).map_or(ControlFlow::Continue(()), |record| take(key.get(), record))
         };
@@ -117,15 +124,10 @@ fn range<'a, T>(
     map: &'a BTreeMap<Key, T>,
     span: &Span,
 ) -> impl DoubleEndedIterator<Item = (&'a Key, &'a T)> + use<'a, T> {
-    let (only, many) = if let Span::Key(key) = span {
-        (map.get_key_value::<dyn Keyed>(&Probe::new(key)), None) // one search instead of two
-    } else {
-        let (start, end) = span.bounds();
-        let probes = [start, end].map(|bound| bound.map(Probe::new));
-        let [start, end] = probes.each_ref().map(|bound| bound.as_ref().map(|probe| probe as &dyn Keyed));
-        (None, Some(map.range::<dyn Keyed, _>((start, end))))
-    };
-    only.into_iter().chain(many.into_iter().flatten())
+    let (start, end) = span.bounds();
+    let probes = [start, end].map(|bound| bound.map(Probe::new));
+    let [start, end] = probes.each_ref().map(|bound| bound.as_ref().map(|probe| probe as &dyn Keyed));
+    map.range::<dyn Keyed, _>((start, end))
 }
 
 /// Merges two sorted sequences that have no key in common.

@@ -32,6 +32,8 @@ pub enum Request {
     Compact(u64),
     /// Turns the store to format 3, which an older netbelt cannot apply. Until then, only reads are accepted. Gets [`Reply::Done`].
     Switch,
+    /// Raises or clears etcd's alarm NOSPACE for a member id. With any alarm, the store counts as full. Gets [`Reply::Done`].
+    Alarm { member: u64, is_active: bool },
 }
 
 /// `version` is the version of the store after the request.
@@ -112,7 +114,12 @@ impl Request {
         match self {
             Self::Txn(txn) => txn.is_read(),
             Self::Lease { .. } | Self::Leases { .. } => true,
-            Self::Grant { .. } | Self::KeepAlive(_) | Self::Revoke(_) | Self::Compact(_) | Self::Switch => false,
+            Self::Grant { .. }
+            | Self::KeepAlive(_)
+            | Self::Revoke(_)
+            | Self::Compact(_)
+            | Self::Switch
+            | Self::Alarm { .. } => false,
         }
     }
 
@@ -126,7 +133,8 @@ impl Request {
             | Self::Lease { .. }
             | Self::Leases { .. }
             | Self::Compact(_)
-            | Self::Switch => Ok(()),
+            | Self::Switch
+            | Self::Alarm { .. } => Ok(()),
         }
     }
 }

@@ -113,7 +113,10 @@ impl State {
         let names = self.sessions.forgotten_names() * size_of::<u64>();
         let items = self.store.bytes() + self.store.len() * ITEM_BYTES;
         let extension = self.store.switch.map_or(0, |_| {
-            let bytes = EXTENSION_BYTES + self.store.len() * EXTRA_ITEM_BYTES + self.store.leases.count() * LEASE_BYTES;
+            let bytes = EXTENSION_BYTES
+                + self.store.len() * EXTRA_ITEM_BYTES
+                + self.store.leases.count() * LEASE_BYTES
+                + self.store.alarms.len() * size_of::<u64>();
             bytes as u64 + self.store.changes.memory()
         });
         (items + self.sessions.len() * CLIENT_BYTES + names + HEADER_BYTES) as u64 + extension
@@ -132,6 +135,7 @@ impl State {
     #[must_use]
     pub fn moved_and_skipped_to(mut self, cluster: u64, version: u64) -> Self {
         self.store.skip_to(version);
+        self.store.alarms.clear(); // they name members of the old cluster
         Self { cluster: Some(cluster), ..self }
     }
 

@@ -1,6 +1,6 @@
 //! The store: a deterministic ordered map of [records](Record), with their history and their leases.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use bytes::Bytes;
@@ -33,6 +33,7 @@ pub struct Store {
     /// `None` until the store has switched to data format 3.
     pub(super) switch: Option<Switch>,
     pub(super) leases: Leases,
+    pub(super) alarms: BTreeSet<u64>,
 }
 
 #[derive(Clone, Debug)]
@@ -283,6 +284,12 @@ impl Store {
         &self.leases
     }
 
+    /// Returns the member ids for which a client has raised etcd's alarm NOSPACE.
+    #[doc(hidden)]
+    pub const fn alarms(&self) -> &BTreeSet<u64> {
+        &self.alarms
+    }
+
     pub(crate) const fn history_limit(&self) -> Option<u64> {
         self.history_limit
     }
@@ -310,7 +317,7 @@ impl PartialEq for Store {
         scalars(self) == scalars(other)
             && self.after(None).eq(other.after(None))
             && own_steps.eq(other_steps)
-            && self.leases == other.leases
+            && (&self.leases, &self.alarms) == (&other.leases, &other.alarms)
     }
 }
 

@@ -213,8 +213,11 @@ impl Txn {
     /// Checks the limits, and that no run can put a key twice, or put and delete it.
     pub(super) fn check(&self) -> Result<(), Rejection> {
         self.check_limits(MAX_OPERATIONS)?;
-        if matches!((&self.success[..], &self.failure[..]), ([Op::Put(_) | Op::Delete(_)], [] | [Op::Get(_)])) {
-            return Ok(()); // the usual write needs no sets
+        if matches!(
+            (&self.success[..], &self.failure[..]),
+            ([Op::Put(_) | Op::Delete(_) | Op::Get(_)], [] | [Op::Get(_)])
+        ) {
+            return Ok(()); // the usual request needs no sets
         }
         Writes::of(&self.success).and(Writes::of(&self.failure)).map(drop)
     }

@@ -79,7 +79,7 @@ impl View {
             (*id, *lease).put(&mut chunk);
         }
         head.extend(Some(chunk.freeze()).filter(|chunk| !chunk.is_empty()));
-        let steps = extension.map(|extension| FrozenSteps::of(store, &extension));
+        let steps = extension.as_ref().map(|extension| FrozenSteps::of(store, extension));
         Self { head, steps, is_extended: extension.is_some(), cursor: Cursor::Start, old_values: BTreeMap::new() }
     }
 

@@ -9,7 +9,7 @@ use super::types::{Entry, Index};
 use crate::protocol::Effects;
 
 /// Delay after applying a batch of log entries. It lets the node handle messages from peers and clients before the next batch.
-pub(super) const APPLY_PAUSE: Duration = Duration::from_micros(1);
+const APPLY_PAUSE: Duration = Duration::from_micros(1);
 
 impl Raft {
     /// Advances the commit index to `index` and applies the newly committed entries.

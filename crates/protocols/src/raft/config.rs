@@ -55,6 +55,7 @@ pub struct Config {
     /// Maximum number of entries that are applied in one step.
     pub apply_batch: u64,
     /// Maximum time for which the leader batches new proposals while earlier entries are uncommitted. Zero disables the delay.
+    /// With many uncommitted entries, it is four times as long.
     pub batch_delay: Duration,
     /// Maximum delay before a new commit index is written to disk. After a restart, the node can apply entries up to that index without
     /// contacting a majority. With zero, the commit index is never written.

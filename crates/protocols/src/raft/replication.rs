@@ -13,6 +13,9 @@ use crate::mutant;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
+/// So many entries take longer to commit. If the next batch started before that, their responses would also wait for its disk write.
+const LARGE_BATCH: u64 = 32;
+
 /// Replication on the leader.
 impl Raft {
     /// Becomes the leader, and announces this to all followers by replicating a no-op entry of the new term (Raft §5.2, §8).
@@ -79,7 +82,7 @@ impl Raft {
     }
 
     /// Returns true if queued proposals should be delayed until the earlier entries are committed. Delayed proposals share one message and
-    /// one disk write per follower (like Nagle's algorithm, RFC 896). The delay is at most
+    /// one disk write per follower (like Nagle's algorithm, RFC 896). The limit is
     /// [`Config::batch_delay`](super::Config::batch_delay).
     fn should_delay_batch(&mut self, now: Time, out: &mut Effects<Self>) -> bool {
         let Role::Leader(leader) = &mut self.role else { return false };
@@ -87,7 +90,8 @@ impl Raft {
             leader.batch_since = None;
             return false;
         }
-        let until = *leader.batch_since.get_or_insert(now) + self.config.batch_delay;
+        let is_busy = self.log.last().index.0 - self.commit_index.0 >= LARGE_BATCH;
+        let until = *leader.batch_since.get_or_insert(now) + self.config.batch_delay * if is_busy { 4 } else { 1 };
         if now >= until {
             leader.batch_since = None;
             return false;

@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::commit::APPLY_PAUSE;
 use super::configuration::Configuration;
 use super::log::{ENTRY_MEMORY, Log};
 use super::message::{AppendOutcome, Body, Event, InstallSnapshot, Message, Round, Timer};
@@ -30,6 +29,9 @@ use crate::protocol::{Effects, Time};
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Upper limit on the last index of a received snapshot. No real log is this long, and a larger index could overflow later.
 const MAX_SNAPSHOT_INDEX: u64 = 1 << 62;
+/// Freeing an old entry takes about a microsecond. A write needs several turns of the thread, and without a pause each would wait for a batch.
+const COMPACT_BATCH: u64 = 512;
+const COMPACT_PAUSE_PER_ENTRY: Duration = Duration::from_micros(8);
 
 /// Local snapshots and log compaction.
 impl Raft {
@@ -56,6 +58,7 @@ impl Raft {
         {
             out.persist(Record::SnapshotEnd);
             self.snapshot = last;
+            self.last_obsolete = self.last_obsolete_index();
             self.compact(out);
         }
     }
@@ -80,11 +83,8 @@ impl Raft {
         }
     }
 
-    /// Frees the log entries that the latest snapshot covers, with two exceptions. The newest `retained_bytes` stay, so that a slightly
-    /// lagging follower needs no snapshot. If a follower is receiving a snapshot, the entries after that snapshot stay too.
-    ///
-    /// Each call removes one batch only, because freeing 100,000 entries at once would delay writes for too long.
-    pub(super) fn compact(&mut self, out: &mut Effects<Self>) {
+    /// Returns the index before the newest `retained_bytes` of the snapshot. These stay, so that a slightly lagging follower needs no snapshot.
+    fn last_obsolete_index(&self) -> Index {
         let mut through = self.snapshot.index;
         let mut bytes = 0;
         while bytes < self.config.retained_bytes
@@ -93,14 +93,20 @@ impl Raft {
             bytes += entry.size();
             through = through.prev();
         }
-        let through = self.limit_to_installs(through);
-        let base = self.log.base().index;
-        let part = through.min(Index(base.0 + self.config.apply_batch));
+        through
+    }
+
+    /// Frees one batch of the obsolete entries, except those that a follower needs after the snapshot that it is receiving.
+    pub(super) fn compact(&mut self, out: &mut Effects<Self>) {
+        let through = self.limit_to_installs(self.last_obsolete);
+        let (base, batch) = (self.log.base().index, self.config.apply_batch.min(COMPACT_BATCH));
+        let part = through.min(Index(base.0 + batch));
         if part > base {
             self.log.compact(part);
         }
         if part < through {
-            out.set_timer(Timer::Compact, APPLY_PAUSE..=APPLY_PAUSE);
+            let pause = COMPACT_PAUSE_PER_ENTRY * batch as u32;
+            out.set_timer(Timer::Compact, pause..=pause);
         }
     }
 

@@ -29,6 +29,8 @@ pub struct Raft {
     pub(super) last_applied: Index,
     /// Position of the last entry that the latest complete snapshot covers. The log may still hold older entries.
     pub(super) snapshot: Position,
+    /// Index of the last entry to free after the latest local snapshot.
+    pub(super) last_obsolete: Index,
     /// The snapshot that is being written to disk, if any.
     pub(super) pending_snapshot: Option<PendingSnapshot>,
     pub(super) role: Role,
@@ -114,6 +116,7 @@ impl Raft {
             persisted_commit: PersistedCommit { through: commit_index, is_timer_set: false },
             last_applied: snapshot.index,
             snapshot,
+            last_obsolete: Index(0),
             pending_snapshot: None,
             role,
             reason: Reason::Start,

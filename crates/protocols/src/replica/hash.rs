@@ -37,7 +37,7 @@ impl Replica {
         let Some(RunningHash { at, view, hasher }) = self.hashing.running.take() else { return };
         self.state.close_view(view);
         let hash = StateHash(hasher.finalize().into());
-        self.hashing.own = Some((at, hash));
+        (self.hashing.own, self.hashing.finished_at) = (Some((at, hash)), Some(now));
         if matches!(self.role, Role::Leader(_)) {
             self.hashing.waiting_since = Some(now);
             return self.settle_hash(now, out);

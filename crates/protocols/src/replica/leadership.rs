@@ -164,6 +164,7 @@ impl Replica {
         }
         self.review_followers(now, out);
         self.settle_hash(now, out);
+        self.start_postponed_hash(now, out);
         self.resend_take_over(out);
         self.request_leadership(out);
     }

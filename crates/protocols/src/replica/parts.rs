@@ -137,7 +137,7 @@ impl OwnSnapshot {
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Scaling {
-    /// Raises `Config::hash_every` to half the number of keys.
+    /// Raises `Config::hash_every` to half the number of keys, and spaces the hashes in time.
     pub hash_every: bool,
     /// Raises `Config::backlog` to half the memory of the store, as far as `Limits::log` permits.
     pub backlog: bool,
@@ -147,6 +147,7 @@ pub struct Scaling {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Hashing {
     pub(super) running: Option<RunningHash>,
+    pub(super) finished_at: Option<Time>,
     /// Latest hash of this node's state.
     pub(super) own: Option<(Position, StateHash)>,
     /// Latest hash of the leader's state, from a `Hash` entry in the log.

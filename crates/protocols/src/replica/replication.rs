@@ -36,7 +36,7 @@ impl Replica {
         leader.writes_since_hash += payloads.len() as u64;
         self.counters.writes += payloads.len() as u64;
         let writes_since_hash = leader.writes_since_hash;
-        if self.is_hash_due(writes_since_hash) && !self.hashing.is_running() {
+        if self.is_hash_due(now, writes_since_hash) && !self.hashing.is_running() {
             payloads.push(Payload::HashDue);
         }
         if !payloads.is_empty() {

@@ -53,11 +53,11 @@ impl Replica {
 
     pub(super) fn continue_snapshot(&mut self, out: &mut Effects<Self>) {
         let Some(taking) = &self.snapshot.in_progress else { return };
+        let grown = self.memory_after(taking.base.at.offset).saturating_sub(self.memory_after(self.applied));
         // Each entry can also keep an old value of its size for a rollback.
-        let grown = 2 * self.memory_after(taking.base.at.offset).saturating_sub(self.memory_after(self.applied));
-        let due = self.limits.snapshot_pace(self.state.snapshot_bytes(), grown);
+        let due = self.limits.snapshot_pace(self.state.snapshot_bytes(), 2 * grown);
         while let Some(taking) = &mut self.snapshot.in_progress {
-            if taking.written.is_disk_busy() {
+            if taking.written.is_disk_busy(due, grown) {
                 return out.set_timer(Timer::Snapshot, SNAPSHOT_PAUSE..=SNAPSHOT_PAUSE);
             }
             let Some(chunk) = self.state.next_chunk(taking.view) else { break };

@@ -39,7 +39,7 @@ impl<A: Application> Replicated<A> {
         let due = self.limits.snapshot_pace(self.state.snapshot_bytes(), self.snapshots.applied_memory);
         loop {
             let Some(own) = &mut self.snapshots.own else { return };
-            if own.written.is_disk_busy() {
+            if own.written.is_disk_busy(due, self.snapshots.applied_bytes) {
                 return out.set_timer(Timer::Snapshot, SNAPSHOT_PAUSE..=SNAPSHOT_PAUSE);
             }
             let Some(chunk) = self.state.next_chunk(own.view) else { break };

@@ -170,6 +170,7 @@ impl Model {
             }
             Request::Revoke(id) if !self.leases.contains_key(id) => return Err(Rejection::NoLease),
             Request::Revoke(id) => self.revoke(*id),
+            Request::Alarm { .. } => {} // it affects only what a leader proposes
             Request::Lease { id, with_keys } => return Ok(self.describe([id], *with_keys)),
             Request::Leases { after, limit } => {
                 let ids = self.leases.keys().filter(|id| Some(**id) > *after);

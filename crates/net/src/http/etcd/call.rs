@@ -3,14 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
+use futures_util::future::{BoxFuture, TryFutureExt};
 use hyper::body::Incoming;
 use hyper::header::HeaderName;
 use hyper::{Request, Version};
 use netbelt_protocols::defaults::{CLIENT_STALL, MAX_REQUEST_TIMEOUT, REQUEST_TIMEOUT};
 use tokio::time::Instant;
 
-use super::framing::Encoding;
+use super::framing::{Encoding, PREFIX_BYTES};
 use super::status::{Code, GRPC, Status, is_grpc};
 use super::streams::{self, Inbox};
 pub(super) use super::streams::{Receiver, Sender};
@@ -18,7 +19,7 @@ use super::wire::Message;
 use crate::http::gate::{ReadOnly, Stranger};
 use crate::http::hangup::Vigil;
 use crate::http::memory::Memory;
-use crate::http::reply::{self, Body, Reply};
+use crate::http::reply::{self, Body, BoxedReply, Reply};
 use crate::http::share::{Charge, Kind, Share};
 
 const JSON: &str = "application/json";
@@ -29,6 +30,9 @@ const GATEWAY_HAS_LEADER: HeaderName = HeaderName::from_static("grpc-metadata-ha
 const SMALL_RESPONSE: usize = 1024;
 /// A larger response is encoded by another thread, so that it does not delay writes.
 const LARGE_RESPONSE: usize = 256 << 10;
+
+/// A unary method at work.
+pub(super) type Serving = BoxFuture<'static, Result<Box<dyn Message>, Status>>;
 
 pub(super) struct Call {
     body: Incoming,
@@ -62,7 +66,7 @@ impl Call {
             deadline: head.headers.get(GRPC_TIMEOUT).and_then(|value| parse_timeout(value.as_bytes())),
             requires_leader: head.headers.get(has_leader).is_some_and(|value| value == "true"),
             is_read_only: head.extensions.get::<ReadOnly>().is_some(),
-            waits: ["/lock/lock", "/election/campaign"].iter().any(|end| head.uri.path().ends_with(end)),
+            waits: !is_grpc && ["/lock/lock", "/election/campaign"].iter().any(|end| head.uri.path().ends_with(end)),
         }
     }
 
@@ -94,27 +98,24 @@ impl Call {
         failure(self.encoding, status)
     }
 
-    /// Reads the only request, and responds with the result of `serve`.
-    pub(super) async fn unary<Req: Message, Resp: Message>(
+    /// Reads the only request, and responds with the result of `serve`. This is compiled once for all methods.
+    pub(super) fn unary(
         self,
-        serve: impl AsyncFnOnce(Req) -> Result<Resp, Status>,
-    ) -> Reply {
+        serve: impl FnOnce(Encoding, Bytes) -> Result<Serving, Status> + Send + 'static,
+    ) -> BoxedReply {
         let timeout = self.timeout();
         let Self { body, encoding, share, vigil, waits, .. } = self;
-        let read = read_one(Inbox::new(body, encoding, Arc::clone(&share))).await;
-        let (request, charge) = match read.and_then(|(bytes, charge)| Ok((streams::decode(encoding, bytes)?, charge))) {
-            Ok(read) => read,
-            Err(status) => return failure(encoding, status),
+        let mut inbox = Inbox::new(body, encoding, Arc::clone(&share));
+        let replying = async move {
+            let (bytes, charge) = read_one(&mut inbox).await?;
+            let serving = serve(encoding, bytes)?;
+            let _guard = vigil.filter(|_| waits).map(Vigil::begin);
+            let mut in_flight = InFlight { charge: Some(charge), timeout };
+            let result = serving.await;
+            in_flight.charge = None;
+            respond(encoding, &share, result?).await
         };
-        let _guard = vigil.filter(|_| waits).map(Vigil::begin);
-        let mut in_flight = InFlight { charge: Some(charge), timeout };
-        let result = serve(request).await;
-        in_flight.charge = None;
-        let reply = match result {
-            Ok(response) => respond(encoding, &share, response).await,
-            Err(status) => Err(status),
-        };
-        reply.unwrap_or_else(|status| failure(encoding, status))
+        Box::pin(replying.unwrap_or_else(move |status| failure(encoding, status)))
     }
 
     /// Returns the response, which the caller must pass on at once, and the ends for the task that serves the call.
@@ -145,7 +146,7 @@ impl Drop for InFlight {
     }
 }
 
-async fn read_one(mut inbox: Inbox) -> Result<streams::Arrived, Status> {
+async fn read_one(inbox: &mut Inbox) -> Result<streams::Arrived, Status> {
     let deadline = Some(Instant::now() + CLIENT_STALL);
     match (inbox.next(deadline).await?, inbox.next(deadline).await?) {
         (Some(request), None) => Ok(request),
@@ -153,15 +154,19 @@ async fn read_one(mut inbox: Inbox) -> Result<streams::Arrived, Status> {
     }
 }
 
-async fn respond(encoding: Encoding, share: &Arc<Share>, response: impl Message) -> Result<Reply, Status> {
+async fn respond(encoding: Encoding, share: &Arc<Share>, response: Box<dyn Message>) -> Result<Reply, Status> {
     // Clients repeat only reads after this code.
     let no_memory =
         || Status::new(Code::Unavailable, "the request was carried out, but the node lacks memory for its response");
     let size = response.encoded_len();
-    let encode: Box<dyn FnOnce() -> Bytes + Send> = Box::new(move || match encoding {
-        Encoding::Grpc => streams::frame(&[response]),
+    let encode = move || match encoding {
+        Encoding::Grpc => {
+            let mut bytes = BytesMut::with_capacity(PREFIX_BYTES + size);
+            streams::put_frame(&*response, &mut bytes);
+            bytes.freeze()
+        }
         Encoding::Json => Bytes::from(response.to_json()),
-    });
+    };
     let mut bytes = if size > LARGE_RESPONSE {
         let _charge = share.charge(Kind::Message, size).ok_or_else(no_memory)?;
         tokio::task::spawn_blocking(encode).await.map_err(|_| no_memory())?

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::{Either, FutureExt};
 use netbelt_protocols::kv::request::{OpResult, Rejection, Reply, Request};
 use netbelt_protocols::kv::txn::Txn;
 
@@ -58,21 +59,24 @@ impl Context {
     }
 
     /// Never returns [`Reply::Rejected`].
-    pub(super) async fn execute(&self, request: Request, stale: bool) -> Result<Reply, Status> {
-        if self.is_read_only && !request.is_read() {
-            self.require_writer()?;
+    pub(super) fn execute(&self, request: Request, stale: bool) -> impl Future<Output = Result<Reply, Status>> {
+        if let Err(status) = self.require_writer()
+            && !request.is_read()
+        {
+            return Either::Left(std::future::ready(Err(status)));
         }
-        match self.etcd.node.execute(request, StoreCall { stale, ..StoreCall::within(self.timeout) }).await? {
+        let executing = self.etcd.node.execute(request, StoreCall { stale, ..StoreCall::within(self.timeout) });
+        Either::Right(executing.map(|reply| match reply? {
             Reply::Rejected { why, .. } => Err(why.into()),
             reply => Ok(reply),
-        }
+        }))
     }
 
-    pub(super) async fn transact(&self, txn: Txn, stale: bool) -> Result<Executed, Status> {
-        match self.execute(Request::Txn(txn), stale).await? {
+    pub(super) fn transact(&self, txn: Txn, stale: bool) -> impl Future<Output = Result<Executed, Status>> {
+        self.execute(Request::Txn(txn), stale).map(|reply| match reply? {
             Reply::Txn { version, succeeded, results: Some(results) } => Ok(Executed { version, succeeded, results }),
             _ => Err(results_lost()),
-        }
+        })
     }
 
     /// Runs a request without a result, and returns the version of the store.

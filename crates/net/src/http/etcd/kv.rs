@@ -15,17 +15,19 @@ use super::{lease, operations, scan};
 use crate::http::share::Kind;
 
 pub(super) async fn range(context: &Context, request: RangeRequest) -> Result<RangeResponse, Status> {
-    let get = operations::get(&request)?;
     if !request.range_end.is_empty() || request.count_only {
-        return Box::pin(scan::range(context, get, request.serializable)).await;
+        let scanning = Box::pin(scan::range(context, operations::get(&request)?, request.serializable));
+        return scanning.await;
     }
-    let Executed { version, mut results, .. } = context.transact(Op::Get(get).into(), request.serializable).await?;
+    let txn = Op::Get(operations::get(&request)?).into();
+    let Executed { version, mut results, .. } = context.transact(txn, request.serializable).await?;
     let Some(OpResult::Get { count, items, more, .. }) = results.pop() else { return Err(results_lost()) };
     Ok(RangeResponse { header: context.header(version), kvs: key_values(items), more, count: count.cast_signed() })
 }
 
 pub(super) async fn put(context: &Context, request: PutRequest) -> Result<PutResponse, Status> {
-    let executed = context.transact(Op::Put(operations::put(&request)?).into(), false).await;
+    let txn = Op::Put(operations::put(&request)?).into();
+    let executed = context.transact(txn, false).await;
     // If both the key and the lease are missing, etcd reports the lease here, and the key in a transaction.
     if request.lease != 0 && executed.as_ref().is_err_and(|status| *status == Status::from(Rejection::NoKey)) {
         let read = LeaseTimeToLiveRequest { id: request.lease, keys: false };

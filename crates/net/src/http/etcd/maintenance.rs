@@ -3,6 +3,7 @@
 use bytes::{Bytes, BytesMut};
 use netbelt_protocols::kv::backup::etcd_padding;
 use netbelt_protocols::kv::record::Record;
+use netbelt_protocols::kv::request::Request;
 use netbelt_protocols::kv::txn::{Get, Span, Txn};
 use netbelt_protocols::replicated::{Administration, RaftKv};
 use sha2::{Digest, Sha256};
@@ -11,9 +12,9 @@ use super::call::{Receiver, Sender};
 use super::context::{Context, invalid};
 use super::convert::{key_value, revision};
 use super::messages::{
-    AlarmAction, AlarmRequest, AlarmResponse, AuthenticateRequest, AuthenticateResponse, Done, Empty, HashKvRequest,
-    HashKvResponse, HashResponse, KeyValue, Member, MemberListRequest, MemberListResponse, MoveLeaderRequest,
-    SnapshotResponse, StatusResponse,
+    AlarmAction, AlarmMember, AlarmRequest, AlarmResponse, AlarmType, AuthenticateRequest, AuthenticateResponse, Done,
+    Empty, HashKvRequest, HashKvResponse, HashResponse, KeyValue, Member, MemberListRequest, MemberListResponse,
+    MoveLeaderRequest, SnapshotResponse, StatusResponse,
 };
 use super::operations;
 use super::scan::{Visitor, scan};
@@ -60,6 +61,7 @@ pub(super) async fn status(context: &Context, _: Empty) -> Result<StatusResponse
     let status = node.machine.inspect(move |machine: &RaftKv| {
         let (raft, size) = (machine.raft(), machine.state().store().memory().max(1).next_multiple_of(PAGE_BYTES));
         let health = info.health(machine, halted.as_deref());
+        let alarms = machine.store().alarms().iter().map(|member| format!("memberID:{member} alarm:NOSPACE"));
         StatusResponse {
             header: None,
             version: ETCD_VERSION.to_owned(),
@@ -68,7 +70,7 @@ pub(super) async fn status(context: &Context, _: Empty) -> Result<StatusResponse
             raft_index: raft.commit_index().0,
             raft_term: raft.hard_state().current_term.0,
             raft_applied_index: raft.last_applied().0,
-            errors: Vec::from_iter((health != HEALTHY).then_some(health)),
+            errors: alarms.chain((health != HEALTHY).then_some(health)).collect(),
             db_size_in_use: size.cast_signed(),
             is_learner: raft.configuration().members().get(&info.id).is_some_and(|member| !member.voter),
         }
@@ -77,16 +79,30 @@ pub(super) async fn status(context: &Context, _: Empty) -> Result<StatusResponse
     Ok(StatusResponse { header: context.header(local_version(context)), ..status })
 }
 
-/// No alarm is ever active: a full store rejects only the writes that do not fit.
+/// Only a client raises an alarm. A full store just rejects the writes that do not fit.
 pub(super) async fn alarm(context: &Context, request: AlarmRequest) -> Result<AlarmResponse, Status> {
-    match request.action {
-        AlarmAction::Get | AlarmAction::Deactivate => {
-            Ok(AlarmResponse { header: context.header(local_version(context)), alarms: Vec::new() })
+    let (node, member) = (&context.etcd.node, request.member_id);
+    let version = node.latest_version(context.timeout).await?;
+    let read = move |machine: &RaftKv| {
+        let is_member = machine.raft().configuration().members().keys().any(|id| member_id(id.as_str()) == member);
+        (machine.store().alarms().clone(), is_member)
+    };
+    let (active, is_member) = node.machine.inspect(read).await?;
+    let set = async |is_active| context.complete(Request::Alarm { member, is_active }).await.map(|_| vec![member]);
+    let members = match (request.action, request.alarm) {
+        (AlarmAction::Get, AlarmType::None | AlarmType::NoSpace) => Vec::from_iter(active),
+        (AlarmAction::Activate, AlarmType::NoSpace) if member == 0 || is_member => set(true).await?,
+        (AlarmAction::Activate, AlarmType::NoSpace) => {
+            return Err(Status::new(Code::NotFound, "etcdserver: member not found"));
         }
-        AlarmAction::Activate | AlarmAction::Unknown => {
-            Err(Status::new(Code::Unimplemented, "raft-node has no alarms"))
+        (AlarmAction::Deactivate, AlarmType::NoSpace) if active.contains(&member) => set(false).await?,
+        (AlarmAction::Get | AlarmAction::Deactivate, _) | (AlarmAction::Activate, AlarmType::None) => Vec::new(),
+        (AlarmAction::Activate | AlarmAction::Unknown, _) => {
+            return Err(Status::new(Code::Unimplemented, "raft-node can raise only the alarm NOSPACE"));
         }
-    }
+    };
+    let alarms = members.into_iter().map(|member_id| AlarmMember { member_id, alarm: AlarmType::NoSpace }).collect();
+    Ok(AlarmResponse { header: context.header(version), alarms })
 }
 
 /// The store never needs it.

@@ -2,31 +2,39 @@
 
 use std::sync::Arc;
 
-use hyper::body::Incoming;
+use hyper::body::{Bytes, Incoming};
 use hyper::{Method, Request, StatusCode};
 use serde_json::json;
 
-use super::call::{Call, Receiver, Sender};
+use super::call::{Call, Receiver, Sender, Serving};
 use super::context::{Context, no_leader};
+use super::framing::Encoding;
 use super::maintenance::ETCD_VERSION;
 use super::shared::Etcd;
 use super::status::{Code, Status};
 use super::wire::Message;
-use super::{kv, lease, lock, maintenance, watch};
+use super::{kv, lease, lock, maintenance, streams, watch};
 use crate::http::gate;
 use crate::http::reply::{self, BoxedReply, Reply};
 
-type Handler = fn(Context, Call) -> BoxedReply;
+#[derive(Clone, Copy)]
+enum Handler {
+    Unary(fn(Context, Encoding, Bytes) -> Result<Serving, Status>),
+    Streaming(fn(Context, Call) -> Reply),
+}
 
 macro_rules! unary {
     ($serve:path) => {
-        |context, call| Box::pin(async move { call.unary(async |request| $serve(&context, request).await).await })
+        Handler::Unary(|context, encoding, bytes| {
+            let request = streams::decode(encoding, bytes)?;
+            Ok(Box::pin(async move { Ok(Box::new($serve(&context, request).await?) as Box<dyn Message>) }))
+        })
     };
 }
 
 macro_rules! streaming {
     ($serve:path) => {
-        |context, call| ready(stream(context, call, $serve))
+        Handler::Streaming(|context, call| stream(context, call, $serve))
     };
 }
 
@@ -37,7 +45,7 @@ const METHODS: &[(&str, &[&str], Handler)] = &[
     ("/etcdserverpb.KV/Txn", &["kv/txn"], unary!(kv::txn)),
     ("/etcdserverpb.KV/DeleteRange", &["kv/deleterange"], unary!(kv::delete_range)),
     ("/etcdserverpb.KV/Compact", &["kv/compaction"], unary!(kv::compact)),
-    ("/etcdserverpb.Watch/Watch", &["watch"], |context, call| ready(watch::serve(&context.etcd, call))),
+    ("/etcdserverpb.Watch/Watch", &["watch"], Handler::Streaming(|context, call| watch::serve(&context.etcd, call))),
     ("/etcdserverpb.Lease/LeaseGrant", &["lease/grant"], unary!(lease::grant)),
     ("/etcdserverpb.Lease/LeaseRevoke", &["lease/revoke", "kv/lease/revoke"], unary!(lease::revoke)),
     ("/etcdserverpb.Lease/LeaseKeepAlive", &["lease/keepalive"], streaming!(lease::keep_alive)),
@@ -71,7 +79,11 @@ pub(in crate::http) fn answer(etcd: &Arc<Etcd>, request: Request<Incoming>) -> B
     let call = Call::new(request, &etcd.node.memory);
     match handler {
         Ok(_) if call.requires_leader() && !etcd.has_leader() => ready(call.fail(no_leader())),
-        Ok(handler) => handler(Context::new(etcd, &call), call),
+        Ok(Handler::Unary(serve)) => {
+            let context = Context::new(etcd, &call);
+            call.unary(move |encoding, bytes| serve(context, encoding, bytes))
+        }
+        Ok(Handler::Streaming(serve)) => ready(serve(Context::new(etcd, &call), call)),
         Err(why) => ready(call.fail(Status::new(Code::Unimplemented, why))),
     }
 }

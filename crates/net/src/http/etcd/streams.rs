@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use futures_util::future::poll_immediate;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use netbelt_protocols::defaults::CLIENT_STALL;
@@ -47,14 +48,16 @@ pub(super) fn decode<M: Message>(encoding: Encoding, bytes: Bytes) -> Result<M, 
 /// Returns `messages` with gRPC's prefixes.
 pub(super) fn frame<M: Message>(messages: &[M]) -> Bytes {
     let mut bytes = BytesMut::with_capacity(messages.iter().map(|message| PREFIX_BYTES + message.encoded_len()).sum());
-    for message in messages {
-        bytes.put_bytes(0, PREFIX_BYTES);
-        let start = bytes.len();
-        message.encode(&mut bytes);
-        let length = u32::try_from(bytes.len() - start).unwrap_or(u32::MAX);
-        bytes[start - 4..start].copy_from_slice(&length.to_be_bytes());
-    }
+    messages.iter().for_each(|message| put_frame(message, &mut bytes));
     bytes.freeze()
+}
+
+pub(super) fn put_frame(message: &dyn Message, out: &mut BytesMut) {
+    out.put_bytes(0, PREFIX_BYTES);
+    let start = out.len();
+    message.encode(out);
+    let length = u32::try_from(out.len() - start).unwrap_or(u32::MAX);
+    out[start - 4..start].copy_from_slice(&length.to_be_bytes());
 }
 
 /// The messages of a request body.
@@ -96,11 +99,12 @@ impl Inbox {
             if !self.splitter.is_between_messages() {
                 deadline.get_or_insert_with(|| Instant::now() + CLIENT_STALL);
             }
-            let frame = match deadline {
-                Some(deadline) => timeout_at(deadline, self.body.frame()).await.map_err(|_| {
+            let frame = match (poll_immediate(self.body.frame()).await, deadline) {
+                (Some(arrived), _) => arrived,
+                (None, Some(deadline)) => Box::pin(timeout_at(deadline, self.body.frame())).await.map_err(|_| {
                     Status::new(Code::DeadlineExceeded, format!("the request did not arrive within {CLIENT_STALL:?}"))
                 })?,
-                None => self.body.frame().await,
+                (None, None) => self.body.frame().await,
             };
             match frame {
                 Some(Ok(frame)) => self.unread = frame.into_data().unwrap_or_default(),

@@ -16,12 +16,16 @@ const FREE_MEMORY: usize = 256 << 10;
 /// Each byte of protobuf permits this much more. The densest genuine message is a list of events with one-byte keys.
 const MEMORY_PER_BYTE: usize = 24;
 
-pub(crate) trait Message: Sized + Send + 'static {
+pub(crate) trait Message: Send + 'static {
     /// Fields of bytes share the memory of `input`.
-    fn decode(input: Bytes) -> Result<Self, Invalid>;
+    fn decode(input: Bytes) -> Result<Self, Invalid>
+    where
+        Self: Sized;
     fn encode(&self, out: &mut BytesMut);
     fn encoded_len(&self) -> usize;
-    fn from_json(json: &Json) -> Result<Self, Invalid>;
+    fn from_json(json: &Json) -> Result<Self, Invalid>
+    where
+        Self: Sized;
     fn to_json(&self) -> String;
 }
 

@@ -20,10 +20,17 @@ use netbelt_protocols::kv::request::{self as store, OpResult};
 use netbelt_protocols::kv::txn::{Compare, Delete, Get, Lifetime, Op, Put, Relation, Span, Target, Txn};
 use netbelt_protocols::replicated::{Answer, Ask, Query};
 
-pub(super) async fn set(node: &StoreApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
-    let (head, body) = request.into_parts();
-    let parameters = Parameters::parse(head.uri.query(), &["timeout"])?;
-    let (condition, call) = (condition_of(&head.headers)?, Call::of(&parameters, &head.headers)?);
+/// Keeps the head of the request out of the future.
+pub(super) fn set(
+    node: &StoreApi,
+    request: Request<Incoming>,
+) -> Result<impl Future<Output = Result<Reply, Refusal>>, Refusal> {
+    let parameters = Parameters::parse(request.uri().query(), &["timeout"])?;
+    let (condition, call) = (condition_of(request.headers())?, Call::of(&parameters, request.headers())?);
+    Ok(set_from(node, request.into_body(), condition, call))
+}
+
+async fn set_from(node: &StoreApi, body: Incoming, condition: Option<Condition>, call: Call) -> Result<Reply, Refusal> {
     let (body, reservation) = node.memory.body(body).await?;
     let Set { key, value, condition, lifetime } = parse_set_body(&body, condition)?;
     if str::from_utf8(&key).and(str::from_utf8(&value)).is_err() {
@@ -176,6 +183,7 @@ async fn run(node: &StoreApi, txn: Txn, call: Call) -> Result<(u64, bool, Option
     Ok((version, succeeded, results))
 }
 
-async fn write(node: &StoreApi, operation: Operation, call: Call) -> Result<Outcome, Refusal> {
-    node.send(SessionRequest { session: call.session, operation }.encode(), call.timeout).await.map(unwrap_answer)
+fn write(node: &StoreApi, operation: Operation, call: Call) -> impl Future<Output = Result<Outcome, Refusal>> {
+    let (request, timeout) = (SessionRequest { session: call.session, operation }.encode(), call.timeout);
+    async move { node.send(&request, timeout).await.map(unwrap_answer) }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::TryFutureExt;
 use hyper::Request;
 
 use super::answers::{RequestResult, unwrap_answer};
@@ -52,12 +53,12 @@ impl<A: Application> RaftApi<A> {
         }
     }
 
-    /// Sends a request to the state machine and extracts a result of type `T`.
-    pub(super) async fn request<T: TryFrom<Answer>>(
+    /// Sends a request to the state machine at once, and extracts a result of type `T`.
+    pub(super) fn request<T: TryFrom<Answer>>(
         &self,
         ask: Ask,
         timeout: Duration,
-    ) -> Result<Result<T, RequestError>, Refusal> {
+    ) -> impl Future<Output = Result<Result<T, RequestError>, Refusal>> {
         let side_effect = match ask {
             Ask::Write(ref request) if request.is_read() => SideEffect::ReadOnly,
             Ask::Write(_) | Ask::Administer(_) => SideEffect::StateChange,
@@ -69,8 +70,8 @@ impl<A: Application> RaftApi<A> {
             | Ask::NextChunk(_)
             | Ask::CloseView(_) => SideEffect::ReadOnly,
         };
-        let command = |id| Command { id: RequestId(id), ask, timeout };
-        Ok(self.machine.request(command, side_effect, timeout).await?.map(unwrap_answer))
+        let command = move |id| Command { id: RequestId(id), ask, timeout };
+        self.machine.request(command, side_effect, timeout).map_ok(|result| result.map(unwrap_answer))
     }
 
     pub(super) fn check_origin<B>(&self, request: &Request<B>, on_loopback: bool) -> Result<(), Refusal> {

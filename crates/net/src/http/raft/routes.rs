@@ -95,6 +95,12 @@ impl AsyncHandler for Api {
         let reply = match request.uri().path().strip_prefix("/kv/") {
             Some(key) if is_read => keys::get(node, &request, key).await,
             None if etcd::handles(&request) => return etcd::answer(etcd, request).await,
+            None if request.method() == Method::POST && request.uri().path() == "/kv" => {
+                match keys::set(node, request).map(Box::pin) {
+                    Ok(setting) => setting.await,
+                    Err(refusal) => Err(refusal),
+                }
+            }
             Some(_) | None => Box::pin(route_store(node, request)).await,
         };
         let reply = reply.unwrap_or_else(Refusal::into_reply);
@@ -105,11 +111,10 @@ impl AsyncHandler for Api {
     }
 }
 
-/// Handles every request to the store except the read of a key.
+/// Handles every request to the store except the read and the write of a key.
 async fn route_store(node: &Arc<StoreApi>, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (method, uri) = (monitor::method_of(&request), request.uri().clone());
     match (&method, uri.path()) {
-        (&Method::POST, "/kv") => keys::set(node, request).await,
         (&Method::GET, "/kv") => keys::list(node, &request).await,
         (&Method::DELETE, path) if let Some(key) = path.strip_prefix("/kv/") => keys::delete(node, &request, key).await,
         (&Method::DELETE, "/kv") if uri.query().is_some() => keys::delete_prefix(node, &request).await,

@@ -168,7 +168,8 @@ impl NodeInfo {
     }
 
     pub(super) fn usage<A: Application>(&self, machine: &Replicated<A>) -> Option<Usage> {
-        Some(usage(machine, self.members.quota.as_ref()?))
+        let has_alarm = machine.application().as_store().is_some_and(|state| !state.store().alarms().is_empty());
+        Some(usage(machine, self.members.quota.as_ref()?).with_alarm(has_alarm))
     }
 
     /// Returns the reason why this node is not in a cluster, or `None` if it is a member or knows a leader.

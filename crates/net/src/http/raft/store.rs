@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use futures_util::future::Either;
 use hyper::{HeaderMap, StatusCode};
 use netbelt_protocols::kv::request::{Rejection, Reply, Request};
 use netbelt_protocols::kv::txn::{Op, Span, Txn};
@@ -71,7 +72,7 @@ impl StoreApi {
     }
 
     /// Returns the response to a `write` that the machine has rejected as overloaded, which is also how a leader reports a full store.
-    async fn explain_rejection(&self, write: EncodedRequest) -> Refusal {
+    async fn explain_rejection(&self, write: &EncodedRequest) -> Refusal {
         let if_full = async || {
             let (info, write) = (self.info.clone(), write.clone());
             let check = self.machine.inspect(move |machine| {
@@ -94,39 +95,56 @@ impl StoreApi {
     }
 
     /// Passes `request` to the store. Waits for the switch if the request needs it.
-    pub(in crate::http) async fn execute(&self, request: Request, call: Call) -> Result<Reply, Refusal> {
-        let encoded = match request.encode(call.session.as_ref(), call.stale) {
-            Ok(encoded) => encoded,
-            Err(why) => return Ok(Reply::Rejected { version: self.watchers.published_version(), oldest: 0, why }),
-        };
+    pub(in crate::http) fn execute(
+        &self,
+        request: Request,
+        Call { session, timeout, stale }: Call,
+    ) -> impl Future<Output = Result<Reply, Refusal>> {
+        let mut scans = Vec::new();
         if let Request::Txn(txn) = &request {
-            let mut scans = Vec::new();
             collect_scans(txn, &mut scans);
-            if !scans.is_empty() {
-                Box::pin(self.check_scans(scans)).await?;
-            }
         }
-        let _turn = if is_wide(&request) { Some(Box::pin(self.wait_for_turn(call.timeout)).await?) } else { None };
-        if call.stale && encoded.is_read() {
-            if let Some(reply) = Box::pin(self.read_durable(request)).await? {
-                return Ok(reply);
+        match request.encode(session.as_ref(), stale) {
+            // The future of the usual request stays small.
+            Ok(encoded) if scans.is_empty() && !stale && !is_wide(&request) => {
+                Either::Left(self.submit(encoded, timeout))
             }
-        } else {
-            drop(request);
-        }
-        loop {
-            let answer = self.send(encoded.clone(), call.timeout).await?;
-            match Reply::from_answer(answer) {
-                Ok(Reply::Rejected { why: Rejection::NotSwitched, .. }) => {
-                    Box::pin(switch::wait(self, call.timeout)).await?;
+            encoded => Either::Right(Box::pin(async move {
+                let encoded = match encoded {
+                    Ok(encoded) => encoded,
+                    Err(why) => {
+                        return Ok(Reply::Rejected { version: self.watchers.published_version(), oldest: 0, why });
+                    }
+                };
+                if !scans.is_empty() {
+                    self.check_scans(scans).await?;
                 }
-                Ok(reply) => return Ok(reply),
-                Err(answer) => return Err(session_refusal(&unwrap_answer(answer))),
-            }
+                let _turn = if is_wide(&request) { Some(self.wait_for_turn(timeout).await?) } else { None };
+                if stale && encoded.is_read() {
+                    if let Some(reply) = self.read_durable(request).await? {
+                        return Ok(reply);
+                    }
+                } else {
+                    drop(request);
+                }
+                self.submit(encoded, timeout).await
+            })),
         }
     }
 
-    pub(super) async fn send(&self, request: EncodedRequest, timeout: Duration) -> Result<Answer, Refusal> {
+    async fn submit(&self, request: EncodedRequest, timeout: Duration) -> Result<Reply, Refusal> {
+        loop {
+            let answer = self.send(&request, timeout).await?;
+            match Reply::from_answer(answer) {
+                Ok(Reply::Rejected { why: Rejection::NotSwitched, .. }) => {}
+                Ok(reply) => return Ok(reply),
+                Err(answer) => return Err(session_refusal(&unwrap_answer(answer))),
+            }
+            Box::pin(switch::wait(self, timeout)).await?;
+        }
+    }
+
+    pub(super) async fn send(&self, request: &EncodedRequest, timeout: Duration) -> Result<Answer, Refusal> {
         match self.request(Ask::Write(request.clone()), timeout).await? {
             Err(RequestError::Overloaded) if !request.is_read() => Err(Box::pin(self.explain_rejection(request)).await),
             result => Ok(result?),

@@ -25,7 +25,7 @@ pub(super) async fn put(node: &ReplicaApi, request: Request<Incoming>, key: &str
     let (key, term, condition) = (key_in_path(key)?, term_of(&parameters)?, condition_of(&head.headers)?);
     let (body, reservation) = node.memory.body(body).await?;
     let value = value_in(&body)?;
-    let stored = Bytes::copy_from_slice(value.get().as_bytes());
+    let stored = body.slice_ref(value.get().as_bytes());
     skip_versions(node, term, &parameters).await?;
     let operation = Operation::Set { key: key.clone(), value: stored, condition };
     let Write { outcome, term, offset, acks } = write(node, operation, term, &parameters).await?;
@@ -75,7 +75,7 @@ async fn skip_versions(node: &ReplicaApi, term: Option<Term>, parameters: &Param
         return Err(Refusal::bad_request(&format!("min-version can be at most {MAX_SKIP}")));
     }
     if node.machine.inspect(|machine| machine.store().version()).await? < min {
-        write(node, Operation::skip_to(min), term, parameters).await?;
+        Box::pin(write(node, Operation::skip_to(min), term, parameters)).await?;
     }
     Ok(())
 }

@@ -91,8 +91,9 @@ impl AsyncHandler for Api {
         let checked = check(&request, on_loopback, &info.addr, &info.names, ReplicaProtocol::PROTOCOL);
         // If the response does not fit in the memory limit, a read is rejected. A write is not, because it has already taken effect.
         let may_refuse = matches!(*request.method(), Method::GET | Method::HEAD);
+        // hyper copies this future for each request, so the routes are boxed.
         let reply = match checked {
-            Ok(()) => route(node, request).await.unwrap_or_else(Refusal::into_reply),
+            Ok(()) => Box::pin(route(node, request)).await.unwrap_or_else(Refusal::into_reply),
             Err(refusal) => refusal.into_reply(),
         };
         let mut reply = if may_refuse {

@@ -291,3 +291,33 @@ fn entry_with_wrong_length_or_without_a_write_is_rejected() {
     assert!(Entry::decode([&entry[..], &[0]].concat().into()).is_err());
     assert!(Entry::decode(txn([list(None)]).encode(None, false).unwrap().into_bytes()).is_err());
 }
+
+#[test]
+fn alarms_survive_a_snapshot_and_stop_growth_until_all_are_cleared() {
+    let mut state = switched();
+    for request in
+        [grant(1), Request::Alarm { member: 0, is_active: true }, Request::Alarm { member: 7, is_active: true }]
+    {
+        run(&mut state, &request);
+    }
+    let mut state = restore(snapshot(&mut state)).unwrap();
+    let is_rejected = |state: &State, op| state.would_exceed(&txn([op]).encode(None, false).unwrap(), u64::MAX);
+    assert!(!is_rejected(&state.clone().moved_to(9), put("a")));
+    for member in [0, 7] {
+        assert!(is_rejected(&state, put("a")) && !is_rejected(&state, delete("a")));
+        run(&mut state, &Request::Alarm { member, is_active: false });
+    }
+    assert!(!is_rejected(&state, put("a")));
+}
+
+#[test]
+fn view_with_many_steps_keeps_them_while_the_store_compacts() {
+    let mut state = switched();
+    for number in 0..1023 {
+        run(&mut state, &txn([put(&(number % 300).to_string())]));
+    }
+    run(&mut state, &Request::Compact(100));
+    let (before, view) = (state.clone(), state.open_view());
+    run(&mut state, &Request::Compact(1000));
+    assert_eq!(restore(chunks(&mut state, view)).unwrap(), before);
+}

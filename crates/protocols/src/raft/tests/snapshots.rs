@@ -70,14 +70,12 @@ fn snapshot_replaces_only_applied_entries() {
 }
 
 #[test]
-fn long_log_is_compacted_in_batches() {
-    let mut node = without_retained_entries(follower_with_applied(4000));
-    node.append(2, 1, (1, 4000), &vec![1; 1000], 5000);
-    node.machine.config.apply_batch = 2000;
+fn long_log_is_compacted_in_batches_with_pauses() {
+    let mut node = without_retained_entries(follower_with_applied(1500));
     node.snapshot();
-    assert_eq!((node.machine.log().first_index(), node.machine.snapshot()), (Index(2001), at(1, 5000)));
-    assert!(node.fire(Timer::Compact).timers.contains_key(&Timer::Compact));
-    assert_eq!(node.machine.log().first_index(), Index(4001));
+    assert_eq!((node.machine.log().first_index(), node.machine.snapshot()), (Index(513), at(1, 1500)));
+    assert_eq!(node.fire(Timer::Compact).timers[&Timer::Compact].start().as_millis(), 4);
+    assert_eq!(node.machine.log().first_index(), Index(1025));
     assert!(node.fire(Timer::Compact).timers.is_empty());
     assert!(node.machine.log().is_empty());
 }

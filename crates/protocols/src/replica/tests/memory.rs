@@ -40,3 +40,16 @@ fn snapshot_waits_for_a_slow_disk() {
     assert_eq!(bytes.map(|record| record.bytes()).sum::<usize>() >> 20, 4);
     assert!((0..20).any(|_| node.fire(Timer::Snapshot).persisted.contains(&Record::SnapshotEnd)));
 }
+
+#[test]
+fn snapshot_on_a_slow_disk_yields_to_clients_but_stays_twice_as_fast() {
+    let chunks_after = |written| {
+        let mut node = leader(config(1));
+        (0..10).for_each(|id| drop(node.write(id, &format!("k{id}"), &"x".repeat(300_000))));
+        node.ask(10, Ask::Snapshot);
+        node.write(11, "other", &"x".repeat(written));
+        let records = (0..20).flat_map(|_| node.step_with_busy_disk(Input::Elapsed(Timer::Snapshot)).persisted);
+        records.map(|record| record.bytes()).sum::<usize>() / 300_000
+    };
+    assert_eq!([1, 700_000].map(chunks_after), [1, 5]);
+}

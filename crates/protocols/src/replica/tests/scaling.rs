@@ -1,16 +1,19 @@
 //! The intervals of hashes and snapshots in a store that grows.
 
+use std::time::Duration;
+
 use super::node::{config, leader};
 use crate::memory::Limits;
 use crate::replica::{Config, Payload, Record, Scaling, Timer};
 
-/// Writes 400 keys of 1,000 bytes. Returns the number of keys at the start of each hash, and of each snapshot.
+/// Writes 400 keys of 1,000 bytes, ten per second. Returns the number of keys at the start of each hash, and of each snapshot.
 fn starts(config: Config, scaling: Scaling, log: u64) -> [Vec<u64>; 2] {
     let mut node = leader(config);
     node.machine = node.machine.with_scaling(scaling);
     node.machine.set_limits(Limits { log, ..Limits::default() });
     let (mut hashes, mut snapshots) = (Vec::new(), Vec::new());
     for keys in 1..=400 {
+        node.advance_time(Duration::from_millis(100));
         let records = node.write(keys, &format!("{keys:04}"), &"x".repeat(996)).persisted;
         if node.machine.log().after(node.machine.applied().prev()).any(|entry| entry.payload == Payload::HashDue) {
             hashes.push(keys);
@@ -38,6 +41,7 @@ fn scaled_hash_waits_for_half_as_many_writes_as_keys() {
     assert_eq!(hashes(50, false), [50, 100, 150, 200, 250, 300, 350, 400]);
     // The write that starts a hash is not yet in the store.
     assert_eq!(hashes(50, true), [50, 100, 198, 394]);
+    assert_eq!(hashes(10, true)[..2], [10, 60], "5 s apart");
     assert_eq!(hashes(0, true), [0; 0]);
 }
 
@@ -52,4 +56,21 @@ fn scaled_backlog_is_half_the_data_within_the_limit_of_the_log() {
     assert_eq!(intervals(false, u64::MAX), [51; 6]);
     assert_eq!(intervals(true, u64::MAX), [51, 91, 173]);
     assert_eq!(intervals(true, 280_000), [51, 91, 101, 101]);
+}
+
+#[test]
+fn hash_that_falls_due_during_the_pause_starts_without_another_write() {
+    let mut node = leader(Config { hash_every: 2, ..config(1) });
+    node.machine = node.machine.with_scaling(Scaling { hash_every: true, backlog: false });
+    for id in 1..=5 {
+        node.write(id, "key", "value");
+        while node.machine.hashing.is_running() {
+            node.fire(Timer::Hash);
+        }
+    }
+    for (seconds, is_due) in [(4, false), (1, true)] {
+        node.advance_time(Duration::from_secs(seconds));
+        node.fire(Timer::Heartbeat);
+        assert_eq!(node.machine.hashing.is_running(), is_due);
+    }
 }
