@@ -19,10 +19,11 @@ use netbelt_sync::merge::{
 };
 use netbelt_sync::sim::disk::{Quirks, SimDisk};
 use netbelt_sync::sync::Message;
-use netbelt_sync::sync::fuzzing::{compact_index, paths_in_records};
+use netbelt_sync::sync::fuzzing::{check_packets, compact_index, is_checkpoint, paths_in_records};
 
 /// Checks that a decoded message respects the limits, and that it has only one encoding, apart from the compression of batches.
 pub(crate) fn message(bytes: &[u8]) {
+    check_packets(bytes);
     let Ok(message) = Message::decode(Bytes::copy_from_slice(bytes)) else { return };
     let mut encoded = BytesMut::new();
     message.encode(&mut encoded);
@@ -233,6 +234,7 @@ impl Authors {
 
 /// Checks `bytes` as the records of a frame with a correct checksum, and as the frames of an index file.
 pub(crate) fn index(bytes: &[u8]) {
+    is_checkpoint(bytes);
     for (path, temp) in paths_in_records(Bytes::copy_from_slice(bytes)) {
         if !path.is_root() {
             assert_safe(&path);

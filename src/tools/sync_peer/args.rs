@@ -340,6 +340,9 @@ pub(super) struct Run {
     /// Maximum bytes per second in each direction, for all peers and directories together
     #[arg(long, value_name = "SIZE", value_parser = rate)]
     pub(super) rate: Option<usize>,
+    /// Send contents uncompressed, so that the traffic does not show how well they compress
+    #[arg(long)]
+    pub(super) no_compression: bool,
     #[command(flatten)]
     pub(super) history: History,
     /// Keep copies of the current files, so that this directory has old versions of files that only you have changed

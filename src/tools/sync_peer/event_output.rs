@@ -83,13 +83,17 @@ impl EventPrinter {
         if self.output.as_ref().is_some_and(Output::is_json) {
             return self.print_json(|| json(notice));
         }
+        if matches!(notice, Notice::Sent { .. } | Notice::Received { .. }) {
+            self.changes += 1;
+            return match self.changes {
+                _ if self.output.is_none() => {}
+                ..=MAX_LOGGED_CHANGES => tracing::info!("{}", text(notice).1),
+                _ => tracing::debug!("{}", text(notice).1),
+            };
+        }
         match (text(notice), notice) {
             ((true, text), _) => tracing::warn!("{text}"),
             _ if self.output.is_none() => {}
-            ((_, text), Notice::Sent { .. } | Notice::Received { .. }) => {
-                self.changes += 1;
-                if self.changes <= MAX_LOGGED_CHANGES { tracing::info!("{text}") } else { tracing::debug!("{text}") }
-            }
             ((_, text), Notice::Idle { .. }) => match std::mem::take(&mut self.changes) {
                 0..=MAX_LOGGED_CHANGES => tracing::info!("{text}"),
                 all => {

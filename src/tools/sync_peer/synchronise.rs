@@ -40,6 +40,7 @@ pub(super) fn config(keep: Keep) -> Config {
         copies: Copies::Existing,
         yes_delete: None,
         has_guard: true,
+        compresses: true,
         expects_peer: false,
         verifies_peers: false,
         describe,
@@ -145,6 +146,7 @@ async fn synchronise_one(
         copies: run.copies.into(),
         yes_delete: run.yes_delete,
         has_guard: !run.no_delete_guard,
+        compresses: !run.no_compression,
         expects_peer: can_reach_peers && has_peers,
         verifies_peers: once.is_some(),
         ..config(run.history.into())

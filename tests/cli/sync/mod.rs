@@ -19,6 +19,7 @@ mod peer_names;
 mod roaming;
 mod special_files;
 mod top;
+mod transfers;
 
 use std::collections::BTreeMap;
 use std::fs;

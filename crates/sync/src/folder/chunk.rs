@@ -38,6 +38,10 @@ const GEAR: [u64; 256] = {
 /// Number of most recent bytes on which the rolling (gear) hash depends.
 const WINDOW: usize = 64;
 
+/// A block is searched in several lanes at once, because each step of one gear hash must wait for the previous step.
+const LANES: usize = 4;
+const BLOCK: usize = 8000;
+
 static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
 
 #[derive(Debug)]
@@ -102,16 +106,23 @@ impl Hasher {
     fn find_boundary(&mut self, bytes: &[u8]) -> Option<usize> {
         let until = |place: usize| place.saturating_sub(self.chunk_len).min(bytes.len());
         let (window, first) = (until(self.shortest - WINDOW), until(self.shortest));
-        let mut gear = self.gear;
-        for byte in &bytes[window..first] {
-            gear = (gear << 1).wrapping_add(GEAR[usize::from(*byte)]);
+        let roll_all = |gear, bytes: &[u8]| bytes.iter().copied().fold(gear, roll);
+        let (mut gear, mut at) = (roll_all(self.gear, &bytes[window..first]), first);
+        while at < bytes.len() {
+            let block = at.checked_sub(WINDOW).and_then(|start| bytes[start..].first_chunk());
+            if let Some(after) = block.and_then(|block| skip_block(block, self.limit)) {
+                (gear, at) = (after, at + BLOCK);
+                continue;
+            }
+            for byte in &bytes[at..bytes.len().min(at + if at < WINDOW { WINDOW } else { BLOCK })] {
+                (gear, at) = (roll(gear, *byte), at + 1);
+                if gear < self.limit {
+                    return Some(at);
+                }
+            }
         }
-        let end = bytes[first..].iter().position(|byte| {
-            gear = (gear << 1).wrapping_add(GEAR[usize::from(*byte)]);
-            gear < self.limit
-        });
         self.gear = gear;
-        end.map(|before| first + before + 1)
+        None
     }
 
     fn end_chunk(&mut self) {
@@ -142,6 +153,11 @@ impl Hasher {
         self.offset += u64::from(len);
     }
 
+    /// Returns the complete chunks so far.
+    pub(super) fn into_chunks(self) -> Manifest {
+        Manifest { chunks: self.chunks }
+    }
+
     pub(super) const fn offset(&self) -> u64 {
         self.offset
     }
@@ -162,6 +178,26 @@ impl Hasher {
         }
         (self.offset == self.size).then_some(Manifest { chunks: self.chunks })
     }
+}
+
+fn roll(gear: u64, byte: u8) -> u64 {
+    (gear << 1).wrapping_add(GEAR[usize::from(byte)])
+}
+
+/// Returns the gear hash after a block, unless a chunk ends in it. `bytes` starts with the window before the block.
+fn skip_block(bytes: &[u8; WINDOW + BLOCK], limit: u64) -> Option<u64> {
+    const LANE: usize = BLOCK / LANES;
+    let mut gears: [u64; LANES] =
+        std::array::from_fn(|lane| bytes[lane * LANE..][..WINDOW].iter().copied().fold(0, roll));
+    for at in WINDOW..WINDOW + LANE {
+        for (lane, gear) in gears.iter_mut().enumerate() {
+            *gear = roll(*gear, bytes[lane * LANE + at]);
+            if *gear < limit {
+                return None;
+            }
+        }
+    }
+    gears.last().copied()
 }
 
 fn average(size: u64) -> usize {

@@ -6,7 +6,11 @@ use std::ops::Range;
 use super::chunk::{Hasher, WHOLE};
 use super::file_system::FileSystem;
 use super::manifest::Manifest;
+use super::second_half::{Chunks, SecondHalf};
 use crate::merge::ChunkId;
+
+/// Two threads hash a new file from this size. Tests use small files.
+const MIN_SHARED_SIZE: u64 = if cfg!(test) { 1 << 20 } else { 32 << 20 };
 
 /// Splits a file into chunks, and hashes the chunks.
 ///
@@ -21,6 +25,9 @@ pub struct FileHasher {
     /// The chunks of the previous version: offset, id and length.
     old: Vec<(u64, ChunkId, u32)>,
     old_size: u64,
+    second_half: Option<SecondHalf>,
+    /// The result of `second_half`.
+    ahead: Chunks,
 }
 
 impl FileHasher {
@@ -30,7 +37,15 @@ impl FileHasher {
         let is_of_use = size > WHOLE && old_size > WHOLE && Hasher::has_same_average(size, old_size);
         let old = old.ranges().filter(|_| is_of_use).map(|(chunk, at)| (at.start, chunk, (at.end - at.start) as u32));
         let data = 0..if size <= WHOLE { size } else { 0 }; // do not search for holes in small files
-        Self { hasher: Hasher::new(size), size, data, old: old.collect(), old_size }
+        Self {
+            hasher: Hasher::new(size),
+            size,
+            data,
+            old: old.collect(),
+            old_size,
+            second_half: None,
+            ahead: Vec::new(),
+        }
     }
 
     /// Hashes the next part of the file, and returns false at the end of the file. A part is one buffer of data, or one chunk that is
@@ -45,6 +60,12 @@ impl FileHasher {
                 }
             };
             self.hasher.zeros(self.data.start.min(self.size).saturating_sub(self.hasher.offset()));
+            if self.size >= MIN_SHARED_SIZE && self.data == (0..self.size) && self.old.is_empty() {
+                self.second_half = disk.for_other_thread(file).and_then(|file| SecondHalf::begin(file, self.size));
+            }
+        }
+        if let Some(half) = self.second_half.take_if(|half| self.hasher.offset() >= half.start) {
+            self.ahead = half.end();
         }
         if let Some((chunk, len)) = self.old_chunk_here()
             && hash(disk, file, self.hasher.offset()..self.hasher.offset() + u64::from(len), buffer)? == Some(chunk)
@@ -59,6 +80,12 @@ impl FileHasher {
         while !bytes.is_empty() {
             let len = self.hasher.update_chunk(bytes);
             bytes = &bytes[len..];
+            if self.hasher.is_between_chunks()
+                && let Ok(first) = self.ahead.binary_search_by_key(&self.hasher.offset(), |chunk| chunk.0)
+            {
+                self.ahead.drain(..).skip(first).for_each(|(_, chunk, len)| self.hasher.put_chunk(chunk, len));
+                break;
+            }
             if self.old_chunk_here().is_some() {
                 break;
             }
@@ -142,6 +169,23 @@ mod tests {
             disk.write_at(&file, &bytes, 0).unwrap();
             let (_, hashed) = hash_file(&disk, &file, bytes.len() as u64, &old);
             prop_assert_eq!(hashed, Some(manifest(&bytes)));
+        }
+    }
+
+    #[test]
+    fn two_threads_find_same_chunks_as_one() {
+        let place = TempDir::new().unwrap();
+        let disk = Disk::open(place.path()).unwrap();
+        let file = disk.create(&RelPath::new("file").unwrap()).unwrap();
+        // In equal bytes, the halves have no boundary in common.
+        for (bytes, is_shared) in [(random("", 6_000_001), true), (vec![7; 6_000_001], false)] {
+            disk.write_at(&file, &bytes, 0).unwrap();
+            let is_done = |_| {
+                let (pieces, hashed) = hash_file(&disk, &file, bytes.len() as u64, &Manifest::default());
+                assert_eq!(hashed, Some(manifest(&bytes)));
+                (pieces < 55) == is_shared
+            };
+            assert!((0..1000).any(is_done));
         }
     }
 

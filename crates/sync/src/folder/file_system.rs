@@ -26,6 +26,12 @@ pub trait FileSystem {
     /// Returns `NotFound` unless `directory` matches the names on the disk exactly, including case.
     fn list(&self, directory: &RelPath) -> io::Result<Vec<(Box<[u8]>, Stat)>>;
 
+    /// Returns only the names that [`Self::list`] would return, in any order.
+    #[doc(hidden)]
+    fn names(&self, directory: &RelPath) -> io::Result<Vec<Box<[u8]>>> {
+        Ok(self.list(directory)?.into_iter().map(|(name, _)| name).collect())
+    }
+
     /// Returns the metadata of a path. On a case-insensitive file system, the name on the disk may differ in case.
     fn stat(&self, path: &RelPath) -> io::Result<Stat>;
 
@@ -106,12 +112,24 @@ pub trait FileSystem {
         true
     }
 
+    /// Returns true if a directory that is made in `_a` equals one that is made in `_b`, and keeps the names of its files exactly.
+    #[doc(hidden)]
+    fn creates_alike(&self, _a: &RelPath, _b: &RelPath) -> bool {
+        false
+    }
+
     /// Sets the modification time of a path, which may be a symbolic link. The file system may round the time.
     fn set_mtime(&self, path: &RelPath, mtime: WallTime) -> io::Result<()>;
 
     /// Copies the owner, the access control list and the extended attributes from the old version of a file to the new version. Peers do
     /// not exchange this metadata. Ignores errors such as missing permissions.
     fn copy_unsynchronised(&self, _old: &RelPath, _new: &RelPath) {}
+
+    /// Returns a handle with which another thread can read the file.
+    #[doc(hidden)]
+    fn for_other_thread(&self, _file: &Self::File) -> Option<std::fs::File> {
+        None
+    }
 
     /// Starts to flush a file in the background, so that a later [`Self::sync`] is faster. Does not guarantee durability.
     fn begin_sync(&self, _file: &Self::File) {}

@@ -14,7 +14,9 @@ mod file_hasher;
 mod file_system;
 mod ignore;
 mod inventory;
+mod left_behind;
 mod manifest;
+mod second_half;
 mod store;
 #[cfg(test)]
 pub(crate) mod testing;
@@ -30,6 +32,7 @@ pub use file_system::{FileSystem, Kind, Stat, is_absent};
 pub use ignore::IgnoreRules;
 pub(crate) use ignore::{Level, RuleFile, Unreadable, read_level, remember, remembered};
 pub use inventory::{Inventory, Item};
+pub(crate) use left_behind::is_left_behind;
 pub use manifest::{Difference, MAX_CHUNK, Manifest, content_of};
 pub use store::Store;
 pub use watch::{Change, Watcher};

@@ -13,7 +13,7 @@ use memchr::{memchr, memmem};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::event::{Change, Event};
+use super::event::{Change, Event, Writer};
 use super::id::{Author, EventId, WallTime};
 
 /// The maximum size of a batch of events, in bytes. Batches that are built with [`Batch::fits`] are far smaller.
@@ -144,16 +144,15 @@ impl Batch {
 
 fn write_events(
     author: Author,
-    mut after: Option<(u64, EventId)>,
+    after: Option<(u64, EventId)>,
     time: WallTime,
     changes: Vec<Change>,
     text: &mut Vec<u8>,
 ) -> Vec<Event> {
+    let mut writer = Writer::new(author, after, time);
     let events = changes.into_iter().map(|mut change| {
         change.replaces.truncate(MAX_REPLACES);
-        let event = Event::write(author, after, time, change, text);
-        after = Some((event.seq, event.id));
-        event
+        writer.write(change, text)
     });
     events.collect()
 }

@@ -70,7 +70,7 @@ impl<'a> Name<'a> {
     }
 
     fn read_copy(name: &'a [u8]) -> Option<Self> {
-        let mark = memchr::memmem::rfind(name, MARK).filter(|mark| *mark > 0)?;
+        let mark = name.windows(MARK.len()).rposition(|part| part == MARK).filter(|mark| *mark > 0)?;
         let rest = &name[mark + MARK.len()..];
         let digits = rest.iter().position(|byte| !byte.is_ascii_hexdigit())?;
         let (device, extension) = rest.get(digits + 1..)?.split_at_checked(DEVICE_DIGITS)?;

@@ -16,17 +16,18 @@
 //! preserved.
 
 use std::borrow::Cow;
-use std::fmt;
+use std::fmt::{self, Write};
 use std::marker::PhantomData;
 use std::str::FromStr;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
+use bytes::BytesMut;
 use serde::de::{self, Deserialize, Deserializer};
 use serde::ser::{Serialize, Serializer};
 
 use super::entry::Entry;
-use super::id::{Author, ContentId, EventId, WallTime};
+use super::id::{Author, ContentId, EventId, WallTime, encode_hex};
 use super::path::{MAX_PATH, RelPath};
 
 /// The creation, update or deletion of one path.
@@ -72,45 +73,45 @@ pub struct Event {
     pub change: Change,
 }
 
-/// The JSON form of an event. The fields are written in this order.
-#[derive(serde::Serialize, serde::Deserialize)]
+/// The JSON form of an event.
+#[derive(serde::Deserialize)]
 struct Line<'a> {
     author: Author,
     seq: u64,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default)]
     prev: Option<EventId>,
     kind: Kind,
-    #[serde(rename = "type", default, skip_serializing_if = "Type::is_file")]
+    #[serde(rename = "type", default)]
     what: Type,
-    #[serde(borrow, default, skip_serializing_if = "str::is_empty")]
+    #[serde(borrow, default)]
     path: Cow<'a, str>,
-    #[serde(borrow, default, skip_serializing_if = "str::is_empty")]
+    #[serde(borrow, default)]
     path_b64: Cow<'a, str>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default)]
     content: Option<ContentId>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default)]
     size: Option<u64>,
-    #[serde(borrow, default, skip_serializing_if = "str::is_empty")]
+    #[serde(borrow, default)]
     target: Cow<'a, str>,
-    #[serde(borrow, default, skip_serializing_if = "str::is_empty")]
+    #[serde(borrow, default)]
     target_b64: Cow<'a, str>,
     /// Permission bits as octal digits.
-    #[serde(borrow, default, skip_serializing_if = "str::is_empty")]
+    #[serde(borrow, default)]
     mode: Cow<'a, str>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default)]
     mtime: Option<WallTime>,
     time: WallTime,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default)]
     replaces: Vec<EventId>,
-    #[serde(borrow, default, skip_serializing_if = "str::is_empty")]
+    #[serde(borrow, default)]
     from: Cow<'a, str>,
-    #[serde(borrow, default, skip_serializing_if = "str::is_empty")]
+    #[serde(borrow, default)]
     from_b64: Cow<'a, str>,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default)]
     forget: bool,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Kind {
     Create,
@@ -118,7 +119,7 @@ enum Kind {
     Delete,
 }
 
-#[derive(Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Type {
     #[default]
@@ -127,70 +128,74 @@ enum Type {
     Symlink,
 }
 
-impl Type {
-    fn is_file(&self) -> bool {
-        *self == Self::File
+/// Writes the events of one batch. serde would take twice as long, because it escapes each id.
+pub(super) struct Writer {
+    author: Author,
+    time: WallTime,
+    /// The sequence number and id of the author's previous event.
+    after: Option<(u64, EventId)>,
+    author_field: String,
+    time_field: String,
+}
+
+impl Writer {
+    pub(super) fn new(author: Author, after: Option<(u64, EventId)>, time: WallTime) -> Self {
+        Self {
+            author,
+            time,
+            after,
+            author_field: format!(r#"{{"author":"{author}""#),
+            time_field: format!(r#","time":"{time}""#),
+        }
+    }
+
+    /// Creates the next event, and appends its line to `log`.
+    pub(super) fn write(&mut self, change: Change, log: &mut Vec<u8>) -> Event {
+        let (seq, prev) = self.after.map_or((1, None), |(seq, id)| (seq + 1, Some(id)));
+        let mut line = BytesMut::with_capacity(1000);
+        self.put_line(seq, prev, &change, &mut line).expect("writing to memory succeeds");
+        let id = EventId(blake3::hash(&line).into());
+        log.extend_from_slice(&line);
+        log.push(b'\n');
+        self.after = Some((seq, id));
+        Event { id, author: self.author, seq, prev, time: self.time, change }
+    }
+
+    fn put_line(&self, seq: u64, prev: Option<EventId>, change: &Change, out: &mut BytesMut) -> fmt::Result {
+        write!(out, r#"{},"seq":{seq}"#, self.author_field)?;
+        prev.inspect(|prev| put_id(out, r#","prev":"#, &prev.0));
+        out.write_str(match (&change.entry, change.replaces.is_empty()) {
+            (None, _) => r#","kind":"delete""#,
+            (Some(_), true) => r#","kind":"create""#,
+            (Some(_), false) => r#","kind":"update""#,
+        })?;
+        out.write_str(match change.entry {
+            None | Some(Entry::File { .. }) => "",
+            Some(Entry::Directory { .. }) => r#","type":"directory""#,
+            Some(Entry::Symlink { .. }) => r#","type":"symlink""#,
+        })?;
+        put_bytes(out, "path", change.path.as_bytes())?;
+        match &change.entry {
+            None => {}
+            Some(Entry::File { content, size, mode, mtime }) => {
+                put_id(out, r#","content":"#, &content.0);
+                write!(out, r#","size":{size},"mode":"{mode:03o}","mtime":"{mtime}""#)?;
+            }
+            Some(Entry::Directory { mode }) => write!(out, r#","mode":"{mode:03o}""#)?,
+            Some(Entry::Symlink { target }) => put_bytes(out, "target", target)?,
+        }
+        out.write_str(&self.time_field)?;
+        if let [first, rest @ ..] = &change.replaces[..] {
+            put_id(out, r#","replaces":["#, &first.0);
+            rest.iter().for_each(|id| put_id(out, ",", &id.0));
+            out.write_char(']')?;
+        }
+        put_bytes(out, "from", change.moved_from.as_ref().map_or(&[], RelPath::as_bytes))?;
+        out.write_str(if change.forgets { r#","forget":true}"# } else { "}" })
     }
 }
 
 impl Event {
-    /// Creates the next event of `author`, and appends its line to `log`. `after` is the sequence number and id of the author's previous
-    /// event.
-    pub(super) fn write(
-        author: Author,
-        after: Option<(u64, EventId)>,
-        time: WallTime,
-        change: Change,
-        log: &mut Vec<u8>,
-    ) -> Self {
-        let kind = match (&change.entry, change.replaces.is_empty()) {
-            (None, _) => Kind::Delete,
-            (Some(_), true) => Kind::Create,
-            (Some(_), false) => Kind::Update,
-        };
-        let (path, path_b64) = encode_bytes(change.path.as_bytes());
-        let (from, from_b64) = encode_bytes(change.moved_from.as_ref().map_or(&[], RelPath::as_bytes));
-        let (seq, prev) = after.map_or((1, None), |(seq, id)| (seq + 1, Some(id)));
-        let mut line = Line {
-            author,
-            seq,
-            prev,
-            kind,
-            what: Type::File,
-            path,
-            path_b64,
-            content: None,
-            size: None,
-            target: Cow::default(),
-            target_b64: Cow::default(),
-            mode: Cow::default(),
-            mtime: None,
-            time,
-            replaces: change.replaces.clone(),
-            from,
-            from_b64,
-            forget: change.forgets,
-        };
-        let octal = |mode: &u32| Cow::Owned(format!("{mode:03o}"));
-        match &change.entry {
-            None => {}
-            Some(Entry::File { content, size, mode, mtime }) => {
-                (line.content, line.size, line.mode, line.mtime) =
-                    (Some(*content), Some(*size), octal(mode), Some(*mtime));
-            }
-            Some(Entry::Directory { mode }) => (line.what, line.mode) = (Type::Directory, octal(mode)),
-            Some(Entry::Symlink { target }) => {
-                line.what = Type::Symlink;
-                (line.target, line.target_b64) = encode_bytes(target);
-            }
-        }
-        let start = log.len();
-        serde_json::to_writer(&mut *log, &line).expect("memory takes it, and every field has a text");
-        let id = EventId(blake3::hash(&log[start..]).into());
-        log.push(b'\n');
-        Self { id, author, seq, prev, time, change }
-    }
-
     /// Parses one line of the log, without its newline.
     pub(super) fn read(line: &[u8]) -> Result<Self, String> {
         let id = EventId(blake3::hash(line).into());
@@ -200,7 +205,7 @@ impl Event {
         })?;
         let path = |text: &str, base64: &str, name: &str| {
             let path = decode_bytes(text, base64).ok_or_else(|| format!("{name}_b64 is not Base64"))?;
-            RelPath::new(path).map_err(|error| format!("{name}: {error}"))
+            RelPath::from_slice(&path).map_err(|error| format!("{name}: {error}"))
         };
         let mode = || {
             let mode = u32::from_str_radix(&line.mode, 8).ok().filter(|mode| *mode <= 0o777);
@@ -238,17 +243,24 @@ impl Event {
     }
 }
 
-/// Returns `(text, "")` if the bytes are valid UTF-8, and `("", base64)` otherwise.
-fn encode_bytes(bytes: &[u8]) -> (Cow<'_, str>, Cow<'_, str>) {
+fn put_id(out: &mut BytesMut, before: &str, id: &[u8; 32]) {
+    [before.as_bytes(), b"\"", encode_hex(id).as_flattened(), b"\""]
+        .iter()
+        .for_each(|part| out.extend_from_slice(part));
+}
+
+/// Writes the field `name` if the bytes are UTF-8, and otherwise `name_b64`.
+fn put_bytes(out: &mut BytesMut, name: &str, bytes: &[u8]) -> fmt::Result {
     match str::from_utf8(bytes) {
-        Ok(text) => (Cow::Borrowed(text), Cow::default()),
-        Err(_) => (Cow::default(), Cow::Owned(BASE64.encode(bytes))),
+        Ok("") => Ok(()),
+        Ok(text) => write!(out, r#","{name}":{}"#, serde_json::to_string(text).map_err(|_| fmt::Error)?),
+        Err(_) => write!(out, r#","{name}_b64":"{}""#, BASE64.encode(bytes)),
     }
 }
 
 /// Decodes `base64`, or returns the bytes of `text` if `base64` is empty.
-fn decode_bytes(text: &str, base64: &str) -> Option<Vec<u8>> {
-    if base64.is_empty() { Some(text.into()) } else { BASE64.decode(base64).ok() }
+fn decode_bytes<'a>(text: &'a str, base64: &str) -> Option<Cow<'a, [u8]>> {
+    if base64.is_empty() { Some(text.as_bytes().into()) } else { BASE64.decode(base64).ok().map(Cow::Owned) }
 }
 
 /// A serde visitor that parses a JSON string with `FromStr`.

@@ -37,7 +37,10 @@ impl Deref for EventNumbers {
 
 impl FromIterator<u32> for EventNumbers {
     fn from_iter<I: IntoIterator<Item = u32>>(numbers: I) -> Self {
-        let numbers: Vec<_> = numbers.into_iter().collect();
-        if let [number] = numbers[..] { Self::One(number) } else { Self::Boxed(numbers.into()) }
+        let mut numbers = numbers.into_iter().fuse();
+        match [numbers.next(), numbers.next()] {
+            [Some(number), None] => Self::One(number),
+            first => Self::Boxed(first.into_iter().flatten().chain(numbers).collect()),
+        }
     }
 }

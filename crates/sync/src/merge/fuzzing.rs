@@ -1,6 +1,6 @@
 //! Gives the fuzzers access to the format of single events, which needs no signature.
 
-use super::event::Event;
+use super::event::{Event, Writer};
 
 /// Parses one line of the log, without its newline.
 ///
@@ -14,7 +14,7 @@ pub fn read_event(line: &[u8]) -> Result<Event, String> {
 pub fn write_event(event: &Event) -> Vec<u8> {
     let mut line = Vec::new();
     let after = event.prev.map(|prev| (event.seq - 1, prev));
-    Event::write(event.author, after, event.time, event.change.clone(), &mut line);
+    Writer::new(event.author, after, event.time).write(event.change.clone(), &mut line);
     line.pop();
     line
 }

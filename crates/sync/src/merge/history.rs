@@ -6,10 +6,11 @@ use std::mem;
 use thiserror::Error;
 
 use super::batch::Batch;
-use super::entry::{Entry, Node};
+use super::entry::Entry;
 use super::event::{Change, Event};
 use super::event_numbers::EventNumbers;
 use super::id::{Author, ContentId, DeviceId, EventId, WallTime};
+use super::number_table::NumberTable;
 use super::path::RelPath;
 use super::record::{EventStatus, Record};
 use super::summary::Known;
@@ -22,40 +23,52 @@ const MAX_BRANCHES: usize = 1000;
 /// An append-only set of events. If the set contains an event, it also contains all events on which that event depends.
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    tree: Tree,
-    origins: Vec<Origin>,
-    /// Maps the first eight bytes of each event id to the event number. Full ids would need three times as much memory.
-    ids: BTreeSet<(u64, u32)>,
-    branches: Vec<Branch>,
-    /// Position of the last event of each batch. A peer that has a batch's last event has the whole batch.
-    batches: Vec<Position>,
+    pub(super) tree: Tree,
+    /// Maps the first four bytes of each event id to the event number.
+    pub(super) ids: NumberTable,
+    pub(super) branches: Vec<Branch>,
+    /// Number and position of the last event of each batch. A peer that has a batch's last event has the whole batch.
+    pub(super) batches: Vec<(u32, Position)>,
     /// Numbers of the delete events that also erase the stored old versions of their paths.
-    forgets: BTreeSet<u32>,
-}
-
-#[derive(Clone, Debug)]
-struct Origin {
-    position: Position,
-    moved_from: Option<Box<RelPath>>,
+    pub(super) forgets: BTreeSet<u32>,
+    /// The unloaded deletions that no event replaces, by the checksum of their path. A recalled one stays until the next unloading.
+    pub(super) tombstones: NumberTable,
+    /// The first bytes of the content id and the modification time of each version that was ever unloaded, sorted.
+    pub(super) unloaded_versions: Vec<(u64, WallTime)>,
 }
 
 /// The position of an event: its branch, and its index in that branch.
 #[derive(Clone, Copy, Debug)]
-struct Position {
-    branch: u32,
+pub(super) struct Position {
+    pub(super) branch: u32,
     index: u32,
 }
 
 /// Consecutive events of one author. An author normally has one branch. A second branch appears if a copied or restored directory continues
 /// to write events as the same author.
 #[derive(Clone, Debug)]
-struct Branch {
-    author: Author,
+pub(super) struct Branch {
+    pub(super) author: Author,
     /// The event in another branch that precedes the first event of this branch.
-    fork_point: Option<u32>,
+    pub(super) fork_point: Option<u32>,
     /// Sequence number of the first event in this branch.
     first_seq: u64,
-    events: Vec<u32>,
+    pub(super) events: Vec<u32>,
+}
+
+impl Branch {
+    /// Returns how far before the last event the other events of a summary are.
+    fn distances(&self) -> impl Iterator<Item = usize> {
+        std::iter::successors(Some(1), |back| Some(2 * back)).take_while(|back| *back < self.events.len())
+    }
+
+    /// Returns the events that stand in for unloaded ones in a summary: the first event, and the last two multiples of each distance.
+    /// As the branch grows, it needs no other old events.
+    pub(super) fn landmarks(&self) -> impl Iterator<Item = u32> {
+        let last = self.events.len() - 1;
+        let multiples = self.distances().flat_map(move |back| [last / back * back, (last / back - 1) * back]);
+        multiples.chain([0]).map(|index| self.events[index])
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,12 +115,15 @@ impl History {
         batch.events.drain(..self.count_known(&batch));
         let (last, replaces) = self.dependencies(&batch.events)?;
         let Some(first) = batch.events.first() else { return Ok(Added { new: 0, forked: false }) };
-        let (branch, forked) = self.branch_after(last, first.author, first.seq);
+        let (branch, forked) = self.branch_after(last, first.author);
         let new = batch.events.len();
         for (event, replaces) in batch.events.into_iter().zip(replaces) {
-            self.insert_event(event, replaces, branch);
+            let number = self.tree.records.len() as u32;
+            self.ids.insert(id_prefix(&event.id), number);
+            self.forgets.extend(event.change.forgets.then_some(number));
+            self.tree.add(Record::new(event, EventStatus::Head), &replaces);
         }
-        self.batches.push(self.origins.last().expect("there is a new one").position);
+        self.end_batch(branch);
         Ok(Added { new, forked })
     }
 
@@ -144,57 +160,67 @@ impl History {
 
     /// Returns the branch for the event that follows event `last`, and creates that branch if necessary. The second result is true if the
     /// author's events have forked: the branch is new, and the author already had another branch.
-    fn branch_after(&mut self, last: Option<u32>, author: Author, seq: u64) -> (u32, bool) {
+    fn branch_after(&mut self, last: Option<u32>, author: Author) -> (u32, bool) {
         if let Some(last) = last {
-            let Position { branch, index } = self.origins[last as usize].position;
+            let Position { branch, index } = self.position(last);
             if self.branches[branch as usize].events.len() == index as usize + 1 {
                 return (branch, false);
             }
         }
         let forked = self.branches.iter().any(|branch| branch.author == author);
-        self.branches.push(Branch { author, fork_point: last, first_seq: seq, events: Vec::new() });
-        (self.branches.len() as u32 - 1, forked)
+        (self.new_branch(author, last), forked)
     }
 
-    fn insert_event(&mut self, event: Event, replaces: EventNumbers, branch: u32) {
-        let Event { id, author, time, change, .. } = event;
-        let number = self.origins.len() as u32;
+    pub(super) fn new_branch(&mut self, author: Author, fork_point: Option<u32>) -> u32 {
+        let first_seq = fork_point.map_or(1, |last| self.seq(last) + 1);
+        self.branches.push(Branch { author, fork_point, first_seq, events: Vec::new() });
+        self.branches.len() as u32 - 1
+    }
+
+    /// Makes a batch of the events since the last batch, and appends them to `branch`.
+    pub(super) fn end_batch(&mut self, branch: u32) {
+        let (first, end) = (self.batches.last().map_or(0, |(last, _)| last + 1), self.tree.records.len() as u32);
         let events = &mut self.branches[branch as usize].events;
-        let position = Position { branch, index: events.len() as u32 };
-        events.push(number);
-        self.ids.insert((id_prefix(&id), number));
-        let record = Record {
-            id,
-            path: change.path,
-            node: change.entry.map(|entry| Node { entry, copy_of: None }),
-            time,
-            device: u32::from_be_bytes(*author.device.0.first_chunk().expect("it has 32 bytes")),
-            replaces,
-            status: EventStatus::Head,
-        };
-        self.tree.add(record);
-        self.forgets.extend(change.forgets.then_some(number));
-        self.origins.push(Origin { position, moved_from: change.moved_from.map(Box::new) });
+        events.extend(first..end);
+        self.batches.push((end - 1, Position { branch, index: events.len() as u32 - 1 }));
+    }
+
+    pub(super) fn batch_of(&self, number: u32) -> usize {
+        self.batches.partition_point(|(last, _)| *last < number)
+    }
+
+    fn position(&self, number: u32) -> Position {
+        let (last, Position { branch, index }) = self.batches[self.batch_of(number)];
+        Position { branch, index: index - (last - number) }
     }
 
     pub fn get(&self, id: &EventId) -> Option<Event> {
-        let number = self.number(id)?;
-        let (record, origin) = (&self.tree.records[number], &self.origins[number as usize]);
-        let id_of = |number: u32| self.tree.records[number].id;
+        self.event(self.number(id)?)
+    }
+
+    pub(crate) fn contains(&self, id: &EventId) -> bool {
+        self.number(id).is_some()
+    }
+
+    /// Returns a loaded event. Its fields `prev` and `replaces` lack the events that are unloaded.
+    pub(super) fn event(&self, number: u32) -> Option<Event> {
+        let records = &self.tree.records;
+        let record = records.get(number)?;
+        let id_of = |number: u32| Some(records.get(number)?.id);
         let change = Change {
             path: record.path.clone(),
             entry: record.node.as_ref().map(|node| node.entry.clone()),
-            replaces: record.replaces.iter().map(|number| id_of(*number)).collect(),
-            moved_from: origin.moved_from.as_deref().cloned(),
+            replaces: records.replaces(number).iter().copied().filter_map(id_of).collect(),
+            moved_from: record.moved_from.as_deref().cloned(),
             forgets: self.forgets.contains(&number),
         };
         let (author, seq, prev) = (self.author(number), self.seq(number), self.previous(number));
-        Some(Event { id: *id, author, seq, prev: prev.map(id_of), time: record.time, change })
+        Some(Event { id: record.id, author, seq, prev: prev.and_then(id_of), time: record.time, change })
     }
 
     /// Returns the number of the previous event of the same author.
     pub(super) fn previous(&self, number: u32) -> Option<u32> {
-        let Position { branch, index } = self.origins[number as usize].position;
+        let Position { branch, index } = self.position(number);
         let branch = &self.branches[branch as usize];
         if index == 0 { branch.fork_point } else { Some(branch.events[index as usize - 1]) }
     }
@@ -215,10 +241,11 @@ impl History {
     pub fn known(&self) -> Known {
         let mut known = BTreeMap::<_, Vec<_>>::new();
         for branch in self.branches.iter().rev().take(MAX_BRANCHES) {
-            let back = std::iter::successors(Some(1), |back| Some(2 * back));
-            let back = [0].into_iter().chain(back).take_while(|back| *back < branch.events.len());
-            let numbers = back.map(|back| branch.events[branch.events.len() - 1 - back]);
-            let ids = numbers.map(|number| self.tree.records[number].id);
+            let id_at = |index: usize| Some(self.tree.records.get(branch.events[index])?.id);
+            let last = branch.events.len() - 1;
+            let earlier =
+                branch.distances().filter_map(|back| id_at(last - back).or_else(|| id_at((last / back - 1) * back)));
+            let ids = id_at(last).into_iter().chain(earlier);
             known.entry(branch.author).or_default().extend(ids);
         }
         Known(known)
@@ -229,7 +256,7 @@ impl History {
         // For each branch, the number of events that the peer has.
         let mut have = vec![0; self.branches.len()];
         let has = |have: &mut [u32], number: u32| {
-            let Position { branch, index } = self.origins[number as usize].position;
+            let Position { branch, index } = self.position(number);
             have[branch as usize] = have[branch as usize].max(index + 1);
         };
         for number in theirs.0.values().flatten().filter_map(|id| self.number(id)) {
@@ -242,7 +269,7 @@ impl History {
             }
         }
         let lacks = |last: &Position| have[last.branch as usize] <= last.index;
-        self.batches.iter().enumerate().filter(|(_, last)| lacks(last)).map(|(number, _)| number).collect()
+        self.batches.iter().enumerate().filter(|(_, (_, last))| lacks(last)).map(|(number, _)| number).collect()
     }
 
     /// Returns true if a peer's summary, `theirs`, lists events of `author` that this history lacks. If `author` is this device itself,
@@ -254,7 +281,7 @@ impl History {
     /// Returns, for each path, the events that created its old versions. Includes versions from before a rename.
     pub fn past_of<'a>(&'a self, paths: &'a BTreeSet<RelPath>) -> BTreeMap<&'a RelPath, Vec<EventId>> {
         let mut all = BTreeMap::<_, Vec<_>>::new();
-        for (number, record) in (0..).zip(self.tree.records.iter()) {
+        for (number, record) in self.tree.records.numbered() {
             all.entry(&record.path).or_default().push(number);
         }
         let past = |path| {
@@ -269,7 +296,7 @@ impl History {
                     let record = &self.tree.records[number];
                     let is_over = record.status == EventStatus::Replaced && record.node.is_some();
                     events.extend(is_over.then_some(record.id));
-                    open.extend(self.origins[number as usize].moved_from.as_deref().map(|from| (from, number)));
+                    open.extend(record.moved_from.as_deref().map(|from| (from, number)));
                 }
             }
             events
@@ -285,10 +312,10 @@ impl History {
         let records = &self.tree.records;
         let (mut named, mut contents) = (BTreeSet::new(), BTreeMap::new());
         for forget in &self.forgets {
-            let Record { replaces, time, .. } = &records[*forget];
-            for number in replaces.iter() {
+            let time = &records[*forget].time;
+            for number in records.replaces(*forget) {
                 named.insert(*number);
-                if let Some(content) = content(&records[*number]) {
+                if let Some(content) = records[*number].content() {
                     let last = contents.entry(content).or_insert(*time);
                     *last = (*last).max(*time);
                 }
@@ -297,12 +324,12 @@ impl History {
         if contents.is_empty() {
             return BTreeSet::new();
         }
-        let others = (0..).zip(records.iter()).filter(|(number, _)| !named.contains(number));
-        let others = others.filter_map(|(number, record)| Some((number, contents.get_key_value(&content(record)?)?)));
+        let others = records.numbered().filter(|(number, _)| !named.contains(number));
+        let others = others.filter_map(|(number, record)| Some((number, contents.get_key_value(&record.content()?)?)));
         let mut others: BTreeMap<u32, (ContentId, WallTime)> =
             others.map(|(number, (content, time))| (number, (*content, *time))).collect();
-        for record in records.iter() {
-            for replaced in record.replaces.iter() {
+        for (number, record) in records.numbered() {
+            for replaced in records.replaces(number) {
                 if others.get(replaced).is_some_and(|(_, time)| record.time <= *time) {
                     others.remove(replaced);
                 }
@@ -316,7 +343,7 @@ impl History {
     pub(crate) fn forgetters(&self) -> impl Iterator<Item = (EventId, DeviceId)> {
         let records = &self.tree.records;
         self.forgets.iter().flat_map(move |forget| {
-            records[*forget].replaces.iter().map(move |number| (records[*number].id, self.author(*forget).device))
+            records.replaces(*forget).iter().map(move |number| (records[*number].id, self.author(*forget).device))
         })
     }
 
@@ -325,10 +352,11 @@ impl History {
     pub fn paths_with_forgotten_content(&self, forgotten: &[RelPath]) -> Vec<RelPath> {
         let records = &self.tree.records;
         let forgotten: BTreeSet<_> = forgotten.iter().collect();
-        let forgets =
-            self.forgets.iter().map(|forget| &records[*forget]).filter(|forget| forgotten.contains(&forget.path));
-        let contents: BTreeSet<_> =
-            forgets.flat_map(|forget| forget.replaces.iter()).filter_map(|number| content(&records[*number])).collect();
+        let forgets = self.forgets.iter().filter(|forget| forgotten.contains(&records[**forget].path));
+        let contents: BTreeSet<_> = forgets
+            .flat_map(|forget| records.replaces(*forget))
+            .filter_map(|number| records[*number].content())
+            .collect();
         let has = |entry: &Entry| matches!(entry, Entry::File { content, size: 1.., .. } if contents.contains(content));
         self.tree.iter().filter(|(_, node)| has(&node.entry)).map(|(path, _)| path.clone()).collect()
     }
@@ -344,25 +372,19 @@ impl History {
     }
 
     pub(super) fn number(&self, id: &EventId) -> Option<u32> {
-        let beginning = id_prefix(id);
-        let alike = self.ids.range((beginning, 0)..=(beginning, u32::MAX)).map(|(_, number)| *number);
-        alike.into_iter().find(|number| self.tree.records[*number].id == *id)
+        self.ids.at(id_prefix(id)).find(|number| self.tree.records.get(*number).is_some_and(|it| it.id == *id))
     }
 
     pub(super) fn author(&self, number: u32) -> Author {
-        self.branches[self.origins[number as usize].position.branch as usize].author
+        self.branches[self.position(number).branch as usize].author
     }
 
     fn seq(&self, number: u32) -> u64 {
-        let Position { branch, index } = self.origins[number as usize].position;
+        let Position { branch, index } = self.position(number);
         self.branches[branch as usize].first_seq + u64::from(index)
     }
 }
 
-fn content(record: &Record) -> Option<ContentId> {
-    record.node.as_ref()?.entry.content()
-}
-
-fn id_prefix(id: &EventId) -> u64 {
-    u64::from_be_bytes(*id.0.first_chunk().expect("it has 32 bytes"))
+pub(super) fn id_prefix(id: &EventId) -> u32 {
+    u32::from_be_bytes(*id.0.first_chunk().expect("it has 32 bytes"))
 }

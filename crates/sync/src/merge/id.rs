@@ -1,11 +1,10 @@
 //! Ids of devices, authors, events, contents and chunks, and the type for wall-clock times. All peers encode these values in the same way.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 
 use thiserror::Error;
-
-use netbelt_protocols::wire::hex;
 
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("'{0}' is not an id: an id has {1} digits from 0 to 9 and a to f")]
@@ -37,16 +36,41 @@ fn decode_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
     (text.len() == 2 * N && all < 16).then_some(bytes)
 }
 
+pub(super) fn encode_hex(bytes: &[u8; 32]) -> [[u8; 2]; 32] {
+    let digit = |value: u8| value + if value < 10 { b'0' } else { b'a' - 10 };
+    let mut digits = [[0; 2]; 32];
+    digits.iter_mut().zip(bytes).for_each(|(pair, byte)| *pair = [digit(byte >> 4), digit(byte & 15)]);
+    digits
+}
+
+const fn prefix(id: &[u8; 32]) -> u64 {
+    u64::from_be_bytes(*id.first_chunk().expect("it has 32 bytes"))
+}
+
 /// Defines an id type of 32 bytes, which is written as 64 hexadecimal digits.
 macro_rules! id {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
-        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[derive(Clone, Copy, PartialEq, Eq, Hash)]
         pub struct $name(pub [u8; 32]);
+
+        /// The order of the bytes. The first word nearly always decides, without a call of `memcmp`.
+        impl Ord for $name {
+            #[inline]
+            fn cmp(&self, other: &Self) -> Ordering {
+                prefix(&self.0).cmp(&prefix(&other.0)).then_with(|| self.0.cmp(&other.0))
+            }
+        }
+
+        impl PartialOrd for $name {
+            fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+                Some(self.cmp(other))
+            }
+        }
 
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str(&hex::of(&self.0))
+                f.write_str(str::from_utf8(encode_hex(&self.0).as_flattened()).expect("digits are ASCII"))
             }
         }
 
@@ -82,6 +106,13 @@ id! {
 id! {
     /// The id of a chunk: the BLAKE3 hash of its bytes.
     ChunkId
+}
+
+impl ContentId {
+    /// Returns the first eight bytes, as a short key for a table.
+    pub(crate) const fn prefix(&self) -> u64 {
+        prefix(&self.0)
+    }
 }
 
 /// The author of events: a device id plus a random number that identifies the directory on that device. A new, copied or restored directory

@@ -41,8 +41,7 @@ impl History {
 
     /// Returns the events in the order of their arrival, starting at index `first`.
     pub fn events_from(&self, first: usize) -> impl Iterator<Item = Event> {
-        let ids: Vec<_> = self.tree().records.iter().skip(first).map(|record| record.id).collect();
-        ids.into_iter().filter_map(|id| self.get(&id))
+        (first..self.count()).filter_map(|number| self.event(number as u32))
     }
 
     pub fn events_of(&self, path: &RelPath) -> impl Iterator<Item = Event> {

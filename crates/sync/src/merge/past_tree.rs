@@ -37,7 +37,7 @@ impl History {
         // Include the dependencies of each included event. One backward pass is enough, because dependencies have lower numbers.
         for number in (0..is_included.len() as u32).rev() {
             if is_included[number as usize] {
-                let before = records[number].replaces.iter().copied().chain(self.previous(number));
+                let before = records.replaces(number).iter().copied().chain(self.previous(number));
                 before.for_each(|before| is_included[before as usize] = true);
             }
         }
@@ -47,8 +47,9 @@ impl History {
         {
             numbers[number] = past.records.len() as u32;
             let node = record.node.clone().map(|node| super::Node { copy_of: None, ..node });
-            let replaces = record.replaces.iter().map(|number| numbers[*number as usize]).collect();
-            past.add(Record { node, replaces, status: EventStatus::Head, ..record.clone() });
+            let replaces: Vec<_> =
+                records.replaces(number as u32).iter().map(|number| numbers[*number as usize]).collect();
+            past.add(Record { node, status: EventStatus::Head, ..record.clone() }, &replaces);
         }
         past.update();
         Some(past)

@@ -2,8 +2,9 @@
 
 use std::cmp::Ordering;
 use std::fmt;
+use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use thiserror::Error;
 
 /// The name of the directory for sync-peer's own data. User paths must not contain this name at any depth, because a subdirectory may
@@ -24,7 +25,7 @@ const MAX_DEPTH: usize = 256;
 ///
 /// In the sort order, a directory is directly followed by all its descendants.
 #[derive(Clone, PartialEq, Eq, Hash, Default)]
-pub struct RelPath(Bytes);
+pub struct RelPath(Option<Arc<[u8]>>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum BadPath {
@@ -51,7 +52,10 @@ impl RelPath {
     /// # Errors
     /// Fails if the path leaves the root, contains `.sync`, is too long or too deep, or has a component that is not a valid file name.
     pub fn new(path: impl Into<Bytes>) -> Result<Self, BadPath> {
-        let path = path.into();
+        Self::from_slice(&path.into())
+    }
+
+    pub(crate) fn from_slice(path: &[u8]) -> Result<Self, BadPath> {
         if path.len() > MAX_PATH {
             return Err(BadPath::Long);
         }
@@ -69,63 +73,74 @@ impl RelPath {
                 _ => {}
             }
         }
-        Ok(Self(path))
+        Ok(Self(Some(path.into())))
     }
 
     pub const fn root() -> Self {
-        Self(Bytes::new())
+        Self(None)
     }
 
     /// Returns a path below `.sync`: `private("tmp/1")` is `.sync/tmp/1`.
     pub fn private(rest: &str) -> Self {
-        Self(Bytes::from([PRIVATE, b"/", rest.as_bytes()].concat()))
+        Self(Some([PRIVATE, b"/", rest.as_bytes()].concat().into()))
     }
 
-    /// Returns a copy of the path that is stored in `pool`, so that many short paths share one allocation.
-    pub(crate) fn copied_to(&self, pool: &mut BytesMut) -> Self {
-        if pool.capacity() < self.0.len() {
-            *pool = BytesMut::with_capacity(self.0.len().max(64 * 1024));
-        }
-        pool.extend_from_slice(&self.0);
-        Self(pool.split().freeze())
+    /// Extends a path below `.sync` by `suffix`, which is empty, or a slash and valid names.
+    pub(crate) fn with_suffix(&self, suffix: &[u8]) -> Self {
+        Self(Some([self.as_bytes(), suffix].concat().into()))
     }
 
     /// Returns an empty slice for the root.
     pub fn as_bytes(&self) -> &[u8] {
-        &self.0
+        self.0.as_deref().unwrap_or_default()
     }
 
     pub fn is_root(&self) -> bool {
-        self.0.is_empty()
+        self.0.is_none()
     }
 
     /// Returns true if the path is `.sync` or is below `.sync`.
     pub fn is_private(&self) -> bool {
-        self.0.split(|byte| *byte == b'/').next() == Some(PRIVATE)
+        self.as_bytes().split(|byte| *byte == b'/').next() == Some(PRIVATE)
     }
 
     /// Returns the last component of the path, which is empty for the root.
     pub fn name(&self) -> &[u8] {
-        self.0.rsplit(|byte| *byte == b'/').next().unwrap_or_default()
+        self.as_bytes().rsplit(|byte| *byte == b'/').next().unwrap_or_default()
     }
 
     pub fn parent(&self) -> Option<Self> {
-        let end = self.0.len() - self.name().len();
-        (!self.is_root()).then(|| Self(self.0.slice(..end.saturating_sub(1))))
+        let bytes = self.0.as_deref()?;
+        Some(Self(bytes.iter().rposition(|byte| *byte == b'/').map(|end| bytes[..end].into())))
+    }
+
+    /// Returns true if `directory` is the parent of this path.
+    pub(crate) fn is_in(&self, directory: &Self) -> bool {
+        let own = self.as_bytes();
+        !self.is_root() && own[..(own.len() - self.name().len()).saturating_sub(1)] == *directory.as_bytes()
     }
 
     /// Returns the path of the entry `name` in this directory.
     pub fn join(&self, name: &[u8]) -> Result<Self, BadPath> {
-        if self.is_root() { Self::new(name.to_vec()) } else { Self::new([&self.0, &b"/"[..], name].concat()) }
+        if self.is_root() {
+            Self::from_slice(name)
+        } else {
+            Self::from_slice(&[self.as_bytes(), &b"/"[..], name].concat())
+        }
     }
 
     /// Returns true if this path is a descendant of `directory`, at any depth. Returns false if the two paths are equal.
     pub fn is_below(&self, directory: &Self) -> bool {
-        match self.0.strip_prefix(directory.as_bytes()) {
+        match self.as_bytes().strip_prefix(directory.as_bytes()) {
             Some(rest) if directory.is_root() => !rest.is_empty(),
             Some(rest) => rest.first() == Some(&b'/'),
             None => false,
         }
+    }
+
+    /// Returns where this path is after a rename of `from`, which is the path itself or one of its directories.
+    pub(crate) fn renamed(&self, from: &Self, to: &Self) -> Option<Self> {
+        Self::from_slice(&[to.as_bytes(), self.as_bytes().strip_prefix(from.as_bytes())?].concat()).ok()
     }
 
     /// Returns all parent directories, from the nearest one to the root.
@@ -136,21 +151,30 @@ impl RelPath {
 
 /// A slash sorts before every other byte, so that `a/b` comes before `a-b`.
 impl Ord for RelPath {
+    #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
-        let (a, b) = (&self.0[..], &other.0[..]);
-        // Paths often share a long prefix, so skip it in steps of 128 bytes, and then of 8 bytes.
-        let (a, b) = skip_equal_blocks::<128>(a, b);
-        let (a, b) = skip_equal_blocks::<8>(a, b);
-        let rest = a.iter().zip(b).find(|(a, b)| a != b);
-        rest.map_or(a.len().cmp(&b.len()), |(a, b)| (*a != b'/', a).cmp(&(*b != b'/', b)))
+        let (a, b) = (self.as_bytes(), other.as_bytes());
+        let (len, at) = (a.len().min(b.len()), common_prefix(a, b));
+        let rank = |byte| if byte == b'/' { 0 } else { byte }; // no path has a zero byte
+        if at == len { a.len().cmp(&b.len()) } else { rank(a[at]).cmp(&rank(b[at])) }
     }
 }
 
-/// Strips the leading blocks of `N` bytes that are equal in `a` and `b`.
-fn skip_equal_blocks<'a, const N: usize>(a: &'a [u8], b: &'a [u8]) -> (&'a [u8], &'a [u8]) {
-    let chunks = a.as_chunks::<N>().0.iter().zip(b.as_chunks::<N>().0);
-    let equal = N * chunks.take_while(|(a, b)| a == b).count();
-    (&a[equal..], &b[equal..])
+/// Returns the number of equal bytes at the start. Most of the time of the engine's maps is spent here, so it compares whole words.
+#[inline]
+fn common_prefix(a: &[u8], b: &[u8]) -> usize {
+    let len = a.len().min(b.len());
+    let Some(last) = len.checked_sub(8) else { return a.iter().zip(b).take_while(|(a, b)| a == b).count() };
+    let word = |bytes: &[u8], at: usize| u64::from_le_bytes(bytes[at..at + 8].try_into().expect("8 bytes"));
+    let mut at = 0;
+    while at + 128 <= last && a[at..at + 128] == b[at..at + 128] {
+        at += 128;
+    }
+    while at < last && word(a, at) == word(b, at) {
+        at += 8;
+    }
+    let at = at.min(last);
+    at + (word(a, at) ^ word(b, at)).trailing_zeros() as usize / 8
 }
 
 impl PartialOrd for RelPath {
@@ -165,7 +189,7 @@ impl fmt::Display for RelPath {
         if self.is_root() {
             return f.write_str(".");
         }
-        for chunk in self.0.utf8_chunks() {
+        for chunk in self.as_bytes().utf8_chunks() {
             for char in chunk.valid().chars() {
                 if char.is_control() { write!(f, "{}", char.escape_default())? } else { write!(f, "{char}")? }
             }
@@ -215,6 +239,15 @@ mod tests {
         let mut paths = ["a-b", "a/b", "a", "a/b/c", "b", "a/b-c", "a b"].map(path);
         paths.sort_unstable();
         assert_eq!(paths.map(|path| path.to_string()), ["a", "a/b", "a/b/c", "a/b-c", "a b", "a-b", "b"]);
+    }
+
+    #[test]
+    fn common_prefix_ends_at_the_first_difference() {
+        for (len, at) in (0..300).flat_map(|len| (0..=len).map(move |at| (len, at))) {
+            let mut longer = vec![b'a'; len + 1];
+            longer[at] = b'b';
+            assert_eq!(common_prefix(&vec![b'a'; len], &longer), at, "{len}");
+        }
     }
 
     #[test]

@@ -119,8 +119,10 @@ fn affected(tree: &Tree, disk: &impl Disk, changed: &BTreeSet<RelPath>) -> BTree
     let is_removed =
         |path: &RelPath| is_directory(path) && !tree.at(path).is_some_and(|node| node.entry.is_directory());
     let mut paths = changed.clone();
+    let mut last_parent = RelPath::root();
     for path in changed {
-        if tree.at(path).is_some() {
+        if !path.is_in(&last_parent) && tree.at(path).is_some() {
+            last_parent = path.parent().unwrap_or_default();
             paths.extend(path.ancestors().take_while(|parent| !parent.is_root() && !is_directory(parent)));
         }
         // Skip a directory whose parent is removed too, because this loop collects all descendants of that parent.

@@ -3,8 +3,8 @@
 use std::ops::{Index, IndexMut};
 
 use super::entry::{Entry, Node};
-use super::event_numbers::EventNumbers;
-use super::id::{EventId, WallTime};
+use super::event::Event;
+use super::id::{ContentId, EventId, WallTime};
 use super::path::RelPath;
 use netbelt_protocols::mutant;
 
@@ -18,8 +18,20 @@ pub(super) struct Record {
     pub(super) time: WallTime,
     /// The first 32 bits of the device id of the author.
     pub(super) device: u32,
-    pub(super) replaces: EventNumbers,
+    pub(super) moved_from: Option<Box<RelPath>>,
     pub(super) status: EventStatus,
+}
+
+impl Record {
+    pub(super) fn new(Event { id, author, time, change, .. }: Event, status: EventStatus) -> Self {
+        let node = change.entry.map(|entry| Node { entry, copy_of: None });
+        let device = u32::from_be_bytes(*author.device.0.first_chunk().expect("it has 32 bytes"));
+        Self { id, path: change.path, node, time, device, moved_from: change.moved_from.map(Box::new), status }
+    }
+
+    pub(super) fn content(&self) -> Option<ContentId> {
+        self.node.as_ref()?.entry.content()
+    }
 }
 
 /// Records whether an event has been replaced by other events. A status changes only to a variant that is listed further down. The final
@@ -36,27 +48,61 @@ pub(super) enum EventStatus {
 
 /// All events, numbered in the order of their arrival. The resulting file tree does not depend on this order.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Records(Vec<Record>);
+pub(super) struct Records {
+    /// `None` for an event that is unloaded.
+    records: Vec<Option<Box<Record>>>,
+    loaded: usize,
+    /// The events that each event replaces, in one list, and where the part of each event ends.
+    replaced: Vec<u32>,
+    ends: Vec<u32>,
+}
 
 impl Records {
-    pub(super) fn push(&mut self, record: Record) -> u32 {
-        if self.0.len() == self.0.capacity() {
-            self.0.reserve_exact(64 + self.0.len() / 8); // doubling the capacity would waste up to half of the memory
-        }
-        self.0.push(record);
-        u32::try_from(self.0.len() - 1).expect("memory ends before four billion events")
+    /// Adds an unloaded event, and returns its number.
+    pub(super) fn push(&mut self, replaces: &[u32]) -> u32 {
+        let short = |len: usize| u32::try_from(len).expect("memory ends before four billion events");
+        self.replaced.extend(replaces);
+        self.ends.push(short(self.replaced.len()));
+        self.records.push(None);
+        short(self.records.len() - 1)
+    }
+
+    pub(super) fn load(&mut self, number: u32, record: Record) {
+        self.loaded += usize::from(self.records[number as usize].replace(Box::new(record)).is_none());
+    }
+
+    pub(super) fn unload(&mut self, number: u32) -> Option<Box<Record>> {
+        self.records[number as usize].take().inspect(|_| self.loaded -= 1)
+    }
+
+    pub(super) fn get(&self, number: u32) -> Option<&Record> {
+        self.records[number as usize].as_deref()
+    }
+
+    pub(super) fn replaces(&self, number: u32) -> &[u32] {
+        let start = number.checked_sub(1).map_or(0, |before| self.ends[before as usize]);
+        &self.replaced[start as usize..self.ends[number as usize] as usize]
     }
 
     pub(super) fn len(&self) -> usize {
-        self.0.len()
+        self.records.len()
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Record> {
-        self.0.iter()
+    pub(super) const fn loaded(&self) -> usize {
+        self.loaded
+    }
+
+    /// Returns the loaded events with their numbers.
+    pub(super) fn numbered(&self) -> impl Iterator<Item = (u32, &Record)> {
+        (0..).zip(&self.records).filter_map(|(number, record)| Some((number, record.as_deref()?)))
+    }
+
+    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &Record> {
+        self.records.iter().filter_map(Option::as_deref)
     }
 
     pub(super) fn latest_first(&self) -> impl Iterator<Item = &Record> {
-        self.0.iter().rev()
+        self.iter().rev()
     }
 
     /// Returns the sort key that decides conflicts: the event with the greatest key wins the path. A directory wins over a file or link,
@@ -87,12 +133,12 @@ impl Index<u32> for Records {
     type Output = Record;
 
     fn index(&self, number: u32) -> &Record {
-        &self.0[number as usize]
+        self.get(number).expect("an event is loaded before it is used")
     }
 }
 
 impl IndexMut<u32> for Records {
     fn index_mut(&mut self, number: u32) -> &mut Record {
-        &mut self.0[number as usize]
+        self.records[number as usize].as_mut().expect("an event is loaded before it is used")
     }
 }

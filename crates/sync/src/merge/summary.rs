@@ -14,6 +14,10 @@ use netbelt_protocols::wire::{Wire, WireError, take};
 pub struct Known(pub(super) BTreeMap<Author, Vec<EventId>>);
 
 impl Known {
+    pub(crate) fn ids(&self) -> impl Iterator<Item = &EventId> {
+        self.0.values().flatten()
+    }
+
     pub(crate) fn authors(&self) -> impl Iterator<Item = Author> {
         self.0.keys().copied()
     }

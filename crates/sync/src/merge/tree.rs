@@ -12,14 +12,12 @@
 //! A path with children is always a directory. A file with the same path is a conflict copy for as long as the children exist.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
-
-use bytes::BytesMut;
 
 use super::entry::{Entry, Node};
 use super::event_numbers::EventNumbers;
 use super::id::EventId;
 use super::path::RelPath;
+use super::path_map::PathMap;
 use super::record::{EventStatus, Records};
 
 /// The default entry for a directory that exists only because it has children, without an event of its own.
@@ -29,14 +27,12 @@ static IMPLICIT_DIRECTORY: Node = Node { entry: Entry::Directory { mode: 0o755 }
 #[derive(Clone, Debug, Default)]
 pub struct Tree {
     pub(super) records: Records,
-    pub(super) path_states: BTreeMap<RelPath, PathState>,
+    pub(super) path_states: PathMap<PathState>,
     /// Additional state for the paths that are involved in a conflict.
     pub(super) conflict_states: BTreeMap<RelPath, ConflictState>,
     /// Paths with new events, which the next update must recompute.
-    pub(super) dirty: BTreeSet<RelPath>,
+    pub(super) dirty: Vec<RelPath>,
     pub(super) changed: Vec<RelPath>,
-    /// Shared buffer for the bytes of all paths.
-    pub(super) path_pool: BytesMut,
 }
 
 /// The state of a path that has events, children or a conflict copy.
@@ -76,9 +72,17 @@ impl Tree {
         self.node(self.path_states.get(path)?)
     }
 
+    /// Returns an equal path that shares its memory with the tree, if possible.
+    pub(crate) fn shared_path(&self, path: RelPath) -> RelPath {
+        self.path_states.get_key_value(&path).map_or(path, |(own, _)| own.clone())
+    }
+
     /// Returns the events that the next change of `path` will replace, sorted by id. The result includes delete events.
     pub fn heads(&self, path: &RelPath) -> Vec<EventId> {
-        let Some(place) = self.path_states.get(path) else { return Vec::new() };
+        self.path_states.get(path).map(|place| self.heads_in(path, place)).unwrap_or_default()
+    }
+
+    fn heads_in(&self, path: &RelPath, place: &PathState) -> Vec<EventId> {
         // A path with children is always a directory, so a file at the same path appears as a conflict copy. Leave out that file's event,
         // because a change to the directory must not replace it.
         let is_own = |number: &u32| {
@@ -91,10 +95,19 @@ impl Tree {
         let incoming =
             self.conflict_states.get(path).into_iter().flat_map(|conflict| &conflict.incoming_copies).copied();
         let heads = place.live_events.iter().copied().filter(is_own).chain(incoming.filter(is_here));
-        let mut heads: Vec<_> = heads.map(|number| self.records[number].id).collect();
+        let numbers: EventNumbers = heads.collect(); // the index keeps the result, so it must have no spare capacity
+        let mut heads: Vec<_> = numbers.iter().map(|number| self.records[*number].id).collect();
         heads.sort_unstable();
         heads.dedup();
+
         heads
+    }
+
+    /// Returns true if `path` has this entry and these heads.
+    pub(crate) fn has(&self, path: &RelPath, entry: &Entry, heads: &[EventId]) -> bool {
+        self.path_states.get(path).is_some_and(|place| {
+            self.node(place).is_some_and(|node| node.entry == *entry) && self.heads_in(path, place) == heads
+        })
     }
 
     /// Returns all entries in path order.
@@ -104,9 +117,7 @@ impl Tree {
 
     /// Returns all descendants of `directory` in path order.
     pub fn below(&self, directory: &RelPath) -> impl Iterator<Item = (&RelPath, &Node)> {
-        let after = self.path_states.range((Bound::Excluded(directory), Bound::Unbounded));
-        let below = after.take_while(|(path, _)| path.is_below(directory));
-        below.filter_map(|(path, place)| Some((path, self.node(place)?)))
+        self.path_states.below(directory).filter_map(|(path, place)| Some((path, self.node(place)?)))
     }
 
     /// Returns the path of each conflict copy, together with the path of its original.

@@ -21,15 +21,11 @@ type ConflictCopies = BTreeSet<(u32, RelPath)>;
 
 impl Tree {
     /// Adds an event. The events that it replaces must already be known. The tree shows the result only after [`Self::update`].
-    pub(super) fn add(&mut self, mut record: Record) {
-        record.path = match self.path_states.get_key_value(&record.path) {
-            Some((path, _)) => path.clone(),
-            None => record.path.copied_to(&mut self.path_pool),
-        };
-        let (path, replaces) = (record.path.clone(), record.replaces.clone());
-        let number = self.records.push(record);
-
-        self.dirty.insert(path.clone());
+    pub(super) fn add(&mut self, record: Record, replaces: &[u32]) {
+        let number = self.records.push(replaces);
+        self.load(number, record);
+        let path = self.records[number].path.clone();
+        self.dirty.push(path.clone());
         let here = replaces.iter().copied().filter(|other| self.records[*other].path == path);
         let base = here.max_by_key(|other| self.records.rank(*other));
         for other in replaces.iter().copied() {
@@ -40,19 +36,30 @@ impl Tree {
             let status = if is_kept { EventStatus::ConflictCopy } else { EventStatus::Replaced };
             if !is_here {
                 self.conflict_states.entry(record.path.clone()).or_default().resolved_events.insert(other);
-                self.dirty.insert(record.path.clone());
+                self.dirty.push(record.path.clone());
             }
             if status == EventStatus::Replaced && record.status != EventStatus::Replaced {
                 self.path_states.get_mut(&record.path).expect("an event has a place").live_events.remove(other);
             }
             self.records[other].status = status.max(record.status);
         }
-        self.path_states.entry(path).or_default().live_events.push(number);
+    }
+
+    /// Puts the record of an event into memory.
+    pub(super) fn load(&mut self, number: u32, mut record: Record) {
+        if record.status != EventStatus::Replaced {
+            let (path, place) = self.path_states.get_or_insert_with(record.path, PathState::default);
+            record.path = path.clone();
+            place.live_events.push(number);
+        }
+        self.records.load(number, record);
     }
 
     /// Recomputes the paths that have new events, and all paths that depend on them. One call handles any number of new events.
     pub(super) fn update(&mut self) {
-        let mut dirty: Vec<_> = mem::take(&mut self.dirty).into_iter().collect();
+        let mut dirty = mem::take(&mut self.dirty);
+        dirty.sort();
+        dirty.dedup();
         while let Some(path) = dirty.pop() {
             let Some(place) = self.path_states.get_mut(&path) else { continue };
             let conflict = self.conflict_states.get(&path);
@@ -67,7 +74,7 @@ impl Tree {
                 self.path_states.remove(&path);
             }
             if let Some(parent) = path.parent().filter(|parent| was_there != is_there && !parent.is_root()) {
-                let place = self.path_states.entry(parent.clone()).or_default();
+                let (_, place) = self.path_states.get_or_insert_with(parent.clone(), PathState::default);
                 place.children = if is_there { place.children + 1 } else { place.children - 1 };
                 if place.children == u32::from(is_there) {
                     dirty.push(parent); // the parent got its first child or lost its last child
@@ -92,7 +99,7 @@ impl Tree {
         }
         for (number, place) in copies.difference(&before) {
             self.conflict_states.entry(place.clone()).or_default().incoming_copies.insert(*number);
-            self.path_states.entry(place.clone()).or_default();
+            self.path_states.get_or_insert_with(place.clone(), PathState::default);
             dirty.push(place.clone());
         }
         let conflict = &self.conflict_states[path];
@@ -124,8 +131,7 @@ fn resolve(
     // Concurrent edits with identical content share one conflict copy. Deleting or editing that copy resolves the conflict for all these
     // edits. The copy is then never recreated, even if another identical edit arrives later.
     let is_resolved = |own: u32| {
-        let is_same =
-            |other: &u32| *records[own].replaces == *records[*other].replaces && digest(own) == digest(*other);
+        let is_same = |other: &u32| records.replaces(own) == records.replaces(*other) && digest(own) == digest(*other);
         conflict.is_some_and(|conflict| conflict.resolved_events.iter().any(is_same))
     };
     let needs_copy =

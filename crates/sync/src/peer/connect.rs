@@ -22,17 +22,17 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::engine::{Input, Outbox};
+use super::engine::{Config, Input, Outbox};
 use super::error::Error;
 use super::home::Home;
+use super::inbox::{self, Inbox};
 use super::rate::RateLimiter;
 use super::roaming::{Network, NetworkChange};
 use crate::merge::DeviceId;
-use crate::sync::{MAX_MESSAGE, Message};
+use crate::sync::{Bundle, MAX_MESSAGE, Packet};
 use netbelt_net::backoff::Backoff;
 use netbelt_net::net::noise::{CompletedHandshake, End, HandshakeError, Introduction, shake_hands};
 use netbelt_net::net::{session::Session, tcp};
-use netbelt_protocols::wire::Wire;
 
 /// The greeting that both sides send at the start of a connection.
 const PROTOCOL: &str = "netbelt sync-peer 1\n";
@@ -40,9 +40,7 @@ const PROTOCOL: &str = "netbelt sync-peer 1\n";
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time after which a connection is closed if the peer accepts no data (`TCP_USER_TIMEOUT`).
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);
-/// Maximum total size of the received messages that the engine has not processed yet.
-const MAX_INBOX_BYTES: usize = 64 << 20;
-/// Number of bytes that are encrypted in one batch, and size of the read buffer.
+/// Size of the read buffer.
 const CHUNK: usize = 256 << 10;
 /// Range of the exponential backoff between attempts to connect to the same address.
 const RECONNECT_BACKOFF: std::ops::RangeInclusive<Duration> = Duration::from_millis(200)..=Duration::from_secs(10);
@@ -83,6 +81,7 @@ pub enum Miss {
 pub struct Connections {
     pub(super) home: Home,
     pub(super) explain: fn(Error) -> String,
+    compresses: bool,
     to_engine: Sender<Input>,
     memory: Arc<Semaphore>,
     /// Rate limits for sending and for receiving, in this order.
@@ -96,17 +95,13 @@ pub struct Connections {
 }
 
 impl Connections {
-    pub(super) fn new(
-        home: Home,
-        to_engine: Sender<Input>,
-        rates: Arc<[RateLimiter; 2]>,
-        explain: fn(Error) -> String,
-    ) -> Self {
+    pub(super) fn new(home: Home, to_engine: Sender<Input>, rates: Arc<[RateLimiter; 2]>, config: &Config) -> Self {
         Self {
             home,
-            explain,
+            explain: config.explain,
+            compresses: config.compresses,
             to_engine,
-            memory: Arc::new(Semaphore::new(MAX_INBOX_BYTES)),
+            memory: Arc::new(Semaphore::new(inbox::MAX_BYTES)),
             rates,
             next: AtomicU64::new(1),
             last_errors: Mutex::default(),
@@ -343,7 +338,8 @@ impl Connections {
     ) {
         let (reads, writes) = stream.into_split();
         let (messages, queue) = unbounded_channel();
-        let bytes = Arc::new(AtomicUsize::new(0));
+        let (bytes, takes_bundles) = (Arc::new(AtomicUsize::new(Packet::Offer.size())), AtomicBool::new(false));
+        let _ = messages.send(vec![Packet::Offer]); // `queue` is open
         let outbox = Outbox { connection, messages, bytes: Arc::clone(&bytes), disconnect: cut.clone() };
         if self.to_engine.send(Input::Joined { peer, outbox }).is_err() {
             return; // the engine has stopped
@@ -351,8 +347,8 @@ impl Connections {
         let seals = Session::noise(Arc::clone(&state), MAX_MESSAGE + 1);
         let opens = Session::noise(state, MAX_MESSAGE + 1);
         let why = tokio::select! {
-            why = self.write(writes, seals, queue, &bytes) => why,
-            why = self.read(reads, opens, peer, connection) => why,
+            why = self.write(writes, seals, queue, &bytes, &takes_bundles) => why,
+            why = self.read(reads, opens, peer, connection, &takes_bundles) => why,
             () = cut.cancelled() => Ok(()),
         };
         match why {
@@ -368,18 +364,23 @@ impl Connections {
         &self,
         mut stream: OwnedWriteHalf,
         mut session: Session,
-        mut queue: UnboundedReceiver<Message>,
+        mut queue: UnboundedReceiver<Vec<Packet>>,
         bytes: &AtomicUsize,
+        takes_bundles: &AtomicBool,
     ) -> io::Result<()> {
         let mut frames = BytesMut::new();
-        while let Some(message) = queue.recv().await {
-            let mut sizes = message.size();
-            session.seal(&mut frames, &message);
-            while frames.len() < CHUNK
-                && let Ok(message) = queue.try_recv()
-            {
-                sizes += message.size();
-                session.seal(&mut frames, &message);
+        while let Some(packets) = queue.recv().await {
+            let sizes = packets.iter().map(Packet::size).sum();
+            let is_bundled =
+                |packet: &Packet| self.compresses && takes_bundles.load(Ordering::Relaxed) && packet.is_compressible();
+            let mut packets = packets.into_iter().peekable();
+            while let Some(packet) = packets.next() {
+                if is_bundled(&packet) {
+                    let more = std::iter::from_fn(|| packets.next_if(is_bundled));
+                    session.seal(&mut frames, &Bundle([packet].into_iter().chain(more).collect()));
+                } else {
+                    session.seal(&mut frames, &packet);
+                }
             }
             for piece in frames.chunks(self.rates[0].max_write_size()) {
                 self.rates[0].take(piece.len()).await;
@@ -398,23 +399,24 @@ impl Connections {
         mut session: Session,
         peer: DeviceId,
         connection: u64,
+        takes_bundles: &AtomicBool,
     ) -> io::Result<()> {
         let mut arrived = BytesMut::with_capacity(CHUNK);
+        let mut inbox = Inbox::new(peer, connection, self.to_engine.clone(), Arc::clone(&self.memory));
         loop {
             while let Some(bytes) = session.open(&mut arrived).map_err(protocol_error)? {
-                let message = Message::decode(bytes).map_err(protocol_error)?;
-                let size = u32::try_from(message.size().min(MAX_INBOX_BYTES)).expect("messages are short");
-                let permit = Arc::clone(&self.memory).acquire_many_owned(size).await.map_err(io::Error::other)?;
-                if self.to_engine.send(Input::Received { peer, connection, message, permit }).is_err() {
-                    return Ok(());
+                for message in Packet::decode_all(bytes).map_err(protocol_error)? {
+                    let message = message.map_err(protocol_error)?;
+                    takes_bundles.fetch_or(message == Packet::Offer, Ordering::Relaxed);
+                    inbox.push(message).await?;
                 }
             }
             arrived.reserve(CHUNK);
-            let read = stream.read_buf(&mut arrived).await?;
+            let read = inbox.wait(stream.read_buf(&mut arrived)).await??;
             if read == 0 {
                 return Ok(());
             }
-            self.rates[1].take(read).await;
+            inbox.wait(self.rates[1].take(read)).await?;
         }
     }
 }

@@ -14,15 +14,17 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::error::Error;
+use super::heap::Heap;
 use super::home::Home;
 use super::last_in_sync::LastInSync;
+use super::pace::Pace;
 use super::paths::put_path;
 use super::request::{PendingRequest, RecentNotices, Request, Response};
 use super::rules_channel::RulesSender;
 use super::status::{Amount, SyncStatus};
 use crate::folder::{Change, Disk};
 use crate::merge::{DeviceId, RelPath, WallTime};
-use crate::sync::{Clock, Copies, Engine, Keep, Message, Notice, Work};
+use crate::sync::{BUNDLE_BYTES, Clock, Copies, Engine, Keep, Notice, Packet, Work};
 use netbelt_net::helpers::{counted, unix_time};
 use netbelt_protocols::protocol::Time;
 
@@ -35,6 +37,10 @@ const FIRST_CLEAN_DELAY: Duration = Duration::from_secs(600);
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// Maximum number of inputs that are handled in one batch, in addition to the first input.
 const INPUT_BATCH: usize = 1000;
+/// How long the engine takes no input while it writes the contents that it has.
+const MAX_INPUT_PAUSE: Duration = Duration::from_millis(100);
+/// Number of packets in a group that starts such a pause.
+const LARGE_GROUP: usize = 256;
 /// Interval between status updates while the engine is busy.
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -48,11 +54,11 @@ pub(super) enum Input {
         peer: DeviceId,
         connection: u64,
     },
-    /// A message from a peer. `permit` counts the message against the memory limit until the message is processed.
+    /// Packets from a peer. `permit` counts them against the memory limit until they are processed.
     Received {
         peer: DeviceId,
         connection: u64,
-        message: Message,
+        packets: Vec<Packet>,
         permit: OwnedSemaphorePermit,
     },
     /// Changes that the file watcher has detected. The second field is the time up to which the watcher has reported all changes.
@@ -73,10 +79,35 @@ pub(super) enum Input {
 /// The send queue of a connection to a peer.
 pub(super) struct Outbox {
     pub(super) connection: u64,
-    pub(super) messages: UnboundedSender<Message>,
+    /// Groups of packets, each of which fits into one bundle.
+    pub(super) messages: UnboundedSender<Vec<Packet>>,
     pub(super) bytes: Arc<AtomicUsize>,
     /// Closes the connection at once, and discards the queued messages.
     pub(super) disconnect: CancellationToken,
+}
+
+impl Outbox {
+    /// Queues packets until `max_bytes` wait, and returns true if there were any. They go in groups, because an idle writer would wake up
+    /// for each packet, and compress it alone.
+    fn fill(&self, max_bytes: usize, mut next: impl FnMut() -> io::Result<Option<Packet>>) -> io::Result<bool> {
+        let mut has_queued = false;
+        while self.bytes.load(Ordering::Relaxed) < max_bytes {
+            let (mut group, mut bytes) = (Vec::new(), 0);
+            while bytes < BUNDLE_BYTES.min(max_bytes / 2)
+                && let Some(packet) = next()?
+            {
+                bytes += packet.size();
+                group.push(packet);
+            }
+            if group.is_empty() {
+                break;
+            }
+            self.bytes.fetch_add(bytes, Ordering::Relaxed);
+            let _ = self.messages.send(group); // if the connection has ended, `Input::Left` follows
+            has_queued = true;
+        }
+        Ok(has_queued)
+    }
 }
 
 /// Returns the monotonic time since `epoch`, and the wall-clock time.
@@ -111,6 +142,8 @@ pub struct Config {
     /// Number of deletions from before the start that the user has confirmed.
     pub yes_delete: Option<usize>,
     pub has_guard: bool,
+    /// False if contents are sent as they are, even to a peer that accepts bundles.
+    pub compresses: bool,
     /// True if a peer will probably connect soon.
     pub expects_peer: bool,
     /// True if a peer is in sync only after it has scanned its files.
@@ -137,7 +170,8 @@ pub(super) fn run(
         config.rate.map_or(MAX_QUEUE_BYTES, |rate| (rate / 10).clamp(MAX_QUEUE_BYTES / 32, MAX_QUEUE_BYTES));
     let mut recent = RecentNotices::new(config.describe);
     let mut last_in_sync = LastInSync::open(home);
-    let mut scan_began = Some(epoch);
+    let (mut heap, mut left) = (Heap::new(), Left::default());
+    let (mut scan_began, mut paused_until) = (Some(epoch), epoch);
     let (rules, mut watched_rules) = engine.ignore_rules();
     to_watcher.send(rules);
     // Until the watcher's first report, only a scan finds changes.
@@ -171,11 +205,7 @@ pub(super) fn run(
             wait = Some(Duration::ZERO);
         }
         for (peer, outbox) in &outboxes {
-            while outbox.bytes.load(Ordering::Relaxed) < max_queue
-                && let Some(message) = engine.next_message(*peer)?
-            {
-                outbox.bytes.fetch_add(message.size(), Ordering::Relaxed);
-                let _ = outbox.messages.send(message); // if the connection has ended, `Input::Left` follows
+            if outbox.fill(max_queue, || engine.next_packet(*peer))? {
                 wait = Some(Duration::ZERO);
             }
         }
@@ -201,8 +231,8 @@ pub(super) fn run(
                 wait = Some(Duration::ZERO);
             }
         }
-        let now =
-            (is_idle || Instant::now() >= status_at).then(|| current_status(&engine, outboxes.keys(), has_watcher));
+        let now = (is_idle || Instant::now() >= status_at)
+            .then(|| current_status(&engine, outboxes.keys(), has_watcher, &mut left));
         if is_idle {
             last_in_sync
                 .record(outboxes.keys().copied().filter(|peer| engine.is_in_step(*peer)), engine.history().count());
@@ -216,15 +246,25 @@ pub(super) fn run(
             status_at = Instant::now() + STATUS_INTERVAL;
             on_status(now);
         }
-        let next_at = rescan_at.min(clean_at).saturating_duration_since(Instant::now());
+        let next_at = heap
+            .trim_if_due(is_idle)
+            .unwrap_or(rescan_at)
+            .min(rescan_at)
+            .min(clean_at)
+            .min(left.stale_until.unwrap_or(clean_at))
+            .saturating_duration_since(Instant::now());
+        // Further contents would be dropped, and would have to be requested again. Commands must not wait for long, though.
+        if !is_idle && engine.has_enough() && Instant::now() < paused_until {
+            continue;
+        }
         let first = match inbox.recv_timeout(wait.map_or(next_at, |wait| wait.min(next_at))) {
             Ok(input) => Some(input),
             Err(RecvTimeoutError::Timeout) => None,
             Err(RecvTimeoutError::Disconnected) => return engine.close(),
         };
-        // Handle inputs in batches, so that the engine can combine their work. Limit the batch with `take`, because leaving the loop early
-        // could drop an input that was already removed from the channel.
-        for input in first.into_iter().chain(inbox.try_iter().take(if engine.has_enough() { 0 } else { INPUT_BATCH })) {
+        // Handle inputs in batches, so that the engine can combine their work.
+        for input in first.into_iter().chain(inbox.try_iter().take(INPUT_BATCH)) {
+            let is_large = matches!(&input, Input::Received { packets, .. } if packets.len() >= LARGE_GROUP);
             match input {
                 Input::Joined { peer, outbox } => {
                     if outboxes.insert(peer, outbox).is_some() {
@@ -245,9 +285,9 @@ pub(super) fn run(
                         on_event(&Event::Left(peer));
                     }
                 }
-                Input::Received { peer, connection, message, permit } => {
+                Input::Received { peer, connection, packets, permit } => {
                     if outboxes.get(&peer).is_some_and(|outbox| outbox.connection == connection)
-                        && let Err(what) = engine.receive(peer, message)?
+                        && let Err(what) = receive_all(&mut engine, peer, packets)?
                     {
                         let offence = Notice::Offence { peer, what };
                         on_event(&Event::Notice(&offence));
@@ -278,13 +318,23 @@ pub(super) fn run(
                     if matches!(request, Request::Trust) {
                         reload_trusted(home, &mut engine, &mut outboxes, &mut on_event);
                     }
-                    let now = current_status(&engine, outboxes.keys(), has_watcher);
+                    let now = current_status(&engine, outboxes.keys(), has_watcher, &mut left);
                     pending_requests.push(PendingRequest::new(request, reply_to, &mut engine, &now, &recent));
                 }
                 Input::Stop => return engine.close(),
             }
+            if engine.has_enough() {
+                paused_until = if is_large { Instant::now() + MAX_INPUT_PAUSE } else { paused_until };
+                break;
+            }
         }
     }
+}
+
+/// Stops at the first violation of the protocol, which is the inner error.
+fn receive_all(engine: &mut Engine<Disk>, peer: DeviceId, packets: Vec<Packet>) -> io::Result<Result<(), String>> {
+    let mut results = packets.into_iter().map(|packet| engine.receive_packet(peer, packet));
+    results.find(|result| !matches!(result, Ok(Ok(())))).unwrap_or(Ok(Ok(())))
 }
 
 /// Reloads the list of trusted peers and disconnects untrusted peers. If the list cannot be read, no peer is trusted.
@@ -306,10 +356,30 @@ fn reload_trusted(
     engine.allow(trusted);
 }
 
+/// The files that remain to be downloaded. Many files are counted less often.
+#[derive(Default)]
+struct Left {
+    amount: Amount,
+    pace: Pace,
+    stale_until: Option<Instant>,
+}
+
+impl Left {
+    fn count(&mut self, engine: &Engine<Disk>, is_final: bool) -> Amount {
+        let counted = if is_final { Ok(engine.left()) } else { self.pace.run(|| engine.left()) };
+        self.stale_until = counted.err();
+        if let Ok((files, bytes)) = counted {
+            self.amount = Amount { files: files as u64, bytes };
+        }
+        self.amount
+    }
+}
+
 fn current_status<'a>(
     engine: &Engine<Disk>,
     peers: impl Iterator<Item = &'a DeviceId> + Clone,
     has_watcher: bool,
+    left: &mut Left,
 ) -> SyncStatus {
     let troubles = engine.troubles().map(|(path, why)| {
         let mut skipped = json!({});
@@ -321,15 +391,39 @@ fn current_status<'a>(
         let why = "to confirm their deletion, use sync-peer wait DIR --yes-delete; to undo it, sync-peer restore DIR .";
         json!({ "path": counted(files as u64, "file"), "why": why })
     });
-    let (files, bytes) = engine.left();
+    let settled = engine.is_settled();
     SyncStatus {
         lacking: peers.clone().filter(|peer| engine.is_lacking(**peer)).map(ToString::to_string).collect(),
         ignoring: peers.clone().filter(|peer| engine.is_read_only_for(**peer)).map(ToString::to_string).collect(),
         refused: peers.clone().filter(|peer| engine.is_refused(**peer)).map(ToString::to_string).collect(),
         peers: peers.map(|peer| (peer.to_string(), has_watcher && engine.is_in_step(*peer))).collect(),
-        settled: engine.is_settled(),
+        settled,
         skipped: troubles.chain(doubtful).collect(),
-        left: Amount { files: files as u64, bytes },
+        left: left.count(engine, settled),
         unwatched: engine.unwatched().iter().filter(|_| has_watcher).map(ToString::to_string).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::{Bytes, BytesMut};
+    use netbelt_protocols::wire::Wire;
+
+    use super::*;
+    use crate::sync::{Bundle, Message};
+
+    #[test]
+    fn outbox_fills_to_its_limit_with_groups_that_a_peer_accepts() {
+        for size in [0, 100, 60_000] {
+            let (messages, mut queue) = tokio::sync::mpsc::unbounded_channel();
+            let outbox =
+                Outbox { connection: 0, messages, bytes: Arc::default(), disconnect: CancellationToken::new() };
+            let next = || Ok(Some(Packet::Plain(Message::Content(Bytes::from(vec![0; size])))));
+            assert_eq!([(); 2].map(|()| outbox.fill(MAX_QUEUE_BYTES, next).unwrap()), [true, false]);
+            assert!((7..=8).contains(&queue.len()), "{size}: {}", queue.len());
+            let (bundle, mut bytes) = (Bundle(queue.try_recv().unwrap()), BytesMut::new());
+            bundle.encode(&mut bytes);
+            assert_eq!(Bundle::decode(bytes.freeze()).unwrap(), bundle);
+        }
     }
 }

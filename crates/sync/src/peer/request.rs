@@ -222,7 +222,14 @@ impl PendingRequest {
                     },
                     _ => Vec::new(),
                 };
-                if unlogged.is_empty() { versions(engine.history(), path, at.as_deref()) } else { Ok(unlogged) }
+                if unlogged.is_empty() {
+                    engine
+                        .whole_history()
+                        .map_err(|error| error.to_string())
+                        .and_then(|all| versions(all, path, at.as_deref()))
+                } else {
+                    Ok(unlogged)
+                }
             }
             RequestState::ToForget { path } => {
                 self.state = match path_of(path).map(|path| engine.forget(&path)) {

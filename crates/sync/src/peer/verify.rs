@@ -6,7 +6,7 @@ use std::io;
 use super::error::Error;
 use super::home::Home;
 use super::status::Amount;
-use crate::folder::{Disk, FileHasher, FileSystem, IgnoreRules, Kind as Is, Manifest, Stat};
+use crate::folder::{Disk, FileHasher, FileSystem, IgnoreRules, Kind as Is, Manifest, Stat, is_left_behind};
 use crate::merge::{Entry, PRIVATE, RelPath, Tree};
 
 /// Tolerance for modification times, in nanoseconds. The coarsest file systems have a resolution of two seconds.
@@ -62,7 +62,9 @@ pub fn verify<E: From<Error>>(
                 continue;
             }
             if !known.contains(&path) {
-                differs(&path, "it is not in the log")?;
+                if !is_left_behind(&disk, &rules, &path, &stat) {
+                    differs(&path, "it is not in the log")?;
+                }
             } else if stat.kind == Is::Directory {
                 open.push(path);
             }

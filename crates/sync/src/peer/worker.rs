@@ -69,12 +69,13 @@ impl Worker {
         let (epoch, span) = (Instant::now(), Span::current());
         let work = move || {
             let _span = span.enter();
-            let result = Engine::open(disk, own.key.clone(), life, engine::clock(epoch)).and_then(|mut engine| {
-                let _ = open_now.send(()); // the receiver may have been dropped
-                engine.allow(trusted);
-                let status = |now| drop(status_sender.send_replace(now));
-                Ok(engine::run(&own, (engine, to_watcher), epoch, config, &inbox, &mut on_event, status)?)
-            });
+            let result =
+                Engine::open_with(disk, own.key.clone(), life, engine::clock(epoch), true).and_then(|mut engine| {
+                    let _ = open_now.send(()); // the receiver may have been dropped
+                    engine.allow(trusted);
+                    let status = |now| drop(status_sender.send_replace(now));
+                    Ok(engine::run(&own, (engine, to_watcher), epoch, config, &inbox, &mut on_event, status)?)
+                });
             on_event(&Event::Stopped(epoch.elapsed()));
             let _ = ended.send(result.map_err(|error| own.log_error(error))); // the `Worker` may have been dropped
         };
@@ -84,7 +85,7 @@ impl Worker {
 
     /// Spawns the tasks that accept connections, and that connect to the `named` addresses and to those of paired peers.
     pub fn connect(&self, listener: TcpListener, named: &[String], rates: Arc<[RateLimiter; 2]>) -> Arc<Connections> {
-        let all = Arc::new(Connections::new(self.home.clone(), self.to_engine.clone(), rates, self.config.explain));
+        let all = Arc::new(Connections::new(self.home.clone(), self.to_engine.clone(), rates, &self.config));
         let paired = self.home.addrs().unwrap_or_default().into_iter().filter(|addr| !named.contains(addr));
         for addr in named.iter().cloned().chain(paired) {
             let (connections, is_named) = (Arc::clone(&all), named.contains(&addr));

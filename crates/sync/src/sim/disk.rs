@@ -379,6 +379,11 @@ impl FileSystem for SimDisk {
         Ok(())
     }
 
+    fn creates_alike(&self, _a: &RelPath, _b: &RelPath) -> bool {
+        let Quirks { folds_case, normalises, .. } = self.state.borrow().quirks;
+        !folds_case && !normalises
+    }
+
     fn set_mtime(&self, path: &RelPath, mtime: WallTime) -> io::Result<()> {
         let mut state = self.call(&[path])?;
         let (inode, now) = (state.find(path)?, state.now);

@@ -11,7 +11,7 @@ use serde_json::json;
 use super::disk::{Quirks, SimDisk};
 use crate::folder::{FileSystem, Kind};
 use crate::merge::{DeviceId, PRIVATE, RelPath, WallTime};
-use crate::sync::{Clock, Engine, Life, Message, Notice, Work};
+use crate::sync::{Clock, Engine, Life, Message, Notice, Packet, Work};
 use netbelt_protocols::protocol::Time;
 use netbelt_sim::observe::{Facts, Label, Look, facts};
 use netbelt_sim::trace::{Flight, Keep, Loss, Trace, What};
@@ -36,9 +36,10 @@ pub struct Net {
     /// File contents that no peer may send.
     pub(super) secrets: BTreeSet<Vec<u8>>,
     /// The messages in flight on each connection, by sender and receiver.
-    links: BTreeMap<(usize, usize), VecDeque<(u64, Message)>>,
+    links: BTreeMap<(usize, usize), VecDeque<(u64, Packet)>>,
     last_message_id: u64,
     last_incarnation: u64,
+    unloads: bool,
 }
 
 pub struct Peer {
@@ -90,6 +91,11 @@ impl Net {
     /// # Panics
     /// Panics if an engine cannot start on its empty disk.
     pub fn with_disks(disks: Vec<Quirks>, keep: Keep) -> Self {
+        // Users of this type expect the whole history in `Engine::history`.
+        Self::unloading(disks, keep, cfg!(test))
+    }
+
+    pub(super) fn unloading(disks: Vec<Quirks>, keep: Keep, unloads: bool) -> Self {
         let mut net = Self {
             peers: Vec::new(),
             now: Duration::from_secs(1000),
@@ -100,6 +106,7 @@ impl Net {
             links: BTreeMap::new(),
             last_message_id: 0,
             last_incarnation: 0,
+            unloads,
         };
         for quirks in disks {
             let disk = SimDisk::new(quirks);
@@ -158,7 +165,7 @@ impl Net {
         let clock = self.clock(peer);
         let one = &mut self.peers[peer];
         let life = Life { incarnation: one.incarnation, next: self.last_incarnation, lost_power: one.lost_power };
-        match Engine::open(one.disk.peer(), key(peer), life, clock) {
+        match Engine::open_with(one.disk.peer(), key(peer), life, clock, self.unloads) {
             Ok(mut engine) => {
                 engine.pack_log_from(PACK_THRESHOLD);
                 one.engine = Some(engine);
@@ -183,6 +190,10 @@ impl Net {
             self.record(|| What::Joined { from: a + 1, to: b + 1 });
             if let Some(engine) = &mut self.peers[a].engine {
                 engine.join(id(b));
+                // The third peer stands for an earlier release.
+                if a != 2 && b != 2 {
+                    let _ = engine.receive_packet(id(b), Packet::Offer); // an offer cannot fail
+                }
             }
         }
     }
@@ -303,7 +314,7 @@ impl Net {
             let others: Vec<_> = self.links.keys().filter(|(from, _)| *from == peer).map(|(_, to)| *to).collect();
             for other in others {
                 for _ in 0..MAX_MESSAGES_PER_STEP {
-                    let Some(Some(message)) = self.with_engine(peer, |engine| engine.next_message(id(other))) else {
+                    let Some(Some(message)) = self.with_engine(peer, |engine| engine.next_packet(id(other))) else {
                         break;
                     };
                     is_busy = true;
@@ -315,8 +326,8 @@ impl Net {
         is_busy
     }
 
-    fn send(&mut self, from: usize, to: usize, message: Message) {
-        if let Message::Content(bytes) | Message::Chunk(bytes) = &message {
+    fn send(&mut self, from: usize, to: usize, message: Packet) {
+        if let Packet::Plain(Message::Content(bytes) | Message::Chunk(bytes)) | Packet::Patch(bytes) = &message {
             assert!(
                 !self.secrets.contains(&bytes[..]),
                 "privacy: peer {} sends the ignored {:?}",
@@ -342,7 +353,7 @@ impl Net {
             while let Some((flight, message)) = self.links.get_mut(&(from, to)).and_then(VecDeque::pop_front) {
                 has_delivered = true;
                 self.record(|| What::Delivered(flight_of(flight, from, to, &message)));
-                let result = self.with_engine(to, |engine| engine.receive(id(from), message));
+                let result = self.with_engine(to, |engine| engine.receive_packet(id(from), message));
                 if let Some(Err(violation)) = result {
                     panic!("peer {} rejects a message of peer {}: {violation}", to + 1, from + 1);
                 }
@@ -473,8 +484,18 @@ pub(super) fn text_of(bytes: &[u8]) -> String {
     }
 }
 
-fn flight_of(id: u64, from: usize, to: usize, message: &Message) -> Flight {
-    let (kind, facts) = match message {
+fn flight_of(id: u64, from: usize, to: usize, packet: &Packet) -> Flight {
+    let (kind, facts) = match packet {
+        Packet::Plain(message) => describe(message),
+        Packet::Offer => ("offer", Facts::new()),
+        Packet::GetPatch { chunk, .. } => ("get_patch", facts([("chunk", json!(chunk.to_string()))])),
+        Packet::Patch(bytes) => ("patch", facts([("bytes", json!(bytes.len()))])),
+    };
+    Flight { id, from: from + 1, to: to + 1, label: Label::new(kind, facts) }
+}
+
+fn describe(message: &Message) -> (&'static str, Facts) {
+    match message {
         Message::Known(known) => ("known", facts([("authors", json!(format!("{known:?}").len()))])),
         Message::Batch { text, .. } => ("batch", facts([("text", json!(text_of(text)))])),
         Message::Followed => ("followed", Facts::new()),
@@ -486,6 +507,5 @@ fn flight_of(id: u64, from: usize, to: usize, message: &Message) -> Flight {
         Message::Chunk(bytes) => ("chunk", facts([("bytes", json!(text_of(bytes)))])),
         Message::Lacking(content) => ("lacking", facts([("content", json!(content.to_string()))])),
         Message::Settled(digest) => ("settled", facts([("digest", json!(digest.to_string()))])),
-    };
-    Flight { id, from: from + 1, to: to + 1, label: Label::new(kind, facts) }
+    }
 }

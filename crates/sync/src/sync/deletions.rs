@@ -25,6 +25,7 @@ impl<F: FileSystem> Shared<F> {
         if missing.is_empty() {
             return true;
         }
+        missing.iter().for_each(|path| self.todo.withdraw_entries(self.clock.now, path));
         let is_file = |path: &RelPath| self.index.get(path).is_some_and(|known| known.content().is_some());
         let moved: BTreeSet<_> = self.todo.unpublished.values().filter_map(|found| found.from.as_ref()).collect();
         let queued = self.todo.unpublished.iter().filter(|(path, found)| found.entry.is_none() && is_file(path));

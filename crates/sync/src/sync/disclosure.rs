@@ -3,7 +3,7 @@
 //! A file can be in the log before the engine learns of a rule for it, for example if the rule was added on a disconnected peer. Therefore
 //! a peer gets no content until its own events have arrived, and a peer lists its events only after it has published its rules.
 
-use crate::merge::{Author, History, Known};
+use crate::merge::{Author, EventId, History, Known};
 
 /// The state of one connection.
 #[derive(Default)]
@@ -26,6 +26,12 @@ impl Disclosure {
     /// Returns true if the events that the peer had at the start of the connection have arrived.
     pub(super) const fn is_caught_up(&self) -> bool {
         matches!(self.progress, Progress::CaughtUp)
+    }
+
+    /// Returns the events that [`Self::check`] looks for.
+    pub(super) fn listed(&self) -> impl Iterator<Item = &EventId> {
+        let theirs = if let Progress::Behind(theirs) = &self.progress { Some(theirs) } else { None };
+        theirs.into_iter().flat_map(Known::ids)
     }
 
     pub(super) fn on_known(&mut self, theirs: &Known) {

@@ -3,14 +3,15 @@
 //! A small file arrives in one message. A large file is assembled from chunks in a temporary file. Chunks are copied from the previous
 //! version or from the store where possible, and only the rest is downloaded. Downloaded chunks survive a disconnect or a crash.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::ops::{Bound, Range};
+use std::ops::Bound;
 
 use bytes::Bytes;
 
-use super::assembly::Assembly;
+use super::assembly::{Assembly, id_of, partial_path};
 use super::index::{IndexEntry, Stamp};
+use super::patch::{self, Guesses};
 use super::peer::Peer;
 use super::shared::Shared;
 use super::space::Shortage;
@@ -20,16 +21,10 @@ use crate::merge::{ChunkId, ContentId, DeviceId, Entry, History, RelPath};
 
 /// Local files up to this size are copied in one step. Larger files are copied incrementally, between other work.
 const MAX_ONE_STEP_SIZE: u64 = 8 << 20;
-/// A large file is built from local data in steps, so that other work can run in between. Each step covers this many bytes.
-const BYTES_PER_STEP: u64 = 16 << 20;
 /// Maximum number of requested bytes in flight per peer. It is large enough to keep the peer busy until the next request arrives.
 const WINDOW: u64 = 8 << 20;
 /// Maximum number of small files that are buffered in memory. Beyond this limit, unrequested files from peers are dropped.
 const MAX_BUFFERED: usize = 4096;
-/// A download is flushed after this many bytes, so that the final flush does not block other work for long.
-const FLUSH_BYTES: u64 = 64 << 20;
-/// During a download, a background flush starts each time that this number of further bytes has been written.
-const BACKGROUND_FLUSH_BYTES: u64 = 8 << 20;
 
 /// Error message for a path whose content cannot be fetched.
 pub(super) const UNAVAILABLE: &str =
@@ -78,14 +73,26 @@ impl<F: FileSystem> Fetches<F> {
         Some(ranges.map(|range| range.end - range.start).sum())
     }
 
+    /// Returns the content of a small file, if it is in memory.
+    pub(super) fn bytes_of(&self, entry: &Entry) -> Option<&[u8]> {
+        let is_empty = matches!(entry, Entry::File { size: 0, .. });
+        self.buffered.get(&entry.content()?).map(|bytes| &bytes[..]).or(is_empty.then_some(&[]))
+    }
+
     /// Releases the buffer of a content that was written to the disk.
     pub(super) fn release_buffer(&mut self, content: ContentId) {
         self.buffered.remove(&content);
     }
 
-    /// Returns true if the receive buffer is half full. The buffered files should then be written to disk before more are received.
+    /// Returns true if the receive buffer has a batch of contents. The buffered files should then be written to disk before more are received.
     pub(super) fn needs_drain(&self) -> bool {
-        self.buffered.len() >= MAX_BUFFERED / 2
+        self.buffered.len() >= MAX_BUFFERED / 8
+    }
+
+    /// Returns true if fewer than `window` small files are requested, and another request would not just queue up.
+    pub(super) fn has_room(&self, shared: &Shared<F>, window: usize) -> bool {
+        let is_held_up = self.is_waiting() && shared.peers.values().any(|peer| peer.contents_follow);
+        !shared.peers.is_empty() && !is_held_up && self.in_flight.len() < window
     }
 
     /// Records that `path` needs `content`, so that the path is retried when the content arrives.
@@ -105,7 +112,7 @@ impl<F: FileSystem> Fetches<F> {
                 Entry::File { .. } | Entry::Directory { .. } | Entry::Symlink { .. } => None,
             };
             let old = twin.or_else(before);
-            let assembly = self.open_assembly(shared, *content, *size, old)?;
+            let assembly = Assembly::open(shared, *content, *size, old)?;
             self.large.insert(*content, assembly);
         }
         Ok(())
@@ -132,7 +139,8 @@ impl<F: FileSystem> Fetches<F> {
         if self.in_flight.contains_key(&content) || shared.peers.values().any(|peer| peer.contents_follow) {
             return;
         }
-        if let Some((id, peer)) = shared.peers.iter_mut().find(|(_, peer)| peer.may_send(&content)) {
+        let able = shared.peers.iter_mut().filter(|(_, peer)| peer.may_send(&content));
+        if let Some((id, peer)) = able.min_by_key(|(_, peer)| peer.is_late(shared.clock.now)) {
             peer.request(shared.clock.now, content, Message::GetContent(content));
             self.in_flight.insert(content, *id);
         }
@@ -254,6 +262,24 @@ impl<F: FileSystem> Fetches<F> {
             peer.mark_lacking(damaged);
             self.reassign_requests(shared, from, Some(damaged));
         }
+        self.write_everywhere(shared, chunk, bytes)
+    }
+
+    /// Writes the chunk that results from a patch. If it is not the requested chunk, requests that one whole.
+    pub(super) fn on_patch(
+        &mut self,
+        shared: &mut Shared<F>,
+        (content, chunk, guesses): (ContentId, ChunkId, Guesses),
+        patch: &[u8],
+    ) -> io::Result<()> {
+        let bytes = patch::apply(patch, &guesses).filter(|bytes| id_of(bytes) == chunk);
+        if let Some(assembly) = self.large.get_mut(&content) {
+            assembly.on_patch(chunk, bytes.as_ref().map(|bytes| patch.len() < bytes.len()));
+        }
+        bytes.map_or(Ok(()), |bytes| self.write_everywhere(shared, chunk, &bytes))
+    }
+
+    fn write_everywhere(&mut self, shared: &mut Shared<F>, chunk: ChunkId, bytes: &[u8]) -> io::Result<()> {
         let lacking = self.large.iter().filter(|(_, assembly)| assembly.wanted.contains_key(&chunk));
         let lacking: Vec<_> = lacking.map(|(content, _)| *content).collect();
         lacking.into_iter().try_for_each(|content| self.write_chunk(shared, content, chunk, bytes))
@@ -269,8 +295,9 @@ impl<F: FileSystem> Fetches<F> {
         let len = bytes.len() as u64;
         let is_zero = bytes.iter().all(|byte| *byte == 0);
         let mut assembly = self.large.remove(&content).expect("it is there");
-        assembly.in_flight.remove(&chunk);
-        assembly.unrequested.retain(|missing| *missing != chunk);
+        if assembly.in_flight.remove(&chunk).is_none() {
+            assembly.unrequested.retain(|missing| *missing != chunk);
+        }
         let ranges = assembly.wanted.remove(&chunk).expect("it is wanted");
         if ranges.iter().any(|range| range.end - range.start != len) {
             // The chunk list (manifest) gave a wrong length for this chunk, so other chunks may have been written at wrong offsets.
@@ -286,7 +313,7 @@ impl<F: FileSystem> Fetches<F> {
                 shared.disk.write_at(&assembly.file, bytes, range.start)?;
                 assembly.unsynced += len;
             }
-            self.flush_if_due(shared, &mut assembly)
+            assembly.flush_if_due(shared)
         };
         match write() {
             Ok(()) => drop(self.large.insert(content, assembly)),
@@ -338,41 +365,6 @@ impl<F: FileSystem> Fetches<F> {
         Ok(false)
     }
 
-    fn open_assembly(
-        &mut self,
-        shared: &mut Shared<F>,
-        content: ContentId,
-        size: u64,
-        basis: Option<(RelPath, ContentId)>,
-    ) -> io::Result<Assembly<F>> {
-        let temp = partial_path(content);
-        let (file, dirty_len) = match shared.disk.find(&temp)? {
-            Some(stat) => (shared.disk.open_to_write(&temp)?, stat.size.min(size)),
-            None => (shared.disk.create(&temp)?, 0),
-        };
-        shared.disk.set_len(&file, size)?; // unwritten ranges stay sparse
-        let mut assembly = Assembly {
-            size,
-            temp,
-            file,
-            dirty_len,
-            basis,
-            manifest_from: None,
-            unchecked: Vec::new(),
-            basis_ranges: BTreeMap::new(),
-            unrequested: VecDeque::new(),
-            in_flight: BTreeMap::new(),
-            wanted: BTreeMap::new(),
-            manifest: None,
-            unsynced: 0,
-            flush_started_at: 0,
-        };
-        if let Some(manifest) = shared.store.manifest(&shared.disk, content)? {
-            assembly.set_manifest(manifest);
-        }
-        Ok(assembly)
-    }
-
     fn advance_assembly(
         &mut self,
         shared: &mut Shared<F>,
@@ -391,7 +383,7 @@ impl<F: FileSystem> Fetches<F> {
             return Ok(false);
         }
         if !assembly.unchecked.is_empty() {
-            self.copy_local_chunks(shared, assembly)?;
+            assembly.copy_local_chunks(shared)?;
             return Ok(true);
         }
         // Fail early if the disk has no space for the file. A partial download would fill the disk and keep the user from saving files.
@@ -414,98 +406,18 @@ impl<F: FileSystem> Fetches<F> {
                 peer.may_send(&content) && (peer.bytes_in_flight() == 0 || peer.bytes_in_flight() + len <= WINDOW)
             };
             // Choose the peer with the fewest bytes in flight, so that the fastest peer sends the most chunks.
-            let free = shared.peers.iter_mut().filter(|(_, peer)| is_free(peer));
-            let Some((id, peer)) = free.min_by_key(|(_, peer)| peer.bytes_in_flight()) else { break };
-            peer.request_chunk(shared.clock.now, content, &range, chunk);
-            assembly.in_flight.insert(chunk, *id);
+            let free = shared.peers.iter().filter(|(_, peer)| is_free(peer));
+            let Some((&id, peer)) = free.min_by_key(|(_, peer)| peer.bytes_in_flight()) else { break };
+            let guesses = (peer.sends_patches && peer.disclosure.is_caught_up())
+                .then(|| assembly.guesses(shared, &range))
+                .flatten();
+            let peer = shared.peers.get_mut(&id).expect("the peer was just chosen");
+            peer.request_chunk(shared.clock.now, content, &range, chunk, guesses);
+            assembly.in_flight.insert(chunk, id);
             assembly.unrequested.pop_front();
             has_asked = true;
         }
         Ok(has_asked)
-    }
-
-    /// Copies the next chunks from local data where possible, and queues the other chunks for download.
-    fn copy_local_chunks(&mut self, shared: &mut Shared<F>, assembly: &mut Assembly<F>) -> io::Result<()> {
-        let is_unchanged = |(path, old): &(RelPath, ContentId)| {
-            let known = shared.index.get(path);
-            known.is_some_and(|known| matches!(known.on_disk.entry, Entry::File { content, .. } if content == *old))
-        };
-        if !assembly.basis.as_ref().is_some_and(is_unchanged) {
-            assembly.basis = None; // the local source file has changed in the meantime
-            assembly.basis_ranges.clear();
-        }
-        let old = assembly.basis.as_ref().and_then(|(path, _)| Some((path.clone(), shared.index.get(path)?)));
-        let old = old.and_then(|(path, known)| Some((path, known.stamp?, known.is_racy)));
-        if assembly.basis_ranges.is_empty()
-            && let Some((_, old)) = &assembly.basis
-            && let Some(manifest) = shared.store.manifest(&shared.disk, *old)?
-        {
-            assembly.basis_ranges = manifest.ranges().collect();
-        }
-        let old_file = old.as_ref().map(|(path, ..)| shared.disk.open(path)).transpose().unwrap_or_default();
-        let (mut done, mut copied) = (0, Vec::new());
-        while done < BYTES_PER_STEP {
-            let Some((chunk, range)) = assembly.unchecked.pop() else { break };
-            let len = range.end - range.start;
-            done += len;
-            if range.start < assembly.dirty_len && self.has_chunk(shared, &assembly.file, chunk, &range)? {
-                continue;
-            }
-            let place = assembly.basis_ranges.get(&chunk).filter(|place| place.end - place.start == len);
-            if let (Some(file), Some(place)) = (&old_file, place) {
-                if range.start < assembly.dirty_len {
-                    shared.disk.copy(file, place.clone(), &assembly.file, range.start)?;
-                } else {
-                    shared.copy_data(file, place.clone(), &assembly.file, range.start)?;
-                }
-                // A source file that was indexed just after a write can change again without a new timestamp. If so, verify the chunk's
-                // hash.
-                if matches!(old, Some((_, _, true))) && !self.has_chunk(shared, &assembly.file, chunk, &range)? {
-                    assembly.basis_ranges.clear();
-                    assembly.unchecked.push((chunk, range)); // look for the chunk in the version store next
-                    assembly.dirty_len = assembly.size; // the file contains bad data, so all-zero chunks must be written explicitly
-                    continue;
-                }
-                copied.push((chunk, range));
-            } else if let Some(bytes) =
-                shared.store.read_chunk(&shared.disk, chunk)?.filter(|bytes| bytes.len() as u64 == len)
-            {
-                shared.disk.write_at(&assembly.file, &bytes, range.start)?;
-            } else {
-                assembly.want(chunk, range);
-                continue;
-            }
-            assembly.unsynced += len;
-        }
-        // If the local source file changed during the copy, the copied chunks are unreliable and must be downloaded.
-        if let (Some(file), Some((path, stamp, _))) = (&old_file, old)
-            && !copied.is_empty()
-            && Stamp::of(&shared.disk.stat_file(file)?) != stamp
-        {
-            copied.into_iter().for_each(|(chunk, range)| assembly.want(chunk, range));
-            assembly.basis_ranges.clear();
-            assembly.basis = None;
-            assembly.dirty_len = assembly.size; // the file contains bad data, so all-zero chunks must be written explicitly
-            shared.touch(path);
-        }
-        self.flush_if_due(shared, assembly)
-    }
-
-    fn has_chunk(&self, shared: &Shared<F>, file: &F::File, chunk: ChunkId, range: &Range<u64>) -> io::Result<bool> {
-        let mut bytes = vec![0; (range.end - range.start) as usize];
-        let read = shared.disk.read_at(file, &mut bytes, range.start)?;
-        Ok(read == bytes.len() && id_of(&bytes) == chunk)
-    }
-
-    fn flush_if_due(&self, shared: &Shared<F>, assembly: &mut Assembly<F>) -> io::Result<()> {
-        if assembly.unsynced > FLUSH_BYTES {
-            shared.disk.sync(&assembly.file)?;
-            (assembly.unsynced, assembly.flush_started_at) = (0, 0);
-        } else if assembly.unsynced >= assembly.flush_started_at + BACKGROUND_FLUSH_BYTES {
-            shared.disk.begin_sync(&assembly.file);
-            assembly.flush_started_at = assembly.unsynced;
-        }
-        Ok(())
     }
 
     /// Requests all missing file contents again, because a peer may have obtained them in the meantime. If no peer has the content for a
@@ -676,15 +588,6 @@ impl<F: FileSystem> Fetches<F> {
     }
 }
 
-fn id_of(bytes: &[u8]) -> ChunkId {
-    ChunkId(blake3::hash(bytes).into())
-}
-
 fn single_chunk_manifest(bytes: &[u8]) -> Manifest {
     Manifest { chunks: vec![(id_of(bytes), bytes.len() as u32)] }
-}
-
-/// Returns the path of the temporary file in which a large content is assembled.
-fn partial_path(content: ContentId) -> RelPath {
-    RelPath::private(&format!("tmp/{content}"))
 }

@@ -10,15 +10,18 @@ use std::time::Duration;
 use super::shared::Shared;
 use super::{Engine, Notice};
 use crate::folder::{FileSystem, Kind};
-use crate::merge::{Change, Entry, EventId, MAX_REPLACES, RelPath};
+use crate::merge::{Change, Entry, EventId, MAX_REPLACES, Recall, RelPath};
 
 impl<F: FileSystem> Engine<F> {
     /// Erases a path on all peers, including its children, conflict copies and old versions. Returns the affected paths. The local erasure
     /// is complete when the engine becomes idle.
     ///
     /// # Errors
-    /// The outer error is fatal. The inner error means that the event log could not be written and nothing was changed.
+    /// The outer error is fatal. The inner error means that the event log could not be read or written, and nothing was changed.
     pub fn forget(&mut self, path: &RelPath) -> io::Result<io::Result<Vec<RelPath>>> {
+        if let Err(error) = self.shared.recall(Recall::All) {
+            return Ok(Err(error));
+        }
         let is_selected = |other: &RelPath| other == path || other.is_below(path);
         let tree = self.shared.history.tree();
         let copies =

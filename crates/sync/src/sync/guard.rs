@@ -69,6 +69,11 @@ impl Guard {
         self.confirmed.extend(paths);
     }
 
+    /// Drops the confirmations of the files that are deleted.
+    pub(super) fn prune(&mut self, exists: impl Fn(&RelPath) -> bool) {
+        self.confirmed.retain(exists);
+    }
+
     /// Notes that the path exists again, so that its next deletion needs a new confirmation.
     pub(super) fn on_return(&mut self, path: &RelPath) {
         self.confirmed.remove(path);

@@ -10,7 +10,7 @@ use super::index::{IndexEntry, Stamp};
 use super::rules::Editor;
 use super::shared::Shared;
 use crate::folder::{FileSystem, IgnoreRules};
-use crate::merge::{Change, Entry, EventId, OnDisk, RelPath};
+use crate::merge::{Change, Entry, EventId, OnDisk, Recall, RelPath};
 
 impl<F: FileSystem> Shared<F> {
     /// Returns true if the path must not be scanned or written, because it is ignored or its rules are unknown.
@@ -73,12 +73,17 @@ impl<F: FileSystem> Shared<F> {
         }
         let tree = self.history.tree();
         for (path, node) in tree.iter() {
-            let Entry::File { content, size, mtime, .. } = node.entry else { continue };
+            let Entry::File { content, size, mtime, mode } = node.entry else { continue };
             if self.index.get(path).or(self.index.dormant(path)).is_some() || !self.rules.is_ignored(path, false) {
                 continue;
             }
             let base = tree.heads(path);
             let stat = self.disk.find(path).ok().flatten().filter(|stat| (stat.size, stat.mtime) == (size, mtime));
+            // A stamp with another mode would hide that difference from the scan.
+            let stat = stat.filter(|stat| {
+                Stamp::of(stat).mode == mode
+                    || !self.modes.are_kept(&self.disk, stat.device, || path.parent().unwrap_or_default())
+            });
             let is_own = |id: &EventId| self.history.get(id).is_some_and(|event| event.author == self.author);
             if stat.is_some() || base.iter().all(is_own) && matches!(self.is_local(content, size), Ok(false)) {
                 let (on_disk, stamp) = (OnDisk { entry: node.entry.clone(), base }, stat.as_ref().map(Stamp::of));
@@ -110,11 +115,12 @@ impl<F: FileSystem> Engine<F> {
     }
 
     /// Brings the rules up to date, and applies their changes.
-    pub(super) fn follow_rules(&mut self) {
+    pub(super) fn follow_rules(&mut self) -> io::Result<()> {
         let (now, shared) = (self.shared.clock.now, &mut self.shared);
         let has_events = shared.peers.values().any(|peer| peer.disclosure.is_caught_up());
         shared.rules.check_first_peer(now, !shared.peers.is_empty(), has_events);
         shared.refresh_rules();
+        shared.recall(Recall::Heads(&shared.rules.lingering()))?;
         let is_undecided = |path: &RelPath| {
             shared.todo.checks.contains_key(path)
                 || shared.todo.unpublished.contains_key(path)
@@ -144,6 +150,7 @@ impl<F: FileSystem> Engine<F> {
         {
             self.shared.record_error(record, &error);
         }
+        Ok(())
     }
 
     fn hide_ignored(&mut self, directory: &RelPath) {

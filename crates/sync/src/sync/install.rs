@@ -12,7 +12,7 @@ use super::Notice;
 use super::index::{IndexEntry, Placement, Stamp};
 use super::rules::Editor;
 use super::shared::Shared;
-use crate::folder::{FileSystem, Stat};
+use crate::folder::{FileSystem, Stat, is_left_behind};
 use crate::merge::{ContentId, Entry, EventId, OnDisk, RelPath, Step};
 use netbelt_protocols::mutant;
 use netbelt_protocols::protocol::Time;
@@ -343,7 +343,12 @@ impl Installer {
         let names = shared.disk.list(path)?;
         let is_synchronised = |(name, stat): &(Box<[u8]>, Stat)| {
             let is_directory = stat.kind == crate::folder::Kind::Directory;
-            path.join(name).is_ok_and(|path| !shared.rules.is_ignored(&path, is_directory))
+            let stays_too = |path: &RelPath| {
+                shared.index.get(path).is_some()
+                    && shared.history.tree().at(path).is_none()
+                    && is_left_behind(&shared.disk, shared.rules.in_force(), path, stat)
+            };
+            path.join(name).is_ok_and(|path| !shared.rules.is_ignored(&path, is_directory) && !stays_too(&path))
         };
         if names.iter().any(is_synchronised) {
             shared.todo.listings.insert(path.clone()); // scan the new files first; the deletion is retried later
@@ -396,26 +401,32 @@ impl Installer {
         let stamp = Stamp::of(&stat);
         let is_racy = ready.is_some_and(|ready| !ready.equals_except_ctime(&stamp)) && !entry.is_directory();
         let on_disk = OnDisk { entry: entry.clone(), base: heads.to_vec() };
-        shared.guard.on_return(path);
-        shared.pass_on_dormant(path);
-        shared
-            .index
-            .put(path.clone(), IndexEntry { on_disk, stamp: Some(stamp), is_racy, is_unflushed: true, is_held: false });
-        if is_racy {
+        self.index_installed(
+            shared,
+            path,
+            IndexEntry { on_disk, stamp: Some(stamp), is_racy, is_unflushed: true, is_held: false },
+        );
+        Ok(StepOutcome::Applied)
+    }
+
+    pub(super) fn index_installed<F: FileSystem>(&mut self, shared: &mut Shared<F>, path: &RelPath, known: IndexEntry) {
+        let bytes = if let Entry::File { size, .. } = known.on_disk.entry { size } else { 0 };
+        self.available.extend(known.content().map(Available::Installed));
+        if known.is_racy {
             shared.recheck(path.clone());
         }
-        if let Entry::File { content, .. } = entry {
-            self.available.push(Available::Installed(*content));
+        shared.guard.on_return(path);
+        shared.pass_on_dormant(path);
+        shared.index.put(path.clone(), known);
+        if shared.rules.touch(path, Editor::Peer) {
+            shared.read_touched_rules(); // only rules that were read can linger if the user removes the file
         }
-        shared.rules.touch(path, Editor::Peer);
         self.last_unflushed_change = Some(shared.clock.now);
-        let bytes = if let Entry::File { size, .. } = entry { *size } else { 0 };
         let after = self.take_latency(shared, path);
         shared.notices.push_back(Notice::Received { path: path.clone(), bytes: Some(bytes), after });
         if let Some(of) = shared.history.tree().at(path).and_then(|node| node.copy_of.clone()) {
             shared.notices.push_back(Notice::Conflict { path: of, copy: path.clone() });
         }
-        Ok(StepOutcome::Applied)
     }
 
     fn record_removed<F: FileSystem>(&mut self, shared: &mut Shared<F>, path: &RelPath) -> io::Result<StepOutcome> {

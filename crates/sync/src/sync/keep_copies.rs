@@ -23,7 +23,7 @@ const MAX_FAILURES: usize = 10;
 pub(super) fn retire<F: FileSystem>(shared: &mut Shared<F>) -> Vec<ContentId> {
     let mut stored = Vec::new();
     for content in shared.index.take_replaced() {
-        if shared.index.with_content(content).next().is_some() || !shared.copies.contents.contains(&content) {
+        if !shared.copies.contents.contains(&content) || shared.index.with_content(content).next().is_some() {
             continue;
         }
         match retire_one(shared, content) {

@@ -38,3 +38,10 @@ fn has_only_zeros<F: FileSystem>(shared: &Shared<F>, path: &RelPath, stamp: &Sta
         shared.disk.read_at(&file, &mut piece, at).is_ok_and(|read| piece[..read].iter().all(|byte| *byte == 0))
     })
 }
+
+/// Returns true if a missing path must not count as deleted after a power failure. Either the file was not flushed, or the index may have
+/// lost the installation of a newer version. In that case, a deletion would remove the indexed version from its conflict copy.
+pub(super) fn may_be_lost<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &IndexEntry) -> bool {
+    let is_outdated = || shared.history.tree().at(path).is_some_and(|node| !node.entry.is_alike(&known.on_disk.entry));
+    shared.recovery.may_have_lost_writes() && (known.is_unflushed || is_outdated())
+}

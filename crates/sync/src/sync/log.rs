@@ -12,11 +12,13 @@
 use std::io;
 
 use bytes::Bytes;
+use crc32c::crc32c;
 use thiserror::Error;
-use zstd::zstd_safe::{find_frame_compressed_size, get_error_name};
+use zstd::zstd_safe::{find_frame_compressed_size, get_error_name, get_frame_content_size};
 
+use super::checkpoint::{Checkpoint, Frame};
 use crate::folder::{FileSystem, is_absent};
-use crate::merge::{BadLog, History, MAX_BATCH, RelPath, batches};
+use crate::merge::{Added, BadLog, Batch, History, MAX_BATCH, NotAdded, Recall, RelPath, WrongLog, batches};
 
 /// Default size at which `events.jsonl` is compressed: about 10,000 events.
 const PACK_THRESHOLD: u64 = 4 << 20;
@@ -31,6 +33,8 @@ pub(super) struct Log<F: FileSystem> {
     batches: Vec<(u64, u32)>,
     /// Number of batches in compressed files.
     packed: usize,
+    /// Number of frames that the checkpoint covers.
+    checkpointed: usize,
     /// Length of `events.jsonl` in bytes.
     len: u64,
     /// Number of bytes of `events.jsonl` that are flushed to disk.
@@ -41,15 +45,10 @@ pub(super) struct Log<F: FileSystem> {
     pub(super) pack_threshold: u64,
 }
 
-/// Location of a group of batches that are compressed together.
-#[derive(Clone, Copy)]
-struct Frame {
-    /// Number of the first batch in the frame.
-    first: usize,
-    /// Number of the compressed file, starting at 1.
-    file: u32,
-    offset: u64,
-    len: u32,
+impl From<WrongLog> for io::Error {
+    fn from(error: WrongLog) -> Self {
+        Self::new(io::ErrorKind::InvalidData, error)
+    }
 }
 
 #[derive(Debug, Error)]
@@ -65,13 +64,9 @@ pub enum LogError {
 }
 
 impl<F: FileSystem> Log<F> {
-    /// Loads the log into `history`, and truncates an incomplete last batch. Also returns the number of truncated bytes.
-    pub(super) fn open(disk: &F, history: &mut History) -> Result<(Self, u64), LogError> {
-        let (mut frames, mut batches) = (Vec::new(), Vec::new());
-        each_frame(disk, |frame, text| {
-            frames.push(Frame { first: batches.len(), ..frame });
-            add_whole(&packed_path(frame.file), text, history, &mut batches, false)
-        })?;
+    /// Loads the log, and truncates an incomplete last batch. Also returns the number of truncated bytes. With `uses_checkpoint`, old
+    /// events may be unloaded.
+    pub(super) fn open(disk: &F, uses_checkpoint: bool) -> Result<(Self, History, u64), LogError> {
         let path = active_path();
         let file = match disk.find(&path)? {
             Some(_) => disk.open_to_write(&path)?,
@@ -81,28 +76,86 @@ impl<F: FileSystem> Log<F> {
                 file
             }
         };
-        let (text, packed) = (read_all(disk, &file)?, batches.len());
-        let len = add(&path, &text, history, &mut batches, false)?;
+        let (frames, batches, pack_threshold) = (Vec::new(), Vec::new(), PACK_THRESHOLD);
+        let mut log = Self {
+            file,
+            frames,
+            batches,
+            packed: 0,
+            checkpointed: 0,
+            len: 0,
+            durable: 0,
+            cached_frame: None,
+            pack_threshold,
+        };
+        let mut history = uses_checkpoint.then(|| log.load_checkpoint(disk).ok()).flatten().unwrap_or_else(|| {
+            (log.frames, log.batches, log.packed, log.cached_frame) = Default::default();
+            History::new()
+        });
+        log.checkpointed = log.frames.len();
+        each_frame(disk, log.next_file(), |frame, text| {
+            log.frames.push(Frame { first: log.batches.len(), ..frame });
+            add_whole(&packed_path(frame.file), text, false, |place, batch| {
+                log.replay(disk, &mut history, place, batch)
+            })
+        })?;
+        log.packed = log.batches.len();
+        let text = read_all(disk, &log.file)?;
+        let len = add(&path, &text, false, |place, batch| log.replay(disk, &mut history, place, batch))? as u64;
         history.settle();
-        let cut = text.len() - len;
+        history.recall(Recall::ChangedHeads(0), |batch| log.read(disk, batch))?;
+        let cut = text.len() as u64 - len;
         if cut > 0 {
-            disk.set_len(&file, len as u64)?;
+            disk.set_len(&log.file, len)?;
         }
-        disk.sync(&file)?; // the previous process may have been killed before it flushed the file
-        let len = len as u64;
-        Ok((
-            Self {
-                file,
-                frames,
-                batches,
-                packed,
-                len,
-                durable: len,
-                cached_frame: None,
-                pack_threshold: PACK_THRESHOLD,
-            },
-            cut as u64,
-        ))
+        disk.sync(&log.file)?; // the previous process may have been killed before it flushed the file
+        (log.len, log.durable) = (len, len);
+        Ok((log, history, cut))
+    }
+
+    fn replay(&mut self, disk: &F, history: &mut History, place: (u64, u32), batch: Batch) -> Replayed {
+        history.recall(Recall::For(&batch), |batch| self.read(disk, batch))?;
+        Ok(history.add_more(batch).inspect(|added| self.batches.extend((added.new > 0).then_some(place))))
+    }
+
+    /// Fails if the checkpoint is missing or damaged, or if any byte of the compressed files differs from what it describes.
+    fn load_checkpoint(&mut self, disk: &F) -> io::Result<History> {
+        let Checkpoint { frames, batches, outline } =
+            Checkpoint::decode(&read_all(disk, &disk.open(&checkpoint_path())?)?).ok_or(WrongLog)?;
+        for of_file in frames.chunk_by(|a, b| a.file == b.file) {
+            let size =
+                of_file.iter().map(|frame| Ok(read_frame(disk, frame)?.len() as u64)).sum::<io::Result<u64>>()?;
+            if disk.stat(&packed_path(of_file[0].file))?.size != size {
+                return Err(WrongLog.into());
+            }
+        }
+        (self.packed, self.frames, self.batches) = (batches.len(), frames, batches);
+        outline.load(|batch| self.read(disk, batch))
+    }
+
+    pub(super) const fn needs_packing(&self) -> bool {
+        self.len >= self.pack_threshold
+    }
+
+    pub(super) const fn needs_checkpoint(&self) -> bool {
+        self.checkpointed < self.frames.len()
+    }
+
+    /// Compresses the rest of the log, and writes a checkpoint. After a failure, none is due until the next compression.
+    pub(super) fn write_checkpoint(&mut self, disk: &F, history: &History) -> io::Result<()> {
+        let packed = if self.len > 0 { self.pack_all(disk) } else { Ok(()) };
+        self.checkpointed = self.frames.len();
+        packed?;
+        let bytes = Checkpoint::encode(&self.frames, &self.batches, history);
+        write_atomically(disk, &checkpoint_path(), |file| disk.write_at(file, &bytes, 0))
+    }
+
+    pub(super) fn drop_cache(&mut self) {
+        self.cached_frame = None;
+    }
+
+    fn next_file(&self) -> u32 {
+        self.frames.last().map_or(1, |last| last.file + 1)
     }
 
     /// Appends a batch without flushing it.
@@ -149,10 +202,7 @@ impl<F: FileSystem> Log<F> {
         let text = match &self.cached_frame {
             Some((last, text)) if *last == number => text.clone(),
             _ => {
-                let frame = self.frames[number];
-                let mut bytes = vec![0; frame.len as usize];
-                let read = disk.read_at(&disk.open(&packed_path(frame.file))?, &mut bytes, frame.offset)?;
-                let text = Bytes::from(unpack(&bytes[..read])?);
+                let text = Bytes::from(unpack(&read_frame(disk, &self.frames[number])?)?);
                 self.cached_frame = Some((number, text.clone()));
                 text
             }
@@ -166,11 +216,12 @@ impl<F: FileSystem> Log<F> {
 
     /// If `events.jsonl` has reached the size `pack_threshold`, moves its contents into a new compressed file.
     pub(super) fn pack(&mut self, disk: &F) -> io::Result<()> {
-        if self.len < self.pack_threshold {
-            return Ok(());
-        }
+        if self.needs_packing() { self.pack_all(disk) } else { Ok(()) }
+    }
+
+    fn pack_all(&mut self, disk: &F) -> io::Result<()> {
         self.sync(disk)?;
-        let number = self.frames.last().map_or(1, |last| last.file + 1);
+        let number = self.next_file();
         let (mut frames, mut places) = (Vec::new(), Vec::new());
         if self.packed < self.batches.len() {
             write_atomically(disk, &packed_path(number), |file| {
@@ -180,9 +231,15 @@ impl<F: FileSystem> Log<F> {
                     places.push((text.len() as u64, one.len() as u32));
                     text.extend_from_slice(&one);
                     if text.len() >= FRAME_BYTES || batch + 1 == self.batches.len() {
-                        let bytes = zstd::bulk::compress(&text, zstd::DEFAULT_COMPRESSION_LEVEL)?;
+                        let bytes = zstd::bulk::compress(&text, 1)?;
                         disk.write_at(file, &bytes, offset)?;
-                        frames.push(Frame { first, file: number, offset, len: bytes.len() as u32 });
+                        frames.push(Frame {
+                            first,
+                            file: number,
+                            offset,
+                            len: bytes.len() as u32,
+                            checksum: crc32c(&bytes),
+                        });
                         offset += bytes.len() as u64;
                         first = batch + 1;
                         text.clear();
@@ -202,14 +259,15 @@ impl<F: FileSystem> Log<F> {
 
 /// Reads the log without modifying it, even while another process is writing it. If `is_strict` is true, verifies every signature.
 pub fn read_log<F: FileSystem>(disk: &F, is_strict: bool) -> Result<History, LogError> {
-    let (mut history, mut places, path) = (History::new(), Vec::new(), active_path());
+    let (mut history, path) = (History::new(), active_path());
     // Read `events.jsonl` first. If another process compresses it meanwhile, its events are then read twice instead of being missed.
     let text = match disk.open(&path) {
         Err(error) if is_absent(&error) => Vec::new(),
         file => read_all(disk, &file?)?,
     };
-    each_frame(disk, |frame, text| add_whole(&packed_path(frame.file), text, &mut history, &mut places, is_strict))?;
-    add(&path, &text, &mut history, &mut places, is_strict)?;
+    let mut replay = |_, batch| Ok(history.add_more(batch));
+    each_frame(disk, 1, |frame, text| add_whole(&packed_path(frame.file), text, is_strict, &mut replay))?;
+    add(&path, &text, is_strict, replay)?;
     history.settle();
     Ok(history)
 }
@@ -224,9 +282,10 @@ pub fn log_bytes<F: FileSystem>(disk: &F) -> io::Result<u64> {
 /// Calls `each` for every zstd frame of the compressed log files, with the frame's location and its decompressed text.
 fn each_frame<F: FileSystem>(
     disk: &F,
+    first_file: u32,
     mut each: impl FnMut(Frame, &[u8]) -> Result<(), LogError>,
 ) -> Result<(), LogError> {
-    for number in 1.. {
+    for number in first_file.. {
         let path = packed_path(number);
         let Some(_) = disk.find(&path)? else { break };
         let (bytes, mut at) = (read_all(disk, &disk.open(&path)?)?, 0);
@@ -236,24 +295,42 @@ fn each_frame<F: FileSystem>(
             let len =
                 find_frame_compressed_size(&bytes[at..]).map_err(|code| damaged(get_error_name(code).to_owned()))?;
             let text = unpack(&bytes[at..at + len]).map_err(|error| damaged(error.to_string()))?;
-            each(Frame { first: 0, file: number, offset: at as u64, len: len as u32 }, &text)?;
+            each(
+                Frame {
+                    first: 0,
+                    file: number,
+                    offset: at as u64,
+                    len: len as u32,
+                    checksum: crc32c(&bytes[at..at + len]),
+                },
+                &text,
+            )?;
             at += len;
         }
     }
     Ok(())
 }
 
-fn unpack(frame: &[u8]) -> io::Result<Vec<u8>> {
-    zstd::bulk::decompress(frame, FRAME_BYTES + MAX_BATCH)
+fn read_frame<F: FileSystem>(disk: &F, frame: &Frame) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; frame.len as usize];
+    disk.read_at(&disk.open(&packed_path(frame.file))?, &mut bytes, frame.offset)?;
+    let damaged = || io::Error::new(io::ErrorKind::InvalidData, format!("{}: {WrongLog}", packed_path(frame.file)));
+    if crc32c(&bytes) == frame.checksum { Ok(bytes) } else { Err(damaged()) }
 }
 
-/// Adds the batches in `text` to `history`, and their positions to `places`. Returns the end offset of the last complete batch.
+fn unpack(frame: &[u8]) -> io::Result<Vec<u8>> {
+    let len = get_frame_content_size(frame).ok().flatten().unwrap_or(u64::MAX);
+    zstd::bulk::decompress(frame, len.min((FRAME_BYTES + MAX_BATCH) as u64) as usize)
+}
+
+type Replayed = io::Result<Result<Added, NotAdded>>;
+
+/// Passes each batch in `text` to `replay`, with its offset and length. Returns the end offset of the last complete batch.
 fn add(
     file: &RelPath,
     text: &[u8],
-    history: &mut History,
-    places: &mut Vec<(u64, u32)>,
     is_strict: bool,
+    mut replay: impl FnMut((u64, u32), Batch) -> Replayed,
 ) -> Result<usize, LogError> {
     let damaged = |why: String| LogError::Damaged { file: file.clone(), why };
     for batch in batches(text) {
@@ -265,25 +342,20 @@ fn add(
         if is_strict {
             batch.verify().map_err(|why| damaged(format!("at byte {}: {why}", range.start)))?;
         }
-        let added = history.add_more(batch);
-        let added = added
+        replay((range.start as u64, range.len() as u32), batch)?
             .map_err(|why| damaged(format!("the batch at byte {} does not continue the log: {why}", range.start)))?;
-        if added.new > 0 {
-            places.push((range.start as u64, range.len() as u32));
-        }
     }
     Ok(text.len())
 }
 
-/// Adds the batches in `text` to `history`, and their positions to `places`. Fails if the last batch is incomplete.
+/// Like `add`, but fails if the last batch is incomplete.
 fn add_whole(
     file: &RelPath,
     text: &[u8],
-    history: &mut History,
-    places: &mut Vec<(u64, u32)>,
     is_strict: bool,
+    replay: impl FnMut((u64, u32), Batch) -> Replayed,
 ) -> Result<(), LogError> {
-    if add(file, text, history, places, is_strict)? < text.len() {
+    if add(file, text, is_strict, replay)? < text.len() {
         return Err(LogError::Damaged { file: file.clone(), why: "it ends in the middle of a batch".to_owned() });
     }
     Ok(())
@@ -317,6 +389,10 @@ fn read_all<F: FileSystem>(disk: &F, file: &F::File) -> io::Result<Vec<u8>> {
 
 fn log_directory() -> RelPath {
     active_path().parent().expect("it is in .sync")
+}
+
+fn checkpoint_path() -> RelPath {
+    RelPath::private("checkpoint")
 }
 
 fn active_path() -> RelPath {

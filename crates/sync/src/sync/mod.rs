@@ -7,17 +7,20 @@
 //!
 //! | part | job |
 //! |---|---|
-//! | `scan` | compares the disk with the `index` to find local changes |
+//! | `scan`, `missing` | compare the disk with the `index` to find local changes |
 //! | `publish` | appends local changes to the `log` as events, and sends the events |
 //! | `permissions`, `attributes`, `rule_merge` | publish the resolutions of conflicts that need no user |
 //! | `rules`, `ignoring`, `withholding` | keep ignored files out of the log, and their contents away from peers |
 //! | `agreement` | finds out whether a peer has the same files |
 //! | `reconcile` | plans the steps that make the disk match the merged tree (the files that result from all events) |
 //! | `install` | executes these steps without overwriting unscanned local changes |
-//! | `fetch`, `serve` | download content from peers, and send content to peers |
+//! | `new_directory` | installs a new directory with its files in one step |
+//! | `renames`, `move_directory` | recognise renames, and rename a directory in one step |
+//! | `backlog`, `fetch`, `serve`, `patch` | download content from peers, and send content to peers |
 //! | `guard`, `deletions` | holds a mass deletion until the user confirms it |
 //! | `recovery`, `leftovers` | distinguish local changes from unfinished installs after a crash |
 //! | `keep_copies` | keeps copies of the current files, which later become old versions |
+//! | `compact`, `checkpoint` | keep old events out of memory |
 //! | `restore`, `forget`, `clean` | restore or remove old versions |
 //!
 //! The modules communicate only through the state in `shared` and the queues in `todo`.
@@ -26,8 +29,11 @@ mod access;
 mod agreement;
 mod assembly;
 mod attributes;
+mod backlog;
 mod changes;
+mod checkpoint;
 mod clean;
+mod compact;
 mod copies;
 mod deletions;
 mod disclosure;
@@ -43,14 +49,20 @@ mod late;
 mod leftovers;
 mod log;
 mod message;
+mod missing;
 mod modes;
+mod move_directory;
+mod new_directory;
 mod notice;
+mod packet;
+mod patch;
 mod peer;
 mod permissions;
 mod publish;
 mod reconcile;
 mod recovery;
 mod recovery_state;
+mod renames;
 mod restore;
 mod rule_merge;
 mod rules;
@@ -71,8 +83,9 @@ use std::time::Duration;
 use ed25519_dalek::SigningKey;
 
 use crate::folder::{FileSystem, Store};
-use crate::merge::{Author, DeviceId, Entry, History, RelPath};
+use crate::merge::{Author, DeviceId, Entry, History, Recall, RelPath};
 pub use access::Access;
+use backlog::Backlog;
 use changes::Polling;
 use clean::Cleaning;
 pub use copies::Copies;
@@ -90,6 +103,7 @@ pub use message::{MAX_MESSAGE, Message};
 use modes::Modes;
 use netbelt_protocols::protocol::Time;
 pub use notice::Notice;
+pub(crate) use packet::{BUNDLE_BYTES, Bundle, Packet};
 use reconcile::Plan;
 use recovery_state::Recovery;
 use restore::Restorer;
@@ -99,7 +113,7 @@ use serve::Rights;
 pub use shared::{Clock, Keep};
 use shared::{SAVE_INTERVAL, Shared};
 use space::Space;
-use todo::{InstallQueue, Todo};
+use todo::{Fresh, InstallQueue, Todo};
 pub use troubles::Trouble;
 use troubles::Troubles;
 use withholding::Secrets;
@@ -131,6 +145,7 @@ pub struct Engine<F: FileSystem> {
     plan: Plan,
     installer: Installer,
     fetches: Fetches<F>,
+    backlog: Backlog,
     restorer: Restorer,
     rights: Rights,
     secrets: Secrets,
@@ -145,6 +160,11 @@ pub struct Engine<F: FileSystem> {
     /// True if the user's advance confirmation of a mass deletion is valid only until the current scan ends.
     allowance_ends_with_scan: bool,
     is_idle: bool,
+    /// Number of events that the last unloading left in memory. `None` if the engine never unloads events.
+    kept_events: Option<usize>,
+    compact_at: Option<Time>,
+    /// The value of `compact_at` before further work postponed it.
+    compact_from: Time,
     /// The file index's version and the number of event batches when [`Notice::Idle`] was last emitted. That notice is emitted again only
     /// after one of the two values has changed.
     last_idle_versions: Option<(u64, usize)>,
@@ -160,24 +180,34 @@ const REPLACED_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 impl<F: FileSystem> Engine<F> {
     /// Opens the directory and schedules a full scan.
     pub fn open(disk: F, key: SigningKey, life: Life, clock: Clock) -> Result<Self, LogError> {
+        Self::open_with(disk, key, life, clock, false)
+    }
+
+    /// If `unloads` is true, old events stay on the disk, and only [`Self::whole_history`] has them.
+    pub(crate) fn open_with(
+        disk: F,
+        key: SigningKey,
+        life: Life,
+        clock: Clock,
+        unloads: bool,
+    ) -> Result<Self, LogError> {
         let author = Author { device: DeviceId(key.verifying_key().to_bytes()), incarnation: life.incarnation };
         match disk.make_directory(&RelPath::private("tmp"), 0o700) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error.into()),
             Ok(()) | Err(_) => {}
         }
-        let mut history = History::new();
-        let (log, cut) = Log::open(&disk, &mut history)?;
-        let mut index = Index::open(&disk)?;
+        let (mut log, mut history, cut) = Log::open(&disk, unloads)?;
+        let mut index = Index::open(&disk, history.tree())?;
+        let unloaded: Vec<_> = index.events().filter(|id| !history.contains(id)).copied().collect();
+        history.recall(Recall::Ids(&unloaded), |batch| log.read(&disk, batch))?;
         let store = Store::open(&disk)?;
         let copies = OwnCopies::open(&disk, &mut index)?;
-        let mut late = LateWrites::default();
         // Find the old versions in the version store that a program may have modified while sync-peer was not running.
-        let entries = history.events().filter_map(|event| event.change.entry);
-        let time = |entry| if let Entry::File { content, mtime, .. } = entry { Some((content, mtime)) } else { None };
-        late.suspects = store.perhaps_written(&disk, &entries.filter_map(time).collect())?;
+        let late =
+            LateWrites { suspects: store.with_other_times(&disk, &history.version_times())?, changes: Vec::new() };
         let rules = Rules::open(&disk, &history, clock.now)?;
         let mut wanted = InstallQueue::default();
-        wanted.extend(history.take_changed());
+        wanted.extend(history.take_changed().into_iter().filter(|path| !index.matches(history.tree(), path)));
         // Also queue the removal of files that are in the index but not in the merged tree, such as obsolete conflict copies. No event
         // would trigger their removal. The index and the tree are both sorted by path.
         let mut tree = history.tree().iter().map(|(path, _)| path).peekable();
@@ -185,7 +215,7 @@ impl<F: FileSystem> Engine<F> {
             while tree.next_if(|at| *at < path).is_some() {}
             // Keep the file if the event log lacks an event that produced the file. Events can be missing after the index was restored from
             // a backup.
-            let is_known = || known.on_disk.base.iter().all(|id| history.get(id).is_some());
+            let is_known = || known.on_disk.base.iter().all(|id| history.contains(id));
             (tree.peek() != Some(&path) && is_known()).then(|| path.clone())
         }));
         drop(tree);
@@ -229,6 +259,7 @@ impl<F: FileSystem> Engine<F> {
             plan: Plan::default(),
             installer: Installer::default(),
             fetches: Fetches::default(),
+            backlog: Backlog::default(),
             restorer: Restorer::default(),
             rights: Rights::default(),
             secrets: Secrets::default(),
@@ -239,6 +270,9 @@ impl<F: FileSystem> Engine<F> {
             prune_at: Time::ZERO,
             allowance_ends_with_scan: false,
             is_idle: false,
+            kept_events: unloads.then_some(0),
+            compact_at: None,
+            compact_from: Time::ZERO,
             last_idle_versions: None,
         };
         if cut > 0 {
@@ -246,6 +280,9 @@ impl<F: FileSystem> Engine<F> {
         }
         recovery::sweep_temps(&mut engine.shared)?;
         if engine.shared.recovery.is_active() {
+            if !recovery::was_at_rest(&engine.shared) {
+                engine.shared.recall(Recall::All)?;
+            }
             recovery::repair_index(&mut engine.shared);
         }
         engine.shared.refresh_rules();
@@ -302,14 +339,19 @@ impl<F: FileSystem> Engine<F> {
     /// Performs one bounded unit of work.
     ///
     /// # Errors
-    /// Fails if the event log cannot be flushed. The error is fatal, because the engine must not rely on events that may be lost.
+    /// Fails if the event log cannot be read or flushed. The error is fatal, because the engine must not rely on events that may be lost.
     pub fn work(&mut self, clock: Clock) -> io::Result<Work> {
         self.shared.clock = clock;
         self.shared.disk.forget_names();
         self.shared.save_index_if_due();
         self.rights.check_caught_up(&mut self.shared);
-        self.follow_rules();
+        self.follow_rules()?;
         self.poll_if_due();
+        if clock.now >= self.prune_at {
+            self.prune_at = clock.now + scan::WATCHER_LATENCY;
+            self.shared.todo.throttles.retain(|_, pace| !pace.has_expired(clock.now));
+            self.installer.installed_at.retain(|_, at| clock.now < *at + scan::WATCHER_LATENCY);
+        }
         let work = self.work_some()?;
         self.update_peers();
         Ok(work)
@@ -343,6 +385,7 @@ impl<F: FileSystem> Engine<F> {
         if has_published {
             self.installer.last_unflushed_change = Some(self.shared.clock.now);
             self.retire_copies();
+            self.queue_tree_changes();
         }
         Ok(has_published)
     }
@@ -358,7 +401,9 @@ impl<F: FileSystem> Engine<F> {
     /// Performs housekeeping while no other work is ready. Returns true if the housekeeping created more work.
     fn do_idle_work(&mut self) -> io::Result<bool> {
         let now = self.shared.clock.now;
-        self.queue_tree_changes(); // while installs are delayed, the new events would otherwise count as applied
+        if self.shared.todo.moves.directories.is_empty() {
+            self.queue_tree_changes(); // while installs are delayed, the new events would otherwise count as applied
+        }
         let has_scanned_all =
             self.shared.todo.checks.values().all(|check| check.tries > 0) && !self.shared.rules.has_pause();
         if has_scanned_all && self.shared.recovery.on_scan_complete() {
@@ -374,11 +419,7 @@ impl<F: FileSystem> Engine<F> {
             self.shared.guard.allow(0);
         }
         self.installer.received_at.clear();
-        if now >= self.prune_at {
-            self.prune_at = now + scan::WATCHER_LATENCY;
-            self.shared.todo.throttles.retain(|_, pace| !pace.has_expired(now));
-            self.installer.installed_at.retain(|_, at| now < *at + scan::WATCHER_LATENCY);
-        }
+
         if !self.shared.recovery.is_active()
             && self.installer.last_unflushed_change.is_some_and(|since| now >= since + FLUSH_DELAY)
         {
@@ -415,11 +456,10 @@ impl<F: FileSystem> Engine<F> {
         if !self.is_idle && self.is_settled() {
             self.is_idle = true;
             self.shared.todo.twins.clear();
+            self.shared.todo.fresh = Fresh::default();
             self.shared.guard.allow(0);
             self.send_settled();
-            if let Err(error) = self.shared.log.pack(&self.shared.disk) {
-                self.shared.record_error(RelPath::private("events.next"), &error);
-            }
+            self.schedule_compaction();
             let state = (self.shared.index.version(), self.shared.log.batches());
             if self.last_idle_versions.replace(state) != Some(state) {
                 self.shared
@@ -427,6 +467,7 @@ impl<F: FileSystem> Engine<F> {
                     .push_back(Notice::Idle { files: self.shared.index.files(), paths: self.shared.index.len() });
             }
         }
+        self.compact_if_due();
         if self.is_idle && keep_copies::copy_some(&mut self.shared)? {
             return Ok(true);
         }
@@ -435,6 +476,7 @@ impl<F: FileSystem> Engine<F> {
         }
         // Resolve conflicts only while this device is in sync with a peer. At other times, a later change may not have arrived yet.
         if self.shared.peers.keys().any(|peer| self.is_in_step(*peer)) {
+            self.shared.recall(Recall::Conflicts)?;
             let mut combined = permissions::combine(&self.shared);
             if combined.is_empty() {
                 combined = rule_merge::merge(&mut self.shared);
@@ -492,11 +534,12 @@ impl<F: FileSystem> Engine<F> {
                 || self.fetches.unavailable.contains(path)
                 || self.shared.rules.is_paused(path)
         };
-        self.shared.todo.wanted.iter().all(cannot)
-            && self.shared.todo.checks.is_empty()
+        self.shared.todo.checks.is_empty()
             && self.shared.todo.listings.is_empty()
+            && self.shared.todo.moves.directories.is_empty()
             && self.shared.todo.unpublished.is_empty()
             && !self.shared.rules.is_waiting()
+            && self.shared.todo.wanted.iter().all(cannot)
     }
 
     fn next_deadline(&self) -> Option<Time> {
@@ -517,6 +560,8 @@ impl<F: FileSystem> Engine<F> {
             .chain(others)
             .chain(refetch)
             .chain(installs)
+            .chain(self.shared.todo.moves.until.filter(|until| *until > self.shared.clock.now))
+            .chain(self.compact_at.filter(|_| self.is_idle))
             .chain(retries)
             .chain(flush)
             .chain(saves)
@@ -529,6 +574,9 @@ impl<F: FileSystem> Engine<F> {
     /// # Errors
     /// Returns disk errors. The engine then performs crash recovery at its next start.
     pub fn close(mut self) -> io::Result<()> {
+        if self.is_idle && self.compact_at.is_some() {
+            let _ = self.compact(); // a failure only slows the next start
+        }
         if self.installer.last_unflushed_change.is_some() && !self.shared.recovery.is_active() {
             self.shared.flush_all()?;
         }

@@ -4,9 +4,13 @@ use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
 
+use bytes::Bytes;
+
 use super::agreement::Agreement;
 use super::disclosure::Disclosure;
 use super::message::Message;
+use super::packet::Packet;
+use super::patch::{Guesses, signature};
 use crate::merge::{ChunkId, ContentId, EventId};
 use netbelt_protocols::protocol::Time;
 
@@ -20,12 +24,14 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 #[derive(Default)]
 pub(super) struct Peer {
     /// Short outgoing messages, which are sent before all others.
-    pub(super) priority_queue: VecDeque<Message>,
+    pub(super) priority_queue: VecDeque<Packet>,
     /// The peer's unanswered requests for small files or chunk lists.
     pub(super) requests: VecDeque<Request>,
     pub(super) push_queue: VecDeque<Push>,
     /// The peer's unanswered requests for chunks. These requests are served with the lowest priority.
-    pub(super) chunk_requests: VecDeque<(ContentId, u64, ChunkId, u32)>,
+    /// A request for a patch has a signature.
+    pub(super) chunk_requests: VecDeque<(ContentId, u64, ChunkId, u32, Option<Bytes>)>,
+    pub(super) sends_patches: bool,
     /// True once the peer has reported which events it has (`Message::Known`). From then on, new events are forwarded to the peer.
     pub(super) has_sent_known: bool,
     /// True while the peer is sending small files on its own initiative. This device need not request them during that time.
@@ -39,7 +45,7 @@ pub(super) struct Peer {
     /// Ids of the small files and chunk lists that were requested from the peer and have not arrived.
     in_flight: BTreeSet<ContentId>,
     /// Chunks that were requested from the peer and have not arrived, with their lengths. The responses arrive in this order.
-    chunks_in_flight: VecDeque<(ContentId, ChunkId, u64)>,
+    chunks_in_flight: VecDeque<(ContentId, ChunkId, u64, Option<Guesses>)>,
     /// Start of the current response timeout: the time of the peer's last message, or of the first request after an idle period.
     last_activity: Time,
     pub(super) agreement: Agreement,
@@ -55,7 +61,8 @@ pub(super) enum Push {
     Batch {
         number: usize,
         contents: Vec<ContentId>,
-        is_old: bool,
+        /// True if the contents must still be looked up in the batch.
+        finds_contents: bool,
     },
     /// The content of a small file, sent without a request.
     Content(ContentId),
@@ -75,11 +82,11 @@ impl Peer {
             if !self.has_got_known {
                 return;
             }
-            self.priority_queue.retain(|before| !matches!(before, Message::Known(_)));
+            self.priority_queue.retain(|before| !matches!(before, Packet::Plain(Message::Known(_))));
             // `Known` lists this device's events. The peer then sends all missing events, including those that this device had rejected.
             self.rejected_chains.clear();
         }
-        self.priority_queue.push_back(message);
+        self.priority_queue.push_back(Packet::Plain(message));
     }
 
     /// Sends `message`, a request for a small file or a chunk list, unless a request for `content` is already in flight.
@@ -90,19 +97,36 @@ impl Peer {
         }
     }
 
-    /// Requests a chunk, unless the same request is already in flight.
-    pub(super) fn request_chunk(&mut self, now: Time, content: ContentId, range: &Range<u64>, chunk: ChunkId) {
+    /// Requests a chunk, or a patch to `guesses`, unless the same request is already in flight.
+    pub(super) fn request_chunk(
+        &mut self,
+        now: Time,
+        content: ContentId,
+        range: &Range<u64>,
+        chunk: ChunkId,
+        guesses: Option<Guesses>,
+    ) {
         self.start_timeout(now);
         let len = range.end - range.start;
-        if !self.chunks_in_flight.contains(&(content, chunk, len)) {
-            self.chunks_in_flight.push_back((content, chunk, len));
-            self.send(Message::GetChunk { content, offset: range.start, chunk, len: len as u32 });
+        if !self.chunks_in_flight.iter().any(|other| (other.0, other.1, other.2) == (content, chunk, len)) {
+            let (offset, len) = (range.start, len as u32);
+            self.priority_queue.push_back(match &guesses {
+                Some(guesses) => Packet::GetPatch { content, offset, chunk, len, signature: signature(guesses) },
+                None => Packet::Plain(Message::GetChunk { content, offset, chunk, len }),
+            });
+            self.chunks_in_flight.push_back((content, chunk, len.into(), guesses));
         }
+    }
+
+    /// Closes the request that the peer answered with a patch. Returns `None` if no patch is due.
+    pub(super) fn on_patch(&mut self) -> Option<(ContentId, ChunkId, Guesses)> {
+        let (content, chunk, _, guesses) = self.chunks_in_flight.pop_front()?;
+        Some((content, chunk, guesses?))
     }
 
     /// Returns the total size of the chunks that were requested and have not arrived.
     pub(super) fn bytes_in_flight(&self) -> u64 {
-        self.chunks_in_flight.iter().map(|(.., len)| len).sum()
+        self.chunks_in_flight.iter().map(|(_, _, len, _)| len).sum()
     }
 
     fn start_timeout(&mut self, now: Time) {
@@ -124,7 +148,7 @@ impl Peer {
     /// Records the arrival of a chunk whose hash is `chunk`. If that is not the expected hash, returns the content id of the chunk's file,
     /// because the peer's copy of that file is damaged.
     pub(super) fn on_chunk(&mut self, chunk: ChunkId) -> Option<ContentId> {
-        self.chunks_in_flight.pop_front().filter(|(_, asked, _)| *asked != chunk).map(|(content, ..)| content)
+        self.chunks_in_flight.pop_front().filter(|(_, asked, ..)| *asked != chunk).map(|(content, ..)| content)
     }
 
     /// Closes the request that the peer answered with `Message::Lacking`.
@@ -156,10 +180,15 @@ impl Peer {
         self.timed_out.clear();
     }
 
-    /// Marks the open requests as timed out if the peer has sent nothing for `RESPONSE_TIMEOUT`. Returns true in that case.
-    pub(super) fn check_timeout(&mut self, now: Time) -> bool {
+    /// Returns true if the peer owes a message, and has sent nothing for `RESPONSE_TIMEOUT`.
+    pub(super) fn is_late(&self, now: Time) -> bool {
         let has_nothing_open = self.in_flight.is_empty() && self.chunks_in_flight.is_empty() && !self.contents_follow;
-        let is_late = now >= self.last_activity + RESPONSE_TIMEOUT && !has_nothing_open;
+        now >= self.last_activity + RESPONSE_TIMEOUT && !has_nothing_open
+    }
+
+    /// Marks the open requests as timed out if the peer is late. Returns true in that case.
+    pub(super) fn check_timeout(&mut self, now: Time) -> bool {
+        let is_late = self.is_late(now);
         if is_late {
             self.contents_follow = false;
             self.timed_out

@@ -9,7 +9,7 @@ use super::index::IndexEntry;
 use super::shared::{MAX_SINGLE_FLUSHES, Shared};
 use super::todo::{INSTALL_RETRY_DELAY, LocalChange, Throttle};
 use crate::folder::{FileSystem, is_absent};
-use crate::merge::{Batch, Change, Entry, Node, OnDisk, RelPath};
+use crate::merge::{Batch, Change, Entry, Node, OnDisk, Recall, RelPath};
 use netbelt_protocols::mutant;
 
 /// Once this many local changes are queued, they are published without waiting for the scan to finish.
@@ -39,7 +39,7 @@ fn flush_changes<F: FileSystem>(shared: &Shared<F>, found: &BTreeMap<RelPath, Lo
     let is_new = |found: &LocalChange| matches!(found.entry, Some(Entry::File { .. })) && found.from.is_none();
     let files: Vec<_> = found.iter().filter(|(_, found)| is_new(found)).map(|(path, _)| path).collect();
     let deleted = found.iter().filter(|(_, found)| found.entry.is_none());
-    let directories: BTreeSet<_> = deleted.filter_map(|(path, _)| path.parent()).collect();
+    let mut directories: BTreeSet<_> = deleted.filter_map(|(path, _)| path.parent()).collect();
     if files.len() + directories.len() > MAX_SINGLE_FLUSHES {
         return shared.disk.sync_all();
     }
@@ -49,9 +49,10 @@ fn flush_changes<F: FileSystem>(shared: &Shared<F>, found: &BTreeMap<RelPath, Lo
             shared.disk.sync(&file)?;
         }
     }
-    for directory in directories {
+    // If a directory is gone too, its removal must be durable.
+    while let Some(directory) = directories.pop_last() {
         match shared.disk.sync_directory(&directory) {
-            Err(error) if is_absent(&error) => {}
+            Err(error) if is_absent(&error) => directories.extend(directory.parent()),
             synced => synced?,
         }
     }
@@ -65,7 +66,7 @@ fn change<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found: &LocalChange
         // The index names the events on which the local file is based. Ignore any that are missing from the event log, which can happen if
         // the index was restored from a backup.
         Some(known) => {
-            let base = known.on_disk.base.iter().copied().filter(|id| shared.history.get(id).is_some());
+            let base = known.on_disk.base.iter().copied().filter(|id| shared.history.contains(id));
             // This edit also supersedes a peer's newer version, if that version has the same content as the local file before the edit.
             let is_alike = |node: &Node| found.entry.is_some() && node.entry.is_alike(&known.on_disk.entry);
             let alike = tree.at(path).filter(|node| is_alike(node)).map(|_| tree.heads(path));
@@ -105,6 +106,7 @@ pub(super) fn publish<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool>
     if !mutant!("sync_told_before_durable") {
         flush_changes(shared, &found)?;
     }
+    shared.recall(Recall::Heads(&found.keys().cloned().collect::<Vec<_>>()))?;
     let before = shared.log.batches();
     let changes = pair_renames(&found).into_iter().map(|(path, found)| change(shared, path, found)).collect();
     let batches = match shared.write_events(changes)? {
@@ -121,7 +123,7 @@ pub(super) fn publish<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool>
     let mut found = found;
     for (number, batch) in (before..).zip(batches) {
         let contents = index_batch(shared, &batch, &mut found);
-        shared.add_to_history(batch).expect("it comes after all that is known");
+        shared.add_to_history(batch)?;
         shared.announce(number, None, &contents);
     }
     Ok(true)
@@ -147,11 +149,14 @@ fn index_batch<F: FileSystem>(
             shared.index.remove(path);
             continue;
         };
-        if let Entry::File { content, size, .. } = entry {
+        if let (Entry::File { content, size, .. }, None) = (entry, moved_from) {
             let pace = shared.todo.throttles.get(path).filter(|pace| !pace.has_expired(now));
             let interval = pace.map_or(MIN_INTERVAL, |pace| (2 * pace.interval).min(MAX_INTERVAL));
-            shared.todo.throttles.insert(path.clone(), Throttle { next: now + interval, interval });
-            let is_new = moved_from.is_none() && shared.index.with_content(*content).next().is_none();
+            // A new file that was at rest needs no limit, and a first scan has a great many.
+            if found.is_racy || !event.change.replaces.is_empty() {
+                shared.todo.throttles.insert(path.clone(), Throttle { next: now + interval, interval });
+            }
+            let is_new = shared.index.with_content(*content).next().is_none();
             contents.extend((is_new && *size > 0 && *size <= crate::folder::WHOLE).then_some(*content));
         }
         shared.guard.on_return(path); // a later deletion needs a new confirmation
@@ -163,7 +168,11 @@ fn index_batch<F: FileSystem>(
         }
         let is = OnDisk { entry: on_disk, base: vec![event.id] };
         // A write changes all hard links of a file, so check the other links too.
-        let names = found.stamp.into_iter().flat_map(|stamp| shared.index.with_inode(stamp.inode));
+        let names = found
+            .stamp
+            .filter(|stamp| !stamp.is_directory)
+            .into_iter()
+            .flat_map(|stamp| shared.index.with_inode(stamp.inode));
         let others: Vec<_> =
             names.filter(|other| *other != path && !moved_from.iter().any(|from| from == *other)).cloned().collect();
         others.into_iter().for_each(|other| shared.recheck(other));

@@ -3,15 +3,16 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
 
-use super::Engine;
 use super::attributes::keep_originals;
 use super::guard::Verdict;
 use super::index::Stamp;
 use super::install::{Available, Staged, StepOutcome, path_of};
+use super::scan::Hashing;
 use super::shared::Shared;
 use super::todo::INSTALL_RETRY_DELAY;
+use super::{Engine, move_directory, new_directory};
 use crate::folder::{FileSystem, WHOLE, is_absent};
-use crate::merge::{Entry, RelPath, Step, plan};
+use crate::merge::{Entry, EventId, Recall, RelPath, Step, plan};
 use netbelt_protocols::mutant;
 
 /// Maximum number of install steps before other work can run. Tests use a small number to interleave the steps with other work.
@@ -33,6 +34,13 @@ pub(super) struct Plan {
     index_version: u64,
 }
 
+impl Plan {
+    /// Returns the events that the remaining steps will put into the index.
+    pub(super) fn events(&self) -> impl Iterator<Item = &EventId> {
+        self.steps.iter().flat_map(heads_of)
+    }
+}
+
 impl<F: FileSystem> Engine<F> {
     /// Executes the next steps that apply changes to the disk. Returns false if no step is ready.
     pub(super) fn install_some(&mut self) -> io::Result<bool> {
@@ -40,9 +48,16 @@ impl<F: FileSystem> Engine<F> {
         if self.shared.clock.now < self.shared.todo.install_at
             || !self.shared.todo.listings.is_empty()
             || self.shared.rules.has_news()
+            || self.shared.rules.waits_for_first_peer()
             || self.shared.recovery.is_active() && !self.scanner.hashing.is_empty()
+            || move_directory::is_waiting(&mut self.shared)
         {
             return Ok(false);
+        }
+        let hashing: Vec<_> = self.scanner.hashing.iter().map(Hashing::path).collect();
+        if move_directory::move_all(&mut self.shared, &hashing)? {
+            self.installer.last_unflushed_change = Some(self.shared.clock.now);
+            return Ok(true);
         }
         self.queue_tree_changes();
         if (self.plan.steps.is_empty() || self.plan.index_version != self.shared.index.version())
@@ -83,9 +98,18 @@ impl<F: FileSystem> Engine<F> {
     /// Queues the paths that new events have changed, so that they are updated on the disk.
     pub(super) fn queue_tree_changes(&mut self) {
         for path in self.shared.history.take_changed() {
+            // Most local changes need no step.
+            let Shared { index, history, todo, guard, troubles, .. } = &self.shared;
+            let is_pending = !self.plan.steps.is_empty()
+                || todo.wanted.contains(&path)
+                || guard.is_held(&path)
+                || troubles.has(&path);
+            self.fetches.unavailable.remove(&path);
+            if !is_pending && index.matches(history.tree(), &path) {
+                continue;
+            }
             self.installer.received_at.entry(path.clone()).or_insert(self.shared.clock.now);
             self.shared.todo.wanted.wake(&path);
-            self.fetches.unavailable.remove(&path);
             if self.shared.guard.is_held(&path) {
                 self.shared.judge_held_again();
             }
@@ -178,6 +202,7 @@ impl<F: FileSystem> Engine<F> {
             self.shared.judge_held_again();
         }
         self.recreate_held_directories();
+        self.backlog.request(&mut self.shared, &mut self.fetches)?;
         // A directory that cannot be listed is normally skipped. Still apply new permissions to it, because they may make it readable.
         let gets_permissions = |path: &RelPath| {
             let node = self.shared.history.tree().at(path);
@@ -201,14 +226,23 @@ impl<F: FileSystem> Engine<F> {
                 |at: &RelPath| self.shared.index.get(at).is_some_and(|known| known.on_disk.entry.is_directory());
             path.ancestors().take_while(|at| !at.is_root() && !is_there(at)).all(|at| is_free(&at))
         };
-        let can_change = |path: &&RelPath| is_free(path) && has_directory(path);
-        let paths: BTreeSet<_> = self.shared.todo.wanted.ready().iter().filter(can_change).cloned().collect();
+        let mut last = (RelPath::root(), true);
+        let can_change = |path: &&RelPath| {
+            if !path.is_in(&last.0) {
+                last = (path.parent().unwrap_or_default(), has_directory(path));
+            }
+            last.1 && is_free(path)
+        };
+        let mut paths: BTreeSet<_> = self.shared.todo.wanted.ready().iter().filter(can_change).cloned().collect();
         if paths.is_empty() {
             return Ok(false);
         }
+        self.backlog.defer(&mut self.shared, &self.fetches, &mut paths);
         self.shared.log.sync(&self.shared.disk)?;
         let mut steps = plan(self.shared.history.tree(), &self.shared.index, &paths);
         let mut incomplete: Vec<_> = steps.extract_if(.., |step| must_skip(&mut self.shared, step)).collect();
+        let touched = steps.iter().filter(|step| matches!(step, Step::Touch { .. })).flat_map(heads_of);
+        self.shared.recall(Recall::Ancestors(&touched.copied().collect::<Vec<_>>()))?;
         let originals = keep_originals(&self.shared, &steps);
         if !originals.is_empty() && self.shared.publish_before_install(originals)?.is_ok() {
             self.plan = Plan::default();
@@ -227,6 +261,11 @@ impl<F: FileSystem> Engine<F> {
             index_version: self.shared.index.version(),
             ..Plan::default()
         };
+        let done =
+            new_directory::install_all(&mut self.shared, &mut self.installer, &self.fetches, self.plan.steps.iter())?;
+        self.plan.steps.retain(|step| !done.contains(path_of(step)));
+        done.iter().for_each(|path| self.shared.troubles.clear(path));
+        self.report_available();
         Ok(true)
     }
 
@@ -357,4 +396,14 @@ fn must_skip<F: FileSystem>(shared: &mut Shared<F>, step: &Step) -> bool {
 fn paths_of(step: &Step) -> impl Iterator<Item = &RelPath> {
     let from = if let Step::Move { from, .. } = step { Some(from) } else { None };
     [path_of(step)].into_iter().chain(from)
+}
+
+fn heads_of(step: &Step) -> &[EventId] {
+    match step {
+        Step::Know { heads, .. }
+        | Step::Touch { heads, .. }
+        | Step::Move { heads, .. }
+        | Step::Install { heads, .. } => heads,
+        Step::Remove { .. } => &[],
+    }
 }

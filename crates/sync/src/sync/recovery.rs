@@ -3,16 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use super::Notice;
 use super::index::IndexEntry;
 use super::shared::Shared;
+use super::{Notice, move_directory, new_directory};
 use crate::folder::{FileSystem, Kind, Stat, WHOLE, is_absent};
-use crate::merge::{Change, Entry, Event, OnDisk, RelPath};
+use crate::merge::{Change, Entry, Event, OnDisk, Recall, RelPath};
 use netbelt_protocols::mutant;
 
 /// Rescues a user's file that a crash left in the temporary directory. If its content was already published, the file is saved as an old
 /// version. Otherwise the file holds an unpublished change, and is renamed to `rescued-N`.
 fn rescue<F: FileSystem>(shared: &mut Shared<F>, aside: &RelPath) -> io::Result<()> {
+    shared.recall(Recall::All)?;
     let Stat { size, mtime, .. } = shared.disk.stat(aside)?;
     if let Some(manifest) = shared.read_manifest(aside, size)?
         && shared.history.has_content(manifest.content())
@@ -48,6 +49,7 @@ pub(super) fn sweep_temps<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<(
         if !text.parse().is_ok_and(is_needed) {
             let path = RelPath::private(&format!("tmp/{text}"));
             let removal = match stat.kind {
+                Kind::Directory if text.starts_with('t') => new_directory::remove_tree(&shared.disk, &path),
                 Kind::Directory => shared.disk.remove_directory(&path),
                 Kind::File if text.starts_with('x') => rescue(shared, &path),
                 Kind::File | Kind::Symlink | Kind::Other(_) => shared.disk.remove_file(&path),
@@ -58,12 +60,21 @@ pub(super) fn sweep_temps<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<(
     Ok(())
 }
 
+/// Returns true if the engine was killed while its index was complete. The recovery then needs no old events.
+pub(super) fn was_at_rest<F: FileSystem>(Shared { recovery, index, history, .. }: &Shared<F>) -> bool {
+    !recovery.lost_power()
+        && !recovery.is_copy()
+        && index.unfinished.is_empty()
+        && index.indexed_events == Some(history.count() as u64)
+}
+
 /// Updates the index with the changes that the engine made, but did not record, before it crashed.
 pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
     if shared.recovery.lost_power() {
         shared.recovery.suspect_all(shared.history.paths());
     }
     replay_own_events(shared);
+    move_directory::finish_interrupted(shared);
     let (unfinished, mut placed) =
         (shared.index.unfinished.clone(), std::mem::take(&mut shared.index.unindexed_installs));
     if shared.recovery.lost_power() {

@@ -75,6 +75,11 @@ impl Recovery {
         self.old_paths.extend(paths.into_iter().map(|path| (path, Vec::new())));
     }
 
+    /// Returns true if a scan may have to compare files with old versions.
+    pub(super) fn needs_history(&self) -> bool {
+        self.is_active || !self.unreadable.is_empty()
+    }
+
     pub(super) fn mark_unreadable(&mut self, path: RelPath) {
         self.unreadable.insert(path);
     }

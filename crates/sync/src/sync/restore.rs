@@ -10,7 +10,7 @@ use super::index::IndexEntry;
 use super::rules::Editor;
 use super::{Engine, Notice};
 use crate::folder::{FileSystem, Manifest, Stat};
-use crate::merge::{Change, ContentId, Entry, EventId, OnDisk, RelPath};
+use crate::merge::{Change, ContentId, Entry, EventId, OnDisk, Recall, RelPath};
 
 /// Number of replaced files that the engine checks per step for writes after the replacement. Other work runs between the steps.
 const LATE_CHECKS_PER_STEP: usize = 100;
@@ -132,10 +132,19 @@ impl<F: FileSystem> Engine<F> {
         }
         let has_more = !self.shared.late.suspects.is_empty();
         for old in some {
+            // Recall first: once a modified file has its new name, a failure would leave its write unpublished.
+            if !self.shared.history.is_whole()
+                && !matches!(self.shared.store.is_intact(&self.shared.disk, old), Ok(true))
+            {
+                self.shared.recall(Recall::All)?;
+            }
             let mut written = Vec::new();
             if let Err(error) = self.shared.store.rename_written(&self.shared.disk, old, &mut written) {
                 self.shared.late.suspects.insert(old); // retry when space may be available
                 self.shared.record_error(RelPath::private("chunks"), &error);
+            }
+            if !written.is_empty() {
+                self.shared.recall(Recall::All)?;
             }
             let changes = written.into_iter().filter_map(|(manifest, stat)| self.late_change(old, &manifest, &stat));
             let mut changes: Vec<_> = changes.collect();
@@ -247,6 +256,7 @@ impl<F: FileSystem> Engine<F> {
         if found.is_empty() {
             return Ok(false);
         }
+        self.shared.recall(Recall::Heads(&found.iter().map(|(path, _)| path.clone()).collect::<Vec<_>>()))?;
         let change = |(path, entry): &(RelPath, Entry)| {
             Change::new(path.clone(), Some(entry.clone()), self.shared.history.tree().heads(path))
         };

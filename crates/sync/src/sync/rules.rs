@@ -77,7 +77,7 @@ pub(super) struct Rules {
 }
 
 impl Rules {
-    /// Starts with the rules that were in force at the last run. The caller must then call [`Self::refresh`].
+    /// Starts with the rules that were in force at the last run. The caller must then call [`Self::touch_due`] and [`Self::refresh`].
     pub(super) fn open<F: FileSystem>(disk: &F, history: &History, now: Time) -> io::Result<Self> {
         let mut rules = Self { is_top_stale: true, is_recorded: true, ..Self::default() };
         for (directory, file, is_orphan) in remembered(disk)? {
@@ -130,7 +130,11 @@ impl Rules {
 
     /// Returns true if the rules for `path` are unknown, so that it must be neither published, sent nor written.
     pub(super) fn is_paused(&self, path: &RelPath) -> bool {
-        (self.waiting_since.is_some() || self.pauses.keys().any(|level| path.is_below(&scope(level))))
+        let is_below_pause = || {
+            !path.is_root()
+                && path.ancestors().chain([IgnoreRules::local_level()]).any(|level| self.pauses.contains_key(&level))
+        };
+        (self.waiting_since.is_some() || !self.pauses.is_empty() && is_below_pause())
             && !self.in_force.leads_to_rules(path)
     }
 
@@ -207,14 +211,8 @@ impl Rules {
         }
     }
 
-    /// Reads the levels that may have changed. Returns the files that have become unreadable.
-    pub(super) fn refresh<F: FileSystem>(
-        &mut self,
-        disk: &F,
-        history: &History,
-        index: &Index<F>,
-        now: Time,
-    ) -> Vec<Unreadable> {
+    /// Touches the levels that are due to be read, and those whose pause may be over.
+    pub(super) fn touch_due<F: FileSystem>(&mut self, history: &History, index: &Index<F>, now: Time) {
         if std::mem::take(&mut self.is_top_stale) {
             [RelPath::root(), IgnoreRules::local_level()].into_iter().for_each(|level| self.touch_level(level));
         }
@@ -225,6 +223,16 @@ impl Rules {
         let is_over = |pause: &Pause| matches!(pause, Pause::Awaited(path) if !is_awaited(history, index, path));
         let paused = self.pauses.iter().filter(|(_, pause)| is_due || is_over(pause)).map(|(level, _)| level.clone());
         paused.collect::<Vec<_>>().into_iter().for_each(|level| self.touch_level(level));
+    }
+
+    /// Reads the touched levels. Returns the files that have become unreadable.
+    pub(super) fn refresh<F: FileSystem>(
+        &mut self,
+        disk: &F,
+        history: &History,
+        index: &Index<F>,
+        now: Time,
+    ) -> Vec<Unreadable> {
         let mut new = Vec::new();
         for (directory, (by, mut candidates)) in std::mem::take(&mut self.stale) {
             candidates.extend(self.on_disk.level(&directory).into_iter().flat_map(|level| &level.paths).cloned());
@@ -282,6 +290,9 @@ impl Rules {
         if is_edited && by == Editor::User && self.has_read {
             removed.iter_mut().for_each(|removed| removed.until = removed.until.or(Some(now + GRACE)));
         }
+        if is_edited && by == Editor::Peer && !removed.is_empty() {
+            self.mark_changed(directory); // a path that was skipped as ignored may only be delayed
+        }
         self.on_disk.set_level(directory, level);
         self.set_removed(directory, removed);
     }
@@ -299,6 +310,15 @@ impl Rules {
             self.removed.insert(directory.clone(), removed);
         }
         self.delays_paths &= self.removed.values().flatten().any(|removed| removed.until.is_some());
+    }
+
+    /// Returns the directories with lingering rules, whose heads [`Self::expire`] reads.
+    pub(super) fn lingering(&self) -> Vec<RelPath> {
+        self.removed
+            .iter()
+            .filter(|(_, all)| all.iter().any(|it| it.until.is_some()))
+            .map(|(level, _)| level.clone())
+            .collect()
     }
 
     /// Ends the lingering rules whose time is over. A rule stays while `is_undecided` is true for its file: a scan may still find that a

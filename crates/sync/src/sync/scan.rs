@@ -2,12 +2,10 @@
 //!
 //! - A file's timestamps are checked after each read. If the file changed during the read, it is read again later. An open file is read
 //!   after its writer has closed it or has paused, and at the latest after `MAX_WRITER_WAIT`.
-//! - A file counts as deleted only if it stays missing for a while, because editors save by renaming. Its directory must also be
-//!   readable, because an unreadable directory may still contain the file.
 //! - A file that was only renamed is not read again.
 //! - After a crash, files that sync-peer itself wrote do not count as local changes.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::time::Duration;
 
@@ -16,6 +14,7 @@ use rustix::io::Errno;
 use super::Notice;
 use super::index::{IndexEntry, Stamp};
 use super::leftovers::crash_leftover;
+use super::renames::{detect_rename, old_directory};
 use super::rules::Editor;
 use super::shared::Shared;
 use super::todo::{BUSY_DELAY, Check, DEBOUNCE, LocalChange, Writer};
@@ -26,11 +25,6 @@ use netbelt_protocols::protocol::Time;
 /// Error message for a directory whose file system was unmounted or hidden by another mount.
 const NO_DISK: &str = "it is on another file system than before, and its files are missing, so it is not synchronised until they are \
                                  back. To delete them everywhere, remove the directory";
-/// Maximum time to wait for more files to disappear, so that related deletions are evaluated together.
-const DELETE_WINDOW: Duration = Duration::from_secs(2);
-/// Maximum time to wait for more files to disappear when many are already missing, because a mass deletion may be in progress.
-const MASS_DELETE_WINDOW: Duration = Duration::from_secs(60);
-const MANY_MISSING: usize = 10;
 /// Maximum time to wait for a program to finish writing a file, because some programs never stop.
 const MAX_WRITER_WAIT: Duration = Duration::from_secs(10);
 /// Time within which the file system watcher is expected to report a rename.
@@ -45,7 +39,7 @@ pub(super) struct Hashing<F: FileSystem> {
     path: RelPath,
     file: F::File,
     hasher: FileHasher,
-    stamp: Stamp,
+    pub(super) stamp: Stamp,
     check: Check,
     /// The result of the first pass, if the file grew during that pass.
     first_pass: Option<ContentId>,
@@ -57,7 +51,7 @@ pub(super) struct Scanner<F: FileSystem> {
     pub(super) hashing: VecDeque<Hashing<F>>,
     /// Missing paths that are not treated as deleted yet.
     pub(super) missing: BTreeSet<RelPath>,
-    missing_since: Option<Time>,
+    pub(super) missing_since: Option<Time>,
     /// True once all directories have been listed.
     pub(super) has_listed: bool,
 }
@@ -84,18 +78,6 @@ impl<F: FileSystem> Scanner<F> {
     /// Returns true if the path is below a directory that could not be listed, so its state is unknown.
     pub(super) fn is_below_unlisted(&self, path: &RelPath) -> bool {
         !self.unlisted.is_empty() && path.ancestors().any(|at| self.unlisted.contains(&at))
-    }
-
-    /// Detects a rename by inode. Returns the old path, the entry, and a flag that is true if the content is certainly unchanged. The flag
-    /// is false if the file was indexed so soon after a write that the timestamp could hide a second write.
-    fn detect_rename(&self, shared: &Shared<F>, path: &RelPath, stamp: &Stamp) -> Option<(RelPath, Entry, bool)> {
-        shared.index.with_inode(stamp.inode).filter(|from| *from != path).find_map(|from| {
-            let known = shared.index.get(from)?;
-            let is_moved = known.stamp.is_some_and(|before| before.equals_except_ctime(stamp));
-            let Entry::File { content, size, .. } = known.on_disk.entry else { return None };
-            let entry = Entry::File { content, size, mode: stamp.mode, mtime: stamp.mtime };
-            (is_moved && matches!(shared.disk.find(from), Ok(None))).then(|| (from.clone(), entry, !known.is_racy))
-        })
     }
 
     /// Records a rename as one change. Otherwise, peers would delete the file at the old path and fetch it again for the new path.
@@ -128,12 +110,13 @@ impl<F: FileSystem> Scanner<F> {
         shared
             .index
             .put(path.clone(), IndexEntry { on_disk, stamp: Some(stamp), is_racy, is_unflushed: true, is_held: false });
+        shared.todo.wanted.wake(path); // the user may have supplied the content that it waits for
         shared.todo.wanted.insert(path.clone());
     }
 
     /// Clears the recorded error of a path that is readable again. If a peer's change still has to be applied to the path, keeps the error
     /// and retries that change.
-    fn clear_path_error(&mut self, shared: &mut Shared<F>, path: &RelPath) {
+    pub(super) fn clear_path_error(&mut self, shared: &mut Shared<F>, path: &RelPath) {
         if !shared.todo.wanted.contains(path) {
             shared.troubles.clear(path);
         } else if shared.troubles.retry(path) {
@@ -156,11 +139,14 @@ impl<F: FileSystem> Scanner<F> {
                 return Err(error);
             }
             Err(error) if is_absent(&error) => {
-                shared.todo.checks.insert(directory.clone(), check);
+                shared.todo.checks.entry(directory.clone()).or_insert(check);
                 return Ok(());
             }
             // The contents of the directory are unknown, so none of its files count as deleted.
             Err(error) => {
+                if !self.unlisted.contains(directory) {
+                    self.check_new_directory(shared, directory, check)?;
+                }
                 self.unlisted.insert(directory.clone());
                 shared.record_error(directory.clone(), &error);
                 return Ok(());
@@ -180,15 +166,7 @@ impl<F: FileSystem> Scanner<F> {
             shared.rules.touch_level(directory.clone());
         }
         shared.refresh_rules();
-        // Publish the directory before its files. The directory may have replaced a file of the same name.
-        let is_directory = |entry: Option<&Entry>| entry.is_some_and(Entry::is_directory);
-        if !directory.is_root()
-            && !is_directory(shared.index.get(directory).map(|known| &known.on_disk.entry))
-            && !is_directory(shared.todo.unpublished.get(directory).and_then(|found| found.entry.as_ref()))
-            && let Ok(Some(stat)) = shared.disk.find(directory)
-        {
-            self.check_existing(shared, directory, &stat, check)?;
-        }
+        self.check_new_directory(shared, directory, check)?;
         if shared.is_unmounted(directory) {
             self.unlisted.insert(directory.clone());
             shared.record_error_message(directory.clone(), NO_DISK);
@@ -198,19 +176,26 @@ impl<F: FileSystem> Scanner<F> {
             self.clear_path_error(shared, directory);
             shared.recheck(directory.clone());
         }
+        // No editor saves a file by renaming its directory, so such a rename needs no second look.
+        let old = old_directory(shared, directory).filter(|_| !shared.recovery.is_active());
+        let is_second = old.is_some();
+        shared.todo.checks.extend(old.map(|old| (old, Check { is_second, ..check })));
         let (mut listed, mut bad) = (BTreeSet::new(), None);
         for (name, stat) in names.iter().filter(|(name, _)| !directory.is_root() || **name != *PRIVATE) {
             match directory.join(name) {
                 Ok(path) => {
+                    listed.insert(path.clone());
                     if stat.kind == Kind::Directory && !shared.rules.is_ignored(&path, true) {
                         shared.todo.listings.insert(path.clone());
+                        if shared.index.get(&path).is_none() {
+                            continue; // its own listing publishes it, in one batch with its files
+                        }
                     }
                     // Skip a file that a program is still writing. A check is already scheduled, and checking now would postpone it.
                     let pending = shared.todo.checks.get(&path).copied().unwrap_or(check);
                     if pending.deadline.is_none() {
-                        self.check_existing(shared, &path, stat, Check { writer: pending.writer, ..check })?;
+                        self.check_existing(shared, &path, stat, Check { writer: pending.writer, is_second, ..check })?;
                     }
-                    listed.insert(path);
                 }
                 Err(why) => bad = Some(why),
             }
@@ -222,16 +207,30 @@ impl<F: FileSystem> Scanner<F> {
             }
             None => self.clear_path_error(shared, directory),
         }
-        let known = shared.index.range(directory).map(|(path, _)| path);
-        let missing = known.filter(|path| path.parent().as_ref() == Some(directory) && !listed.contains(*path));
+        let known = shared.index.range(directory).map(|(path, _)| path).chain(shared.todo.queued_entries(directory));
+        let missing = known.filter(|path| path.is_in(directory) && !listed.contains(*path));
         for path in missing.cloned().collect::<Vec<_>>() {
             shared.todo.checks.entry(path).or_insert(check);
         }
         Ok(())
     }
 
+    /// Publishes a directory before its files. The directory may have replaced a file of the same name.
+    fn check_new_directory(&mut self, shared: &mut Shared<F>, directory: &RelPath, check: Check) -> io::Result<()> {
+        let is_directory = |entry: Option<&Entry>| entry.is_some_and(Entry::is_directory);
+        if !directory.is_root()
+            && !is_directory(shared.index.get(directory).map(|known| &known.on_disk.entry))
+            && !is_directory(shared.todo.unpublished.get(directory).and_then(|found| found.entry.as_ref()))
+            && let Ok(Some(stat)) = shared.disk.find(directory)
+        {
+            self.check_existing(shared, directory, &stat, check)?;
+            shared.todo.listings.remove(directory); // the caller is listing it
+        }
+        Ok(())
+    }
+
     /// Reads the rules again if they depend on `path`. Returns true, and checks again later, if its change must not be published yet.
-    fn is_held_back(&mut self, shared: &mut Shared<F>, path: &RelPath, check: Check) -> bool {
+    pub(super) fn is_held_back(&mut self, shared: &mut Shared<F>, path: &RelPath, check: Check) -> bool {
         if !shared.rules.touch(path, Editor::User) {
             return false;
         }
@@ -293,6 +292,11 @@ impl<F: FileSystem> Scanner<F> {
         }
         let stamp = Stamp::of(stat);
         let known = shared.index.get(path);
+        if known.and_then(|known| known.stamp).is_some_and(|known| known.equals_except_ctime(&stamp))
+            && shared.todo.unpublished.get(path).is_some_and(|queued| queued.stamp != Some(stamp))
+        {
+            shared.todo.withdraw_change(shared.clock.now, path, is_directory); // the indexed file has returned
+        }
         if path.is_root() || known.is_some_and(|known| known.stamp == Some(stamp) && !known.is_racy) {
             if !is_directory {
                 self.clear_path_error(shared, path);
@@ -326,7 +330,13 @@ impl<F: FileSystem> Scanner<F> {
 
     fn check_file(&mut self, shared: &mut Shared<F>, path: &RelPath, stamp: Stamp, check: Check) -> io::Result<()> {
         let (now, wall) = (shared.clock.now, shared.clock.wall);
-        let rename = self.detect_rename(shared, path, &stamp);
+        // A listing can meet a file again that is not indexed yet. Without a report of a write, there is no writer to wait for.
+        let is_read = shared.todo.unpublished.get(path).is_some_and(|found| found.stamp == Some(stamp))
+            || self.hashing.iter().any(|hashing| hashing.path == *path && hashing.stamp == stamp);
+        if is_read && check.writer == Writer::Unknown {
+            return Ok(());
+        }
+        let rename = detect_rename(shared, path, &stamp);
         let is_renamed = rename.is_some();
         if let Some((from, entry, is_certain)) = rename {
             if !check.is_second {
@@ -357,7 +367,8 @@ impl<F: FileSystem> Scanner<F> {
         {
             let writer =
                 if check.writer == Writer::Closed(None) { Writer::Closed(Some(stamp.ctime)) } else { check.writer };
-            self.check_later(shared, path.clone(), next.since(now), Check { writer, ..check });
+            let deadline = check.deadline.filter(|_| !rest.is_zero());
+            self.check_later(shared, path.clone(), next.since(now), Check { writer, deadline, ..check });
             return Ok(());
         }
         if self.hashing.iter().any(|hashing| hashing.path == *path) {
@@ -402,6 +413,7 @@ impl<F: FileSystem> Scanner<F> {
     /// Decides whether a scanned entry is a change by the user, and if so queues it for sending to peers. Other entries only go into the
     /// index: unchanged files, files that peers already have, and files that sync-peer itself left behind in a crash.
     fn classify(&mut self, shared: &mut Shared<F>, path: &RelPath, entry: Entry, stamp: Stamp, from: Option<RelPath>) {
+        shared.todo.withdraw_change(shared.clock.now, path, entry.is_directory());
         if !entry.is_directory() {
             self.clear_path_error(shared, path);
         }
@@ -487,6 +499,7 @@ impl<F: FileSystem> Scanner<F> {
         if is_apart {
             // A power failure may have lost recent writes to the file or the index, so the version that the user edited is unknown.
             shared.index.remove(path);
+            shared.todo.wanted.insert(path.clone());
             shared.recovery.mark_base_unknown(path.clone());
         }
         shared
@@ -495,56 +508,16 @@ impl<F: FileSystem> Scanner<F> {
             .insert(path.clone(), LocalChange { entry: Some(entry), stamp: Some(stamp), is_racy, from });
     }
 
-    /// Checks a path that does not exist on the disk.
-    pub(super) fn check_missing(&mut self, shared: &mut Shared<F>, path: &RelPath, check: Check) {
-        self.unlisted.remove(path);
-        if shared.rules.has_level(path) {
-            shared.rules.touch_level(path.clone());
-        }
-        if self.is_held_back(shared, path, check) || self.is_below_unlisted(path) || shared.rules.is_paused(path) {
-            return;
-        }
-        // If `stat` succeeds, the file may exist under another spelling of its name. List its directory to find that spelling.
-        if !check.is_second && shared.disk.stat(path).is_ok() {
-            shared.todo.listings.extend(path.parent());
-        }
-        let tree = shared.history.tree();
-        let Some(known) = shared.index.get(path) else {
-            // The path is missing and not in the index, so it was never published. Drop the queued creations at and below it.
-            let created = shared.todo.unpublished.range(path..).take_while(|(at, _)| *at == path || at.is_below(path));
-            let created: Vec<_> =
-                created.filter(|(_, found)| found.entry.is_some()).map(|(at, _)| at.clone()).collect();
-            created.iter().for_each(|at| drop(shared.todo.unpublished.remove(at)));
-            shared.retry_deleted_parents(path);
-            return self.clear_path_error(shared, path);
-        };
-        if shared.rules.is_ignored(path, known.on_disk.entry.is_directory()) {
-            return;
-        }
-        // An indexed path is missing. Normally this is published as a deletion, but not in these two cases:
-        // - An incomplete backup or a power failure may have lost the file. It is then downloaded again.
-        // - Peers have already deleted the path, and have not kept the local version as a conflict copy.
-        let is_lost = shared.recovery.is_copy() || may_be_lost(shared, path, known);
-        if is_lost || tree.at(path).is_none() && !shared.is_live_version(known) {
-            // Peers receive no deletion for this path. The user may still have deleted paths below it, so check each of those separately.
-            for below in shared.with_all_below(path).split_off(1) {
-                shared.todo.checks.entry(below).or_insert(check);
-            }
-            shared.index.remove(path);
-            shared.todo.wanted.insert(path.clone());
-            return;
-        }
-        if check.is_second {
-            self.missing.insert(path.clone());
-        } else {
-            self.check_later(shared, path.clone(), DEBOUNCE, Check { is_second: true, ..check });
-        }
-    }
-
     /// Checks whether a file that was just hashed is a change by the user. If the file changed during the read, schedules a retry instead.
     fn finish_hashing(&mut self, shared: &mut Shared<F>, hashing: Hashing<F>) -> io::Result<()> {
         let Hashing { path, file, hasher, stamp, check, first_pass } = hashing;
-        let (now, manifest) = (shared.disk.find(&path).ok().flatten().map(|stat| Stamp::of(&stat)), hasher.finish());
+        // A file that is read in one step was at its path a moment ago.
+        let is_same = stamp.size <= MAX_ONE_STEP_SIZE
+            && first_pass.is_none()
+            && shared.disk.stat_file(&file).is_ok_and(|stat| stat.links > 0 && Stamp::of(&stat) == stamp);
+        let now =
+            if is_same { Some(stamp) } else { shared.disk.find(&path).ok().flatten().map(|stat| Stamp::of(&stat)) };
+        let manifest = hasher.finish();
         // A busy log changes during every read. If two passes over its old length agree, the program only appends. A file that grows
         // quickly is being copied, and waits until it is complete.
         let grows_slowly = check.deadline.is_some_and(|deadline| shared.clock.now >= deadline)
@@ -569,13 +542,17 @@ impl<F: FileSystem> Scanner<F> {
         if now != Some(stamp) {
             shared.touch(path.clone());
         }
-        let entry = Entry::File { content: manifest.content(), size: stamp.size, mode: stamp.mode, mtime: stamp.mtime };
+        let content = manifest.content();
+        if is_same && stamp.size <= WHOLE && !shared.peers.is_empty() {
+            shared.todo.fresh.put(content, &shared.buffer[..stamp.size as usize]);
+        }
+        let entry = Entry::File { content, size: stamp.size, mode: stamp.mode, mtime: stamp.mtime };
         // Store the file's list of chunks, because peers need it to download the file.
         if let Err(error) = shared.store.put_manifest(&shared.disk, &manifest) {
             shared.record_error(path, &error);
             return Ok(());
         }
-        match self.detect_rename(shared, &path, &stamp) {
+        match detect_rename(shared, &path, &stamp) {
             Some((from, before, _)) if before.is_alike(&entry) => self.record_rename(shared, &path, entry, stamp, from),
             _ => self.classify(shared, &path, entry, stamp, None),
         }
@@ -602,72 +579,7 @@ impl<F: FileSystem> Scanner<F> {
         Ok(true)
     }
 
-    /// Treats the missing paths as deleted, unless they have reappeared or their directory cannot be listed.
-    pub(super) fn commit_deletions(&mut self, shared: &mut Shared<F>) -> io::Result<()> {
-        // A missing file may have been renamed, and its content is then being compared.
-        let is_renamed = |hashing: &Hashing<F>| self.detect_rename(shared, &hashing.path, &hashing.stamp).is_some();
-        if self.missing.is_empty() || self.hashing.iter().any(is_renamed) {
-            return Ok(());
-        }
-        // While files keep disappearing, wait for a limited time, so that related deletions are evaluated together.
-        let (now, since) = (shared.clock.now, *self.missing_since.get_or_insert(shared.clock.now));
-        let window = if self.missing.len() >= MANY_MISSING { MASS_DELETE_WINDOW } else { DELETE_WINDOW };
-        if now < since + window
-            && shared.todo.checks.values().any(|check| check.is_second && check.due <= now + DEBOUNCE)
-        {
-            return Ok(());
-        }
-        if shared.disk.find(&RelPath::private("events.jsonl"))?.is_none() {
-            return Err(missing_sync_dir_error()); // removing the whole synchronised directory must not delete files on peers
-        }
-        self.missing_since = None;
-        let mut lists = BTreeMap::new();
-        let mut deleted = BTreeSet::new();
-        for path in std::mem::take(&mut self.missing) {
-            let is_missing = |at: &RelPath| !at.is_root() && matches!(shared.disk.find(at), Ok(None));
-            // Find the topmost missing ancestor, because parent directories may be missing too.
-            let top = path.ancestors().take_while(is_missing).last().unwrap_or_else(|| path.clone());
-            let parent = top.parent().unwrap_or_default();
-            if deleted.contains(&top) || deleted.contains(&parent) {
-                deleted.insert(path);
-                continue;
-            }
-            let names = lists.entry(parent.clone()).or_insert_with(|| {
-                let names = shared
-                    .disk
-                    .list(&parent)
-                    .map(|names| names.into_iter().map(|(name, _)| name).collect::<BTreeSet<_>>());
-                names.map_err(|error| (is_absent(&error), error.to_string()))
-            });
-            match names {
-                Ok(_) if shared.is_unmounted(&parent) => drop(shared.todo.listings.insert(parent)),
-                Ok(names) if !names.contains(top.name()) => deleted.extend(shared.with_all_below(&path)),
-                Ok(_) => shared.recheck(path),
-                Err((true, _)) => shared.recheck(parent),
-                Err((false, why)) => {
-                    let why = why.clone();
-                    shared.record_error_message(parent, why);
-                }
-            }
-        }
-        self.queue_deletions(shared, deleted);
-        Ok(())
-    }
-
-    /// Queues the deletion of missing paths. Those that a power failure may have lost are downloaded again instead.
-    fn queue_deletions(&mut self, shared: &mut Shared<F>, mut deleted: BTreeSet<RelPath>) {
-        let is_lost = |path: &RelPath| {
-            shared.index.get(path).is_some_and(|known| may_be_lost(shared, path, known))
-                && !shared.todo.unpublished.contains_key(path)
-        };
-        for path in deleted.extract_if(.., is_lost).collect::<Vec<_>>() {
-            shared.index.remove(&path);
-            shared.todo.wanted.insert(path);
-        }
-        shared.delete(deleted);
-    }
-
-    fn check_later(&mut self, shared: &mut Shared<F>, path: RelPath, after: Duration, check: Check) {
+    pub(super) fn check_later(&mut self, shared: &mut Shared<F>, path: RelPath, after: Duration, check: Check) {
         shared.todo.checks.insert(path, Check { due: shared.clock.now + after, ..check });
     }
 
@@ -681,14 +593,7 @@ impl<F: FileSystem> Scanner<F> {
     }
 }
 
-/// Returns true if a missing path must not count as deleted after a power failure. Either the file was not flushed, or the index may have
-/// lost the installation of a newer version. In that case, a deletion would remove the indexed version from its conflict copy.
-fn may_be_lost<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &IndexEntry) -> bool {
-    let is_outdated = || shared.history.tree().at(path).is_some_and(|node| !node.entry.is_alike(&known.on_disk.entry));
-    shared.recovery.may_have_lost_writes() && (known.is_unflushed || is_outdated())
-}
-
-fn missing_sync_dir_error() -> io::Error {
+pub(super) fn missing_sync_dir_error() -> io::Error {
     let why = "its .sync is missing: the directory was removed, or another file system is mounted there";
     io::Error::new(io::ErrorKind::NotFound, why)
 }

@@ -8,12 +8,13 @@ use bytes::Bytes;
 use super::access::Access;
 use super::agreement::Mark;
 use super::index::{IndexEntry, Stamp};
+use super::packet::Packet;
 use super::peer::{Peer, Push, Request};
 use super::shared::Shared;
 use super::withholding::{Secrets, may_send};
-use super::{Engine, Message, Notice};
+use super::{Engine, Message, Notice, patch};
 use crate::folder::{FileSystem, Manifest, WHOLE};
-use crate::merge::{Author, Batch, ChunkId, ContentId, DeviceId, Entry, Event, EventId, NotAdded, RelPath};
+use crate::merge::{Author, Batch, ChunkId, ContentId, DeviceId, Entry, Event, EventId, NotAdded, Recall, RelPath};
 use netbelt_protocols::mutant;
 
 /// The access rights of devices. Disconnected devices are included, because their events can arrive through other peers.
@@ -124,9 +125,11 @@ impl Rights {
             return Ok(Ok(()));
         }
         let last = batch.events.last().expect("a batch has an event").id;
-        if shared.history.get(&last).is_some() {
+        shared.recall(Recall::Ids(&[last]))?;
+        if shared.history.contains(&last) {
             return Ok(Ok(()));
         }
+        shared.recall(Recall::For(&batch))?;
         // A recovering directory may be a copy, or may have lost its event log. Its disk may then already hold the file versions that these
         // events describe, although the log lacks the events. So record the paths of the events.
         if shared.recovery.is_active() && (shared.recovery.lost_power() || shared.index.indexed_events.is_none()) {
@@ -152,7 +155,8 @@ impl Rights {
             shared.record_error(log, &error);
             return Ok(Ok(()));
         }
-        let added = shared.add_to_history(batch).expect("it has been checked");
+        shared.todo.moves.note(&batch, |path| shared.index.get(path).is_some());
+        let added = shared.add_to_history(batch)?;
         if added.forked {
             shared.notices.push_back(Notice::Forked { device: author.device });
         }
@@ -181,8 +185,37 @@ impl Rights {
 impl<F: FileSystem> Engine<F> {
     /// Returns the next message for a peer, short messages first. Call this only when the connection is ready to send.
     pub fn next_message(&mut self, to: DeviceId) -> io::Result<Option<Message>> {
+        Ok(self.next_packet(to)?.map(|packet| match packet {
+            Packet::Plain(message) => message,
+            Packet::Offer | Packet::GetPatch { .. } | Packet::Patch(_) => {
+                unreachable!("only `receive_packet` leads to these")
+            }
+        }))
+    }
+
+    pub(crate) fn receive_packet(&mut self, from: DeviceId, packet: Packet) -> io::Result<Result<(), String>> {
+        let Some(peer) = self.shared.peers.get_mut(&from) else { return Ok(Ok(())) };
+        peer.on_message(self.shared.clock.now);
+        match packet {
+            Packet::Plain(message) => return self.receive(from, message),
+            Packet::Offer => peer.sends_patches = true,
+            Packet::GetPatch { .. } if peer.chunk_requests.len() >= MAX_CHUNK_REQUESTS => {
+                return Ok(Err(format!("more than {MAX_CHUNK_REQUESTS} open requests for chunks")));
+            }
+            Packet::GetPatch { content, offset, chunk, len, signature } => {
+                peer.chunk_requests.push_back((content, offset, chunk, len, Some(signature)));
+            }
+            Packet::Patch(patch) => match peer.on_patch() {
+                Some(request) => self.fetches.on_patch(&mut self.shared, request, &patch)?,
+                None => return Ok(Err("a patch that was not requested".to_owned())),
+            },
+        }
+        Ok(Ok(()))
+    }
+
+    pub(crate) fn next_packet(&mut self, to: DeviceId) -> io::Result<Option<Packet>> {
         self.rights.check_caught_up(&mut self.shared);
-        next_message(&mut self.shared, &mut self.secrets, to)
+        next_packet(&mut self.shared, &mut self.secrets, to)
     }
 
     /// Registers a newly connected peer, and sends it a summary of the local events as soon as they include the local ignore rules.
@@ -225,6 +258,9 @@ impl<F: FileSystem> Engine<F> {
         if !self.shared.peers.contains_key(&from) {
             return Ok(Ok(()));
         }
+        if let Message::Known(theirs) = &message {
+            self.shared.recall(Recall::Ids(&theirs.ids().copied().collect::<Vec<_>>()))?;
+        }
         let peer = self.shared.peers.get_mut(&from).expect("it is there");
         peer.on_message(self.shared.clock.now);
         match message {
@@ -236,10 +272,13 @@ impl<F: FileSystem> Engine<F> {
                 peer.push_queue.clear();
                 peer.push_queue.extend(has_followed_marker.then_some(Push::Followed));
                 let missing = self.shared.history.missing(&theirs);
+                // A peer that lacks most of the log is probably new. It writes nothing before it has all events, and may have the files.
+                // It can buffer the contents of one batch.
+                let finds_contents = missing.len() <= (self.shared.log.batches() / 2).max(1);
                 peer.push_queue.extend(missing.into_iter().map(|number| Push::Batch {
                     number,
                     contents: Vec::new(),
-                    is_old: true,
+                    finds_contents,
                 }));
                 if self.shared.history.lacks(&theirs, self.shared.author) {
                     self.rights.switch_incarnation(&mut self.shared);
@@ -274,7 +313,7 @@ impl<F: FileSystem> Engine<F> {
                 if peer.chunk_requests.len() >= MAX_CHUNK_REQUESTS {
                     return Ok(Err(format!("more than {MAX_CHUNK_REQUESTS} open requests for chunks")));
                 }
-                peer.chunk_requests.push_back((content, offset, chunk, len));
+                peer.chunk_requests.push_back((content, offset, chunk, len, None));
             }
             Message::Chunk(bytes) => self.fetches.on_chunk(&mut self.shared, from, &bytes)?,
             Message::Lacking(content) => {
@@ -300,25 +339,43 @@ const MAX_REJECTED_EVENTS: usize = 1 << 20;
 const MAX_CHUNK_REQUESTS: usize = 4096;
 
 /// Returns the next message for a peer, in this order of priority: short messages, responses, batches, chunks.
-fn next_message<F: FileSystem>(
+fn next_packet<F: FileSystem>(
+    shared: &mut Shared<F>,
+    secrets: &mut Secrets,
+    to: DeviceId,
+) -> io::Result<Option<Packet>> {
+    if let Some(packet) = shared.peers.get_mut(&to).and_then(|peer| peer.priority_queue.pop_front()) {
+        return Ok(Some(packet));
+    }
+    if let Some(message) = next_response_or_push(shared, secrets, to)? {
+        return Ok(Some(Packet::Plain(message)));
+    }
+    let request = shared.peers.get_mut(&to).and_then(|peer| peer.chunk_requests.pop_front());
+    let Some((content, offset, chunk, len, signature)) = request else { return Ok(None) };
+    let bytes = may_send(shared, secrets, to, content).then(|| read_chunk(shared, content, offset, chunk, len));
+    Ok(Some(match (bytes.flatten(), signature) {
+        (Some(bytes), Some(signature)) => Packet::Patch(patch::make(&bytes, &signature)),
+        (Some(bytes), None) => Packet::Plain(Message::Chunk(bytes)),
+        (None, _) => Packet::Plain(Message::Lacking(content)),
+    }))
+}
+
+fn next_response_or_push<F: FileSystem>(
     shared: &mut Shared<F>,
     secrets: &mut Secrets,
     to: DeviceId,
 ) -> io::Result<Option<Message>> {
     loop {
         let Some(peer) = shared.peers.get_mut(&to) else { return Ok(None) };
-        if let Some(message) = peer.priority_queue.pop_front() {
-            return Ok(Some(message));
-        }
         if let Some(request) = peer.requests.pop_front() {
             let (Request::Content(content) | Request::Manifest { content, .. }) = request;
             let is_allowed = may_send(shared, secrets, to, content);
             return if is_allowed { respond(shared, request).map(Some) } else { Ok(Some(Message::Lacking(content))) };
         }
         match peer.push_queue.pop_front() {
-            Some(Push::Batch { number, contents, is_old }) => {
+            Some(Push::Batch { number, contents, finds_contents }) => {
                 let text = shared.log.read(&shared.disk, number)?;
-                let contents = if is_old { small_contents(shared, &text) } else { contents };
+                let contents = if finds_contents { small_contents(shared, &text) } else { contents };
                 let contents_follow = !contents.is_empty();
                 let peer = shared.peers.get_mut(&to).expect("it is there");
                 if contents_follow {
@@ -329,18 +386,16 @@ fn next_message<F: FileSystem>(
             }
             Some(Push::Followed) => return Ok(Some(Message::Followed)),
             Some(Push::Content(content)) => {
+                // The file may have been deleted or forgotten since it was read.
+                let fresh =
+                    shared.todo.fresh.take(content).filter(|_| shared.index.with_content(content).next().is_some());
                 if may_send(shared, secrets, to, content)
-                    && let Some(bytes) = read_small(shared, content)
+                    && let Some(bytes) = fresh.map(Bytes::from).or_else(|| read_small(shared, content))
                 {
                     return Ok(Some(Message::Content(bytes)));
                 }
             }
-            None => {
-                let Some((content, offset, chunk, len)) = peer.chunk_requests.pop_front() else { return Ok(None) };
-                let bytes =
-                    may_send(shared, secrets, to, content).then(|| read_chunk(shared, content, offset, chunk, len));
-                return Ok(Some(bytes.flatten().map_or(Message::Lacking(content), Message::Chunk)));
-            }
+            None => return Ok(None),
         }
     }
 }

@@ -21,7 +21,7 @@ use super::space::{Shortage, Space};
 use super::todo::{Todo, Writer};
 use super::troubles::Troubles;
 use crate::folder::{FileHasher, FileSystem, Manifest, Stat, Store};
-use crate::merge::{Added, Author, Batch, Change, ContentId, DeviceId, Entry, History, NotAdded, RelPath, WallTime};
+use crate::merge::{Added, Author, Batch, Change, ContentId, DeviceId, Entry, History, Recall, RelPath, WallTime};
 use netbelt_protocols::mutant;
 use netbelt_protocols::protocol::Time;
 
@@ -123,6 +123,12 @@ impl<F: FileSystem> Shared<F> {
         RelPath::private(&format!("tmp/{}", self.next_temp))
     }
 
+    /// Returns an unused temporary path for a new directory with files.
+    pub(super) fn new_temp_tree(&mut self) -> RelPath {
+        self.next_temp += 1;
+        RelPath::private(&format!("tmp/t{}", self.next_temp))
+    }
+
     /// Returns an unused temporary path for a user's file. The engine moves a file to such a path while it installs the replacement. Crash
     /// recovery preserves the files at these paths, whereas it deletes other temporary files.
     pub(super) fn new_aside(&mut self) -> RelPath {
@@ -176,7 +182,7 @@ impl<F: FileSystem> Shared<F> {
         if now.device == before.device {
             return false;
         }
-        let is_in_it = |(path, _): &(&RelPath, &IndexEntry)| path.parent().as_ref() == Some(directory);
+        let is_in_it = |(path, _): &(&RelPath, &IndexEntry)| path.is_in(directory);
         let is_same = |(path, known): (&RelPath, &IndexEntry)| {
             let is_it = |stat: Stat| now.inode == before.inode || known.stamp.is_some_and(|it| it.inode == stat.inode);
             self.disk.find(path).is_ok_and(|stat| stat.is_some_and(is_it))
@@ -226,12 +232,27 @@ impl<F: FileSystem> Shared<F> {
 
     /// Copies `range` of the source file into the target file at `offset`, and skips holes. The target range must be a hole.
     pub(super) fn copy_data(&self, from: &F::File, range: Range<u64>, to: &F::File, offset: u64) -> io::Result<()> {
+        self.copy_more_data(from, range, to, offset, &mut (0..0))
+    }
+
+    /// Like `copy_data`. `data` remembers a range without holes between calls, because finding its end can take as long as the range is.
+    pub(super) fn copy_more_data(
+        &self,
+        from: &F::File,
+        range: Range<u64>,
+        to: &F::File,
+        offset: u64,
+        data: &mut Range<u64>,
+    ) -> io::Result<()> {
         let mut at = range.start;
-        while let Some(data) = self.disk.next_data(from, at)?.filter(|data| data.start < range.end) {
-            let data = data.start.max(at)..data.end.min(range.end);
-            at = data.end;
-            let offset = offset + (data.start - range.start);
-            self.disk.copy(from, data, to, offset)?;
+        while at < range.end {
+            if !data.contains(&at) {
+                let Some(next) = self.disk.next_data(from, at)?.filter(|next| next.start < range.end) else { break };
+                *data = next;
+            }
+            let part = data.start.max(at)..data.end.min(range.end);
+            at = part.end;
+            self.disk.copy(from, part.clone(), to, offset + (part.start - range.start))?;
         }
         Ok(())
     }
@@ -258,10 +279,18 @@ impl<F: FileSystem> Shared<F> {
         (!self.recovery.may_have_lost_writes()).then(|| self.history.count())
     }
 
+    /// Loads events that may be unloaded. The events of the tree and of the index are always loaded.
+    pub(super) fn recall(&mut self, which: Recall<'_>) -> io::Result<()> {
+        self.history.recall(which, |batch| self.log.read(&self.disk, batch))
+    }
+
     /// Adds events that are in the log to the history. If they change the rules, these apply before anything else is sent.
-    pub(super) fn add_to_history(&mut self, batch: Batch) -> Result<Added, NotAdded> {
+    pub(super) fn add_to_history(&mut self, batch: Batch) -> io::Result<Added> {
+        self.recall(Recall::For(&batch))?;
         let paths: Vec<_> = batch.events.iter().map(|event| event.change.path.clone()).collect();
-        let added = self.history.add(batch)?;
+        let done = self.history.changes();
+        let added = self.history.add(batch).expect("the log takes only batches that continue the history");
+        self.recall(Recall::ChangedHeads(done))?;
         if paths.iter().filter(|path| self.rules.touch(path, Editor::User)).count() > 0 {
             self.refresh_rules();
         }
@@ -270,6 +299,11 @@ impl<F: FileSystem> Shared<F> {
 
     /// Reads the files with rules that may have changed.
     pub(super) fn refresh_rules(&mut self) {
+        self.rules.touch_due(&self.history, &self.index, self.clock.now);
+        self.read_touched_rules();
+    }
+
+    pub(super) fn read_touched_rules(&mut self) {
         let unreadable = self.rules.refresh(&self.disk, &self.history, &self.index, self.clock.now);
         self.notices.extend(unreadable.iter().map(|unreadable| Notice::BadRule { why: unreadable.to_string() }));
     }
@@ -277,14 +311,15 @@ impl<F: FileSystem> Shared<F> {
     /// Queues a new batch of events for sending to the peers. If the batch came from a peer (`from`), that peer is skipped.
     pub(super) fn announce(&mut self, number: usize, from: Option<DeviceId>, contents: &[ContentId]) {
         for (_, peer) in self.peers.iter_mut().filter(|(id, peer)| Some(**id) != from && peer.has_sent_known) {
-            peer.push_queue.push_back(Push::Batch { number, contents: contents.to_vec(), is_old: false });
+            peer.push_queue.push_back(Push::Batch { number, contents: contents.to_vec(), finds_contents: false });
         }
     }
 
     /// Flushes all files to disk, and marks them as flushed in the index.
     pub(super) fn flush_all(&mut self) -> io::Result<()> {
         self.disk.sync_all()?;
-        while !self.index.mark_some_flushed() {
+        let mut from = RelPath::root();
+        while !self.index.mark_some_flushed(&mut from) {
             self.save_index();
         }
         Ok(())
@@ -322,7 +357,7 @@ impl<F: FileSystem> Shared<F> {
         };
         self.log.sync(&self.disk)?;
         for (number, batch) in (before..).zip(batches) {
-            self.add_to_history(batch).expect("it comes after all that is known");
+            self.add_to_history(batch)?;
             self.announce(number, None, &[]);
         }
         self.save_index();

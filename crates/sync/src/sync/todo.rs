@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::index::Stamp;
-use crate::merge::{Entry, RelPath, WallTime};
+use crate::merge::{Batch, ContentId, Entry, RelPath, WallTime};
 use netbelt_protocols::protocol::Time;
 
 /// Delay before a missing path counts as deleted, because many editors save a file by replacing it.
@@ -25,6 +25,8 @@ pub(super) struct Todo {
     /// Local changes that are not published yet.
     pub(super) unpublished: BTreeMap<RelPath, LocalChange>,
     pub(super) wanted: InstallQueue,
+    pub(super) moves: Moves,
+    pub(super) fresh: Fresh,
     /// New files of the user that equal the version of a peer, except for their attributes.
     pub(super) twins: BTreeSet<RelPath>,
     /// Earliest time at which the engine may apply the next remote change to the disk.
@@ -91,6 +93,71 @@ impl InstallQueue {
 impl Extend<RelPath> for InstallQueue {
     fn extend<T: IntoIterator<Item = RelPath>>(&mut self, paths: T) {
         paths.into_iter().for_each(|path| self.insert(path));
+    }
+}
+
+/// The small contents that the scan has just read, which spare the first peer's push a second read.
+#[derive(Default)]
+pub(super) struct Fresh {
+    contents: BTreeMap<ContentId, Vec<u8>>,
+    bytes: usize,
+}
+
+impl Fresh {
+    const MAX_BYTES: usize = 6 << 20;
+    const MAX_CONTENTS: usize = 4096;
+
+    pub(super) fn put(&mut self, content: ContentId, bytes: &[u8]) {
+        if self.bytes < Self::MAX_BYTES
+            && self.contents.len() < Self::MAX_CONTENTS
+            && self.contents.insert(content, bytes.to_vec()).is_none()
+        {
+            self.bytes += bytes.len();
+        }
+    }
+
+    pub(super) fn take(&mut self, content: ContentId) -> Option<Vec<u8>> {
+        self.contents.remove(&content).inspect(|bytes| self.bytes -= bytes.len())
+    }
+}
+
+/// Fewer files are renamed one by one. Tests use a small number, because their directories are small.
+const MIN_MOVED_FILES: usize = if cfg!(test) { 1 } else { 16 };
+
+/// Directories that a peer seems to have renamed.
+#[derive(Default)]
+pub(super) struct Moves {
+    /// The new path for each old path.
+    pub(super) directories: BTreeMap<RelPath, RelPath>,
+    /// End of the wait for their remaining events.
+    pub(super) until: Option<Time>,
+    pub(super) since: Option<Time>,
+    /// Number of moved files in the batches so far.
+    pub(super) files: usize,
+}
+
+impl Moves {
+    pub(super) fn note(&mut self, batch: &Batch, is_indexed: impl Fn(&RelPath) -> bool) {
+        let files: Vec<_> =
+            batch.events.iter().filter_map(|it| Some((it.change.moved_from.as_ref()?, &it.change.path))).collect();
+        if files.len() < MIN_MOVED_FILES {
+            return;
+        }
+        let parents = |(from, to): &(RelPath, RelPath)| {
+            let is_new = |(from, to): &(RelPath, RelPath)| !from.is_root() && !to.is_root() && !is_indexed(to);
+            from.parent().zip(to.parent()).filter(|parents| from.name() == to.name() && is_new(parents))
+        };
+        self.files += files.len();
+        let mut last = None;
+        for (from, to) in files {
+            if last.as_ref().is_none_or(|last| !from.is_below(last))
+                && let Some((from, to)) = std::iter::successors(parents(&(from.clone(), to.clone())), parents).last()
+                && is_indexed(&from)
+            {
+                (last, self.until) = (Some(from.clone()), None);
+                self.directories.insert(from, to);
+            }
+        }
     }
 }
 
@@ -161,6 +228,43 @@ impl Throttle {
 }
 
 impl Todo {
+    /// Returns the paths at and below `top` that have an unpublished change other than a deletion.
+    pub(super) fn queued_entries(&self, top: &RelPath) -> impl Iterator<Item = &RelPath> {
+        let queued = self.unpublished.range(top..).take_while(move |(path, _)| *path == top || path.is_below(top));
+        queued.filter(|(_, change)| change.entry.is_some()).map(|(path, _)| path)
+    }
+
+    /// Drops the changes of [`Self::queued_entries`]. Half a rename would be a deletion, so the old path is checked again instead.
+    pub(super) fn withdraw_entries(&mut self, now: Time, top: &RelPath) {
+        for path in self.queued_entries(top).cloned().collect::<Vec<_>>() {
+            if let Some(from) = self.unpublished.remove(&path).and_then(|change| change.from) {
+                self.withdraw_deletion(now, from);
+            }
+        }
+    }
+
+    /// Replaces the queued deletions of a path and of its directories with checks.
+    fn withdraw_deletion(&mut self, now: Time, mut path: RelPath) {
+        while self.unpublished.get(&path).is_some_and(|change| change.entry.is_none()) {
+            self.unpublished.remove(&path);
+            self.recheck(now, path.clone());
+            path = path.parent().unwrap_or_default();
+        }
+    }
+
+    /// Drops the unpublished change of a path that was scanned again, and corrects those below it.
+    pub(super) fn withdraw_change(&mut self, now: Time, path: &RelPath, is_directory: bool) {
+        let change = self.unpublished.remove(path);
+        if change.is_some() {
+            self.withdraw_deletion(now, path.parent().unwrap_or_default());
+        }
+        if !is_directory {
+            self.withdraw_entries(now, path);
+        } else if change.is_some_and(|change| !change.entry.as_ref().is_some_and(Entry::is_directory)) {
+            self.listings.insert(path.clone());
+        }
+    }
+
     /// Schedules a check of a path that may have changed.
     pub(super) fn schedule_check(&mut self, now: Time, path: RelPath, writer: Writer) {
         if path.is_root() {

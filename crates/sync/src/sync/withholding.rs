@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::shared::Shared;
 use crate::folder::FileSystem;
-use crate::merge::{ContentId, DeviceId, Entry, RelPath};
+use crate::merge::{ContentId, DeviceId, Entry, Recall, RelPath};
 use netbelt_protocols::mutant;
 
 /// The contents that only ignored paths ever had, for one version of the rules.
@@ -12,8 +12,21 @@ use netbelt_protocols::mutant;
 pub(super) struct Secrets(Option<(u64, BTreeSet<ContentId>)>);
 
 impl Secrets {
-    fn contains<F: FileSystem>(&mut self, shared: &Shared<F>, content: ContentId) -> bool {
+    fn contains<F: FileSystem>(&mut self, shared: &mut Shared<F>, content: ContentId) -> bool {
         self.0.take_if(|(version, _)| *version != shared.rules.version());
+        if self.0.is_none() && !shared.history.is_whole() {
+            // Reading the whole log is not worthwhile for a content that cannot be sent anyway.
+            let is_stored = matches!(shared.store.has_content(&shared.disk, content), Ok(true))
+                || matches!(shared.store.manifest(&shared.disk, content), Ok(Some(_)));
+            let log = RelPath::private("events-*.jsonl.zst");
+            if !is_stored || shared.troubles.is_backing_off(&log) {
+                return true;
+            }
+            if let Err(error) = shared.recall(Recall::All) {
+                shared.record_error(log, &error);
+                return true;
+            }
+        }
         let (_, secrets) = self.0.get_or_insert_with(|| {
             let is_ignored = |path: &RelPath| shared.rules.is_ignored(path, false);
             let ignored = shared.history.file_versions().filter(|(path, _)| is_ignored(path));
@@ -37,13 +50,13 @@ pub(super) fn may_send<F: FileSystem>(
     content: ContentId,
 ) -> bool {
     let is_caught_up = shared.peers.get(&to).is_some_and(|peer| peer.disclosure.is_caught_up());
-    let (rules, mut paths) = (&shared.rules, shared.index.with_content(content).peekable());
+    let is_open = |path| !shared.rules.is_paused(path) && !shared.rules.is_ignored(path, false);
     let is_allowed = (is_caught_up || mutant!("sync_sends_before_rules_arrive"))
-        && match paths.peek() {
-            Some(_) => paths.any(|path| !rules.is_paused(path) && !rules.is_ignored(path, false)),
-            None => !rules.has_pause() && !secrets.contains(shared, content),
-        };
-    drop(paths);
+        && (shared.index.with_content(content).any(is_open)
+            || shared.index.with_content(content).next().is_none()
+                && !shared.rules.has_pause()
+                && !secrets.contains(shared, content));
+    let rules = &shared.rules;
     let has_it = |entry: &Entry| matches!(entry, Entry::File { content: other, .. } if *other == content);
     let is_rule_file = |path: &RelPath| {
         let current = shared.history.tree().at(path).map(|node| &node.entry);

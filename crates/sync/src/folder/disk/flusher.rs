@@ -6,6 +6,8 @@ use std::sync::OnceLock;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread::Builder;
 
+use rustix::fs::{Advice, fadvise};
+
 /// A handle for the background thread, which starts when the first file is flushed.
 #[derive(Debug, Default)]
 pub(super) struct Flusher(OnceLock<Option<SyncSender<File>>>);
@@ -15,7 +17,13 @@ impl Flusher {
     pub(super) fn begin(&self, file: &File) {
         let start = || {
             let (sender, receiver) = sync_channel::<File>(1);
-            let write = move || receiver.into_iter().for_each(|file| drop(file.sync_data()));
+            let write = move || {
+                receiver.into_iter().for_each(|file| {
+                    let _ = file.sync_data();
+                    // A large download would otherwise push the user's files out of the cache, and need fresh pages for every write.
+                    let _ = fadvise(&file, 0, None, Advice::DontNeed);
+                });
+            };
             Builder::new().name("flusher".to_owned()).spawn(write).ok().map(|_| sender)
         };
         // Reopen the file, because Linux reports a write error only once per open file. With a shared handle, the background thread could

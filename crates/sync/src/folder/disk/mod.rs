@@ -155,13 +155,15 @@ impl Disk {
         }
     }
 
-    fn names_in(&self, directory: &RelPath) -> io::Result<BTreeSet<Box<[u8]>>> {
+    fn names_in(&self, directory: &RelPath) -> io::Result<Vec<Box<[u8]>>> {
         let directory = self.open_at(directory, OFlags::RDONLY | OFlags::DIRECTORY)?;
         let mut buffer = Vec::with_capacity(32 * 1024);
         let mut entries = RawDir::new(&directory, buffer.spare_capacity_mut());
-        let mut names = BTreeSet::new();
+        let mut names = Vec::new();
         while let Some(entry) = entries.next() {
-            names.insert(entry?.file_name().to_bytes().into());
+            names.extend(
+                Some(entry?.file_name().to_bytes()).filter(|name| !matches!(*name, b"." | b"..")).map(Box::from),
+            );
         }
         Ok(names)
     }
@@ -205,13 +207,17 @@ impl FileSystem for Disk {
         Ok(all)
     }
 
+    fn names(&self, directory: &RelPath) -> io::Result<Vec<Box<[u8]>>> {
+        if self.has_spelling(directory)? { self.names_in(directory) } else { Err(Errno::NOENT.into()) }
+    }
+
     fn stat(&self, path: &RelPath) -> io::Result<Stat> {
         let (directory, name) = self.open_parent(path)?;
         Ok(stat_at(directory, name)?)
     }
 
     fn has_spelling(&self, path: &RelPath) -> io::Result<bool> {
-        self.spelling.is_exact(self, path, &|directory| self.names_in(directory))
+        self.spelling.is_exact(self, path, &|directory| self.names_in(directory).map(BTreeSet::from_iter))
     }
 
     fn forget_names(&self) {
@@ -348,6 +354,11 @@ impl FileSystem for Disk {
         self.open_at(directory, DIRECTORY).and_then(|opened| modes::are_kept(self, directory, opened)).unwrap_or(true)
     }
 
+    fn creates_alike(&self, a: &RelPath, b: &RelPath) -> bool {
+        let of = |path| attributes::Heritage::of(&self.open_at(path, OFlags::RDONLY | OFlags::DIRECTORY)?.into());
+        !self.spelling.ignores_case(self) && matches!((of(a), of(b)), (Ok(a), Ok(b)) if a == b)
+    }
+
     fn set_mtime(&self, path: &RelPath, mtime: WallTime) -> io::Result<()> {
         let (directory, name) = self.open_parent(path)?;
         Ok(fs::utimensat(directory, name, &times_of(mtime), AtFlags::SYMLINK_NOFOLLOW)?)
@@ -357,6 +368,10 @@ impl FileSystem for Disk {
         if let (Ok(old), Ok(new)) = (self.open(old), self.open(new)) {
             attributes::copy(&old, &new);
         }
+    }
+
+    fn for_other_thread(&self, file: &File) -> Option<File> {
+        file.try_clone().ok()
     }
 
     fn begin_sync(&self, file: &File) {

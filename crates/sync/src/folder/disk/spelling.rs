@@ -74,7 +74,7 @@ impl Spelling {
     }
 
     /// Returns true if the file system ignores the case or the Unicode form of names. Probes this with `.sync/tmp`, and caches the result.
-    fn ignores_case<F: FileSystem>(&self, disk: &F) -> bool {
+    pub(super) fn ignores_case<F: FileSystem>(&self, disk: &F) -> bool {
         let find = || {
             disk.stat(&RelPath::private("tmp")).ok()?;
             let ignores_case = disk.stat(&RelPath::private("TMP")).is_ok();

@@ -266,3 +266,14 @@ fn sparse_file_is_copied_exactly() {
     let past_the_end = disk.copy(&file, 0..11 << 20, &disk.create(&path("copy")).unwrap(), 0);
     assert_eq!(past_the_end.unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
 }
+
+#[test]
+fn directories_create_alike_unless_one_is_setgid() {
+    let root = tempfile::tempdir().unwrap();
+    let (disk, [a, b]) = (Disk::open(root.path()).unwrap(), ["a", "b"].map(|name| RelPath::new(name).unwrap()));
+    [&a, &b].into_iter().for_each(|path| disk.make_directory(path, 0o755).unwrap());
+    let has_flags = fs::ioctl_getflags(&disk.root).is_ok();
+    assert_eq!(disk.creates_alike(&a, &b), has_flags);
+    fs::chmod(root.path().join("a"), 0o2755.into()).unwrap();
+    assert!(!disk.creates_alike(&a, &b));
+}

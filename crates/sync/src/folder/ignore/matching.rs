@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::text::{self, Rule};
+use super::text::{self, ByteSet, Rule};
 use crate::merge::{RelPath, original_name, original_of};
 
 const SHARED_FILE: &[u8] = b".syncignore";
@@ -79,9 +79,9 @@ impl<'a> Verdict<'a> {
 impl Level {
     /// Judges a path that is relative to the directory of this level. A negation counts only if all files agree.
     fn judge(&self, path: &[u8], is_directory: bool) -> Option<Verdict<'_>> {
-        let mut negations = 0;
+        let (mut negations, bytes) = (0, ByteSet::of(path));
         for file in &self.files {
-            match file.rules.iter().rfind(|rule| rule.matches(path, is_directory)) {
+            match file.rules.iter().rfind(|rule| rule.may_match(bytes) && rule.matches(path, is_directory)) {
                 Some(rule) if rule.is_negation() => negations += 1,
                 Some(rule) => return Some(Verdict::Ignored(rule, file)),
                 None => {}
@@ -108,7 +108,7 @@ impl IgnoreRules {
 
     /// Returns the rule that ignores `path`, and the file that contains the rule. Returns `None` if the path is synchronised.
     pub fn why(&self, path: &RelPath, is_directory: bool) -> Option<(&str, &Path)> {
-        if self.levels.is_empty() || path.is_root() || path.is_private() {
+        if !self.may_match(path) || path.is_root() || path.is_private() {
             return None;
         }
         // The levels in order of precedence, each with the offset at which a path is relative to its directory.
@@ -140,6 +140,21 @@ impl IgnoreRules {
         let parent = &bytes[..bytes.len() - path.name().len()];
         let others = if is_directory { Vec::new() } else { derived_from(path.name()) };
         others.iter().find_map(|name| verdict(count, &[parent, name].concat(), false).and_then(reason))
+    }
+
+    /// Returns false if no rule matches any part of `path`. With many levels, it is cheaper to look up those that apply.
+    fn may_match(&self, path: &RelPath) -> bool {
+        let (mut files, bytes) = (self.levels.values().flat_map(|level| &level.files), ByteSet::of(path.as_bytes()));
+        self.levels.len() > 4 || files.any(|file| file.rules.iter().any(|rule| rule.may_match(bytes)))
+    }
+
+    /// Returns true if the rules from above certainly treat the entries of both directories alike.
+    pub(crate) fn are_alike_below(&self, a: &RelPath, b: &RelPath) -> bool {
+        self.levels.iter().all(|(at, level)| {
+            let [covers_a, covers_b] = [a, b].map(|path| at.is_root() || at.is_private() || path.is_below(at));
+            let mut rules = level.files.iter().flat_map(|file| &file.rules);
+            covers_a == covers_b && !(covers_a && rules.any(Rule::spans_directories))
+        })
     }
 
     pub(crate) fn local_level() -> RelPath {

@@ -13,6 +13,18 @@ pub(super) struct Rule {
     text: String,
     /// The pattern that git reads, followed by others that the user can have meant. The rule matches if any of them does.
     readings: Vec<Pattern>,
+    /// The bytes that each matching path contains.
+    required: ByteSet,
+}
+
+/// A set of bytes, in which a byte above 127 stands for the same one without its high bit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct ByteSet(u128);
+
+impl ByteSet {
+    pub(super) fn of<'a>(bytes: impl IntoIterator<Item = &'a u8>) -> Self {
+        Self(bytes.into_iter().fold(0, |set, byte| set | 1 << (byte & 127)))
+    }
 }
 
 impl Rule {
@@ -35,15 +47,28 @@ impl Rule {
             let other = Pattern::from_bytes(other.as_bytes());
             readings.extend(other.filter(|other| other.is_negative() == line.starts_with(b"!")));
         }
-        Some(Self { text, readings })
+        let literals = |it: &Pattern| {
+            ByteSet::of(it.text.iter().take_while(|byte| **byte != b'[').filter(|byte| !b"*?\\/".contains(byte)))
+        };
+        let required = ByteSet(readings.iter().fold(u128::MAX, |common, pattern| common & literals(pattern).0));
+        Some(Self { text, readings, required })
     }
 
     pub(super) fn text(&self) -> &str {
         &self.text
     }
 
+    pub(super) fn spans_directories(&self) -> bool {
+        self.text.trim_matches('/').contains('/') || self.text.contains("**")
+    }
+
     pub(super) fn is_negation(&self) -> bool {
         self.readings[0].is_negative()
+    }
+
+    /// Returns false if no path of these bytes matches. This is far cheaper than `matches`.
+    pub(super) const fn may_match(&self, bytes: ByteSet) -> bool {
+        self.required.0 & !bytes.0 == 0
     }
 
     /// `path` is relative to the directory of the rule's level.

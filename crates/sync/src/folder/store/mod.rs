@@ -77,8 +77,7 @@ impl Store {
         let mut store = Self::default();
         for kind in [CHUNKS, FILES] {
             for directory in directories(kind) {
-                let names =
-                    disk.list(&directory)?.into_iter().filter_map(|(name, _)| String::from_utf8(name.into()).ok());
+                let names = disk.names(&directory)?.into_iter().filter_map(|name| String::from_utf8(name.into()).ok());
                 let twins = names.filter(|name| name.contains('.') && content_in(name.as_bytes()).is_some());
                 for name in twins {
                     let number = name.rsplit('.').next().and_then(|number| number.parse().ok());
@@ -135,14 +134,13 @@ impl Store {
 
     /// Stores the chunk list of a file version. Does nothing for a file of up to 64 KiB.
     pub fn put_manifest<F: FileSystem>(&self, disk: &F, manifest: &Manifest) -> io::Result<()> {
-        let content = manifest.content();
-        if manifest.size() <= WHOLE || self.manifest(disk, content)?.is_some() {
+        if manifest.size() <= WHOLE || self.manifest(disk, manifest.content())?.is_some() {
             return Ok(());
         }
         let mut bytes = BytesMut::new();
         manifest.encode(&mut bytes);
         bytes.extend_from_slice(&crc32c::crc32c(&bytes).to_be_bytes());
-        disk.write_at(&create(disk, &item_path(MANIFESTS, content))?, &bytes, 0)
+        disk.write_at(&create(disk, &item_path(MANIFESTS, manifest.content()))?, &bytes, 0)
     }
 
     /// Returns the verified bytes of a chunk, or `None` if the chunk is missing or damaged.
@@ -277,12 +275,24 @@ impl Store {
         disk: &F,
         times: &BTreeSet<(ContentId, WallTime)>,
     ) -> io::Result<BTreeSet<ContentId>> {
+        let times: BTreeSet<_> = times.iter().map(|(content, time)| (content.prefix(), *time)).collect();
+        self.with_other_times(disk, &Vec::from_iter(times))
+    }
+
+    /// Like [`Self::perhaps_written`], for a sorted list with the prefixes of the content ids.
+    pub(crate) fn with_other_times<F: FileSystem>(
+        &self,
+        disk: &F,
+        times: &[(u64, WallTime)],
+    ) -> io::Result<BTreeSet<ContentId>> {
         let mut written = BTreeSet::new();
         for directory in directories_of_files() {
             for (name, stat) in disk.list(&directory)? {
                 let Some(content) = content_in(&name) else { continue };
-                let has_time_in =
-                    |from, to| times.range((content, WallTime(from))..=(content, WallTime(to))).next().is_some();
+                let has_time_in = |from, to| {
+                    let first = times.partition_point(|time| *time < (content.prefix(), WallTime(from)));
+                    times.get(first).is_some_and(|time| *time <= (content.prefix(), WallTime(to)))
+                };
                 let time = stat.mtime.0;
                 // Skip items that are only a chunk of a large file, because no program can have them open. They have no entry in `times`.
                 let is_whole = has_time_in(i64::MIN, i64::MAX);
@@ -347,6 +357,24 @@ impl Store {
         Ok((written, self.duplicate_cursor.is_some()))
     }
 
+    /// Returns the paths at which the store may have files named `content`.
+    fn paths_of(&self, content: ContentId) -> Vec<RelPath> {
+        let twins = self.duplicates.iter().filter(|twin| content_in(twin.name()) == Some(content)).cloned();
+        [CHUNKS, FILES].map(|kind| item_path(kind, content)).into_iter().chain(twins).collect()
+    }
+
+    /// Returns true if all files named `content` still have this content.
+    pub(crate) fn is_intact<F: FileSystem>(&self, disk: &F, content: ContentId) -> io::Result<bool> {
+        for path in self.paths_of(content) {
+            if let Some(stat) = disk.find(&path)?
+                && hash(disk, &path, stat.size)?.content() != content
+            {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     /// A stored file is named after its content id, so it needs a new name if a program modifies it. This function checks all files named
     /// `content`, including duplicates with a numeric suffix. It renames each modified file, and makes the file durable.
     ///
@@ -359,8 +387,7 @@ impl Store {
         written: &mut Vec<(Manifest, Stat)>,
     ) -> io::Result<()> {
         let first = [CHUNKS, FILES].map(|kind| item_path(kind, content));
-        let twins = self.duplicates.iter().filter(|twin| content_in(twin.name()) == Some(content)).cloned();
-        for from in first.iter().cloned().chain(twins.collect::<Vec<_>>()) {
+        for from in self.paths_of(content) {
             let Some(file) = open(disk, &from)? else { continue };
             let stat = disk.stat_file(&file)?;
             if disk.has_writer(&file) {
@@ -525,7 +552,7 @@ fn read<F: FileSystem>(disk: &F, path: &RelPath) -> io::Result<Option<Vec<u8>>> 
 }
 
 fn hash<F: FileSystem>(disk: &F, path: &RelPath, size: u64) -> io::Result<Manifest> {
-    let (file, mut buffer) = (disk.open(path)?, vec![0; MAX_CHUNK as usize]);
+    let (file, mut buffer) = (disk.open(path)?, vec![0; size.min(MAX_CHUNK.into()) as usize]);
     let mut hasher = FileHasher::new(size, &Manifest::default());
     while hasher.work(disk, &file, &mut buffer)? {}
     hasher.finish().ok_or_else(|| io::Error::other("it changed while it was read"))

@@ -190,7 +190,7 @@ impl Storm {
         Self {
             weights: weights.collect(),
             rng,
-            net: Net::with_disks(disks, plan.keep),
+            net: Net::unloading(disks, plan.keep, true),
             tally: Tally::default(),
             figures: Figures::default(),
             must_survive: BTreeMap::new(),

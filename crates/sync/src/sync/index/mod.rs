@@ -9,19 +9,22 @@
 //! - How many events of the event log the index reflects. If this device wrote later events, their changes are already on the disk.
 
 pub mod fuzzing;
+mod path_table;
 mod record;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
-use std::ops::Bound;
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, BytesMut};
 
 use crate::folder::FileSystem;
-use crate::merge::{ContentId, Disk, EventId, History, OnDisk, RelPath};
+use crate::merge::path_map::PathMap;
+use crate::merge::{ContentId, Disk, EventId, History, OnDisk, RelPath, Tree};
+use path_table::PathTable;
 pub(super) use record::{IndexEntry, Placement, Stamp};
 use record::{
-    Origin, Record, next_frame, put_dormant, put_frame, put_origin, put_placement, put_record, put_state, take_record,
+    Origin, Record, put_dormant, put_frame, put_install_started, put_origin, put_placement, put_record, put_state,
+    read_frame, take_record,
 };
 
 /// Target size in bytes of a frame (a checksummed group of records) in the index file.
@@ -37,14 +40,16 @@ const END: &[u8] = b"end";
 
 /// The last scanned state of every synchronised path.
 pub(super) struct Index<F: FileSystem> {
-    paths: BTreeMap<RelPath, IndexEntry>,
+    /// The entries are boxed, because an insertion moves its neighbours.
+    paths: PathMap<Box<IndexEntry>>,
     /// The last entries of paths that have become ignored. A path is never in both maps.
     dormant: BTreeMap<RelPath, IndexEntry>,
-    contents: BTreeSet<(ContentId, RelPath)>,
+    /// Paths by the prefix of their content id.
+    contents: PathTable,
     /// Previous contents of paths that were changed or removed.
     replaced: Vec<ContentId>,
     /// Paths by inode. A file with hard links has several paths.
-    inodes: BTreeSet<(u64, RelPath)>,
+    inodes: PathTable,
     /// The files that the engine most recently replaced or deleted, oldest first.
     origins: VecDeque<Origin>,
     /// Number of files in `.git/objects`, which git may pack and delete at any time.
@@ -87,24 +92,18 @@ impl<F: FileSystem> Disk for Index<F> {
 
 impl<F: FileSystem> Index<F> {
     /// Loads the index file. Damaged records are dropped, so their paths are scanned again.
-    pub(super) fn open(disk: &F) -> io::Result<Self> {
+    pub(super) fn open(disk: &F, tree: &Tree) -> io::Result<Self> {
         let path = file();
-        let (file, bytes) = match disk.find(&path)? {
-            None => (disk.create(&path)?, Bytes::new()),
-            Some(stat) => {
-                let file = disk.open_to_write(&path)?;
-                let mut bytes = vec![0; usize::try_from(stat.size).map_err(io::Error::other)?];
-                let read = disk.read_at(&file, &mut bytes, 0)?;
-                bytes.truncate(read);
-                (file, Bytes::from(bytes))
-            }
+        let (file, size) = match disk.find(&path)? {
+            None => (disk.create(&path)?, 0),
+            Some(stat) => (disk.open_to_write(&path)?, stat.size),
         };
         let mut index = Self {
-            paths: BTreeMap::new(),
+            paths: PathMap::default(),
             dormant: BTreeMap::new(),
-            contents: BTreeSet::new(),
+            contents: PathTable::default(),
             replaced: Vec::new(),
-            inodes: BTreeSet::new(),
+            inodes: PathTable::default(),
             origins: VecDeque::new(),
             git_objects: 0,
             version: 0,
@@ -122,8 +121,8 @@ impl<F: FileSystem> Index<F> {
             device: disk.stat(&RelPath::private("events.jsonl"))?.device,
         };
         let (mut paths, mut placements) = (BTreeMap::new(), BTreeMap::new());
-        let last_frame = index.read(bytes, &mut paths, &mut placements);
-        index.fill(paths);
+        let last_frame = index.read(disk, size, &mut paths, &mut placements)?;
+        paths.into_iter().for_each(|(path, known)| index.insert(tree.shared_path(path), known));
         for (path, placement) in placements {
             if placement.is_done(disk)? {
                 index.unindexed_installs.insert(path, placement.entry);
@@ -145,17 +144,19 @@ impl<F: FileSystem> Index<F> {
     /// Replays the records of the index file. Returns the offset of the last frame.
     fn read(
         &mut self,
-        mut bytes: Bytes,
-        paths: &mut BTreeMap<RelPath, IndexEntry>,
+        disk: &F,
+        size: u64,
+        paths: &mut BTreeMap<RelPath, Box<IndexEntry>>,
         placements: &mut BTreeMap<RelPath, Placement>,
-    ) -> u64 {
-        if !bytes.starts_with(MAGIC) {
-            return 0;
+    ) -> io::Result<u64> {
+        let mut magic = [0; MAGIC.len()];
+        disk.read_at(&self.file, &mut magic, 0)?;
+        if magic != *MAGIC {
+            return Ok(0);
         }
-        bytes.advance(MAGIC.len());
         self.len = MAGIC.len() as u64;
         let mut last_frame = self.len;
-        while let Some(frame) = next_frame(&mut bytes) {
+        while let Some(frame) = read_frame(disk, &self.file, self.len, size)? {
             self.was_closed = frame == END;
             if self.was_closed {
                 break; // the next frame overwrites the end marker
@@ -164,7 +165,7 @@ impl<F: FileSystem> Index<F> {
             self.len += 8 + frame.len() as u64;
             let mut rest = frame;
             while rest.has_remaining() {
-                let Ok((path, record)) = take_record(&mut rest) else { return last_frame };
+                let Ok((path, record)) = take_record(&mut rest) else { return Ok(last_frame) };
                 match record {
                     Record::IndexedEvents(events) => self.indexed_events = Some(events),
                     Record::LogInode(inode) => self.recorded_log_inode = Some(inode),
@@ -173,7 +174,7 @@ impl<F: FileSystem> Index<F> {
                         self.unfinished.remove(&path);
                         placements.remove(&path);
                         self.dormant.remove(&path);
-                        paths.insert(path, known);
+                        paths.insert(path, Box::new(known));
                     }
                     Record::Dormant(known) => {
                         self.unfinished.remove(&path);
@@ -195,26 +196,28 @@ impl<F: FileSystem> Index<F> {
                 }
             }
         }
-        last_frame
+        Ok(last_frame)
     }
 
-    /// Fills the index with `paths` and builds the lookup tables. Copies each path, so that the buffer with the index file can be freed.
-    fn fill(&mut self, paths: BTreeMap<RelPath, IndexEntry>) {
-        let mut pool = BytesMut::new();
-        self.paths = paths.into_iter().map(|(path, known)| (path.copied_to(&mut pool), known)).collect();
-        self.dormant = std::mem::take(&mut self.dormant)
-            .into_iter()
-            .map(|(path, known)| (path.copied_to(&mut pool), known))
-            .collect();
-        self.origins.iter_mut().for_each(|origin| origin.path = origin.path.copied_to(&mut pool));
-        self.contents = self.paths.iter().filter_map(|(path, known)| Some((known.content()?, path.clone()))).collect();
-        self.inodes = self.paths.iter().filter_map(|(path, known)| Some((known.stamp?.inode, path.clone()))).collect();
-        self.git_objects = self.contents.iter().filter(|(_, path)| git_dir_of_object(path).is_some()).count();
+    /// Adds a path that is not in memory.
+    fn insert(&mut self, path: RelPath, known: Box<IndexEntry>) {
+        if let Some(content) = known.content() {
+            self.git_objects += usize::from(git_dir_of_object(&path).is_some());
+            self.contents.insert(content.prefix(), path.clone());
+        }
+        if let Some(stamp) = known.stamp {
+            self.inodes.insert(stamp.inode, path.clone());
+        }
+        self.paths.get_or_insert_with(path, || known);
     }
 
     /// Marks all entries as possibly not durable. A scan then downloads a missing file again, instead of treating it as deleted.
     pub(super) fn mark_all_unflushed(&mut self) {
-        self.paths.values_mut().chain(self.dormant.values_mut()).for_each(|known| known.is_unflushed = true);
+        self.paths
+            .iter_mut_from(&RelPath::root())
+            .map(|(_, known)| &mut **known)
+            .chain(self.dormant.values_mut())
+            .for_each(|known| known.is_unflushed = true);
     }
 
     /// Returns true if, since the index was written, the synchronised directory was copied or was restored from a backup. If a file is
@@ -229,7 +232,20 @@ impl<F: FileSystem> Index<F> {
     }
 
     pub(super) fn get(&self, path: &RelPath) -> Option<&IndexEntry> {
-        self.paths.get(path)
+        self.paths.get(path).map(Box::as_ref)
+    }
+
+    /// Returns true if the entry of `path` and its events are those of the tree, or if neither has the path.
+    pub(super) fn matches(&self, tree: &Tree, path: &RelPath) -> bool {
+        match self.at(path) {
+            Some(OnDisk { entry, base }) => tree.has(path, entry, base),
+            None => tree.at(path).is_none(),
+        }
+    }
+
+    /// Returns the events that have produced the entries.
+    pub(super) fn events(&self) -> impl Iterator<Item = &EventId> {
+        self.paths.iter().map(|(_, known)| &**known).chain(self.dormant.values()).flat_map(|known| &known.on_disk.base)
     }
 
     pub(super) fn dormant(&self, path: &RelPath) -> Option<&IndexEntry> {
@@ -250,14 +266,13 @@ impl<F: FileSystem> Index<F> {
     fn repeat_record(&mut self, path: &RelPath) {
         match self.dormant.get(path) {
             Some(known) => put_dormant(&mut self.unsaved, path, known),
-            None => put_record(&mut self.unsaved, path, self.paths.get(path)),
+            None => put_record(&mut self.unsaved, path, self.paths.get(path).map(Box::as_ref)),
         }
     }
 
     /// Returns all entries below a directory, at any depth.
     pub(super) fn range(&self, directory: &RelPath) -> impl Iterator<Item = (&RelPath, &IndexEntry)> {
-        let after = self.paths.range((Bound::Excluded(directory), Bound::Unbounded));
-        after.take_while(|(path, _)| path.is_below(directory))
+        self.paths.below(directory).map(|(path, known)| (path, &**known))
     }
 
     /// Returns the number of regular files.
@@ -275,13 +290,11 @@ impl<F: FileSystem> Index<F> {
     }
 
     pub(super) fn with_content(&self, content: ContentId) -> impl Iterator<Item = &RelPath> {
-        let from = (content, RelPath::root());
-        self.contents.range(from..).take_while(move |(other, _)| *other == content).map(|(_, path)| path)
+        self.contents.at(content.prefix()).filter(move |path| self.paths[*path].content() == Some(content))
     }
 
     pub(super) fn with_inode(&self, inode: u64) -> impl Iterator<Item = &RelPath> {
-        let from = (inode, RelPath::root());
-        self.inodes.range(from..).take_while(move |(other, _)| *other == inode).map(|(_, path)| path)
+        self.inodes.at(inode)
     }
 
     /// Records that the engine has replaced or deleted the file at `path`. The parameter `was` is the index entry of the old file.
@@ -307,6 +320,16 @@ impl<F: FileSystem> Index<F> {
             self.origins.pop_front();
         }
         self.origins.push_back(origin);
+    }
+
+    /// Allocates the paths of the replaced files anew. Each would otherwise keep a page of unloaded events from being freed.
+    pub(super) fn gather_origins(&mut self) {
+        let mut records = BytesMut::new();
+        std::mem::take(&mut self.origins).iter().for_each(|origin| put_origin(&mut records, origin));
+        let mut records = records.freeze();
+        while let Ok((path, Record::Origin(inode, event))) = take_record(&mut records) {
+            self.push_origin(Origin { inode, event, path });
+        }
     }
 
     /// Looks up a replaced or deleted file by inode. Returns the file's former path, and the event that created the file.
@@ -338,16 +361,14 @@ impl<F: FileSystem> Index<F> {
     pub(super) fn put(&mut self, path: RelPath, known: IndexEntry) {
         put_record(&mut self.unsaved, &path, Some(&known));
         self.unfinished.remove(&path);
-        self.remove_from_memory(&path);
         self.version += 1;
-        if let Some(content) = known.content() {
-            self.git_objects += usize::from(git_dir_of_object(&path).is_some());
-            self.contents.insert((content, path.clone()));
+        let keys = |known: &IndexEntry| (known.content(), known.stamp.map(|stamp| stamp.inode));
+        match self.paths.get_mut(&path) {
+            Some(before) if keys(before) == keys(&known) => return **before = known,
+            Some(_) => drop(self.remove_from_memory(&path)),
+            None => drop(self.dormant.remove(&path)),
         }
-        if let Some(stamp) = known.stamp {
-            self.inodes.insert((stamp.inode, path.clone()));
-        }
-        self.paths.insert(path, known);
+        self.insert(path, Box::new(known));
     }
 
     pub(super) fn remove(&mut self, path: &RelPath) -> Option<IndexEntry> {
@@ -361,26 +382,30 @@ impl<F: FileSystem> Index<F> {
         self.version += 1;
         if let Some(content) = known.content() {
             self.git_objects -= usize::from(git_dir_of_object(path).is_some());
-            self.contents.remove(&(content, path.clone()));
+            self.contents.remove(content.prefix(), path);
             self.replaced.push(content);
         }
         if let Some(stamp) = known.stamp {
-            self.inodes.remove(&(stamp.inode, path.clone()));
+            self.inodes.remove(stamp.inode, path);
         }
-        Some(known)
+        Some(*known)
     }
 
     /// Marks entries as flushed to disk. Returns true if no entry is left to mark. To limit memory use, stops early and returns false after
     /// queuing `FRAME_BYTES` of index records. The caller must then save the index and call this function again.
-    pub(super) fn mark_some_flushed(&mut self) -> bool {
+    /// It continues at `from`.
+    pub(super) fn mark_some_flushed(&mut self, from: &mut RelPath) -> bool {
         let limit = self.unsaved.len() + FRAME_BYTES;
         let is_elsewhere = |known: &IndexEntry| known.stamp.is_some_and(|stamp| stamp.device != self.device);
-        for (path, known) in self.paths.iter_mut().filter(|(_, known)| known.is_unflushed && !is_elsewhere(known)) {
+        for (path, known) in
+            self.paths.iter_mut_from(from).filter(|(_, known)| known.is_unflushed && !is_elsewhere(known))
+        {
             known.is_unflushed = false;
             put_record(&mut self.unsaved, path, Some(known));
             self.unfinished.remove(path);
             self.version += 1;
             if self.unsaved.len() > limit {
+                *from = path.clone();
                 return false;
             }
         }
@@ -423,9 +448,31 @@ impl<F: FileSystem> Index<F> {
     /// # Errors
     /// Returns disk errors. The caller must then leave the path unchanged.
     pub(super) fn begin_placement(&mut self, disk: &F, path: &RelPath, placement: &Placement) -> io::Result<()> {
-        let (mut record, mut frame) = (BytesMut::new(), BytesMut::new());
-        put_placement(&mut record, path, placement);
-        put_frame(&mut frame, &record);
+        let mut record = BytesMut::new();
+        put_placement(&mut record, path, &placement.temp, &placement.entry);
+        self.write_placements(disk, &record)
+    }
+
+    /// Combines `begin_install` and `begin_placement` for all entries of the new directory at `temp`.
+    pub(super) fn begin_tree(
+        &mut self,
+        disk: &F,
+        indexed_events: Option<usize>,
+        temp: &RelPath,
+        entries: &[(RelPath, IndexEntry)],
+    ) -> io::Result<()> {
+        self.append(disk, indexed_events, false)?;
+        let mut records = BytesMut::new();
+        for (path, known) in entries {
+            put_install_started(&mut records, path);
+            put_placement(&mut records, path, temp, known);
+        }
+        self.write_placements(disk, &records)
+    }
+
+    fn write_placements(&mut self, disk: &F, records: &[u8]) -> io::Result<()> {
+        let mut frame = BytesMut::new();
+        put_frame(&mut frame, records);
         disk.write_at(&self.file, &frame, self.len)?;
         self.placement_at = self.len;
         self.len += frame.len() as u64;
@@ -499,7 +546,7 @@ impl<F: FileSystem> Index<F> {
         }
         let (file, mut len) = (disk.create(&new)?, 0);
         let (mut frames, mut frame) = (BytesMut::from(&MAGIC[..]), BytesMut::new());
-        for (path, known) in &self.paths {
+        for (path, known) in self.paths.iter() {
             put_record(&mut frame, path, Some(known));
             if frame.len() > FRAME_BYTES {
                 put_frame(&mut frames, &frame);
@@ -547,7 +594,7 @@ mod tests {
         let disk = SimDisk::new(Quirks::default());
         disk.make_directory(&RelPath::private("tmp").parent().unwrap(), 0o700).unwrap();
         drop(disk.create(&RelPath::private("events.jsonl")).unwrap());
-        let mut index = Index::open(&disk).unwrap();
+        let mut index = Index::open(&disk, &Tree::default()).unwrap();
         let entry = Entry::File { content: ContentId([1; 32]), size: 1, mode: 0o644, mtime: WallTime(1) };
         let on_disk = OnDisk { entry, base: vec![EventId([2; 32])] };
         let known = IndexEntry { on_disk, stamp: None, is_racy: false, is_unflushed: true, is_held: false };
@@ -555,10 +602,10 @@ mod tests {
         (0..9000).for_each(|number| index.put(path(number), known.clone()));
         (0..=MAX_ORIGINS as u64)
             .for_each(|inode| index.push_origin(Origin { inode, event: EventId([2; 32]), path: path(inode) }));
-        assert_eq!([(); 3].map(|()| index.mark_some_flushed()), [false, false, true]);
+        assert_eq!([(); 3].map(|()| index.mark_some_flushed(&mut RelPath::root())), [false, false, true]);
         index.rewrite(&disk, Some(0), true).unwrap();
-        let index = Index::open(&disk).unwrap();
-        assert!(index.was_closed && index.len() == 9000 && index.paths.values().all(|known| !known.is_unflushed));
+        let index = Index::open(&disk, &Tree::default()).unwrap();
+        assert!(index.was_closed && index.len() == 9000 && index.paths.iter().all(|(_, known)| !known.is_unflushed));
         assert_eq!([0, 1].map(|inode| index.origin(inode).map(|origin| origin.path.clone())), [None, Some(path(1))]);
     }
 }

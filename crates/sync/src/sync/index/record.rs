@@ -7,7 +7,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::folder::{FileSystem, Kind, Stat};
 use crate::merge::{ContentId, Entry, EventId, OnDisk, RelPath, WallTime};
-use netbelt_protocols::wire::{WireError, put_sized, take_sized};
+use netbelt_protocols::wire::{WireError, put_sized, take, take_sized};
 
 pub(super) enum Record {
     Removed,
@@ -96,7 +96,8 @@ impl Placement {
     pub(super) fn is_done<F: FileSystem>(&self, disk: &F) -> io::Result<bool> {
         let key = |stamp: Stamp| (stamp.is_directory, stamp.size, stamp.mtime);
         let at_temp = disk.find(&self.temp)?.map(|stat| key(Stamp::of(&stat)));
-        Ok(at_temp.is_none() || at_temp != self.entry.stamp.map(key))
+        let is_in_tree = self.temp.name().starts_with(b"t"); // `temp` is then the new directory around the file
+        Ok(at_temp.is_none() || !is_in_tree && at_temp != self.entry.stamp.map(key))
     }
 }
 
@@ -118,12 +119,17 @@ pub(super) fn put_frame(out: &mut BytesMut, body: &[u8]) {
     out.put_slice(body);
 }
 
-pub(super) fn next_frame(from: &mut Bytes) -> Option<Bytes> {
-    let mut rest = from.clone();
-    let (len, sum) = (rest.try_get_u32().ok()? as usize, rest.try_get_u32().ok()?);
-    let body = (rest.len() >= len).then(|| rest.split_to(len))?;
-    *from = rest;
-    (crc32c::crc32c(&body) == sum).then_some(body)
+/// Reads the body of the frame at `offset` in a file of `size` bytes. Returns `None` if the frame is incomplete or damaged.
+pub(super) fn read_frame<F: FileSystem>(disk: &F, file: &F::File, offset: u64, size: u64) -> io::Result<Option<Bytes>> {
+    let mut header = [0; 8];
+    disk.read_at(file, &mut header, offset)?;
+    let (len, sum) = ((&header[..4]).get_u32(), (&header[4..]).get_u32());
+    if offset + 8 + u64::from(len) > size {
+        return Ok(None);
+    }
+    let mut body = vec![0; len as usize];
+    disk.read_at(file, &mut body, offset + 8)?;
+    Ok((crc32c::crc32c(&body) == sum).then(|| body.into()))
 }
 
 /// Encodes the inode of the event log, the paths that are being changed, and the number of events that the index includes.
@@ -137,14 +143,18 @@ pub(super) fn put_state(
     out.put_u8(LOG_INODE);
     out.put_u64(log_inode);
     for path in unfinished {
-        put_sized(out, path.as_bytes());
-        out.put_u8(INSTALL_STARTED);
+        put_install_started(out, path);
     }
     if let Some(events) = indexed_events {
         put_sized(out, &[]); // this record has no path
         out.put_u8(INDEXED_EVENTS);
         out.put_u64(events as u64);
     }
+}
+
+pub(super) fn put_install_started(out: &mut BytesMut, path: &RelPath) {
+    put_sized(out, path.as_bytes());
+    out.put_u8(INSTALL_STARTED);
 }
 
 pub(super) fn put_record(out: &mut BytesMut, path: &RelPath, known: Option<&IndexEntry>) {
@@ -176,7 +186,7 @@ fn put_known(out: &mut BytesMut, IndexEntry { on_disk, stamp, is_racy, is_unflus
     }
 }
 
-pub(super) fn put_placement(out: &mut BytesMut, path: &RelPath, Placement { temp, entry }: &Placement) {
+pub(super) fn put_placement(out: &mut BytesMut, path: &RelPath, temp: &RelPath, entry: &IndexEntry) {
     put_sized(out, path.as_bytes());
     out.put_u8(PLACEMENT);
     put_sized(out, temp.name());
@@ -268,7 +278,8 @@ fn take_on_disk(from: &mut Bytes) -> Result<OnDisk, WireError> {
         value => return Err(WireError::Unknown { what: "kind of entry", value }),
     };
     let count = from.try_get_u16()?;
-    let base = (0..count).map(|_| take_id(from).map(EventId)).collect::<Result<_, _>>()?;
+    let ids = take(from, 32 * usize::from(count))?;
+    let base = ids.as_chunks().0.iter().copied().map(EventId).collect();
     Ok(OnDisk { entry, base })
 }
 

@@ -86,3 +86,44 @@ fn unreadable_file_ends_the_agreement_on_both_sides() {
     net.run(3 * LONG);
     assert_eq!((in_step(&net), &*net.agreed()["d/a"]), ([true; 2], "new"));
 }
+
+#[test]
+fn scan_does_not_delay_closed_file() {
+    for steps in 0..5 {
+        let mut net = Net::with_files(2, &[("a", "old")], LONG);
+        net.save(0, "a", "new");
+        for _ in 0..steps {
+            net.step();
+        }
+        net.engine_mut(0).scan_all();
+        net.engine_mut(0).hurry();
+        net.run(SHORT / 10);
+        assert!(net.agreed()["a"] == "new" && net.engine(0).is_in_step(id(1)), "{steps}");
+    }
+}
+
+#[test]
+fn file_that_the_user_supplies_ends_the_wait_for_its_download() {
+    let mut net = net_with("old");
+    net.cut(0, 1);
+    net.save(0, "b", "same");
+    net.run(SHORT);
+    net.peers[0].disk.set_error(path("b"), Some(Errno::IO));
+    net.connect(0, 1);
+    net.run(SHORT);
+    assert_eq!(net.waiting(), ["b"]);
+    net.save(1, "b", "same");
+    net.run(SHORT);
+    assert_eq!(net.engine(1).waiting().count(), 0);
+}
+
+#[test]
+fn file_that_arrives_with_the_end_of_its_rule_is_awaited() {
+    let mut net = Net::with_files(2, &[(".syncignore", "*.o"), ("a", "1"), ("a.o", "2")], LONG);
+    net.cut(0, 1);
+    net.remove(0, ".syncignore");
+    net.run(LONG);
+    net.connect(0, 1);
+    assert!(net.run_until(LONG, |net| in_step(net)[0]));
+    assert_eq!(net.agreed()["a.o"], "2");
+}

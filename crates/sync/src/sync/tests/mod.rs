@@ -2,15 +2,21 @@
 
 mod ignoring;
 mod in_step;
+mod joining;
 mod kills;
 mod losses;
+mod moved;
+mod new_directories;
 mod past;
+mod patches;
 mod peers;
 mod permissions;
 mod replaced;
 mod rules;
 mod spelling;
 mod storm;
+mod unloaded;
+mod unpublished;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -69,6 +75,7 @@ impl Net {
     /// Asks `peer` to restore the version that `name` had before its last change.
     fn restore_previous(&mut self, peer: usize, name: &str) {
         let (engine, at) = (self.engine_mut(peer), path(name));
+        engine.whole_history().unwrap();
         let past = engine.history().past(engine.history().before_last_change(&at).unwrap()).unwrap();
         engine.restore(at.clone(), past.at(&at).unwrap().entry.clone()).unwrap();
     }

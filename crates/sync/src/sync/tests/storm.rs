@@ -55,6 +55,8 @@ fn rare_combinations_with_rules_and_open_files_hold() {
         (3058, "a full disk drops the events of a peer"),
         (6216, "a file becomes ignored before the scan after a power failure"),
         (9227, "a power failure leaves a download with its temporary mode"),
+        (10_993, "rules are removed directly after their arrival"),
+        (14_923, "an ignored download has its temporary mode, and no index entry"),
     ] {
         if let Err(violation) = Storm::run(seed, &Plan { nodes: 3, ..Plan::default() }) {
             panic!("{what}: {violation} (netsim sync --seed {seed})");

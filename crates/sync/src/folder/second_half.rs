@@ -1,0 +1,51 @@
+//! Hashes the second half of a large file in another thread.
+//!
+//! The thread starts in the middle of a chunk, so its first chunks are wrong. But a chunk depends only on the bytes from its start. From
+//! the first boundary that both halves have in common, all chunks are therefore right.
+
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::sync::mpsc::{Receiver, channel};
+use std::sync::{Arc, Mutex};
+use std::thread::Builder;
+
+use super::chunk::Hasher;
+use crate::merge::ChunkId;
+
+/// The offset, id and length of chunks.
+pub(super) type Chunks = Vec<(u64, ChunkId, u32)>;
+
+#[derive(Debug)]
+pub(super) struct SecondHalf {
+    pub(super) start: u64,
+    /// The thread stops when this is dropped.
+    interest: Arc<()>,
+    result: Mutex<Receiver<Chunks>>,
+}
+
+impl SecondHalf {
+    pub(super) fn begin(file: File, size: u64) -> Option<Self> {
+        let (start, interest, (sender, result)) = (size / 2, Arc::new(()), channel());
+        let owner = Arc::downgrade(&interest);
+        let hash = move || {
+            let (mut hasher, mut buffer) = (Hasher::new(size), vec![0; 256 << 10]);
+            while owner.strong_count() > 0
+                && let Ok(read @ 1..) = file.read_at(&mut buffer, start + hasher.offset())
+            {
+                hasher.update(&buffer[..read]);
+            }
+            let manifest = hasher.into_chunks();
+            let chunks = manifest.ranges().take_while(|(_, at)| start + at.end <= size);
+            let _ =
+                sender.send(chunks.map(|(chunk, at)| (start + at.start, chunk, (at.end - at.start) as u32)).collect());
+        };
+        Builder::new().name("hasher".to_owned()).spawn(hash).ok()?;
+        Some(Self { start, interest, result: Mutex::new(result) })
+    }
+
+    /// Stops the thread, and returns the chunks that it has found.
+    pub(super) fn end(self) -> Chunks {
+        drop(self.interest);
+        self.result.into_inner().ok().and_then(|result| result.recv().ok()).unwrap_or_default()
+    }
+}
