@@ -61,6 +61,7 @@ metric() { # NUMBER NAME
 
 # Each load is CLIENTS:SHARE_OF_READS. Every round runs all loads, so that other work on the machine affects them equally.
 loads='1:0 64:0 256:0 1:1 64:1 256:1 64:0.5'
+[ "$rounds" -gt 0 ] || loads=''
 echo "$rounds rounds of $seconds s, values of $value bytes, $(nproc) processors, fdatasync on, data in ${BENCH_DIR:-$root/target}"
 round=0
 while [ "$round" -lt "$rounds" ]; do

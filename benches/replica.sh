@@ -3,7 +3,7 @@
 # acknowledges (Redis: `appendfsync always`).
 #
 # For Redis, `async` means SET, and `semi-sync` means SET followed by WAIT 1. WAIT does not wait for the follower's disk; replica-node does.
-# Environment: see lib.sh; CLIENTS (1 64); SECONDS_EACH (2); VALUE, in bytes (256)
+# Environment: see lib.sh; CLIENTS (1 64); SECONDS_EACH (6, so that each run includes a hash); VALUE, in bytes (256)
 set -eu
 
 name=replica.sh
@@ -50,7 +50,7 @@ for _ in $(seq "$rounds"); do
             "start_$server"
             for clients in ${CLIENTS:-1 64}; do
                 record_writes "$mode, clients: $clients" "$program" \
-                    "$protocol" "127.0.0.1:$port" "$clients" "${SECONDS_EACH:-2}" "${VALUE:-256}"
+                    "$protocol" "127.0.0.1:$port" "$clients" "${SECONDS_EACH:-6}" "${VALUE:-256}"
             done
             stop_with KILL # after SIGTERM, a leader without a follower takes 5 s to stop
             rm -rf "$dir/data"

@@ -1,21 +1,31 @@
 #!/bin/sh
-# Compares sync-peer with syncthing, and with rsync and unison over ssh. All four encrypt. Measures the first copy of 10,000 small files and
-# of one large file, and the time for one small change to each. Every copy is compared with its source.
+# Compares sync-peer with syncthing, with rsync and unison over ssh, and with a local rsync, which alone does not encrypt. Every copy is
+# compared with its source. ROWS selects among:
+#
+#   files  10,000 small files: the first copy, memory, one changed file, and a rename of their directory
+#   large  one large file: the first copy, and one changed byte
+#   text   the bytes on the wire for 23 MB of Python's library, as one file and as 10,000
+#   save   the time from saving a file until the other side has it
+#   many   100,000 files: time and memory, also after they were renamed and deleted (only sync-peer)
 #
 # The times include the scan of the source. sync-peer and syncthing are connected before the files appear, and call fsync. rsync and
-# unison log in each time, and do not call fsync; add rsync-fsync to PROGRAMS to see its cost. The private sshd needs root.
-# Environment: see lib.sh; PROGRAMS (sync-peer rsync unison syncthing); DIRS, of 100 small files each (100); MIB, the large file (512)
+# unison log in each time, and do not call fsync; add rsync-fsync or rsync-local-sync to PROGRAMS to see its cost. sshd needs root.
+# Environment: see lib.sh; ROWS (all); PROGRAMS (sync-peer rsync rsync-local unison syncthing); DIRS, of 100 small files each (100);
+# MIB, the large file (1024); FILES, for `many` (100000)
 set -eu
 
 name=sync.sh
 root=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck source=benches/lib.sh
 . "$root/benches/lib.sh"
-need curl python3
+need curl python3 ss
 find_tools sync-peer
 PATH=$NETBELT_BIN:$PATH
 dirs=${DIRS:-100}
-mib=${MIB:-512}
+mib=${MIB:-1024}
+files=${FILES:-100000}
+helper=$root/benches/sync_files.py
+watches=false
 cd "$dir"
 
 # Each program has two functions. `start_` serves the empty directory run/from, and `copy_` returns when run/to has the same files.
@@ -28,7 +38,7 @@ start_sync_peer() {
     spawn sync-peer run run/to --no-discovery --listen 127.0.0.1:0 --peer "127.0.0.1:$port"
     await copy_sync_peer
 }
-copy_sync_peer() { sync-peer wait run/from --timeout 10m; }
+copy_sync_peer() { sync-peer wait run/from --timeout 1h; }
 
 start_sshd() {
     mkdir -p /run/sshd
@@ -46,16 +56,21 @@ start_rsync() { start_sshd; }
 copy_rsync() { rsync -a "$@" -e 'ssh -F ssh_config' "127.0.0.1:$dir/run/from/" run/to/; }
 start_rsync_fsync() { start_sshd; }
 copy_rsync_fsync() { copy_rsync --fsync; }
+start_rsync_local() { :; }
+copy_rsync_local() { rsync -a run/from/ run/to/; }
+start_rsync_local_sync() { :; }
+copy_rsync_local_sync() { copy_rsync_local && sync -f run/to; }
 start_unison() { start_sshd; }
 copy_unison() {
     UNISON=$dir/run/unison unison -batch -silent -times -sshargs "-F $dir/ssh_config" run/to "ssh://127.0.0.1/$dir/run/from"
 }
 
-# syncthing_config SIDE NUMBER: switches off everything that would contact another host, and the delay of 1 s before a download.
+# syncthing_config SIDE NUMBER: switches off everything that would contact another host, and the delay of 1 s before a download. The
+# watcher waits 10 ms instead of 10 s.
 syncthing_config() {
     cat <<END
 <configuration version="37">
-  <folder id="bench" path="$dir/run/$1" fsWatcherEnabled="false">
+  <folder id="bench" path="$dir/run/$1" fsWatcherEnabled="$watches" fsWatcherDelayS="0.01">
     <device id="$from_id"/><device id="$to_id"/><pullerDelayS>0</pullerDelayS>
   </folder>
   <device id="$from_id"><address>tcp://127.0.0.1:$port</address></device>
@@ -112,10 +127,11 @@ has_syncthing() {
     syncthing --version | grep -o '^syncthing v2[^ ]*' || ! echo 'skipped: syncthing, because it is not version 2'
 }
 programs=''
-for program in ${PROGRAMS:-sync-peer rsync unison syncthing}; do
+for program in ${PROGRAMS:-sync-peer rsync rsync-local unison syncthing}; do
     case $program in
     sync-peer) ;;
     rsync | rsync-fsync) { has_program rsync && has_sshd && rsync --version | sed -n 1p; } || continue ;;
+    rsync-local | rsync-local-sync) has_program rsync || continue ;;
     unison) { has_program unison && has_sshd && unison -version; } || continue ;;
     syncthing) has_syncthing || continue ;;
     *) fail "unknown program in PROGRAMS: $program" ;;
@@ -123,50 +139,141 @@ for program in ${PROGRAMS:-sync-peer rsync unison syncthing}; do
     programs="$programs $program"
 done
 
-# timed ROW: records the duration of one copy, and checks the result.
-timed() {
-    began=$(now_ms)
-    "copy_$function" >>log 2>&1 || fail "$program: $(tail -n 3 log)"
-    record "$1: seconds" "$program" "$(echo $(($(now_ms) - began)) | awk '{ print $1 / 1000 }')"
-    diff -rq run/from/data run/to/data >&2 || fail "$program made a wrong copy"
+is_server() { [ "$program" = sync-peer ] || [ "$program" = syncthing ]; }
+copy() { "copy_$function" >>log 2>&1 || fail "$program: $(tail -n 3 log)"; }
+seconds() { echo $(($(now_ms) - began)) | awk '{ print $1 / 1000 }'; }
+# Prints the bytes that the open connections of the servers have carried, in both directions.
+wire_bytes() {
+    ss -Htin state established "( sport = :$port or sport = :$((port + 1)) )" | tr ' ' '\n' |
+        awk -F : '/^bytes_(acked|received):/ { sum += $2 } END { printf "%.0f\n", sum }'
 }
-# measure ROW CHANGE: times each program for the first copy of the directory `data`, and after the command CHANGE.
-measure() {
-    for round in $(seq "$rounds"); do
-        for program in $programs; do
-            function=$(echo "$program" | tr - _)
-            mkdir -p run/from run/to
-            # rsync and unison would miss a change within the second of the previous one.
-            find data -type f -mmin -10 -exec touch -d yesterday {} +
-            "start_$function"
-            sync # otherwise a program that calls fsync would pay for its predecessor's writes
-            mv data run/from/
-            timed "$1, first copy"
-            sync
-            "$2"
-            timed "$1, one change"
-            stop_all
-            mv run/from/data .
-            # Small files stay until the end, because ext4 creates files more slowly after many deletions.
-            find run -type f -size +10M -delete
-            mv run "done-$2-$program-$round"
-        done
+# timed ROW COMMAND...: records the duration of a change and its copy, and checks the result.
+timed() {
+    label=$1
+    shift
+    sync # otherwise a program that calls fsync would pay for its predecessor's writes
+    bytes=$(wire_bytes) began=$(now_ms)
+    "$@"
+    copy
+    record "$label: seconds" "$program" "$(seconds)"
+    diff -rq -x .sync -x .stfolder run/from run/to >&2 || fail "$program made a wrong copy"
+}
+record_bytes() { ! is_server || record "$label: KB on the wire" "$program" $((($(wire_bytes) - bytes) / 1000)); }
+# record_memory ROW: records the largest of the server processes. syncthing works in a child process.
+record_memory() {
+    is_server || return 0
+    for field in VmRSS VmHWM; do
+        record "$1: MiB ($field)" "$program" "$(
+            for pid in $pids; do echo "$pid"; pgrep -P "$pid" || true; done | while read -r pid; do cat "/proc/$pid/status"; done |
+                awk -v field="$field:" '$1 == field && $2 > most { most = $2 } END { print most / 1024 }'
+        )"
     done
 }
-change_file() { now_ms >run/from/data/0/0; }
-change_bytes() { now_ms | dd of=run/from/data/large bs=1 seek=$((mib * 500000)) conv=notrunc status=none; }
+# measure FUNCTION [PROGRAM...]: runs FUNCTION in each round for each program, or for those among the named ones.
+measure() {
+    steps=$1
+    shift
+    for _ in $(seq "$rounds"); do
+        for program in $programs; do
+            case " ${*:-$program} " in *" $program "*) ;; *) continue ;; esac
+            function=$(echo "$program" | tr - _)
+            mkdir -p run/from run/to
+            "start_$function"
+            "$steps"
+            stop_all
+            [ ! -d run/from/data ] || mv run/from/data .
+            # Small files stay until the end, because ext4 creates files more slowly after many deletions.
+            find run -type f -size +10M -delete
+            mv run "done-$port"
+        done
+    done
+    [ ! -d data ] || mv data "data-$port"
+}
+first_copy() {
+    # rsync and unison would miss a change within the second of the previous one, and sync-peer reads a new file twice.
+    if [ -n "$(find data -type f -mmin -10 -print -exec touch -d yesterday {} +)" ]; then sleep 2; fi
+    find data -type f -exec cat {} + >/dev/null # each program finds the source in the cache
+    timed "$1, first copy" mv data run/from/
+}
 
-python3 - "$dirs" <<'END'
-import os, sys
-for directory in range(int(sys.argv[1])):
-    os.makedirs(f"data/{directory}")
-    for file in range(100):
-        with open(f"data/{directory}/{file}", "wb") as out:
-            out.write(os.urandom(1000 + 37 * file))
-END
-measure "$((dirs * 100)) files" change_file
-mv data small
-mkdir data
-head -c "${mib}M" /dev/urandom >data/large
-measure "one file of $mib MiB" change_bytes
+change_file() { now_ms >run/from/data/0/0; }
+small_files() {
+    first_copy "${dirs}00 files"
+    record_memory "${dirs}00 files"
+    timed "${dirs}00 files, one changed" change_file
+    [ "$program" = sync-peer ] || return 0
+    timed "${dirs}00 files, directory renamed" mv run/from/data run/from/renamed
+    mv run/from/renamed data
+}
+change_byte() { dd if=byte of=run/from/data/large bs=1 seek="$offset" conv=notrunc status=none; }
+large_file() {
+    first_copy "$mib MiB"
+    offset=$(shuf -n 1 -i "0-$((mib * 1048576 - 1))")
+    dd if=run/from/data/large bs=1 skip="$offset" count=1 status=none | LC_ALL=C tr '\000-\377' '\001-\377\000' >byte
+    timed "$mib MiB, one byte changed" change_byte
+    record_bytes
+}
+text_files() {
+    first_copy "23 MB of text in $parts"
+    record_bytes
+}
+save_files() { record 'from saving to seeing: ms' "$program" "$(cd run && python3 "$helper" save)"; }
+# restart ROW: starts each side alone, and records the time until it is ready, and its memory after the first scan.
+restart() {
+    for side in from to; do
+        stop_all
+        rm -f run/ready
+        began=$(now_ms)
+        spawn sync-peer run "run/$side" --no-discovery --listen 127.0.0.1:0 --ready-file run/ready
+        until [ -s run/ready ]; do
+            kill -0 $! || fail "$(tail -n 3 log)"
+            sleep 0.01
+        done
+        record "$1, start of '$side': seconds" "$program" "$(seconds)"
+        sleep 1
+        record_memory "$1, start of '$side'"
+    done
+}
+# Lets the peers flush, and release memory.
+rest_peers() { sleep $((4 + files / 50000)); }
+many_files() {
+    [ -d data ] || python3 "$helper" make data "$files"
+    first_copy "$files files"
+    rest_peers
+    record_memory "$files files"
+    timed "$files files, directory renamed" mv run/from/data run/from/renamed
+    mv run/from/renamed data
+    sync-peer wait run/from --timeout 1h --yes-delete="$files" >>log 2>&1
+    [ -z "$(ls run/to)" ] || fail "the files were not deleted"
+    rest_peers
+    record_memory "$files files renamed and deleted"
+    restart "$files files renamed and deleted"
+}
+
+for row in ${ROWS:-files large text save many}; do
+    case $row in
+    files)
+        python3 "$helper" random data "$dirs"
+        measure small_files
+        ;;
+    large)
+        mkdir data
+        head -c "${mib}M" /dev/urandom >data/large
+        measure large_file
+        ;;
+    text)
+        for parts in '1 file' '10000 files'; do
+            python3 "$helper" text data "${parts% *}"
+            measure text_files sync-peer
+        done
+        ;;
+    save)
+        watches=true
+        measure save_files sync-peer syncthing
+        watches=false
+        ;;
+    many) measure many_files sync-peer ;;
+    *) fail "unknown row in ROWS: $row" ;;
+    esac
+done
 report

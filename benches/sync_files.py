@@ -1,9 +1,11 @@
-"""Helper of benches/sync-live.sh. Changes files in the directory `from`, and measures how soon the changes appear in the directory `to`."""
+"""Helper of benches/sync.sh and sync-live.sh. Creates files, and measures how soon a change in the directory `from` appears in `to`."""
 
 import os
 import random
+import statistics
 import sys
 import time
+from pathlib import Path
 
 
 def make(root, files):
@@ -14,6 +16,22 @@ def make(root, files):
         os.makedirs(f"{root}/{directory}", exist_ok=True)
         with open(f"{root}/{directory}/{number}", "w") as out:
             out.write(f"file {number}\n" * 10)
+
+
+def write_all(root, contents):
+    """Writes each content to a file, in directories of 100."""
+    for number, content in enumerate(contents):
+        os.makedirs(f"{root}/{number // 100}", exist_ok=True)
+        Path(f"{root}/{number // 100}/{number % 100}").write_bytes(content)
+
+
+def text_parts(count):
+    """Returns 23 MB of Python's library in `count` parts. A smaller library is repeated with other letters, so that no parts are equal."""
+    size, letters = 23_000_000, b"abcdefghijklmnopqrstuvwxyz"
+    source = b"".join(path.read_bytes() for path in sorted(Path(os.__file__).parent.rglob("*.py")))
+    tables = (bytes.maketrans(letters, letters[shift:] + letters[:shift]) for shift in range(size // len(source) + 1))
+    text = b"".join(source.translate(table) for table in tables)
+    return (text[start : start + size // count] for start in range(0, size, size // count))
 
 
 def read(path):
@@ -33,6 +51,7 @@ def save_until_seen(name, text):
     while read(f"to/{name}") != text:
         if time.perf_counter() - began > 60:
             sys.exit(f"{name} does not arrive")
+        time.sleep(0.0002)
     return time.perf_counter() - began
 
 
@@ -130,5 +149,11 @@ def watch(pid, gib):
 
 if sys.argv[1] == "make":
     make(sys.argv[2], int(sys.argv[3]))
+elif sys.argv[1] == "random":
+    write_all(sys.argv[2], (os.urandom(1000 + 37 * (number % 100)) for number in range(100 * int(sys.argv[3]))))
+elif sys.argv[1] == "text":
+    write_all(sys.argv[2], text_parts(int(sys.argv[3])))
+elif sys.argv[1] == "save":
+    print(1000 * statistics.median(save_until_seen(number, os.urandom(300)) for number in range(11)))
 else:
     watch(sys.argv[2], float(sys.argv[3]))

@@ -106,11 +106,11 @@ pub(crate) fn watch(addr: &str, connections: usize, watchers_each: usize, size: 
     Ok(writeln!(io::stdout(), "{}", times[WATCHED_WRITES / 2].as_micros())?)
 }
 
-/// Writes the keys for [`list`], in transactions.
+/// Writes the keys for reads and for [`list`], in transactions.
 pub(crate) fn fill(addr: &str, keys: usize, size: usize) -> Result<()> {
     let (mut connection, value) = (Connection::open(addr, "KV/Txn")?, vec![b'x'; size]);
     let put = |number| {
-        let request = message(&[(1, format!("list/{number:08}").as_bytes()), (2, &value)]);
+        let request = message(&[(1, format!("bench-{number}").as_bytes()), (2, &value)]);
         message(&[(2, &request[PREFIX_LEN..])])
     };
     for puts in (0..keys).map(put).collect::<Vec<_>>().chunks((16_000 / (size + 32)).clamp(1, 128)) {
@@ -125,7 +125,7 @@ pub(crate) fn list(addr: &str, keys: usize, size: usize) -> Result<()> {
     let mut connection = Connection::open(addr, RANGE)?;
     loop {
         let start = Instant::now();
-        connection.call(&message(&[(1, b"list/"), (2, b"list0")]))?;
+        connection.call(&message(&[(1, b"bench-"), (2, b"bench.")]))?;
         connection.expect(1, keys * size)?;
         writeln!(io::stdout(), "{}", start.elapsed().as_micros())?;
     }

@@ -4,7 +4,7 @@
 //! `write_load SERVER ADDR CLIENTS SECONDS VALUE_BYTES` prints four tab-separated numbers: writes per second, then the median, 99th
 //! percentile and maximum write latency in microseconds. The exit code is 1 if a write fails.
 //!
-//! Each client has its own connection, except with `etcd-shared`, where all clients share one. `etcd-read` is like `etcd-shared`, with
+//! Each client has its own connection, except with `etcd-shared` and `etcd-read`, where all clients share one. The kinds with `read` make
 //! linearizable reads of those keys. The module `bulk` has further commands for etcd's API.
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark reads the real clock")]
@@ -31,8 +31,8 @@ use crate::text::Text;
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
-const USAGE: &str = "usage: write_load replica|raft|etcd|etcd-shared|etcd-read|redis|redis-wait ADDR CLIENTS SECONDS \
-    VALUE_BYTES, or watch ADDR CONNECTIONS WATCHERS_EACH VALUE_BYTES, or fill|list ADDR KEYS VALUE_BYTES";
+const USAGE: &str = "usage: write_load replica|raft|raft-read|etcd|etcd-shared|etcd-read|etcd-read-each|redis|redis-wait \
+    ADDR CLIENTS SECONDS VALUE_BYTES, or watch ADDR CONNECTIONS WATCHERS_EACH VALUE_BYTES, or fill|list ADDR KEYS VALUE_BYTES";
 const KEYS: u64 = 10_000;
 /// Initial period whose writes are not counted, because connections are still being opened. Capped at half of the benchmark's duration.
 const WARM_UP: Duration = Duration::from_secs(1);
@@ -65,12 +65,13 @@ struct Load {
 
 fn protocol(server: &str, addr: &str) -> Result<Box<dyn Protocol>> {
     Ok(match server {
-        "replica" => Box::new(Text::Replica),
-        "raft" => Box::new(Text::Raft),
+        "replica" => Box::new(Text::Replica(addr.to_owned())),
+        "raft" => Box::new(Text::Raft(addr.to_owned())),
+        "raft-read" => Box::new(Text::RaftRead(addr.to_owned())),
         "redis" => Box::new(Text::Redis),
         "redis-wait" => Box::new(Text::RedisWait),
         "etcd" | "etcd-shared" => Box::new(Etcd::new(addr, PUT)),
-        "etcd-read" => Box::new(Etcd::new(addr, RANGE)),
+        "etcd-read" | "etcd-read-each" => Box::new(Etcd::new(addr, RANGE)),
         _ => return Err(USAGE.into()),
     })
 }
@@ -124,7 +125,8 @@ async fn run(server: &str, addr: &str, clients: usize, seconds: f64, size: usize
         next_key: 0,
         nanos: Histogram::new_with_bounds(1000, 60_000_000_000, 3)?,
     }));
-    let (connections, clients_each) = if server.starts_with("etcd-") { (1, clients) } else { (clients, 1) };
+    let (connections, clients_each) =
+        if matches!(server, "etcd-shared" | "etcd-read") { (1, clients) } else { (clients, 1) };
     let mut running = JoinSet::new();
     for _ in 0..connections {
         running.spawn_local(connection(protocol(server, addr)?, clients_each, Rc::clone(&load)));

@@ -4,11 +4,14 @@ use std::io::Write as _;
 
 use crate::{Message, Protocol, Result};
 
+/// The HTTP kinds have the value of the header `Host`.
 pub(crate) enum Text {
     /// `PUT /key/KEY` of replica-node.
-    Replica,
+    Replica(String),
     /// `POST /kv` of raft-node.
-    Raft,
+    Raft(String),
+    /// `GET /kv/KEY` of raft-node.
+    RaftRead(String),
     /// `SET`.
     Redis,
     /// `SET` and `WAIT 1`, in one round trip.
@@ -18,8 +21,11 @@ pub(crate) enum Text {
 impl Protocol for Text {
     fn request(&mut self, key: &str, value: &str, out: &mut Vec<u8>) -> Result<Option<u32>> {
         match self {
-            Self::Replica => http_request(&format!("PUT /key/{key}"), &format!("\"{value}\""), out)?,
-            Self::Raft => http_request("POST /kv", &format!(r#"{{"key":"{key}","value":"{value}"}}"#), out)?,
+            Self::Replica(host) => http_request(["PUT /key/", key], host, &["\"", value, "\""], out)?,
+            Self::Raft(host) => {
+                http_request(["POST /kv", ""], host, &[r#"{"key":""#, key, r#"","value":""#, value, r#""}"#], out)?;
+            }
+            Self::RaftRead(host) => write!(out, "GET /kv/{key} HTTP/1.1\r\nhost: {host}\r\n\r\n")?,
             Self::Redis => redis_command(&["SET", key, value], out)?,
             Self::RedisWait => {
                 redis_command(&["SET", key, value], out)?;
@@ -31,7 +37,7 @@ impl Protocol for Text {
 
     fn parse(&mut self, input: &[u8], _: &mut Vec<u8>) -> Result<Option<Message>> {
         let len = match self {
-            Self::Replica | Self::Raft => http_response(input)?,
+            Self::Replica(_) | Self::Raft(_) | Self::RaftRead(_) => http_response(input)?,
             Self::Redis => redis_response(input, b"+OK\r\n")?,
             Self::RedisWait => redis_response(input, b"+OK\r\n:1\r\n")?,
         };
@@ -39,22 +45,30 @@ impl Protocol for Text {
     }
 }
 
-fn http_request(target: &str, body: &str, out: &mut Vec<u8>) -> Result<()> {
-    let headers = "host: localhost\r\ncontent-type: application/json";
-    Ok(write!(out, "{target} HTTP/1.1\r\n{headers}\r\ncontent-length: {}\r\n\r\n{body}", body.len())?)
+fn http_request([route, key]: [&str; 2], host: &str, body: &[&str], out: &mut Vec<u8>) -> Result<()> {
+    let len: usize = body.iter().map(|part| part.len()).sum();
+    write!(
+        out,
+        "{route}{key} HTTP/1.1\r\nhost: {host}\r\ncontent-type: application/json\r\ncontent-length: {len}\r\n\r\n"
+    )?;
+    Ok(body.iter().try_for_each(|part| out.write_all(part.as_bytes()))?)
 }
 
 /// Returns the length of the response if it is complete. Fails unless its status is 200.
 fn http_response(input: &[u8]) -> Result<Option<usize>> {
-    let Some(head_len) = input.windows(4).position(|four| four == b"\r\n\r\n") else { return Ok(None) };
-    let head = str::from_utf8(&input[..head_len])?;
-    if !head.starts_with("HTTP/1.1 200") {
-        return Err(String::from_utf8_lossy(input).into());
+    let mut body_len = None;
+    for line in memchr::memchr_iter(b'\n', input).map(|end| &input[end + 1..]) {
+        if let Some(rest) = line.strip_prefix(b"content-length: ") {
+            let digits = rest.iter().take_while(|byte| byte.is_ascii_digit());
+            body_len = Some(digits.fold(0, |len, digit| 10 * len + usize::from(digit - b'0')));
+        } else if let Some(body) = line.strip_prefix(b"\r\n") {
+            let len = body_len
+                .filter(|_| input.starts_with(b"HTTP/1.1 200"))
+                .ok_or_else(|| String::from_utf8_lossy(input))?;
+            return Ok((body.len() >= len).then_some(input.len() - body.len() + len));
+        }
     }
-    let mut headers = head.lines().filter_map(|line| line.split_once(": "));
-    let (_, body_len) = headers.find(|(name, _)| name.eq_ignore_ascii_case("content-length")).ok_or(head)?;
-    let len = head_len + 4 + body_len.parse::<usize>()?;
-    Ok((input.len() >= len).then_some(len))
+    Ok(None)
 }
 
 fn redis_command(words: &[&str], out: &mut Vec<u8>) -> Result<()> {
