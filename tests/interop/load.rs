@@ -133,6 +133,7 @@ fn echo(bytes: usize) -> Result<()> {
     }
 }
 
+#[expect(deprecated, reason = "the replacement needs a runtime")]
 fn mainline(bootstrap: &[&str]) -> Result<()> {
     let dht = Dht::builder().server_mode().bind_address(Ipv4Addr::LOCALHOST).port(0).bootstrap(bootstrap).build()?;
     say(&json!({ "port": dht.info().local_addr().port() }))?;

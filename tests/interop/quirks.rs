@@ -60,6 +60,17 @@ fn stores(method: &[u8], _args: &Dict) -> Option<(&'static str, Value)> {
     Some(("r", Value::Dict(said)))
 }
 
+fn id_of(node: SocketAddr) -> [u8; 20] {
+    let response = decode(&ask(node, b"ping", "ping", dict([("id", bytes(ID))])));
+    at(inner(&response, "r"), "id").unwrap().try_into().unwrap()
+}
+
+/// Starts a mock node that only lists `nodes`. With several `--bootstrap` options instead, a client may use only the fastest node.
+fn router(nodes: &[SocketAddr]) -> Raw {
+    let contacts: Vec<_> = nodes.iter().flat_map(|node| contact(id_of(*node), *node)).collect();
+    Raw::start(move |_, _| Some(("r", Value::Dict(dict([("id", bytes([6; 20])), ("nodes", bytes(&contacts))])))))
+}
+
 /// The `mainline` crate drops a message if a field is missing or has an unexpected length.
 #[test]
 fn message_fields_are_compatible_with_mainline_crate() {
@@ -132,7 +143,8 @@ fn lookup_continues_if_response_has_value_but_no_nodes() {
     let new = Netbelt::start(&[]);
     Netbelt::guest(new.addr()).put_owned(&owned, 0, "new");
     let key = hex(owned.key.verifying_key().as_bytes());
-    let found = Netbelt::guest(has_old.addr).call("dht-get", &[&key, "--bootstrap", &new.addr().to_string()]).unwrap();
+    let router = router(&[has_old.addr, new.addr()]);
+    let found = Netbelt::guest(router.addr).call("dht-get", &[&key]).unwrap();
     assert_eq!(found["value"].as_str(), Some("new"));
 }
 
@@ -148,9 +160,7 @@ fn knows_nodes(other: SocketAddr, other_id: [u8; 20]) -> Raw {
 #[test]
 fn lookup_continues_if_node_ignores_get_queries() {
     let node = Netbelt::start(&[]);
-    let id = decode(&ask(node.addr(), b"ping", "ping", dict([("id", bytes(ID))])));
-    let id = at(inner(&id, "r"), "id").unwrap().try_into().unwrap();
-    let silent = knows_nodes(node.addr(), id);
+    let silent = knows_nodes(node.addr(), id_of(node.addr()));
     let put = Netbelt::guest(silent.addr).call("dht-put", &["--immutable", "behind"]).unwrap();
     let got = Netbelt::guest(silent.addr).call("dht-get", &[put["target"].as_str().unwrap()]).unwrap();
     assert_eq!(got["value"].as_str(), Some("behind"));
@@ -172,7 +182,7 @@ fn immutable_put_succeeds_even_if_one_node_rejects_it() {
         _ => stores(method, args),
     });
     let node = Netbelt::start(&[]);
-    let args = ["--immutable", "hello", "--min-copies", "1", "--bootstrap", &node.addr().to_string()];
-    let put = Netbelt::guest(raw.addr).call("dht-put", &args).unwrap();
+    let router = router(&[raw.addr, node.addr()]);
+    let put = Netbelt::guest(router.addr).call("dht-put", &["--immutable", "hello", "--min-copies", "1"]).unwrap();
     assert_eq!(put["outcomes"], json!({ "stored": 1, "203": 1 }));
 }
