@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Takes pictures of the page of netsim play. Needs Chromium and Pillow.
 
-    scripts/play_pictures.py target/netsim-play.html docs/play.gif    # the README's picture
-    scripts/play_pictures.py target/netsim-play.html DIRECTORY        # each lesson, on a desktop and a phone
+    scripts/play_pictures.py target/netsim-play.html docs/pictures/play.gif    # the README's picture
+    scripts/play_pictures.py target/netsim-play.html DIRECTORY                 # each lesson, on a desktop and a phone
 """
 
 import base64

@@ -97,7 +97,7 @@ fn raft_tutorial_commands_print_documented_output() {
         let of = |text: &str| normalise(&text.lines().take(lines).collect::<Vec<_>>().join("\n"));
         assert_eq!(of(printed), of(documented), "{command} printed\n{printed}");
     }
-    let (drawn, shown) = (place.path().join("election.svg"), root().join("docs/raft-election.svg"));
+    let (drawn, shown) = (place.path().join("election.svg"), root().join("docs/pictures/raft-election.svg"));
     assert!(fs::read(drawn).unwrap() == fs::read(shown).unwrap(), "the last command draws the first picture");
     let readme = fs::read_to_string(root().join("README.md")).unwrap();
     let top: Vec<_> = readme.lines().take(30).collect();
@@ -110,22 +110,27 @@ fn tutorial_pictures_match_their_scripts_and_are_linked() {
     let names = |dir: &Path| fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
     for (protocol, expected_pictures) in [("raft", 12), ("bully", 8)] {
         let place = tempfile::tempdir().unwrap();
-        let scripts: Vec<_> =
-            names(&docs).filter(|name| name.starts_with(protocol) && name.ends_with(".netsim")).collect();
-        for name in scripts.iter().map(String::as_str).chain(["draw.sh"]) {
-            fs::copy(docs.join(name), place.path().join(name)).unwrap();
+        let scripts: Vec<_> = names(&docs.join("scenarios"))
+            .filter(|name| name.starts_with(protocol) && name.ends_with(".netsim"))
+            .collect();
+        for dir in ["scripts", "docs/scenarios", "docs/pictures"] {
+            fs::create_dir_all(place.path().join(dir)).unwrap();
+        }
+        for file in scripts.iter().map(|name| format!("docs/scenarios/{name}")).chain(["scripts/draw.sh".to_owned()]) {
+            fs::copy(root().join(&file), place.path().join(&file)).unwrap();
         }
         let mut command = shell(place.path());
-        command.arg("draw.sh").args(&scripts);
+        command.arg("scripts/draw.sh").args(&scripts);
         run(command).expect(0);
         let page = fs::read_to_string(docs.join(format!("{protocol}-in-five-minutes.md"))).unwrap();
-        let pictures: Vec<_> =
-            names(place.path()).filter(|name| name.ends_with(".svg") || name.ends_with(".html")).collect();
+        let drawn = place.path().join("docs/pictures");
+        let pictures: Vec<_> = names(&drawn).collect();
         assert_eq!(pictures.len(), expected_pictures, "{pictures:?}");
         for name in pictures {
-            let is_current = fs::read(place.path().join(&name)).unwrap() == fs::read(docs.join(&name)).unwrap();
-            assert!(is_current, "docs/{name} is stale: run docs/draw.sh");
-            assert!(page.contains(&format!("]({name})")), "the tutorial does not link to {name}");
+            let is_current =
+                fs::read(drawn.join(&name)).unwrap() == fs::read(docs.join("pictures").join(&name)).unwrap();
+            assert!(is_current, "docs/pictures/{name} is stale: run scripts/draw.sh");
+            assert!(page.contains(&format!("](pictures/{name})")), "the tutorial does not link to {name}");
         }
     }
 }

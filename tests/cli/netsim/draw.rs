@@ -327,7 +327,9 @@ fn only_committed_write_is_drawn_as_acknowledged() {
 
 #[test]
 fn example_picture_is_at_most_900_pixels_wide() {
-    let script = |name: &str| fs::read_to_string(format!("{}/docs/{name}.netsim", env!("CARGO_MANIFEST_DIR"))).unwrap();
+    let script = |name: &str| {
+        fs::read_to_string(format!("{}/docs/scenarios/{name}.netsim", env!("CARGO_MANIFEST_DIR"))).unwrap()
+    };
     let svg = picture(&script("raft-repair"), &[]);
     let width = svg.split(" width=\"").nth(1).and_then(|rest| rest.split('"').next()).unwrap();
     assert!(width.parse::<f64>().unwrap() <= 900.0, "{width}");

@@ -37,7 +37,8 @@ fn play_each_lesson(tab: &mut Tab) {
         let (clicks, protocol) = (step_to_the_end(tab), name.split('-').next().unwrap());
         tab.assert_shows("alerts", "End of the lesson");
         tab.save_and_replay(protocol);
-        let tutorial = fs::read_to_string(format!("{}/docs/{name}.netsim", env!("CARGO_MANIFEST_DIR"))).unwrap();
+        let tutorial =
+            fs::read_to_string(format!("{}/docs/scenarios/{name}.netsim", env!("CARGO_MANIFEST_DIR"))).unwrap();
         let hash = hash_of(protocol, &format!("{tutorial}hash\n"));
         assert_eq!(tab.text("hash"), hash, "{name}");
         eprintln!("{name}: {clicks} clicks, trace {hash} in the page and in netsim");

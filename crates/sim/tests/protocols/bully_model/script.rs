@@ -8,10 +8,10 @@ use stateright::Model;
 
 use crate::bully_model::cluster::{Action, Scope};
 
-/// Replays a script from `docs/` and returns the number of steps until the given property is violated. Only `elapse`, `fire` and `deliver`
-/// commands count as steps. `drop` does not count, because the model loses a message by never delivering it.
+/// Replays a script from `docs/scenarios` and returns the number of steps until the given property is violated. Only `elapse`, `fire` and
+/// `deliver` commands count as steps. `drop` does not count, because the model loses a message by never delivering it.
 pub(crate) fn replay(name: &str, scope: &Scope, property_name: &str) -> usize {
-    let path = crate::in_repository("docs").join(name).with_extension("netsim");
+    let path = crate::in_repository("docs/scenarios").join(name).with_extension("netsim");
     let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     let property = scope.properties().into_iter().find(|property| property.name == property_name).unwrap();
     let mut state = scope.init_states().remove(0);

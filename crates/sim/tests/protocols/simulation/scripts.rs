@@ -16,9 +16,12 @@ fn all_scenario_scripts_pass() {
 
 #[test]
 fn all_scripts_in_docs_pass() {
-    assert!(play_all::<RaftScript>("docs", "raft-") >= 4, "Raft's pictures are there");
-    assert!(play_all::<BullyScript>("docs", "bully-") >= 8, "Bully's are, the failures beside their cures");
-    assert!(play_all::<ReplicaScript>("docs", "replica-") >= 23, "and those of what replicas lose, with their cures");
+    assert!(play_all::<RaftScript>("docs/scenarios", "raft-") >= 4, "Raft's pictures are there");
+    assert!(play_all::<BullyScript>("docs/scenarios", "bully-") >= 8, "Bully's are, the failures beside their cures");
+    assert!(
+        play_all::<ReplicaScript>("docs/scenarios", "replica-") >= 23,
+        "and those of what replicas lose, with their cures"
+    );
 }
 
 /// Runs every script in `dir` whose name starts with `prefix`, and returns the number of scripts.

@@ -1,13 +1,13 @@
 #!/bin/sh
-# Generates the diagrams in docs/ from the .netsim scripts in the same directory. Needs netsim in PATH or in NETBELT_BIN.
-# usage: docs/draw.sh [NAME.netsim..]    (default: all diagrams)
+# Generates the diagrams in docs/pictures from the scripts in docs/scenarios. Needs netsim in PATH or in NETBELT_BIN.
+# usage: scripts/draw.sh [NAME.netsim..]    (default: all diagrams)
 set -eu
-cd "$(dirname "$0")"
+cd "$(dirname "$0")/../docs/scenarios"
 netsim=${NETBELT_BIN:+$NETBELT_BIN/}netsim
 trace=$(mktemp)
 trap 'rm -f "$trace"' EXIT
 if [ $# -eq 0 ]; then
-    "$netsim" dht --nodes 10000 --dead 0.3 --lookups 1 --trace - | "$netsim" draw - >dht-lookup.svg
+    "$netsim" dht --nodes 10000 --dead 0.3 --lookups 1 --trace - | "$netsim" draw - >../pictures/dht-lookup.svg
     set -- raft-*.netsim bully-*.netsim replica-bridge*.netsim replica-sentinel*.netsim
 fi
 for script in "$@"; do
@@ -16,9 +16,9 @@ for script in "$@"; do
     # If the script has this marker, leave the set-up steps before the marker out of the diagram.
     begins=$(sed -n '/^# The picture begins here/=' "$script")
     set -- "$trace" ${begins:+--from $((begins + 1))}
-    "$netsim" draw "$@" >"$name.svg"
+    "$netsim" draw "$@" >"../pictures/$name.svg"
     # For the diagrams of "Raft in five minutes", also generate an interactive HTML page.
     case $name in
-        raft-*) "$netsim" draw "$@" --html --title "Raft: $(echo "${name#raft-}" | tr - ' ')" >"$name.html" ;;
+        raft-*) "$netsim" draw "$@" --html --title "Raft: $(echo "${name#raft-}" | tr - ' ')" >"../pictures/$name.html" ;;
     esac
 done

@@ -3,10 +3,9 @@
 # Needs netsim in PATH or in NETBELT_BIN. SEEDS (default: 50) is the number of simulations for each cell. Takes two minutes on two
 # processors with a release build.
 set -eu
-cd "$(dirname "$0")"
 netsim=${NETBELT_BIN:+$NETBELT_BIN/}netsim
 SEEDS=${SEEDS:-50}
-page=replica-losses.md
+page=$(dirname "$0")/../docs/replica-losses.md
 new=$(mktemp)
 trap 'rm -f "$new"' EXIT
 
@@ -31,7 +30,7 @@ cell() {
 
 {
     sed '/^<!-- the table/,$d' "$page"
-    echo "<!-- the table: docs/replica-table.sh writes it, with $SEEDS seeds per cell -->"
+    echo "<!-- the table: scripts/replica-table.sh writes it, with $SEEDS seeds per cell -->"
     echo "| rule, mode | crash | partition | pause | message loss, delay | all faults |"
     echo "|---|---|---|---|---|---|"
     for rule in lowest highest vote; do
