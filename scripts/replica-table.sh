@@ -1,5 +1,5 @@
 #!/bin/sh
-# Generates the table in docs/replica-losses.md. It shows how many writes each rule and replication mode loses under each kind of fault.
+# Generates the tables in docs/replica-losses.md. They show how many writes each rule and replication mode loses under each kind of fault.
 # Needs netsim in PATH or in NETBELT_BIN. SEEDS (default: 50) is the number of simulations for each cell. Takes two minutes on two
 # processors with a release build.
 set -eu
@@ -13,7 +13,7 @@ trap 'rm -f "$new"' EXIT
 field() { sed -n "s/.*\"$1\":\([0-9]*\).*/\1/p"; }
 
 # cell RULE MODE FAULTS [OPTION..]: prints the percentage of acknowledged writes that were lost, and how many writes were lost after a
-# client had read them.
+# client had read them, separated by a semicolon.
 cell() {
     rule=$1 mode=$2 faults=$3
     shift 3
@@ -22,17 +22,13 @@ cell() {
     lost=$(echo "$summary" | field lost) seen=$(echo "$summary" | field seen_and_gone)
     acknowledged=$(echo "$summary" | field acknowledged)
     if [ "$lost" = 0 ] && [ "$seen" = 0 ]; then
-        echo "0"
+        echo "0;0"
     else
-        awk -v l="$lost" -v a="$acknowledged" -v s="$seen" 'BEGIN { printf "%.2f %%, %d read\n", 100 * l / a, s }'
+        awk -v l="$lost" -v a="$acknowledged" -v s="$seen" 'BEGIN { printf "%.2f %%;%d\n", 100 * l / a, s }'
     fi
 }
 
-{
-    sed '/^<!-- the table/,$d' "$page"
-    echo "<!-- the table: scripts/replica-table.sh writes it, with $SEEDS seeds per cell -->"
-    echo "| rule, mode | crash | partition | pause | message loss, delay | all faults |"
-    echo "|---|---|---|---|---|---|"
+rows=$(
     for rule in lowest highest vote; do
         for mode in async "async 200ms" semi-sync sync; do
             set -- --min-replicas 1 --lag-timeout 0s
@@ -45,7 +41,21 @@ cell() {
             echo "$row"
         done
     done
-    # Copy the rest of the page, from the empty line after the table.
-    sed -n '/^<!-- the table/,$p' "$page" | sed -n '/^$/,$p'
+)
+
+# table CAPTION PATTERN: prints the rows without the part of each cell that matches PATTERN.
+table() {
+    printf '%s\n\n' "$1"
+    echo "| rule, mode | crash | partition | pause | message loss, delay | all faults |"
+    echo "|---|---|---|---|---|---|"
+    printf '%s\n\n' "$rows" | sed "s/$2//g"
+}
+
+{
+    sed '/^<!-- the tables/,$d' "$page"
+    echo "<!-- the tables: scripts/replica-table.sh writes them, with $SEEDS seeds per cell -->"
+    table "The share of acknowledged writes that were lost:" ';[0-9]*'
+    table "The number of writes that were rolled back after a client had read them:" '[0-9][0-9. %]*;'
+    sed -n '/^<!-- end of the tables/,$p' "$page"
 } >"$new"
 cat "$new" >"$page"
