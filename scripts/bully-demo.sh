@@ -6,19 +6,8 @@ name=bully-demo
 root=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
-find_tools bully-elect
 command -v flock >/dev/null || fail "this exercise needs flock (Debian: apt-get install util-linux)"
-dir=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-$name.XXXXXX")
-port=${BULLY_PORT:-$((10000 + $$ % 9900))}
-pids=''
-end_electors() {
-    # shellcheck disable=SC2086 # a word each
-    kill $pids 2>/dev/null || true
-    wait 2>/dev/null || true
-    rm -rf "$dir"
-}
-end_with end_electors
-cd "$dir"
+begin_demo bully-elect tcp-echo
 
 elect() { "$NETBELT_BIN/bully-elect" "$@"; }
 addr() { echo "127.0.0.1:$((port + $1))"; }
@@ -44,7 +33,6 @@ start() {
     "$NETBELT_BIN/bully-elect" --id "$node" --listen "$(addr "$node")" --heartbeat 100ms --timeout 1s --grace 300ms --cut \
         --ready-file "ready.$node" --quiet "$@" -- ./work.sh >>work 2>"log.$node" &
     eval "pid$node=$!"
-    pids="$pids $!"
 }
 up() {
     for node in 1 2 3; do start $node "$@"; done
@@ -52,19 +40,18 @@ up() {
 }
 pid() { eval "echo \$pid$1"; }
 status() { elect status "$(addr 1)" "$(addr 2)" "$(addr 3)" || true; }
-leads() { elect wait "$(addr "$2")" --leader "$1"; }
+leads() { elect wait "$(addr "$2")" --leader "$1" --timeout 1m; }
 works() { [ "$(tail -n 1 work)" = "node $1 runs the command, token $(token)" ]; }
 token() { sed -n 's/.*runs the command, token //p' work | tail -n 1; }
 tokens_grow() { sed -n 's/.*runs the command, token //p' work | sort -n -u -c -; }
 never_two() { ! grep 'TWO COMMANDS' work; }
 without_leader() { elect status "$(addr "$1")" --json | grep -q '"leaderId":null'; }
-cut_off() { elect_post "$1" "{\"peers\":[$2]}"; }
-elect_post() {
-    if command -v curl >/dev/null; then
-        curl -sS --fail -d "$2" "http://$(addr "$1")/cut" >/dev/null
-    else
-        fail "this exercise needs curl (Debian: apt-get install curl)"
-    fi
+# cut_off NODE PEERS: sends POST /cut. tcp-echo serves as the client, so that curl is not needed.
+cut_off() {
+    body="{\"peers\":[$2]}"
+    printf 'POST /cut HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Length: %s\r\n\r\n%s' ${#body} "$body" |
+        tcp-echo send "$(addr "$1")" --timeout 30s >answer || true
+    grep -q '^HTTP/1.1 200' answer || fail "node $1 rejected POST /cut: $(cat answer)"
 }
 
 ask "Three nodes know the ID and the address of each other. Which node becomes the leader?"

@@ -109,7 +109,7 @@ kill_nodes() {
     echo "killed: $*"
 }
 
-show() {
+print_status() {
     printf '%-5s %-5s %-16s %s\n' NODE STATE ADDRESS ID
     for id in $(ids); do
         if running "$id"; then state=up; else state=down; fi
@@ -130,7 +130,7 @@ kill)
     ;;
 status)
     load
-    show
+    print_status
     ;;
 -h | --help | help) usage ;;
 *)

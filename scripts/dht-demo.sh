@@ -6,31 +6,30 @@ name=dht-demo
 root=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
-find_tools dht-node dht-put dht-get
-work=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-$name.XXXXXX")
-# Derive the ports from the PID, so that concurrent runs are unlikely to collide. A node reports an error if its port is in use.
-DHT_DIR=$work/nodes DHT_PORT=${DHT_PORT:-$((10000 + $$ % 9900))}
-# Use a temporary signing key, so that the user's own key is not touched.
-XDG_DATA_HOME=$work/data
-export DHT_DIR DHT_PORT XDG_DATA_HOME
-unset DHT_BOOTSTRAP
+begin_demo dht-node dht-put dht-get
+export DHT_DIR="$work/nodes" DHT_PORT="$port"
 end_network() {
     cluster down >/dev/null 2>&1 || true
     rm -rf "$work"
 }
 end_with end_network
 cluster() { "$root/scripts/dht-cluster.sh" "$@"; }
-PATH=$NETBELT_BIN:$PATH
 through() { echo "127.0.0.1:$((DHT_PORT + $1 - 1))"; }
+print_command() {
+    printf '$'
+    for word in "$@"; do printf ' %s' "$(quoted "$word")"; done
+    echo
+}
 # Prints a command, runs it and prints its output. Also stores its stdout in `said`.
 run() {
-    printf '$ %s\n' "$*"
+    print_command "$@"
     said=$("$@" 2>"$work/notes") || fail "'$*' fails: $(tail -n 1 "$work/notes")"
     cat "$work/notes"
     printf '%s\n' "$said"
 }
 
 step "Twenty nodes, each started with the addresses of two nodes"
+warn_of_speed
 begun=$(now_ms)
 cluster up 20
 echo "      $(($(now_ms) - begun)) ms until each node knew other nodes"
@@ -44,7 +43,7 @@ run dht-get "$address" --bootstrap "$(through 9)"
 
 step "A value that is too large for one datagram"
 seq 1 20000 >"$work/numbers"
-run dht-put numbers "@$work/numbers" --bootstrap "$(through 5)"
+run dht-put numbers @numbers --bootstrap "$(through 5)"
 check "the value is found" dht-get "$said" --out "$work/back" --bootstrap "$(through 12)"
 check "all $(wc -c <"$work/back") bytes are the same" cmp "$work/numbers" "$work/back"
 
@@ -55,7 +54,7 @@ check "the value is found without any repair" \
     [ "$(dht-get "$address" --bootstrap "$(through 9)")" = 'hello, world' ]
 
 step "How the value is found: each hop leads closer to it"
-printf '$ dht-get --trace\n'
+print_command dht-get "$address" --trace --bootstrap "$(through 9)"
 dht-get "$address" --trace --bootstrap "$(through 9)" >"$work/value" 2>"$work/trace" || fail "$(cat "$work/trace")"
 cat "$work/trace"
 check "a node that has the value was asked" grep -q 'has it' "$work/trace"
@@ -66,7 +65,7 @@ ask "No node has a value under this name. How does a script distinguish that fro
 fails_with() {
     wanted=$1 code=0
     shift
-    printf '$ %s\n' "$*"
+    print_command "$@"
     "$@" 2>&1 || code=$?
     check "exit code $wanted" [ "$code" = "$wanted" ]
 }

@@ -6,72 +6,47 @@ name=echo-demo
 root=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
-find_tools tcp-echo
-PATH="$NETBELT_BIN:$PATH"
+begin_demo tcp-echo
+explain_pasting
+addr=127.0.0.1:$port
 
-dir=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-$name.XXXXXX")
-server=''
-clean_up_here() {
-    [ -z "$server" ] || kill "$server" 2>/dev/null || true
-    rm -rf "$dir"
-}
-end_with clean_up_here
-
-# Prints the command and starts a server on a free port. Stores the server's address in $addr.
+# serve OPTIONS: starts a server, and waits until it listens.
 serve() {
-    printf '$ tcp-echo serve %s &\n' "$*"
-    rm -f "$dir/ready"
-    tcp-echo serve --listen 127.0.0.1:0 --ready-file "$dir/ready" "$@" >"$dir/out" 2>"$dir/err" &
-    server=$!
-    eventually test -f "$dir/ready" || fail "the server is not ready: $(cat "$dir/err")"
-    addr=$(sed 's/.*"addr":"\([^"]*\)".*/\1/' "$dir/ready")
+    rm -f log
+    show "tcp-echo serve --listen $addr${1:+ $1} >log 2>&1 & server=\$!"
+    logged ready log
 }
-stop() {
-    kill "$server"
-    wait "$server" || fail "the server exited with an error: $(cat "$dir/err")"
-    server=''
-}
-# Prints a tcp-echo command and runs it.
-say() {
-    printf '$ tcp-echo %s\n' "$*"
-    tcp-echo "$@"
-}
-has() { grep -q "$1" "$dir/out"; }
+stop() { show "kill \$server && wait \$server"; }
+counts() { [ "$(grep -c "\"event\":\"$1\"" log)" -ge "$2" ]; }
 
-serve --frame lines --max-conns 2 --json
-say send "$addr" hello world | tee "$dir/hello"
-grep -qx "hello world" "$dir/hello" || fail "the server did not echo 'hello world'"
-say send "$addr" ping --frame lines --count 3 --json
-printf '$ seq 100000 | tcp-echo send %s --frame lines --check | tail -n 1\n' "$addr"
-seq 100000 | tcp-echo send "$addr" --frame lines --check | tail -n 1
+step "The server echoes whole lines"
+serve '--frame lines --json'
+show "tcp-echo send $addr hello world --frame lines" '^hello world$'
+show "seq 100000 | tcp-echo send $addr --frame lines --check >echoed && wc -l echoed" '^ *100000 '
+warn_of_speed
+show "tcp-echo send $addr ping --frame lines --count 3 --json" '"event":"summary"'
 
-# Two clients keep their connections open, so the server must reject a third client with an error message.
-mkfifo "$dir/one" "$dir/two"
-tcp-echo send "$addr" <"$dir/one" >/dev/null &
-tcp-echo send "$addr" <"$dir/two" >/dev/null &
-exec 8>"$dir/one" 9>"$dir/two"
-connected() { [ "$(grep -c '"event":"connect"' "$dir/out")" -ge 5 ]; }
-eventually connected || fail "two clients could not connect"
-say send "$addr" knock --frame lines >"$dir/refusal" 2>&1 && fail "the server accepted a third client"
-cat "$dir/refusal"
-grep -q 'too many connections (limit 2)' "$dir/refusal" || fail "the rejection does not give the reason"
-exec 8>&- 9>&-
-disconnected() { [ "$(grep -c '"event":"disconnect"' "$dir/out")" -ge 5 ]; }
-eventually disconnected || fail "the server did not report that the clients disconnected"
+step "After SIGTERM, it prints a summary, and a client exits with 3"
 stop
-has '"event":"summary"' || fail "the server printed no summary"
-tail -n 1 "$dir/out"
+show 'tail -n 1 log' '"event":"summary"'
+show "tcp-echo send $addr hello" refused 3
 
-serve --greet 'Hello from server' --hangup
-say send "$addr" </dev/null | tee "$dir/greeting"
+step "Two clients keep their connections open, so a third one is rejected"
+serve '--frame lines --max-conns 2 --json'
+show "mkfifo idle; for i in 1 2; do tcp-echo send $addr 0<>idle >/dev/null 2>&1 & done"
+eventually counts connect 2 || fail "two clients could not connect"
+show "tcp-echo send $addr knock --frame lines" 'too many connections \(limit 2\)' 5
+stop
+
+step "A greeting instead of an echo"
+serve "--greet 'Hello from server' --hangup"
+show "tcp-echo send $addr </dev/null" '^Hello from server$'
+stop
+
+step "Throughput and latency"
+warn_of_speed
+serve ''
+show "tcp-echo bench $addr --duration 1s --warm-up 200ms" ' 0 errors'
+stop
 echo
-[ "$(cat "$dir/greeting")" = "$ tcp-echo send $addr
-Hello from server" ] || fail "the server sent a wrong greeting"
-stop
-
-if tcp-echo send "$addr" hello 2>"$dir/refused"; then fail "a client connected although the server had stopped"; fi
-printf '$ tcp-echo send %s hello\n%s (exit 3)\n' "$addr" "$(cat "$dir/refused")"
-
-serve
-say bench "$addr" --duration 2s --warm-up 500ms
-stop
+echo "echo-demo: all steps passed"

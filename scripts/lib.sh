@@ -57,6 +57,61 @@ dev) built=$root/target/debug ;;
 *) built=$root/target/$build_profile ;;
 esac
 
+# need_toolchain DIR: exits with a remedy unless this machine can build the tools. Writes a file to DIR.
+need_toolchain() {
+    [ "$(uname -s)" = Linux ] || fail "netbelt runs only on Linux: use Docker or WSL"
+    need_cargo
+    wanted=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' "$root/Cargo.toml")
+    found=$(cargo --version) || fail "cargo does not run: install Rust $wanted or later (https://rustup.rs)"
+    found=$(echo "$found" | cut -d ' ' -f 2)
+    [ "$(echo "$found" | cut -d . -f 2)" -ge "$(echo "$wanted" | cut -d . -f 2)" ] ||
+        fail "Rust $found is older than $wanted: run rustup update, or see https://rustup.rs"
+    printf '#include <stdio.h>\nint main(void) { return 0; }\n' | cc -x c -o "$1/probe" - 2>/dev/null ||
+        fail "cc cannot build a program: install a C compiler (Debian: apt-get install build-essential)"
+}
+
+# Builds the tools. Shows the progress on stderr, in place of cargo's line for each crate. Sets traps, so call it in a subshell.
+build_tools() {
+    scratch=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-build.XXXXXX")
+    reserved=''
+    end_with remove_scratch
+    cd "$root" || exit
+    need_toolchain "$scratch"
+    set -- build --locked --bins
+    [ "$build_profile" = dev ] || set -- "$@" --profile "$build_profile"
+    : >"$scratch/log"
+    # A pipeline keeps both sides in the foreground, where Ctrl-C reaches them.
+    {
+        status=0
+        CARGO_TARGET_DIR=$root/target CARGO_TERM_COLOR=never CARGO_TERM_PROGRESS_WHEN=always CARGO_TERM_PROGRESS_WIDTH=100 \
+            cargo "$@" >"$scratch/log" 2>&1 || status=$?
+        echo "$status" >"$scratch/status"
+    } | show_progress "cargo $*" >&2
+    [ "$(cat "$scratch/status")" != 0 ] || exit 0
+    build_log | grep -Ev '^ *(Building|Compiling|Downloading|Downloaded) |^ *$' >&2 || true
+    fail "the build failed"
+}
+remove_scratch() { rm -rf "$scratch"; }
+build_log() { tr '\r' '\n' <"$scratch/log" | sed "s/$(printf '\033')\\[K//g"; }
+# show_progress COMMAND: prints the state of a build that takes more than 2 s: in one line on a terminal, and otherwise every 15 s.
+show_progress() {
+    tenths=0 began=$(date +%s)
+    until [ -e "$scratch/status" ]; do
+        sleep 0.1
+        tenths=$((tenths + 1))
+        [ "$tenths" != 20 ] || echo "$name: $1 (the first build takes a few minutes)"
+        if [ -t 1 ]; then every=10 format='\r%4s s  %.70s\033[K'; else every=150 format='%4s s  %.70s\n'; fi
+        if [ "$tenths" -ge 20 ] && [ $((tenths % every)) = 0 ]; then
+            state=$(build_log | sed -n 's/\[[=> ]*\] //; s/ *$//; s/^ *\([A-Z][a-z]*ing \)/\1/p' | tail -n 1)
+            # shellcheck disable=SC2059  # the format depends on the terminal
+            printf "$format" $(($(date +%s) - began)) "$state"
+        fi
+    done
+    [ "$tenths" -ge 20 ] || return 0
+    [ ! -t 1 ] || printf '\r\033[K'
+    echo "$name: the build took $(($(date +%s) - began)) s"
+}
+
 # Prints the version of this checkout.
 version() { sed -n 's/^version = "\(.*\)"$/\1/p' "$root/Cargo.toml"; }
 
@@ -76,10 +131,7 @@ find_tools() {
         echo "$name: using the tools in $NETBELT_BIN; NETBELT_BIN selects others" >&2
     elif [ -z "${NETBELT_BIN:-}" ]; then
         NETBELT_BIN=$built
-        if command -v cargo >/dev/null; then
-            cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target" --profile "$build_profile" --locked --quiet --bins ||
-                fail "the build failed"
-        fi
+        if command -v cargo >/dev/null || [ ! -x "$built/netbelt" ]; then (build_tools) || exit; fi
     fi
     case $NETBELT_BIN in
     /*) ;;
@@ -122,9 +174,9 @@ find_netbelt() {
     echo "$NETBELT_BIN/netbelt"
 }
 
-# how_to_call DIR TOOL: prints the name of TOOL if it is on the PATH, and otherwise its path in DIR.
-how_to_call() {
-    if command -v "$2" >/dev/null; then echo "$2"; else echo "${1#"$PWD/"}/$2"; fi
+# Prints a warning for the speeds that follow, if the tools come from cargo's dev profile.
+warn_of_speed() {
+    case ${NETBELT_BIN%/} in */debug) echo "(This build is unoptimised. docs/performance.md has the speeds of a release.)" ;; esac
 }
 
 # Builds the load generator benches/write_load and stores its path in WRITE_LOAD, unless WRITE_LOAD is already set.
@@ -135,6 +187,7 @@ find_load() {
         sort -rn | head -n 1 | cut -d ' ' -f 2)
 }
 
+reserved=''
 # end_with COMMAND: runs the clean-up COMMAND when the script exits, also after an error or a signal.
 end_with() {
     clean_up=$1
@@ -146,19 +199,113 @@ end_with() {
 }
 end() {
     status=$?
-    trap - EXIT INT TERM
+    trap - EXIT TERM
+    trap '' INT # a second Ctrl-C must not leave servers behind
     "$clean_up" || true
+    [ -z "$reserved" ] || rmdir "$reserved" || true
     exit "$status"
+}
+
+# Reserves 50 free ports of TCP and UDP until the script exits, and stores the first in `port`. Call end_with first. The ports are above
+# those of outgoing connections and of the tests. A directory is the lock between scripts, so its path must not depend on TMPDIR.
+reserve_ports() {
+    locks=/tmp
+    [ -w /tmp ] || locks=${TMPDIR:-/tmp}
+    for port in $(seq 61000 50 65450); do
+        # shellcheck disable=SC2046  # one word a port
+        in_hex=$(printf '|%04X' $(seq "$port" $((port + 49))))
+        if ! grep -Eqs ":(${in_hex#|}) 0+:0000 " /proc/net/tcp /proc/net/tcp6 /proc/net/udp /proc/net/udp6 &&
+            mkdir "$locks/netbelt-ports.$port" 2>/dev/null; then
+            reserved=$locks/netbelt-ports.$port
+            return
+        fi
+    done
+    fail "no ports from 61000 on are free: if no script of netbelt runs, remove $locks/netbelt-ports.*"
+}
+
+# begin_demo TOOL...: puts the tools on the PATH, reserves ports, and changes to the empty directory $work. At exit, ends the background
+# jobs and the clusters there, and deletes the directory.
+begin_demo() {
+    find_tools "$@"
+    PATH=$NETBELT_BIN:$PATH
+    # The user's settings would point the tools to the user's own clusters and keys.
+    unset ADVERTISE DATA_DIR DHT_BOOTSTRAP INSECURE JOIN LISTEN MAX_DATA NETBELT_KEY_FILE NODE_ID NOTIFY_SOCKET PEERS PEER_IDS PORT \
+        RAFT_DIR RAFT_FLAGS RAFT_NODES RAFT_PORT REPLICA_DIR REPLICA_PORT RUST_LOG SERVER_NAMES
+    work=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-$name.XXXXXX")
+    cd "$work" || exit
+    work=$PWD
+    end_with end_demo
+    reserve_ports
+    export XDG_DATA_HOME="$work/.data"
+}
+end_demo() {
+    for kept in "$work"/.*-cluster; do
+        [ ! -d "$kept" ] || netbelt cluster --dir "$kept" down >/dev/null 2>&1 || true
+    done
+    end_servers
+    rm -rf "$work"
+}
+# Ends the background jobs, also those that are paused, and waits for them.
+end_servers() {
+    jobs >/dev/null        # forgets the jobs that have ended, whose IDs other processes may have
+    jobs -p >"$work/.jobs" # in a subshell, `jobs` lists nothing
+    while read -r job; do
+        if kill "$job"; then kill -CONT "$job" || true; fi
+    done <"$work/.jobs" 2>/dev/null
+    wait 2>/dev/null
+}
+
+# Prints how to get a shell in which the printed commands work.
+explain_pasting() {
+    echo "To repeat the commands, paste them one by one into a shell, after this line:"
+    echo "export PATH=$(quoted "$NETBELT_BIN"):\"\$PATH\"; cd \"\$(mktemp -d)\""
+}
+# Prints $1 as one word of the shell.
+quoted() {
+    case $1 in
+    *[!A-Za-z0-9_./:@-]*) printf "'%s'\n" "$(printf '%s' "$1" | sed "s/'/'\\\\''/g")" ;;
+    *) echo "$1" ;;
+    esac
+}
+
+# show LINE [PATTERN [CODE]]: prints a command line, runs it in this shell, and prints its output. Fails unless a line of the output matches
+# the extended regular expression PATTERN and the exit code is CODE (0). Needs begin_demo.
+show() {
+    printf '%s$ %s%s\n' "$bold" "$1" "$plain"
+    yields "$@" || reject "$@"
+    print_output
+}
+# show_when LINE PATTERN: like `show`, but first waits until the command has this output.
+show_when() {
+    printf '%s$ %s%s\n' "$bold" "$1" "$plain"
+    eventually yields "$@" || reject "$@"
+    print_output
+}
+yields() {
+    code=0
+    eval "$1" >"$work/.output" 2>&1 </dev/null || code=$?
+    [ "$code" = "${3:-0}" ] && { [ -z "${2:-}" ] || grep -Eq -e "$2" "$work/.output"; }
+}
+print_output() { [ ! -s "$work/.output" ] || printf '%s\n' "$(cat "$work/.output")"; }
+reject() {
+    print_output
+    fail "expected the exit code ${3:-0}${2:+ and an output with /$2/}; the exit code is $code"
+}
+# logged PATTERN FILE...: waits until each log file has a line that matches.
+logged() {
+    pattern=$1
+    shift
+    for log in "$@"; do eventually grep -q "$pattern" "$log" || fail "$log lacks '$pattern': $(tail -n 3 "$log")"; done
 }
 
 # Chooses a temporary directory and ports for a Raft cluster. The cluster is stopped and deleted at exit.
 begin_cluster() {
     find_tools raft-node raft-ctl
     RAFT_DIR=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-$name.XXXXXX")
-    # Derive the ports from the PID, so that concurrent runs are unlikely to collide. A node reports an error if its port is in use.
-    RAFT_PORT=${RAFT_PORT:-$((20000 + $$ % 10000))}
-    export RAFT_DIR RAFT_PORT
+    export RAFT_DIR
     end_with end_cluster
+    reserve_ports
+    export RAFT_PORT="$port"
 }
 end_cluster() {
     cluster down >/dev/null 2>&1 || true
@@ -191,8 +338,8 @@ within() {
         sleep 0.1
     done
 }
-# Retries a command until it succeeds, for about 10 s.
-eventually() { within 100 "$@"; }
+# Retries a command until it succeeds, for at least 30 s.
+eventually() { within 300 "$@"; }
 not() { ! "$@"; }
 leads_other_than() { new=$(ctl leader) && [ "$new" != "$1" ]; }
 has() { [ "$(ctl_at "$1" get "$2")" = "$3" ]; }

@@ -6,14 +6,8 @@ name=pool-demo
 root=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
-find_tools worker-pool
-bin=$NETBELT_BIN
-
-dir=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-$name.XXXXXX")
-clean_up_here() { rm -rf "$dir"; }
-end_with clean_up_here
-cd "$dir"
-PATH=$bin:$PATH
+begin_demo worker-pool
+explain_pasting
 
 # Prints a command line and runs it. Stores its output in the files `out` and `err`, and its exit code in $code.
 say() {
@@ -40,20 +34,20 @@ exits 1
 grep -q 'job 2 (b)' err || fail "the failed job is not reported"
 
 step "A job that exceeds its time limit is ended together with its child processes"
-say "echo 1000 | worker-pool --timeout 300ms -- sh -c 'sleep \$1 & echo \$! >child; wait' sh"
+say "echo 1000 | worker-pool --timeout 1s -- sh -c 'sleep \$1 & echo \$! >child; wait' sh"
 exits 1
 grep -q 'timed out' err || fail "the timeout is not reported"
 state=$(sed 's/.*) //' "/proc/$(cat child)/stat" 2>/dev/null || true)
 case $state in '' | Z*) ;; *) fail "the child process of the job is still running" ;; esac
 
 step "This includes a child process that has left the process group"
-say "echo 1000 | worker-pool --timeout 500ms -- sh -c 'setsid sleep \$1 >/dev/null 2>&1 & echo \$! >apart; wait' sh"
+say "echo 1000 | worker-pool --timeout 1s -- sh -c 'setsid sleep \$1 >/dev/null 2>&1 & echo \$! >apart; wait' sh"
 exits 1
 state=$(sed 's/.*) //' "/proc/$(cat apart)/stat" 2>/dev/null || true)
 case $state in '' | Z*) ;; *) fail "the child process in another group is still running" ;; esac
 
 step "With a low limit of open files, jobs wait for others to end, and all of them run"
-say "ulimit -n 64; seq 100 | worker-pool -j 100 -- sh -c 'exec sleep 0.1' && echo all of them"
+say "(ulimit -n 64; seq 100 | worker-pool -j 100 -- sh -c 'exec sleep 0.1') && echo all of them"
 exits 0
 grep -q 'all of them' out || fail "not all jobs succeeded"
 

@@ -59,7 +59,7 @@ up_in_namespaces() {
             $peers --data-dir "$RAFT_DIR/n$number" >"$RAFT_DIR/n$number.log" 2>&1 </dev/null &
         echo $! >>"$RAFT_DIR/pids"
     done
-    eventually ctl leader || fail "no leader within 10 s"
+    eventually ctl leader || fail "no leader within 30 s"
     echo "5 nodes, each in a network namespace, leader $(ctl leader)"
 }
 down_in_namespaces() {

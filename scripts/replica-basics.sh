@@ -1,6 +1,6 @@
 #!/bin/sh
 # The first replica-node exercise: starts three nodes that are configured by environment variables, and sends requests with curl. Prints
-# each command before running it, and PASS or FAIL at the end. The ports differ from run to run.
+# each command before running it, and PASS or FAIL at the end.
 set -eu
 name=replica-basics
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -8,28 +8,16 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 . "$root/scripts/replica-lib.sh"
 
 need curl jq
-find_tools replica-node
-work=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-$name.XXXXXX")
-port=${REPLICA_PORT:-$((10000 + $$ % 9900))}
+begin_demo replica-node
+explain_pasting
 one=$port two=$((port + 1)) three=$((port + 2))
-pids=''
-stop_all() {
-    # shellcheck disable=SC2086  # one word a process
-    [ -z "$pids" ] || kill $pids 2>/dev/null || true
-    # shellcheck disable=SC2086
-    [ -z "$pids" ] || wait $pids 2>/dev/null || true
-    rm -rf "$work"
-}
-end_with stop_all
-PATH=$NETBELT_BIN:$PATH
-# The nodes create their data directories in the working directory.
-cd "$work"
+# The default election timeout of 6 s is too slow for a script.
+node='replica-node --heartbeat 200ms --election-timeout 2s'
 
 # `start` prints a command and runs it in the background. `run` prints a command, runs it, and stores its output in `said`.
 start() {
     printf '$ %s &\n' "$*"
     sh -c "exec env $*" >>"$work/log" 2>&1 </dev/null &
-    pids="$pids $!"
 }
 run() {
     printf '$ %s\n' "$*"
@@ -41,13 +29,12 @@ says() { printf '%s' "$said" | is "$1"; }
 
 step "Three nodes that know each other by URL"
 ask "Each node starts with the addresses of the others, but without their IDs. How can the node with the lowest ID lead?"
-start "NODE_ID=node-1 PORT=$one PEERS=http://localhost:$two,http://localhost:$three replica-node"
-first=${pids# }
-start "NODE_ID=node-2 PORT=$two PEERS=http://localhost:$one,http://localhost:$three replica-node"
-start "NODE_ID=node-3 PORT=$three PEERS=http://localhost:$one,http://localhost:$two replica-node"
-# The default election timeout is 6 s to 7.5 s. Wait up to 20 s, because a node that starts late can delay the election.
+start "NODE_ID=node-1 PORT=$one PEERS=http://localhost:$two,http://localhost:$three $node"
+first=$!
+start "NODE_ID=node-2 PORT=$two PEERS=http://localhost:$one,http://localhost:$three $node"
+start "NODE_ID=node-3 PORT=$three PEERS=http://localhost:$one,http://localhost:$two $node"
 leads_at() { curl -sf -o "$work/leader" "http://localhost:$1/leader" && [ "$(jq -r .leaderId "$work/leader")" = "$2" ]; }
-within 200 leads_at "$one" node-1 || { tail -n 3 "$work/log" >&2; fail "node-1 does not lead"; }
+eventually leads_at "$one" node-1 || { tail -n 3 "$work/log" >&2; fail "node-1 does not lead"; }
 pass "node-1 is the leader"
 run "curl http://localhost:$one/status"
 check "its status names its role, leader and term" says '.nodeId == "node-1" and .role == "leader" and .leaderId == "node-1" and .term >= 1'
@@ -100,9 +87,8 @@ ask "node-1 has the lowest ID, and it crashes. Which node takes over, and after 
 printf '$ kill -9 %s   # node-1\n' "$first"
 begun=$(now_ms)
 kill -9 "$first"
-pids=${pids# "$first"}
-check "node-2 takes over" within 300 leads_at $two node-2
-echo "      $(ms "$begun") after the kill; the election timeout is 6 s to 7.5 s"
+check "node-2 takes over" eventually leads_at $two node-2
+echo "      $(ms "$begun") after the kill; the election timeout is 2 s to 2.5 s"
 run "curl -X PUT http://localhost:$two/key/name -H 'Content-Type: application/json' -d '\"Carol\"'"
 check "it acknowledges a write" says '.success and .leaderId == "node-2" and .term >= 2'
 run "curl 'http://localhost:$two/key/user:1'"
@@ -110,10 +96,10 @@ check "it has the earlier writes" says '.value.name == "Bob"'
 
 step "The old leader returns"
 ask "node-1 has the lowest ID again. Does it take over, and what would happen to writes if it did so at once?"
-start "NODE_ID=node-1 PORT=$one PEERS=http://localhost:$two,http://localhost:$three replica-node"
+start "NODE_ID=node-1 PORT=$one PEERS=http://localhost:$two,http://localhost:$three $node"
 offset=$(curl -s "http://localhost:$two/status" | jq .offset)
 caught_up() { curl -sf "http://localhost:$one/key/name?after=$offset&timeout=1s" | is '.value == "Carol" and .nodeRole == "follower"'; }
-check "it follows node-2 and has the write that it missed" within 200 caught_up
+check "it follows node-2 and has the write that it missed" eventually caught_up
 run "curl http://localhost:$one/status"
 check "node-2 is still the leader" says '.role == "follower" and .leaderId == "node-2" and .totalKeys == 2'
 verdict

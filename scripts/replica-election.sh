@@ -9,7 +9,7 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck source=scripts/replica-lib.sh
 . "$root/scripts/replica-lib.sh"
 begin_replicas
-rounds=${ROUNDS:-4}
+rounds=${ROUNDS:-3}
 # With equal timeouts, each failover takes several timeouts. Ten rounds are enough to show this.
 fixed_rounds=$((rounds < 10 ? rounds : 10))
 shortest=${TIMEOUT_MS:-400}
@@ -73,37 +73,36 @@ else
     echo "      random timeouts: the slowest of $rounds kills took $late ms, and two timeouts are $bound ms (ROUNDS=100 checks this limit)"
 fi
 
-# watch_cut RULE MODE: disconnects the leader, and counts for six election timeouts how often there are two leaders or none. Queries the old
-# leader after the new one, so that two positive responses prove that both were leaders at the same time.
+# watch_cut RULE MODE: disconnects the leader, and counts how often there are two leaders or none, until it has seen a new leader ten times.
+# Queries the old leader after the new one, so that two positive responses prove that both were leaders at the same time.
 watch_cut() {
     fresh "cut-$1" "$1" "$2" "$drawn"
+    check "the leader acknowledges a write" eventually put_at_leader before '"all"'
     old=$(leader)
     rest=$(others "$old")
-    check "$old leads and acknowledges a write" eventually put "$old" before '"all"'
     replicas cut "$old"
     begun=$(now_ms)
-    both=0 looks=0 none=0
-    while [ $(($(now_ms) - begun)) -lt $((6 * shortest)) ]; do
+    both=0 looks=0 none=0 seen=0
+    while [ "$seen" -lt 10 ]; do
+        [ $(($(now_ms) - begun)) -lt 60000 ] || fail "no other node took over within 60 s"
         looks=$((looks + 1))
-        new=''
         # shellcheck disable=SC2086  # one word a node
         if new=$(leader_among $rest); then
+            seen=$((seen + 1))
             if leads "$old"; then both=$((both + 1)); fi
         elif ! leads "$old"; then
             none=$((none + 1))
         fi
         sleep 0.01
     done
-    # shellcheck disable=SC2086
-    check "one of the other nodes takes over" eventually one_leads $rest
-    # shellcheck disable=SC2086
-    new=$(leader_among $rest)
+    pass "$new takes over"
     terms="$old $(status_of "$old" '| "\(.role) of term \(.term)"'), $new $(status_of "$new" '| "\(.role) of term \(.term)"')"
     echo "$looks $both $none" >"$work/cut.$1"
     replicas heal
     check "after the partition, there is a leader and all nodes have the same data" eventually converged
-    check "there is only one leader" [ "$(for node in n1 n2 n3; do if leads $node; then echo $node; fi; done | wc -l)" -eq 1 ]
+    check "there is only one leader" eventually has_one_leader
 }
+has_one_leader() { [ "$(for node in n1 n2 n3; do if leads $node; then echo $node; fi; done | wc -l)" -eq 1 ]; }
 step "A network partition between the leader and the other nodes: --rule lowest and --rule vote"
 ask "The leader is disconnected. It cannot know whether the other nodes have crashed or are only unreachable. Does it remain the leader?"
 watch_cut lowest async

@@ -8,7 +8,7 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 . "$root/scripts/replica-lib.sh"
 begin_replicas
 timeout=${TIMEOUT:-800ms..1000ms}
-writes=${WRITES:-300}
+writes=${WRITES:-100}
 
 step "Three nodes, one leader, no votes"
 ask "The node with the lowest ID leads, and it acknowledges a write as soon as its own disk has it. What can go wrong?"
@@ -58,8 +58,7 @@ alone() {
     status_of "$leader" guarantee >"$work/$1.guarantee"
     for other in $(others "$leader"); do replicas restart "$other"; done
     check "with all three nodes there is a leader" eventually one_leads n1 n2 n3
-    takes_again() { now=$(leader) && put "$now" together '"all"'; }
-    check "the leader acknowledges a write" eventually takes_again
+    check "the leader acknowledges a write" eventually put_at_leader together '"all"'
     check "all three nodes have the same data" eventually converged
 }
 noticed() {

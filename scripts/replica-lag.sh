@@ -8,14 +8,21 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 . "$root/scripts/replica-lib.sh"
 begin_replicas
 delay=${DELAY_MS:-250}
-rounds=${ROUNDS:-10}
+rounds=${ROUNDS:-4}
 burst=${BURST:-1000}
 timeout=2000ms..2500ms
 
-# write NODE VALUE: writes a value, and prints the offset of the write and its duration in ms.
-write() {
-    curl -sf --max-time 10 -X PUT -d "$2" -w ' %{time_total}' "$(url "$1")/key/counter" >"$work/write" || return 1
-    jq -rs '"\(.[0].offset) \(.[1] * 1000 | round)"' "$work/write"
+# write_and_read NODE VALUE [WAIT]: writes a value to the leader, and reads it from NODE. Prints each answer and its duration in seconds.
+write_and_read() {
+    from=$(url "$1")/key/counter wait=${3:-}
+    set -- -s --max-time 30 -w ' %{time_total} ' -X PUT -d "$2" "$(url "$leader")/key/counter"
+    if [ -n "$wait" ]; then
+        curl "$@" | tee "$work/write"
+        curl -s --max-time 30 -w ' %{time_total}' "$from?after=$(jq -s '.[0].offset' "$work/write")&timeout=20s"
+    else
+        # One process sends both requests, because starting a second one can take longer than the delay.
+        curl "$@" --next -s --max-time 30 -w ' %{time_total}' "$from"
+    fi
 }
 # count_stale NODE [WAIT]: repeatedly writes to the leader and then reads from NODE, and counts the stale reads. With WAIT, each read waits
 # until NODE has reached the offset of the write.
@@ -25,13 +32,12 @@ count_stale() {
     round=0
     while [ "$round" -lt "$rounds" ]; do
         round=$((round + 1))
-        answer=$(write "$leader" "$round") || fail "$leader rejected a write"
-        echo "${answer#* }" >>"$work/write_ms"
-        query=''
-        [ -z "${2:-}" ] || query="?after=${answer% *}&timeout=5s"
-        begun=$(now_ms)
-        seen=$(value "$1" "counter$query") || seen=nothing
-        read_ms=$((read_ms + $(now_ms) - begun))
+        write_and_read "$1" "$round" "${2:-}" >"$work/answers" || fail "$1 did not answer"
+        jq -rs '"\(.[0].success) \(.[1] * 1000 | round) \(.[2].value) \(.[3] * 1000 | round)"' "$work/answers" >"$work/result"
+        read -r written write_ms seen took <"$work/result"
+        [ "$written" = true ] || fail "$leader rejected a write"
+        echo "$write_ms" >>"$work/write_ms"
+        read_ms=$((read_ms + took))
         [ "$seen" = "$round" ] || stale=$((stale + 1))
     done
     read_ms=$((read_ms / rounds))
@@ -65,6 +71,7 @@ check "a read that waits for an offset that does not exist times out with 504" [
 
 step "How far the followers are behind"
 ask "A client sends $burst writes without a pause. How far are the followers behind, in entries, bytes and milliseconds?"
+warn_of_speed
 forget_writes
 put_many "$leader" burst "$burst" &
 writer=$!

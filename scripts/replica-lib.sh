@@ -10,11 +10,9 @@ begin_replicas() {
     need curl jq
     find_tools replica-node
     work=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-$name.XXXXXX")
-    # Derive the ports from the PID, so that concurrent runs are unlikely to collide. Stay below 20000, where the ports of demo.sh's Raft
-    # cluster begin. A node reports an error if its port is in use.
-    port=${REPLICA_PORT:-$((10000 + $$ % 9900))}
     REPLICA_DIR=''
     end_with end_replicas
+    reserve_ports
 }
 end_replicas() {
     [ -z "$REPLICA_DIR" ] || replicas down >/dev/null 2>&1 || true
@@ -67,9 +65,10 @@ leader_among() {
 one_leads() { leader_among "$@" >/dev/null; }
 # Waits until there is a leader, and prints its id.
 leader() {
-    eventually one_leads n1 n2 n3 || fail "there is no leader"
-    leader_among n1 n2 n3
+    eventually find_leader || fail "there is no leader"
+    echo "$found_leader"
 }
+find_leader() { found_leader=$(leader_among n1 n2 n3); }
 # Prints all nodes except the given ones.
 others() {
     for member in n1 n2 n3; do
@@ -77,6 +76,7 @@ others() {
     done
 }
 put() { [ "$(code_of "$1" "/key/$2" -X PUT -d "$3")" = 200 ]; }
+put_at_leader() { now=$(leader) && put "$now" "$@"; }
 # value NODE KEY: prints the key's value as JSON.
 value() { ask_of "$1" "/key/$2" | jq -c '.value'; }
 has() { [ "$(value "$1" "$2")" = "$3" ]; }

@@ -6,33 +6,17 @@ name=sync-demo
 root=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
-find_tools sync-peer
-work=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-$name.XXXXXX")
-PATH=$NETBELT_BIN:$PATH
-pids=''
-stop_all() {
-    # shellcheck disable=SC2086  # one word a process
-    [ -z "$pids" ] || kill $pids 2>/dev/null || true
-    # shellcheck disable=SC2086
-    [ -z "$pids" ] || wait $pids 2>/dev/null || true
-    pids=''
-}
-end_here() {
-    stop_all
-    rm -rf "$work"
-}
-end_with end_here
-cd "$work"
+begin_demo sync-peer
 
 # start PEER [ADDR..]: starts a peer. Without addresses, the peer finds the other peers by multicast.
 start() {
     peer=$1
     shift
     for addr in "$@"; do set -- "$@" --peer "$addr"; shift; done
+    rm -f "$peer.ready"
     sync-peer run "$peer" --ready-file "$peer.ready" "$@" >"$peer.log" 2>&1 &
-    pids="$pids $!"
     eval "$peer=$!"
-    within 100 test -s "$peer.ready" || fail "peer $peer does not start: $(tail -n 3 "$peer.log")"
+    eventually test -s "$peer.ready" || fail "peer $peer does not start: $(tail -n 3 "$peer.log")"
 }
 addr_of() { echo "127.0.0.1:$(sed 's/.*"addr":"[^"]*:\([0-9]*\)".*/\1/' "$1.ready")"; }
 has() { [ "$(cat "$1" 2>/dev/null)" = "$2" ]; }
@@ -50,11 +34,10 @@ step "Pair two directories: Ada and Ben compare a code"
 ask "An attacker may intercept the connection. How do Ada and Ben notice it?"
 printf '$ sync-peer pair ada --name ben        $ sync-peer pair ben --name ada\n'
 echo yes | sync-peer pair ada --name ben --listen 127.0.0.1:0 --no-discovery --json >ada.pair 2>&1 &
-pids=$!
-within 100 grep -q addr ada.pair || fail "sync-peer pair ada does not start: $(cat ada.pair)"
+pairing=$!
+eventually grep -q addr ada.pair || fail "sync-peer pair ada does not start: $(cat ada.pair)"
 echo yes | sync-peer pair ben "$(sed -n 's/.*"addr":"\([^"]*\)".*/\1/p' ada.pair)" --name ada --json >ben.pair 2>&1 || fail "sync-peer pair ben failed: $(cat ben.pair)"
-wait "$pids" || fail "sync-peer pair ada failed: $(cat ada.pair)"
-pids=''
+wait "$pairing" || fail "sync-peer pair ada failed: $(cat ada.pair)"
 code_of() { sed -n 's/.*"code":"\([0-9]*\)".*/\1/p' "$1"; }
 printf 'ada sees %s, ben sees %s\n' "$(code_of ada.pair)" "$(code_of ben.pair)"
 check "both sides show the same six digits; an attacker would cause different ones" [ "$(code_of ada.pair)" = "$(code_of ben.pair)" ]
@@ -71,14 +54,14 @@ if within 100 has cho/shopping 'milk, bread'; then
     check "the peers find each other without an address" true
 else
     echo "      this network has no multicast, so the peers get addresses"
-    stop_all
+    end_servers
     start ada
     start ben "$(addr_of ada)"
     start cho "$(addr_of ada)" "$(addr_of ben)"
 fi
 mkdir ben/photos
 seq 1 200000 >ben/photos/large
-within 200 are_same || fail "the directories differ: $(differences ada ben)"
+eventually are_same || fail "the directories differ: $(differences ada ben)"
 check "all peers have the new directory and its large file" cmp ben/photos/large cho/photos/large
 
 step "Cause a conflict: while cho is disconnected, ada and cho change the same file, and ben deletes another file"
@@ -88,10 +71,10 @@ wait "$cho" || true
 echo 'milk, bread, cheese' >ada/shopping
 echo 'milk, bread, wine' >cho/shopping
 rm ben/photos/large
-within 100 has ben/shopping 'milk, bread, cheese' || fail "ben did not receive the change of ada"
+eventually has ben/shopping 'milk, bread, cheese' || fail "ben did not receive the change of ada"
 ask "cho connects again with its own version of the shopping list. Which version keeps the name, and what happens to the other one?"
-start cho "$(addr_of ada)"
-within 200 are_same || fail "the directories differ: $(differences ada cho)"
+start cho "$(addr_of ada)" "$(addr_of ben)"
+eventually are_same || fail "the directories differ: $(differences ada cho)"
 check "all peers have both versions" [ "$(cat ada/shopping* | sort | tr '\n' ';')" = 'milk, bread, cheese;milk, bread, wine;' ]
 printf '$ sync-peer conflicts ada\n'
 sync-peer conflicts ada
