@@ -17,8 +17,9 @@ With Rust's target wasm32-unknown-unknown, it also writes the page of 'netsim pl
 On x86_64, it also builds for arm64 if aarch64-linux-gnu-gcc and Rust's target aarch64-unknown-linux-gnu are installed.
 
 Environment:
-  PROFILE      cargo's profile (default: dist)
+  PROFILE      cargo's profile (default: dist); dev also compresses less, for a quick test
   NETBELT_BIN  pack the 'netbelt' in this directory, instead of building it
+  DEBFULLNAME, DEBEMAIL  the maintainer of the .deb (default: the author of the last commit)
 END
 }
 
@@ -35,7 +36,10 @@ need_cargo
 umask 022
 version=$(version)
 profile=${PROFILE:-dist}
-SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git -C "$root" log -1 --format=%ct 2>/dev/null || date +%s)}
+compression=6
+[ "$profile" != dev ] || compression=1
+last_commit() { git -C "$root" log -1 --format="$1" 2>/dev/null; }
+SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(last_commit %ct || date +%s)}
 export SOURCE_DATE_EPOCH
 work=$(mktemp -d)
 remove_work() { rm -rf "$work"; }
@@ -48,18 +52,16 @@ build() {
     echo "$root/target/${1:+$1/}$(echo "$profile" | sed 's/^dev$/debug/')"
 }
 
-# licences PATTERN CARGO_OPTION...: prints the licences of the crates in a program, most of which require that a copy goes with it.
-# Leaves out the files whose names match PATTERN.
-licences() {
-    skipped=$1
-    shift
-    cargo tree "$@" --locked --edges normal,no-proc-macro --prefix none --format '{p} {l}' >"$work/crates"
-    grep -v '^netbelt' "$work/crates" | sed 's/ (\*)$//' | sort -u | while read -r crate release licence; do
-        printf '\n==== %s %s: %s\n' "$crate" "$release" "$licence"
-        find "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/"$crate-${release#v}" -maxdepth 2 -type f ! -iname "$skipped" \
-            \( -iname 'licen[cs]e*' -o -iname 'copying*' -o -iname 'notice*' \) | sort | while read -r file; do cat "$file"; done
-    done
-}
+# copy_manual DIR: copies the pages, with the examples, the exercises and every other file that the pages link to.
+copy_manual() (
+    cd "$root"
+    linked=$(grep -rHo --include '*.md' '](\([^):#]\+\)[)#]' ./*.md docs | sed 's|[^/]*:](||; s/.$//' | xargs realpath -m -s --relative-to=.)
+    # The exercises read the version from Cargo.toml.
+    printf '%s\n' *.md LICENSE-* Cargo.toml docs examples scripts systemd "$linked" | sort -u |
+        tar -cf "$work/manual.tar" --dereference --hard-dereference --exclude=belt.key --exclude=belt.curl --exclude=__pycache__ \
+            --exclude=node_modules --exclude=target --files-from=- || fail "a page links to a file that cannot be packed"
+    tar -xf "$work/manual.tar" -C "$1" --no-same-owner
+)
 
 # Fills $work/common with the files that are the same on all architectures, laid out as in /usr/local.
 stage_common() {
@@ -72,8 +74,8 @@ stage_common() {
     gzip -9n "$to"/share/man/man1/*
     cp "$root"/systemd/*.service "$to/lib/systemd/system"
     cp "$root"/systemd/user/*.service "$to/lib/systemd/user"
-    cp -R "$root"/*.md "$root"/LICENSE-* "$root/docs" "$doc"
-    licences '' --manifest-path "$root/Cargo.toml" --package netbelt --features nats >"$doc/THIRD-PARTY"
+    copy_manual "$doc"
+    "$root/scripts/notices.sh" netbelt >"$doc/THIRD-PARTY"
     gzip -9n "$doc/THIRD-PARTY"
     chmod -R u+w,go=rX "$to"
 }
@@ -84,7 +86,8 @@ pack() {
     cp -a "$work/common" "$work/$tree"
     "$3" -o "$work/$tree/bin/netbelt" "$1"
     chmod 755 "$work/$tree/bin/netbelt"
-    tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -czf "$work/files/$tree.tar.gz" "$tree"
+    tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" \
+        --use-compress-program="gzip -n$compression" -cf "$work/files/$tree.tar.gz" "$tree"
     if command -v dpkg-deb >/dev/null; then
         pack_deb "$work/$tree" "$(echo "$2" | sed 's/x86_64/amd64/; s/aarch64/arm64/')"
     else
@@ -98,14 +101,22 @@ pack_deb() {
     mkdir -p "$deb/DEBIAN" "$deb/etc/netbelt"
     mv "$1" "$deb/usr"
     mv "$deb/usr/share/zsh/site-functions" "$deb/usr/share/zsh/vendor-completions"
-    cp "$root/LICENSE-MIT" "$deb/usr/share/doc/netbelt/copyright"
+    doc=$deb/usr/share/doc/netbelt
+    {
+        echo "netbelt is available under the MIT licence below, or under /usr/share/common-licenses/Apache-2.0."
+        printf 'THIRD-PARTY.gz has the licences of the crates in the executable.\n\n'
+        cat "$root/LICENSE-MIT"
+    } >"$doc/copyright"
+    maintainer="${DEBFULLNAME:-$(last_commit %an || echo netbelt maintainers)} <${DEBEMAIL:-$(last_commit %ae || echo "root@$(uname -n)")}>"
+    printf 'netbelt (%s) unstable; urgency=medium\n\n  * See CHANGELOG.md.\n\n -- %s  %s\n' "$version" "$maintainer" \
+        "$(date -uR -d "@$SOURCE_DATE_EPOCH")" | gzip -9n >"$doc/changelog.gz"
     sed -i 's|/usr/local/bin/|/usr/bin/|' "$deb"/usr/lib/systemd/*/*
     glibc=$(grep -ao 'GLIBC_2\.[0-9]*' "$deb/usr/bin/netbelt" | sort -V | tail -n 1)
     cat >"$deb/DEBIAN/control" <<END
 Package: netbelt
 Version: $version
 Architecture: $2
-Maintainer: ${DEBFULLNAME:-netbelt maintainers}${DEBEMAIL:+ <$DEBEMAIL>}
+Maintainer: $maintainer
 Installed-Size: $(du -sk --apparent-size "$deb" | cut -f 1)
 Depends: libc6 (>= ${glibc#GLIBC_}), libgcc-s1
 Suggests: curl, jq, nats-server, openssh-client
@@ -117,19 +128,19 @@ Description: small networking tools that compose in shell scripts
 END
     units=$(cd "$root/systemd" && echo *.service | sed "s/[^ ]*@\.service/'&'/g; s/@/@*/g")
     reload='[ ! -d /run/systemd/system ] || systemctl daemon-reload || true'
-    printf '#!/bin/sh\n%s\n' "$reload" | tee "$deb/DEBIAN/postinst" >"$deb/DEBIAN/postrm"
+    printf '#!/bin/sh\nset -e\n%s\n' "$reload" | tee "$deb/DEBIAN/postinst" >"$deb/DEBIAN/postrm"
     # shellcheck disable=SC2016  # the script expands it
-    printf '#!/bin/sh\n[ "$1" != remove ] || [ ! -d /run/systemd/system ] || systemctl stop %s || true\n' "$units" >"$deb/DEBIAN/prerm"
+    printf '#!/bin/sh\nset -e\n[ "$1" != remove ] || [ ! -d /run/systemd/system ] || systemctl stop %s || true\n' "$units" \
+        >"$deb/DEBIAN/prerm"
     chmod 755 "$deb/DEBIAN/postinst" "$deb/DEBIAN/postrm" "$deb/DEBIAN/prerm"
     (cd "$deb" && find usr -type f -exec md5sum {} + | sort -k 2 >DEBIAN/md5sums)
-    dpkg-deb --root-owner-group -Zgzip -z6 --build "$deb" "$work/files/netbelt_${version}_$2.deb" >/dev/null
+    dpkg-deb --root-owner-group -Zgzip -z$compression --build "$deb" "$work/files/netbelt_${version}_$2.deb" >/dev/null
 }
 
-# The crates in the page that offer Apache-2.0 also offer a shorter licence.
 pack_page() {
     page=$work/files/netbelt-$version-play.html
     if "$root/scripts/play.sh" "$page" >/dev/null; then
-        licences '*apache*' --manifest-path "$root/wasm/Cargo.toml" --target wasm32-unknown-unknown >"$work/notices"
+        "$root/scripts/notices.sh" page >"$work/notices"
         { echo '<!--' && sed 's/--/- /g' "$root/LICENSE-MIT" "$work/notices" && echo '-->'; } >>"$page"
     else
         [ $? = 3 ] || fail "the build of the HTML file failed"
