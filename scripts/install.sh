@@ -9,6 +9,7 @@ fast_minutes=9
 root=$(cd "$(dirname "$0")/.." && pwd)
 profile=release
 prefix=/usr/local
+[ -w $prefix ] || [ -w $prefix/bin ] || [ -z "${HOME:-}" ] || prefix=$HOME/.local
 action=install_tools
 units=
 
@@ -19,7 +20,8 @@ usage: scripts/install.sh [--prefix DIR]                installs binaries in DIR
        scripts/install.sh --units [--prefix DIR]        also installs systemd units, in DIR/lib/systemd and DIR/share/systemd
        scripts/install.sh --uninstall [--prefix DIR]    removes what the installation created below DIR
 
-DIR is /usr/local by default. If NETBELT_BIN names a directory, its binaries are installed, and nothing is built.
+DIR is /usr/local by default, or ~/.local if you may not write to /usr/local.
+If NETBELT_BIN names a directory, its binaries are installed, and nothing is built.
 END
 }
 
