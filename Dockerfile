@@ -1,4 +1,5 @@
 # One small image with all tools. Without a command, a container runs raft-node, or replica-node if its environment has PEERS.
+# The licences are below /usr/share/doc.
 #
 #   docker build -t netbelt .                       builds the tools, too
 #   scripts/static.sh target/image && docker build --target prebuilt -t netbelt .      needs no registry

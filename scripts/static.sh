@@ -11,7 +11,7 @@ usage() {
 usage: scripts/static.sh DIR
 
 Fills DIR with all that the container image needs (Dockerfile): the executable 'netbelt', a link to it for each tool, its shared
-libraries, and an empty directory 'data'. For other hosts, use the packages of scripts/release.sh.
+libraries, the licences, and an empty directory 'data'. For other hosts, use the packages of scripts/release.sh.
 
 If NETBELT_BIN names a directory, 'netbelt' comes from there, and nothing is built.
 END
@@ -44,4 +44,18 @@ link_tools "$dir"
 for library in $(ldd "$dir/netbelt" | grep -o '/[^ ]*'); do
     mkdir -p "$dir$(dirname "$library")"
     cp -L "$library" "$dir$library"
+done
+
+doc=$dir/usr/share/doc/netbelt
+mkdir -p "$doc"
+cp "$root"/LICENSE-* "$doc"
+if command -v cargo >/dev/null; then
+    "$root/scripts/notices.sh" netbelt >"$doc/THIRD-PARTY"
+else
+    echo "$name: $dir lacks the licences of the crates. Install cargo before you publish the image." >&2
+fi
+# The licences of the shared libraries, where Debian and Fedora keep them.
+for notice in /usr/share/doc/libc6/copyright /usr/share/doc/libgcc-s1/copyright /usr/share/common-licenses/LGPL-2.1 \
+    /usr/share/common-licenses/GPL-3 /usr/share/licenses/glibc /usr/share/licenses/libgcc; do
+    [ ! -e $notice ] || { mkdir -p "$dir${notice%/*}" && cp -RL $notice "$dir${notice%/*}"; }
 done
