@@ -6,7 +6,7 @@
 #   docker compose kill node1           # `start node1` brings it back
 #   docker compose down                 # -v also deletes the data
 #
-# Every client can read and write, so the ports are published on 127.0.0.1 only. raft/ and replica/ have clusters with a key.
+# Every client can read and write, so the ports are published on 127.0.0.1 only. raft/ has a cluster with a key.
 
 x-tool: &tool
   image: netbelt

@@ -11,10 +11,21 @@ skip() {
     exit 0
 }
 
-# Builds the image.
+# Builds the image, unless it was built from the same files. The lock of the caller lets the exercises run side by side.
+build_image() {
+    sources=unknown
+    if [ -n "${NETBELT_BIN:-}" ]; then
+        sources=$(cat "$NETBELT_BIN/netbelt" "$root/Dockerfile" "$root/scripts/static.sh" "$root/scripts/notices.sh" | cksum)
+        [ "$(docker image inspect --format '{{.Config.Labels.sources}}' netbelt 2>&1)" != "$sources" ] || return 0
+    fi
+    rm -rf "$root/target/image"
+    "$root/scripts/static.sh" "$root/target/image" || fail "scripts/static.sh fails"
+    quietly docker build --target prebuilt --tag netbelt --label "sources=$sources" "$root"
+}
+
 begin_containers() {
     docker info >/dev/null 2>&1 || skip "a running Docker engine"
-    need curl jq
+    need curl jq flock
     if docker compose version >/dev/null 2>&1; then
         compose='docker compose'
     elif command -v docker-compose >/dev/null; then
@@ -26,22 +37,8 @@ begin_containers() {
     work=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-$name.XXXXXX")
     end_with end_containers
     step "The image"
-    rm -rf "$root/target/image"
-    "$root/scripts/static.sh" "$root/target/image"
-    quietly docker build --target prebuilt --tag netbelt "$root"
-    size=$(docker image inspect --format '{{.Size}}' netbelt)
-    echo "$((size / 1000000)) MB"
-    # Skip the size check if NETBELT_BIN is set, because a debug build is larger.
-    [ -n "${NETBELT_BIN:-}" ] || check "the image has at most 60 MB" [ "$size" -le 60000000 ]
-    check "it runs as an ordinary user" [ "$(docker image inspect --format '{{.Config.User}}' netbelt)" = 65532:65532 ]
-    for tool in "$root"/src/bin/*.rs; do
-        tool=$(basename "$tool" .rs)
-        [ "$tool" != netbelt ] || continue # the other tools are links to it
-        docker run --rm --network none netbelt "$tool" --version | grep -q "^$tool " || fail "the image has no $tool"
-    done
-    pass "it has all tools"
-    check "a read-only container can write to a new /data" \
-        docker run --rm --network none --read-only netbelt raft-node keygen --out /data/belt.key
+    mkdir -p "$root/target"
+    (flock 9 && build_image) 9>"$root/target/image.lock" || exit
 }
 end_containers() {
     trap '' HUP INT TERM # a second Ctrl-C would leave containers behind
@@ -75,7 +72,14 @@ fetch_key() (
 request() { curl -K "$work/belt.curl" "$@"; }
 # Removes the containers of all profiles.
 compose_down() { quietly run_compose --profile five down --timeout 5 "$@"; }
-container_of() { run_compose --profile five ps -q "$1"; }
+# Asks docker, because each call of Compose 1 takes half a second.
+container_of() {
+    docker ps --all --quiet --filter "label=com.docker.compose.project=$project" --filter "label=com.docker.compose.service=$1"
+}
+# on_loopback SERVICE...: succeeds if these services publish ports, and only on 127.0.0.1.
+on_loopback() {
+    [ "$(for service; do docker port "$(container_of "$service")"; done | sed 's/.* //; s/:[0-9]*$//' | sort -u)" = 127.0.0.1 ]
+}
 within_node() {
     node=$1
     shift

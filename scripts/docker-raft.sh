@@ -7,6 +7,14 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 . "$root/scripts/docker-lib.sh"
 begin_containers
 
+size=$(docker image inspect --format '{{.Size}}' netbelt)
+echo "$((size / 1000000)) MB"
+# Skip the size check if NETBELT_BIN is set, because a debug build is larger.
+[ -n "${NETBELT_BIN:-}" ] || check "the image has at most 60 MB" [ "$size" -le 60000000 ]
+check "it runs as an ordinary user" [ "$(docker image inspect --format '{{.Config.User}}' netbelt)" = 65532:65532 ]
+check "a read-only container can write to a new /data" \
+    docker run --rm --network none --read-only netbelt raft-node keygen --out /data/belt.key
+
 url() { echo "127.0.0.1:$((3000 + ${1#node}))"; }
 set_at() { request -sS --fail --max-time 5 -d "{\"key\":\"$2\",\"value\":\"$3\"}" "$(url "$1")/kv"; }
 get_at() { request -sS --fail --max-time 5 "$(url "$1")/kv/$2" | jq -r .value; }
@@ -24,8 +32,21 @@ check "plain curl writes" within 300 curl -sS --fail --max-time 5 -d '{"key":"fo
 check "and reads from another node" reads node3 foo bar
 view_shows() { curl -sS --fail --max-time 5 localhost:7070 | grep -q "$1"; }
 check "the page of belt-view shows the cluster" within 100 view_shows '3 of 3 nodes answer'
-published=$(for service in node1 node2 node3 view; do docker port "$(container_of $service)"; done)
-check "all ports are on 127.0.0.1" [ "$(echo "$published" | sed 's/.* //; s/:[0-9]*$//' | sort -u)" = 127.0.0.1 ]
+check "all ports are on 127.0.0.1" on_loopback node1 node2 node3 view
+
+step "The files of the image"
+container=$(container_of node1)
+for tool in "$root"/src/bin/*.rs; do
+    tool=$(basename "$tool" .rs)
+    docker exec "$container" "$tool" --version | grep -q "^$tool " || fail "the image has no $tool"
+done
+pass "it has all tools"
+quietly docker cp "$container:/usr/share/doc" "$work/doc"
+for licence in LICENSE-MIT LICENSE-APACHE; do
+    check "it has $licence" cmp "$root/$licence" "$work/doc/netbelt/$licence"
+done
+check "and the licences of the crates" grep -q 'Copyright.* Tokio Contributors' "$work/doc/netbelt/THIRD-PARTY"
+[ ! -e /usr/share/doc/libc6/copyright ] || check "and of glibc" test -s "$work/doc/libc6/copyright"
 
 step "Three nodes with a key elect a leader"
 use docker/raft/docker-compose.yml
@@ -79,11 +100,8 @@ done
 
 step "Stop all nodes, start them again"
 container=$(container_of node1)
-begun=$(now_ms)
-quietly docker kill --signal TERM "$container"
-quietly docker wait "$container"
-took=$(($(now_ms) - begun))
-check "node1 stops within 2 s of SIGTERM ($took ms)" [ $took -le 2000 ]
+quietly docker stop -t 2 "$container" # the engine measures the time, and kills the node afterwards
+check "node1 stops within 2 s of SIGTERM" [ "$(docker inspect --format '{{.State.ExitCode}}' "$container")" = 0 ]
 compose_down
 compose_up
 for node in node1 node2 node3; do

@@ -40,7 +40,17 @@ exercise() {
     done
 }
 
-step "Three replicas"
+step "The first try: no key, and belt-view"
+use docker/replica-no-key/docker-compose.yml
+compose_up
+check "plain curl writes" within 300 curl -sS --fail --max-time 5 -X PUT -d '"Ada"' localhost:4001/key/name
+check "and reads from another node" within 100 reads node3 name Ada
+view_shows() { curl -sS --fail --max-time 5 localhost:7071 | grep -q "$1"; }
+check "the page of belt-view shows the cluster" within 100 view_shows '3 of 3 nodes answer'
+check "all ports are on 127.0.0.1" on_loopback node1 node2 node3 view
+check "node1 is healthy" within 600 healthy node1
+
+step "Three replicas with a key"
 exercise docker/replica/docker-compose.yml
 for node in node1 node2 node3; do
     check "$node is healthy" within 600 healthy $node
