@@ -1,8 +1,8 @@
 #!/bin/sh
 # Tries the packages of scripts/release.sh: packages.sh DIR
 #
-# Installs the .deb, runs the README's example in an empty directory, and purges the .deb. This happens in namespaces with overlays on /usr,
-# /etc and /var, so the machine does not change.
+# Checks the .deb with lintian, installs it, runs the README's example and an exercise, and purges it. Then tries the .tar.gz, and
+# scripts/install.sh as an ordinary user. This happens in namespaces with overlays on /usr, /etc and /var, so the machine does not change.
 set -eu
 name=packages
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -32,9 +32,23 @@ for dir in usr etc var; do
 done
 ip link set lo up
 
+# links_resolve DIR: checks that every file exists which a page below DIR links to.
+links_resolve() {
+    grep -rHoE --include '*.md' '(\]\(|src=")[^)"#:]+[)"#]' "$1" | sed -E 's,[^/]*:(\]\(|src="),,; s/.$//' | sort -u >"$work/links"
+    check "the pages have links" grep -q docs/pictures/ "$work/links"
+    while read -r link; do [ -e "$link" ] || fail "a page links to $link, which is missing"; done <"$work/links"
+    pass "all $(wc -l <"$work/links") links lead to a file"
+}
+
 cd "$packages"
 check "the checksums are right" sha256sum --check --strict SHA256SUMS
 deb=netbelt_$(version)_$(dpkg --print-architecture).deb
+if command -v lintian >/dev/null; then
+    lintian --allow-root --fail-on error "$deb" || fail "lintian finds no error"
+    pass "lintian finds no error"
+else
+    echo "SKIPPED the check of the .deb: needs lintian" >&2
+fi
 # Some images configure dpkg to leave out documentation.
 check "$deb installs" dpkg --path-include='/usr/share/*' --install "$deb"
 check "/etc/netbelt exists" test -d /etc/netbelt
@@ -45,9 +59,10 @@ for source in "$root"/src/bin/*.rs; do
         "/usr/share/fish/vendor_completions.d/$tool.fish" >/dev/null || fail "$tool has a man page and completions"
 done
 pass "each tool runs, and has a man page and completions"
-for unit in $(dpkg --listfiles netbelt | grep '\.service$'); do
+for unit in $(dpkg --listfiles netbelt | grep '^/usr/lib/.*\.service$'); do
     check "${unit#/usr/lib/systemd/} names an installed program" test -x "$(sed -n 's/^ExecStart=\([^ ]*\).*/\1/p' "$unit")"
 done
+links_resolve /usr/share/doc/netbelt
 has_queue() { worker-pool results nats://127.0.0.1:4222/none || [ $? = 3 ]; }
 check "worker-pool has the queue" has_queue
 check "the executable has no switch for the known bugs" not grep -q 'NETBELT_MUTANT: there is no bug' /usr/bin/netbelt
@@ -60,12 +75,13 @@ fi
 step "The README's example"
 mkdir "$work/empty"
 cd "$work/empty"
-sed -n 's/^    \$ //p' /usr/share/doc/netbelt/README.md >"$work/example"
+sed -n '/^    \$ netbelt cluster up/,/^$/ s/^    \$ //p' /usr/share/doc/netbelt/README.md >"$work/example"
 echo silent >"$work/.curlrc"
 CURL_HOME=$work sh -ev "$work/example" >"$work/printed" 2>&1 || { cat "$work/printed" && fail "the example runs"; }
 cat "$work/printed"
 survives() { sed -n '/^killed n[123]$/,$p' "$work/printed" | grep -x green; }
 check "the value is read after the leader was killed" survives
+check "an exercise runs with the installed tools" /usr/share/doc/netbelt/scripts/raft-basics.sh </dev/null
 
 step "Removal"
 check "the package purges" dpkg --purge netbelt
@@ -73,6 +89,23 @@ left=$(cd "$work" && find usr etc ! -type d ! -type c ! -name ld.so.cache)
 check "no file is left${left:+, except $left}" test -z "$left"
 check "/etc/netbelt is gone" test ! -e /etc/netbelt
 
-check "the .tar.gz unpacks" tar -xzf "$packages/netbelt-$(version)-$(uname -m)-linux.tar.gz" -C /usr/local --strip-components 1
+step "The .tar.gz"
+check "it unpacks" tar -xzf "$packages/netbelt-$(version)-$(uname -m)-linux.tar.gz" -C /usr/local --strip-components 1
 check "its tools run" /usr/local/bin/raft-ctl --version
+links_resolve /usr/local/share/doc/netbelt
+
+step "scripts/install.sh, as an ordinary user"
+mkdir "$work/clone" "$work/home" "$work/bin"
+mount --bind "$root" "$work/clone"
+chown 65534 "$work/home"
+for source in "$root"/src/bin/*.rs; do # small wrappers, because the installer would copy the executable for each tool
+    tool=$(basename "$source" .rs)
+    printf '#!/bin/sh\nexec /usr/local/bin/%s "$@"\n' "$tool" >"$work/bin/$tool"
+done
+chmod -R a+rx "$work/bin"
+as_user() { setpriv --reuid 65534 --regid 65534 --clear-groups env HOME="$work/home" NETBELT_BIN="$work/bin" "$@"; }
+check "it needs no option" as_user "$work/clone/scripts/install.sh"
+check "the tools are in ~/.local/bin" as_user "$work/home/.local/bin/raft-ctl" --version
+check "--uninstall finds them" as_user "$work/clone/scripts/install.sh" --uninstall
+check "and leaves nothing" rmdir "$work/home"
 verdict
