@@ -11,7 +11,7 @@ set -eu
 
 name=compare.sh
 root=$(cd "$(dirname "$0")/.." && pwd)
-export build_profile=dist
+export build_profile=release
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
 [ $# -ge 2 ] || fail "name at least two directories with tools: benches/compare.sh DIR DIR..."

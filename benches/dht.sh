@@ -61,8 +61,9 @@ if /usr/bin/python3 -c 'import libtorrent; print("libtorrent", libtorrent.__vers
 else
     echo 'skipped: libtorrent is not installed'
 fi
-for _ in $(seq "$rounds"); do
-    for program in $programs; do
+for round in $(seq "$rounds"); do
+    # shellcheck disable=SC2086  # one word for each program
+    for program in $(in_order "$round" $programs); do
         node "$program"
         if [ "$program" = echo ]; then what='answers'; else what='find'; fi
         record 'find_node: answers per processor second' "$program" \

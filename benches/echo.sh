@@ -38,14 +38,15 @@ fi
 measure() {
     row=$1 field=$2
     shift 2
-    for server in $servers; do
+    # shellcheck disable=SC2086  # one word for each server
+    for server in $(in_order "$round" $servers); do
         record "$row" "${server%:*}" "$(
             "$NETBELT_BIN/tcp-echo" bench "127.0.0.1:${server#*:}" --duration "${SECONDS_EACH:-1}s" --warm-up 500ms --json "$@" |
                 jq "select(.event == \"summary\" and .errors == 0).$field"
         )"
     done
 }
-for _ in $(seq "$rounds"); do
+for round in $(seq "$rounds"); do
     measure '50 connections, 64 bytes: messages/s' msgs_per_s --conns 50 --size 64
     measure '50 connections, 64 KiB: MB/s' mb_per_s --conns 50 --size 64KiB
     measure 'a new connection for each message: messages/s' msgs_per_s --conns 8 --reconnect

@@ -2,10 +2,15 @@
 # Compares three raft-node processes with three etcd members, in at most four minutes. Both call fdatasync on a majority before they
 # acknowledge a write.
 #
-# The same gRPC client sends its requests to the leader of each. Its clients share one connection, as in etcd's library. In the rows for
-# the own API, each client has its own connection, with HTTP for raft-node and gRPC for etcd.
-# Environment: see lib.sh; BIN, the same as NETBELT_BIN; CLIENTS (1 64 256); SECONDS_EACH (1); VALUE, in bytes (256); WATCHERS, a multiple
-# of 100 (10000); KEYS, in the list (100000, at least 10000)
+# The same gRPC client sends its requests to the leader of each. ROWS selects among:
+#
+#   each    writes and linearizable reads with a connection for each client, as separate programs have
+#   shared  the same with 64 clients on one connection, as the threads of one program have
+#   http    64 clients with a connection each, but raft-node gets its HTTP API
+#   bulk    many watchers, and a long list
+#
+# Environment: see lib.sh; BIN, the same as NETBELT_BIN; ROWS (all); CLIENTS, for `each` (1 64 256); SECONDS_EACH (1); VALUE, in bytes
+# (256); WATCHERS, a multiple of 100 (10000); KEYS, in the list (100000, at least 10000)
 set -eu
 
 name=etcd.sh
@@ -24,8 +29,8 @@ keys=${KEYS:-100000}
 client_addr() { echo "127.0.0.1:$((port + $1))"; }
 peer_addr() { echo "127.0.0.1:$((port + 3 + $1))"; }
 
-# start_raft and start_etcd each start three nodes, wait for a leader, and store the leader's address in `leader`.
-start_raft() {
+# start_raft_node and start_etcd each start three nodes, wait for a leader, and store the leader's address in `leader`.
+start_raft_node() {
     for number in 1 2 3; do
         set --
         for other in 1 2 3; do
@@ -62,7 +67,7 @@ in_turn() {
 # load ROW CLIENTS KIND [KIND_FOR_ETCD]: records the rate and the p99, and leaves all figures in $dir/load.
 load() {
     kind=$3
-    [ "$server" = raft ] || kind=${4:-$3}
+    [ "$server" = raft-node ] || kind=${4:-$3}
     sync
     "$WRITE_LOAD" "$kind" "$leader" "$2" "$seconds" "$value" >"$dir/load" || fail "$server failed: $1"
     record "$1, $2 at once: per second" "$server" "$(cut -f 1 "$dir/load")"
@@ -87,39 +92,43 @@ watch_and_list() {
     record "a list of $keys keys, ms" "$server" "$(millis 1 "$dir/lists")"
 }
 
-servers=raft
+servers=raft-node
 if has_program etcd && has_program etcdctl; then
-    servers='raft etcd'
+    servers='raft-node etcd'
     etcd --version | head -n 1
 fi
-for _ in $(seq "$rounds"); do
+for round in $(seq "$rounds"); do
     mkdir "$dir/data"
     leaders=''
-    for server in $servers; do
+    # shellcheck disable=SC2086  # one word for each server
+    for server in $(in_order "$round" $servers); do
         port=$((port + 10))
         nodes=$(client_addr 1),$(client_addr 2),$(client_addr 3)
-        "start_$server"
+        "start_$(echo "$server" | tr - _)"
         leaders="$leaders $server=$leader"
     done
     in_turn fill 10000
-    for clients in ${CLIENTS:-1 64 256}; do
-        in_turn load 'linearizable reads' "$clients" etcd-read
-        [ "$clients" != 64 ] || in_turn load 'own API, reads' "$clients" raft-read etcd-read-each
-        in_turn load writes "$clients" etcd-shared
-        in_turn load 'own API, writes' "$clients" raft etcd
+    for row in ${ROWS:-each shared http bulk}; do
+        case $row in
+        each)
+            for clients in ${CLIENTS:-1 64 256}; do
+                in_turn load 'writes, a connection each' "$clients" etcd
+                in_turn load 'reads, a connection each' "$clients" etcd-read-each
+            done
+            ;;
+        shared)
+            in_turn load 'writes, one connection' 64 etcd-shared
+            in_turn load 'reads, one connection' 64 etcd-read
+            ;;
+        http)
+            in_turn load 'writes, own API' 64 raft etcd
+            in_turn load 'reads, own API' 64 raft-read etcd-read-each
+            ;;
+        bulk) in_turn watch_and_list ;;
+        *) fail "unknown row in ROWS: $row" ;;
+        esac
     done
-    in_turn watch_and_list
     stop_with KILL # etcd takes seconds to stop
-    [ "$servers" = raft ] || servers="${servers#* } ${servers% *}" # the other one goes first
     rm -rf "$dir/data"
 done
-report | awk '
-    function row() {
-        if (name != "") printf "%-46s %26s %26s %7s\n", name, text["raft"], text["etcd"], median["etcd"] ? sprintf("%.2f", median["raft"] / median["etcd"]) : ""
-        split("", text)
-        split("", median)
-    }
-    NR == 1 { print; printf "%-46s %26s %26s %7s\n", "", "raft-node", "etcd", "ratio"; next }
-    /^ / { median[$1] = $2; text[$1] = $2 " " $3; next }
-    { row(); name = $0 }
-    END { row() }'
+report

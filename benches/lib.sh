@@ -1,13 +1,14 @@
-# Shared code of the benchmarks behind docs/performance.md: a temporary directory, background servers, and a report of medians.
+# Shared code of the benchmarks behind docs/performance.md: a temporary directory, background servers, and a report of ranges and ratios.
 # Before it sources this file, a script must set `root` to the project's root directory and `name` to its own name.
 #
-# Environment: NETBELT_BIN, the directory of the tools (default: target/dist, which is built); ROUNDS (3); BENCH_PORT, the first of 500 free
+# Environment: NETBELT_BIN, the directory of the tools (default: target/release, which is built); ROUNDS (3); BENCH_PORT, the first of 500 free
 # ports; BENCH_DIR, the directory for the data (default: target). It should be on a disk, because fdatasync costs nothing in memory.
 # shellcheck shell=sh
-export build_profile=dist
+export build_profile=release
 # shellcheck source=scripts/lib.sh
 . "${root:?}/scripts/lib.sh"
 
+# shellcheck disable=SC2034  # the scripts use it
 rounds=${ROUNDS:-3}
 port=${BENCH_PORT:-$((20000 + $$ % 10000))}
 mkdir -p "${BENCH_DIR:-$root/target}"
@@ -28,6 +29,7 @@ stop_with() {
 }
 remove_all() {
     stop_all
+    [ "${status:-0}" -le 128 ] || [ ! -s "$dir/results" ] || report # after a signal, report the finished rounds
     rm -rf "$dir"
 }
 end_with remove_all
@@ -40,6 +42,13 @@ has_program() {
     command -v "$1" >/dev/null && return
     echo "skipped: $1 is not installed"
     return 1
+}
+
+# in_order ROUND PROGRAM...: prints the programs, in even rounds backwards, because a program can disturb the next one.
+in_order() {
+    if [ $(($1 % 2)) = 0 ]; then order=tac; else order='cat'; fi
+    shift
+    printf '%s\n' "$@" | "$order"
 }
 
 # record ROW PROGRAM VALUE: stores the result of one round.
@@ -58,25 +67,36 @@ record_writes() {
     record "$row: p99, ms" "$program" "$(awk '{ print $3 / 1000 }' "$dir/load")"
 }
 
-# Prints the median and the range of each program's results, grouped by row.
+# Prints the median and the range of each program's results, grouped by row. The ratio is the result of the row's first program, which is
+# netbelt, divided by this program's result in the same round. It is a tie if its range includes 1, or its median is within 10 % of 1.
 report() {
-    echo "$rounds rounds, $(nproc) processors, $(uname -sr): median (lowest..highest)"
+    echo "$(nproc) processors, $(uname -sr): rounds, median (lowest..highest), and netbelt's ratio to the others"
     awk -F '\t' '
         function shown(value) { return sprintf(value >= 100 ? "%.0f" : "%.3g", value) }
+        # Inserts a value into `sorted`, which has `size` values.
+        function insert(value,    i) {
+            for (i = ++size; i > 1 && sorted[i - 1] > value; i--) sorted[i] = sorted[i - 1]
+            sorted[i] = value
+        }
+        function median() { return (sorted[int((size + 1) / 2)] + sorted[int(size / 2) + 1]) / 2 }
+        function summary() { return sprintf("%8s (%s..%s)", shown(median()), shown(sorted[1]), shown(sorted[size])) }
+        function is_tie() { return sorted[1] <= 1 && sorted[size] >= 1 || median() >= 0.9 && median() <= 1.1 }
         !($1 in programs) { rows[++row_count] = $1 }
         !(($1, $2) in count) { program[$1, ++programs[$1]] = $2 }
-        {
-            for (i = ++count[$1, $2]; i > 1 && sorted[$1, $2, i - 1] > $3 + 0; i--) sorted[$1, $2, i] = sorted[$1, $2, i - 1]
-            sorted[$1, $2, i] = $3 + 0
-        }
+        { result[$1, $2, ++count[$1, $2]] = $3 + 0 }
         END {
             for (r = 1; r <= row_count; r++) {
                 print rows[r]
+                own = rows[r] SUBSEP program[rows[r], 1]
                 for (p = 1; p <= programs[rows[r]]; p++) {
                     key = rows[r] SUBSEP program[rows[r], p]
-                    n = count[key]
-                    median = (sorted[key, int((n + 1) / 2)] + sorted[key, int(n / 2) + 1]) / 2
-                    printf "  %-28s %10s  (%s..%s)\n", program[rows[r], p], shown(median), shown(sorted[key, 1]), shown(sorted[key, n])
+                    for (size = 0; size < count[key];) insert(result[key, size + 1])
+                    printf "  %-24s %2d %-28s", program[rows[r], p], size, summary()
+                    size = 0
+                    for (n = 1; p > 1 && n <= count[key] && n <= count[own]; n++) {
+                        if (result[key, n]) insert(result[own, n] / result[key, n])
+                    }
+                    print size ? "ratio " summary() (is_tie() ? " tie" : "") : ""
                 }
             }
         }' "$dir/results"

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Measures the memory of three raft-nodes or replica-nodes.
 
-    BIN=target/dist benches/memory.py flood raft-node      # needs root: each node gets a cgroup of 256 MiB
-    BIN=target/dist benches/memory.py grow replica-node    # time and memory of 100,000 and 1,000,000 keys
+    BIN=target/release benches/memory.py flood raft-node      # needs root: each node gets a cgroup of 256 MiB
+    BIN=target/release benches/memory.py grow replica-node    # time and memory of 100,000 and 1,000,000 keys
 
 Further arguments go to the nodes. SIZE is the size of a value, CLIENTS the number of connections, and TMPDIR the place of the data.
 `grow` turns busy polling off, which would count waiting as processor time.

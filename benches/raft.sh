@@ -1,39 +1,22 @@
 #!/bin/sh
-# Benchmarks three raft-node processes on one machine. Measures writes and reads with 1, 64 and 256 clients, and prints the medians of
-# several rounds. Then measures the longest write during snapshots, and the restart time and memory use of a follower.
+# Benchmarks three raft-node processes on one machine. Measures writes and reads with 1, 64 and 256 clients. Then measures the
+# longest write during snapshots, and the restart time and memory use of a follower.
+# Environment: see lib.sh; SECONDS_EACH (3); VALUE, in bytes (256); FILL, the time for the snapshots (30s); KEYS, written then (1000000)
 set -eu
 
 name=raft.sh
 root=$(cd "$(dirname "$0")/.." && pwd)
-export build_profile=dist
-# shellcheck source=scripts/lib.sh
-. "$root/scripts/lib.sh"
-rounds=${ROUNDS:-3}
+# shellcheck source=benches/lib.sh
+. "$root/benches/lib.sh"
+need jq curl
 fill=${FILL:-30s}
 keys=${KEYS:-1000000}
 seconds=${SECONDS_EACH:-3}
 value=${VALUE:-256}
-first_port=${RAFT_PORT:-$((20000 + $$ % 10000))}
+first_port=${RAFT_PORT:-$port}
 find_tools raft-node raft-ctl
 bin=$NETBELT_BIN
-command -v jq >/dev/null || {
-    echo "raft.sh: jq is not installed" >&2
-    exit 6
-}
 
-# Store the data on a real disk, because fdatasync costs nothing in a memory file system.
-dir=$(mktemp -d "${BENCH_DIR:-$root/target}/raft-bench.XXXXXX")
-pids=''
-clean_up_here() {
-    # shellcheck disable=SC2086  # one word a process
-    [ -z "$pids" ] || kill $pids 2>/dev/null || true
-    # shellcheck disable=SC2086
-    [ -z "$pids" ] || wait $pids 2>/dev/null || true
-    rm -rf "$dir"
-}
-end_with clean_up_here
-
-median() { sort -g | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'; }
 addr() { echo "127.0.0.1:$((first_port + $1))"; }
 nodes=$(addr 1),$(addr 2),$(addr 3)
 
@@ -61,38 +44,20 @@ metric() { # NUMBER NAME
 
 # Each load is CLIENTS:SHARE_OF_READS. Every round runs all loads, so that other work on the machine affects them equally.
 loads='1:0 64:0 256:0 1:1 64:1 256:1 64:0.5'
-[ "$rounds" -gt 0 ] || loads=''
-echo "$rounds rounds of $seconds s, values of $value bytes, $(nproc) processors, fdatasync on, data in ${BENCH_DIR:-$root/target}"
-round=0
-while [ "$round" -lt "$rounds" ]; do
+for _ in $(seq "$rounds"); do
     for load in $loads; do
         syncs=$(metric "$(leader)" fsync_seconds_count)
         "$bin/raft-ctl" --nodes "$nodes" bench --json --clients "${load%:*}" --reads "${load#*:}" --value "$value" \
             --warm-up 0s --duration "${seconds}s" >"$dir/last"
         syncs=$(($(metric "$(leader)" fsync_seconds_count) - syncs))
-        jq -r --argjson syncs "$syncs" 'select(.event == "summary" and .errors == 0) |
-            [.ops_per_s, .write_p50_us // .read_p50_us, .write_p99_us // .read_p99_us, .write_max_us // .read_max_us,
-             (if .writes > 0 and $syncs > 0 then (.writes / $syncs) else 0 end)] | @tsv' \
-            "$dir/last" >>"$dir/raft.$load"
+        jq -er --argjson syncs "$syncs" --arg row "clients: ${load%:*}, share of reads: ${load#*:}" '
+            select(.event == "summary" and .errors == 0)
+            | {"per second": .ops_per_s, "p50, us": (.write_p50_us // .read_p50_us), "p99, us": (.write_p99_us // .read_p99_us),
+               "max, us": (.write_max_us // .read_max_us), "writes per fdatasync": (if $syncs > 0 then .writes / $syncs else 0 end)}
+            | to_entries[] | ["\($row): \(.key)", "raft-node", .value] | @tsv' "$dir/last" >>"$dir/results" || fail "errors in the load $load"
     done
-    round=$((round + 1))
 done
-
-column() { cut -f "$2" "$dir/raft.$1" | median; }
-printf '%-22s %10s %10s %10s %10s %14s\n' 'clients, load' 'a second' 'p50 us' 'p99 us' 'max us' 'writes a sync'
-for load in $loads; do
-    if [ ! -s "$dir/raft.$load" ]; then
-        printf '%-22s %10s\n' "${load%:*}, reads ${load#*:}" failed
-        continue
-    fi
-    case ${load#*:} in
-    0) kind=writes ;;
-    1) kind=reads ;;
-    *) kind='half reads' ;;
-    esac
-    printf '%-22s %10.0f %10.0f %10.0f %10.0f %14.1f\n' "${load%:*}, $kind" "$(column "$load" 1)" "$(column "$load" 2)" \
-        "$(column "$load" 3)" "$(column "$load" 4)" "$(column "$load" 5)"
-done
+[ "$rounds" = 0 ] || report
 
 # Write many keys, which causes a snapshot after every 64 MiB. Then restart a follower with its existing data.
 "$bin/raft-ctl" --nodes "$nodes" bench --json --clients 256 --reads 0 --value "$value" --keys "$keys" --warm-up 0s \

@@ -7,7 +7,7 @@ set -eu
 
 name=replica-resync.sh
 root=$(cd "$(dirname "$0")/.." && pwd)
-export build_profile=dist
+export build_profile=release
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
 writes=${WRITES:-1000000}

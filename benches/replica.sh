@@ -43,9 +43,10 @@ if has_program redis-server && has_program redis-cli; then
     servers='replica redis'
     redis-server --version | cut -d ' ' -f 1-3
 fi
-for _ in $(seq "$rounds"); do
+for round in $(seq "$rounds"); do
     for mode in async semi-sync; do
-        for server in $servers; do
+        # shellcheck disable=SC2086  # one word for each server
+        for server in $(in_order "$round" $servers); do
             mkdir -p "$dir/data/1" "$dir/data/2"
             "start_$server"
             for clients in ${CLIENTS:-1 64}; do

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Measures the long work of three raft-nodes, and counts the elections that it causes. Further arguments go to the nodes.
 
-    BIN=target/dist benches/store.py leases 100000    # leases with a key each are kept alive, and then end at one moment
-    BIN=target/dist benches/store.py delete 100000    # one request deletes this many keys
-    BIN=target/dist benches/store.py key 1000000      # the memory of a key
+    BIN=target/release benches/store.py leases 100000    # leases with a key each are kept alive, and then end at one moment
+    BIN=target/release benches/store.py delete 100000    # one request deletes this many keys
+    BIN=target/release benches/store.py key 1000000      # the memory of a key
 """
 
 import asyncio

@@ -45,9 +45,10 @@ received() {
     if [ "$1" = udp-listen ]; then wc -l <"$dir/got"; else echo $(($(wc -c <"$dir/got") / size)); fi
 }
 
-for _ in $(seq "$rounds"); do
+for round in $(seq "$rounds"); do
     for buffer in $buffers; do
-        for receiver in $receivers; do
+        # shellcheck disable=SC2086  # one word for each receiver
+        for receiver in $(in_order "$round" $receivers); do
             start "$receiver"
             "$NETBELT_BIN/udp-send" "127.0.0.1:$port" --json --size $size --count "$count" --rate "${RATE:-250000}" >"$dir/sent"
             await is_drained

@@ -4,7 +4,7 @@
 set -eu
 name=view.sh
 root=$(cd "$(dirname "$0")/.." && pwd)
-build_profile=dist
+build_profile=release
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
 find_tools belt-view raft-node raft-ctl replica-node

@@ -8,7 +8,7 @@ set -eu
 
 name=watch
 root=$(cd "$(dirname "$0")/.." && pwd)
-export build_profile=dist
+export build_profile=release
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
 rounds=${ROUNDS:-3}
