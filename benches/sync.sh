@@ -8,8 +8,8 @@
 #   save   the time from saving a file until the other side has it
 #   many   100,000 files: time and memory, also after they were renamed and deleted (only sync-peer)
 #
-# The times include the scan of the source. sync-peer and syncthing are connected before the files appear, and call fsync. rsync and
-# unison log in each time, and do not call fsync; add rsync-fsync or rsync-local-sync to PROGRAMS to see its cost. sshd needs root.
+# The times include the scan of the source. All programs are connected before the files appear: ssh is already logged in. sync-peer and
+# syncthing call fsync. rsync and unison do not; add rsync-fsync or rsync-local-sync to PROGRAMS to see its cost. sshd needs root.
 # Environment: see lib.sh; ROWS (all); PROGRAMS (sync-peer rsync rsync-local unison syncthing); DIRS, of 100 small files each (100);
 # MIB, the large file (1024); FILES, for `many` (100000)
 set -eu
@@ -49,8 +49,10 @@ start_sshd() {
         -o SetEnv="HOME=$dir/run"
     # AES-GCM is faster than ssh's default cipher on processors with AES instructions.
     printf '%s\n' "Port $port" "IdentityFile $dir/key" "UserKnownHostsFile $dir/known" 'StrictHostKeyChecking accept-new' \
-        'Ciphers aes128-gcm@openssh.com' 'KexAlgorithms curve25519-sha256' >ssh_config
+        'Ciphers aes128-gcm@openssh.com' 'KexAlgorithms curve25519-sha256' 'ControlPath ssh-%p' >ssh_config
     await ssh -F ssh_config 127.0.0.1 true
+    spawn ssh -F ssh_config -M -N 127.0.0.1
+    await ssh -F ssh_config -O check 127.0.0.1
 }
 start_rsync() { start_sshd; }
 copy_rsync() { rsync -a "$@" -e 'ssh -F ssh_config' "127.0.0.1:$dir/run/from/" run/to/; }
@@ -158,7 +160,10 @@ timed() {
     record "$label: seconds" "$program" "$(seconds)"
     diff -rq -x .sync -x .stfolder run/from run/to >&2 || fail "$program made a wrong copy"
 }
-record_bytes() { ! is_server || record "$label: KB on the wire" "$program" $((($(wire_bytes) - bytes) / 1000)); }
+record_bytes() {
+    case $program in rsync-local*) return ;; esac
+    record "$label: KB on the wire" "$program" $((($(wire_bytes) - bytes) / 1000))
+}
 # record_memory ROW: records the largest of the server processes. syncthing works in a child process.
 record_memory() {
     is_server || return 0
@@ -173,8 +178,9 @@ record_memory() {
 measure() {
     steps=$1
     shift
-    for _ in $(seq "$rounds"); do
-        for program in $programs; do
+    for round in $(seq "$rounds"); do
+        # shellcheck disable=SC2086  # one word for each program
+        for program in $(in_order "$round" $programs); do
             case " ${*:-$program} " in *" $program "*) ;; *) continue ;; esac
             function=$(echo "$program" | tr - _)
             mkdir -p run/from run/to
