@@ -1,0 +1,130 @@
+//! Tests of `scripts/demo.sh`.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::Path;
+use std::process::Command;
+
+use tempfile::TempDir;
+
+use crate::common::{Process, run, write_script};
+
+const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+
+/// A machine with only the basic programs, and a directory for the demo's files.
+struct Machine {
+    path: TempDir,
+    temp: TempDir,
+}
+
+impl Machine {
+    fn new() -> Self {
+        let path = tempfile::tempdir().unwrap();
+        let programs =
+            "cat cut date dirname factor grep head mkdir mktemp rm rmdir sed seq sh sleep sort tail tr uname wc";
+        for program in programs.split(' ') {
+            let dirs = std::env::var_os("PATH").unwrap();
+            let found = std::env::split_paths(&dirs).map(|dir| dir.join(program)).find(|file| file.exists());
+            symlink(found.expect(program), path.path().join(program)).unwrap();
+        }
+        Self { path, temp: tempfile::tempdir().unwrap() }
+    }
+
+    fn install(&self, program: &str, script: &str) {
+        write_script(&self.path.path().join(program), &format!("#!/bin/sh\n{script}\n"));
+    }
+
+    /// Returns a demo that has to build the tools.
+    fn unbuilt_demo(&self) -> Command {
+        let mut command = Command::new(Path::new(ROOT).join("scripts/demo.sh"));
+        command.env("PATH", self.path.path()).env("TMPDIR", self.temp.path()).env("CARGO_HOME", self.temp.path());
+        command.env_remove("NETBELT_BIN");
+        command
+    }
+
+    fn demo(&self) -> Command {
+        let mut command = self.unbuilt_demo();
+        command.env("NETBELT_BIN", Path::new(env!("CARGO_BIN_EXE_netbelt")).parent().unwrap());
+        command
+    }
+
+    #[track_caller]
+    fn assert_clean(&self) {
+        assert_eq!(fs::read_dir(self.temp.path()).unwrap().count(), 0, "files are left");
+        let temp = self.temp.path().canonicalize().unwrap();
+        for process in fs::read_dir("/proc").unwrap().flatten() {
+            let dir = fs::read_link(process.path().join("cwd")).unwrap_or_default();
+            assert!(!dir.starts_with(&temp), "{} still runs", process.path().display());
+        }
+    }
+}
+
+fn tools() -> impl Iterator<Item = String> {
+    let sources = fs::read_dir(Path::new(ROOT).join("src/bin")).unwrap();
+    sources.map(|source| source.unwrap().path().file_stem().unwrap().to_str().unwrap().to_owned())
+}
+
+#[test]
+fn short_demo_runs_every_tool_in_about_100_lines() {
+    let machine = Machine::new();
+    let mut demo = machine.demo();
+    demo.env("RAFT_DIR", "/dev/null/mine").env("NETBELT_KEY_FILE", "/dev/null/mine");
+    let result = run(demo).expect(0);
+    assert_eq!(result.stderr, "");
+    let lines: Vec<_> = result.stdout.lines().collect();
+    assert!(lines.len() <= 115, "{} lines:\n{}", lines.len(), result.stdout);
+    let commands = lines.iter().filter(|line| line.starts_with("$ "));
+    let words: Vec<_> = commands.flat_map(|line| line.split([' ', '('])).collect();
+    // `netbelt cluster` starts raft-node.
+    for word in tools().filter(|tool| tool != "raft-node").chain(["cluster".into(), "lock".into()]) {
+        assert!(words.contains(&word.as_str()), "no command has {word}:\n{}", result.stdout);
+    }
+    assert!(lines[lines.len() - 4].contains("Three things to try"), "{}", result.stdout);
+    machine.assert_clean();
+}
+
+#[test]
+fn interrupted_demo_leaves_no_process_or_file() {
+    let machine = Machine::new();
+    let mut demo = Process::start(machine.demo());
+    demo.out.line_with("3 nodes in .replica-cluster");
+    demo.signal("TERM");
+    assert_eq!(demo.wait_for_exit().code(), Some(143));
+    machine.assert_clean();
+}
+
+#[test]
+fn unknown_name_lists_a_long_form_for_every_tool() {
+    let machine = Machine::new();
+    let mut demo = machine.demo();
+    demo.arg("paxos");
+    let result = run(demo).expect(2).expect_stderr(&["no demo 'paxos'"]);
+    for tool in tools().filter(|tool| tool != "netbelt") {
+        assert!(result.stderr.contains(&tool), "{tool} is not in:\n{}", result.stderr);
+    }
+}
+
+#[test]
+fn missing_prerequisite_is_reported_before_the_build() {
+    let machine = Machine::new();
+    let install_cargo = |version: &str| {
+        machine.install(
+            "cargo",
+            &format!("[ $1 != --version ] || exec /bin/echo cargo {version}\necho \"ran $*\"; exit 1"),
+        );
+    };
+    let fails_early = |demo: Command, remedy: &str| {
+        let result = run(demo).expect(1).expect_stderr(&[remedy]);
+        assert!(!result.stderr.contains("ran build"), "{}", result.stderr);
+    };
+    install_cargo("1.63.0");
+    fails_early(machine.unbuilt_demo(), "rustup update");
+    install_cargo("1.200.0");
+    fails_early(machine.unbuilt_demo(), "install a C compiler");
+    machine.install("cc", "cat >/dev/null");
+    let mut replica = machine.unbuilt_demo();
+    replica.arg("replica");
+    fails_early(replica, "curl is not installed");
+    run(machine.unbuilt_demo()).expect(1).expect_stderr(&["ran build --locked --bins\n", "the build failed"]);
+    machine.assert_clean();
+}
