@@ -145,6 +145,6 @@ warn_of_speed
 step "All results were right. Three things to try, with the PATH from above:"
 cat <<END
 1. Crash nodes and cut links in a browser:   netsim play
-2. Watch real nodes, and kill their leader:  netbelt cluster up && belt-view --web
+2. Watch a real cluster until Ctrl-C:        netbelt cluster up && belt-view --web; netbelt cluster down
 3. See one tool in depth (-h has the names): $(quoted "$root/scripts/demo.sh") raft
 END

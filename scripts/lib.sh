@@ -298,6 +298,8 @@ logged() {
     for log in "$@"; do eventually grep -q "$pattern" "$log" || fail "$log lacks '$pattern': $(tail -n 3 "$log")"; done
 }
 
+# With the default timeout, a busy machine causes elections that a script does not expect.
+steady=--election-timeout=500ms..1s
 # Chooses a temporary directory and ports for a Raft cluster. The cluster is stopped and deleted at exit.
 begin_cluster() {
     find_tools raft-node raft-ctl
@@ -305,7 +307,7 @@ begin_cluster() {
     export RAFT_DIR
     end_with end_cluster
     reserve_ports
-    export RAFT_PORT="$port"
+    export RAFT_PORT="$port" RAFT_FLAGS="${RAFT_FLAGS:-$steady}"
 }
 end_cluster() {
     cluster down >/dev/null 2>&1 || true
@@ -318,13 +320,20 @@ up() {
     cluster up "$@"
     nodes=$(cluster nodes)
 }
-ctl() { "$NETBELT_BIN/raft-ctl" --nodes "$nodes" "$@"; }
+ctl() { ctl_with "$nodes" "$@"; }
+# ctl_with ADDRESSES ARGUMENT...: runs raft-ctl, with a default timeout that is enough on a busy machine.
+ctl_with() {
+    case " $* " in
+    *' --timeout '* | *' bench '* | *' status '*) "$NETBELT_BIN/raft-ctl" --nodes "$@" ;;
+    *) "$NETBELT_BIN/raft-ctl" --timeout 30s --nodes "$@" ;;
+    esac
+}
 addr_of() { echo "$nodes" | cut -d , -f "${1#n}"; }
 # ctl_at NODE ARGUMENT...: runs raft-ctl with only the address of NODE.
 ctl_at() {
     at=$(addr_of "$1")
     shift
-    "$NETBELT_BIN/raft-ctl" --nodes "$at" "$@"
+    ctl_with "$at" "$@"
 }
 ids() { seq 1 "$(echo "$nodes" | tr , '\n' | grep -c .)" | sed 's/^/n/'; }
 

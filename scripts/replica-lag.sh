@@ -9,7 +9,6 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 begin_replicas
 delay=${DELAY_MS:-250}
 rounds=${ROUNDS:-4}
-burst=${BURST:-1000}
 timeout=2000ms..2500ms
 
 # write_and_read NODE VALUE [WAIT]: writes a value to the leader, and reads it from NODE. Prints each answer and its duration in seconds.
@@ -70,25 +69,27 @@ ahead=$(($(status_of "$leader" lastOffset) + 1000))
 check "a read that waits for an offset that does not exist times out with 504" [ "$(code_of "$follower" "/key/counter?after=$ahead&timeout=200ms")" = 504 ]
 
 step "How far the followers are behind"
-ask "A client sends $burst writes without a pause. How far are the followers behind, in entries, bytes and milliseconds?"
+ask "A client writes without a pause. How far are the followers behind, in entries, bytes and milliseconds?"
 warn_of_speed
 forget_writes
-put_many "$leader" burst "$burst" &
+touch "$work/writing"
+while [ -e "$work/writing" ]; do put_many "$leader" burst 20; done 2>/dev/null &
 writer=$!
 printf '%8s   %s\n' ms 'followers: entries, bytes, ms behind'
 begun=$(now_ms)
 most=0
-while kill -0 "$writer" 2>/dev/null; do
-    ask_of "$leader" /status >"$work/status"
+# Succeeds if a follower is behind, and stores by how many entries.
+is_behind() { ask_of "$leader" /status >"$work/status" && behind=$(jq '[.lag[].entries] | max' "$work/status") && [ "$behind" -gt 0 ]; }
+for _ in 1 2 3 4 5 6 7 8; do
+    eventually is_behind || fail "no follower is behind"
     printf '%8s   %s\n' $(($(now_ms) - begun)) \
-        "$(jq -r '[.lag[] | "\(.id) \(.entries), \(.bytes), \(.ms // "-")"] | join("; ")' "$work/status")" >>"$work/lags"
-    behind=$(jq '[.lag[].entries] | max' "$work/status")
+        "$(jq -r '[.lag[] | "\(.id) \(.entries), \(.bytes), \(.ms // "-")"] | join("; ")' "$work/status")"
     [ "$behind" -le "$most" ] || most=$behind
     sleep 0.05
 done
+rm "$work/writing"
 wait "$writer"
-awk 'NR % 2 == 1' "$work/lags" | head -n 12
-check "the followers were behind, by up to $most entries" [ "$most" -gt 0 ]
+pass "the followers were behind, by up to $most entries"
 check "they catch up when the writes stop" eventually level
 is_close() { [ "$(code_of "$follower" '/replica?lag=0')" = 200 ]; }
 check "GET /replica?lag=0 returns 200 again, so a load balancer sends reads to $follower" eventually is_close
