@@ -37,6 +37,7 @@ pub(crate) mod measure;
 pub mod origin;
 pub(crate) mod output;
 pub(crate) mod ready;
+mod short_help;
 pub(crate) mod signals;
 mod subcommand;
 
@@ -123,6 +124,7 @@ pub(crate) fn main_as_task<T: Tool + 'static>() -> ExitCode {
     let traits = Traits {
         name: T::NAME,
         takes_all_files: T::TAKES_ALL_FILES,
+        shortens_help: true,
         tip: T::tip,
         complete: T::complete,
         common: T::common,
@@ -137,6 +139,8 @@ pub(crate) fn main_as_task<T: Tool + 'static>() -> ExitCode {
 pub(crate) struct Traits<T> {
     pub(crate) name: &'static str,
     pub(crate) takes_all_files: bool,
+    /// False for the tools of other crates, whose `-h` is their own.
+    pub(crate) shortens_help: bool,
     pub(crate) tip: fn(&str) -> Option<&'static str>,
     pub(crate) complete: fn(Vec<OsString>) -> Vec<OsString>,
     pub(crate) common: fn(&T) -> &Common,
@@ -156,7 +160,7 @@ pub(crate) fn main_with<T: Parser>(
             Err(failure) => Output::new(false).failure(traits.name, &failure),
         };
     }
-    let tool = match parse::<T>(traits.complete) {
+    let tool = match parse(traits) {
         Ok(tool) => tool,
         Err(mut error) => {
             hints::replace_tip(&mut error, traits.tip);
@@ -183,12 +187,15 @@ pub(crate) fn main_with<T: Parser>(
 }
 
 /// Parses the arguments. Empty environment variables count as unset, because compose files often leave them empty.
-fn parse<T: Parser>(complete: fn(Vec<OsString>) -> Vec<OsString>) -> Result<T, clap::Error> {
+fn parse<T: Parser>(traits: &Traits<T>) -> Result<T, clap::Error> {
     let is_empty =
         |argument: &clap::Arg| argument.get_env().and_then(std::env::var_os).is_some_and(|set| set.is_empty());
-    let mut command = T::command().mut_args(|argument| if is_empty(&argument) { argument.env(None) } else { argument });
-    let words = subcommand::move_to_front(&command, complete(arguments().collect()));
-    let mut matches = command.try_get_matches_from_mut(words)?;
+    let define = || T::command().mut_args(|argument| if is_empty(&argument) { argument.env(None) } else { argument });
+    let mut command = define();
+    let words = subcommand::move_to_front(&command, (traits.complete)(arguments().collect()));
+    let mut matches = command
+        .try_get_matches_from_mut(&words)
+        .map_err(|error| if traits.shortens_help { short_help::replace(error, define, &words) } else { error })?;
     T::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
 }
 
