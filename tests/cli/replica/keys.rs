@@ -104,7 +104,7 @@ fn invalid_requests_get_correct_http_status() {
     let refused = send_request(&node, "POST", "/key/k", &[], "1").expect(405);
     assert_eq!(refused.header("allow"), Some("DELETE, GET, HEAD, OPTIONS, PUT"));
     assert!(refused.error().contains("PUT /key/KEY"), "{refused:?}");
-    for path in ["/", "/key", "/keys/", "/kv/a", "/status/", "/cut"] {
+    for path in ["/key", "/keys/", "/kv/a", "/status/", "/cut"] {
         let nothing = send_request(&node, "GET", path, &[], "").expect(404).json();
         assert_eq!(nothing, object!({ "error": "Not found" }), "{path}");
     }

@@ -12,7 +12,7 @@ use hyper::{Method, Request, StatusCode, Version};
 
 use super::etcd::status::{Code, Status, is_grpc};
 use super::reply::{NEEDS_KEY, Reply, error};
-use super::{probe, refusal_log, upgrade};
+use super::{probe, refusal_log, upgrade, welcome};
 use crate::net::tls::{Access, Keyring, TrustedKey, key_list};
 use netbelt_protocols::node_id::NodeId;
 
@@ -61,6 +61,9 @@ pub(super) fn admit<B>(request: &mut Request<B>, caller: &Caller, keyring: &Keyr
         Ok(None)
     } else {
         let is_etcd = has_etcd && is_etcd_path(path);
+        if path == "/" {
+            request.extensions_mut().insert(welcome::Encrypted);
+        }
         check_token(request, caller, keyring, is_etcd)
     }
 }

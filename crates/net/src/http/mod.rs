@@ -10,6 +10,7 @@
 //! - `request`, `json_scan`, [`reply`], `memory`: parse requests, build responses, and limit the memory of their bodies.
 //! - [`machine`], `pending`: send requests to the machine, and track the requests in flight.
 //! - `monitor`, `probe`, `loading`: the routes for monitoring, the checks of load balancers, and the responses before the data is loaded.
+//! - `welcome`: describes a node at `GET /`.
 //! - `quota`: agrees with the peers on the limit of the data.
 //! - `partition`: simulates a network partition.
 //! - `accept`, `dial`: start TLS on incoming and outgoing connections.
@@ -66,5 +67,6 @@ mod share;
 mod socket;
 mod tether;
 pub mod upgrade;
+mod welcome;
 #[doc(hidden)]
 pub use etcd::fuzzing::check_etcd_message;

@@ -8,7 +8,7 @@ use crate::common::http::{Http, set_body};
 #[test]
 fn wrong_path_or_method_is_rejected() {
     let (node, _dir) = alone();
-    for path in ["/", "/kvs", "/status/", "/KV", "/favicon.ico", "/kv%2Fa"] {
+    for path in ["/kvs", "/status/", "/KV", "/favicon.ico", "/kv%2Fa"] {
         assert_eq!(node.get(path).expect(404).error(), "not found", "{path}");
     }
     let rows = [

@@ -19,7 +19,7 @@ use crate::http::peers::{self, Streams};
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::roster::RosterProtocol;
 use crate::http::server::{self, AsyncHandler};
-use crate::http::{origin, partition, replace, upgrade};
+use crate::http::{origin, partition, replace, upgrade, welcome};
 use crate::net::driver::Handle;
 use netbelt_protocols::bully::Bully;
 
@@ -88,6 +88,7 @@ async fn route(node: &BullyApi, request: Request<Incoming>) -> Result<Reply, Ref
             partition::cut(&node.memory, request, |peers| node.info.roster.cut(peers)).await
         }
         (&Method::GET, upgrade::PATH) => Ok(peers::accept(request, &node.info.roster, &node.streams, &node.handle)),
+        (_, "/") => welcome::BULLY.answer(&request, node.info.id, &node.info.addr, None),
         (_, "/replace") => Err(Refusal::method("POST", "use POST /replace {\"id\":3}")),
         (_, "/cut") if node.info.may_cut => Err(Refusal::method("POST", "use POST /cut {\"peers\":[\"ID\"]}")),
         (_, path) if monitor::handles_path(path) || matches!(path, "/leader" | upgrade::PATH) => {

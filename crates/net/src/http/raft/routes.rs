@@ -22,7 +22,7 @@ use crate::http::request::Parameters;
 use crate::http::server::{self, AsyncHandler};
 use crate::http::share::Pools;
 use crate::http::upgrade;
-use crate::http::{monitor, partition, peers};
+use crate::http::{monitor, partition, peers, welcome};
 use crate::net::driver::{Handle, Stopped};
 use netbelt_protocols::mutant;
 use netbelt_protocols::replicated::{Application, Ask, KeyValue, RaftKv};
@@ -115,6 +115,7 @@ impl AsyncHandler for Api {
 async fn route_store(node: &Arc<StoreApi>, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (method, uri) = (monitor::method_of(&request), request.uri().clone());
     match (&method, uri.path()) {
+        (_, "/") => welcome::RAFT.answer(&request, node.info.id, &node.info.addr, None),
         (&Method::GET, "/kv") => keys::list(node, &request).await,
         (&Method::DELETE, path) if let Some(key) = path.strip_prefix("/kv/") => keys::delete(node, &request, key).await,
         (&Method::DELETE, "/kv") if uri.query().is_some() => keys::delete_prefix(node, &request).await,

@@ -20,7 +20,7 @@ use crate::http::memory::Memory;
 use crate::http::reply::{Refusal, Reply};
 use crate::http::roster::RosterProtocol;
 use crate::http::server::{self, AsyncHandler};
-use crate::http::{monitor, origin, partition, peers, replace, upgrade};
+use crate::http::{monitor, origin, partition, peers, replace, upgrade, welcome};
 use crate::net::budget::Budget;
 use crate::net::driver::{Handle, Stopped};
 use netbelt_protocols::defaults::REQUEST_TIMEOUT;
@@ -120,6 +120,11 @@ async fn route(node: &Arc<ReplicaApi>, request: Request<Incoming>) -> Result<Rep
         (&Method::DELETE, path) if let Some(key) = path.strip_prefix("/key/") => {
             keys::delete(node, &request, key).await
         }
+        (_, "/") => {
+            let leader = node.machine.inspect(Replica::leader).await?.filter(|leader| *leader != node.info.id);
+            let leader = leader.and_then(|leader| node.info.addr_of(leader));
+            welcome::REPLICA.answer(&request, node.info.id, &node.info.addr, leader.as_deref())
+        }
         (&Method::GET, "/keys") => dump::start(node, &request).await,
         (&Method::GET, "/leader") => admin::leader(node).await,
         (&Method::GET, "/replica") => admin::replica(node, &request).await,
@@ -169,7 +174,7 @@ const ACTION_METHODS: &str = "OPTIONS, POST";
 fn methods(path: &str, may_cut: bool) -> Option<&'static str> {
     match path {
         path if monitor::handles_path(path) => Some(READ_METHODS),
-        "/keys" | "/leader" | "/replica" | "/rejected" | upgrade::PATH => Some(READ_METHODS),
+        "/" | "/keys" | "/leader" | "/replica" | "/rejected" | upgrade::PATH => Some(READ_METHODS),
         "/step-down" | "/promote" | "/verify" | "/replace" => Some(ACTION_METHODS),
         "/cut" if may_cut => Some(ACTION_METHODS),
         path if path.starts_with("/key/") => Some("DELETE, GET, HEAD, OPTIONS, PUT"),
