@@ -18,8 +18,11 @@ use clap::ValueEnum;
 use super::error::{Error, cannot};
 use crate::net::tls::Keyring;
 
+pub(crate) const CLUSTER: &str = "cluster";
 pub(crate) const OPTIONS: &str = "options";
 pub(crate) const KEYS: &str = "keys";
+/// The extensions of the files beside the data directory of a node.
+pub(crate) const NODE_FILES: [&str; 3] = ["ready", "log", "pid"];
 pub(crate) const SIZES: RangeInclusive<u16> = 1..=9;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -40,6 +43,13 @@ impl NodeKind {
         match self {
             Self::Raft => "raft-node",
             Self::Replica => "replica-node",
+        }
+    }
+
+    pub(crate) const fn default_port(self) -> u16 {
+        match self {
+            Self::Raft => 7001,
+            Self::Replica => 4001,
         }
     }
 }
@@ -85,7 +95,7 @@ impl Cluster {
 
     /// Returns the cluster in `dir`, or `None` if there is none. Fails if `kind` is given and the cluster has another.
     pub(crate) fn load(kind: Option<NodeKind>, dir: &Path) -> Result<Option<Self>, Error> {
-        let path = dir.join("cluster");
+        let path = dir.join(CLUSTER);
         let Some(text) = read(&path)? else { return Ok(None) };
         let parse = || {
             let mut words = text.split_whitespace();
@@ -101,7 +111,7 @@ impl Cluster {
     }
 
     pub(crate) fn save(&self) -> Result<(), Error> {
-        let path = self.dir.join("cluster");
+        let path = self.dir.join(CLUSTER);
         fs::write(&path, format!("{} {} {}\n", self.size, self.first_port, self.kind.name()))
             .map_err(cannot("write", &path))
     }
@@ -122,6 +132,13 @@ impl Cluster {
     pub(crate) fn file(&self, node: Node, extension: &str) -> PathBuf {
         self.dir.join(node.to_string()).with_extension(extension)
     }
+}
+
+/// Locks the directory of a cluster against `up` and `destroy`, until the file is dropped.
+pub(super) fn lock(dir: &Path) -> Result<fs::File, Error> {
+    let file = fs::File::open(dir).map_err(cannot("open", dir))?;
+    let is_taken = matches!(file.try_lock(), Err(fs::TryLockError::WouldBlock));
+    if is_taken { Err(Error::Locked(dir.to_owned())) } else { Ok(file) }
 }
 
 /// Returns the list in the file `name` of a cluster's directory. A missing file is an empty list.

@@ -14,7 +14,7 @@ pub(crate) enum Error {
     Damaged(PathBuf),
     #[error("{} holds a cluster of {}", .0.display(), .1)]
     OtherKind(PathBuf, &'static str),
-    #[error("another `up` is starting the cluster in {}", .0.display())]
+    #[error("another `up` or `destroy` is changing the cluster in {}", .0.display())]
     Locked(PathBuf),
     #[error("the options of running nodes cannot change")]
     OptionsInUse,

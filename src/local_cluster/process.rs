@@ -1,16 +1,19 @@
 //! Starts, finds and signals the processes of the nodes.
 
+use std::ffi::OsStr;
 use std::fs::{self, File};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use std::{env, io};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, geteuid, kill_process};
 use tokio::time::{Instant, sleep};
 
-use super::directory::{Cluster, Launcher, Node, NodeKind, OPTIONS, read_list};
+use super::directory::{Cluster, Launcher, NODE_FILES, Node, NodeKind, OPTIONS, read_list};
 use super::error::{Error, cannot};
 
 pub(crate) const POLL: Duration = Duration::from_millis(20);
@@ -48,7 +51,7 @@ impl Started {
     /// Starts `node`. With `join`, the node joins through that member instead of founding the cluster.
     pub(crate) fn new(cluster: &Cluster, node: Node, join: Option<Node>) -> Result<Self, Error> {
         let mut command = cluster.launcher.command(cluster.kind.tool(), &[])?;
-        let [ready, log, pid] = ["ready", "log", "pid"].map(|extension| cluster.file(node, extension));
+        let [ready, log, pid] = NODE_FILES.map(|extension| cluster.file(node, extension));
         command.args(["--id", &node.to_string(), "--listen", &cluster.addr(node), "--cut"]);
         command.arg("--data-dir").arg(cluster.file(node, "")).arg("--ready-file").arg(&ready);
         match join {
@@ -126,14 +129,58 @@ pub(crate) fn running(cluster: &Cluster) -> impl Iterator<Item = Node> {
 
 /// Returns the IDs of the nodes that another `netbelt cluster` has started on the addresses of `cluster`.
 fn of_other_cluster(cluster: &Cluster) -> Vec<String> {
-    let network = |pid: &str| fs::read_link(format!("/proc/{pid}/ns/net")).ok();
     let is_other = |pid: &String| {
         let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
         let is_own = |node| find(cluster, node).is_some_and(|own| own.as_raw_pid().to_string() == *pid);
-        cluster.nodes().any(|node| is_node(&line, cluster, node) && !is_own(node)) && network(pid) == network("self")
+        cluster.nodes().any(|node| is_node(&line, cluster, node) && !is_own(node)) && shares_network(pid)
     };
-    let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
-    processes.filter_map(|entry| entry.file_name().into_string().ok()).filter(is_other).collect()
+    process_ids().filter(is_other).collect()
+}
+
+/// The addresses of a cluster's nodes.
+#[derive(Debug)]
+pub(crate) struct Running {
+    pub(crate) kind: NodeKind,
+    pub(crate) addrs: Vec<String>,
+    /// The addresses of the nodes that run.
+    pub(crate) running: Vec<String>,
+}
+
+impl Running {
+    pub(crate) fn of(cluster: &Cluster) -> Self {
+        let running = running(cluster).map(|node| cluster.addr(node)).collect();
+        Self { kind: cluster.kind, addrs: cluster.addrs(), running }
+    }
+}
+
+/// Returns the clusters of this user that have a running node, whatever their directory is.
+pub(crate) fn running_clusters() -> impl Iterator<Item = Running> {
+    let user = geteuid().as_raw();
+    let is_own = move |pid: &String| fs::metadata(format!("/proc/{pid}")).is_ok_and(|process| process.uid() == user);
+    process_ids().filter(is_own).filter_map(|pid| cluster_of_first_node(&pid))
+}
+
+/// Returns the cluster whose first running node is the process `pid`.
+fn cluster_of_first_node(pid: &str) -> Option<Running> {
+    const BEFORE_DATA: &[u8] = b"\0--cut\0--data-dir\0";
+    let line = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
+    let (before, after) = line.split_at(memchr::memmem::find(&line, BEFORE_DATA)? + BEFORE_DATA.len());
+    let data = OsStr::from_bytes(after.split(|byte| *byte == 0).next()?);
+    let cluster = Cluster::load(None, Path::new(&format!("/proc/{pid}/cwd")).join(data).parent()?).ok()??;
+    let first = cluster.nodes().find_map(|node| find(&cluster, node))?;
+    // The file of an old cluster does not name the kind.
+    let is_of_kind = memchr::memmem::find(before, cluster.kind.tool().as_bytes()).is_some();
+    (first.as_raw_pid().to_string() == pid && is_of_kind && shares_network(pid)).then(|| Running::of(&cluster))
+}
+
+fn process_ids() -> impl Iterator<Item = String> {
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    entries.filter_map(|entry| entry.file_name().into_string().ok()).filter(|name| name.parse::<u32>().is_ok())
+}
+
+fn shares_network(pid: &str) -> bool {
+    let network = |pid: &str| fs::read_link(format!("/proc/{pid}/ns/net")).ok();
+    network(pid) == network("self")
 }
 
 fn is_node(command_line: &[u8], cluster: &Cluster, node: Node) -> bool {
@@ -146,6 +193,11 @@ pub(crate) fn signal(pid: Pid, signal: Signal) -> Result<(), Error> {
         Ok(()) | Err(rustix::io::Errno::SRCH) => Ok(()),
         Err(error) => Err(Error::Io(format!("signal process {}", pid.as_raw_pid()), error.into())),
     }
+}
+
+pub(crate) async fn stop_all(cluster: &Cluster) -> Result<(), Error> {
+    let pids: Vec<_> = cluster.nodes().filter_map(|node| find(cluster, node)).collect();
+    end(&pids, Signal::TERM).await
 }
 
 /// Sends `first` to the processes, and waits until they have exited. Kills those that take too long.

@@ -1,12 +1,12 @@
 //! Starts all nodes. After a failure, stops the nodes that it started, and deletes what it created for a new cluster.
 
-use std::fs::{self, File};
+use std::fs;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use rustix::process::Signal;
 
-use super::directory::{Cluster, KEYS, Node, OPTIONS, read_list, write_list};
+use super::directory::{CLUSTER, Cluster, KEYS, Node, OPTIONS, lock, read_list, write_list};
 use super::error::{Error, cannot};
 use super::process::{self, Started};
 use super::requests;
@@ -21,11 +21,8 @@ pub(crate) async fn run<E: From<Error>>(
     let is_new = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
     let new_dirs: Vec<_> = dir.ancestors().take_while(is_new).collect();
     let start = async {
-        let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(dir);
-        let lock = created.and_then(|()| File::open(dir)).map_err(cannot("create", dir))?;
-        if matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock)) {
-            return Err(Error::Locked(dir.to_owned()).into());
-        }
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(cannot("create", dir))?;
+        let _lock = lock(dir)?;
         let cluster = choose()?;
         start_or_undo(&cluster, options, interruption).await.map(|leaders| (cluster, leaders))
     };
@@ -78,8 +75,8 @@ async fn start_or_undo<E: From<Error>>(
 
 /// Returns the files that the start will create, if the cluster is new.
 fn new_files(cluster: &Cluster) -> Vec<PathBuf> {
-    let is_new = !cluster.dir.join("cluster").exists();
+    let is_new = !cluster.dir.join(CLUSTER).exists();
     let of_nodes = cluster.nodes().flat_map(|node| ["", "log", "pid", "ready"].map(|end| cluster.file(node, end)));
-    let files = of_nodes.chain(["cluster", OPTIONS].map(|name| cluster.dir.join(name)));
+    let files = of_nodes.chain([CLUSTER, OPTIONS].map(|name| cluster.dir.join(name)));
     files.filter(|path| is_new && path.symlink_metadata().is_err()).collect()
 }

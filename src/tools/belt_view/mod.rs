@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use crate::client::view::{Frame, Health, Watcher};
 use crate::command::signals::{self, Signal, Signals};
 use crate::command::{Common, Failure, Kind, OrFail, Output, Tool, closed};
+use crate::local_cluster::directory::NodeKind;
 
 mod args;
 pub(super) mod document;
@@ -23,7 +24,10 @@ impl Tool for Args {
         &self.common
     }
 
-    async fn run(self, output: &Output) -> Result<(), Failure> {
+    async fn run(mut self, output: &Output) -> Result<(), Failure> {
+        if self.nodes.is_empty() {
+            self.nodes = super::default_nodes::for_view(&[NodeKind::Raft, NodeKind::Replica]);
+        }
         let watcher = Watcher::start(super::client::new(&self.nodes, "node of netbelt", &self.keys)?);
         if self.web {
             return web::serve(&self, watcher, output).await;

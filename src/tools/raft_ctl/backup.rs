@@ -30,6 +30,12 @@ pub(super) struct Options {
     force: bool,
 }
 
+impl Options {
+    pub(super) const fn is_for_one_node(&self) -> bool {
+        self.out.is_none()
+    }
+}
+
 /// With `--out`, downloads a backup. Without `--out`, makes a node write a snapshot and compact its Raft log.
 pub(super) async fn run(mut client: Client, options: &Options, output: &Output) -> Result<(), Failure> {
     let Some(out) = &options.out else { return interruptible(compact(&client, output)).await };

@@ -64,6 +64,12 @@ enum Change {
     },
 }
 
+impl Options {
+    pub(super) const fn is_for_one_node(&self) -> bool {
+        matches!(self.change, Some(Change::Vouch { .. }))
+    }
+}
+
 fn member(text: &str) -> Result<(NodeId, String), String> {
     let (id, addr) = text.split_once('=').ok_or("must be ID=HOST:PORT")?;
     let id = id.parse().map_err(|error: crate::node_id::InvalidNodeId| error.to_string())?;

@@ -7,9 +7,10 @@ use clap::{Parser, Subcommand};
 use crate::command::signals::interruptible;
 use crate::command::{COMMON_OPTIONS, Common, Failure, Output, Tool, args, raise_file_limit};
 use crate::defaults::{REQUEST_TIMEOUT, STATUS_TIMEOUT};
+use crate::local_cluster::directory::NodeKind;
 use crate::pool::guard::watchdog::{GUARD, LAUNCH};
 use crate::tools::key_options::KeyFiles;
-use crate::tools::{client, guard, keygen, user_dir};
+use crate::tools::{client, default_nodes, guard, keygen, user_dir};
 
 mod backup;
 mod bench;
@@ -49,14 +50,13 @@ mod watch;
         3 no node or no leader answers, 5 rejected, 124 timeout or outcome unknown"
 )]
 pub struct Args {
-    /// Nodes to ask, in this order, until one answers
+    /// Nodes to ask, in this order, until one answers [default: 127.0.0.1:7001, and the other nodes of its `netbelt cluster`]
     #[arg(
         long,
         global = true,
         env = "RAFT_NODES",
         value_name = "HOST:PORT,...",
         value_delimiter = ',',
-        default_value = "127.0.0.1:7001",
         value_parser = args::node_address,
         help_heading = COMMON_OPTIONS
     )]
@@ -138,6 +138,18 @@ enum Command {
     Launch(guard::LaunchOptions),
 }
 
+impl Command {
+    fn default_nodes(&self) -> Vec<String> {
+        match self {
+            Self::Status(_) => default_nodes::for_view(&[NodeKind::Raft]),
+            Self::Cut { .. } => default_nodes::for_one_node(),
+            Self::Snapshot(options) if options.is_for_one_node() => default_nodes::for_one_node(),
+            Self::Members(options) if options.is_for_one_node() => default_nodes::for_one_node(),
+            _ => default_nodes::for_requests(),
+        }
+    }
+}
+
 impl Tool for Args {
     const NAME: &'static str = "raft-ctl";
 
@@ -156,7 +168,8 @@ impl Tool for Args {
             Command::Lock(_) => {}
             _ => raise_file_limit(),
         }
-        let mut client = client::resolved(&self.nodes, "raft-node", &self.keys, self.timeout).await?;
+        let nodes = if self.nodes.is_empty() { self.command.default_nodes() } else { self.nodes };
+        let mut client = client::resolved(&nodes, "raft-node", &self.keys, self.timeout).await?;
         client.timeout = self.timeout.unwrap_or(REQUEST_TIMEOUT);
         client.status_timeout = self.timeout.unwrap_or(STATUS_TIMEOUT);
         client.state_dir = user_dir("XDG_STATE_HOME", ".local/state").map(|dir| dir.join("netbelt/raft-ctl"));

@@ -5,15 +5,16 @@ use std::path::PathBuf;
 use clap::Subcommand;
 
 use crate::command::args;
-use crate::local_cluster::directory::{NodeKind, SIZES};
+use crate::local_cluster::directory::{Cluster, NodeKind, SIZES};
 use crate::tools::key_options::KeyFiles;
 
 #[derive(Debug, clap::Args)]
 #[command(about = "Run a cluster on this machine, and kill or disconnect its nodes", mut_arg("key_file", |option| option.global(true)))]
 #[command(after_help = "Examples:\n  \
     netbelt cluster up 5\n  \
-    export RAFT_NODES=$(netbelt cluster nodes)\n  \
     netbelt cluster kill leader\n  \
+    netbelt cluster destroy\n  \
+    netbelt cluster up --port 8001 && export RAFT_NODES=$(netbelt cluster nodes)\n  \
     netbelt cluster cut n1 n2 && netbelt cluster heal\n  \
     netbelt cluster down\n  \
     netbelt cluster --kind replica up -- --rule vote\n  \
@@ -40,7 +41,7 @@ pub(in crate::tools::netbelt) struct Options {
 
 impl NodeKind {
     /// Returns the command that starts a cluster of this kind.
-    pub(super) const fn up(self) -> &'static str {
+    pub(in crate::tools) const fn up(self) -> &'static str {
         match self {
             Self::Raft => "`netbelt cluster up`",
             Self::Replica => "`netbelt cluster --kind replica up`",
@@ -51,6 +52,11 @@ impl NodeKind {
     pub(super) fn default_dir(self) -> PathBuf {
         let variable = std::env::var_os(self.variable("DIR")).filter(|dir| !dir.is_empty());
         variable.unwrap_or_else(|| format!(".{}-cluster", self.name()).into()).into()
+    }
+
+    /// Returns the cluster of this kind in the default directory.
+    pub(in crate::tools) fn default_cluster(self) -> Option<Cluster> {
+        Cluster::load(Some(self), &self.default_dir()).ok().flatten()
     }
 
     /// Returns the name of an environment variable, such as `RAFT_DIR` for `DIR`.
@@ -65,6 +71,10 @@ pub(super) enum Action {
     Up(Up),
     /// Stop all nodes, and keep their data
     Down,
+    /// Stop all nodes, and delete the cluster with its data and logs
+    ///
+    /// Other files in the directory of the cluster stay.
+    Destroy,
     /// Stop nodes with SIGKILL
     Kill(Targets),
     /// Stop nodes with SIGTERM

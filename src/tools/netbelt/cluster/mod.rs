@@ -15,7 +15,7 @@ use crate::command::{Failure, Kind, Output};
 use crate::local_cluster::directory::{Cluster, KEYS, Launcher, Node, NodeKind, names, read_list};
 use crate::local_cluster::error::{Error, cannot};
 use crate::local_cluster::process::{self, Started};
-use crate::local_cluster::requests;
+use crate::local_cluster::{destroy, requests};
 use crate::tools::key_options::KeyFiles;
 pub(super) use args::Options;
 use args::{Action, Targets};
@@ -24,7 +24,19 @@ const LEADER: &str = "leader";
 
 pub(super) async fn run(Options { kind, dir, bin, keys, action }: Options, output: &Output) -> Result<(), Failure> {
     let likely = kind.unwrap_or_else(|| if matches!(action, Action::Up(_)) { NodeKind::Raft } else { kind_in_use() });
+    let is_guess = kind.is_none() && dir.is_none();
     let (kind, dir) = dir.map_or_else(|| (Some(likely), likely.default_dir()), |dir| (kind, dir));
+    if matches!(action, Action::Destroy) {
+        if is_guess && [NodeKind::Raft, NodeKind::Replica].into_iter().all(|kind| kind.default_cluster().is_some()) {
+            return Err(Failure::usage(
+                "there is a cluster of each kind. Choose one with --kind raft or --kind replica",
+            ));
+        }
+        // This needs no key, whose file may be gone.
+        let cluster = Cluster::load(kind, &dir)?;
+        let cluster = cluster.ok_or_else(|| no(format!("no cluster in {}, so nothing was deleted", dir.display())))?;
+        return interruptible(destroy(&cluster, output)).await;
+    }
     let keys = key_paths(&keys, &dir)?;
     let keyring = KeyFiles::new(&keys).keyring()?;
     let launcher = Launcher { bin: bin.filter(|bin| !bin.is_empty()).map(Into::into), keys, keyring };
@@ -67,11 +79,8 @@ impl From<Error> for Failure {
 
 /// Returns the kind of the default cluster that runs, or else of the one that exists. Raft has priority.
 fn kind_in_use() -> NodeKind {
-    let rank = |kind: &NodeKind| {
-        let cluster = Cluster::load(Some(*kind), &kind.default_dir()).ok().flatten();
-        cluster.map(|cluster| process::running(&cluster).next().is_some())
-    };
-    if rank(&NodeKind::Replica) > rank(&NodeKind::Raft) { NodeKind::Replica } else { NodeKind::Raft }
+    let rank = |kind: NodeKind| kind.default_cluster().map(|cluster| process::running(&cluster).next().is_some());
+    if rank(NodeKind::Replica) > rank(NodeKind::Raft) { NodeKind::Replica } else { NodeKind::Raft }
 }
 
 /// Returns the given key files, or else those that the cluster remembers, so that a node never restarts without its key.
@@ -82,6 +91,15 @@ fn key_paths(given: &KeyFiles, dir: &Path) -> Result<Vec<String>, Failure> {
     };
     let paths: Vec<_> = given.paths().map(absolute).collect::<Result<_, _>>()?;
     Ok(if paths.is_empty() { read_list(dir, KEYS)? } else { paths })
+}
+
+async fn destroy(cluster: &Cluster, output: &Output) -> Result<(), Failure> {
+    let (dir, nodes) = (cluster.dir.to_string_lossy(), names(&cluster.nodes().collect::<Vec<_>>()));
+    if !destroy::run(cluster).await? {
+        tracing::warn!("{dir} stays, because it contains files that `up` did not create");
+    }
+    let json = json!({ "event": "destroyed", "dir": dir, "nodes": nodes });
+    output.result(&json, || format!("destroyed the cluster in {dir}"))
 }
 
 async fn act(cluster: &Cluster, action: Action, output: &Output) -> Result<(), Failure> {
@@ -96,11 +114,8 @@ async fn act(cluster: &Cluster, action: Action, output: &Output) -> Result<(), F
         _ => (cluster.nodes().collect(), false),
     };
     let (event, nodes) = match action {
-        Action::Up(_) => unreachable!("`up` needs no existing cluster"),
-        Action::Down => {
-            let pids: Vec<_> = nodes.iter().filter_map(|node| process::find(cluster, *node)).collect();
-            process::end(&pids, Signal::TERM).await.map(|()| ("down", nodes))?
-        }
+        Action::Up(_) | Action::Destroy => unreachable!("`run` handles these"),
+        Action::Down => process::stop_all(cluster).await.map(|()| ("down", nodes))?,
         Action::Kill(_) => process::end(&running(cluster, &nodes)?, Signal::KILL).await.map(|()| ("killed", nodes))?,
         Action::Stop(_) => process::end(&running(cluster, &nodes)?, Signal::TERM).await.map(|()| ("stopped", nodes))?,
         Action::Pause(_) => signal(cluster, &nodes, Signal::STOP).map(|()| ("paused", nodes))?,

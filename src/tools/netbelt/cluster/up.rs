@@ -46,11 +46,11 @@ fn choose(kind: Option<NodeKind>, dir: &Path, up: &Up) -> Result<Cluster, Failur
         let Cluster { size, first_port, .. } = cluster;
         if up.size.is_some_and(|wanted| wanted != size) || port.is_some_and(|wanted| wanted != first_port) {
             let has = format!("{} holds a cluster of {size} from port {first_port} on", dir.display());
-            return Err(Failure::new(Kind::No, format!("{has}. Run `down` and delete it, or choose another --dir")));
+            return Err(Failure::new(Kind::No, format!("{has}. Delete it with `destroy`, or choose another --dir")));
         }
         return Ok(cluster);
     }
-    let (size, port) = (up.size.unwrap_or(3), port.unwrap_or(if kind == NodeKind::Raft { 7001 } else { 4001 }));
+    let (size, port) = (up.size.unwrap_or(3), port.unwrap_or(kind.default_port()));
     Cluster::new(kind, dir, size, port)
         .ok_or_else(|| Failure::usage(format!("the first of {size} ports must be from 1 to {}", u16::MAX - (size - 1))))
 }
