@@ -1,10 +1,11 @@
 #!/bin/sh
 # Injects known bugs, one at a time, and shows which kinds of test detect each bug: unit tests, simulation or model checker.
 # Usage: scripts/mutants.sh [NAME...]     (default: all bugs in crates/protocols/src/mutants.rs)
-# One build contains all bugs, and NETBELT_MUTANT activates one of them. The script runs only the simulation tests whose names start with
-# every_seed. For elected_without_majority, it also checks that netsim reports the violation in its exit code and message.
+# One build contains all bugs, and NETBELT_MUTANT activates one of them. Of the simulations, it runs the default tests chosen_seeds_*, and then
+# the slow tests every_seed_*. For elected_without_majority, it also checks that netsim reports the violation in its exit code and message.
 # Environment: SEEDS=200 simulations for each bug; LIMIT=60 seconds for each kind of test; JOBS bugs at a time (default: one for each
-# processor); FIRST=1 skips the remaining tests once a bug is detected. Exits with status 1 if a bug is not detected.
+# processor); FIRST=1 skips the remaining tests once a bug is detected. Exits with status 1 if a bug is not detected, or if a
+# simulation detects it only with a seed that is not among the chosen ones.
 set -eu
 name=mutants
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -26,7 +27,7 @@ instrument() {
     fi
     began=$(date +%s)
     status=0
-    timeout -k 5 "$LIMIT" "$@" >"$log" 2>&1 || status=$?
+    timeout -k 5 "$LIMIT" "$@" --include-ignored --skip large_model_check >"$log" 2>&1 || status=$?
     took=$(($(date +%s) - began))
     case $status in
         0) cell="–" ;;
@@ -50,7 +51,7 @@ finding() {
     seed=$(sed -n -e 's/.*(netsim [a-z]* --seed \([0-9]*\) .*/\1/p' -e 's/.*(wipes, seed \([0-9]*\))$/\1/p' "$1" | head -n 1)
     broken=$(sed -n 's/.*Unexpected "\([^"]*\)".*/\1/p' "$1" | head -n 1)
     missing=$(sed -n 's/.*Discovery for "\([^"]*\)" not found.*/\1/p' "$1" | head -n 1)
-    failed=$(sed -n -e '/every_seed_of\|everything_that_can_happen\|a_term_never_has_two/d' -e 's/^test \(.*\) \.\.\. FAILED$/\1/p' "$1")
+    failed=$(sed -n -e '/chosen_seeds_\|every_seed_\|everything_that_can_happen\|a_term_never_has_two/d' -e 's/^test \(.*\) \.\.\. FAILED$/\1/p' "$1")
     if [ -n "$failed" ]; then
         case $(echo "$failed" | wc -l) in
             1) echo "\`$failed\`" ;;
@@ -73,27 +74,31 @@ row() {
     export NETBELT_MUTANT="$mutant" NETBELT_SEEDS="$SEEDS"
     # Run only the tests of the protocol that contains the bug. The other tests would take most of the time.
     case $mutant in
-        merge_* | plan_*) unit=netbelt_sync tests=merge:: storms=storms seeds=every_seed ;;
-        sync_*) unit=netbelt_sync tests=sync:: storms=storms seeds=every_seed ;;
+        merge_* | plan_*) unit=netbelt_sync tests=merge:: storms=storms seeds='' ;;
+        sync_*) unit=netbelt_sync tests=sync:: storms=storms seeds='' ;;
         refused_after_proposal) unit=netbelt_net tests=http:: storms='' seeds='' ;;
         watch_*) unit=netbelt_net tests='http::kv::dispatcher:: http::etcd::watch::' storms='' seeds='' ;;
         txn_* | history_* | compaction_* | lease_* | lock_* | follower_answers_* | commit_not_announced* | lost_write_*)
-            unit=netbelt_protocols tests='kv::lock:: kv::tests::requests:: replicated::' storms=protocols seeds=simulation::store::every_seed
+            unit=netbelt_protocols tests='kv::lock:: kv::tests::requests:: replicated::' storms=protocols seeds=simulation::store::
             ;;
-        bully_*) unit=netbelt_protocols tests=bully:: storms=protocols seeds=simulation::bully::every_seed ;;
-        dht_*) unit=netbelt_protocols tests='dht:: kademlia::' storms=protocols seeds=simulation::dht::every_seed NETBELT_SEEDS=$((SEEDS / 4)) ;; # these simulations are slow
-        replica_*) unit=netbelt_protocols tests=replica:: storms=protocols seeds=simulation::replica::every_seed ;;
-        wiped_*) unit=netbelt_protocols tests='founding:: raft replicated::' storms=protocols seeds=simulation::wipes::every_seed ;;
+        bully_*) unit=netbelt_protocols tests=bully:: storms=protocols seeds=simulation::bully:: ;;
+        dht_*) unit=netbelt_protocols tests='dht:: kademlia::' storms=protocols seeds=simulation::dht:: NETBELT_SEEDS=$((SEEDS / 4)) ;; # these simulations are slow
+        replica_*) unit=netbelt_protocols tests=replica:: storms=protocols seeds=simulation::replica:: ;;
+        wiped_*) unit=netbelt_protocols tests='founding:: raft replicated::' storms=protocols seeds=simulation::wipes:: ;;
         retry_* | failed_* | forgotten_* | snapshot_forgets_sessions)
-            unit=netbelt_protocols tests='kv:: replicated::' storms=protocols seeds=simulation::every_seed
+            unit=netbelt_protocols tests='kv:: replicated::' storms=protocols seeds=simulation::
             ;;
-        *) unit=netbelt_protocols tests='host:: raft replicated::' storms=protocols seeds=simulation::every_seed ;;
+        *) unit=netbelt_protocols tests='host:: raft replicated::' storms=protocols seeds=simulation:: ;;
     esac
     # shellcheck disable=SC2086 # several filters
     instrument unit "$MUTANTS_OUT/$unit" $tests
     row="| \`$mutant\` | $cell"
     cell=none
-    [ -z "$storms" ] || instrument simulation "$MUTANTS_OUT/$storms" "$seeds"
+    [ -z "$storms" ] || instrument simulation "$MUTANTS_OUT/$storms" "${seeds}chosen_seeds"
+    if [ "$cell" = – ]; then
+        instrument simulation "$MUTANTS_OUT/$storms" "${seeds}every_seed"
+        [ "$status" != 101 ] || echo "$mutant" >>"$MUTANTS_OUT/unchosen"
+    fi
     row="$row | $cell"
     cell=none
     case $mutant in
@@ -130,7 +135,7 @@ build() {
     sed -n 's/.*(\(.*\/\([a-z_]*\)-[0-9a-f]*\))$/\1 \2/p' "$MUTANTS_OUT/build" |
         while read -r path name; do ln -sf "$PWD/$path" "$MUTANTS_OUT/$name"; done
 }
-build -p netbelt-protocols -p netbelt-sim -p netbelt-sync -p netbelt-net --lib --test protocols --test storms
+build --config .cargo/optimised.toml --lib --test protocols --test storms
 
 echo "| bug | unit tests | simulation | model checker |"
 echo "|---|---|---|---|"
@@ -147,7 +152,5 @@ case " $(echo "$names" | tr '\n' ' ') " in
             exit 1
         } ;;
 esac
-if [ -s "$MUTANTS_OUT/survivors" ]; then
-    echo "mutants.sh: nothing found: $(tr '\n' ' ' <"$MUTANTS_OUT/survivors")" >&2
-    exit 1
-fi
+[ ! -s "$MUTANTS_OUT/survivors" ] || fail "nothing found: $(xargs <"$MUTANTS_OUT/survivors")"
+[ ! -s "$MUTANTS_OUT/unchosen" ] || fail "add the seeds of these bugs to the tests chosen_seeds_*: $(xargs <"$MUTANTS_OUT/unchosen")"

@@ -3,24 +3,38 @@
 #![expect(clippy::print_stdout, reason = "figures for whoever runs it with --nocapture")]
 
 use std::num::NonZeroUsize;
+use std::ops::Range;
 use std::thread::available_parallelism;
 
 use netbelt_sim::scenario::{Experiment, Plan};
 use netbelt_sim::sweep::sweep;
 use netbelt_sync::sim::storm::{Figures, Storm};
 
-#[test]
-fn every_seed_converges_without_loss_or_leak() {
-    let seeds = std::env::var("NETBELT_SEEDS").map_or(200, |text| text.parse().expect("NETBELT_SEEDS is a number"));
+fn run_seeds(seeds: Range<u64>) -> Figures {
     let mut sum = Figures::default();
     let plan = Plan { nodes: Storm::COUNT, ..Plan::default() };
     let threads = available_parallelism().unwrap_or(NonZeroUsize::MIN);
-    sweep::<Storm>(0..seeds, threads, &plan, false, |seed, result| {
+    sweep::<Storm>(seeds, threads, &plan, false, |seed, result| {
         let report = result.unwrap_or_else(|e| panic!("{e} (netsim sync --seed {seed} --peers {})", plan.nodes));
         sum += report.figures;
         true
     })
     .expect("threads can be started");
+    sum
+}
+
+/// These seeds find the known bugs that the slow test finds, which `scripts/mutants.sh` checks.
+#[test]
+fn chosen_seeds_converge_without_loss_or_leak() {
+    let saved = [0, 1].map(|seed| run_seeds(seed..seed + 1).saved);
+    assert!(saved.iter().sum::<u64>() > 20, "the runs must do something: {saved:?}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn every_seed_converges_without_loss_or_leak() {
+    let seeds = std::env::var("NETBELT_SEEDS").map_or(200, |text| text.parse().expect("NETBELT_SEEDS is a number"));
+    let sum = run_seeds(0..seeds);
     println!("{seeds} seeds: {sum}");
     assert!(
         sum.saved > 10 * seeds && sum.between > seeds / 2 && sum.copies > seeds,

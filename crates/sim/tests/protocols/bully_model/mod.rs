@@ -63,6 +63,7 @@ fn bridge() -> Scope {
 const ONE_LEADER_A_TERM: &str = "a term never has two leaders";
 
 #[test]
+#[ignore = "slow"]
 fn with_quorum_a_term_never_has_two_leaders() {
     let two_terms = |silences| Scope { terms: 2, budget: Budget { silences, ..Budget::default() }, ..Scope::of(2) };
     for scope in [
@@ -131,6 +132,7 @@ fn example_scripts_take_shortest_path_to_split_brain() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn classic_bully_is_safe_if_network_is_reliable() {
     // Assumptions 8 and 9 of the Bully paper: no message is lost, and no timeout fires while a message is in flight.
     check(Scope { name: "classic, assumptions 8 and 9", prompt: true, terms: 2, ..classic() });

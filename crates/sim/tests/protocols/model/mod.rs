@@ -35,6 +35,7 @@ use cluster::{Budget, InitialDisk, Scope};
 use stateright::{Checker, HasDiscoveries, Model};
 
 #[test]
+#[ignore = "slow"]
 fn everything_that_can_happen_in_small_clusters_is_safe() {
     for scope in small_scopes() {
         check(scope, 1);

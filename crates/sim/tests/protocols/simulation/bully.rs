@@ -6,19 +6,30 @@ use netbelt_sim::bully::electors::{Electors, Figures};
 use netbelt_sim::run;
 use netbelt_sim::scenario::Plan;
 
-use super::{check_firewall, cluster_size, seeds};
+use super::{check_firewall, check_traces, cluster_size, seeds};
 
-/// Set `NETBELT_SEEDS` to run more seeds.
-#[test]
-fn every_seed_of_bully_simulation_is_safe() {
-    let seeds = seeds();
+fn run_seeds(seeds: impl IntoIterator<Item = u64>) -> Figures {
     let mut sum = Figures::default();
-    for seed in 0..seeds {
+    for seed in seeds {
         let nodes = cluster_size(seed);
         let report = run::<Electors>(seed, &Plan { nodes, ..Plan::default() })
             .unwrap_or_else(|e| panic!("{e} (netsim bully --seed {seed} --nodes {nodes})"));
         sum += report.figures;
     }
+    sum
+}
+
+#[test]
+fn chosen_seeds_of_bully_simulation_are_safe() {
+    let sum = run_seeds([0, 1]);
+    assert!(sum.leaders > 5 && sum.commands > 3, "the runs must do something: {sum}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn every_seed_of_bully_simulation_is_safe() {
+    let seeds = seeds();
+    let sum = run_seeds(0..seeds);
     println!("{seeds} seeds: {sum}");
     assert!(
         sum.leaders > 5 * seeds && sum.commands > 3 * seeds && sum.elections > sum.leaders,
@@ -43,6 +54,7 @@ fn classic_bully_elects_two_leaders_only_if_faults_occur() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn large_cluster_recovers_from_faults() {
     for seed in 0..3 {
         let plan = Plan { nodes: 25, faults_for: Duration::from_secs(10), ..Plan::default() };
@@ -52,13 +64,22 @@ fn large_cluster_recovers_from_faults() {
 
 #[test]
 fn same_seed_gives_same_bully_trace() {
-    for seed in 0..20 {
-        let hash = || run::<Electors>(seed, &Plan::default()).unwrap_or_else(|e| panic!("seed {seed}: {e}")).trace_hash;
-        assert_eq!(hash(), hash(), "seed {seed}");
-    }
+    check_traces::<Electors>([1], &Plan::default());
 }
 
 #[test]
+#[ignore = "slow"]
+fn many_seeds_repeat_their_bully_traces() {
+    check_traces::<Electors>(2..20, &Plan::default());
+}
+
+#[test]
+fn chosen_seeds_of_bully_serve_behind_firewall() {
+    check_firewall::<Electors>("bully", 0..3);
+}
+
+#[test]
+#[ignore = "slow"]
 fn every_seed_of_bully_serves_behind_firewall() {
-    check_firewall::<Electors>("bully");
+    check_firewall::<Electors>("bully", 0..seeds());
 }

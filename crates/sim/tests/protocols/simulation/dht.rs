@@ -9,19 +9,31 @@ use netbelt_sim::kademlia::nodes::{self, Nodes};
 use netbelt_sim::run;
 use netbelt_sim::scenario::{Plan, Scenario};
 
-use super::seeds;
+use super::{check_traces, seeds};
 
-/// Runs only a quarter of the usual number of seeds, because a simulated DHT has many nodes. `NETBELT_SEEDS` sets the usual number.
-#[test]
-fn every_seed_of_dht_simulation_returns_correct_values() {
-    let seeds = seeds().div_ceil(4);
+fn run_seeds(seeds: impl IntoIterator<Item = u64>) -> nodes::Figures {
     let mut sum = nodes::Figures::default();
-    for seed in 0..seeds {
+    for seed in seeds {
         let plan = Plan { nodes: Nodes::NODES, ..Plan::default() };
         sum += run::<Nodes>(seed, &plan)
             .unwrap_or_else(|e| panic!("{e} (netsim dht --seed {seed} --nodes {})", plan.nodes))
             .figures;
     }
+    sum
+}
+
+#[test]
+fn chosen_seeds_of_dht_simulation_return_correct_values() {
+    let sum = run_seeds([0]);
+    assert!(sum.puts > 10 && sum.found > 0, "the runs must do something: {sum}");
+}
+
+/// Runs only a quarter of the usual number of seeds, because a simulated DHT has many nodes. `NETBELT_SEEDS` sets the usual number.
+#[test]
+#[ignore = "slow"]
+fn every_seed_of_dht_simulation_returns_correct_values() {
+    let seeds = seeds().div_ceil(4);
+    let sum = run_seeds(0..seeds);
     println!("{seeds} seeds: {sum}");
     assert!(
         sum.puts > 20 * seeds && sum.copies > 3 * sum.puts && 2 * sum.found > sum.gets && sum.forged > seeds,
@@ -31,11 +43,13 @@ fn every_seed_of_dht_simulation_returns_correct_values() {
 
 #[test]
 fn same_seed_gives_same_dht_trace() {
-    for seed in 0..5 {
-        let plan = Plan { nodes: Nodes::NODES, faults_for: Duration::from_secs(10), ..Plan::default() };
-        let hash = || run::<Nodes>(seed, &plan).unwrap_or_else(|e| panic!("seed {seed}: {e}")).trace_hash;
-        assert_eq!(hash(), hash(), "seed {seed}");
-    }
+    check_traces::<Nodes>([1], &Plan { nodes: Nodes::NODES, faults_for: Duration::from_secs(10), ..Plan::default() });
+}
+
+#[test]
+#[ignore = "slow"]
+fn many_seeds_repeat_their_dht_traces() {
+    check_traces::<Nodes>(2..6, &Plan { nodes: Nodes::NODES, faults_for: Duration::from_secs(10), ..Plan::default() });
 }
 
 /// Returns a network of 500 nodes with no faults and equal round-trip times.
@@ -62,6 +76,7 @@ fn mean(sample: &Sample) -> f64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lookup_finds_closest_nodes_with_few_messages() {
     let figures = measure(healthy());
     assert_eq!((figures.found, figures.gets, figures.missed), (200, 200, 0));
@@ -70,6 +85,7 @@ fn lookup_finds_closest_nodes_with_few_messages() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lookups_stay_fast_if_half_of_nodes_are_down() {
     let figures = measure(Setup { dead: 0.5, trips: RoundTrips { spread: 0.6, ..healthy().trips }, ..healthy() });
     assert!(figures.gets > 190 && figures.found == figures.gets, "{figures:?}");
@@ -80,12 +96,14 @@ fn lookups_stay_fast_if_half_of_nodes_are_down() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lookups_succeed_despite_malicious_nodes() {
     let figures = measure(Setup { liars: 0.1, ..healthy() });
     assert!(100 * figures.found >= 98 * figures.gets, "{figures:?}");
 }
 
 #[test]
+#[ignore = "slow"]
 fn lookup_finds_most_copies_of_item_despite_churn() {
     let sessions = Sessions { mean: Duration::from_secs(1800), shape: 0.5 };
     let figures = measure(Setup { nodes: 200, churn: Some((sessions, Duration::from_secs(1800))), ..healthy() });

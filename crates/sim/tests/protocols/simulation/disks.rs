@@ -23,6 +23,7 @@ fn with_disks(seed: u64, nodes: usize, disks: &[RangeInclusive<Duration>]) -> Fi
 
 /// Election timeouts must adapt to slow disks. Otherwise, disk syncs of 120 ms cause 23 terms in 13 s, and syncs of 250 ms elect no leader.
 #[test]
+#[ignore = "slow"]
 fn leader_is_stable_if_disks_are_slow() {
     for sync in [ms(60, 60), ms(120, 120), ms(250, 250), ms(200, 300)] {
         let mut leaders = 0;
@@ -39,6 +40,7 @@ fn leader_is_stable_if_disks_are_slow() {
 
 /// A candidate with a fast disk must wait long enough for the votes of nodes with slow disks.
 #[test]
+#[ignore = "slow"]
 fn leader_is_stable_if_disk_speeds_differ() {
     let (fast, slow) = (ms(0, 1), ms(250, 250));
     for disks in [[fast.clone(), slow.clone(), slow.clone()], [fast.clone(), fast, slow]] {

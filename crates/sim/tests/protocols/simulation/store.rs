@@ -7,17 +7,29 @@ use netbelt_sim::scenario::Plan;
 use netbelt_sim::store::cluster::{Cluster, Figures};
 use netbelt_sim::trace::Keep;
 
-use super::seeds;
+use super::{check_traces, seeds};
 
-#[test]
-fn every_seed_of_store_simulation_is_safe() {
+fn run_seeds(seeds: impl IntoIterator<Item = u64>) -> Figures {
     let mut sum = Figures::default();
-    for seed in 0..seeds() {
+    for seed in seeds {
         let nodes = [3, 3, 5, 3, 4, 3, 2, 3, 5, 1][(seed % 10) as usize];
         let plan = Plan { nodes, faults_for: Duration::from_secs(6), keep: Keep::Nothing, ..Plan::default() };
         let report = run::<Cluster>(seed, &plan);
         sum += report.unwrap_or_else(|e| panic!("{e} (netsim store --seed {seed} --nodes {nodes} --until 6s)")).figures;
     }
+    sum
+}
+
+#[test]
+fn chosen_seeds_of_store_simulation_are_safe() {
+    let sum = run_seeds([0, 1]);
+    assert!(sum.leases_expired > 0 && sum.changes_watched > 0, "the runs must do something: {sum}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn every_seed_of_store_simulation_is_safe() {
+    let sum = run_seeds(0..seeds());
     println!("{} seeds: {sum}", seeds());
     let counts = [sum.repeated, sum.leases_expired, sum.fenced_writes, sum.changes_watched];
     assert!(counts.iter().all(|count| *count as u64 > 3 * seeds()), "the runs must do something: {sum}");
@@ -25,9 +37,11 @@ fn every_seed_of_store_simulation_is_safe() {
 
 #[test]
 fn same_seed_gives_same_store_trace() {
-    let plan = Plan { nodes: 3, faults_for: Duration::from_secs(5), ..Plan::default() };
-    for seed in 0..4 {
-        let hash = || run::<Cluster>(seed, &plan).unwrap_or_else(|e| panic!("seed {seed}: {e}")).trace_hash;
-        assert_eq!(hash(), hash(), "seed {seed}");
-    }
+    check_traces::<Cluster>([1], &Plan { nodes: 3, faults_for: Duration::from_secs(5), ..Plan::default() });
+}
+
+#[test]
+#[ignore = "slow"]
+fn many_seeds_repeat_their_store_traces() {
+    check_traces::<Cluster>(2..5, &Plan { nodes: 3, faults_for: Duration::from_secs(5), ..Plan::default() });
 }

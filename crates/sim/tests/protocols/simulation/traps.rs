@@ -4,10 +4,7 @@
 //! that are applied twice. `tests/cli/raft/identity.rs` tests wiped and cloned data directories. `scripts/mutants.sh` injects most of
 //! the mistakes to check that the tests detect them.
 
-use netbelt_sim::raft::cluster::Cluster;
 use netbelt_sim::raft::script::RaftScript;
-use netbelt_sim::run;
-use netbelt_sim::scenario::Plan;
 
 use super::scripts::{SCENARIOS, play};
 
@@ -49,9 +46,6 @@ expect 1 state=follower term=1 leader=2 voted_for=1
 fire 1 election
 expect 1 state=candidate term=2 voted_for=1",
     );
-    for seed in 0..20 {
-        run::<Cluster>(seed, &Plan::default()).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
-    }
 }
 
 /// Acknowledged data must survive a crash that loses all unsynced records.
