@@ -7,7 +7,7 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 . "$root/scripts/lib.sh"
 cd "$root"
 need_cargo
-[ -n "${NETBELT_SKIPS_LISTED:-}" ] || exec scripts/skips.sh scripts/check.sh
+[ -n "${NETBELT_REPORTED:-}" ] || exec scripts/report.sh scripts/check.sh
 
 began=$(date +%s)
 step() { printf '\n== %s (after %s s)\n' "$*" $(($(date +%s) - began)); }
@@ -54,40 +54,48 @@ if command -v cargo-deny >/dev/null; then
 else
     echo "SKIPPED the check of the dependencies: needs cargo-deny" >&2
 fi
-step "build"
+step "one build for the demo and the tests"
+# features EDGES: prints the crates of a build with their features.
+features() { cargo tree --locked --edges "$1" --prefix none --format '{p} {f}' | sed 's/ (\*)$//' | sort -u; }
+features normal,build >"$outputs/demo"
+features normal,build,dev | comm -23 "$outputs/demo" - | { ! grep .; } ||
+    fail "the tests compile these crates again: add the features that dev-dependencies turn on to Cargo.toml"
+cargo tree --locked --edges normal | { ! grep async-nats; } || fail "the default build has the queue's crates"
+
+step "tests"
 export FEATURES=nats
-cargo test --locked --features "$FEATURES" --no-run --quiet
-# Let the scripts use the binaries that were built for the tests. A second build would take as long as all the tests.
+scripts/test.sh
+# Let the scripts use the binaries that were built for the tests.
 export NETBELT_BIN=target/debug
-step "clippy and docs, beside the demo and the exercises"
-# shellcheck disable=SC2016  # the inner shell expands it
+
+step "clippy and docs, beside the scripts, which mostly wait"
 together lints sh -c 'cargo clippy --locked --features nats --all-targets -- -D warnings &&
     RUSTDOCFLAGS="-D warnings" cargo doc --locked --features nats --no-deps --document-private-items --quiet &&
-    cargo clippy --locked -- -D warnings && crates=$(cargo tree --locked --edges normal) && ! echo "$crates" | grep "async-nats"'
-together page sh -c 'scripts/play.sh || [ $? = 3 ]' # 3: without the target, which the packages report
+    cargo clippy --locked -- -D warnings'
+# shellcheck disable=SC2016  # the inner shell expands it
+together replica sh -ec 'scripts/demo.sh replica; for exercise in faults lag election; do scripts/replica-$exercise.sh; done'
+# shellcheck disable=SC2016
+together raft sh -ec 'scripts/demo.sh raft; for exercise in basics failover partition persistence disaster; do scripts/raft-$exercise.sh; done'
 scripts/demo.sh
-for exercise in basics failover partition persistence disaster; do
-    step "exercise: $exercise"
-    "scripts/raft-$exercise.sh" </dev/null
-done
-step "examples"
-EXAMPLES=target/debug/examples scripts/examples.sh
-step "exercise: dht-nat"
+for demo in tcp udp pool bully dht sync sim; do scripts/demo.sh $demo; done
 scripts/dht-nat.sh </dev/null
-step "packages"
-finish page
-scripts/release.sh "$outputs/packages"
-tests/packages.sh "$outputs/packages"
-finish lints
+EXAMPLES=target/debug/examples scripts/examples.sh
+finish replica
+finish raft
+
 step "beside other programs, and in containers"
 together containers sh -c 'scripts/docker-raft.sh && scripts/docker-replica.sh && scripts/docker-queue.sh'
-together kubernetes tests/etcd/run.sh kubernetes
-together etcd tests/etcd/run.sh differential services etcdctl keys import
+together etcd tests/etcd/run.sh kubernetes differential services etcdctl keys import
 tests/interop/run.sh
+step "packages"
+scripts/play.sh || [ $? = 3 ] # 3: without the target, which the packages report
+scripts/release.sh "$outputs/packages"
+tests/packages.sh "$outputs/packages"
 finish containers
-finish kubernetes
 finish etcd
-step "tests"
+finish lints
+
+step "slow tests"
 unset NETBELT_BIN
-scripts/test.sh
+scripts/test.sh --slow
 step "done"

@@ -1,16 +1,31 @@
 #!/bin/sh
-# Builds and runs all tests, and lists those that were skipped. Arguments are passed to cargo test.
-# FEATURES=nats adds the tests of the queue of worker-pool, which need more crates and nats-server.
+# Builds and runs the tests: see --help.
 set -eu
 name=test.sh
 root=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
 cd "$root"
+
+case ${1:-} in
+-h | --help)
+    cat <<END
+usage: scripts/test.sh [--all | --slow] [NAME...]
+       scripts/test.sh OPTION of cargo test...
+
+Runs the same tests as 'cargo test', and ends with the skipped tests, the failed tests and the totals.
+
+  --all   also the slow tests: browsers, floods, the model checker and many seeds
+  --slow  only the slow tests
+  NAME    only the tests whose names contain it, such as sync::
+
+FEATURES=nats adds the tests of worker-pool's queue, which need nats-server.
+END
+    exit
+    ;;
+esac
 need_cargo
-[ -n "${NETBELT_SKIPS_LISTED:-}" ] || exec scripts/skips.sh scripts/test.sh "$@"
-# Raise the priority, because tests with time limits fail if other programs use all the processor time. This works only as root.
-renice -n -10 -p $$ >/dev/null 2>&1 || true
+[ -n "${NETBELT_REPORTED:-}" ] || exec scripts/report.sh scripts/test.sh "$@"
 # Make the kernel kill each test program when cargo exits, even if cargo is killed.
 if setpriv --pdeathsig KILL true 2>/dev/null; then
     host=$(rustc -vV | sed -n 's/^host: //p' | tr 'a-z-' 'A-Z_')
@@ -18,32 +33,52 @@ if setpriv --pdeathsig KILL true 2>/dev/null; then
 fi
 # Unblock all signals. The programs under test would inherit a blocked SIGTERM, and could then not be stopped.
 clean=''
-if [ -n "$(sed -n 's/^SigBlk:[[:space:]0]*//p' /proc/self/status 2>/dev/null)" ] && env --default-signal true 2>/dev/null; then
-    clean='env --default-signal'
-fi
-# Use four threads per processor, because the CLI tests mostly wait for processes and timeouts.
-wait_threads=${RUST_TEST_THREADS:-$((4 * $(nproc)))}
-if [ $# -gt 0 ]; then
-    # shellcheck disable=SC2086
-    RUST_TEST_THREADS=$wait_threads exec $clean cargo test --locked --features "${FEATURES:-}" "$@"
-fi
+! env --default-signal true 2>/dev/null || clean='env --default-signal'
 
-cargo test --locked --features "${FEATURES:-}" --no-run
-# Run the other tests at low priority while the CLI tests run.
-others=$(mktemp)
-# shellcheck disable=SC2086
-nice -n 15 $clean cargo test --locked --features "${FEATURES:-}" --no-fail-fast --lib --test api --test corpus --test gossip --test protocols --test storms --test tidy >"$others" 2>&1 &
-pid=$!
+scratch=$(mktemp -d)
 # shellcheck disable=SC2317
-end_others() {
-    kill "$pid" 2>/dev/null || true
-    rm -f "$others"
+end_runs() {
+    touch "$scratch/ended"
+    cat "$scratch"/*.pid 2>/dev/null | xargs kill 2>/dev/null || true
+    wait
+    rm -rf "$scratch"
 }
-end_with end_others
-result=0
-# shellcheck disable=SC2086
-RUST_TEST_THREADS=$wait_threads $clean cargo test --locked --features "${FEATURES:-}" --test cli || result=$?
-wait "$pid" || result=$?
-cat "$others"
-cargo test --locked --features "${FEATURES:-}" --doc || result=$?
-exit "$result"
+end_with end_runs
+
+# run LANE ARGUMENT...: runs cargo test. Two lanes run at once. report.awk takes the options of a failed test from the heading.
+run() {
+    lane=$scratch/$1
+    shift
+    [ ! -e "$scratch/ended" ] || return 0
+    set -- cargo test --locked ${FEATURES:+--features "$FEATURES"} "$@"
+    printf '\n== %s\n' "$*"
+    $clean "$@" &
+    echo $! >"$lane.pid"
+    wait $! || touch "$scratch/failed"
+    rm "$lane.pid"
+}
+
+case ${1:-} in
+--all) slow=--include-ignored && shift ;;
+--slow) slow=--ignored && shift ;;
+-*)
+    run first "$@"
+    [ ! -e "$scratch/failed" ]
+    exit
+    ;;
+*) slow='' ;;
+esac
+
+run first --no-run
+[ ! -e "$scratch/failed" ] || exit 1
+# The CLI tests mostly wait, and the others compute.
+{
+    run second --no-fail-fast --lib --test api --test corpus --test gossip --test tidy -- $slow "$@"
+    [ "$slow" = --ignored ] || run second --no-fail-fast --doc -- "$@"
+    run second ${slow:+--config .cargo/optimised.toml} --no-fail-fast --test protocols --test storms -- $slow ${slow:+--skip large_model_check} "$@"
+} >"$scratch/output" 2>&1 &
+run first --test cli -- $slow "$@"
+[ -z "$slow" ] || echo "Waiting for the simulations, which are built with optimisation."
+wait
+cat "$scratch/output"
+[ ! -e "$scratch/failed" ]

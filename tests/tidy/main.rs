@@ -2,9 +2,9 @@
 
 mod cycles;
 mod pages;
+mod report;
 #[path = "../cli/common/skip.rs"]
 mod skip;
-mod skip_list;
 mod source;
 
 use std::collections::BTreeSet;

@@ -1,36 +1,102 @@
-//! Tests `scripts/skips.sh`, which decides whether CI accepts a skipped test.
+//! Tests `scripts/report.sh`, which prints the last screen of the tests and decides whether CI accepts a skipped test.
 
 use std::process::Command;
 
-/// Runs the shell `script`, and allows the skips that match `allowed`. Returns the exit code, and the output that follows the script's.
-fn run(allowed: Option<&str>, script: &str) -> (i32, String) {
+/// Prints `output` and exits with `code`, and allows the skips that match `allowed`. Returns the exit code and the report without its time.
+fn run(allowed: Option<&str>, output: &str, code: i32) -> (i32, String) {
     let list = tempfile::NamedTempFile::new().unwrap();
-    let mut command = Command::new(crate::root().join("scripts/skips.sh"));
+    let mut command = Command::new(crate::root().join("scripts/report.sh"));
     if let Some(allowed) = allowed {
         std::fs::write(&list, allowed).unwrap();
         command.arg("--allow").arg(list.path());
     }
-    let output = command.args(["sh", "-c", &format!("trap 'echo end' EXIT; {script}")]).output().unwrap();
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    (output.status.code().unwrap(), text.split_once("end\n").unwrap().1.trim_start().to_owned())
+    let ran =
+        command.args(["sh", "-c", &format!("printf '%sthe end\\n' \"$0\"; exit {code}"), output]).output().unwrap();
+    let text = String::from_utf8(ran.stdout).unwrap();
+    let report = text.split_once("the end\n").unwrap().1.trim_start();
+    (ran.status.code().unwrap(), regex::Regex::new(" in [0-9]+ s").unwrap().replace(report, "").into_owned())
 }
 
-const SKIPS: &str = "echo 'test x ... SKIPPED c::d: needs jq'; printf 'SKIPPED %s: needs %s\\n' b root a jq a jq >&2";
+const SKIPS: &str = "\
+SKIPPED b: needs root
+test b ... ok
+test x ... SKIPPED c::d: needs jq
+ok
+test c::d ... ok
+SKIPPED a: needs jq
+SKIPPED a: needs jq
+test result: ok. 3 passed; 0 failed; 0 ignored
+";
 
 #[test]
 fn skips_are_listed_once_by_what_they_need() {
     let list = "== Skipped tests, by what they need\njq\n    a\n    c::d\nroot\n    b\n";
-    assert_eq!(run(None, SKIPS), (0, list.to_owned()));
-    assert_eq!(run(None, &format!("{SKIPS}; exit 101")), (101, list.to_owned()));
-    assert_eq!(run(Some(""), "true"), (0, "No test was skipped.\n".to_owned()));
+    assert_eq!(run(None, SKIPS, 0), (0, format!("{list}\nPASS: 1 passed, 0 failed, 3 skipped.\n")));
+    assert_eq!(
+        run(None, SKIPS, 101),
+        (101, format!("{list}\nFAIL: 1 passed, 0 failed, 3 skipped. The error is above.\n"))
+    );
 }
 
 #[test]
 fn unlisted_skip_fails() {
-    let (code, text) = run(Some("# a comment\n\n.*: needs jq\n"), SKIPS);
-    assert!(code == 1 && text.contains("not allowed: \nb: needs root\n"), "{code}: {text}");
-    assert_eq!(run(Some(".*: needs jq\nb: needs root\n"), SKIPS).0, 0);
+    let (code, text) = run(Some("# a comment\n\n.*: needs jq\n"), SKIPS, 0);
+    assert!(code == 1 && text.contains("not allowed\nb: needs root\n\nFAIL: "), "{code}: {text}");
+    assert_eq!(run(Some(".*: needs jq\nb: needs root\n"), SKIPS, 0).0, 0);
     for allowed in ["", "needs", "(\n.*"] {
-        assert_eq!(run(Some(allowed), SKIPS).0, 1, "{allowed}");
+        assert_eq!(run(Some(allowed), SKIPS, 0).0, 1, "{allowed}");
     }
+}
+
+#[test]
+fn failed_tests_are_listed_with_their_commands() {
+    let output = "\
+== cargo test --locked --features nats --test cli --
+     Running tests/cli/main.rs (target/debug/deps/cli-0123abcd)
+test raft::one ... FAILED
+test raft::torn ... output of a child
+FAILED
+
+failures:
+
+---- raft::one stdout ----
+    an indented message
+
+failures:
+    raft::one
+    raft::torn
+
+test result: FAILED. 5 passed; 2 failed; 0 ignored
+error: test failed, to rerun pass `--test cli`
+== cargo test --locked --config fast.toml --lib --
+     Running unittests src/lib.rs (target/debug/deps/netbelt_net-0123abcd)
+error: test failed, to rerun pass `-p netbelt-net --lib`
+";
+    let report = "\
+== Failed tests, and the commands that repeat them
+raft::one
+    cargo test --features nats --test cli -- --include-ignored --exact raft::one
+raft::torn
+    cargo test --features nats --test cli -- --include-ignored --exact raft::torn
+netbelt_net, which ended without a result
+    cargo test --config fast.toml --lib
+
+FAIL: 5 passed, 2 failed, 0 skipped.
+";
+    assert_eq!(run(None, output, 1), (1, report.to_owned()));
+}
+
+#[test]
+fn slow_tests_are_counted_unless_they_run_later() {
+    let default =
+        "test a ... ignored, slow\ntest b ... ignored, slow\ntest result: ok. 1 passed; 0 failed; 2 ignored\n";
+    assert_eq!(run(None, default, 0).1, "PASS: 1 passed, 0 failed, 0 skipped. --all adds 2 slow tests.\n");
+    let slow = "test a ... ok\ntest b ... ok\ntest result: ok. 2 passed; 0 failed; 0 ignored\n";
+    assert_eq!(run(None, &format!("{default}{slow}"), 0).1, "PASS: 3 passed, 0 failed, 0 skipped.\n");
+}
+
+#[test]
+fn name_that_matches_no_test_fails() {
+    let output = "test result: ok. 0 passed; 0 failed; 0 ignored\n";
+    assert_eq!(run(None, output, 0), (1, "FAIL: 0 passed, 0 failed, 0 skipped. No test ran.\n".to_owned()));
 }
