@@ -4,3 +4,4 @@ mod net;
 mod sim;
 mod sync;
 mod tools;
+mod v0_2_0;
