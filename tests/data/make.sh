@@ -1,8 +1,8 @@
 #!/bin/sh
 # Writes a sample of a stored format into a directory next to this file: make.sh KIND BINARIES NAME
 #
-# KIND is one of the functions below. BINARIES is a directory with a build of the release. tests/cli/all_tools/stored_formats.rs opens the samples. Never replace
-# a sample: add one when a format changes.
+# KIND is one of the functions below. BINARIES is a directory with the tools of the release and its example replicated_counter.
+# tests/cli/all_tools/stored_formats.rs opens the samples. Never replace a sample: add one when a format changes.
 #
 #   NAME               KIND     build
 #   raft-node-1        raft     7f6ea27, the last with data format 1
@@ -17,6 +17,7 @@
 #   dht-node           state    7e886a0
 #   dht-node           values   2eeec434
 #   key-file           keys     2eeec434
+#   0.2.0/KIND         KIND     e34e3173
 set -eu
 name=make.sh
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -28,7 +29,7 @@ sample=$root/tests/data/$3
 mkdir -p "$sample"
 work=$(mktemp -d)
 cd "$work"
-export XDG_DATA_HOME="$work"
+export XDG_DATA_HOME="$work" XDG_STATE_HOME="$work"
 clean() {
     for file in *.ready; do [ ! -e "$file" ] || stop "${file%.ready}"; done
     rm -rf "$work"
@@ -51,7 +52,7 @@ stop() {
 }
 # pack DIRECTORY...: an archive keeps what git loses: modes, times and empty directories. It omits the zeros that pad a log.
 pack() {
-    find "$@" -type f -size +64k -exec fallocate --dig-holes {} \;
+    find "$@" -type f -size +1M -exec sh -c 'cp -p --sparse=always "$1" sparse && mv sparse "$1"' sh {} \;
     tar --sparse --format=posix --owner=0 --group=0 --numeric-owner -czf "$sample/data.tar.gz" "$@"
 }
 http() { curl -sS --fail --noproxy '*' "$@"; }
@@ -86,7 +87,8 @@ raft() {
     pack n1
 }
 
-# Leases, transactions with sessions, a compaction and binary data, each in a snapshot and in the log after it.
+# Leases, transactions with sessions, a compaction and binary data, each in a snapshot and in the log after it. Also both
+# kinds of backup, and the name that raft-ctl keeps for its retries.
 switched() {
     nodes=127.0.0.1:21911
     rctl() { raft-ctl --nodes "$nodes" -q --timeout 60s "$@"; }
@@ -102,6 +104,9 @@ switched() {
     done
     rctl list --json >"$sample/list.jsonl"
     rctl watch --after 1 --count 11 --previous --json >"$sample/changes.jsonl"
+    rctl snapshot --out "$sample/whole.backup"
+    http "http://$nodes/v3/maintenance/snapshot" -d {} | jq -r .result.blob | base64 -d >"$sample/etcd.backup"
+    cp netbelt/raft-ctl/0 "$sample/client-name"
     stop n1
     pack n1
 }
@@ -117,6 +122,36 @@ alarms() {
     raise "$(http "http://$nodes/v3/maintenance/status" -d {} | jq .leader)"
     stop n1
     pack n1
+}
+
+# The directory of `netbelt cluster`, with options and a key. Its node has skipped versions.
+cluster() {
+    raft-node keygen --out "$work/cluster.key"
+    rctl() { raft-ctl --nodes 127.0.0.1:21971 --key-file cluster.key --timeout 60s "$@"; }
+    netbelt cluster --dir cluster --key-file cluster.key up 1 --port 21971 -- --moved --max-data 7MiB
+    # shellcheck disable=SC2317
+    end_cluster() { netbelt cluster --dir cluster down; clean; }
+    end_with end_cluster
+    rctl set before 1
+    within 600 rctl skip-versions
+    rctl set after 2
+    rctl list --json >"$sample/list.jsonl"
+    netbelt cluster --dir cluster down
+    rm cluster/*.log
+    sed -i "s|$work|WORK|" cluster/keys
+    pack cluster cluster.key
+}
+
+# A node of the library's `service`, with commands in a snapshot and in the log after it.
+service() {
+    replicated_counter n1 n1=127.0.0.1:21981 >out &
+    echo "{\"pid\":$!}" >n1.ready
+    within 600 grep -q 'start number 1' out
+    http http://127.0.0.1:21981/command -d '{"name":"grün","add":5}'
+    raft-ctl --nodes 127.0.0.1:21981 snapshot
+    http http://127.0.0.1:21981/command -d '{"name":"grün","add":-7}'
+    stop n1
+    pack n1.counter
 }
 
 # leader PORT_PREFIX: prints the number of the node that leads.
@@ -160,6 +195,22 @@ replica() {
     pack node-1 node-2 node-3
 }
 
+# Two nodes that know each other by address, with an in-sync set, skipped versions, a snapshot, later log entries, and a dump.
+insync() {
+    for n in 1 2; do
+        start $n replica-node --id node-$n --listen 127.0.0.1:2199$n --peer 127.0.0.1:2199$((3 - n)) --data-dir node-$n \
+            --replication sync --backlog 4KiB --max-data $((6 + n))MiB --heartbeat 200ms
+    done
+    put() { http -X PUT -d "$2" "http://127.0.0.1:21991/key/$1"; }
+    within 600 put first 0
+    for n in $(seq 20); do put "key-$n" "[$n]"; done
+    put 'skipped?min-version=1000000' '{"name":"grün ☕"}'
+    http -X DELETE http://127.0.0.1:21991/key/first
+    replica-node dump 127.0.0.1:21991 >"$sample/dump.jsonl"
+    for n in 1 2; do stop $n KILL; done
+    pack node-1 node-2
+}
+
 # Three nodes with a quorum, whose promises are for terms above 1000.
 bully() {
     for n in 1 2 3; do
@@ -201,6 +252,40 @@ peers() {
     pack ada ben
 }
 
+# A peer with a compressed log, a checkpoint, ignore rules, copies, and old versions of a large file. Its second peer is not in the sample.
+packed() {
+    ada=$(sync-peer init ada --folder notes) ben=$(sync-peer init ben --folder notes)
+    sync-peer trust ada "$ben" --name ben
+    sync-peer trust ben "$ada" --name ada
+    start ada sync-peer run ada --no-discovery --listen 127.0.0.1:21941 --copies always --no-delete-guard
+    start ben sync-peer run ben --no-discovery --listen 127.0.0.1:21942 --peer 127.0.0.1:21941 --no-delete-guard
+    settle() { for peer in ben ada; do sync-peer wait $peer --timeout 5m; done; }
+    large() { yes "$1" | head -c 3000000; }
+    large first >ben/large
+    large gone | head -c 100000 >ben/gone
+    echo shared >ada/later.tmp
+    settle
+    echo tail >>ben/large
+    rm ben/gone
+    echo '*.tmp' >ada/.syncignore
+    settle
+    echo private >ada/later.tmp
+    # The log is compressed at 4 MiB. Links with long targets fill it with few events, which keeps the sample small.
+    mkdir ben/links
+    target=$(printf '%4000s' '' | tr ' ' '\001')
+    for n in $(seq 400); do ln -s "$target" "ben/links/$n"; done
+    settle
+    rm -r ben/links
+    settle
+    within 600 test -e ada/.sync/checkpoint
+    echo last >ada/tail
+    settle
+    stop ben
+    stop ada
+    sync-peer log ada --json | jq -r .id | sort | sha256sum | cut -c -64 >"$sample/log.sha256"
+    pack ada
+}
+
 # Four jobs, of which one has failed.
 joblog() {
     # shellcheck disable=SC2016
@@ -228,10 +313,34 @@ values() {
     cp state.json.values "$sample"
 }
 
+# The nodes that a client remembers, in the year 2200 as above.
+cache() {
+    start node dht-node --listen 127.0.0.1:21961
+    faketime 2200-01-01 dht-put --bootstrap 127.0.0.1:21961 --public sample signed
+    cp netbelt/dht-nodes.json "$sample"
+}
+
+# Two datagrams, in both files that udp-listen can append to.
+capture() {
+    udp-listen --listen 127.0.0.1:21965 --count 2 --json --out "$sample/packets.jsonl" --pcap "$sample/packets.pcap" --ready-file ready &
+    within 600 test -e ready
+    udp-send 127.0.0.1:21965 one
+    udp-send 127.0.0.1:21965 two
+    wait
+}
+
+# A script of netsim, and its trace.
+trace() {
+    printf '%s\n' 'nodes 3 prevote=off' 'fire n1 election' 'deliver all' 'crash n3' 'propose n1 tea' 'deliver all' \
+        'expect n1 state=leader term=1 commit=2' >"$sample/script.netsim"
+    netsim raft --script "$sample/script.netsim" --trace "$sample/trace.jsonl"
+}
+
 # These keys are public. Never use them for a cluster.
 keys() {
     raft-node keygen >"$sample/cluster.key"
     raft-node keygen --client "$sample/cluster.key" >"$sample/client.key"
+    raft-node keygen --read-only "$sample/cluster.key" >"$sample/read-only.key"
 }
 
 "$1"

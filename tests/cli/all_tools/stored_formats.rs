@@ -3,18 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::net::UdpSocket;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
+use netbelt::service::{Config, Service, StateMachine};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
 
+use crate::common::cluster::reserve_port;
 use crate::common::electors::Electors;
-use crate::common::http::{Http, listing};
+use crate::common::http::{self, Http, listing};
 use crate::common::replicas::Replicas;
 use crate::common::{
-    ProcessResult, Server, TestNode, WAIT_TIMEOUT, dht_get, dht_node, eventually, node_in, raft_ctl, raft_node, run,
-    run_with, sync_peer, worker_pool,
+    ProcessResult, Server, TestNode, WAIT_TIMEOUT, dht_get, dht_node, eventually, netbelt, netsim, node_in, raft_ctl,
+    raft_node, replica_node, run, run_with, sync_peer, udp_listen, worker_pool,
 };
 
 fn sample_path(sample: &str, name: &str) -> PathBuf {
@@ -43,8 +48,15 @@ fn copy(sample: &str, names: &[&str], to: &Path) {
     }
 }
 
+/// Replaces a port or a path in an unpacked file.
+fn edit(file: &Path, from: &str, to: &str) {
+    let text = fs::read_to_string(file).unwrap();
+    assert!(text.contains(from), "{text}");
+    fs::write(file, text.replace(from, to)).unwrap();
+}
+
 fn in_dir(mut command: Command, dir: &Path, arguments: &[&str]) -> Command {
-    command.args(arguments).current_dir(dir).env("XDG_DATA_HOME", dir);
+    command.args(arguments).current_dir(dir).env("XDG_DATA_HOME", dir).env("XDG_STATE_HOME", dir);
     command
 }
 
@@ -64,6 +76,11 @@ fn raft_node_opens_format_1() {
 fn raft_node_opens_format_2() {
     assert_raft_node_opens("raft-node-2-early", 2);
     assert_raft_node_opens("raft-node-2", 2);
+}
+
+#[test]
+fn raft_node_opens_format_3_with_sessions_and_removed_member() {
+    assert_raft_node_opens("0.2.0/raft", 3);
 }
 
 fn assert_raft_node_opens(sample: &str, format: u64) {
@@ -92,7 +109,7 @@ fn assert_raft_node_opens(sample: &str, format: u64) {
     assert_eq!(status["incarnation"], identity["incarnation"]);
     assert_eq!(
         (&status["snapshotIndex"], &status["version"]),
-        (&12.into(), &10.into()),
+        (&if format < 3 { 12 } else { 13 }.into(), &10.into()),
         "a snapshot and a tail behind it"
     );
     assert!(peers.contains(r#""removed":true"#), "{peers}");
@@ -124,7 +141,7 @@ fn assert_raft_node_opens(sample: &str, format: u64) {
     connection.request("POST", "/kv", &["idempotency-key: cafe:7"], order.as_bytes()).unwrap().expect(422);
     assert_eq!(listing(node.addr, "").unwrap(), list(sample), "nothing was carried out again");
 
-    // `GET /watch` can replay only the changes that were made after the snapshot.
+    // Before format 3, `GET /watch` can replay only the changes that were made after the snapshot.
     let watch = |after: u64| {
         let mut watch = Http::connect(node.addr).unwrap();
         watch.send(format!("GET /watch?after={after} HTTP/1.0\r\n\r\n")).unwrap();
@@ -134,8 +151,10 @@ fn assert_raft_node_opens(sample: &str, format: u64) {
     for key in ["colour", "empty", "tail"] {
         while !replay.line().unwrap().contains(&format!(r#""key":"{key}""#)) {}
     }
-    let gone_event = String::from_utf8(watch(6).until_closed().unwrap()).unwrap();
-    assert!(gone_event.contains("changes before version 8 are not stored"), "{gone_event}");
+    if format < 3 {
+        let gone_event = String::from_utf8(watch(6).until_closed().unwrap()).unwrap();
+        assert!(gone_event.contains("changes before version 8 are not stored"), "{gone_event}");
+    }
 
     node.set("new", "1");
     assert_eq!(listing(node.addr, "").unwrap()["new"], ("1".to_owned(), 11), "the versions go on");
@@ -145,7 +164,12 @@ fn assert_raft_node_opens(sample: &str, format: u64) {
 
 #[test]
 fn raft_node_opens_format_3() {
-    let (sample, dir) = ("raft-node-3", tempfile::tempdir().unwrap());
+    assert_store_opens("raft-node-3");
+    assert_store_opens("0.2.0/switched");
+}
+
+fn assert_store_opens(sample: &str) {
+    let dir = tempfile::tempdir().unwrap();
     unpack(sample, dir.path());
     let mut start = node_in(dir.path(), "n1");
     start.arg("--moved");
@@ -179,8 +203,13 @@ fn raft_node_opens_format_3() {
 
 #[test]
 fn raft_node_keeps_stored_alarms() {
+    assert_alarms_open("raft-node-3-alarms");
+    assert_alarms_open("0.2.0/alarms");
+}
+
+fn assert_alarms_open(sample: &str) {
     let dir = tempfile::tempdir().unwrap();
-    unpack("raft-node-3-alarms", dir.path());
+    unpack(sample, dir.path());
     let mut start = node_in(dir.path(), "n1");
     start.arg("--moved");
     let node = TestNode::start(start);
@@ -193,7 +222,7 @@ fn raft_node_keeps_stored_alarms() {
 
 #[test]
 fn raft_ctl_restores_backups() {
-    for sample in ["raft-node-1", "raft-node-2-early", "raft-node-2"] {
+    for sample in ["raft-node-1", "raft-node-2-early", "raft-node-2", "0.2.0/raft"] {
         let dir = tempfile::tempdir().unwrap();
         let node = TestNode::alone(dir.path());
         let mut restore = raft_ctl();
@@ -207,10 +236,131 @@ fn raft_ctl_restores_backups() {
 }
 
 #[test]
+fn raft_ctl_restores_binary_data_from_own_and_etcd_backup() {
+    let sample = "0.2.0/switched";
+    let contents = |list: &str| -> Vec<_> {
+        let fields = ["key", "value", "key_base64", "value_base64"];
+        // A backup has no keys with a lease.
+        let unleased = json_lines(list).into_iter().filter(|item| item["lease"].is_null());
+        unleased.map(|item| fields.map(|field| item[field].clone())).collect()
+    };
+    for backup in ["whole.backup", "etcd.backup"] {
+        let dir = tempfile::tempdir().unwrap();
+        let node = TestNode::alone(dir.path());
+        let ctl = |arguments: &[&str]| {
+            let options = ["--nodes", &node.addr.to_string(), "--timeout", "60s", "--json"];
+            run(in_dir(raft_ctl(), dir.path(), &[&options, arguments].concat())).expect(0).stdout
+        };
+        ctl(&["restore", sample_path(sample, backup).to_str().unwrap()]);
+        assert_eq!(contents(&ctl(&["list"])), contents(&sample_text(sample, "list.jsonl")), "{backup}");
+    }
+}
+
+#[test]
+fn raft_ctl_keeps_its_stored_client_name() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = TestNode::alone(dir.path());
+    let (file, before) = (dir.path().join("netbelt/raft-ctl/0"), sample_text("0.2.0/switched", "client-name"));
+    fs::create_dir_all(file.parent().unwrap()).unwrap();
+    fs::write(&file, &before).unwrap();
+    let arguments = ["--nodes", &node.addr.to_string(), "--timeout", "60s", "set", "colour", "green"];
+    run(in_dir(raft_ctl(), dir.path(), &arguments)).expect(0);
+    let after = fs::read_to_string(file).unwrap();
+    let [before, after] = [&before, &after].map(|line| line.rsplit_once(':').unwrap());
+    assert!(after.0 == before.0 && after.1 > before.1, "{after:?} after {before:?}");
+}
+
+#[test]
+fn local_cluster_starts_with_its_options_key_and_skipped_versions() {
+    struct Cluster(tempfile::TempDir);
+    impl Cluster {
+        fn run(&self, words: &str) -> ProcessResult {
+            let mut command = in_dir(netbelt(), self.0.path(), &words.split(' ').collect::<Vec<_>>());
+            command.env_remove("NETBELT_BIN");
+            run(command)
+        }
+    }
+    impl Drop for Cluster {
+        fn drop(&mut self) {
+            self.run("cluster --dir cluster down");
+        }
+    }
+
+    let (cluster, port) = (Cluster(tempfile::tempdir().unwrap()), reserve_port().to_string());
+    let dir = cluster.0.path();
+    unpack("0.2.0/cluster", dir);
+    edit(&dir.join("cluster/cluster"), "21971", &port);
+    edit(&dir.join("cluster/keys"), "WORK", dir.to_str().unwrap());
+    cluster.run("cluster --dir cluster up").expect(0); // needs the stored option --moved
+    let ctl = |words: &str| cluster.run(&format!("raft-ctl --nodes 127.0.0.1:{port} --timeout 60s --json {words}"));
+    ctl("list").expect(5);
+    let stored = json_lines(&sample_text("0.2.0/cluster", "list.jsonl"));
+    assert_eq!(json_lines(&ctl("--key-file cluster.key list").expect(0).stdout), stored);
+    let version = ctl("--key-file cluster.key set new 3").expect(0).json()["version"].as_u64();
+    assert_eq!(version, stored[0]["version"].as_u64().map(|last| last + 1));
+}
+
+/// The state machine of `examples/replicated_counter.rs`.
+#[derive(Default)]
+struct Counters(BTreeMap<String, i64>);
+
+#[derive(Serialize, Deserialize)]
+struct Change {
+    name: String,
+    add: i64,
+}
+
+impl StateMachine for Counters {
+    type Command = Change;
+    type Output = ();
+    type Query = ();
+    type Reply = BTreeMap<String, i64>;
+    type Snapshot = BTreeMap<String, i64>;
+
+    fn apply(&mut self, Change { name, add }: Change) {
+        *self.0.entry(name).or_default() += add;
+    }
+
+    fn query(&self, (): &()) -> Self::Reply {
+        self.0.clone()
+    }
+
+    fn snapshot(&self) -> Self::Snapshot {
+        self.0.clone()
+    }
+
+    fn restore(&mut self, snapshot: Self::Snapshot) {
+        self.0 = snapshot;
+    }
+}
+
+#[tokio::test]
+async fn service_opens_snapshot_and_log() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack("0.2.0/service", dir.path());
+    // A service has no `--moved`, so its directory must look like the original.
+    let file = dir.path().join("n1.counter/netbelt.json");
+    let mut identity: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+    identity["file"] = json!({ "inode": file.metadata().unwrap().ino(), "born": null });
+    fs::write(&file, identity.to_string()).unwrap();
+
+    let mut config = Config::new("counter", "n1".parse().unwrap(), "127.0.0.1:0", dir.path().join("n1.counter"));
+    config.request_timeout = Duration::from_secs(60);
+    let service = Service::<Counters>::start(config).await.unwrap();
+    assert_eq!(json!(service.query(&()).await.unwrap()), json!({ "starts": 1, "grün": -2 }));
+    service.stop().await.unwrap();
+}
+
+#[test]
 fn replica_nodes_keep_keys_term_and_rolled_back_write() {
-    let before = &json_lines(&sample_text("replica-node", "status.json"))[0];
+    assert_replicas_open("replica-node");
+    assert_replicas_open("0.2.0/replica");
+}
+
+fn assert_replicas_open(sample: &str) {
+    let before = &json_lines(&sample_text(sample, "status.json"))[0];
     let mut replicas = Replicas::not_started(3, &["--rule", "vote", "--moved"], false);
-    unpack("replica-node", replicas.dir());
+    unpack(sample, replicas.dir());
     for number in 0..3 {
         replicas.start(number);
     }
@@ -230,22 +380,79 @@ fn replica_nodes_keep_keys_term_and_rolled_back_write() {
     for field in ["term", "offset"] {
         assert!(write[field].as_u64().unwrap() > before[field].as_u64().unwrap(), "{write} after {before}");
     }
+
+    let rejected = replicas.dir().join(before["rolledBack"].as_str().unwrap()).join("rejected");
+    let mut restore = replica_node();
+    restore.args(["restore", &replicas.addr(leader).to_string()]);
+    restore.args(fs::read_dir(rejected).unwrap().map(|file| file.unwrap().path()));
+    run(restore).expect(0);
+    replicas.wait_for(leader, "lonely", Some(r#""rolled back""#));
+}
+
+fn replica_dump(replicas: &Replicas, leader: usize) -> String {
+    let mut dump = replica_node();
+    dump.args(["dump", &replicas.addr(leader).to_string()]);
+    run(dump).expect(0).stdout
+}
+
+#[test]
+fn replica_nodes_keep_snapshot_in_sync_set_names_and_limits() {
+    let mut replicas = Replicas::not_started(2, &["--replication", "sync", "--moved"], true);
+    unpack("0.2.0/insync", replicas.dir());
+    for (number, old) in [(0, "127.0.0.1:21992"), (1, "127.0.0.1:21991")] {
+        edit(&replicas.data_dir(number).join("names.json"), old, &replicas.addr(1 - number).to_string());
+    }
+    // Without its peer, the node knows these facts only from its directory.
+    replicas.start(0);
+    let status = eventually("the status", || {
+        let status = http::get(replicas.addr(0), "/status").map_err(|error| error.to_string())?.json();
+        if status["maxDataBytes"] == 8 << 20 { Ok(status) } else { Err(status.to_string()) }
+    });
+    assert_eq!((&status["peers"][0]["id"], &status["inSync"]), (&json!("node-2"), &json!(["node-1", "node-2"])));
+
+    replicas.start(1);
+    replicas.wait_same();
+    let leader = replicas.leader();
+    assert_eq!(replica_dump(&replicas, leader), sample_text("0.2.0/insync", "dump.jsonl"));
+    assert_eq!(replicas.get(leader, "/key/skipped").header("etag"), Some(r#""1000001""#));
+}
+
+#[test]
+fn replica_node_restores_dump() {
+    let mut replicas = Replicas::not_started(1, &[], false);
+    replicas.start(0);
+    let mut restore = replica_node();
+    restore
+        .args(["restore", &replicas.addr(replicas.leader()).to_string()])
+        .arg(sample_path("0.2.0/insync", "dump.jsonl"));
+    run(restore).expect(0);
+    assert_eq!(replica_dump(&replicas, 0), sample_text("0.2.0/insync", "dump.jsonl"));
 }
 
 #[test]
 fn bully_elect_continues_above_stored_term() {
-    let before = json_lines(&sample_text("bully-elect", "status.json"))[0]["term"].as_u64().unwrap();
+    assert_electors_open("bully-elect");
+    assert_electors_open("0.2.0/bully");
+}
+
+fn assert_electors_open(sample: &str) {
+    let before = json_lines(&sample_text(sample, "status.json"))[0]["term"].as_u64().unwrap();
     let electors = Electors::of(3, &["--quorum", "--moved"]);
-    unpack("bully-elect", electors.dir());
+    unpack(sample, electors.dir());
     let term = electors.started().wait_for(3);
     assert!(before > 1000 && term > before, "term {term} after {before}");
 }
 
 #[test]
 fn sync_peers_keep_files_history_and_trust() {
+    assert_peers_open("sync-peer", "both.sync-conflict-992a2a73-dcc0506");
+    assert_peers_open("0.2.0/peers", "both.sync-conflict-992a2a73-3289e42");
+}
+
+fn assert_peers_open(sample: &str, conflict_copy: &str) {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
-    unpack("sync-peer", dir);
+    unpack(sample, dir);
     let sync = |arguments: &[&str]| run(in_dir(sync_peer(), dir, arguments)).expect(0);
     let start = |peer: &str, more: &[&str]| {
         let arguments = ["run", peer, "--json", "--no-discovery", "--listen", "127.0.0.1:0", "--keep", "36500d"];
@@ -254,7 +461,7 @@ fn sync_peers_keep_files_history_and_trust() {
     let ada = start("ada", &[]);
     let _ben = start("ben", &["--peer", &ada.addr.to_string()]);
     let text = |path: &str| fs::read_to_string(dir.join(path)).unwrap();
-    let history = json_lines(&sample_text("sync-peer", "log.jsonl"));
+    let history = json_lines(&sample_text(sample, "log.jsonl"));
     // Each peer lists concurrent changes in its own order.
     let facts = |log: &[Value]| -> BTreeSet<_> {
         let fields = ["id", "time", "device", "what", "path", "bytes"];
@@ -264,7 +471,7 @@ fn sync_peers_keep_files_history_and_trust() {
         sync(&["wait", peer]);
         sync(&["verify", peer]);
         assert_eq!(facts(&json_lines(&sync(&["log", peer, "--json"]).stdout)), facts(&history), "{peer}");
-        let files = ["edited", "both", "both.sync-conflict-992a2a73-dcc0506", "link"];
+        let files = ["edited", "both", conflict_copy, "link"];
         assert_eq!(
             files.map(|file| text(&format!("{peer}/{file}"))),
             ["second\n", "by ben\n", "by ada\n", "grün ☕\n"]
@@ -282,9 +489,45 @@ fn sync_peers_keep_files_history_and_trust() {
 }
 
 #[test]
-fn worker_pool_resumes_job_log() {
+fn sync_peer_opens_compressed_log_checkpoint_and_chunks() {
     let dir = tempfile::tempdir().unwrap();
-    copy("job-log", &["jobs.log"], dir.path());
+    let dir = dir.path();
+    unpack("0.2.0/packed", dir);
+    let sync = |arguments: &[&str]| run(in_dir(sync_peer(), dir, arguments)).expect(0).stdout;
+    let arguments = ["run", "ada", "--json", "--no-discovery", "--listen", "127.0.0.1:0", "--keep", "36500d"];
+    let mut ada = Server::start(in_dir(sync_peer(), dir, &[&arguments[..], &["--copies", "always"]].concat()));
+    ada.process.out.line_with(r#""event":"idle""#);
+    sync(&["verify", "ada"]);
+    assert!(ada.stop().success());
+
+    let log = json_lines(&sync(&["log", "ada", "--json"]));
+    let ids: BTreeSet<_> = log.iter().map(|change| format!("{}\n", change["id"].as_str().unwrap())).collect();
+    let hash: String = Sha256::digest(String::from_iter(ids)).iter().map(|byte| format!("{byte:02x}")).collect();
+    assert_eq!(hash, sample_text("0.2.0/packed", "log.sha256").trim_end(), "no event is lost or added");
+
+    // `gone` is stored whole, and the first `large` as chunks. The edit of the ignored `later.tmp` was never published.
+    let first = log.iter().find(|change| change["path"] == "large").unwrap();
+    sync(&["checkout", "ada", "past", "--at", first["id"].as_str().unwrap()]);
+    let text = |path: &str| fs::read_to_string(dir.join(path)).unwrap();
+    assert!(text("past/gone") == "gone\n".repeat(20_000) && text("past/large") == "first\n".repeat(500_000));
+    assert!(text("ada/large") == text("past/large") + "tail\n");
+    assert_eq!([text("past/later.tmp"), text("ada/later.tmp")], ["shared\n", "private\n"]);
+
+    // Only the stored copy has the old content of a file that the user overwrites.
+    fs::write(dir.join("ada/tail"), "changed\n").unwrap();
+    sync(&["checkout", "ada", "present", "--at", log.last().unwrap()["id"].as_str().unwrap()]);
+    assert_eq!(text("present/tail"), "last\n");
+}
+
+#[test]
+fn worker_pool_resumes_job_log() {
+    assert_job_log_resumes("job-log");
+    assert_job_log_resumes("0.2.0/joblog");
+}
+
+fn assert_job_log_resumes(sample: &str) {
+    let dir = tempfile::tempdir().unwrap();
+    copy(sample, &["jobs.log"], dir.path());
     let resume = |option: &str| -> ProcessResult {
         let job = r#"echo "$1"; [ "$1" != fails ]"#;
         let arguments = ["--joblog", "jobs.log", option, "--", "sh", "-c", job, "sh", "{}"];
@@ -293,14 +536,19 @@ fn worker_pool_resumes_job_log() {
     assert_eq!(resume("--resume").stdout, "new\n");
     assert_eq!(resume("--resume-failed").expect(1).stdout, "fails\n");
     let log = fs::read_to_string(dir.path().join("jobs.log")).unwrap();
-    assert!(log.starts_with(&sample_text("job-log", "jobs.log")) && log.lines().count() == 7, "{log}");
+    assert!(log.starts_with(&sample_text(sample, "jobs.log")) && log.lines().count() == 7, "{log}");
 }
 
 #[test]
 fn dht_node_keeps_id_and_contacts() {
+    assert_dht_state_opens("dht-node");
+    assert_dht_state_opens("0.2.0/state");
+}
+
+fn assert_dht_state_opens(sample: &str) {
     let dir = tempfile::tempdir().unwrap();
     let contact = UdpSocket::bind("127.0.0.1:0").unwrap();
-    let state = sample_text("dht-node", "state.json");
+    let state = sample_text(sample, "state.json");
     let state = state.replace("127.0.0.1:21951", &contact.local_addr().unwrap().to_string());
     fs::write(dir.path().join("state.json"), &state).unwrap();
     let arguments = ["--json", "--listen", "127.0.0.1:0", "--state", "state.json"];
@@ -312,8 +560,14 @@ fn dht_node_keeps_id_and_contacts() {
 
 #[test]
 fn dht_node_serves_stored_and_kept_values() {
+    assert_dht_values_open("dht-node", "dht-node");
+    assert_dht_values_open("0.2.0/values", "0.2.0/state");
+}
+
+fn assert_dht_values_open(stored: &str, kept: &str) {
     let dir = tempfile::tempdir().unwrap();
-    copy("dht-node", &["state.json.values", "kept.jsonl", "dht.key"], dir.path());
+    copy(stored, &["state.json.values"], dir.path());
+    copy(kept, &["kept.jsonl", "dht.key"], dir.path());
     let start = |more: &[&str]| {
         Server::start(in_dir(dht_node(), dir.path(), &[&["--json", "--listen", "127.0.0.1:0"], more].concat()))
     };
@@ -333,9 +587,60 @@ fn dht_node_serves_stored_and_kept_values() {
 }
 
 #[test]
-fn key_files_admit_their_holders_only() {
+fn dht_get_asks_cached_node() {
     let dir = tempfile::tempdir().unwrap();
-    copy("key-file", &["cluster.key", "client.key"], dir.path());
+    copy("0.2.0/values", &["state.json.values"], dir.path());
+    let arguments = ["--json", "--listen", "127.0.0.1:0", "--state", "state.json"];
+    let node = Server::start(in_dir(dht_node(), dir.path(), &arguments));
+    let silent = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let bootstrap = silent.local_addr().unwrap().to_string();
+    let cache = sample_text("0.2.0/cache", "dht-nodes.json").replacen("127.0.0.1:21961", &bootstrap, 1);
+    fs::create_dir(dir.path().join("netbelt")).unwrap();
+    fs::write(dir.path().join("netbelt/dht-nodes.json"), cache.replace("127.0.0.1:21961", &node.addr.to_string()))
+        .unwrap();
+    let get = in_dir(dht_get(), dir.path(), &["--bootstrap", &bootstrap, "--timeout", "60s", "--public", "sample"]);
+    assert_eq!(run(get).expect(0).stdout, "signed");
+}
+
+#[test]
+fn udp_listen_appends_to_its_files() {
+    let (dir, files) = (tempfile::tempdir().unwrap(), ["packets.jsonl", "packets.pcap"]);
+    copy("0.2.0/capture", &files, dir.path());
+    let options =
+        ["--listen", "127.0.0.1:0", "--json", "--count", "1", "--append", "--out", files[0], "--pcap", files[1]];
+    let mut listener = Server::start(in_dir(udp_listen(), dir.path(), &options));
+    UdpSocket::bind("127.0.0.1:0").unwrap().send_to(b"third", listener.addr).unwrap();
+    assert!(listener.process.wait_for_exit().success());
+    for (file, end) in files.into_iter().zip(["\"third\"}\n", "third"]) {
+        let [before, after] =
+            [sample_path("0.2.0/capture", file), dir.path().join(file)].map(|path| fs::read(path).unwrap());
+        assert!(after.starts_with(&before) && after.ends_with(end.as_bytes()), "{file}");
+    }
+}
+
+#[test]
+fn netsim_runs_script_and_draws_trace() {
+    let netsim =
+        |arguments: &[&str]| run(in_dir(netsim(), &sample_path("0.2.0/trace", ""), arguments)).expect(0).stdout;
+    netsim(&["raft", "--script", "script.netsim"]); // its last line is an `expect`
+    let picture = netsim(&["draw", "trace.jsonl"]);
+    let sent =
+        json_lines(&sample_text("0.2.0/trace", "trace.jsonl")).into_iter().filter(|line| line["event"] == "send");
+    assert_eq!(picture.matches(" from n").count(), sent.count());
+    for text in ["n1: leader, term 1", "n3: down", "2 tea: the receiver is down", "n1: committed up to 2"] {
+        assert!(picture.contains(text), "{text}");
+    }
+}
+
+#[test]
+fn key_files_admit_their_holders_only() {
+    assert_keys_admit("key-file", &["client.key"]);
+    assert_keys_admit("0.2.0/keys", &["client.key", "read-only.key"]);
+}
+
+fn assert_keys_admit(sample: &str, clients: &[&str]) {
+    let dir = tempfile::tempdir().unwrap();
+    copy(sample, &[&["cluster.key"], clients].concat(), dir.path());
     run(in_dir(raft_node(), dir.path(), &["keygen", "--out", "other.key"])).expect(0);
     let node = TestNode::start(in_dir(node_in(dir.path(), "n1"), dir.path(), &["--key-file", "cluster.key"]));
     let ctl = |key: &str, arguments: &[&str]| {
@@ -343,6 +648,9 @@ fn key_files_admit_their_holders_only() {
         run(in_dir(raft_ctl(), dir.path(), &[&options, arguments].concat()))
     };
     ctl("cluster.key", &["set", "colour", "green"]).expect(0);
-    assert_eq!(ctl("client.key", &["get", "colour"]).expect(0).stdout.trim_end(), "green");
+    for key in clients {
+        assert_eq!(ctl(key, &["get", "colour"]).expect(0).stdout.trim_end(), "green");
+        ctl(key, &["set", "other", "1"]).expect(if *key == "read-only.key" { 5 } else { 0 });
+    }
     ctl("other.key", &["get", "colour"]).expect(5);
 }
