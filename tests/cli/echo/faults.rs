@@ -4,7 +4,7 @@ use std::io::{ErrorKind, Write};
 use std::net::Shutdown;
 use std::time::{Duration, Instant};
 
-use super::{dial, echo, read_bytes, read_until_closed, serving};
+use super::{LIGHT_LOAD, dial, echo, read_bytes, read_until_closed, serving};
 use crate::common::{Server, eventually};
 
 /// Sends numbered lines and returns the numbers that the server echoes before it closes the connection.
@@ -22,13 +22,13 @@ fn delays_of_replies_do_not_add_up() {
     let server = serving(&["--frame", "lines", "--delay", "300ms"]);
     let mut client = dial(server.addr);
     let start = Instant::now();
-    for _ in 0..50 {
+    for _ in 0..500 {
         client.write_all(b"x\n").unwrap(); // each write is a separate packet
     }
     read_bytes(&client, 2);
     assert!(start.elapsed() >= Duration::from_millis(300), "{:?}", start.elapsed());
-    read_bytes(&client, 98);
-    assert!(start.elapsed() < Duration::from_secs(10), "one after the other they take 15 s: {:?}", start.elapsed());
+    read_bytes(&client, 998);
+    assert!(start.elapsed() < Duration::from_secs(100), "one after the other they take 150 s: {:?}", start.elapsed());
     assert_eq!(echoed_numbers(&server, 1000), (0..1000).collect::<Vec<_>>(), "all come, in order, before it closes");
 }
 
@@ -85,9 +85,9 @@ fn client_reports_injected_faults() {
     echo(&["send", &addr, "hello"]).expect(5).expect_stderr(&["echoed 0 of 5 bytes, then the connection was closed"]);
     let server = serving(&["--reset", "100%"]);
     echo(&["send", &server.addr.to_string(), "hello"]).expect(5).expect_stderr(&["0 of 5 bytes", "reset"]);
-    let server = serving(&["--frame", "lines", "--reset", "1%", "--seed", "1"]);
-    let load = ["bench", &server.addr.to_string(), "--frame", "lines", "--conns", "2", "--duration", "500ms", "--json"];
-    let result = echo(&load).expect(1).expect_stderr(&["error"]);
+    let server = serving(&["--frame", "lines", "--reset", "50%", "--seed", "1"]);
+    let load = ["bench", &server.addr.to_string(), "--frame", "lines", "--conns", "2", "--json"];
+    let result = echo(&[&load[..], &LIGHT_LOAD].concat()).expect(1).expect_stderr(&["error"]);
     assert!(result.stdout.contains("reset"), "{}", result.stdout);
 }
 

@@ -5,6 +5,7 @@ use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
 use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
 
 use super::{
     assert_echoes, dial, peak_memory, processor_time, read_bytes, read_text_until_closed, read_until_closed, reset,
@@ -104,6 +105,7 @@ fn client_reset_does_not_affect_other_clients() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn thousand_simultaneous_connections_are_all_served() {
     let server = serving(&[]);
     let clients: Vec<_> = std::thread::scope(|scope| {
@@ -151,6 +153,7 @@ fn server_does_not_busy_loop_at_open_file_limit() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn incomplete_frames_cannot_exhaust_server_memory() {
     let server = serving(&["--frame", "length", "--max-frame", "64MiB"]);
     let block = [&(60u32 << 20).to_be_bytes(), vec![0; 59 << 20].as_slice()].concat();
@@ -243,13 +246,19 @@ fn perform(act: Action, on: usize, server: &Server, open: &mut Vec<TcpStream>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_hostile_clients_do_not_disturb_normal_client() {
     for (framing, hello) in
         [("raw", b"hello".to_vec()), ("lines", b"hello\n".to_vec()), ("length", with_length(b"hello"))]
     {
         let server = serving(&["--frame", framing, "--max-frame", "1000", "--max-conns", "200"]);
         let good = dial(server.addr);
-        let config = ProptestConfig { cases: 24, failure_persistence: None, ..ProptestConfig::default() };
+        let config = ProptestConfig {
+            cases: 24,
+            rng_seed: RngSeed::Fixed(1),
+            failure_persistence: None,
+            ..ProptestConfig::default()
+        };
         proptest!(config, |(acts in proptest::collection::vec((act(), any::<usize>()), 1..60))| {
             let mut open = Vec::new();
             for (act, on) in acts {

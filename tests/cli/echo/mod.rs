@@ -14,10 +14,14 @@ mod bench;
 mod faults;
 mod hostile;
 mod rows;
+mod running_bench;
 mod send;
 mod serve;
 mod socket_options;
 mod unix;
+
+/// Options for a benchmark that ends by itself. It costs little, and is long enough for a reply on a busy machine.
+const LIGHT_LOAD: [&str; 6] = ["--warm-up", "0s", "--duration", "2s", "--rate", "100"];
 
 /// Starts `tcp-echo serve` on a free port.
 #[track_caller]

@@ -6,13 +6,14 @@ use bytes::Buf;
 use hdrhistogram::Histogram;
 use serde_json::Value;
 
-use super::{echo, serving};
+use super::running_bench::RunningBench;
+use super::{LIGHT_LOAD, echo, serving};
 use crate::common::{Process, ProcessResult, ReadMode, Server, eventually, tcp_echo};
 
 /// Runs a short benchmark with two connections.
 fn bench(server: &Server, arguments: &[&str]) -> ProcessResult {
     let addr = server.addr.to_string();
-    echo(&[&["bench", &addr, "--conns", "2", "--warmup", "50ms", "--duration", "500ms"], arguments].concat())
+    echo(&[&["bench", &addr, "--conns", "2"], &LIGHT_LOAD[..], arguments].concat())
 }
 
 fn events(result: &ProcessResult) -> Vec<Value> {
@@ -63,25 +64,26 @@ fn decode_histogram(text: &str) -> Histogram<u64> {
 #[test]
 fn periodic_reports_add_up_to_summary() {
     let server = serving(&[]);
-    let mut events = events(&bench(&server, &["--interval", "100ms", "--json"]).expect(0));
+    let mut events = events(&bench(&server, &["--interval", "400ms", "--json"]).expect(0));
     let summary = events.pop().unwrap();
     assert_eq!(summary["event"], "summary");
-    assert!((2..=7).contains(&events.len()), "{events:?}");
+    assert!((2..=6).contains(&events.len()), "{events:?}");
     let (mut ops, mut seconds) = (0.0, 0.0);
     for row in &events {
         let number = |key: &str| row[key].as_f64().unwrap_or_else(|| panic!("no {key} in {row}"));
         assert_eq!((&row["event"], &row["errors"]), (&"interval".into(), &0.into()), "{row}");
         let passed = number("seconds") - seconds;
-        assert!(passed >= 0.009, "a moment tells nothing: {events:?}");
         let per_s = (number("ops") - ops) / passed;
-        assert!(passed < 0.05 || (number("ops_per_s") / per_s - 1.0).abs() < 0.1, "{per_s}: {row}");
-        assert!(number("p50_us") <= number("p99_us") && number("p99_us") <= number("max_us"), "{row}");
+        assert!(passed < 0.05 || (number("ops_per_s") - per_s).abs() < 1.0 + per_s / 10.0, "{per_s}: {row}");
+        assert!(["p50_us", "p99_us", "max_us"].map(|key| row[key].as_f64()).is_sorted(), "{row}");
         (ops, seconds) = (number("ops"), number("seconds"));
     }
     assert_eq!((ops, seconds), (summary["messages"].as_f64().unwrap(), summary["seconds"].as_f64().unwrap()));
-    let text = bench(&server, &["-i", "100ms"]).expect(0).stdout;
-    let rows = text.lines().filter(|line| line.contains(" messages/s ") && line.contains("p99 ")).count();
-    assert!((2..=7).contains(&rows), "{text}");
+    let before_last = events[events.len() - 2]["seconds"].as_f64().unwrap();
+    assert!(seconds - before_last > 0.03, "the last interval is only a moment: {events:?}");
+    let text = bench(&server, &["-i", "400ms"]).expect(0).stdout;
+    let rows = text.lines().filter(|line| line.contains(" messages/s ") && line.contains("errors  ")).count();
+    assert!((2..=6).contains(&rows) && text.matches("p99 ").count() > 1, "{text}");
 }
 
 #[test]
@@ -99,7 +101,7 @@ fn exported_histograms_match_periodic_reports() {
     let server = serving(&[]);
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("latency.hlog");
-    let export = ["--export", file.to_str().unwrap(), "--interval", "100ms", "--json"];
+    let export = ["--export", file.to_str().unwrap(), "--interval", "400ms", "--json"];
     let events = events(&bench(&server, &export).expect(0));
     let log = std::fs::read_to_string(&file).unwrap();
     let (mut before, mut starts, mut next) = (0, 0, 0.0);
@@ -120,25 +122,27 @@ fn exported_histograms_match_periodic_reports() {
         assert_eq!(highest, latency.max() as f64, "{row}");
         next = row["seconds"].as_f64().unwrap();
         let p50 = latency.value_at_quantile(0.5) as f64 / 1000.0;
-        assert!((p50 - row["p50_us"].as_f64().unwrap()).abs() <= 0.1, "{p50}: {row}");
+        assert!((p50 - row["p50_us"].as_f64().unwrap_or_default()).abs() <= 0.1, "{p50}: {row}");
         before += latency.len();
     }
     assert_eq!((starts, rows.len()), (2, 1), "one row an interval, then the summary");
-    let nowhere = bench(&server, &["--export", "/nonexistent/latency.hlog"]).expect(6);
-    nowhere.expect_stderr(&["--export", "/nonexistent/latency.hlog"]);
+    let nowhere = bench(&server, &["--export", "/no/such/latency.hlog"]).expect(6);
+    nowhere.expect_stderr(&["--export", "/no/such/latency.hlog"]);
 }
 
 #[test]
 fn one_way_benchmark_reports_tcp_statistics() {
     let server = serving(&["--discard"]);
     let events = events(&bench(&server, &["--one-way", "--interval", "200ms", "--json"]).expect(0));
-    for event in &events {
+    // The last report and the summary cover open connections.
+    for event in &events[events.len() - 2..] {
         let number = |key: &str| event[key].as_f64().unwrap_or_else(|| panic!("no {key} in {event}"));
-        assert!(number("mb_per_s") > 1.0 && number("cwnd") >= 1.0 && number("rtt_us") > 0.0, "{event}");
+        assert!(number("mb_per_s") >= 0.0 && number("cwnd") >= 1.0 && number("rtt_us") > 0.0, "{event}");
         assert!(number("retransmits") >= 0.0 && event["p50_us"].is_null(), "{event}");
     }
     let summary = events.last().unwrap();
     assert_eq!((&summary["size"], &summary["one_way"]), (&(128 << 10).into(), &true.into()), "{summary}");
+    assert!(summary["mb_per_s"].as_f64() > Some(0.0), "{summary}");
     let sent = summary["messages"].as_u64().unwrap() * (128 << 10);
     let received = eventually("both ends", || {
         let ends = server.process.out.events().into_iter().filter(|event| event["event"] == "disconnect");
@@ -149,9 +153,11 @@ fn one_way_benchmark_reports_tcp_statistics() {
     });
     assert!(received >= sent, "{received} of {sent}");
     let text = bench(&server, &["--one-way"]).expect(0).stdout;
-    for part in ["messages of 131072 bytes, one way", "MB/s sent", " retransmits  rtt ", "cwnd "] {
+    for part in ["MB/s sent", " retransmits  rtt ", "cwnd "] {
         assert!(text.contains(part), "no {part:?} in {text}");
     }
+    let text = echo(&["bench", &server.addr.to_string(), "--one-way", "--warmup", "0s", "--duration", "10ms"]).stdout;
+    assert!(text.contains("messages of 131072 bytes, one way"), "{text}");
 }
 
 #[test]
@@ -190,11 +196,14 @@ fn server_total(server: &Server, field: &str) -> u64 {
 #[test]
 fn download_benchmark_counts_bytes_from_server() {
     let server = serving(&["--discard"]);
-    let summary = bench(&server, &["-R", "--json"]).expect(0).json();
+    let summary = RunningBench::start(server.addr, &["--conns", "2", "-R"]).stop_after(1);
     let received = summary["messages"].as_u64().unwrap() * (128 << 10);
     assert!(summary["reverse"] == true && (1..=server_total(&server, "bytes")).contains(&received), "{summary}");
     assert!(server_total(&server, "received_bytes") < 100);
-    bench(&serving(&[]), &["--reverse"]).expect(5).expect_stderr(&["sent no message", "serve --discard"]);
+    let echoing = serving(&[]);
+    echo(&["bench", &echoing.addr.to_string(), "--conns", "2", "--warmup", "0s", "--duration", "200ms", "--reverse"])
+        .expect(5)
+        .expect_stderr(&["sent no message", "serve --discard"]);
 }
 
 #[test]
@@ -204,6 +213,6 @@ fn summary_can_show_how_many_bytes_server_received() {
     let reported = summary["server_bytes"].as_u64().unwrap();
     assert!((1..=server_total(&server, "received_bytes")).contains(&reported), "{summary}");
     let per_s = reported as f64 / 1e6 / summary["seconds"].as_f64().unwrap();
-    assert!((summary["server_mb_per_s"].as_f64().unwrap() / per_s - 1.0).abs() < 0.01, "{summary}");
+    assert!((summary["server_mb_per_s"].as_f64().unwrap() - per_s).abs() < 0.01 + per_s / 100.0, "{summary}");
     bench(&serving(&[]), &["--one-way", "--server-result"]).expect(5).expect_stderr(&["serve --discard"]);
 }

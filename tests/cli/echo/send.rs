@@ -11,7 +11,8 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::{dial, echo, random_bytes, read_bytes, reset, serving};
-use crate::common::{Process, ProcessResult, ReadMode, Server, WAIT_TIMEOUT, eventually, run, run_with, tcp_echo};
+use crate::common::cluster::reserve_port;
+use crate::common::{Process, ProcessResult, ReadMode, Server, WAIT_TIMEOUT, run, run_with, tcp_echo};
 
 fn send(server: &Server, arguments: &[&str]) -> ProcessResult {
     echo(&[&["send", &server.addr.to_string()], arguments].concat())
@@ -86,6 +87,7 @@ fn stdin_of_any_size_is_echoed_unchanged() {
     let text = "one\n\nthree\n".repeat(10_000);
     let lines = serving(&["--frame", "lines"]);
     assert!(send_stdin(&lines, &["--frame", "lines", "--check"], text.clone()).expect(0).stdout == text);
+    let text = "one\n\nthree\n".repeat(300); // each line passes between threads on its own
     let length = serving(&["--frame", "length"]);
     assert!(send_stdin(&length, &["--frame", "length", "--check"], text.clone()).expect(0).stdout == text);
 }
@@ -254,9 +256,7 @@ fn echo_check_fails_if_reply_differs() {
 
 #[test]
 fn client_retries_until_server_starts() {
-    let reserved = TcpListener::bind("127.0.0.1:0").unwrap();
-    let addr = reserved.local_addr().unwrap();
-    drop(reserved);
+    let addr = SocketAddr::from(([127, 0, 0, 1], reserve_port()));
     let mut command = tcp_echo();
     command.args(["send", &addr.to_string(), "hello", "--retries", "100"]);
     let mut client = Process::start(command);
@@ -321,37 +321,19 @@ fn client_reports_io_errors_on_stdin_and_stdout() {
 
 #[test]
 fn slow_stdin_does_not_trigger_timeout() {
-    // On a busy machine a reply may miss a short timeout, so retry with longer timeouts.
-    let attempts = [100, 1_000, 10_000].map(Duration::from_millis);
-    assert!(attempts.into_iter().any(is_answered_when_typing_slowly), "nothing came back in time");
-}
-
-/// Sends two lines with a pause that is longer than `timeout`. Returns false if a reply was late.
-fn is_answered_when_typing_slowly(timeout: Duration) -> bool {
+    const TIMEOUT: Duration = Duration::from_secs(2);
     let server = serving(&["--frame", "lines"]);
     let mut command = tcp_echo();
-    let timeout_ms = format!("{}ms", timeout.as_millis());
-    command.args(["send", &server.addr.to_string(), "--frame", "lines", "--timeout", &timeout_ms]);
+    command.args(["send", &server.addr.to_string(), "--frame", "lines", "--timeout", &format!("{TIMEOUT:?}")]);
     let (mut process, mut stdin) = Process::start_with_stdin(command);
-    for line in ["one", "two"] {
-        stdin.write_all(format!("{line}\n").as_bytes()).unwrap();
-        let is_answered =
-            eventually("an answer or the end", || match process.out.text().lines().any(|it| it == line) {
-                false if process.has_exited() => Ok(false),
-                false => Err(process.out.text()),
-                true => Ok(true),
-            });
-        if !is_answered {
-            assert_eq!(process.wait_for_exit().code(), Some(124), "{}", process.err.text());
-            return false;
-        }
-        // Wait longer than `--timeout` while no reply is pending.
-        let (_pause, mut end) = UnixStream::pair().unwrap();
-        end.set_read_timeout(Some(timeout * 5 / 2)).unwrap();
-        let _ = end.read(&mut [0]);
-    }
+    stdin.write_all(b"one\n").unwrap();
+    process.out.line_with("one");
+    // Wait longer than `--timeout` while no reply is pending.
+    let (_pause, mut end) = UnixStream::pair().unwrap();
+    end.set_read_timeout(Some(TIMEOUT * 3 / 2)).unwrap();
+    let _ = end.read(&mut [0]);
+    stdin.write_all(b"two\n").unwrap();
     drop(stdin);
     assert_eq!(process.wait_for_exit().code(), Some(0), "{}", process.err.text());
     assert_eq!(process.out.text(), "one\ntwo\n");
-    true
 }

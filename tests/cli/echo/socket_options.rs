@@ -1,21 +1,23 @@
 //! Tests the TCP options `--bind` and `--keepalive-time`.
 
 use std::io::Write;
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener};
 
+use super::running_bench::RunningBench;
 use super::{dial, echo, serving};
+use crate::common::cluster::reserve_port;
 use crate::common::{Process, eventually, tcp_echo};
 
 #[test]
 fn client_can_choose_its_source_address() {
     let server = serving(&[]);
     let addr = server.addr.to_string();
-    let free = TcpListener::bind("127.0.0.3:0").unwrap().local_addr().unwrap();
+    let free = SocketAddr::from(([127, 0, 0, 3], reserve_port()));
     echo(&["send", &addr, "hello", "--bind", "127.0.0.2"]).expect(0);
     echo(&["send", &addr, "hello", "--bind", &free.to_string()]).expect(0);
-    let load = ["bench", &addr, "--conns", "3", "--bind", "127.0.0.4", "--duration", "50ms", "--warm-up", "0s"];
-    echo(&load).expect(0);
-    echo(&[&load as &[_], &["--reconnect"]].concat()).expect(0);
+    for mode in [&[][..], &["--reconnect"]] {
+        RunningBench::start(&addr, &[&["--conns", "3", "--bind", "127.0.0.4"], mode].concat()).stop_after(6);
+    }
     let peers: Vec<String> = eventually("the clients", || {
         let events = server.process.out.events().into_iter().filter(|event| event["event"] == "connect");
         let peers: Vec<_> = events.map(|event| event["peer"].as_str().unwrap().to_owned()).collect();
@@ -34,23 +36,23 @@ fn unusable_bind_address_is_reported() {
     send("::1").expect(6).expect_stderr(&["IPv4", "IPv6"]);
     send("127.0.0.1:x").expect(2).expect_stderr(&["--bind", "such as"]);
     send("eth0").expect(2).expect_stderr(&["--bind", "such as"]);
-    let taken = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let _taken = TcpListener::bind(taken).unwrap();
-    send(&taken.to_string()).expect(6).expect_stderr(&["in use"]);
+    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+    send(&taken.local_addr().unwrap().to_string()).expect(6).expect_stderr(&["in use"]);
     let load = ["bench", &server.addr.to_string(), "--bind", "127.0.0.1:9"];
     echo(&load).expect(2).expect_stderr(&["--bind 127.0.0.1:9", "--conns 1"]);
 }
 
-/// Returns whether the client and the server each have a keepalive timer on the connection with the client port `port`.
+/// Returns whether the client and the server each have a keepalive timer on the connection from `port` to `server`.
 /// A keepalive timer appears as 2 in the column `tr` of /proc/net/tcp.
-fn has_keepalive_timers(port: u16) -> (bool, bool) {
+fn has_keepalive_timers(port: u16, server: SocketAddr) -> (bool, bool) {
     let table = std::fs::read_to_string("/proc/net/tcp").unwrap();
-    let end = format!(":{port:04X}");
-    let has = |column: usize| {
+    let (client, server) = (format!(":{port:04X}"), format!(":{:04X}", server.port()));
+    let has = |own: &str, other: &str| {
         let rows = table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
-        rows.into_iter().any(|row| row[column].ends_with(&end) && row[3] == "01" && row[5].starts_with("02:"))
+        rows.into_iter()
+            .any(|row| row[1].ends_with(own) && row[2].ends_with(other) && row[3] == "01" && row[5].starts_with("02:"))
     };
-    (has(1), has(2))
+    (has(&client, &server), has(&server, &client))
 }
 
 #[test]
@@ -67,12 +69,13 @@ fn tcp_keepalive_can_be_enabled() {
         let peer = server.process.out.event("connect")["peer"].as_str().unwrap().to_owned();
         let port = peer.rsplit(':').next().unwrap().parse().unwrap();
         let expected = (!of_client.is_empty(), !of_server.is_empty());
-        eventually("the timers", || match has_keepalive_timers(port) {
+        eventually("the timers", || match has_keepalive_timers(port, server.addr) {
             timers if timers == expected => Ok(()),
             timers => Err(format!("{timers:?}")),
         });
     }
     let plain = serving(&[]);
-    assert_eq!(has_keepalive_timers(dial(plain.addr).local_addr().unwrap().port()), (false, false));
+    let client = dial(plain.addr);
+    assert_eq!(has_keepalive_timers(client.local_addr().unwrap().port(), plain.addr), (false, false));
     echo(&["serve", "--keepalive-time", "500ms"]).expect(2).expect_stderr(&["--keepalive-time", "whole seconds"]);
 }

@@ -7,6 +7,7 @@ use std::os::unix::net::{UnixDatagram, UnixListener, UnixStream};
 use std::path::Path;
 
 use super::echo;
+use super::running_bench::RunningBench;
 use crate::common::{Process, WAIT_TIMEOUT, eventually, run, tcp_echo};
 
 /// Starts `tcp-echo serve` on the socket `path` and waits until the server is ready.
@@ -58,8 +59,7 @@ fn all_subcommands_work_over_unix_socket() {
     });
     assert_eq!(echo(&["send", &unix_addr(&path), "hello", "world", "--check"]).expect(0).stdout, "hello world\n");
     for load_flags in [&["--window", "4"] as &[_], &["--reconnect"], &["--rate", "1000"]] {
-        let load = ["bench", &unix_addr(&path), "--conns", "5", "--duration", "150ms", "--warm-up", "0s", "--json"];
-        let summary = echo(&[&load, load_flags].concat()).expect(0).json();
+        let summary = RunningBench::start(unix_addr(&path), &[&["--conns", "5"], load_flags].concat()).stop_after(6);
         assert!(summary["messages"].as_u64() > Some(5) && summary["errors"] == 0, "{summary}");
         assert!(summary.get("retransmits").is_none(), "that is TCP's: {summary}");
     }
@@ -145,7 +145,7 @@ fn invalid_socket_path_is_rejected_with_hint() {
         with("unix:").expect(2).expect_stderr(&["has no path", "unix:/run/echo.sock"]);
         with("/run/echo.sock").expect(2).expect_stderr(&["write unix:PATH"]);
     }
-    echo(&["serve", "--listen", "unix:/nonexistent/echo.sock"]).expect(6).expect_stderr(&["does the directory exist?"]);
+    echo(&["serve", "--listen", "unix:/no/such/echo.sock"]).expect(6).expect_stderr(&["does the directory exist?"]);
     echo(&["send", "unix:/run/echo.sock", "x", "--bind", "127.0.0.1"]).expect(2).expect_stderr(&["--bind", "TCP"]);
     echo(&["serve", "--listen", "unix:echo.sock", "--keepalive-time", "9s"])
         .expect(2)
@@ -155,7 +155,7 @@ fn invalid_socket_path_is_rejected_with_hint() {
     let name = "x".repeat(106 - dir.path().as_os_str().len());
     drop(serving_at(&dir.path().join(name), &[]));
     let mut command = tcp_echo();
-    command.args(["serve", "--listen", "unix:echo.sock", "--ready-file", "/nonexistent/ready"]).current_dir(&dir);
+    command.args(["serve", "--listen", "unix:echo.sock", "--ready-file", "/no/such/ready"]).current_dir(&dir);
     run(command).expect(6).expect_stderr(&["--ready-file"]);
     assert!(!dir.path().join("echo.sock").exists(), "it goes with a server that did not begin, too");
 }
