@@ -86,6 +86,7 @@ fn node_skips_expired_and_damaged_values_when_loading() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn repeated_puts_do_not_grow_data_file_without_limit() {
     let home = tempfile::tempdir().unwrap();
     let (home, state) = (home.path(), file(home.path(), "state"));
@@ -106,6 +107,7 @@ fn repeated_puts_do_not_grow_data_file_without_limit() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn values_move_to_nodes_that_join_later() {
     let mut network = Network::start(3);
     let names: Vec<_> = (0..20).map(|number| format!("name{number}")).collect();

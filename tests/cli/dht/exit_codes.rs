@@ -10,6 +10,7 @@ use netbelt::kademlia::{Body, Id, Item, Method, Refusal, Reply, mutable_target};
 
 use super::fake::{self, reply};
 use super::{Network, configure};
+use crate::common::cluster::reserve_port;
 use crate::common::{Process, ProcessResult, dht_get, dht_put, run};
 
 const KEY: [u8; 32] = [7; 32];
@@ -35,7 +36,7 @@ fn node_with_item(item: Item) -> SocketAddr {
 
 #[test]
 fn exit_code_is_3_if_network_is_unreachable() {
-    let closed = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let closed = SocketAddr::from(([127, 0, 0, 1], reserve_port()));
     let words = [&format!("no node answers at {closed}")[..], "start one with dht-node"];
     get(closed, &["x", "--public", "--timeout", "500ms"]).expect(3).expect_stderr(&words);
     let error = put(closed, &["x", "1", "--timeout", "500ms", "--json"]).expect(3).json();

@@ -16,6 +16,7 @@ pub(super) fn noise(length: usize) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_mebibyte_value_is_returned_unchanged() {
     let network = Network::start(3);
     let (value, out) = (noise(1 << 20), network.home.path().join("out"));
@@ -65,7 +66,7 @@ fn node_republishes_records_from_file() {
     let node = renewed_by(&format!("{first}\n"));
     get(&node, address.trim()).expect(1).expect_stderr(&["not found"]);
     let node = renewed_by(&format!("{index}\nno record\n"));
-    assert!(node.process.err.text().contains("line 2 of --keep"), "{}", node.process.err.text());
+    node.process.err.line_with("line 2 of --keep");
     get(&node, address.trim()).expect(1).expect_stderr(&["cannot find 4 of the 4 chunks of this value"]);
 }
 

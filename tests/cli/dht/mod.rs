@@ -6,7 +6,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::common::{ProcessResult, Server, dht_get, dht_node, dht_put, run};
+use crate::common::{ProcessResult, Server, dht_get, dht_node, dht_put, eventually, run};
 
 mod availability;
 mod exit_codes;
@@ -31,7 +31,7 @@ struct Network {
 }
 
 impl Network {
-    /// Starts `count` nodes and waits until they have bootstrapped.
+    /// Starts `count` nodes and waits until a lookup reaches all of them.
     #[track_caller]
     fn start(count: usize) -> Self {
         let first = Server::start(node_command(&[]));
@@ -40,6 +40,13 @@ impl Network {
         let nodes: Vec<_> = [first].into_iter().chain(others).collect();
         for node in nodes.iter().filter(|_| count > 1) {
             node.process.out.event("bootstrapped");
+        }
+        if count > 2 {
+            eventually("a lookup that reaches all nodes", || {
+                let home = tempfile::tempdir().unwrap();
+                let missing = run(configure(dht_get(), nodes[0].addr, home.path(), &["--public", "nothing"])).stderr;
+                if missing.contains(&format!("{count} nodes answered")) { Ok(()) } else { Err(missing) }
+            });
         }
         Self { nodes, home: tempfile::tempdir().unwrap() }
     }

@@ -1,14 +1,14 @@
 //! Tests of the output, state file and bootstrapping of `dht-node`.
 
 use std::fs;
-use std::net::UdpSocket;
 
 use super::{Network, configure, node_command};
+use crate::common::cluster::reserve_port;
 use crate::common::{Server, dht_get, dht_node, dht_put, run};
 
 /// Returns a loopback address with an unused UDP port.
 fn free_port() -> String {
-    UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
+    format!("127.0.0.1:{}", reserve_port())
 }
 
 #[test]

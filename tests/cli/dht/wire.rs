@@ -51,9 +51,10 @@ fn queries_to_third_party_nodes_are_rate_limited() {
         Some(Body::Reply(Reply { item, ..reply(Id([7; 20]), &[]) }))
     });
     let home = tempfile::tempdir().unwrap();
+    let start = Instant::now();
     run_with(configure(dht_put(), node, home.path(), &["x"]), noise(4500)).expect(0);
     let times: Vec<_> = times.try_iter().collect();
-    let seconds = (times[times.len() - 1] - times[0]).as_secs_f64();
+    let seconds = (times[times.len() - 1] - start).as_secs_f64();
     assert!(times.len() > 12 && (times.len() as f64) < 4.0 * seconds + 9.0, "{} queries in {seconds} s", times.len());
 }
 

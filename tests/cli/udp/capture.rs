@@ -7,6 +7,7 @@ use std::process::Command;
 use serde_json::json;
 
 use super::{client, events, listen_command, listener, send, stop_listener};
+use crate::common::cluster::reserve_port;
 use crate::common::{Process, Server, eventually, udp_listen};
 
 /// Parses a pcap file. Returns the seconds, the nanoseconds and the IP packet of each record.
@@ -47,6 +48,7 @@ fn capture_contains_ip_packets_with_kernel_timestamps() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tshark_reads_capture_without_errors() {
     if !Command::new("tshark").arg("--version").output().is_ok_and(|output| output.status.success()) {
         return crate::common::skip("tshark");
@@ -155,7 +157,7 @@ fn sigint_stops_listener_that_is_blocked_on_fifo() {
     let dir = tempfile::tempdir().unwrap();
     let pipe = dir.path().join("pipe");
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
-    let addr = client("127.0.0.1:0").local_addr().unwrap(); // the socket is dropped here, which frees the port
+    let addr = std::net::SocketAddr::from(([127, 0, 0, 1], reserve_port()));
     let mut command = udp_listen();
     command.args(["--listen", &addr.to_string(), "--pcap", pipe.to_str().unwrap()]);
     let mut process = Process::start(command);

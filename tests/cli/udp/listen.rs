@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::json;
 
-use super::{client, events, listen_command, listener, stop_listener};
+use super::{BURST, client, events, listen_command, listener, stop_listener};
 use crate::common::{Process, ReadMode, Server, eventually, udp_listen};
 
 /// Starts a listener with text output. Returns the ready listener and a socket that is connected to it.
@@ -134,17 +134,17 @@ fn listener_prints_queued_packets_before_it_exits() {
     for signal in ["INT", "TERM"] {
         let mut server = listener(&[]);
         let client = client("127.0.0.1:0");
-        for number in 0..1000 {
+        for number in 0..BURST {
             client.send_to(number.to_string().as_bytes(), server.addr).unwrap();
         }
         server.process.signal(signal);
         assert_eq!(server.process.wait_for_exit().code(), Some(0));
         let packets = events(&server.process, "packet");
         let texts: Vec<_> = packets.iter().map(|packet| packet["text"].as_str().unwrap().to_owned()).collect();
-        assert_eq!(texts, (0..1000).map(|number| number.to_string()).collect::<Vec<_>>());
+        assert_eq!(texts, (0..BURST).map(|number| number.to_string()).collect::<Vec<_>>());
         let all = server.process.out.events();
         let last = all.last().unwrap();
-        assert_eq!((&last["event"], &last["packets"]), (&"summary".into(), &1000.into()));
+        assert_eq!((&last["event"], &last["packets"]), (&"summary".into(), &BURST.into()));
         assert_eq!((&last["interrupted"], &last["dropped"]), (&true.into(), &0.into()));
         assert_eq!(events(&server.process, "summary").len(), 1);
     }

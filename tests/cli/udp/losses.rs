@@ -1,6 +1,6 @@
 //! Tests that `udp-listen` counts dropped datagrams.
 
-use super::{listener, send, stop_listener};
+use super::{BURST, listener, send, stop_listener};
 
 #[test]
 fn every_datagram_is_counted_as_received_or_dropped() {
@@ -20,15 +20,15 @@ fn every_datagram_is_counted_as_received_or_dropped() {
 }
 
 #[test]
-fn burst_of_thousand_datagrams_is_received_without_drops() {
+fn burst_of_datagrams_is_received_without_drops() {
     let mut server = listener(&[]);
-    let sent = send(&["--json", &server.addr.to_string(), "--size", "64", "--count", "1000"]).expect(0).json();
-    assert_eq!((&sent["sent"], &sent["bytes"]), (&1000.into(), &64_000.into()));
+    server.process.signal("STOP");
+    let sent =
+        send(&["--json", &server.addr.to_string(), "--size", "64", "--count", &BURST.to_string()]).expect(0).json();
+    server.process.signal("CONT");
+    assert_eq!([&sent["sent"], &sent["bytes"]], [BURST, 64 * BURST]);
     let summary = stop_listener(&mut server);
-    assert_eq!(
-        (&summary["packets"], &summary["bytes"], &summary["dropped"]),
-        (&1000.into(), &64_000.into(), &0.into())
-    );
+    assert_eq!([&summary["packets"], &summary["bytes"], &summary["dropped"]], [BURST, 64 * BURST, 0]);
     let packets = super::events(&server.process, "packet");
     for (number, packet) in packets.iter().enumerate() {
         let expected = format!("{:.<64}", number + 1);

@@ -17,6 +17,9 @@ mod send_options;
 mod stamps;
 mod usage;
 
+/// Number of small datagrams that fit into the receive buffer that an ordinary user gets with Linux's default limit.
+const BURST: u64 = 250;
+
 /// Returns a `udp-listen --json` command that listens on a free port of 127.0.0.1.
 fn listen_command(arguments: &[&str]) -> Command {
     let mut command = udp_listen();
@@ -42,9 +45,10 @@ fn send(arguments: &[&str]) -> ProcessResult {
     run(command)
 }
 
-/// Binds a UDP socket with a read timeout.
+/// Binds a UDP socket with a read timeout, and a buffer for several hundred datagrams.
 fn client(addr: &str) -> UdpSocket {
     let socket = UdpSocket::bind(addr).unwrap();
+    socket2::SockRef::from(&socket).set_recv_buffer_size(1 << 20).unwrap();
     socket.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     socket
 }

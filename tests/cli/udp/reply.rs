@@ -2,7 +2,7 @@
 
 use std::io::ErrorKind;
 
-use super::{client, listener, next_datagram, stop_listener};
+use super::{BURST, client, listener, next_datagram, stop_listener};
 use crate::common::{Server, udp_listen};
 
 #[test]
@@ -85,7 +85,7 @@ fn datagram_from_port_below_1024_gets_no_reply() {
 fn reply_rate_is_limited_per_source() {
     let mut server = listener(&["--reply", "echo", "--reply-rate", "5", "--quiet"]);
     let (flood, other) = (client("127.0.0.1:0"), client("127.0.0.2:0"));
-    for _ in 0..500 {
+    for _ in 0..BURST {
         flood.send_to(b"again", server.addr).unwrap();
     }
     other.send_to(b"hello", server.addr).unwrap();
@@ -93,7 +93,7 @@ fn reply_rate_is_limited_per_source() {
     let summary = stop_listener(&mut server);
     let [packets, replies, withheld, bytes] =
         ["packets", "replies", "withheld", "bytes"].map(|field| summary[field].as_u64().unwrap());
-    assert_eq!((packets, bytes), (501, 2505));
+    assert_eq!((packets, bytes), (BURST + 1, 5 * (BURST + 1)));
     assert_eq!(replies + withheld, packets);
     let seconds = summary["seconds"].as_f64().unwrap();
     assert!((6..=6 + (5.0 * seconds) as u64).contains(&replies), "{summary}");

@@ -87,21 +87,20 @@ fn generated_datagrams_are_padded_to_given_size() {
 }
 
 #[test]
+#[expect(clippy::disallowed_methods, reason = "the kernel's time is compared with that of a real clock")]
 fn datagrams_are_paced_at_given_rate() {
     let mut server = listener(&[]);
+    let start = SystemTime::now();
     let sent = send(&["--json", &server.addr.to_string(), "tick", "--count", "41", "--rate", "100"]).expect(0).json();
     assert_eq!(stop_listener(&mut server)["packets"], 41);
     let time = |packet: &serde_json::Value| -> SystemTime {
         humantime::parse_rfc3339(packet["ts"].as_str().unwrap()).unwrap()
     };
     let packets = events(&server.process, "packet");
-    let start = time(&packets[0]);
     for (number, packet) in packets.iter().enumerate() {
-        // Times are measured from the first datagram. On a busy machine that datagram may be late, so allow the others to seem up to 150 ms
-        // early. Without rate limiting, the last datagram would be 400 ms early.
         let due = Duration::from_millis(10 * number as u64);
         let since = time(packet).duration_since(start).unwrap();
-        assert!(since + Duration::from_millis(150) > due, "number {number} came {since:?} after the first");
+        assert!(since >= due, "number {number} came {since:?} after the start");
     }
     assert!(sent["seconds"].as_f64().unwrap() >= 0.4, "{sent}");
     assert!(sent["pps"].as_f64().unwrap() <= 100.1, "{sent}");
@@ -164,11 +163,11 @@ fn sender_times_out_if_no_reply_arrives() {
 fn sender_times_out_if_some_replies_are_missing() {
     let server = listener(&["--reply", "echo", "--reply-rate", "3"]);
     let addr = server.addr.to_string();
-    let waited = send(&["--json", &addr, "x", "--count", "20", "--wait-reply", "200ms"]).expect(124);
+    let waited = send(&["--json", &addr, "x", "--count", "20", "--wait-reply", "2s"]).expect(124);
     let summary: serde_json::Value = serde_json::from_str(waited.stdout.lines().rev().nth(1).unwrap()).unwrap();
     let replies = summary["replies"].as_u64().unwrap();
     assert!((3..20).contains(&replies), "{summary}"); // normally 3, but on a slow machine the rate limit allows more
-    waited.expect_stderr(&[&format!("only {replies} of 20 replies from {addr} within 200ms")]);
+    waited.expect_stderr(&[&format!("only {replies} of 20 replies from {addr} within 2s")]);
 }
 
 #[test]
@@ -191,7 +190,7 @@ fn interrupted_sender_prints_partial_summary() {
     let receiver = client("127.0.0.1:0");
     for (signal, code) in [("INT", 130), ("TERM", 143)] {
         let mut command = udp_send();
-        command.args(["--json", &receiver.local_addr().unwrap().to_string(), "x", "--count", "1000", "--rate", "1"]);
+        command.args(["--json", &receiver.local_addr().unwrap().to_string(), "x", "--count", "1000", "--rate", "0.01"]);
         let mut process = Process::start(command);
         next_datagram(&receiver);
         process.signal("USR1");

@@ -1,8 +1,9 @@
 //! Tests the `udp-send` options for the source address, the bit rate and fragmentation.
 
-use std::net::UdpSocket;
+use std::net::SocketAddr;
 
 use super::{client, next_datagram, send};
+use crate::common::cluster::reserve_port;
 use crate::common::net::Net;
 use crate::common::{Server, run, udp_listen, udp_send};
 
@@ -10,7 +11,7 @@ use crate::common::{Server, run, udp_listen, udp_send};
 fn source_option_sets_sender_address() {
     let receiver = client("127.0.0.1:0");
     let to = receiver.local_addr().unwrap().to_string();
-    let free = UdpSocket::bind("127.0.0.2:0").unwrap().local_addr().unwrap(); // the socket is dropped here, which frees the port
+    let free = SocketAddr::from(([127, 0, 0, 2], reserve_port()));
     send(&[&to, "--source", &free.to_string(), "hello"]).expect(0);
     let (_, from) = receiver.recv_from(&mut [0; 9]).unwrap();
     assert_eq!(from, free);
