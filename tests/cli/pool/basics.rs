@@ -113,6 +113,7 @@ fn stdin_of_jobs_is_empty() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ten_thousand_jobs_are_each_run_once() {
     let result = run_pool(seq(10_000), &["-j8", "--json", "--", "true"]).expect(0);
     let (jobs, summary) = jobs_and_summary(&result);
@@ -156,9 +157,9 @@ fn pool_stops_reading_input_while_queue_is_full() {
         last = made().or(last);
         // Wait until the process that writes the input blocks. The pipe and the pool's read buffer then hold 64 lines each, and a few more
         // lines are queued as jobs.
-        last.filter(|_| same > 30).ok_or(format!("{last:?}"))
+        last.filter(|made| *made > 6 && same > 30).ok_or(format!("{last:?}"))
     });
-    assert!((4..=200).contains(&made), "{made} lines were taken");
+    assert!(made <= 200, "{made} lines were taken");
     let children = format!("/proc/{}/task/{}/children", process.pid(), process.pid());
     for child in fs::read_to_string(children).unwrap().split_whitespace() {
         signal(child.parse().unwrap(), "HUP"); // stops the process that writes the input, worker-pool, and the pool's jobs

@@ -247,8 +247,7 @@ fn race_between_jobs_fails_if_no_job_succeeds() {
 fn pool_stops_all_jobs_if_stdout_is_closed() {
     let dir = tempfile::tempdir().unwrap();
     // The test closes the pool's stdout after job 1 has printed the only line. No write fails, but the pool must still notice the close.
-    let script =
-        "case $1 in 1) until [ -s pids ]; do :; done; echo enough;; *) sleep 1000 & echo $$ $! >> pids; wait;; esac";
+    let script = "case $1 in 1) until [ -s pids ]; do sleep .05; done; echo enough;; *) sleep 1000 & echo $$ $! >> pids; wait;; esac";
     for arguments in [&[][..], &["--json"]] {
         let file = dir.path().join("jobs");
         fs::write(&file, seq(2)).unwrap();

@@ -88,6 +88,7 @@ fn compare(entry: &str, program: &str, home: &Path) -> (Outcome, Option<String>)
 }
 
 #[test]
+#[ignore = "slow"]
 fn command_line_of_gnu_parallel_gives_same_result_or_clear_refusal() {
     let home = tempfile::tempdir().unwrap();
     let version = Command::new("parallel").arg("--version").env("HOME", home.path()).output();

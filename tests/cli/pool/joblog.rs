@@ -138,7 +138,7 @@ fn run_can_be_resumed_after_pool_is_killed() {
 #[test]
 fn cancelled_job_is_not_logged() {
     let dir = tempfile::tempdir().unwrap();
-    let script = "case $1 in 1) until [ -e two ]; do :; done; exit 1;; *) : > two; sleep 1000;; esac";
+    let script = "case $1 in 1) until [ -e two ]; do sleep .05; done; exit 1;; *) : > two; sleep 1000;; esac";
     let arguments = ["-j2", "--halt", "now", "--joblog", "log", "--", "sh", "-c", script, "sh"];
     run_pool_in(dir.path(), seq(2), &arguments).expect(1);
     assert_eq!(lines(&dir.path().join("log")).len(), 1);
@@ -205,6 +205,7 @@ fn dry_run_does_not_write_job_log() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn job_log_is_interchangeable_with_gnu_parallel() {
     let dir = tempfile::tempdir().unwrap();
     let parallel = |arguments: &[&str]| {

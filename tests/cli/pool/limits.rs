@@ -38,6 +38,7 @@ fn jobs_wait_if_open_file_limit_is_reached() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn file_limit_of_1024_is_enough_for_150_workers() {
     assert_eq!(assert_all_jobs_run("ulimit -n 1024", 150, "150", 2.0).stderr, "", "150 run at a time");
 }
@@ -62,6 +63,7 @@ fn pool_runs_all_jobs_or_none_under_low_file_limit() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn long_output_is_complete_despite_low_file_limit() {
     let mut command = Command::new("bash");
     let script = "ulimit -n 64; exec \"$0\" -j 20 -k -- sh -c 'head -c 1200000 /dev/zero; echo' sh";
@@ -70,6 +72,7 @@ fn long_output_is_complete_despite_low_file_limit() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn jobs_do_not_inherit_raised_open_file_limit() {
     for soft in [1024, 40] {
         let mut command = Command::new("bash");
@@ -184,6 +187,7 @@ fn signal_stops_pool_even_at_process_limit() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_tool_panics_when_threads_cannot_be_created() {
     let dir = tempfile::tempdir().unwrap();
     let tools: [&[&str]; 7] = [

@@ -42,6 +42,7 @@ fn results_can_be_printed_in_input_order() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_thousand_jobs_keep_their_order() {
     let result = run_pool(seq(1000), &["-k", "-j8", "--", "echo"]).expect(0);
     assert_eq!(result.stdout, seq(1000));

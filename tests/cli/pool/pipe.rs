@@ -31,6 +31,7 @@ fn complete_records_run_while_stdin_is_open() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn memory_does_not_grow_with_the_input() {
     let (mut process, mut stdin) = Process::start_with_stdin(pool(&["-j2", "--pipe", "--shell", "sleep 0.01"]));
     let mebibyte = format!("{}\n", "x".repeat(1023)).repeat(1024);

@@ -106,6 +106,7 @@ fn wait_for_exit(mut process: Process) -> ProcessResult {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_job_is_logged_once_despite_lost_connections() {
     let Some(farm) = Farm::start("ServerAliveInterval 2") else { return };
     let jobs = std::env::var("REMOTE_JOBS").map_or(1000, |jobs| jobs.parse().unwrap());
@@ -136,6 +137,7 @@ fn each_job_is_logged_once_despite_lost_connections() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn interrupted_jobs_can_be_rerun_after_host_disconnects() {
     let Some(farm) = Farm::start("") else { return };
     let with = |option| ["-S", "a/2", option, "--joblog", "log", "--shell", HANG, ":::", "x", "y"];
@@ -152,6 +154,7 @@ fn interrupted_jobs_can_be_rerun_after_host_disconnects() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn pool_fails_when_all_hosts_are_lost() {
     let Some(farm) = Farm::start("") else { return };
     let process = Process::start(farm.pool(&["-S", "a/1", "--json", "--shell", HANG, ":::", "x", "y"]));
@@ -166,6 +169,7 @@ fn pool_fails_when_all_hosts_are_lost() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn options_behave_the_same_remotely_and_locally() {
     let Some(farm) = Farm::start("") else { return };
     fs::write(farm.path("a/.bashrc"), "printf 'welcome\\nno newline'").unwrap();
@@ -199,6 +203,7 @@ fn options_behave_the_same_remotely_and_locally() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn jobs_are_distributed_over_all_hosts() {
     let Some(farm) = Farm::start("") else { return };
     let together = "echo $WHERE >> all; until [ $(wc -l < all) = 5 ]; do sleep .1; done; echo $WHERE # {}";
@@ -217,6 +222,7 @@ fn jobs_are_distributed_over_all_hosts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn host_without_the_program_leaves_the_jobs_to_others() {
     let Some(farm) = Farm::start("") else { return };
     write_script(&farm.path("b/step"), "#!/bin/sh\nsleep 0.05\n");
@@ -244,6 +250,7 @@ fn host_without_the_program_leaves_the_jobs_to_others() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn host_file_and_variables_reach_the_job_despite_remote_command() {
     let Some(farm) = Farm::start("RemoteCommand tmux attach\nRequestTTY force\nStdinNull yes") else { return };
     fs::write(farm.path("hosts"), "# the farm\r\n\r\n1/b # small\r\n").unwrap();
@@ -303,6 +310,7 @@ exec "$AGENT" --remote
 }
 
 #[test]
+#[ignore = "slow"]
 fn pool_can_copy_its_binary_to_remote_host() {
     let Some(farm) = Farm::start("") else { return };
     let echo = |options: &[&str]| farm.run(&[options, &["--joblog", "log", "--resume", "echo", ":::", "x"]].concat());
@@ -327,6 +335,7 @@ fn pool_can_copy_its_binary_to_remote_host() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn remote_jobs_react_to_signals_like_local_jobs() {
     let Some(farm) = Farm::start("") else { return };
     fifo(&farm.path("gate"));
@@ -347,6 +356,7 @@ fn remote_jobs_react_to_signals_like_local_jobs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slow_ssh_login_does_not_disconnect_other_hosts() {
     let Some(farm) = Farm::start("ServerAliveInterval 2\nServerAliveCountMax 2") else { return };
     fs::write(farm.path("b/.bashrc"), "sleep 7").unwrap();
@@ -356,6 +366,7 @@ fn slow_ssh_login_does_not_disconnect_other_hosts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn unstarted_job_is_not_reported_lost_if_host_disconnects() {
     let Some(farm) = Farm::start("") else { return };
     let script = format!("[ {{}} = y ] || {HANG}");

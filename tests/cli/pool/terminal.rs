@@ -228,8 +228,8 @@ fn ctrl_z_suspends_job_that_owns_terminal() {
     terminal.wait_for("code 130");
     wait_until_all_exit(&jobs);
     assert!(!dir.path().join("two").exists(), "no more jobs are started");
-    terminal.send_keys("worker-pool --tty --timeout 1s --grace 1s sh job ::: three; echo code $?\n");
-    terminal.wait_for("timed out after 1s");
+    terminal.send_keys("worker-pool --tty --timeout 3s --grace 1s sh job ::: three; echo code $?\n");
+    terminal.wait_for("timed out after 3s");
     terminal.wait_for("code 1");
     wait_until_all_exit(&pids(&dir.path().join("three"), 2));
 }

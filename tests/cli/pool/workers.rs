@@ -8,7 +8,7 @@ fn worker_count_can_be_percentage_of_processors() {
     let dir = tempfile::tempdir().unwrap();
     let processors = std::thread::available_parallelism().unwrap().get();
     // Each job waits until all jobs have started.
-    let script = "echo $1 >> begun; until [ $(wc -l < begun) -ge $0 ]; do :; done";
+    let script = "echo $1 >> begun; until [ $(wc -l < begun) -ge $0 ]; do sleep .05; done";
     let all = (2 * processors).to_string();
     let arguments = ["-j200%", "--timeout", "20s", "--", "sh", "-c", script, &all];
     run_pool_in(dir.path(), seq(2 * processors as u32), &arguments).expect(0);
@@ -21,7 +21,7 @@ fn worker_count_is_reloaded_when_its_file_changes() {
     fifo(&dir.path().join("gate"));
     // Job 1 raises the worker count to 2. Jobs 2 and 3 must run concurrently to finish, and job 3 lowers the count to 1.
     // Each job prints the number of running jobs.
-    let script = "mkdir run.$1; case $1 in 1) echo 2 > workers;; 2) read _ < gate;; 3) echo > gate; echo 1 > workers;; esac; \
+    let script = "mkdir run.$1; case $1 in 1) echo 2 > workers;; 2) read _ < gate;; 3) echo 1 > workers; echo > gate;; esac; \
                   ls -d run.* | wc -l; rmdir run.$1";
     let arguments = ["-j", "workers", "--timeout", "20s", "--json", "--", "sh", "-c", script, "sh"];
     let (jobs, summary) = jobs_and_summary(&run_pool_in(dir.path(), seq(40), &arguments).expect(0));
@@ -56,11 +56,15 @@ fn delay_option_spaces_out_job_starts() {
     let arguments = ["-j4", "--delay", "200ms", "--joblog", "log", "true", ":::", "1", "2", "3", "4"];
     let mut command = pool(&arguments);
     command.current_dir(dir.path());
+    let before = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs_f64();
     run(command).expect(0);
     let log = fs::read_to_string(dir.path().join("log")).unwrap();
     let mut starts: Vec<f64> =
         log.lines().skip(1).map(|line| line.split('\t').nth(2).unwrap().parse().unwrap()).collect();
     starts.sort_by(f64::total_cmp);
     assert_eq!(starts.len(), 4);
-    assert!(starts.windows(2).all(|two| two[1] - two[0] >= 0.19), "{starts:?}");
+    assert!(
+        starts.iter().zip([0.0, 0.2, 0.4, 0.6]).all(|(start, due)| start + 0.002 >= before + due),
+        "{before}: {starts:?}"
+    );
 }

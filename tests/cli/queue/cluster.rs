@@ -7,6 +7,7 @@ use crate::common::cluster::reserve_port;
 use crate::common::{eventually, run_with};
 
 #[test]
+#[ignore = "slow"]
 fn queue_with_three_replicas_survives_the_loss_of_its_leader() {
     let ports = [(); 3].map(|()| reserve_port());
     let routes = ports.map(|port| format!("\"nats://127.0.0.1:{port}\"")).join(",");

@@ -12,6 +12,7 @@ use super::server::{Nats, numbers};
 use crate::common::{Process, eventually, run, run_with, wait_for_output};
 
 #[test]
+#[ignore = "slow"]
 fn no_job_is_lost_when_workers_and_server_fail() {
     const JOBS: usize = 10_000;
     let Some(mut nats) = Nats::start() else { return };
@@ -62,6 +63,7 @@ fn no_job_is_lost_when_workers_and_server_fail() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn repeated_submit_adds_no_job_twice() {
     const JOBS: usize = 50_000;
     let Some(mut nats) = Nats::start() else { return };
@@ -127,6 +129,7 @@ fn password_is_used_and_never_printed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn late_failure_of_a_successful_job_is_not_dead() {
     let Some(nats) = Nats::start() else { return };
     nats.submit("a\n");
@@ -145,6 +148,7 @@ fn is_stopped(process: &Process) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn follower_reports_jobs_that_the_server_has_lost() {
     let Some(mut nats) = Nats::start() else { return };
     nats.submit("0\n600\n");

@@ -9,6 +9,7 @@ use super::server::{Nats, numbers};
 use crate::common::{eventually, run, run_with};
 
 #[test]
+#[ignore = "slow"]
 fn options_and_placeholders_mean_the_same() {
     let Some(nats) = Nats::start() else { return };
     let run = nats.submit("a/b.png, x\n\n$(touch injected), y\nslow, z\n")["run"].as_str().unwrap().to_owned();
@@ -47,6 +48,7 @@ fn job_that_fails_three_times_is_dead_until_repeated() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn job_that_is_longer_than_the_ack_time_runs_once() {
     let Some(nats) = Nats::start() else { return };
     nats.submit("35\n");

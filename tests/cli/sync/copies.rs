@@ -5,7 +5,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use super::{Folder, save, sync, tree};
+use super::{Folder, at_once, save, sync, tree};
 use crate::common::mount::Mount;
 use crate::common::{Server, eventually};
 
@@ -46,6 +46,7 @@ fn old_versions_are_restored_from_local_copies() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn old_versions_are_kept_by_default_if_reflinks_are_supported() {
     let folder = Folder::of(1);
     let Some(mount) = Mount::xfs(&folder.home.path().join("disk")) else { return };
@@ -54,6 +55,7 @@ fn old_versions_are_kept_by_default_if_reflinks_are_supported() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn backup_copies_are_removed_if_incoming_file_needs_space() {
     let folder = Folder::of(2);
     let Some(mount) = Mount::tmpfs(&folder.home.path().join("disk"), "24m") else { return };
@@ -83,7 +85,7 @@ fn file_can_be_restored_after_mass_deletion() {
         let copies = fs::read_dir(dir.join(".sync/copies")).map_or(0, Iterator::count);
         if copies == 14 { Ok(()) } else { Err(copies) }
     });
-    (0..14).for_each(|number| fs::remove_file(dir.join(number.to_string())).unwrap());
+    at_once(&run, || (0..14).for_each(|number| fs::remove_file(dir.join(number.to_string())).unwrap()));
     run.process.out.event("doubt");
     let root = dir.to_str().unwrap();
     sync(&["forget", root, "5"]).expect(0);

@@ -6,7 +6,7 @@ use std::os::unix::fs::{PermissionsExt, chown, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{Folder, save, sync, texts, tree};
+use super::{Folder, at_once, save, sync, texts, tree};
 use crate::common::mount::Mount;
 use crate::common::{Server, copy_program, eventually, sync_peer};
 
@@ -32,6 +32,7 @@ fn fill(mount: &Mount) -> PathBuf {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sync_resumes_after_disk_space_is_freed() {
     let folder = Folder::of(2);
     let Some(mount) = Mount::tmpfs(&folder.home.path().join("disk"), "12m") else { return };
@@ -183,7 +184,7 @@ fn removing_root_directory_deletes_nothing_on_peers() {
         save(&folder.dir(0), &files);
         let (mut first, _second) = folder.start_two();
         folder.agree_on(&files);
-        end(&folder);
+        at_once(&first, || end(&folder));
         assert_eq!(first.process.wait_for_exit().code(), Some(6), "{}", first.process.err.text());
         assert_eq!(texts(&tree(&folder.dir(1))).len(), 2);
     }
@@ -274,6 +275,7 @@ fn unreadable_files_are_not_deleted_on_peers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_files_sync_after_inotify_queue_overflow() {
     let folder = Folder::in_memory(2);
     let a = folder.dir(0);

@@ -88,7 +88,7 @@ type Save = fn(&Path, &[u8]);
 #[test]
 fn peer_receives_only_complete_versions_when_editor_saves() {
     const LAST: usize = 5;
-    let folder = Folder::of(2);
+    let folder = Folder::in_memory(2); // a busy disk would stretch the pauses within a save
     let (a, b) = (folder.dir(0), folder.dir(1));
     let programs: [(&str, Save); 6] = [
         ("in_place", in_place),

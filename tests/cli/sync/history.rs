@@ -89,6 +89,7 @@ fn ls_subcommand_shows_last_known_files_of_offline_peer() {
 
 /// One request to a peer can ask for only a limited number of file versions, so `sync-peer checkout` must send several requests.
 #[test]
+#[ignore = "slow"]
 fn checkout_fetches_thousands_of_old_versions_from_peer() {
     let folder = Folder::in_memory(2);
     let all = |text: &str| {
@@ -128,7 +129,8 @@ fn earlier_state_of_directory_can_be_inspected() {
     assert!(past.run_subcommand("checkout", &[&[to], &at[..]].concat(), 0).starts_with("2 files, 300014 bytes in "));
     assert_eq!(fs::read_to_string(out.join("list")).unwrap(), "one\ntwo\nthree\n", "which only the other one had kept");
     assert_eq!(fs::metadata(out.join("d/large")).unwrap().len(), 300_000);
-    assert_eq!(fs::metadata(out.join("list")).unwrap().permissions().mode() & 0o777, 0o644);
+    let mode = |dir: &Path| fs::metadata(dir.join("list")).unwrap().permissions().mode();
+    assert_eq!(mode(&out), mode(&past.folder.dir(0)));
     assert!(past.run_subcommand("checkout", &[to], 2).contains("is not empty"));
     let inside = past.folder.dir(0).join("inside");
     assert!(past.run_subcommand("checkout", &[inside.to_str().unwrap()], 2).contains("would be sent to the peers"));

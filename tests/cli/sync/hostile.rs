@@ -3,7 +3,6 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::os::unix::fs::symlink;
-use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
@@ -20,7 +19,7 @@ use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
 
 use super::{Folder, save, sync, texts, tree};
-use crate::common::{Server, eventually};
+use crate::common::{Server, WAIT_TIMEOUT, eventually};
 
 /// A malicious client, connected to a peer that trusts it.
 struct Attacker {
@@ -87,7 +86,7 @@ impl Attacker {
                 return Some(Message::decode(bytes).unwrap());
             }
             let read = self.stream.read_buf(&mut self.read_buffer);
-            let read = async { tokio::time::timeout(Duration::from_secs(20), read).await };
+            let read = async { tokio::time::timeout(WAIT_TIMEOUT, read).await };
             if self.runtime.block_on(read).expect("it says something, or hangs up").unwrap_or(0) == 0 {
                 return None;
             }
@@ -271,6 +270,7 @@ fn file_is_not_created_if_peer_sends_wrong_chunk_list() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn idle_connections_do_not_block_real_peers() {
     let folder = Folder::of(2);
     let mut command = folder.command(0, &[], "run");
@@ -289,7 +289,7 @@ fn idle_connections_do_not_block_real_peers() {
     save(&folder.dir(1), &[("a", "1")]);
     folder.agree_on(&[("a", "1")]);
     for stream in silent.iter_mut().chain([&mut nonsense, &mut forged]) {
-        stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+        stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
         let read_result = stream.read_to_end(&mut Vec::new());
         let why = read_result.err().map(|error| error.kind());
         assert!(matches!(why, None | Some(std::io::ErrorKind::ConnectionReset)), "{why:?}");

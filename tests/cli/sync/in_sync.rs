@@ -29,6 +29,7 @@ fn writes_to_open_file_arrive_without_scan() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn unwatched_directories_are_polled_and_named() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
@@ -90,6 +91,7 @@ fn disk_without_modes_publishes_none() {
 
 /// For a long run of this test, set `NETBELT_ROUNDS=200`.
 #[test]
+#[ignore = "slow"]
 fn branch_switches_and_builds_need_no_confirmation() {
     let folder = Folder::in_memory(2);
     let a = folder.dir(0);

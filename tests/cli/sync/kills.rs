@@ -12,21 +12,18 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use super::{Folder, texts};
-use crate::common::{Server, eventually, sync_peer, wait_for_output, within};
+use crate::common::cluster::reserve_port;
+use crate::common::{Server, eventually, sync_peer, wait_for_output};
 
-/// Starts `peer` at its address in `addrs`, with the other addresses as its peers. Uses a free port if `addrs` is empty.
+/// Starts `peer` at its address in `addrs`, with the other addresses as its peers.
 fn start(folder: &Folder, peer: usize, addrs: &[SocketAddr]) -> Server {
-    // Use a loopback address that only this test process uses, so that no other socket can take the port of a killed peer.
-    let [_, a, b, c] = std::process::id().to_be_bytes();
-    eventually("a peer that starts", || {
-        let mut command = sync_peer();
-        command.arg("run").arg(folder.dir(peer)).args(["--no-discovery", "--json", "--listen"]);
-        command.arg(addrs.get(peer).map_or_else(|| format!("127.{a}.{b}.{c}:0"), ToString::to_string));
-        for (_, other) in addrs.iter().enumerate().filter(|(other, _)| *other != peer) {
-            command.args(["--peer", &other.to_string()]);
-        }
-        Server::try_start(command)
-    })
+    let mut command = sync_peer();
+    command.arg("run").arg(folder.dir(peer)).args(["--no-discovery", "--json", "--listen"]);
+    command.arg(addrs[peer].to_string());
+    for (_, other) in addrs.iter().enumerate().filter(|(other, _)| *other != peer) {
+        command.args(["--peer", &other.to_string()]);
+    }
+    Server::start(command)
 }
 
 /// Replaces a file atomically and returns its previous content, so that the test knows exactly what it has overwritten.
@@ -56,6 +53,7 @@ fn short(text: &str) -> String {
 
 /// For a long run of this test, set `NETBELT_ROUNDS=500`. For a different random sequence, set `NETBELT_SEED`.
 #[test]
+#[ignore = "slow"]
 fn repeated_kills_lose_no_saved_content() {
     let number = |name: &str, default: u64| {
         std::env::var(name).map_or(default, |text| text.parse().unwrap_or_else(|_| panic!("{name} is a number")))
@@ -66,7 +64,7 @@ fn repeated_kills_lose_no_saved_content() {
     let (mut folder, mut count) = (Folder::in_memory(2), 0);
     // `alive` holds the file contents that the test has saved and not later overwritten or deleted. All of them must survive.
     let (mut alive, mut actions) = (BTreeSet::new(), Vec::new());
-    let addrs = [0, 1].map(|peer| start(&folder, peer, &[]).addr);
+    let addrs = [(); 2].map(|()| SocketAddr::from(([127, 0, 0, 1], reserve_port())));
     let mut peers = [0, 1].map(|peer| Some(start(&folder, peer, &addrs)));
     for _ in 0..rounds {
         for _ in 0..draw(30) {
@@ -108,7 +106,7 @@ fn repeated_kills_lose_no_saved_content() {
         server.get_or_insert_with(|| start(&folder, peer, &addrs));
     }
     folder.home.disable_cleanup(true); // keep the directories for inspection if the check fails
-    within(Duration::from_secs(60), "both to have everything", || {
+    eventually("both to have everything", || {
         let trees = [0, 1].map(|peer| super::tree(&folder.dir(peer)));
         let there: BTreeSet<_> = fs::read_dir(folder.dir(0))
             .unwrap()

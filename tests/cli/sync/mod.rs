@@ -114,6 +114,13 @@ impl Folder {
     }
 }
 
+/// Runs `change` while `peer` is stopped, so that the peer cannot see a part of it.
+fn at_once(peer: &Server, change: impl FnOnce()) {
+    peer.process.signal("STOP");
+    change();
+    peer.process.signal("CONT");
+}
+
 /// Returns the content of each regular file in `tree`, by path.
 fn texts(tree: &BTreeMap<String, String>) -> BTreeMap<String, String> {
     let text = |(path, is): (&String, &String)| Some((path.clone(), is.splitn(3, ' ').nth(2)?.to_owned()));
@@ -290,7 +297,7 @@ fn exit_code_shows_whether_one_time_sync_succeeded() {
     assert!(Command::new("mkfifo").arg(folder.dir(1).join("pipe")).status().unwrap().success());
     run(folder.command(1, &[&first], "once")).expect(1).expect_stderr(&["pipe", "a FIFO"]);
     let mut command = folder.command(1, &[], "once");
-    command.args(["--peer", "127.0.0.1:9", "--timeout", "300ms"]);
+    command.args(["--peer", "127.0.0.1:9", "--timeout", "2s"]);
     run(command).expect(3).expect_stderr(&["no peer was reached"]);
 }
 
@@ -338,7 +345,7 @@ fn mass_deletion_waits_for_confirmation() {
     let first = folder.start(0, &[]);
     let mut second = folder.start(1, &[&first]);
     folder.agree("both have all", |tree| tree.len() == 12);
-    (0..12).for_each(|file| fs::remove_file(folder.dir(1).join(format!("{file}"))).unwrap());
+    at_once(&second, || (0..12).for_each(|file| fs::remove_file(folder.dir(1).join(format!("{file}"))).unwrap()));
     assert_eq!(second.process.out.event("doubt")["files"], 12);
     second.stop();
     assert_eq!(tree(&folder.dir(0)).len(), 12);

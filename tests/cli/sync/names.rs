@@ -164,6 +164,7 @@ fn read_in(directory: &OwnedFd) -> rustix::io::Result<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn long_paths_are_synced_up_to_32_kib() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));

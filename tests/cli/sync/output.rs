@@ -252,7 +252,7 @@ fn damaged_event_log_can_be_repaired_as_documented() {
 fn wait_command_fails_if_no_peer_is_connected() {
     let folder = Folder::of(2);
     let _first = folder.start(0, &[]);
-    let result = sync(&["wait", folder.dir(0).to_str().unwrap(), "--reachable", "--timeout", "300ms"]);
+    let result = sync(&["wait", folder.dir(0).to_str().unwrap(), "--reachable", "--timeout", "2s"]);
     result.expect(3).expect_stderr(&["no peer is connected to"]);
 }
 

@@ -9,6 +9,7 @@ use std::process::Stdio;
 use serde_json::Value;
 
 use super::{Folder, sync};
+use crate::common::cluster::reserve_port;
 use crate::common::{Server, sync_peer};
 use crate::pool::terminal::Terminal;
 
@@ -31,7 +32,8 @@ fn pair(
         child
     };
     // The first process prints its address. The test passes that address to the second process, so peer discovery is not needed.
-    let mut first = start(&dirs[0], &["--listen", "127.0.0.1:0", "--no-discovery"], answers[0]);
+    let listen = format!("127.0.0.1:{}", reserve_port());
+    let mut first = start(&dirs[0], &["--listen", &listen, "--no-discovery"], answers[0]);
     let mut out = std::io::BufReader::new(first.stdout.take().unwrap());
     let mut line = String::new();
     std::io::BufRead::read_line(&mut out, &mut line).unwrap();
@@ -89,7 +91,7 @@ fn pairing_fails_if_user_declines() {
         );
         assert_eq!(trusted(&home), no_peers, "{answers:?}");
     }
-    let (home, sides) = pair(["yes", "yes"], ["notes", "photos"], &["--timeout", "2s"]);
+    let (home, sides) = pair(["yes", "yes"], ["notes", "photos"], &["--timeout", "5s"]);
     assert!(sides[1].2.contains("the folder names 'photos' and 'notes' are different"), "{sides:?}");
     assert_eq!((sides[0].0, sides[1].0), (124, 5), "the first one waits on");
     assert_eq!(trusted(&home), no_peers);

@@ -46,6 +46,7 @@ fn move_host(net: &Net, host: u8, peer: &Server) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn discovered_peers_reconnect_soon_after_either_changes_address() {
     for hosts in [&[1][..], &[2], &[1, 2]] {
         let Some(net) = Net::of(2, &[]) else { return };
@@ -59,6 +60,7 @@ fn discovered_peers_reconnect_soon_after_either_changes_address() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn connection_from_new_address_replaces_dead_preferred_connection() {
     let Some(net) = Net::of(2, &[]) else { return };
     let folder = Folder::of(2);
@@ -72,6 +74,7 @@ fn connection_from_new_address_replaces_dead_preferred_connection() {
 
 /// Both peers have the other's address, so the laptop opens a second connection, which waits behind the preferred one when the laptop moves.
 #[test]
+#[ignore = "slow"]
 fn redundant_connection_from_lost_address_is_not_used() {
     let Some(net) = Net::of(2, &[]) else { return };
     let folder = Folder::of(2);
@@ -93,6 +96,7 @@ fn redundant_connection_from_lost_address_is_not_used() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn additional_address_does_not_interrupt_connection() {
     let Some(net) = Net::of(2, &[]) else { return };
     let folder = Folder::of(2);

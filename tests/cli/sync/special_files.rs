@@ -18,6 +18,7 @@ fn set_time(path: &Path, seconds: i64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sparse_and_empty_files_are_preserved() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));

@@ -48,25 +48,20 @@ fn text_is_compressed_unless_switched_off() {
     assert!(with < 100_000 && without > 300_000, "{with} and {without} bytes");
 }
 
+/// The events fit into one batch. The wait for further batches has a time limit, so the unit tests check it in virtual time.
 #[test]
-fn large_directory_is_renamed_in_one_step() {
+fn directory_is_renamed_in_one_step() {
     let folder = Folder::in_memory(2);
-    fill(&folder, "d", 600);
+    fill(&folder, "d", 60);
     let _peers = folder.start_two();
     wait(&folder);
     let inode = |name: &str| fs::metadata(folder.dir(1).join(name)).unwrap().ino();
-    // On a busy machine, the receiver may stop waiting for the last batch.
-    let is_one_step = |names: &&[&str]| {
-        let before = inode(names[0]);
-        fs::rename(folder.dir(0).join(names[0]), folder.dir(0).join(names[1])).unwrap();
-        wait(&folder);
-        inode(names[1]) == before
-    };
-    let name =
-        ["d", "e", "f", "g", "h", "i", "j", "k"].windows(2).find(is_one_step).expect("no rename was one step")[1];
-    let edited = format!("{name}/0/0");
-    save(&folder.dir(1), &[(&edited, "edit")]);
-    folder.agree("the edit to arrive", |all| all.len() == 613 && all[&edited].ends_with("edit"));
+    let before = inode("d");
+    fs::rename(folder.dir(0).join("d"), folder.dir(0).join("e")).unwrap();
+    wait(&folder);
+    assert_eq!(inode("e"), before);
+    save(&folder.dir(1), &[("e/0/0", "edit")]);
+    folder.agree("the edit to arrive", |all| all.len() == 63 && all["e/0/0"].ends_with("edit"));
 }
 
 #[test]
