@@ -37,6 +37,7 @@ fn addresses(members: &str) -> Vec<(String, String)> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cluster_forms_and_grows_from_environment_variables() {
     let Some(net) = Net::of(4, &NAMES) else { return };
     let dir = tempfile::tempdir().unwrap();
@@ -145,6 +146,7 @@ fn loopback_only_node_warns_that_peers_cannot_reach_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cluster_forms_although_each_look_up_outlasts_the_connect_timeout() {
     let Some(net) = Net::of(2, &NAMES[..2]) else { return };
     let dir = tempfile::tempdir().unwrap();

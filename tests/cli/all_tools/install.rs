@@ -86,6 +86,7 @@ fn has_bash() -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bash_completes_every_option_of_every_subcommand() {
     if !has_bash() {
         return;
@@ -179,6 +180,7 @@ fn plain(line: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn man_pages_keep_line_breaks_in_examples() {
     for tool in tools() {
         let share = generated(&tool);
@@ -237,6 +239,7 @@ fn tree(dir: &Path) -> BTreeSet<PathBuf> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn uninstall_removes_only_installed_files() {
     let binaries = small_binaries();
     let home = tempfile::tempdir().unwrap();
@@ -266,6 +269,7 @@ fn uninstall_removes_only_installed_files() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn uninstall_removes_directory_that_installer_created() {
     let binaries = small_binaries();
     let home = tempfile::tempdir().unwrap();

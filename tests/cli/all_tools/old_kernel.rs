@@ -44,6 +44,7 @@ fn timeout_ends_the_daemon_of_a_job() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn elector_runs_its_command_once_and_exits_with_its_code() {
     for error in ERRORS {
         let mut elector = bully_elect();

@@ -5,9 +5,10 @@ use std::process::Command;
 use crate::common::Process;
 use crate::pool::wait_until_all_exit;
 
-#[test]
-#[ignore = "killed_test_program_leaves_no_process runs it"]
-fn child_outside_its_group_is_started() {
+/// Set for the copy of the test program that the test kills.
+const VICTIM: &str = "NETBELT_TEST_VICTIM";
+
+fn start_child_outside_its_group() {
     let mut command = Command::new("sh");
     command.args(["-c", "setsid sleep 1000 & echo child $!; wait"]);
     let mut process = Process::start(command);
@@ -17,8 +18,13 @@ fn child_outside_its_group_is_started() {
 
 #[test]
 fn killed_test_program_leaves_no_process() {
+    if std::env::var_os(VICTIM).is_some() {
+        return start_child_outside_its_group();
+    }
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--ignored", "--exact", "all_tools::orphans::child_outside_its_group_is_started", "--nocapture"]);
+    command
+        .args(["--exact", "all_tools::orphans::killed_test_program_leaves_no_process", "--nocapture"])
+        .env(VICTIM, "1");
     let mut program = Process::start(command);
     let line = program.err.line_with("child ");
     let pid = line.rsplit(' ').next().unwrap().to_owned();

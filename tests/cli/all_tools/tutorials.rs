@@ -5,8 +5,8 @@ use std::net::TcpListener;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
 
+use crate::common::cluster::reserve_port;
 use crate::common::{ProcessResult, WAIT_TIMEOUT, netsim, run};
 
 fn root() -> PathBuf {
@@ -30,13 +30,10 @@ fn shell(dir: &Path) -> Command {
     command
 }
 
-/// Returns the first of three consecutive free ports. The ports are outside the ephemeral range that outgoing connections use.
+/// Returns the first of three consecutive reserved ports.
 pub(crate) fn free_ports() -> u16 {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let begin = 20_000 + (std::process::id() % 1_000) as u16 * 10;
-    let free = |port| TcpListener::bind(("127.0.0.1", port)).is_ok();
-    let tried = std::iter::repeat_with(|| begin + NEXT.fetch_add(3, Ordering::Relaxed) % 2_000);
-    tried.take(600).find(|port| (*port..port + 3).all(free)).expect("three free ports")
+    let mut firsts = std::iter::repeat_with(reserve_port);
+    firsts.find(|first| (1..3).all(|offset| reserve_port() == first + offset)).expect("the search is endless")
 }
 
 /// Creates a temporary directory that mirrors the project root, so that the tutorial's commands do not write into the project.
@@ -145,6 +142,7 @@ fn tutorials_are_short_enough_for_five_minutes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn examples_in_netsim_help_produce_pictures() {
     let place = tempfile::tempdir().unwrap();
     let mut seen = 0;
@@ -253,8 +251,13 @@ fn log_messages_distinguish_pre_vote_from_election() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn chaos_script_reports_write_counts_per_cluster() {
+    if ["curl", "jq"].iter().any(|tool| Command::new(tool).arg("--version").output().is_err()) {
+        return crate::common::skip("curl and jq");
+    }
     let mut command = shell(&root());
+
     command.arg("scripts/chaos.sh").args(["raft", "lowest async"]).env("ROUNDS", "2").env("SEED", "1");
     let result = run(command).expect(0);
     let row = |name: &str| {

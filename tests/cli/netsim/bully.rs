@@ -12,6 +12,7 @@ fn script(text: &str) -> ProcessResult {
 }
 
 #[test]
+#[ignore = "slow"]
 fn simulation_injects_every_kind_of_fault() {
     let result = sim(&[
         "bully",

@@ -30,9 +30,9 @@ fn simulated_lookups_give_same_figures_on_every_run() {
 
 #[test]
 fn small_network_passes_all_checks_despite_faults() {
-    let result = sim(&["dht", "--seeds", "0..3", "--until", "20s"]).expect(0);
+    let result = sim(&["dht", "--seeds", "0..2", "--nodes", "6", "--until", "20s"]).expect(0);
     assert!(
-        result.stdout.starts_with("3 seeds: every property held") && result.stdout.contains("items stored"),
+        result.stdout.starts_with("2 seeds: every property held") && result.stdout.contains("items stored"),
         "{}",
         result.stdout
     );

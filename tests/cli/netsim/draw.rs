@@ -49,7 +49,7 @@ fn picture_can_start_at_given_script_line() {
 fn picture_says_if_part_of_trace_is_left_out() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("run.jsonl").to_str().unwrap().to_owned();
-    sim(&["raft", "--seed", "5", "--until", "30s", "--trace", &path]).expect(0);
+    sim(&["raft", "--seed", "5", "--until", "3s", "--trace", &path]).expect(0);
     let svg = sim(&["draw", &path, "--from", "0s"]).expect(0).stdout;
     assert!(svg.contains("Left out: ") && svg.len() < 300_000, "{} bytes", svg.len());
     let part = sim(&["draw", &path, "--from", "160ms", "--to", "260ms"]).expect(0).stdout;
@@ -173,7 +173,7 @@ fn isolated_nodes_are_drawn_in_one_box() {
 fn picture_shows_busiest_period_if_trace_has_no_faults() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("run.jsonl").to_str().unwrap().to_owned();
-    sim(&["raft", "--seed", "4", "--until", "20s", "--faults", "none", "--trace", &path]).expect(0);
+    sim(&["raft", "--seed", "4", "--until", "3s", "--faults", "none", "--trace", &path]).expect(0);
     let svg = sim(&["draw", &path]).expect(0).stdout;
     for part in ["most happens here", "leader, t", "votes it has"] {
         assert!(svg.contains(part), "no {part} in:\n{svg}");

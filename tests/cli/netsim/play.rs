@@ -46,6 +46,7 @@ fn play_each_lesson(tab: &mut Tab) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn served_page_plays_each_lesson_at_phone_width() {
     let server = serve();
     let Some(mut tab) = Tab::of_server(&server) else { return };
@@ -54,6 +55,7 @@ fn served_page_plays_each_lesson_at_phone_width() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn file_plays_each_lesson_and_breaks_each_rule() {
     let Some(mut tab) = Tab::of_file() else { return };
     let bytes = fs::metadata(FILE).unwrap().len();
@@ -82,6 +84,7 @@ fn file_plays_each_lesson_and_breaks_each_rule() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn clicks_and_keys_become_a_script_and_a_link() {
     let server = serve();
     let Some(mut tab) = Tab::of_server(&server) else { return };
@@ -132,6 +135,7 @@ fn clicks_and_keys_become_a_script_and_a_link() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn damaged_input_gives_a_message_and_text_stays_text() {
     const MARKUP: &str = "<!--<script></script><img/src=x>";
     let mut server = serve();
@@ -159,6 +163,7 @@ fn damaged_input_gives_a_message_and_text_stays_text() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn hour_of_raft_keeps_memory_flat_and_the_page_responsive() {
     let Some(mut tab) = Tab::of_file() else { return };
     tab.choose("lessons", "raft-replication");

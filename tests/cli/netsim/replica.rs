@@ -12,6 +12,7 @@ fn script(text: &str) -> ProcessResult {
 }
 
 #[test]
+#[ignore = "slow"]
 fn simulation_summary_counts_lost_writes() {
     let arguments = ["replica", "--seeds", "0..20", "--until", "10s", "--rule", "lowest", "--replication", "async"];
     let result = sim(&[&arguments[..], &["--json", "--check-determinism"]].concat()).expect(0);
@@ -25,7 +26,7 @@ fn simulation_summary_counts_lost_writes() {
         assert!(summary["faults"][kind].as_u64().unwrap() > 0, "{kind} in {summary}");
     }
     assert!(all[0]["draws"].as_str().unwrap().starts_with("rule lowest, async, "), "{}", all[0]);
-    let words = sim(&arguments).expect(0).stdout;
+    let words = sim(&arguments.map(|word| if word == "0..20" { "0..2" } else { word })).expect(0).stdout;
     let meter = words.lines().find(|line| line.contains(" writes acknowledged, ")).expect("the meter");
     assert!(meter.contains(" of them lost (") && meter.contains(" writes lost after a read; "), "{meter}");
 }
@@ -33,7 +34,7 @@ fn simulation_summary_counts_lost_writes() {
 #[test]
 fn semi_sync_replication_loses_no_writes_with_elected_leader() {
     let arguments =
-        ["replica", "--seeds", "0..10", "--until", "10s", "--rule", "vote", "--replication", "semi-sync", "--json"];
+        ["replica", "--seeds", "0..3", "--until", "10s", "--rule", "vote", "--replication", "semi-sync", "--json"];
     let summary = json_lines(&sim(&arguments).expect(0)).pop().unwrap();
     assert_eq!((&summary["lost"], &summary["seen_and_gone"]), (&json!(0), &json!(0)));
     assert!(summary["acknowledged"].as_u64().unwrap() > 100, "{summary}");

@@ -240,7 +240,7 @@ fn hash_depends_on_events_and_not_on_lines() {
 
 /// Only `scripts/mutants.sh` runs this test. The test needs a safety violation, so that script injects a bug into Raft.
 #[test]
-#[cfg_attr(not(feature = "mutants"), ignore = "needs a build with the feature mutants, and NETBELT_MUTANT")]
+#[cfg(feature = "mutants")]
 fn violation_exits_1_and_names_line_command_and_property() {
     let result = script("nodes 3 prevote=off\nfire 1 election\ncut 1 2\n# and now another\nfire 2 election\nstate\n");
     let result = result.expect(1).expect_stderr(&["line 5", "election safety"]);

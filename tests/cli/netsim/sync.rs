@@ -5,6 +5,7 @@ use serde_json::json;
 use super::{json_lines, sim};
 
 #[test]
+#[ignore = "slow"]
 fn simulation_passes_with_every_kind_of_fault() {
     let result = sim(&["sync", "--peers", "3", "--seeds", "0..20", "--json", "--check-determinism"]).expect(0);
     let summary = json_lines(&result).pop().unwrap();

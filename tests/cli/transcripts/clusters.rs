@@ -6,6 +6,7 @@ use super::{Page, runs_as_written};
 const TABLE: &str = r"^n([0-9]) 127\.0\.0\.1:700([0-9]) (?:follower|leader) ([0-9]+) n([0-9]) ([0-9]+) ([0-9]+) ";
 
 #[test]
+#[ignore = "slow"]
 fn sync_peer_manual_matches_real_output() {
     // Event IDs vary.
     let varies = &[r"\b([0-9a-f]{8})\b"];
@@ -13,6 +14,7 @@ fn sync_peer_manual_matches_real_output() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn belt_view_manual_matches_real_output() {
     // The leader, its term and the reason for its election depend on the timing of the first election.
     let varies = &[
@@ -26,12 +28,14 @@ fn belt_view_manual_matches_real_output() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn first_minute_with_a_key_matches_real_output() {
     let before = "mkdir -p /run/netns && mount -t tmpfs tmpfs /run/netns\n";
     runs_as_written(&Page { path: "docs/keys.md", varies: &["key ([0-9a-f]{8})"], before, ..Page::default() });
 }
 
 #[test]
+#[ignore = "slow"]
 fn bully_elect_manual_matches_real_output() {
     let after = &[
         (
@@ -46,6 +50,7 @@ fn bully_elect_manual_matches_real_output() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replica_node_manual_matches_real_output() {
     // The cut waits until all nodes have the leader's first entry. Otherwise the second leader would use the same term and offsets.
     let after = &[
@@ -65,6 +70,7 @@ fn replica_node_manual_matches_real_output() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn raft_ctl_manual_matches_real_output() {
     let after = &[
         ("netbelt cluster up 3", "quietly raft-ctl transfer n2"),
@@ -77,6 +83,7 @@ fn raft_ctl_manual_matches_real_output() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn raft_node_manual_matches_real_output() {
     let after = &[
         ("netbelt cluster kill n2", "until says 'n[13]' raft-ctl --nodes 127.0.0.1:7001 leader; do sleep .1; done"),

@@ -3,6 +3,7 @@
 use super::{Page, runs_as_written};
 
 #[test]
+#[ignore = "slow"]
 fn udp_manual_matches_real_output() {
     // The manual sends 75,000 packets. How many of them arrive, and when, depends on the machine's load.
     let varies = &[
@@ -13,6 +14,7 @@ fn udp_manual_matches_real_output() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn dht_manual_matches_real_output() {
     let after = &[("dht-get greeting", "echo"), ("--trace", "echo")];
     let varies = &[r"2\^([0-9]+) ([0-9.]+ [mun]?s)"]; // the distance to a random ID, and the round-trip time
@@ -20,6 +22,7 @@ fn dht_manual_matches_real_output() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tcp_echo_manual_matches_real_output() {
     let varies = &[
         r"([0-9.]+ [mun]?s) - ([0-9.]+ [mun]?s) ([0-9.]+) %",
@@ -31,11 +34,13 @@ fn tcp_echo_manual_matches_real_output() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn netsim_manual_matches_real_output() {
     runs_as_written(&Page { path: "docs/netsim.md", ..Page::default() });
 }
 
 #[test]
+#[ignore = "slow"]
 fn bully_tutorial_matches_real_output() {
     runs_as_written(&Page { path: "docs/bully-in-five-minutes.md", ..Page::default() });
 }

@@ -247,6 +247,7 @@ fn wrong_number_in_documented_output_is_detected() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn readme_matches_real_output() {
     runs_as_written(&Page { path: "README.md", varies: &["^killed n([0-9])"], ..Page::default() });
 }

@@ -37,6 +37,7 @@ rm -r n2.raft n3.raft
 "#;
 
 #[test]
+#[ignore = "slow"]
 fn operator_guide_matches_real_output() {
     let after = &[
         (

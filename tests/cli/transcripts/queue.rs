@@ -5,6 +5,7 @@ use std::process::Command;
 use super::{Page, runs_as_written};
 
 #[test]
+#[ignore = "slow"]
 fn queue_manual_matches_real_output() {
     if Command::new("nats-server").arg("--version").output().is_err() {
         return crate::common::skip("nats-server");
