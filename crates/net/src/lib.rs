@@ -19,6 +19,8 @@ pub mod duration;
 #[doc(hidden)]
 pub mod escape;
 #[doc(hidden)]
+pub mod file_lock;
+#[doc(hidden)]
 pub mod helpers;
 pub mod http;
 #[doc(hidden)]

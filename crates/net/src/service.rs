@@ -168,6 +168,8 @@ impl<S: JsonMachine> Service<S> {
         let timing = raft::timing(id, config.heartbeat, config.election_timeout);
         timing.validate().map_err(Error::config)?;
         let listener = tcp::bind(&config.listen, &addrs)?;
+        let port = tcp::PortGuard::of(&listener)
+            .map_err(|source| Error::Io { doing: "duplicate the socket".to_owned(), source })?;
         let addr = listener
             .local_addr()
             .map_err(|source| Error::Io { doing: "read the address of the socket".to_owned(), source })?;
@@ -214,7 +216,10 @@ impl<S: JsonMachine> Service<S> {
             stop: stop.drop_guard(),
             released,
             is_connected: OnceCell::new(),
-            node: tokio::spawn(node),
+            node: tokio::spawn(async move {
+                let _port = port;
+                node.await
+            }),
         })
     }
 

@@ -10,6 +10,7 @@ use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use netbelt_net::file_lock::LockedFile;
 use netbelt_net::line_reader::{Line, LineReader};
 use rustix::fs::{FlockOperation, flock};
 use sha2::{Digest, Sha256};
@@ -27,6 +28,8 @@ pub const LOCAL_HOST: &str = ":";
 #[derive(Debug)]
 pub struct Joblog {
     file: File,
+    /// A second descriptor of `file`. Stdout has none, because its lock would be that of another program.
+    _lock: Option<LockedFile>,
     path: PathBuf,
 }
 
@@ -129,7 +132,7 @@ impl Joblog {
         let path = PathBuf::from("-");
         let file =
             io::stdout().as_fd().try_clone_to_owned().map_err(|error| Error::Io { path: path.clone(), error })?;
-        let mut log = Self { file: file.into(), path };
+        let mut log = Self { file: file.into(), _lock: None, path };
         log.write(HEADER.as_bytes())?;
         Ok(log)
     }
@@ -146,7 +149,8 @@ impl Joblog {
                 other => other.map_err(|error| failed(error.into()))?,
             }
         }
-        Ok(Self { file, path: path.to_owned() })
+        let lock = (!is_special).then(|| file.try_clone()).transpose().map_err(failed)?;
+        Ok(Self { file, _lock: lock.map(LockedFile), path: path.to_owned() })
     }
 
     /// Appends a line for a local job. Uses a single write, so that killing this process does not leave half a line.

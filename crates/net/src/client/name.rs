@@ -19,6 +19,7 @@ use tokio::task::JoinSet;
 
 use super::request::{Request, is_idempotency_key_rejected};
 use super::{Client, Error};
+use crate::file_lock::LockedFile;
 use crate::helpers::{nanoseconds, unix_time};
 use crate::http::client::Response;
 use netbelt_protocols::defaults::MAX_CLIENT_BYTES;
@@ -38,7 +39,7 @@ pub(super) struct ClientName {
     name: String,
     last_number: u64,
     /// The locked file that stores the name.
-    file: Option<File>,
+    file: Option<LockedFile>,
 }
 
 impl ClientName {
@@ -90,7 +91,7 @@ impl Client {
     /// Reserves a client name that an earlier process saved and no other process is using. Creates a new name if there is none.
     pub(super) async fn lease_name(&self) -> Result<ClientName, Error> {
         let file = self.state_dir.as_deref().and_then(lock_free_file);
-        let (name, last_number) = file.as_ref().and_then(read_stored_name).unwrap_or_default();
+        let (name, last_number) = file.as_deref().and_then(read_stored_name).unwrap_or_default();
         let mut name = ClientName { name, last_number, file };
         if name.name.is_empty() {
             self.renew_name(&mut name).await?;
@@ -110,13 +111,13 @@ impl Client {
 }
 
 /// Opens and locks a file for storing a client name. Picks the first such file that no other process has locked.
-fn lock_free_file(dir: &Path) -> Option<File> {
+fn lock_free_file(dir: &Path) -> Option<LockedFile> {
     DirBuilder::new().recursive(true).mode(0o700).create(dir).ok()?;
     let mut files = (0..MAX_KEPT_NAMES).filter_map(|number| {
         let path = dir.join(number.to_string());
         OpenOptions::new().read(true).write(true).create(true).truncate(false).mode(0o600).open(path).ok()
     });
-    files.find(|file| file.try_lock().is_ok())
+    files.find(|file| file.try_lock().is_ok()).map(LockedFile)
 }
 
 /// Reads the client name and its last number from `file`. Returns `None` if the content is invalid.

@@ -179,6 +179,22 @@ fn bind_to(addr: SocketAddr) -> io::Result<TcpListener> {
     TcpListener::from_std(socket.into())
 }
 
+/// Frees the port of a listener on drop. Closing the listener is not enough: a child that another thread has forked keeps it until its `exec`.
+#[derive(Debug)]
+pub(crate) struct PortGuard(Socket);
+
+impl PortGuard {
+    pub(crate) fn of(listener: &TcpListener) -> io::Result<Self> {
+        SockRef::from(listener).try_clone().map(Self)
+    }
+}
+
+impl Drop for PortGuard {
+    fn drop(&mut self) {
+        let _ = self.0.shutdown(std::net::Shutdown::Both); // fails only if the socket does not listen
+    }
+}
+
 pub trait Listen {
     /// Identifies the connecting client, for example by its address.
     type Peer;

@@ -18,6 +18,7 @@ use thiserror::Error;
 use tokio::net::{TcpStream, UnixListener};
 
 use super::tcp::Listen;
+use crate::file_lock::LockedFile;
 use netbelt_protocols::defaults::BACKLOG;
 
 /// Maximum length of a socket path in bytes, limited by the size of the socket address structure.
@@ -81,7 +82,7 @@ impl Listen for Listener {
 
 /// Locks the directory of `path`, so that servers bind one at a time. Without the lock, a socket that is bound but not yet listening would
 /// look stale. Returns `None` if locking fails; the caller then continues, because the race is very rare.
-async fn lock_directory(path: &Path) -> Option<File> {
+async fn lock_directory(path: &Path) -> Option<LockedFile> {
     let dir = File::open(crate::atomic_file::dir_of(path)).ok()?;
     let wait = async {
         while dir.try_lock().is_err() {
@@ -89,7 +90,7 @@ async fn lock_directory(path: &Path) -> Option<File> {
         }
     };
     tokio::time::timeout(LOCK_TIMEOUT, wait).await.ok()?;
-    Some(dir)
+    Some(LockedFile(dir))
 }
 
 /// Removes the socket file if no server listens on it.

@@ -17,6 +17,7 @@ use crate::folder::{Disk, is_absent};
 use crate::merge::{DeviceId, History};
 use crate::sync::{self, Access, Life, LogError};
 use netbelt_net::atomic_file::AtomicFile;
+use netbelt_net::file_lock::LockedFile;
 use netbelt_protocols::wire::hex;
 
 /// Version of the format of all files in `.sync`.
@@ -77,7 +78,7 @@ pub struct Peer {
 
 /// An exclusive lock on the directory, held until this value is dropped.
 pub(super) struct DirLock {
-    _lock: File,
+    _lock: LockedFile,
     boot: PathBuf,
 }
 
@@ -264,8 +265,8 @@ impl DirLock {
     }
 }
 
-/// Locks the directory against other processes until the returned file is closed.
-fn lock(root: &Path) -> Result<File, Error> {
+/// Locks the directory against other processes until the returned file is dropped.
+fn lock(root: &Path) -> Result<LockedFile, Error> {
     let path = root.join(".sync/lock");
     let lock = OpenOptions::new().create(true).truncate(false).write(true).mode(0o600).open(&path);
     let lock = lock.map_err(cannot("open", &path))?;
@@ -277,13 +278,14 @@ fn lock(root: &Path) -> Result<File, Error> {
         }
         std::thread::park_timeout(LOCK_RETRY_INTERVAL);
     }
-    Ok(lock)
+    Ok(LockedFile(lock))
 }
 
 /// Returns true if a process holds the lock of the directory.
 pub(super) fn is_locked(root: &Path) -> bool {
     File::open(root.join(".sync/lock"))
-        .is_ok_and(|lock| flock(&lock, FlockOperation::NonBlockingLockShared) == Err(Errno::WOULDBLOCK))
+        .map(LockedFile)
+        .is_ok_and(|lock| flock(&*lock, FlockOperation::NonBlockingLockShared) == Err(Errno::WOULDBLOCK))
 }
 
 /// Returns true if `.sync` contains only the leftovers of an `init` that failed, for example on a full disk. `init` may then run again.

@@ -14,6 +14,7 @@ use crate::atomic_file::AtomicFile;
 use crate::backoff::Backoff;
 use crate::client::dht::error::Error;
 use crate::client::dht::handle::{Notice, Observer};
+use crate::file_lock::LockedFile;
 use crate::net::driver::Handle;
 use netbelt_protocols::kademlia::{Endpoint, Family, Id, Kademlia};
 
@@ -64,7 +65,7 @@ impl State {
 pub(super) struct StateFile {
     path: PathBuf,
     /// The open file that holds the lock. A new version of the file is locked before it replaces the old version.
-    locked: Option<File>,
+    locked: Option<LockedFile>,
 }
 
 impl StateFile {
@@ -92,7 +93,7 @@ impl StateFile {
                 }
             }
         }
-        Ok((Self { path: path.to_owned(), locked }, state))
+        Ok((Self { path: path.to_owned(), locked: locked.map(LockedFile) }, state))
     }
 
     /// Replaces the file atomically, so that a crash leaves either the old or the new state.
@@ -100,7 +101,7 @@ impl StateFile {
         let failed = Error::file("write", &self.path);
         let mut file = AtomicFile::create(&self.path, 0o600).map_err(failed)?;
         file.write_all(text(state).as_bytes()).and_then(|()| file.file().lock()).map_err(failed)?;
-        self.locked = Some(file.commit().map_err(failed)?);
+        self.locked = Some(LockedFile(file.commit().map_err(failed)?));
         Ok(())
     }
 

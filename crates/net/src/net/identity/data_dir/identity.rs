@@ -8,6 +8,7 @@ use std::time::UNIX_EPOCH;
 
 use serde::{Deserialize, Serialize};
 
+use crate::file_lock::LockedFile;
 use crate::net::identity::files::{DataDirError, IDENTITY, VERSION, io_error, read_json, write_durably};
 use crate::net::identity::random_id::RandomId;
 use crate::net::private;
@@ -103,12 +104,12 @@ impl Identity {
 }
 
 /// Locks the directory. Readers take a `shared` lock, and writers take an exclusive lock.
-pub(super) fn lock(path: &Path, shared: bool) -> Result<File, DataDirError> {
+pub(super) fn lock(path: &Path, shared: bool) -> Result<LockedFile, DataDirError> {
     let lock_file = path.join(LOCK);
     let lock = if shared { File::open(&lock_file) } else { private::file().open(&lock_file) };
     let lock = lock.map_err(io_error("open", &lock_file))?;
     match if shared { lock.try_lock_shared() } else { lock.try_lock() } {
-        Ok(()) => Ok(lock),
+        Ok(()) => Ok(LockedFile(lock)),
         Err(TryLockError::WouldBlock) => Err(DataDirError::InUse(path.to_owned())),
         Err(TryLockError::Error(error)) => Err(io_error("lock", &lock_file)(error)),
     }

@@ -22,11 +22,12 @@
 //! Format 1 has neither field. Only raft-node has format 3, from the switch of its store on.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::files::{self, IDENTITY, create_durably, io_error};
 use super::random_id::RandomId;
+use crate::file_lock::LockedFile;
 use crate::net::private;
 
 mod identity;
@@ -46,7 +47,7 @@ pub struct DataDir {
     path: PathBuf,
     identity: Identity,
     is_new: bool,
-    _lock: File,
+    _lock: LockedFile,
 }
 
 /// Describes the node that opens a data directory, and the initial values for a new directory.

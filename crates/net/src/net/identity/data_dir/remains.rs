@@ -1,12 +1,13 @@
 //! Offline access to a data directory, to read it or to replace its content.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use super::identity::{Identity, lock};
 use super::replacement::{BEFORE, LOG, STAGING, finish_or_discard, is_interrupted, move_into};
+use crate::file_lock::LockedFile;
 use crate::net::identity::files::{DataDirError, IDENTITY, io_error, sync, write_durably};
 use crate::net::identity::random_id::RandomId;
 use crate::net::private;
@@ -17,7 +18,7 @@ pub struct Remains {
     path: PathBuf,
     identity: Identity,
     /// `None` if the directory has no lock file.
-    lock: Option<File>,
+    lock: Option<LockedFile>,
 }
 
 impl Remains {

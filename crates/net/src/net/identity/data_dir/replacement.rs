@@ -8,10 +8,11 @@
 //! `new-cluster.tmp` has a netbelt.json but the data directory has none. The next process that opens the directory then completes the
 //! steps.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use crate::file_lock::LockedFile;
 use crate::net::identity::files::{DataDirError, IDENTITY, LIMITS, PEERS, STARTS, io_error, sync};
 
 /// Subdirectory in which the replacement content of a data directory is prepared.
@@ -28,7 +29,7 @@ pub(super) fn is_interrupted(path: &Path) -> Result<bool, DataDirError> {
 
 /// Resolves a pending replacement of the data directory's content. If the old netbelt.json has already been moved out, the replacement is
 /// completed. If not, the staging directory with the new content is deleted. The caller must hold the data directory's lock.
-pub(super) fn finish_or_discard(path: &Path, _lock: &File) -> Result<(), DataDirError> {
+pub(super) fn finish_or_discard(path: &Path, _lock: &LockedFile) -> Result<(), DataDirError> {
     let ready = path.join(STAGING);
     if is_interrupted(path)? {
         let name = ready.join(BEFORE);
