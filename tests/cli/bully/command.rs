@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::common::electors::{self, Electors};
-use crate::common::{Process, Server, bully_elect, eventually, run, signal, within, write_script};
+use crate::common::{Process, Server, bully_elect, data_dir, eventually, has, run, signal, write_script};
 
 /// Timing options with enough slack for a busy machine.
 const TIMES: [&str; 6] = ["--heartbeat", "150ms", "--timeout", "3s", "--grace", "600ms"];
@@ -16,6 +16,9 @@ const TIMES: [&str; 6] = ["--heartbeat", "150ms", "--timeout", "3s", "--grace", 
 const SHORT_TIMES: [&str; 6] = ["--heartbeat", "50ms", "--timeout", "1s", "--grace", "200ms"];
 /// The `--timeout` value in [`TIMES`].
 const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The programs that [`write_command`] uses.
+const COMMAND_NEEDS: [&str; 3] = ["bash", "flock", "setsid"];
 
 /// Writes the test command into `dir` and returns its path.
 ///
@@ -137,7 +140,7 @@ impl Dice {
 /// Waits until a new instance of the command runs on the leader. `before` is the number of instances that started earlier.
 #[track_caller]
 fn wait_for_next_command(electors: &Electors, before: usize, what: &str) {
-    within(Duration::from_secs(60), &format!("a command after: {what}"), || {
+    eventually(&format!("a command after: {what}"), || {
         let instances = started_instances(electors.dir());
         let Some((id, term)) = instances.get(before..).and_then(<[_]>::last).copied() else {
             return Err(format!("{instances:?}"));
@@ -168,8 +171,8 @@ enum Fault {
 /// `NETBELT_ROUNDS` sets the number of rounds; the default is one round per fault. With leases (`--quorum`), two commands at once always
 /// fail the test. Without leases, they are tolerated in a round during which the test computer stalled.
 fn never_two_at_once(flags: &[&str], faults: &[Fault], check: fn(&[(u64, u64)])) {
-    if !std::process::Command::new("flock").arg("--version").output().is_ok_and(|output| output.status.success()) {
-        return crate::common::skip("util-linux");
+    if !has(&COMMAND_NEEDS) {
+        return;
     }
     let seed = std::env::var("NETBELT_SEED").ok().map_or(1, |seed| seed.parse().expect("a number"));
     let rounds = std::env::var("NETBELT_ROUNDS").ok().map_or(faults.len(), |rounds| rounds.parse().expect("a number"));
@@ -246,6 +249,7 @@ fn assert_tokens_grow(instances: &[(u64, u64)]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn commands_never_overlap_in_quorum_mode() {
     use Fault::{Cut, End, Kill, KillCommand, KillGuard, Stop, StopGuard};
     let faults = [Kill, Stop, KillGuard, StopGuard, Cut, End, KillCommand];
@@ -254,6 +258,7 @@ fn commands_never_overlap_in_quorum_mode() {
 
 /// This test injects no partitions, because they allow two leaders without `--quorum`. Terms are not checked: they may repeat after a kill.
 #[test]
+#[ignore = "slow"]
 fn commands_never_overlap_in_default_mode() {
     use Fault::{End, Kill, KillCommand, KillGuard, Stop, StopGuard};
     let faults = [Kill, Stop, KillGuard, StopGuard, End, KillCommand];
@@ -262,6 +267,9 @@ fn commands_never_overlap_in_default_mode() {
 
 #[test]
 fn all_command_processes_exit_if_node_is_killed() {
+    if !has(&COMMAND_NEEDS) {
+        return;
+    }
     let electors = Electors::of(1, &[&SHORT_TIMES[..], &["--quorum"]].concat());
     let command = write_command(electors.dir());
     let mut electors = electors.with_command(&[command.to_str().unwrap()]).started();
@@ -308,7 +316,10 @@ fn node_forwards_exit_code_and_output_of_command() {
 
 #[test]
 fn node_kills_orphaned_processes_before_it_exits() {
-    let dir = tempfile::tempdir().unwrap();
+    if !has(&["bash", "setsid"]) {
+        return;
+    }
+    let dir = data_dir();
     let marker = dir.path().join("marker");
     let script = format!("(setsid sh -c 'trap \"\" TERM; sleep 1000 # {}' &) ; exit 3", marker.display());
     run(single_elector(&["bash", "-c", &script])).expect(3);
@@ -317,7 +328,7 @@ fn node_kills_orphaned_processes_before_it_exits() {
 
 #[test]
 fn option_restart_reruns_command_after_it_exits() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let mut command = bully_elect();
     command.args(["--id", "7", "--listen", "127.0.0.1:0", "--json", "--restart"]).args(SHORT_TIMES);
     let script = format!("echo x >>{0}/log; [ $(wc -l <{0}/log) -lt 3 ] || exec sleep 1000", dir.path().display());
@@ -340,7 +351,7 @@ fn option_restart_reruns_command_after_it_exits() {
 
 #[test]
 fn command_fails_to_start_if_interpreter_is_missing() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let script = dir.path().join("service");
     write_script(&script, "#!/no/such/interpreter\n");
     let script = script.to_str().unwrap();
@@ -358,7 +369,7 @@ fn leader_steps_down_if_its_command_cannot_start() {
     let write = |interpreter: &str| write_script(&service, &format!("#!{interpreter}\nexec sleep 1000\n"));
     write("/bin/sh");
     electors.start(1);
-    electors.wait_for(1);
+    electors.node(1).process.out.event("command_started");
     // Node 2 has the higher id and takes over, but the interpreter is missing when it starts the command.
     write("/no/such/interpreter");
     electors.start(2);

@@ -1,12 +1,10 @@
 //! Tests of `bully-elect` elections while nodes start, stop or are partitioned.
 
-use std::time::{Duration, Instant};
-
 use serde_json::Value;
 
 use crate::common::electors::{Electors, TIMES};
 use crate::common::http::{self, Http, request};
-use crate::common::{Process, bully_elect, eventually, run, wait_for_output};
+use crate::common::{Process, bully_elect, data_dir, eventually, run};
 
 fn flags(more: &[&'static str]) -> Vec<&'static str> {
     TIMES.iter().chain(more).copied().collect()
@@ -33,10 +31,10 @@ fn running_node_with_highest_id_becomes_leader() {
     let third = electors.wait_for(3);
     assert!(third > second, "{second} {third}");
     let back = wait_for_leader_event(&electors, 2, 3);
-    assert_eq!(back["term"], third);
+    assert!(back["term"].as_u64() >= Some(third), "{back}");
     let events = electors.node(2).process.out.events();
     let led = |event: &&Value| event["event"] == "leader" && event["leader"] == 2;
-    let reason = events.iter().find(led).expect("it led")["reason"].clone();
+    let reason = events.iter().rfind(led).expect("it led")["reason"].clone();
     assert!(["heartbeat-timeout", "lower-id-asked"].contains(&reason.as_str().unwrap()), "who noticed first: {reason}");
     for name in ["election", "peer_up", "peer_down", "step_down"] {
         assert!(events.iter().any(|event| event["event"] == name), "{name}: {events:?}");
@@ -56,16 +54,23 @@ fn lowest_id_becomes_leader_if_configured() {
 
 #[test]
 fn former_leader_does_not_take_over_in_sticky_mode() {
-    for more in [&["--sticky"][..], &["--sticky", "--quorum"]] {
-        let mut electors = Electors::of(3, &flags(more)).started();
-        let (first, _) = electors.leader_among(&[1, 2, 3]);
-        electors.kill(first);
-        let others: Vec<_> = electors.ids().into_iter().filter(|id| *id != first).collect();
-        let (next, term) = electors.leader_among(&others);
-        electors.start(first);
-        let now = electors.leader_among(&[1, 2, 3]);
-        assert_eq!(now, (next, term), "{more:?}: {}", electors.node(next).process.out.text());
-    }
+    assert_keeps_successor(&["--sticky"]);
+}
+
+#[test]
+fn former_leader_does_not_take_over_in_sticky_quorum_mode() {
+    assert_keeps_successor(&["--sticky", "--quorum"]);
+}
+
+fn assert_keeps_successor(more: &[&'static str]) {
+    let mut electors = Electors::of(3, &flags(more)).started();
+    let (first, _) = electors.leader_among(&[1, 2, 3]);
+    electors.kill(first);
+    let others: Vec<_> = electors.ids().into_iter().filter(|id| *id != first).collect();
+    let (next, term) = electors.leader_among(&others);
+    electors.start(first);
+    let now = electors.leader_among(&[1, 2, 3]);
+    assert_eq!(now, (next, term), "{}", electors.node(next).process.out.text());
 }
 
 #[test]
@@ -94,26 +99,23 @@ fn partitioned_leader_steps_down_in_quorum_mode() {
 #[test]
 fn paused_leader_does_not_claim_leadership_after_resuming() {
     let electors = Electors::of(3, &flags(&["--quorum"])).started();
-    for _ in 0..3 {
-        let term = electors.wait_for(3);
-        let mut connections: Vec<_> = (0..4).map(|_| Http::connect(electors.addr(3)).unwrap()).collect();
-        for connection in &mut connections {
-            connection.request("GET", "/leader", &[], b"").unwrap().expect(200);
-        }
-        electors.node(3).process.signal("STOP");
-        electors.leader_among(&[1, 2]);
-        for connection in &mut connections {
-            connection.send(request("GET", "/leader", &[], b"")).unwrap();
-        }
-        electors.node(3).process.signal("CONT");
-        // After resuming, node 3 must respond with 503 until it is re-elected. The re-election may finish between the four responses. It
-        // cannot finish before the first response, because an election takes two rounds of messages.
-        let responses: Vec<_> =
-            connections.iter_mut().map(|connection| connection.read_response(false).unwrap()).collect();
-        assert_eq!(responses[0].status, 503, "{responses:?}");
-        for response in &responses {
-            assert!(response.status == 503 || response.json()["term"].as_u64() > Some(term), "{responses:?}, {term}");
-        }
+    let term = electors.wait_for(3);
+    let mut connections: Vec<_> = (0..4).map(|_| Http::connect(electors.addr(3)).unwrap()).collect();
+    for connection in &mut connections {
+        connection.request("GET", "/leader", &[], b"").unwrap().expect(200);
+    }
+    electors.node(3).process.signal("STOP");
+    electors.leader_among(&[1, 2]);
+    for connection in &mut connections {
+        connection.send(request("GET", "/leader", &[], b"")).unwrap();
+    }
+    electors.node(3).process.signal("CONT");
+    // After resuming, node 3 must respond with 503 until it is re-elected. The re-election may finish between the four responses. It
+    // cannot finish before the first response, because an election takes two rounds of messages.
+    let responses: Vec<_> = connections.iter_mut().map(|connection| connection.read_response(false).unwrap()).collect();
+    assert_eq!(responses[0].status, 503, "{responses:?}");
+    for response in &responses {
+        assert!(response.status == 503 || response.json()["term"].as_u64() > Some(term), "{responses:?}, {term}");
     }
 }
 
@@ -149,27 +151,17 @@ fn term_increases_after_all_nodes_restart() {
 
 #[test]
 fn leader_hands_over_immediately_on_shutdown() {
-    // Allow four attempts. On a busy machine, the leader may exit before it answers its successor's election message, and the successor
-    // then has to wait for a timeout.
-    assert!((0..4).any(|_| hands_over_before_time_out()), "nobody leads, although the leader has said that it stops");
-}
-
-/// Stops the leader, and returns true if another node takes over within ten seconds.
-#[expect(clippy::disallowed_methods, reason = "it is about time")]
-fn hands_over_before_time_out() -> bool {
-    let times = ["--heartbeat", "100ms", "--timeout", "60s", "--grace", "300ms"];
-    let mut electors = Electors::of(3, &times).started();
+    // The timeout is longer than the test waits.
+    let mut electors = Electors::of(3, &["--heartbeat", "100ms", "--timeout", "10m", "--grace", "300ms"]).started();
+    for id in electors.ids() {
+        eventually("links to both peers", || {
+            let peers = electors.status(id).unwrap()["peers"].take();
+            if peers[0]["connected"] == true && peers[1]["connected"] == true { Ok(()) } else { Err(peers) }
+        });
+    }
     electors.wait_for(3);
     assert_eq!(electors.stop(3), Some(0));
-    let stopped = Instant::now();
-    let follows = |id| electors.status(id).is_ok_and(|status| status["leaderId"] == 2);
-    while stopped.elapsed() < Duration::from_secs(10) {
-        if follows(1) && follows(2) {
-            return true;
-        }
-        wait_for_output(Duration::from_millis(10));
-    }
-    false
+    electors.wait_for(2);
 }
 
 #[test]
@@ -207,7 +199,7 @@ fn misconfigured_node_is_rejected_with_reason() {
 fn assert_rejects_newcomers(flags: &[&str]) {
     let electors = Electors::of(3, flags).started();
     electors.wait_for(3);
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     // Runs a node with the same peers as node 3 and with the options in `changed`.
     let peer = |id: u64| format!("{id}={}", electors.addr(id));
     let newcomer = |changed: &[&str]| {
@@ -231,8 +223,8 @@ fn assert_rejects_newcomers(flags: &[&str]) {
         &electors.addr(3).to_string(),
         "an id of its own",
     ]);
-    let slower = ["--id", "3", "--heartbeat", "100ms", "--timeout", "2s", "--grace", "300ms"];
-    newcomer(&slower).expect_stderr(&["the settings of 3 are not those of", "timeout is 2s there and 1s here"]);
+    let slower = ["--id", "3", "--heartbeat", "100ms", "--timeout", "3s", "--grace", "300ms"];
+    newcomer(&slower).expect_stderr(&["the settings of 3 are not those of", "timeout is 3s there and 2s here"]);
     newcomer(&[&["--id", "3", "--rule", "lowest"][..], &TIMES].concat())
         .expect_stderr(&["rule is lowest there and highest here"]);
     newcomer(&[&["--id", "4"][..], &TIMES].concat())

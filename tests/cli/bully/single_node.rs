@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::common::electors::{Electors, TIMES};
 use crate::common::http::{Http, Response};
-use crate::common::{ProcessResult, Server, bully_elect, eventually, node_in, run};
+use crate::common::{ProcessResult, Server, bully_elect, data_dir, eventually, node_in, run};
 
 fn elect(arguments: &[&str]) -> ProcessResult {
     let mut command = bully_elect();
@@ -25,7 +25,7 @@ fn alone_in(dir: &Path, flags: &[&str]) -> Command {
 }
 
 fn alone() -> (Server, tempfile::TempDir) {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let server = Server::start(alone_in(dir.path(), &[]));
     let wait = elect(&["wait", &server.addr.to_string()]).expect(0);
     assert_eq!(wait.stdout, "7\n");
@@ -85,7 +85,7 @@ fn environment_variables_set_options() {
     let mut command = bully_elect();
     command.args(["--id", "1"]).env("PEER_IDS", "2=a:1,2=b:2");
     run(command).expect(2).expect_stderr(&["PEER_IDS names 2 twice"]);
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let mut command = bully_elect();
     command.args(["--json", "--timeout", "10s"]).current_dir(dir.path());
     command.env("NODE_ID", "3").env("PORT", "0").env("PEER_IDS", "1=127.0.0.1:1,3=127.0.0.1:3,");
@@ -105,7 +105,7 @@ fn error_message_shows_port_that_is_in_use() {
 
 #[test]
 fn node_rejects_data_directory_that_is_not_its_own() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let start = |flags: &[&str]| run(alone_in(dir.path(), &[&["--quorum"][..], flags].concat()));
     let thesis = dir.path().join("thesis");
     fs::create_dir(&thesis).unwrap();
@@ -142,7 +142,7 @@ fn node_rejects_data_directory_that_is_not_its_own() {
 
 #[test]
 fn term_increases_after_each_restart_in_quorum_mode() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let mut last = 0;
     for _ in 0..3 {
         let server = Server::start(alone_in(dir.path(), &["--quorum"]));
@@ -155,9 +155,9 @@ fn term_increases_after_each_restart_in_quorum_mode() {
 
 #[test]
 fn configured_initial_term_never_lowers_stored_term() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     // A new node waits for all its peers to confirm that they are new too. Peer 1 never runs, so this node never starts an election.
-    let elsewhere = tempfile::tempdir().unwrap();
+    let elsewhere = data_dir();
     let peer = format!("1=127.0.0.1:{}", crate::common::cluster::reserve_port());
     let start_without_peer = |flags: &[&str]| {
         Server::start(alone_in(elsewhere.path(), &[&["--quorum", "--peer", &peer][..], flags].concat()))
@@ -230,7 +230,7 @@ fn incompatible_peer_handshake_is_rejected_with_reason() {
     let differs = dial(&[&peer_headers[..], &["netbelt-from: 2", "netbelt-settings: nodes=1,2"]].concat()).expect(409);
     assert!(differs.error().contains("rule is highest here and unknown there"), "{differs:?}");
     // Connect a `raft-node` to the `bully-elect` cluster. The `raft-node` must log its rejection, and the cluster must keep its leader.
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let mut raft = node_in(dir.path(), "2");
     raft.args(["--peer", &format!("1={addr}")]);
     let raft = Server::start(raft);
@@ -264,7 +264,7 @@ fn status_subcommand_prints_one_row_per_node() {
     let none = elect(&["status", "--json", unreachable_addr]).expect(3).expect_stderr(&["no node answers"]);
     let only: Value = serde_json::from_str(&none.stdout).expect("a line a node, and no other");
     assert_eq!((&only["leaderId"], &only["addr"]), (&Value::Null, &unreachable_addr.into()));
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let raft = Server::start(node_in(dir.path(), "n1"));
     let other = elect(&["status", &raft.addr.to_string()]).expect(3).stdout;
     assert!(other.contains("is not a node of bully-elect"), "{other}");
@@ -285,7 +285,7 @@ fn wait_subcommand_prints_elected_leader() {
 #[test]
 fn both_nodes_become_leader_if_no_message_arrives_in_time() {
     // The delay exceeds the timeout, so each node considers the other dead before a message arrives.
-    for fault_flags in [["--loss", "1"], ["--delay", "8s"]] {
+    for fault_flags in [["--loss", "1"], ["--delay", "10m"]] {
         let electors = Electors::of(2, &[&TIMES[..], &fault_flags].concat()).started();
         for id in electors.ids() {
             eventually(&format!("{id} to lead, {fault_flags:?}"), || {
@@ -310,7 +310,7 @@ fn leader_is_elected_despite_loss_and_delay() {
 
 #[test]
 fn node_writes_ready_file_at_startup() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let file = dir.path().join("ready");
     let mut server = Server::start(alone_in(dir.path(), &["--ready-file", file.to_str().unwrap()]));
     let written: Value = serde_json::from_str(&fs::read_to_string(&file).unwrap()).unwrap();

@@ -28,8 +28,7 @@ pub(crate) struct Browser {
 impl Browser {
     /// Starts Chromium, which trusts the certificate in the file `authority`. Returns `None` if Chromium is not installed.
     pub(crate) fn start(authority: Option<&Path>) -> Option<Self> {
-        if Command::new("chromium").arg("--version").output().is_err() {
-            crate::common::skip("chromium");
+        if !super::has(&["chromium"]) {
             return None;
         }
         let profile = tempfile::tempdir().unwrap();

@@ -6,18 +6,22 @@
 use std::fs;
 use std::io::Write;
 use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::{LazyLock, Mutex, PoisonError};
 use std::thread;
 
-use rustix::process::Signal;
+use rustix::fs::{StatVfsMountFlags, statvfs};
+use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
+use tempfile::TempDir;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Name of the environment variable that records which test started a process.
 pub(crate) const MARK: &str = "NETBELT_TEST";
 
 /// Shell script that kills leftover test processes. It reads values of the variable `NETBELT_TEST` from stdin, one per line, and kills the
-/// processes that have each value. When stdin closes, it kills all processes whose value starts with the script's argument.
+/// processes that have each value. When stdin closes, it kills all processes whose value starts with the first argument, and
+/// removes the directory in the second argument.
 ///
 /// The script scans the process list until two scans in a row find nothing, because a process can start a child during a scan. It stops
 /// after 100 scans in case a process cannot be killed.
@@ -36,6 +40,7 @@ kill_marked() {
 }
 while read -r mark; do kill_marked "$mark"; done
 kill_marked "$1"
+[ -z "$2" ] || rm -rf "$2"
 "#;
 
 /// State shared by all tests in this program. It is created when the first child is started.
@@ -44,16 +49,41 @@ struct Program {
     mark: String,
     /// A helper process that kills leftover children. It does so when this test program exits, because that closes the helper's stdin.
     guard: Mutex<Child>,
+    /// The directory in memory, if there is one.
+    memory: Option<PathBuf>,
 }
 
 static PROGRAM: LazyLock<Program> = LazyLock::new(|| {
     handle_ignored_signals();
+    raise_file_limit();
     let mark = format!("{:016x}/", getrandom::u64().expect("the system has random numbers"));
     let mut guard = Command::new("sh");
-    guard.args(["-c", GUARD, "sh", &mark]).process_group(0).stdin(Stdio::piped());
+    let memory = directory_in_memory();
+    guard.args(["-c", GUARD, "sh", &mark]).args(&memory).process_group(0).stdin(Stdio::piped());
     let guard = guard.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("there is a shell");
-    Program { mark, guard: Mutex::new(guard) }
+    Program { mark, guard: Mutex::new(guard), memory }
 });
+
+fn directory_in_memory() -> Option<PathBuf> {
+    let memory = statvfs("/dev/shm").ok()?;
+    if memory.f_bavail * memory.f_frsize < 2 << 30 || memory.f_flag.contains(StatVfsMountFlags::NOEXEC) {
+        return None;
+    }
+    TempDir::with_prefix_in("netbelt-test-", "/dev/shm").ok().map(TempDir::keep)
+}
+
+/// Returns a temporary directory for the data of nodes, in memory if there is room. On a busy disk a sync can take a second, and a node
+/// then rejects writes and gives up its leadership.
+pub(crate) fn data_dir() -> TempDir {
+    PROGRAM.memory.as_ref().map_or_else(TempDir::new, TempDir::new_in).expect("a temporary directory")
+}
+
+/// The usual soft limit of 1,024 open files is too low for concurrent tests that open hundreds of connections.
+fn raise_file_limit() {
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let current = current.map(|current| current.max(maximum.unwrap_or(u64::MAX).min(8192)));
+    setrlimit(Resource::Nofile, Rlimit { current, maximum }).expect("the soft limit may rise to the hard limit");
+}
 
 /// Installs an empty handler for each signal that this process ignores, so that child processes do not ignore it too.
 ///

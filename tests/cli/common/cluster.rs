@@ -2,39 +2,58 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::ops::Range;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr as UnixAddr, UnixDatagram};
 use std::path::Path;
 use std::process::{Command, ExitStatus};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use serde_json::Value;
+use socket2::{Domain, Socket, Type};
 use tempfile::TempDir;
 
 use super::http::{self, Http};
-use super::{TestNode, eventually, raft_node, wait_for_output};
+use super::{TestNode, eventually, raft_node, throughout, wait_for_output};
 
-/// Returns a free port on 127.0.0.1. Each call returns a different port. The port is outside the ephemeral range, so that no outgoing
-/// connection takes it while a node restarts.
+/// Returns a free port on 127.0.0.1 that no other test gets, even in another process. The port is outside the ephemeral range, so that no
+/// outgoing connection takes it while a node restarts.
 pub(crate) fn reserve_port() -> u16 {
-    const FIRST: u32 = 12_000;
-    const COUNT: u32 = 20_000;
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    // Concurrent test processes start at different offsets in the port range.
-    let start = std::process::id().wrapping_mul(97);
+    static PORTS: Mutex<Range<u16>> = Mutex::new(0..0);
+    let mut ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
     loop {
-        let port = FIRST + (start.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed))) % COUNT;
-        let port = u16::try_from(port).expect("it is below 32,000");
-        if TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() {
-            return port;
+        match ports.next() {
+            Some(port) if is_free(port) => return port,
+            Some(_) => {}
+            None => *ports = claim_ports(),
         }
     }
 }
 
+/// Claims a block of ports until this process ends. The claim is an abstract Unix socket, whose scope is the network namespace.
+fn claim_ports() -> Range<u16> {
+    const BLOCK: u16 = 100;
+    let claim = |first: u16| {
+        let name = UnixAddr::from_abstract_name(format!("netbelt-test-ports-{first}")).ok()?;
+        std::mem::forget(UnixDatagram::bind_addr(&name).ok()?);
+        Some(first..first + BLOCK)
+    };
+    (12_000..32_000).step_by(BLOCK.into()).find_map(claim).expect("a free block of ports")
+}
+
+/// The probe does not listen, so it cannot block the port if a child of another test inherits it.
+fn is_free(port: u16) -> bool {
+    let probe = Socket::new(Domain::IPV4, Type::STREAM, None).expect("a socket");
+    probe.set_reuse_address(true).expect("a TCP socket has this option");
+    probe.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, port)).into()).is_ok()
+}
+
 /// Election timeout that is long enough for a machine that is busy with other tests.
-const ELECTION_TIMEOUT: &str = "600ms..1200ms";
+const ELECTION_TIMEOUT: &str = "2s..3s";
 
 /// A cluster of nodes n1, n2, ... with their data in one temporary directory. The nodes are killed on drop.
 #[derive(Debug)]
@@ -60,18 +79,11 @@ impl Cluster {
     /// Starts three nodes with the given election timeout, and waits until they have a leader and have stored the cluster's id.
     #[track_caller]
     pub(crate) fn with_election_timeout(election_timeout: &'static str) -> Self {
-        // Another process may take a reserved port before the node binds it. In that case, retry with new ports.
-        for _ in 0..5 {
-            let members = (0..3).map(|_| Member { addr: ([127, 0, 0, 1], reserve_port()).into(), node: None });
-            let dir = tempfile::tempdir().expect("a temporary directory");
-            let mut cluster = Self { members: members.collect(), dir, election_timeout };
-            if (0..3).all(|number| cluster.try_start(number).is_ok()) {
-                (0..3).for_each(|number| cluster.wait_for_stored_id(number));
-                cluster.leader();
-                return cluster;
-            }
-        }
-        panic!("no free ports");
+        let mut cluster = Self::of_three_not_started().with_timeout(election_timeout);
+        (0..3).for_each(|number| cluster.restart(number));
+        (0..3).for_each(|number| cluster.wait_for_stored_id(number));
+        cluster.leader();
+        cluster
     }
 
     /// The first leader commits the id only after its election.
@@ -88,28 +100,13 @@ impl Cluster {
     #[track_caller]
     pub(crate) fn of_three_not_started() -> Self {
         let members = (0..3).map(|_| Member { addr: ([127, 0, 0, 1], reserve_port()).into(), node: None });
-        let dir = tempfile::tempdir().expect("a temporary directory");
+        let dir = super::data_dir();
         Self { members: members.collect(), dir, election_timeout: ELECTION_TIMEOUT }
     }
 
     /// Sets the election timeout of the nodes that are started later.
     pub(crate) fn with_timeout(self, election_timeout: &'static str) -> Self {
         Self { election_timeout, ..self }
-    }
-
-    fn try_start(&mut self, number: usize) -> Result<(), String> {
-        self.try_start_with(number, &[])
-    }
-
-    fn try_start_with(&mut self, number: usize, flags: &[&str]) -> Result<(), String> {
-        let mut command = self.command(number);
-        command.args(flags);
-        match TestNode::try_start(command) {
-            Ok(node) => self.members[number].node = Some(node),
-            Err(stderr) if stderr.contains("cannot listen") => return Err(stderr),
-            Err(stderr) => panic!("node {number} did not start:\n{stderr}"),
-        }
-        Ok(())
     }
 
     pub(crate) fn command(&self, number: usize) -> Command {
@@ -177,14 +174,16 @@ impl Cluster {
 
     #[track_caller]
     pub(crate) fn restart(&mut self, number: usize) {
-        assert!(self.members[number].node.is_none(), "node {number} is up");
-        eventually("the node's port", || self.try_start(number));
+        self.restart_with(number, &[]);
     }
 
     /// Starts a stopped node with additional flags.
     #[track_caller]
     pub(crate) fn restart_with(&mut self, number: usize, flags: &[&str]) {
-        eventually("the node's port", || self.try_start_with(number, flags));
+        assert!(self.members[number].node.is_none(), "node {number} is up");
+        let mut command = self.command(number);
+        command.args(flags);
+        self.members[number].node = Some(TestNode::start(command));
     }
 
     /// Waits until all running nodes agree on a leader, and returns the leader's index.
@@ -227,7 +226,7 @@ impl Cluster {
 }
 
 pub(crate) fn status(addr: SocketAddr) -> io::Result<Value> {
-    let mut connection = Http::connect_with(addr, Duration::from_secs(2))?;
+    let mut connection = Http::connect(addr)?;
     let response = connection.request("GET", "/status", &["connection: close"], b"")?;
     if response.status == 200 { Ok(response.json()) } else { Err(io::Error::other(format!("{response:?}"))) }
 }
@@ -241,16 +240,16 @@ pub(crate) fn wait_for_health(cluster: &Cluster, number: usize, texts: &[&str]) 
     });
 }
 
-/// Watches the given nodes for several election timeouts, and asserts that none of them ever reports a leader.
+/// Watches the given nodes for twice the longest election timeout, and asserts that none of them ever reports a leader.
 #[track_caller]
 pub(crate) fn assert_no_leader(cluster: &Cluster, numbers: &[usize]) {
-    for _ in 0..120 {
+    let (_, longest) = cluster.election_timeout.split_once("..").expect("a range");
+    throughout(2 * netbelt_net::duration::parse(longest).expect("a duration"), || {
         for number in numbers {
             let status = status(cluster.addr(*number)).expect("it runs");
             assert!(status["leaderId"].is_null(), "{status}");
         }
-        wait_for_output(Duration::from_millis(50));
-    }
+    });
 }
 
 /// A client that stays connected to one node, and switches to the next node when a request fails.

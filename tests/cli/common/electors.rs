@@ -23,7 +23,7 @@ pub(crate) struct Electors {
 }
 
 /// Timing options that are long enough for a busy machine.
-pub(crate) const TIMES: [&str; 6] = ["--heartbeat", "100ms", "--timeout", "1s", "--grace", "300ms"];
+pub(crate) const TIMES: [&str; 6] = ["--heartbeat", "100ms", "--timeout", "2s", "--grace", "300ms"];
 
 impl Electors {
     /// Creates a cluster of `count` nodes with the given command-line flags, without starting them.
@@ -31,7 +31,7 @@ impl Electors {
         Self {
             addrs: (1..=count).map(|id| (id, ([127, 0, 0, 1], reserve_port()).into())).collect(),
             running: BTreeMap::new(),
-            dir: tempfile::tempdir().expect("a temporary directory"),
+            dir: super::data_dir(),
             flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
             command: Vec::new(),
         }
@@ -149,14 +149,16 @@ impl Electors {
         })
     }
 
-    /// Waits until all running nodes agree on the given leader, and returns the term.
+    /// Waits until all running nodes agree on the given leader and on its term, and returns the term.
     #[track_caller]
     pub(crate) fn wait_for(&self, leader: u64) -> u64 {
         eventually(&format!("{leader} to lead"), || {
             let ids: Vec<_> = self.running.keys().copied().collect();
             let statuses: Vec<_> = ids.iter().map(|id| self.status(*id)).collect();
-            let follows = |status: &io::Result<Value>| status.as_ref().is_ok_and(|status| status["leaderId"] == leader);
             let term = statuses.first().and_then(|status| status.as_ref().ok()?["term"].as_u64());
+            let follows = |status: &io::Result<Value>| {
+                status.as_ref().is_ok_and(|status| status["leaderId"] == leader && status["term"].as_u64() == term)
+            };
             match term {
                 Some(term) if statuses.iter().all(follows) => Ok(term),
                 Some(_) | None => Err(format!("{statuses:?}")),

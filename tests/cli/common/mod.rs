@@ -1,7 +1,6 @@
 //! Helpers that start real processes, capture their output, send HTTP requests to them, and kill them when the test ends.
 //!
-//! The helpers never sleep for a fixed time. They check a condition whenever a child prints a line, and every few milliseconds. On a
-//! timeout, they panic with the last error.
+//! The helpers never sleep for a fixed time. They poll a condition, and panic with the last error on a timeout.
 
 #![allow(dead_code, reason = "each test crate uses its part of this")]
 #![expect(clippy::disallowed_methods, reason = "deadlines of real processes need a real clock")]
@@ -28,6 +27,7 @@ pub(crate) mod net;
 pub(crate) mod replicas;
 mod skip;
 
+pub(crate) use children::data_dir;
 pub(crate) use skip::skip;
 
 /// Longest time to wait for a condition. The value is generous to allow for a busy machine; only a failing test waits that long.
@@ -149,7 +149,7 @@ pub(crate) fn with_128_mib(command: &Command) -> Command {
 pub(crate) fn node_in(dir: &Path, id: &str) -> Command {
     let mut command = raft_node();
     command.args(["--id", id, "--listen", "127.0.0.1:0", "--json"]).arg("--data-dir").arg(dir.join(id));
-    command.args(["--heartbeat", "50ms", "--election-timeout", "300ms..600ms"]);
+    command.args(["--heartbeat", "50ms", "--election-timeout", "1s..2s"]);
     command
 }
 
@@ -200,11 +200,11 @@ pub(crate) fn run_with(command: Command, stdin: impl Into<Vec<u8>>) -> ProcessRe
     ProcessResult { code: output.status.code(), stdout: text(output.stdout), stderr: text(output.stderr) }
 }
 
-/// Raises the scheduling priority of `process` and of the calling thread, if the user has permission. At normal priority, a test of a time
-/// limit can fail on a busy machine.
-pub(crate) fn raise_priority(process: u32) {
-    let thread = rustix::thread::gettid().as_raw_nonzero();
-    let _ = Command::new("renice").args(["-n", "-15", "-p", &process.to_string(), &thread.to_string()]).output();
+/// Returns true if all `programs` are installed. Otherwise reports that the test is skipped.
+pub(crate) fn has(programs: &[&str]) -> bool {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let is_missing = |program: &&&str| !std::env::split_paths(&path).any(|dir| dir.join(program).is_file());
+    programs.iter().find(is_missing).inspect(|program| skip(program)).is_none()
 }
 
 /// Copies an executable by running `install`.
@@ -235,14 +235,25 @@ pub(crate) fn eventually<T, E: Display>(what: &str, attempt: impl FnMut() -> Res
 /// Like [`eventually`], but with a custom timeout.
 #[track_caller]
 pub(crate) fn within<T, E: Display>(time: Duration, what: &str, mut attempt: impl FnMut() -> Result<T, E>) -> T {
-    let deadline = Instant::now() + time;
+    let start = Instant::now();
     loop {
         match attempt() {
             Ok(response) => return response,
-            Err(last) => assert!(Instant::now() < deadline, "waited in vain for {what}; last: {last}"),
+            Err(last) => assert!(start.elapsed() < time, "waited in vain for {what}; last: {last}"),
         }
-        wait_for_output(Duration::from_millis(10));
+        // The pause grows, so that long waits leave the processor to the processes under test.
+        std::thread::sleep((start.elapsed() / 8).clamp(Duration::from_millis(1), Duration::from_millis(50)));
     }
+}
+
+/// Calls `check` repeatedly until `time` has passed, and once afterwards.
+pub(crate) fn throughout(time: Duration, mut check: impl FnMut()) {
+    let start = Instant::now();
+    while start.elapsed() < time {
+        check();
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    check();
 }
 
 /// A counter that increases whenever a child process prints a line or closes its output. The condition variable signals each increase.
@@ -535,13 +546,13 @@ impl TestNode {
     /// Sets a key and asserts that the write succeeds.
     #[track_caller]
     pub(crate) fn set(&self, key: &str, value: &str) {
-        let response = self.request("POST", "/kv", &http::set_body(key, value));
+        let response = self.request("POST", "/kv?timeout=60s", &http::set_body(key, value));
         assert_eq!(response.status, 200, "{response:?}");
     }
 
     /// Returns the value of a key, using a linearizable read.
     #[track_caller]
     pub(crate) fn value(&self, key: &str) -> Option<String> {
-        http::value_in(&self.get(&format!("/kv/{}", http::encoded(key))))
+        http::value_in(&self.get(&format!("/kv/{}?timeout=60s", http::encoded(key))))
     }
 }

@@ -5,13 +5,12 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::cluster::reserve_port;
-use super::http::{self, Http, Response};
+use super::cluster::{reserve_port, status};
+use super::http::{self, Response};
 use super::{Server, eventually, replica_node};
 
 /// Heartbeat and election timeout options, with values that suit a heavily loaded computer.
@@ -68,7 +67,7 @@ impl Replicas {
             addrs: (0..count).map(|_| ([127, 0, 0, 1], reserve_port()).into()).collect(),
             routes: BTreeMap::new(),
             nodes: (0..count).map(|_| None).collect(),
-            dir: tempfile::tempdir().expect("a temporary directory"),
+            dir: super::data_dir(),
             flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
             by_url,
         }
@@ -76,25 +75,9 @@ impl Replicas {
 
     #[track_caller]
     fn started(count: usize, flags: &[&str], by_url: bool) -> Self {
-        // Another process may take a reserved port before the node binds it. In that case, retry with new ports.
-        for _ in 0..5 {
-            let mut replicas = Self::not_started(count, flags, by_url);
-            if (0..count).all(|number| replicas.try_start(number, &[]).is_ok()) {
-                return replicas;
-            }
-        }
-        panic!("no free ports");
-    }
-
-    fn try_start(&mut self, number: usize, flags: &[&str]) -> Result<(), String> {
-        let mut command = self.command(number);
-        command.args(flags);
-        match Server::try_start(command) {
-            Ok(node) => self.nodes[number] = Some(node),
-            Err(stderr) if stderr.contains("cannot listen") => return Err(stderr),
-            Err(stderr) => panic!("node {number} did not start:\n{stderr}"),
-        }
-        Ok(())
+        let mut replicas = Self::not_started(count, flags, by_url);
+        (0..count).for_each(|number| replicas.start(number));
+        replicas
     }
 
     pub(crate) fn command(&self, number: usize) -> Command {
@@ -160,7 +143,7 @@ impl Replicas {
     #[track_caller]
     pub(crate) fn start(&mut self, number: usize) {
         assert!(self.nodes[number].is_none(), "node {number} is up");
-        eventually("the node's port", || self.try_start(number, &[]));
+        self.nodes[number] = Some(Server::start(self.command(number)));
     }
 
     /// Simulates a network partition: node `i` ignores the nodes in `ignored[i]`.
@@ -251,10 +234,4 @@ impl Replicas {
             if is_it { Ok(()) } else { Err(format!("{response:?}")) }
         });
     }
-}
-
-pub(crate) fn status(addr: SocketAddr) -> io::Result<Value> {
-    let mut connection = Http::connect_with(addr, Duration::from_secs(2))?;
-    let response = connection.request("GET", "/status", &["connection: close"], b"")?;
-    if response.status == 200 { Ok(response.json()) } else { Err(io::Error::other(format!("{response:?}"))) }
 }

@@ -73,17 +73,17 @@ fn closed_event_stream_is_noticed_with_tls() {
     let open_files = || std::fs::read_dir(format!("/proc/{}/fd", node.process.pid())).unwrap().count();
     let before = open_files();
     let mut curl = Command::new("curl");
-    curl.args(["-q", "-s", "--noproxy", "*", "-m", "3", "-K"])
+    curl.args(["-q", "-s", "--noproxy", "*", "--dump-header", "/dev/stderr", "-K"])
         .arg(keys.path("settings"))
         .arg(format!("{}/events", node.addr));
-    curl.args(["-w", "%{http_code}"]);
-    assert!(run(curl).expect(28).stdout.ends_with("200"));
+    Process::start(curl).err.line_with("200");
     // The next keep-alive message would reveal the closed connection only after 15 s.
     let count = || if open_files() <= before { Ok(()) } else { Err("the socket is open") };
     crate::common::within(std::time::Duration::from_secs(10), "a closed socket", count);
 }
 
 #[test]
+#[ignore = "slow"]
 fn browser_reads_with_the_token_as_password() {
     let keys = Keys::new();
     let browser = has(&["certutil", "openssl"]).then(|| Browser::start(Some(&keys.path("client"))));

@@ -11,7 +11,8 @@ use super::{Keys, has, succeeded};
 use crate::common::cluster::{Cluster, reserve_port};
 use crate::common::net::Net;
 use crate::common::{
-    Process, Server, TestNode, belt_view, bully_elect, eventually, raft_ctl, raft_node, replica_node, run, run_with,
+    Process, Server, TestNode, belt_view, bully_elect, data_dir, eventually, raft_ctl, raft_node, replica_node, run,
+    run_with,
 };
 
 #[track_caller]
@@ -67,7 +68,7 @@ fn replica_node_and_bully_elect_take_the_same_key() {
 
 /// Lets n2 join n1 on another host, writes through n2, and returns the captured traffic of n2's host.
 fn capture(net: &Net, keys: &Keys, security: &[&str]) -> Vec<u8> {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let on = |host, mut command: Command, arguments: &[&[&str]]| {
         command.args(arguments.concat()).current_dir(&dir);
         net.on(host, &command)
@@ -111,6 +112,7 @@ fn contains(traffic: &[u8], text: &str) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn capture_shows_no_key_value_or_token() {
     let Some(net) = has(&["tcpdump", "curl"]).then(|| Net::of(2, &["one", "two"])).flatten() else { return };
     let keys = Keys::new();
@@ -219,6 +221,7 @@ impl Drop for SetOnDrop<'_> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn key_is_replaced_under_load_without_a_failed_write() {
     let keys = Keys::new();
     let rounds = [
@@ -232,6 +235,7 @@ fn key_is_replaced_under_load_without_a_failed_write() {
 
 /// `NETBELT_OLD_NODE` can name the `raft-node` of an earlier release, from which the cluster is then upgraded.
 #[test]
+#[ignore = "slow"]
 fn insecure_cluster_moves_to_a_key_node_by_node() {
     let keys = Keys::new();
     let rounds = [

@@ -8,7 +8,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::common::{ProcessResult, TestNode, eventually, node_in, raft_ctl, raft_node, run};
+use crate::common::{ProcessResult, TestNode, data_dir, eventually, has, node_in, raft_ctl, raft_node, run};
 
 mod clients;
 mod clusters;
@@ -24,7 +24,7 @@ struct Keys(TempDir);
 impl Keys {
     /// Creates the key files `a` and `b`, and derives from `a` the file for clients `client` and the read-only file `monitor`.
     fn new() -> Self {
-        let keys = Self(tempfile::tempdir().unwrap());
+        let keys = Self(data_dir());
         keys.keygen(&[], "a");
         keys.keygen(&[], "b");
         keys.keygen(&["--client", "a"], "client");
@@ -97,10 +97,4 @@ impl Keys {
 
 fn succeeded(result: ProcessResult) -> Result<String, String> {
     if result.code == Some(0) { Ok(result.stdout) } else { Err(result.stderr + &result.stdout) }
-}
-
-/// Returns true if all `programs` are installed. Otherwise prints that the test is skipped.
-fn has(programs: &[&str]) -> bool {
-    let is_missing = |program: &&&str| Command::new(program).arg("--help").output().is_err();
-    programs.iter().find(is_missing).inspect(|program| crate::common::skip(program)).is_none()
 }

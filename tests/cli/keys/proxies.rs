@@ -3,13 +3,12 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::process::Command;
-use std::time::Duration;
 
 use serde_json::Value;
 
 use super::{Keys, has};
 use crate::common::cluster::reserve_port;
-use crate::common::{Process, Server, bully_elect, eventually, http, raft_node, replica_node, within};
+use crate::common::{Process, Server, bully_elect, eventually, http, raft_node, replica_node};
 
 const NAME: &str = "kv.example.com";
 
@@ -139,12 +138,11 @@ impl Site {
 /// Without `X-Accel-Buffering`, nginx would hold an event back until the stream ends.
 #[track_caller]
 fn wait_for_event(stream: &Process, text: &str) {
-    within(Duration::from_secs(60), text, || {
-        if stream.out.text().contains(text) { Ok(()) } else { Err(stream.out.text()) }
-    });
+    eventually(text, || if stream.out.text().contains(text) { Ok(()) } else { Err(stream.out.text()) });
 }
 
 #[test]
+#[ignore = "slow"]
 fn raft_node_is_watched_failed_over_and_scraped() {
     let Some(mut site) = Site::start(raft_node, "n", &["--election-timeout", "1s..2s"]) else { return };
     let set = |site: &Site, value| site.through_haproxy("/kv", &["-d", &http::set_body("colour", value)]);
@@ -163,6 +161,7 @@ fn raft_node_is_watched_failed_over_and_scraped() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replica_node_is_failed_over_and_scraped() {
     let Some(mut site) = Site::start(replica_node, "n", &["--rule", "vote", "--election-timeout", "1s..2s"]) else {
         return;
@@ -182,6 +181,7 @@ fn replica_node_is_failed_over_and_scraped() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bully_elect_is_followed_failed_over_and_scraped() {
     let Some(mut site) = Site::start(bully_elect, "", &[]) else { return };
     site.leader();

@@ -2,18 +2,21 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::time::Duration;
 
-use netbelt::net::identity::data_dir::DataDirError;
 use netbelt::service::{CallError, Config, Error, NodeId, Service, StateMachine};
+use rustix::io::Errno;
+use rustix::process::{PidfdFlags, PidfdGetfdFlags, getpid, pidfd_getfd, pidfd_open};
 use serde_json::json;
+use socket2::SockRef;
 use tokio::task::spawn_blocking;
 
 use crate::common::cluster::reserve_port;
 use crate::common::http::send_request;
 use crate::common::mount::Mount;
-use crate::common::{ProcessResult, raft_ctl, raft_node, run};
+use crate::common::{ProcessResult, WAIT_TIMEOUT, data_dir, has, raft_ctl, raft_node, run};
 
 /// A list of texts. The output of a command is the new length.
 #[derive(Default)]
@@ -52,37 +55,17 @@ fn id(number: usize) -> NodeId {
 fn config(dir: &Path, number: usize) -> Config {
     let mut config =
         Config::new("list", id(number), format!("127.0.0.1:{}", reserve_port()), dir.join(format!("n{number}")));
-    config.election_timeout = Duration::from_secs(1)..=Duration::from_secs(2);
-    config.request_timeout = Duration::from_secs(30);
+    config.election_timeout = Duration::from_secs(2)..=Duration::from_secs(3);
+    config.request_timeout = WAIT_TIMEOUT;
     config
 }
 
-/// Retries briefly if the port or the directory is in use. Other tests fork, and until `exec` a child shares all files of this process.
-async fn try_start(config: Config) -> Result<Service<List>, Error> {
-    for _ in 0..50 {
-        match Service::start(config.clone()).await {
-            Err(error @ (Error::Bind(_) | Error::DataDir(DataDirError::InUse(_)))) => {
-                eprintln!("trying again: {error}");
-            }
-            result => return result,
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    Service::start(config).await
-}
-
 async fn start(config: &Config) -> Service<List> {
-    try_start(config.clone()).await.unwrap()
+    Service::start(config.clone()).await.unwrap()
 }
 
-/// Retries a query, because it has no effect.
 async fn first(service: &Service<List>, count: usize) -> String {
-    for _ in 0..10 {
-        if let Ok(text) = service.query(&count).await {
-            return text;
-        }
-    }
-    panic!("no query succeeded");
+    service.query(&count).await.unwrap()
 }
 
 async fn ctl(addr: SocketAddr, arguments: &[&str]) -> ProcessResult {
@@ -92,8 +75,9 @@ async fn ctl(addr: SocketAddr, arguments: &[&str]) -> ProcessResult {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn cluster_forwards_compacts_grows_shrinks_and_restarts() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let mut configs: Vec<_> = (1..=4).map(|number| config(dir.path(), number)).collect();
     let peers: BTreeMap<_, _> = configs[..3].iter().map(|config| (config.id, config.listen.clone())).collect();
     let mut nodes = Vec::new();
@@ -120,7 +104,7 @@ async fn cluster_forwards_compacts_grows_shrinks_and_restarts() {
     let status = ctl(joined.addr(), &["status", "--json"]).await.expect(0).stdout;
     assert!(status.contains(&format!("\"version\":{length}")) && !status.contains("\"snapshotIndex\":0"), "{status}");
 
-    let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
+    let deadline = tokio::time::Instant::now() + WAIT_TIMEOUT;
     while let Err(error) = joined.remove_member(id(3)).await {
         assert!(tokio::time::Instant::now() < deadline, "n3 is still a member: {error}");
         assert!(matches!(error, CallError::NotDone { .. }), "{error}"); // the promotion of n4 is pending
@@ -135,9 +119,45 @@ async fn cluster_forwards_compacts_grows_shrinks_and_restarts() {
     assert_eq!(one.apply(&"c".to_owned()).await.unwrap(), length + 1, "n1 and n2 are a majority without n3");
 }
 
+/// Duplicates the descriptors of this process that listen at `addr` or lock `dir`, as `fork` does.
+fn inherit(addr: SocketAddr, dir: &Path) -> std::io::Result<Vec<OwnedFd>> {
+    let process = pidfd_open(getpid(), PidfdFlags::empty())?;
+    let mut copies = Vec::new();
+    for entry in std::fs::read_dir("/proc/self/fd")?.flatten() {
+        let number = entry.file_name().to_str().unwrap().parse().unwrap();
+        let Ok(target) = std::fs::read_link(entry.path()) else { continue };
+        let is_lock = target == dir.join("LOCK");
+        if !is_lock && !target.to_string_lossy().starts_with("socket:") {
+            continue;
+        }
+        let copy = match pidfd_getfd(&process, number, PidfdGetfdFlags::empty()) {
+            Err(Errno::BADF) => continue, // another test has closed it
+            copy => copy?,
+        };
+        if is_lock || SockRef::from(&copy).local_addr().is_ok_and(|own| own.as_socket() == Some(addr)) {
+            copies.push(copy);
+        }
+    }
+    Ok(copies)
+}
+
+#[tokio::test]
+async fn stop_releases_port_and_directory_that_a_child_has_inherited() {
+    let dir = data_dir();
+    let config = config(&dir.path().canonicalize().unwrap(), 1);
+    let service = start(&config).await;
+    let copies = match inherit(service.addr(), &config.data_dir) {
+        Ok(copies) => copies,
+        Err(error) => return crate::common::skip(format!("permission to use pidfd_getfd ({error})")),
+    };
+    assert!(copies.len() >= 2, "{copies:?}");
+    service.stop().await.unwrap();
+    start(&config).await.stop().await.unwrap();
+}
+
 #[tokio::test]
 async fn bad_requests_are_rejected_without_effect() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let service = start(&config(dir.path(), 1)).await;
     let addr = service.addr();
     let post = async |path: &'static str, body: &'static str| {
@@ -159,7 +179,7 @@ async fn bad_requests_are_rejected_without_effect() {
 
 #[tokio::test]
 async fn query_without_majority_is_not_done() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let mut config = config(dir.path(), 1);
     config.peers.insert(id(2), format!("127.0.0.1:{}", reserve_port()));
     config.request_timeout = Duration::from_millis(300);
@@ -169,12 +189,12 @@ async fn query_without_majority_is_not_done() {
 
 #[tokio::test]
 async fn unsafe_or_foreign_start_is_rejected() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let config = config(dir.path(), 1);
     let error = async |change: fn(&mut Config)| {
         let mut config = config.clone();
         change(&mut config);
-        try_start(config).await.err().expect("the start fails")
+        Service::<List>::start(config).await.err().expect("the start fails")
     };
     assert!(error(|config| config.listen = "0.0.0.0:0".to_owned()).await.to_string().contains("key_file"));
     assert!(matches!(error(|config| config.name = "a list").await, Error::Config(_)));
@@ -190,7 +210,7 @@ async fn unsafe_or_foreign_start_is_rejected() {
 
 #[tokio::test]
 async fn nodes_of_one_process_use_their_own_keys() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let key = dir.path().join("key").display().to_string();
     let mut keygen = raft_node();
     keygen.args(["keygen", "--out", &key]);
@@ -198,31 +218,13 @@ async fn nodes_of_one_process_use_their_own_keys() {
     let [mut one, mut two, plain] = [1, 2, 3].map(|number| config(dir.path(), number));
     (one.key_file, two.key_file, two.join) =
         (Some(key.clone().into()), Some(key.clone().into()), Some(one.listen.clone()));
-    one.server_names = vec!["list.example".to_owned()];
+
     let (one, two, plain) = (start(&one).await, start(&two).await, start(&plain).await);
     assert_eq!(two.apply(&"a".to_owned()).await.unwrap(), 1, "the first request of a node that has just joined");
     assert_eq!(first(&one, 1).await, "a");
     ctl(two.addr(), &["members", "--key-file", &key]).await.expect(0);
     ctl(two.addr(), &["members"]).await.expect(5);
     ctl(plain.addr(), &["members"]).await.expect(0);
-
-    let mut keygen = raft_node();
-    keygen.args(["keygen", "--read-only", &key, "--out", "monitor"]).current_dir(&dir);
-    run(keygen).expect(0);
-    let monitor = std::fs::read_to_string(dir.path().join("monitor")).unwrap();
-    for (path, body, status) in [("query", "1", "200"), ("command", "\"b\"", "403")] {
-        let mut curl = std::process::Command::new("curl");
-        curl.args(["-q", "-s", "--noproxy", "*", "-w", "%{http_code}", "--cacert", &key, "-d", body]);
-        curl.args([
-            "--oauth2-bearer",
-            monitor.lines().nth_back(1).unwrap(),
-            "--connect-to",
-            &format!("::{}", one.addr()),
-        ]);
-        curl.arg(format!("https://list.example/{path}"));
-        let answer = spawn_blocking(|| run(curl)).await.unwrap();
-        assert!(answer.stdout.ends_with(status), "{answer:?}");
-    }
 
     std::fs::write(&key, netbelt::net::tls::Key::generate().unwrap().node_file()).unwrap();
     one.reload_keys().await.unwrap();
@@ -231,30 +233,57 @@ async fn nodes_of_one_process_use_their_own_keys() {
 }
 
 #[tokio::test]
+async fn curl_reaches_a_server_name_and_only_queries_with_a_read_only_token() {
+    if !has(&["curl"]) {
+        return;
+    }
+    let (dir, key) = (data_dir(), "key");
+    for arguments in [&["--out", key][..], &["--read-only", key, "--out", "monitor"]] {
+        let mut keygen = raft_node();
+        keygen.arg("keygen").args(arguments).current_dir(&dir);
+        run(keygen).expect(0);
+    }
+    let mut config = config(dir.path(), 1);
+    (config.key_file, config.server_names) = (Some(dir.path().join(key)), vec!["list.example".to_owned()]);
+    let service = start(&config).await;
+    first(&service, 1).await;
+    let monitor = std::fs::read_to_string(dir.path().join("monitor")).unwrap();
+    for (path, body, status) in [("query", "1", "200"), ("command", "\"b\"", "403")] {
+        let mut curl = std::process::Command::new("curl");
+        curl.args(["-q", "-s", "--noproxy", "*", "-w", "%{http_code}", "--cacert", key, "-d", body]).current_dir(&dir);
+        curl.args(["--oauth2-bearer", monitor.lines().nth_back(1).unwrap()]);
+        curl.args(["--connect-to", &format!("::{}", service.addr()), &format!("https://list.example/{path}")]);
+        let answer = spawn_blocking(|| run(curl)).await.unwrap();
+        assert!(answer.stdout.ends_with(status), "{answer:?}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "slow"]
 async fn node_fails_if_its_disk_is_full() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "40m") else { return };
     let service = start(&config(&mount.0, 1)).await;
     first(&service, 1).await;
     while service.apply(&"x".repeat(900_000)).await.is_ok() {}
-    tokio::time::timeout(Duration::from_secs(30), service.failed()).await.unwrap();
+    tokio::time::timeout(WAIT_TIMEOUT, service.failed()).await.unwrap();
     assert!(matches!(service.stop().await, Err(Error::Halted { .. })));
 }
 
 #[tokio::test]
 async fn node_cannot_join_cluster_of_another_service() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let [one, mut other] = [1, 2].map(|number| config(dir.path(), number));
     (other.name, other.join, other.request_timeout) = ("other", Some(one.listen.clone()), Duration::from_millis(100));
     let (one, other) = (start(&one).await, start(&other).await);
     let refusal = async { while !other.query(&1).await.unwrap_err().to_string().contains("another program, list") {} };
-    tokio::time::timeout(Duration::from_secs(30), refusal).await.unwrap();
+    tokio::time::timeout(WAIT_TIMEOUT, refusal).await.unwrap();
     assert!(!ctl(one.addr(), &["members"]).await.expect(0).stdout.contains("n2"));
 }
 
 #[tokio::test]
 async fn stopped_node_is_disconnected_for_its_peers() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let mut configs = [1, 2, 3].map(|number| config(dir.path(), number));
     let peers: BTreeMap<_, _> = configs.iter().map(|config| (config.id, config.listen.clone())).collect();
     configs.iter_mut().for_each(|config| config.peers = peers.clone());

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use netbelt::client::{Client, Condition, Error, Field, Lifetime, Op, OpResult, Relation, Span, Txn};
 
-use crate::common::TestNode;
+use crate::common::{TestNode, data_dir};
 
 fn alone() -> (Client, TestNode, tempfile::TempDir) {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let node = TestNode::alone(dir.path());
     (Client::new([node.addr.to_string()]), node, dir)
 }

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use super::{Store, metric};
 use crate::common::cluster::Cluster;
 use crate::common::replicas::Replicas;
-use crate::common::{TestNode, eventually, http, node_in, raft_ctl, raft_node, run};
+use crate::common::{TestNode, data_dir, eventually, http, node_in, raft_ctl, raft_node, run};
 
 const LIMIT: u64 = 100 << 10;
 /// A key of two bytes with such a value counts 10,322 bytes, so nine fit.
@@ -100,7 +100,7 @@ fn limit_of_zero_is_a_usage_error() {
 
 #[test]
 fn restore_replaces_a_full_store_and_rejects_a_backup_that_is_too_large() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let start = |id, limit| {
         let mut node = node_in(dir.path(), id);
         node.args(["--max-data", limit]);

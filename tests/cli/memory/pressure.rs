@@ -7,7 +7,7 @@ use std::sync::Barrier;
 use super::{MIB, Store, metric};
 use crate::common::cluster::Cluster;
 use crate::common::replicas::Replicas;
-use crate::common::{Server, eventually, http, node_in, with_128_mib};
+use crate::common::{Server, data_dir, eventually, http, node_in, with_128_mib};
 
 /// The default limit under `ulimit -d` of 128 MiB.
 const LIMIT: u64 = 16 * MIB;
@@ -54,6 +54,7 @@ fn check_endless_writes(store: Store, commands: &[Command; 3], dir_of: impl Fn(u
 }
 
 #[test]
+#[ignore = "slow"]
 fn raft_nodes_survive_endless_writes_and_free_deleted_data() {
     let cluster = Cluster::of_three_not_started().with_timeout("3s..5s");
     let commands = [0, 1, 2].map(|number| cluster.command(number));
@@ -61,6 +62,7 @@ fn raft_nodes_survive_endless_writes_and_free_deleted_data() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replica_nodes_survive_endless_writes_and_free_deleted_data() {
     let replicas = Replicas::not_started(3, &[], false);
     let commands = [0, 1, 2].map(|number| replicas.command(number));
@@ -69,7 +71,7 @@ fn replica_nodes_survive_endless_writes_and_free_deleted_data() {
 
 #[test]
 fn concurrent_large_writes_take_turns() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let node = start_limited(&node_in(dir.path(), "n1"));
     wait_until_ready(&node);
     let body = http::set_body("k", &"x".repeat(VALUE));

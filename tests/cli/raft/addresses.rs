@@ -1,10 +1,9 @@
 //! Tests in network namespaces: link-local addresses, `localhost` resolution and unreachable hosts.
 
 use std::process::Command;
-use std::time::Duration;
 
 use crate::common::net::Net;
-use crate::common::{Server, raft_ctl, raft_node, run, tcp_echo, udp_listen, udp_send, within};
+use crate::common::{Server, data_dir, eventually, raft_ctl, raft_node, run, tcp_echo, udp_listen, udp_send};
 
 fn with(mut command: Command, arguments: &[&str]) -> Command {
     command.args(arguments);
@@ -14,7 +13,7 @@ fn with(mut command: Command, arguments: &[&str]) -> Command {
 #[test]
 fn link_local_address_works_only_with_interface_name() {
     let Some(net) = Net::of(2, &[]) else { return };
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let serve = |inner: Command| Server::start(net.on(1, &inner));
     let echo = serve(with(tcp_echo(), &["serve", "--json", "--listen", "[fe80::1%eth0]:0"]));
     let udp = serve(with(udp_listen(), &["--json", "--reply", "echo", "--listen", "[fe80::1%eth0]:0"]));
@@ -25,7 +24,7 @@ fn link_local_address_works_only_with_interface_name() {
 
     let run_on_client = |inner: Command| run(net.on(2, &inner));
     assert_eq!(run_on_client(with(tcp_echo(), &["send", &at(&echo), "hello"])).expect(0).stdout, "hello\n");
-    let bench = ["bench", &at(&echo), "--conns", "2", "--duration", "100ms", "--warm-up", "0s", "--json"];
+    let bench = ["bench", &at(&echo), "--conns", "2", "--duration", "1s", "--warm-up", "0s", "--json"];
     assert!(run_on_client(with(tcp_echo(), &bench)).expect(0).json()["messages"].as_u64() > Some(0));
     let udp_request = with(udp_send(), &[&at(&udp), "hello", "--wait-reply", "10s"]);
     assert_eq!(run_on_client(udp_request).expect(0).stdout, "hello\n");
@@ -47,7 +46,7 @@ fn link_local_address_works_only_with_interface_name() {
 #[test]
 fn localhost_is_ipv4_even_if_resolver_prefers_ipv6() {
     let Some(net) = Net::of(1, &[]) else { return };
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let data = dir.path().display().to_string();
     let first = run(net.on(1, &with(Command::new("getent"), &["ahosts", "localhost"]))).expect(0).stdout;
     assert!(first.starts_with("::1"), "{first}");
@@ -70,6 +69,7 @@ fn localhost_is_ipv4_even_if_resolver_prefers_ipv6() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nonexistent_host_is_reported_as_unreachable() {
     let Some(net) = Net::of(2, &[]) else { return };
     // A host that exists but does not reply causes a timeout.
@@ -92,7 +92,7 @@ fn nonexistent_host_is_reported_as_unreachable() {
         let mut command = udp_send();
         command.args(["--json", absent_host, "anybody?", "--wait-reply", "60s"]);
         let mut process = crate::common::Process::start(net.on(1, &command));
-        let error = within(Duration::from_secs(30), "the kernel's word", || {
+        let error = eventually("the kernel's word", || {
             let events = process.out.events();
             events.into_iter().find(|event| event["event"] == "error").ok_or("nothing yet")
         });

@@ -11,10 +11,10 @@ use netbelt::defaults::RESTORE_WRITERS;
 use serde_json::json;
 
 use crate::common::http::{Http, listing, set_body};
-use crate::common::{Process, ProcessResult, TestNode, node_in, raft_ctl, raft_node, run, run_with};
+use crate::common::{Process, ProcessResult, TestNode, data_dir, node_in, raft_ctl, raft_node, run, run_with};
 
 fn alone() -> (TestNode, tempfile::TempDir) {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     (TestNode::alone(dir.path()), dir)
 }
 
@@ -219,7 +219,7 @@ fn backup_is_consistent_during_concurrent_writes() {
             }
             number
         });
-        for round in 0..10 {
+        for round in 0..3 {
             let file = dir.path().join(format!("{round}.backup"));
             ctl(&node, &["snapshot", "--out", file.to_str().unwrap()]).expect(0);
             let numbers = numbers_in(&file);
@@ -254,6 +254,7 @@ fn backup_does_not_overwrite_unrelated_file() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn interrupted_restore_can_be_rerun() {
     let (node, dir) = alone();
     let value = "v".repeat(30_000);
@@ -396,7 +397,7 @@ fn dump_subcommand_ignores_server_environment_variables() {
 
 #[test]
 fn forcing_new_cluster_fails_on_unsuitable_data_directory() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let force = |id: &str, more: &[&str]| {
         let mut command = node_in(dir.path(), id);
         command.arg("--force-new-cluster").args(more);

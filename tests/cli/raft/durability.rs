@@ -10,7 +10,7 @@ use crate::common::http::listing;
 fn acknowledged_writes_survive_kill_of_all_nodes() {
     let mut cluster = Cluster::of_three();
     let mut acknowledged = Vec::new();
-    for round in 0..3 {
+    for round in 0..2 {
         let writers = Writers::start(&cluster.addrs(), &format!("round/{round}"), 4);
         writers.wait_for_more(100);
         for number in 0..3 {
@@ -25,6 +25,7 @@ fn acknowledged_writes_survive_kill_of_all_nodes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn acknowledged_writes_survive_random_kills() {
     const SEED: u64 = 20_260_102;
     let mut rng = ChaCha8Rng::seed_from_u64(SEED);

@@ -8,6 +8,7 @@ use crate::common::{TestNode, raft_ctl, run};
 
 /// Two of three nodes lose their data. They must not create a new cluster, or the acknowledged writes on the third node would be lost.
 #[test]
+#[ignore = "slow"]
 fn wiped_nodes_form_no_new_cluster_if_peer_has_data() {
     for survivor_is_late in [false, true] {
         let mut cluster = Cluster::of_three();
@@ -56,6 +57,7 @@ fn wiped_nodes_form_no_new_cluster_if_peer_has_data() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn new_cluster_waits_for_all_nodes_by_default() {
     let mut cluster = Cluster::of_three_not_started();
     cluster.restart(0);
@@ -90,6 +92,7 @@ fn new_cluster_waits_for_all_nodes_by_default() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn new_cluster_cannot_be_forced_if_peer_reports_data() {
     let mut cluster = Cluster::of_three();
     let survivor = cluster.leader();

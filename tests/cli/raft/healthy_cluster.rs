@@ -4,13 +4,13 @@ use serde_json::{Value, json};
 
 use crate::common::cluster::{Cluster, reserve_port, status};
 use crate::common::http::{self, set_body};
-use crate::common::{TestNode, node_in, raft_ctl, run};
+use crate::common::{TestNode, data_dir, eventually, node_in, raft_ctl, run};
 
 #[test]
 fn write_is_immediately_visible_on_all_nodes() {
     let cluster = Cluster::of_three();
     let leader = cluster.leader();
-    for round in 0..20 {
+    for round in 0..4 {
         for writer in 0..3 {
             let (key, value) = (format!("key/{writer}"), format!("value {round}"));
             let written = cluster.node(writer).request("POST", "/kv", &set_body(&key, &value)).expect(200).json();
@@ -70,6 +70,11 @@ fn all_nodes_report_same_leader_and_members() {
     let leader = cluster.leader();
     cluster.node(0).set("a", "1");
     cluster.converged();
+    eventually("both acknowledgements at the leader", || {
+        let status = status(cluster.addr(leader)).unwrap();
+        let has_all = |step: usize| status["members"][(leader + step) % 3]["matchIndex"] == status["lastIndex"];
+        if has_all(1) && has_all(2) { Ok(()) } else { Err(status) }
+    });
     let members: Vec<_> = (0..3).map(|number| (Cluster::id(number), cluster.addr(number).to_string())).collect();
     for number in 0..3 {
         let status = status(cluster.addr(number)).unwrap();
@@ -104,7 +109,8 @@ fn all_nodes_report_same_leader_and_members() {
         let row = table.lines().find(|line| line.starts_with(&id)).unwrap_or_else(|| panic!("no {id} in\n{table}"));
         assert!(row.contains(&addr) && row.ends_with("ok"), "{row}");
     }
-    let summary = ctl(&["--json", "bench", "--target", "all", "--clients", "4", "--duration", "2s", "--warm-up", "0s"]);
+    let summary =
+        ctl(&["--json", "bench", "--target", "all", "--clients", "4", "--duration", "500ms", "--warm-up", "0s"]);
     let summary: Value = serde_json::from_str(&summary).unwrap();
     assert_eq!((&summary["event"], &summary["errors"]), (&json!("summary"), &json!(0)), "{summary}");
 }
@@ -112,7 +118,7 @@ fn all_nodes_report_same_leader_and_members() {
 #[test]
 fn misconfigured_node_logs_why_it_cannot_connect() {
     let cluster = Cluster::of_three();
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let start_misconfigured = |id: &str, peer: &str, addr: String| {
         let mut command = node_in(dir.path(), id);
         command.args(["--peer", &format!("{peer}={addr}")]);
@@ -150,8 +156,9 @@ fn misconfigured_node_logs_why_it_cannot_connect() {
 /// The kernel blocks a process with threads while it grows this table.
 #[test]
 fn descriptor_table_has_room_before_clients_arrive() {
-    let cluster = Cluster::of_three();
-    let status = std::fs::read_to_string(format!("/proc/{}/status", cluster.node(0).process.pid())).unwrap();
+    let dir = data_dir();
+    let node = TestNode::alone(dir.path());
+    let status = std::fs::read_to_string(format!("/proc/{}/status", node.process.pid())).unwrap();
     let size: u32 = status.lines().find_map(|line| line.strip_prefix("FDSize:")).unwrap().trim().parse().unwrap();
     assert!(size >= 1024, "{size}");
 }

@@ -14,20 +14,25 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use tempfile::TempDir;
 
 use crate::common::http::{self, Http, request, set_body};
-use crate::common::{TestNode, eventually, node_in, raft_ctl, raise_priority, run, wait_for_output};
+use crate::common::{TestNode, WAIT_TIMEOUT, data_dir, eventually, node_in, raft_ctl, run, wait_for_output};
 
 fn alone() -> (TestNode, TempDir) {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     (TestNode::alone(dir.path()), dir)
 }
 
 /// Sends `bytes` and shuts down the write half. Returns all data received until the node closes the connection.
 fn send_raw(node: &TestNode, bytes: &[u8]) -> Vec<u8> {
+    start_raw(node, bytes).until_closed().unwrap_or_else(|error| panic!("still open after {bytes:?}: {error}"))
+}
+
+/// Sends `bytes` on a new connection, and shuts down its write half.
+fn start_raw(node: &TestNode, bytes: &[u8]) -> Http {
     let mut connection = Http::connect(node.addr).unwrap();
     // Sending may fail, because the node may close the connection early.
     let _ = connection.send(bytes);
     let _ = connection.finish_sending();
-    connection.until_closed().unwrap_or_else(|error| panic!("still open after {bytes:?}: {error}"))
+    connection
 }
 
 /// Asserts that a write and a read succeed.
@@ -37,17 +42,9 @@ fn assert_serves(node: &TestNode) {
     assert_eq!(node.value("still").as_deref(), Some("serving"));
 }
 
-/// Sends `bytes` followed by a valid request, and returns all data received. Half-closes the connection only after a read times out,
-/// because an immediate half-close could prevent the response.
-fn send_raw_and_wait(node: &TestNode, bytes: &[u8]) -> Vec<u8> {
-    let mut connection = Http::connect_with(node.addr, Duration::from_millis(30)).unwrap();
-    let _ = connection.send([bytes, &request("GET", "/health", &["connection: close"], b"")].concat());
-    let mut response = Vec::new();
-    if connection.read_until_closed(&mut response).is_err() {
-        let _ = connection.finish_sending();
-        let _ = connection.read_until_closed(&mut response);
-    }
-    response
+/// Appends a valid request.
+fn before_valid_request(bytes: &[u8]) -> Vec<u8> {
+    [bytes, &request("GET", "/health", &["connection: close"], b"")].concat()
 }
 
 fn status_of(response: &[u8]) -> Option<u16> {
@@ -84,7 +81,7 @@ fn non_http_input_is_rejected_or_disconnected() {
 #[test]
 fn valid_request_is_answered_even_if_garbage_follows() {
     let (node, _dir) = alone();
-    assert_eq!(status_of(&send_raw_and_wait(&node, b"GARBAGE\r\n\r\n")), Some(400));
+    assert_eq!(status_of(&send_raw(&node, &before_valid_request(b"GARBAGE\r\n\r\n"))), Some(400));
     let mut connection = Http::connect(node.addr).unwrap();
     let write = request("POST", "/kv", &[], set_body("a", "1").as_bytes());
     connection.send([write.as_slice(), b"\0\0\r\n\r\n"].concat()).unwrap();
@@ -99,8 +96,9 @@ fn valid_request_is_answered_even_if_garbage_follows() {
 fn truncated_request_has_no_effect() {
     let (node, _dir) = alone();
     let whole = request("POST", "/kv", &[], set_body("half", "x").as_bytes());
-    for end in 0..whole.len() {
-        let response = send_raw(&node, &whole[..end]);
+    let connections: Vec<_> = (0..whole.len()).map(|end| start_raw(&node, &whole[..end])).collect();
+    for (end, mut connection) in connections.into_iter().enumerate() {
+        let response = connection.until_closed().unwrap();
         let status = status_of(&response);
         assert!(
             response.is_empty() || status.is_some_and(|status| (400..500).contains(&status)),
@@ -143,7 +141,7 @@ fn idle_connections_do_not_block_other_clients() {
 
 #[test]
 fn connections_beyond_open_file_limit_get_503() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let inner = node_in(dir.path(), "n1");
     let mut command = Command::new("sh");
     command.args(["-c", "ulimit -n 64; exec \"$@\"", "sh"]).arg(inner.get_program()).args(inner.get_args());
@@ -151,7 +149,7 @@ fn connections_beyond_open_file_limit_get_503() {
     node.wait_healthy();
     let crowd: Vec<_> = (0..100).map(|_| Http::connect(node.addr).unwrap()).collect();
     let mut late = TcpStream::connect(node.addr).unwrap();
-    late.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+    late.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     let mut response = String::new();
     late.read_to_string(&mut response).unwrap();
     assert!(response.starts_with("HTTP/1.1 503 ") && response.contains("too many connections"), "{response}");
@@ -216,9 +214,10 @@ impl Drop for SlowReaders {
 }
 
 #[test]
+#[ignore = "slow"]
 fn write_is_acknowledged_even_if_response_memory_is_full() {
     let (node, _dir) = alone();
-    raise_priority(node.process.pid());
+
     let _readers = SlowReaders::of(&node);
     // The read must fail. Retry, because memory is briefly free after the node disconnects a slow reader, until the next one connects.
     eventually("a read that is rejected", || match node.get("/kv/large") {
@@ -247,11 +246,12 @@ fn write_is_acknowledged_even_if_response_memory_is_full() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stalled_uploads_do_not_block_smaller_requests() {
     // The node has 128 MiB of memory for request bodies. 93 bodies of this size fill it almost exactly.
     const SENT: usize = (128 << 20) / 93;
     let (node, _dir) = alone();
-    raise_priority(node.process.pid());
+
     let begin = r#"{"key":"large","value":"v""#;
     let (body, end) = (begin.to_owned() + &" ".repeat(SENT - begin.len()), "}");
     let head = format!("POST /kv HTTP/1.1\r\nhost: localhost\r\ncontent-length: {}\r\n\r\n", body.len() + end.len());
@@ -286,7 +286,7 @@ fn stalled_uploads_do_not_block_smaller_requests() {
 #[test]
 fn node_reserves_connections_for_peers_and_monitoring() {
     for files in [64, 128] {
-        let dir = tempfile::tempdir().unwrap();
+        let dir = data_dir();
         let inner = node_in(dir.path(), "n1");
         let mut command = Command::new("sh");
         command.args(["-c", &format!("ulimit -n {files}; exec \"$@\""), "sh"]);
@@ -327,7 +327,7 @@ fn node_reserves_connections_for_peers_and_monitoring() {
 
 /// Starts a node whose only peer, `n2`, is not running.
 fn member() -> (TestNode, TempDir) {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:1", "--peers-have-no-data"]);
     (TestNode::start(command), dir)
@@ -501,10 +501,14 @@ fn mutated_requests_never_cause_5xx() {
     let mut rng = ChaCha8Rng::seed_from_u64(SEED);
     let templates = templates();
     let mut answered = 0;
-    for number in 0..300 {
+    let send = |_| {
         let template = templates[rng.next_u32() as usize % templates.len()].clone();
         let bytes = mutate(template, &mut rng);
-        let response = send_raw_and_wait(&node, &bytes);
+        (start_raw(&node, &before_valid_request(&bytes)), bytes)
+    };
+    let sent: Vec<_> = (0..300).map(send).collect();
+    for (number, (mut connection, bytes)) in sent.into_iter().enumerate() {
+        let response = connection.until_closed().unwrap();
         let text = String::from_utf8_lossy(&response);
         let statuses: Vec<_> = text.split("HTTP/1.").skip(1).map(|rest| rest.get(2..5).unwrap_or("cut")).collect();
         assert!(

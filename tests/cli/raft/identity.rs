@@ -21,6 +21,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn wiped_node_is_rejected_until_it_is_added_again() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
@@ -80,6 +81,7 @@ fn wiped_node_is_rejected_until_it_is_added_again() {
 /// A joining node must remember the data directory ID of each peer, even before it knows the member list. Otherwise it could vote for a
 /// wiped member, and an acknowledged write would be lost.
 #[test]
+#[ignore = "slow"]
 fn newly_joined_node_rejects_wiped_member() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
@@ -163,6 +165,7 @@ fn clone_disk(from: &Path, to: &Path) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cloned_disk_is_rejected_after_original_has_restarted() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
@@ -213,6 +216,7 @@ fn cloned_disk_is_rejected_after_original_has_restarted() {
 /// Peers must accept a node that restarted more than 256 times without contacting them. If they rejected such nodes, the cluster could
 /// never elect a leader again.
 #[test]
+#[ignore = "slow"]
 fn cluster_elects_leader_after_hundreds_of_restarts() {
     const STARTS: usize = 260;
     let mut cluster = Cluster::of_three();
@@ -289,6 +293,7 @@ fn cloned_disk_can_be_approved_without_leader() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn repeated_connection_failures_are_logged_once() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();

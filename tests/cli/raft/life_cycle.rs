@@ -12,17 +12,15 @@ use serde_json::{Value, json};
 
 use crate::common::cluster::reserve_port;
 use crate::common::http::{self, Http};
-use crate::common::{Process, ReadMode, TestNode, WAIT_TIMEOUT, eventually, node_in, raft_ctl, raft_node, run};
-
-fn temp() -> tempfile::TempDir {
-    tempfile::tempdir().expect("a temporary directory")
-}
+use crate::common::{
+    Process, ReadMode, TestNode, WAIT_TIMEOUT, data_dir, eventually, node_in, raft_ctl, raft_node, run,
+};
 
 // Start-up and configuration
 
 #[test]
 fn startup_message_contains_id_and_address() {
-    let dir = temp();
+    let dir = data_dir();
     let mut command = raft_node();
     command.args(["--id", "n1", "--listen", "127.0.0.1:0"]).current_dir(dir.path());
     let process = Process::start(command);
@@ -34,7 +32,7 @@ fn startup_message_contains_id_and_address() {
 
 #[test]
 fn ready_event_is_written_to_stdout_and_ready_file() {
-    let dir = temp();
+    let dir = data_dir();
     let file = dir.path().join("ready.json");
     let mut command = node_in(dir.path(), "n1");
     command.arg("--ready-file").arg(&file);
@@ -51,7 +49,7 @@ fn ready_event_is_written_to_stdout_and_ready_file() {
 
 #[test]
 fn unwritable_ready_file_is_named_in_error() {
-    let dir = temp();
+    let dir = data_dir();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--ready-file", "/nonexistent/ready"]);
     run(command).expect(6).expect_stderr(&["--ready-file", "/nonexistent/ready"]);
@@ -59,7 +57,7 @@ fn unwritable_ready_file_is_named_in_error() {
 
 #[test]
 fn node_notifies_systemd_when_ready_and_stopping() {
-    let dir = temp();
+    let dir = data_dir();
     let path = dir.path().join("notify");
     let socket = UnixDatagram::bind(&path).unwrap();
     socket.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
@@ -78,7 +76,7 @@ fn node_notifies_systemd_when_ready_and_stopping() {
 
 #[test]
 fn env_vars_configure_node() {
-    let dir = temp();
+    let dir = data_dir();
     let port = reserve_port();
     let mut command = raft_node();
     command.arg("--json").current_dir(dir.path());
@@ -95,7 +93,7 @@ fn env_vars_configure_node() {
 
 #[test]
 fn option_overrides_env_var() {
-    let dir = temp();
+    let dir = data_dir();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:2"]);
     command.envs([("NODE_ID", "other"), ("PORT", "1"), ("PEER_IDS", "n3=127.0.0.1:3")]);
@@ -109,7 +107,7 @@ fn option_overrides_env_var() {
 
 #[test]
 fn empty_env_var_counts_as_unset() {
-    let dir = temp();
+    let dir = data_dir();
     let mut command = node_in(dir.path(), "n1");
     let empty = ["PORT", "PEER_IDS", "LISTEN", "JOIN", "ADVERTISE", "DATA_DIR", "INSECURE"];
     command.envs(empty.map(|variable| (variable, "")));
@@ -121,7 +119,7 @@ fn empty_env_var_counts_as_unset() {
 
 #[test]
 fn env_vars_set_addresses_and_data_directory() {
-    let dir = temp();
+    let dir = data_dir();
     let mut command = raft_node();
     command.arg("--json").current_dir(dir.path());
     command.envs([("NODE_ID", "n1"), ("LISTEN", "http://127.0.0.1:0"), ("DATA_DIR", "here")]);
@@ -142,7 +140,7 @@ fn env_vars_set_addresses_and_data_directory() {
 #[test]
 fn node_listens_on_loopback_by_default() {
     let start = |insecure: &str| {
-        let dir = temp();
+        let dir = data_dir();
         let mut command = raft_node();
         command.args(["--id", "n1", "--json"]).current_dir(dir.path());
         command.envs([("PORT", reserve_port().to_string()), ("INSECURE", insecure.to_owned())]);
@@ -218,14 +216,14 @@ fn end_of_log(bytes: &[u8]) -> usize {
 
 #[test]
 fn restarted_node_keeps_its_data() {
-    let dir = temp();
+    let dir = data_dir();
     written_data(dir.path());
     assert_all_there(&TestNode::start(node_in(dir.path(), "n1")));
 }
 
 #[test]
 fn data_directory_of_another_node_is_rejected() {
-    let dir = temp();
+    let dir = data_dir();
     drop(TestNode::start(node_in(dir.path(), "n1")));
     let path = dir.path().join("n1");
     let mut command = raft_node();
@@ -235,7 +233,7 @@ fn data_directory_of_another_node_is_rejected() {
 
 #[test]
 fn node_remembers_its_peers_after_restart() {
-    let dir = temp();
+    let dir = data_dir();
     let mut member = node_in(dir.path(), "n1");
     member.args(["--peer", "n2=127.0.0.1:1"]);
     drop(TestNode::start(member));
@@ -249,7 +247,7 @@ fn node_remembers_its_peers_after_restart() {
 /// If `--peer` names a node that is not a stored member, the node must not start, because such a mistake could split the cluster.
 #[test]
 fn node_refuses_to_start_if_peer_is_not_cluster_member() {
-    let dir = temp();
+    let dir = data_dir();
     drop(TestNode::alone(dir.path()));
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:1"]);
@@ -258,7 +256,7 @@ fn node_refuses_to_start_if_peer_is_not_cluster_member() {
 
 #[test]
 fn join_option_is_ignored_if_node_is_already_member() {
-    let dir = temp();
+    let dir = data_dir();
     drop(TestNode::alone(dir.path()));
     let mut command = node_in(dir.path(), "n1");
     command.args(["--join", "127.0.0.1:1"]);
@@ -269,7 +267,7 @@ fn join_option_is_ignored_if_node_is_already_member() {
 
 #[test]
 fn node_does_not_create_own_cluster_if_join_fails() {
-    let dir = temp();
+    let dir = data_dir();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--join", "127.0.0.1:1"]);
     let node = TestNode::start(command);
@@ -288,7 +286,7 @@ fn node_does_not_create_own_cluster_if_join_fails() {
 
 #[test]
 fn node_prints_event_after_joining_cluster() {
-    let (dir, text) = (temp(), temp());
+    let (dir, text) = (data_dir(), data_dir());
     let first = TestNode::alone(dir.path());
     let addr = first.addr.to_string();
     let mut command = node_in(dir.path(), "n2");
@@ -315,7 +313,7 @@ fn node_prints_event_after_joining_cluster() {
 
 #[test]
 fn joining_node_reports_that_leader_cannot_reach_it() {
-    let dir = temp();
+    let dir = data_dir();
     let first = TestNode::alone(dir.path());
     let mut command = node_in(dir.path(), "n2");
     command.args(["--join", &first.addr.to_string(), "--advertise", "127.0.0.1:1"]);
@@ -336,7 +334,7 @@ fn joining_node_reports_that_leader_cannot_reach_it() {
 
 #[test]
 fn node_cannot_join_its_own_address() {
-    let dir = temp();
+    let dir = data_dir();
     let refused = |arguments: &[&str], own: &str| {
         let mut command = raft_node();
         command.args(["--id", "n1", "--json", "--data-dir"]).arg(dir.path().join("n1")).args(arguments);
@@ -355,7 +353,7 @@ fn node_cannot_join_its_own_address() {
 
 #[test]
 fn node_does_not_advertise_wildcard_address() {
-    let dir = temp();
+    let dir = data_dir();
     let with = |options: &[&str]| {
         let mut command = raft_node();
         command
@@ -368,7 +366,7 @@ fn node_does_not_advertise_wildcard_address() {
     node.wait_healthy();
     assert_eq!(node.get("/members").expect(200).json()["members"][0]["addr"], "here.example:7001");
 
-    let (first, second) = (temp(), temp());
+    let (first, second) = (data_dir(), data_dir());
     let start = |dir: &Path, id: &str, options: &[&str]| {
         let mut command = raft_node();
         command
@@ -394,7 +392,7 @@ fn node_does_not_advertise_wildcard_address() {
 
 #[test]
 fn peer_option_overrides_stored_member_address() {
-    let dir = temp();
+    let dir = data_dir();
     for addr in ["127.0.0.1:1", "127.0.0.1:2"] {
         let mut member = node_in(dir.path(), "n1");
         member.args(["--peer", &format!("n2={addr}")]);
@@ -405,7 +403,7 @@ fn peer_option_overrides_stored_member_address() {
 
 #[test]
 fn node_rejects_data_directory_with_unrelated_files() {
-    let dir = temp();
+    let dir = data_dir();
     let path = dir.path().join("n1");
     fs::create_dir(&path).unwrap();
     fs::write(path.join("thesis.tex"), "x").unwrap();
@@ -415,7 +413,7 @@ fn node_rejects_data_directory_with_unrelated_files() {
 
 #[test]
 fn data_directory_cannot_be_a_regular_file() {
-    let dir = temp();
+    let dir = data_dir();
     let path = dir.path().join("n1");
     fs::write(&path, "x").unwrap();
     run(node_in(dir.path(), "n1")).expect(6).expect_stderr(&[path.to_str().unwrap()]);
@@ -424,7 +422,7 @@ fn data_directory_cannot_be_a_regular_file() {
 
 #[test]
 fn two_nodes_cannot_share_data_directory() {
-    let dir = temp();
+    let dir = data_dir();
     let node = TestNode::alone(dir.path());
     let path = dir.path().join("n1");
     run(node_in(dir.path(), "n1")).expect(6).expect_stderr(&[
@@ -438,7 +436,7 @@ fn two_nodes_cannot_share_data_directory() {
 
 #[test]
 fn node_reports_location_of_log_corruption() {
-    let dir = temp();
+    let dir = data_dir();
     let file = written_data(dir.path());
     let mut bytes = fs::read(&file).unwrap();
     let at = bytes.windows(15).position(|window| window == b"written-value-2").expect("the value is in the log");
@@ -457,7 +455,7 @@ fn node_reports_location_of_log_corruption() {
 
 #[test]
 fn node_removes_incomplete_write_from_end_of_log() {
-    let dir = temp();
+    let dir = data_dir();
     let file = written_data(dir.path());
     let mut bytes = fs::read(&file).unwrap();
     let end = end_of_log(&bytes);
@@ -480,7 +478,7 @@ fn node_removes_incomplete_write_from_end_of_log() {
 
 #[test]
 fn node_accepts_log_file_without_zero_padding() {
-    let dir = temp();
+    let dir = data_dir();
     let file = written_data(dir.path());
     let bytes = fs::read(&file).unwrap();
     fs::write(&file, &bytes[..end_of_log(&bytes)]).unwrap();
@@ -491,7 +489,7 @@ fn node_accepts_log_file_without_zero_padding() {
 
 #[test]
 fn corrupt_identity_file_is_named_in_error() {
-    let dir = temp();
+    let dir = data_dir();
     drop(TestNode::start(node_in(dir.path(), "n1")));
     let file = dir.path().join("n1/netbelt.json");
     fs::write(&file, "{").unwrap();
@@ -500,7 +498,7 @@ fn corrupt_identity_file_is_named_in_error() {
 
 #[test]
 fn node_rejects_snapshot_in_newer_format() {
-    let dir = temp();
+    let dir = data_dir();
     drop(TestNode::alone(dir.path()));
     let log = dir.path().join("n1/log");
     let snapshot = [
@@ -529,7 +527,7 @@ fn metadata_files_in_newer_format_are_rejected() {
         ("peers.json", r#"{"format":77,"cluster":null,"peers":{}}"#),
         ("starts.json", r#"{"format":77,"number":1,"marks":[]}"#),
     ] {
-        let dir = temp();
+        let dir = data_dir();
         drop(TestNode::alone(dir.path()));
         fs::write(dir.path().join("n1").join(name), content).unwrap();
         run(node_in(dir.path(), "n1")).expect(6).expect_stderr(&["n1", "has format", "newer version of netbelt"]);
@@ -541,7 +539,7 @@ fn metadata_files_in_newer_format_are_rejected() {
 #[test]
 fn node_exits_0_on_sigterm_or_sigint() {
     for name in ["TERM", "INT"] {
-        let dir = temp();
+        let dir = data_dir();
         let mut node = TestNode::alone(dir.path());
         node.process.signal(name);
         assert_eq!(node.process.wait_for_exit().code(), Some(0), "{name}: {}", node.process.err.text());
@@ -565,10 +563,10 @@ fn wait_for_pending_request(node: &TestNode) {
 
 #[test]
 fn pending_request_is_answered_before_shutdown() {
-    let dir = temp();
+    let dir = data_dir();
     let mut node = without_leader(dir.path());
     let mut waiting = Http::connect(node.addr).unwrap();
-    waiting.send(http::request("GET", "/kv/a?timeout=2s", &[], b"")).unwrap();
+    waiting.send(http::request("GET", "/kv/a?timeout=4s", &[], b"")).unwrap();
     wait_for_pending_request(&node);
     node.process.signal("TERM");
     let response = waiting.read_response(false).expect("an answer").expect(503);
@@ -578,7 +576,7 @@ fn pending_request_is_answered_before_shutdown() {
 
 #[test]
 fn second_signal_stops_node_immediately() {
-    let dir = temp();
+    let dir = data_dir();
     let mut node = without_leader(dir.path());
     let mut waiting = Http::connect(node.addr).unwrap();
     waiting.send(http::request("GET", "/kv/a?timeout=60s", &[], b"")).unwrap();
@@ -591,7 +589,7 @@ fn second_signal_stops_node_immediately() {
 
 #[test]
 fn node_keeps_running_if_stdout_is_closed() {
-    let dir = temp();
+    let dir = data_dir();
     let mut process = Process::start_with_read_mode(node_in(dir.path(), "n1"), ReadMode::OneLine);
     let ready: Value = serde_json::from_str(&process.out.line_with("ready")).unwrap();
     // Stdout is closed at this point. The node still writes to it, because with `--json` it prints its role after the `ready` event.
@@ -607,7 +605,7 @@ fn node_keeps_running_if_stdout_is_closed() {
 
 #[test]
 fn node_survives_closed_stderr() {
-    let dir = temp();
+    let dir = data_dir();
     let inner = node_in(dir.path(), "n1");
     let mut command = Command::new("sh");
     command.args(["-c", "exec 2>&-; exec \"$@\"", "sh"]).arg(inner.get_program()).args(inner.get_args());
@@ -618,7 +616,7 @@ fn node_survives_closed_stderr() {
 
 #[test]
 fn node_logs_to_stderr_unless_quiet_option_is_set() {
-    let dir = temp();
+    let dir = data_dir();
     let node = TestNode::alone(dir.path());
     node.process.err.line_with("leader in term 1");
     assert!(node.process.out.text().lines().all(|line| serde_json::from_str::<Value>(line).is_ok()), "JSON lines only");
@@ -634,7 +632,7 @@ fn node_logs_to_stderr_unless_quiet_option_is_set() {
 
 #[test]
 fn no_temporary_file_remains_if_ready_file_cannot_be_written() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let ready_file = dir.path().join("ready");
     fs::create_dir(&ready_file).unwrap(); // a file cannot replace a directory
     let mut command = Command::new(env!("CARGO_BIN_EXE_tcp-echo"));

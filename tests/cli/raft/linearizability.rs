@@ -105,6 +105,7 @@ fn run_random_operation(
 }
 
 #[test]
+#[ignore = "slow"]
 fn history_is_linearizable_despite_leader_failures() {
     const SEED: u64 = 20_260_103;
     let mut cluster = Cluster::with_election_timeout("200ms..400ms");

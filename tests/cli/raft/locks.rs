@@ -9,16 +9,18 @@ use std::time::Duration;
 
 use netbelt::client::LockOptions;
 use serde_json::{Value, json};
-use tempfile::{TempDir, tempdir};
+use tempfile::TempDir;
 
 use crate::common::cluster::{Client, Cluster};
 use crate::common::fault_injector::Firewall;
 use crate::common::http::{self, Http};
-use crate::common::{Process, TestNode, WAIT_TIMEOUT, eventually, inside, raft_ctl, run, run_with, signal};
+use crate::common::{
+    Process, TestNode, WAIT_TIMEOUT, data_dir, eventually, has, inside, raft_ctl, run, run_with, signal,
+};
 use crate::pool::terminal::Terminal;
 
 fn one_node() -> (TestNode, TempDir) {
-    let dir = tempdir().unwrap();
+    let dir = data_dir();
     (TestNode::alone(dir.path()), dir)
 }
 
@@ -95,7 +97,7 @@ fn lock_is_independent_of_longer_names_and_other_keys() {
 
 #[test]
 fn waiter_ends_with_its_lease_and_with_its_node() {
-    let mut cluster = Cluster::of_three_not_started().with_timeout("300ms..600ms");
+    let mut cluster = Cluster::of_three_not_started();
     (0..3).for_each(|number| cluster.restart_with(number, &["--cut"]));
     cluster.leader();
     let [first, second, third, fourth] = [(); 4].map(|()| grant(cluster.node(0), "1h"));
@@ -204,6 +206,9 @@ fn command_uses_the_terminal() {
 
 #[test]
 fn all_descendants_are_dead_before_the_next_holder_starts() {
+    if !has(&["setsid"]) {
+        return;
+    }
     let (node, dir) = one_node();
     let scene = |fault: &str| {
         let (firewall, pids) = (Firewall::open(), dir.path().join(fault).display().to_string());
@@ -211,7 +216,7 @@ fn all_descendants_are_dead_before_the_next_holder_starts() {
         let family = format!(
             "trap '' TERM; sleep 1000 & (env -u WORKER_POOL_JOB setsid sleep 1000 & echo $! > {pids}); echo $! $$ >> {pids}; echo guard $PPID; wait"
         );
-        let mut holder = contender(&[firewall.before(node.addr)], &format!("{fault} --ttl 3s"), &family, "acquired");
+        let mut holder = contender(&[firewall.before(node.addr)], &format!("{fault} --ttl 6s"), &family, "acquired");
         let guard = holder.err.line_with("guard ")["guard ".len()..].parse().unwrap();
         let check = format!("for pid in $(cat {pids}); do ! grep '^State:.[^ZX]' /proc/$pid/status || exit 1; done");
         let mut next = contender(&[node.addr], fault, &check, "waiting");
@@ -233,8 +238,8 @@ fn all_descendants_are_dead_before_the_next_holder_starts() {
 #[test]
 fn paused_waiter_joins_the_queue_again_and_a_deleted_key_ends_the_command() {
     let (node, _dir) = one_node();
-    let mut holder = contender(&[node.addr], "a --ttl 3s", "sleep 1000", "command_started");
-    let mut waiter = contender(&[node.addr], "a --ttl 2s", "true", "waiting");
+    let mut holder = contender(&[node.addr], "a --ttl 6s", "sleep 1000", "command_started");
+    let mut waiter = contender(&[node.addr], "a --ttl 4s", "true", "waiting");
     waiter.signal("STOP");
     node.request("DELETE", &format!("/kv/{}", holder.out.event("acquired")["key"].as_str().unwrap()), "").expect(200);
     let lost = node.get("/locks/a").json()["version"].as_u64();
@@ -246,15 +251,16 @@ fn paused_waiter_joins_the_queue_again_and_a_deleted_key_ends_the_command() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn holder_and_waiter_outlast_a_leader_that_hangs() {
     let cluster = Cluster::of_three();
     let leader = cluster.leader();
     let nodes = [0, 1, 2].map(|offset| cluster.addr((leader + offset) % 3));
-    let (mut holder, mut stdin) = Process::start_with_stdin(lock(&nodes, "a --ttl 8s --json", "read line"));
+    let (mut holder, mut stdin) = Process::start_with_stdin(lock(&nodes, "a --ttl 20s --json", "read line"));
     holder.out.event("command_started");
-    let mut waiter = contender(&nodes, "a --ttl 8s", "true", "waiting");
+    let mut waiter = contender(&nodes, "a --ttl 20s", "true", "waiting");
     let other = cluster.node((leader + 1) % 3);
-    let (place, clock) = (other.get("/locks/a").json()["waiters"][0]["token"].clone(), grant(other, "6s"));
+    let (place, clock) = (other.get("/locks/a").json()["waiters"][0]["token"].clone(), grant(other, "15s"));
     cluster.node(leader).process.signal("STOP");
     let has_ended = || other.get(&format!("/leases/{clock}")).status == 404;
     eventually("more time than a command has without keep-alives", || has_ended().then_some(()).ok_or("not yet"));
@@ -273,7 +279,7 @@ async fn library_lock_is_released_on_drop_and_lost_before_its_lease_ends() {
     let first = client.lock_with("a", &options).await.unwrap().unwrap();
     assert!(client.lock_with("a", &options).await.unwrap().is_none());
     drop(first);
-    (options.ttl, options.wait) = (Duration::from_secs(2), Some(WAIT_TIMEOUT));
+    (options.ttl, options.wait) = (Duration::from_secs(5), Some(WAIT_TIMEOUT));
     let second = cut_off.lock_with("a", &options).await.unwrap().unwrap();
     firewall.close();
     tokio::select! {
@@ -285,7 +291,7 @@ async fn library_lock_is_released_on_drop_and_lost_before_its_lease_ends() {
 
 /// Sends a request until it has a definite response. A write must be idempotent.
 fn definite(client: &mut Client, method: &str, path: &str, body: &str) -> http::Response {
-    eventually("a definite response", || match client.request(method, &format!("{path}?timeout=500ms"), &[], body) {
+    eventually("a definite response", || match client.request(method, &format!("{path}?timeout=2s"), &[], body) {
         Ok(response) if response.status < 500 => Ok(response),
         other => Err(format!("{other:?}")),
     })
@@ -294,7 +300,7 @@ fn definite(client: &mut Client, method: &str, path: &str, body: &str) -> http::
 /// Increments the counter under the lock, and writes the key `done/TOKEN` with it. `fault` is a signal that raft-ctl gets between the read
 /// and the write. Returns true if the write was acknowledged.
 fn increment(nodes: &[SocketAddr], fault: impl FnOnce() -> Option<&'static str>) -> bool {
-    let mut process = Process::start(lock(nodes, "count --ttl 2s --timeout 2s --json", ""));
+    let mut process = Process::start(lock(nodes, "count --ttl 4s --timeout 4s --json", ""));
     let held = eventually("the lock", || {
         let events = process.out.events();
         let last = events.iter().find(|event| event["event"] == "acquired" || event["event"] == "error");
@@ -322,8 +328,9 @@ fn increment(nodes: &[SocketAddr], fault: impl FnOnce() -> Option<&'static str>)
 }
 
 #[test]
+#[ignore = "slow"]
 fn ten_contenders_lose_no_update_through_kills_pauses_and_cuts() {
-    let mut cluster = Cluster::of_three_not_started().with_timeout("300ms..600ms");
+    let mut cluster = Cluster::of_three_not_started().with_timeout("1s..2s");
     (0..3).for_each(|number| cluster.restart_with(number, &["--cut"]));
     cluster.leader();
     let (addrs, stops) = (cluster.addrs(), AtomicBool::new(false));

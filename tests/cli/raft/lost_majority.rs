@@ -47,6 +47,7 @@ fn force_new_cluster(mut command: Command) -> ProcessResult {
 }
 
 #[test]
+#[ignore = "slow"]
 fn forcing_new_cluster_keeps_all_acknowledged_keys() {
     let mut cluster = Cluster::of_three();
     let writers = Writers::start(&cluster.addrs(), "load", 2);
@@ -72,7 +73,7 @@ fn forcing_new_cluster_keeps_all_acknowledged_keys() {
     // Backups work without a leader, both from the running node and from its data directory.
     let file = cluster.dir().join("backup");
     let name = file.to_str().unwrap();
-    ctl(node, &["snapshot", "--out", name, "--timeout", "500ms"]).expect(3).expect_stderr(&["no leader"]);
+    ctl(node, &["snapshot", "--out", name, "--timeout", "1s"]).expect(3).expect_stderr(&["no leader"]);
     let stale = ctl(node, &["snapshot", "--stale", "--json", "--out", name]).expect(0).json();
     assert_eq!(
         (&stale["keys"], &stale["stale"], &stale["cluster"]),

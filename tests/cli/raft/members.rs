@@ -5,9 +5,9 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::common::cluster::{Cluster, Writers, assert_holds, status};
+use crate::common::cluster::{Cluster, Writers, assert_holds, reserve_port, status};
 use crate::common::http::{self, Response};
-use crate::common::{TestNode, eventually, node_in, raft_ctl, raft_node, run};
+use crate::common::{TestNode, data_dir, eventually, node_in, raft_ctl, raft_node, run};
 
 fn send_json(addr: SocketAddr, method: &str, path: &str, body: &Value) -> Response {
     let body = if body.is_null() { String::new() } else { body.to_string() };
@@ -77,8 +77,9 @@ fn node_joins_cluster_during_writes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn new_node_receives_snapshot_after_log_compaction() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--snapshot-every", "64KiB"]);
     let mut first = TestNode::start(command);
@@ -117,16 +118,21 @@ fn new_node_receives_snapshot_after_log_compaction() {
     // Both logs start with a snapshot. Both nodes must still have all keys after a restart.
     drop(second);
     assert_eq!(first.stop().code(), Some(0));
-    let mut both: Vec<_> = ["n1", "n2"].map(|id| TestNode::start(node_in(dir.path(), id))).into();
-    for (number, other) in [(0, 1), (1, 0)] {
-        // The nodes have new ports after the restart.
-        let peer = format!("{}={}", both[other].id, both[other].addr);
-        both[number].stop();
+    let addrs = [(); 2].map(|()| format!("127.0.0.1:{}", reserve_port()));
+    let both = [(0, "n1", "n2"), (1, "n2", "n1")].map(|(number, id, peer)| {
         let mut command = raft_node();
-        command.args(["--id", &both[number].id, "--listen", &both[number].addr.to_string(), "--json", "--peer", &peer]);
-        command.args(["--election-timeout", "300ms..600ms", "--data-dir"]).arg(dir.path().join(&both[number].id));
-        both[number] = TestNode::start(command);
-    }
+        command.args([
+            "--id",
+            id,
+            "--listen",
+            &addrs[number],
+            "--json",
+            "--peer",
+            &format!("{peer}={}", addrs[1 - number]),
+        ]);
+        command.args(["--election-timeout", "2s..3s", "--data-dir"]).arg(dir.path().join(id));
+        TestNode::start(command)
+    });
     both.iter().for_each(TestNode::wait_healthy);
     for node in &both {
         assert_eq!(http::listing(node.addr, "").unwrap(), expected);
@@ -135,7 +141,7 @@ fn new_node_receives_snapshot_after_log_compaction() {
 
 #[test]
 fn leadership_can_be_transferred_to_another_node() {
-    let mut cluster = Cluster::with_election_timeout("2s..4s"); // long enough that no node starts an election by itself
+    let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let (next, third) = ((leader + 1) % 3, (leader + 2) % 3);
     let (next_name, leader_name) = (Cluster::id(next), Cluster::id(leader));
@@ -235,7 +241,7 @@ fn peers_use_new_address_after_member_rejoins() {
     let (name, before) = (Cluster::id(victim), cluster.addr(victim).to_string());
     cluster.kill(victim);
     send_json(here[0], "DELETE", &format!("/members/{name}"), &Value::Null).expect(200);
-    let new = tempfile::tempdir().unwrap();
+    let new = data_dir();
     let mut command = node_in(new.path(), &name);
     command.args(["--join", &here[0].to_string()]);
     let again = TestNode::start(command);

@@ -6,16 +6,15 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::process::Command;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::common::http::{Http, Response, set_body};
-use crate::common::{Process, TestNode, node_in, raft_ctl, run, within};
+use crate::common::{Process, TestNode, data_dir, eventually, node_in, raft_ctl, run};
 
 fn alone() -> (TestNode, TempDir) {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     (TestNode::alone(dir.path()), dir)
 }
 
@@ -104,7 +103,7 @@ fn node_serves_same_origin_requests() {
 
 #[test]
 fn node_on_loopback_rejects_unknown_host_header() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--advertise", "kv.example:7001"]);
     let node = TestNode::start(command);
@@ -269,8 +268,8 @@ fn browse(profile: &Path, mode_flag: &str, url: &str) -> Option<Process> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn web_page_cannot_access_node_through_real_browser() {
-    const SLOW_START: Duration = Duration::from_secs(90);
     let (node, dir) = alone();
     node.set("secret", "of the node");
     let recorder = Recorder::before(node.addr);
@@ -302,7 +301,7 @@ fn web_page_cannot_access_node_through_real_browser() {
             crate::common::skip("chromium");
             return;
         };
-        within(SLOW_START, "all that the page tries", || {
+        eventually("all that the page tries", || {
             let seen: BTreeSet<_> = recorder.lines().into_iter().filter(|line| !line.contains("favicon")).collect();
             if seen == wanted { Ok(()) } else { Err(format!("{seen:?}; {}", browser.err.text())) }
         });
@@ -313,7 +312,7 @@ fn web_page_cannot_access_node_through_real_browser() {
     // DNS rebinding: an attacker's host name resolves to the node. The response must not contain the secret.
     let url = format!("http://rebound.example:{}/kv", recorder.addr.port());
     let browser = browse(&dir.path().join("rebound"), PRINT, &url).expect("it was there");
-    within(SLOW_START, "what the browser shows", || {
+    eventually("what the browser shows", || {
         let shown = browser.out.text();
         if shown.contains("is not a name of this node") {
             Ok(())
@@ -325,7 +324,7 @@ fn web_page_cannot_access_node_through_real_browser() {
     // As a control, open the node's real address in the browser. This request must return the stored data.
     let browser =
         browse(&dir.path().join("person"), PRINT, &format!("http://{}/kv", recorder.addr)).expect("it was there");
-    within(SLOW_START, "what the browser shows", || {
+    eventually("what the browser shows", || {
         let shown = browser.out.text();
         if shown.contains("of the node") { Ok(()) } else { Err(format!("{shown}{}", browser.err.text())) }
     });

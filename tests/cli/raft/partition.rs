@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use crate::common::cluster::{reserve_port, status};
 use crate::common::fault_injector::Firewall;
 use crate::common::http::{self, Http, set_body, value_in};
-use crate::common::{TestNode, eventually, raft_node};
+use crate::common::{TestNode, data_dir, eventually, raft_node};
 
 /// A TCP proxy that simulates a network cable. While the cable is cut, it forwards no data but keeps its connections open.
 #[derive(Clone, Debug, Default)]
@@ -67,7 +67,7 @@ impl CabledCluster {
         let cable = Cable::default();
         let route = |from: usize, to: usize| if from == 0 || to == 0 { cable.proxy_to(addrs[to]) } else { addrs[to] };
         let routes = [0, 1, 2].map(|from| [0, 1, 2].map(|to| route(from, to)));
-        Self { addrs, cable, routes, dir: tempfile::tempdir().unwrap() }
+        Self { addrs, cable, routes, dir: data_dir() }
     }
 
     fn start(&self, number: usize, election_timeout: &str) -> TestNode {
@@ -101,23 +101,13 @@ impl CabledCluster {
 #[test]
 fn partitioned_leader_never_returns_stale_value() {
     let cluster = CabledCluster::new();
-    // n1 has the shortest election timeout, so it becomes the leader. After a partition, it takes 3 s to step down.
-    let n1 = cluster.start(0, "3s..3100ms");
-    let slow = [1, 2].map(|number| cluster.start(number, "10s..11s"));
+    // With this election timeout, n1 does not step down during the partition. It needs a transfer to become the leader.
+    let n1 = cluster.start(0, "10m..11m");
+    let others = [1, 2].map(|number| cluster.start(number, "2s..3s"));
+    cluster.wait_for_leader(&[0, 1, 2], &[1, 2]);
+    n1.set("k", "first");
+    n1.request("POST", "/leader?timeout=60s", r#"{"to":"n1"}"#).expect(200);
     cluster.wait_for_leader(&[0, 1, 2], &[0]);
-    // Restart n2 and n3 one at a time with a short election timeout.
-    let others: Vec<_> = slow
-        .into_iter()
-        .zip([1, 2])
-        .map(|(mut node, number)| {
-            assert_eq!(node.stop().code(), Some(0));
-            drop(node);
-            let node = cluster.start(number, "150ms..300ms");
-            cluster.wait_for_leader(&[0, 1, 2], &[0, 1, 2]);
-            node
-        })
-        .collect();
-    assert_eq!(cluster.wait_for_leader(&[0, 1, 2], &[0, 1, 2]), 0, "n1 has led all the time");
     n1.set("k", "old");
 
     cluster.cable.cut(true);
@@ -147,12 +137,12 @@ fn partitioned_leader_never_returns_stale_value() {
 fn follower_that_cannot_connect_to_its_leader_is_unhealthy() {
     let (mut cluster, firewall) = (CabledCluster::new(), Firewall::open());
     cluster.routes[2] = cluster.addrs.map(|addr| firewall.before(addr));
-    let voters = [(0, "2s..3s"), (1, "20s..21s")].map(|(number, timeout)| cluster.start(number, timeout));
+    let voters = [(0, "2s..3s"), (1, "10m..11m")].map(|(number, timeout)| cluster.start(number, timeout));
     // A short election timeout makes n3 end its watches soon. It gets one only when n1 leads.
-    let slow = cluster.start(2, "20s..21s");
+    let slow = cluster.start(2, "10m..11m");
     cluster.wait_for_leader(&[0, 1, 2], &[0]);
     drop(slow);
-    let follower = cluster.start(2, "500ms..600ms");
+    let follower = cluster.start(2, "1s..1100ms");
     let mut watch = eventually("a watch", || {
         let mut watch = Http::connect(follower.addr).unwrap();
         watch.send("GET /watch HTTP/1.0\r\n\r\n").unwrap();

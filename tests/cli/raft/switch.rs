@@ -8,7 +8,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use crate::common::cluster::{Cluster, reserve_port};
-use crate::common::{TestNode, eventually, raft_ctl, raft_node, run};
+use crate::common::{TestNode, data_dir, eventually, raft_ctl, raft_node, run};
 
 /// Returns the address of a proxy for `to`.
 fn hiding_proxy(to: SocketAddr) -> SocketAddr {
@@ -48,7 +48,7 @@ fn node(id: &str, listen: SocketAddr, dir: &Path, arguments: &[&str]) -> Command
         .args(arguments)
         .arg("--data-dir")
         .arg(dir.join(id));
-    command.args(["--election-timeout", "1s..2s"]);
+    command.args(["--election-timeout", "2s..3s"]);
     command
 }
 
@@ -59,7 +59,7 @@ fn format_on_disk(dir: &Path, id: &str) -> Value {
 
 #[test]
 fn cluster_switches_when_its_last_member_is_upgraded() {
-    let (dir, addrs) = (tempfile::tempdir().unwrap(), [free_addr(), free_addr()]);
+    let (dir, addrs) = (data_dir(), [free_addr(), free_addr()]);
     let start = |number: usize, other: SocketAddr| {
         let (id, peer) = (format!("n{}", number + 1), format!("n{}={other}", 2 - number));
         TestNode::start(node(&id, addrs[number], dir.path(), &["--peer", &peer]))
@@ -96,7 +96,7 @@ fn cluster_switches_when_its_last_member_is_upgraded() {
 
 #[test]
 fn older_node_cannot_join_after_the_switch() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let first = TestNode::alone(dir.path());
     let older =
         TestNode::start(node("n2", free_addr(), dir.path(), &["--join", &hiding_proxy(first.addr).to_string()]));
@@ -106,7 +106,7 @@ fn older_node_cannot_join_after_the_switch() {
 
 #[test]
 fn older_member_gets_no_log_after_the_switch() {
-    let (dir, own) = (tempfile::tempdir().unwrap(), free_addr());
+    let (dir, own) = (data_dir(), free_addr());
     let first = TestNode::alone(dir.path());
     let arguments = ["--join", &first.addr.to_string(), "--advertise", &hiding_proxy(own).to_string()];
     let older = TestNode::start(node("n2", own, dir.path(), &arguments));

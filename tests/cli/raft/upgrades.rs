@@ -12,7 +12,7 @@ use netbelt::raft::{Checkpoint, Entry, HardState, Index, Payload, Position, Reco
 use netbelt::wire::Wire;
 
 use crate::common::http::{self, Http};
-use crate::common::{TestNode, node_in, run};
+use crate::common::{TestNode, data_dir, node_in, run};
 
 /// The data directory of a stopped node, with the original contents of its files.
 struct StoppedNode {
@@ -23,7 +23,7 @@ struct StoppedNode {
 
 impl StoppedNode {
     fn new() -> Self {
-        let root = tempfile::tempdir().unwrap();
+        let root = data_dir();
         let mut node = TestNode::alone(root.path());
         node.set("a", "1");
         node.stop();
@@ -146,7 +146,7 @@ fn node_upgrades_old_data_directory_at_startup() {
 
 #[test]
 fn peer_handshake_requires_a_common_protocol_version() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let node = TestNode::alone(dir.path());
     let dial = |protocols: &str| {
         let mut connection = Http::connect(node.addr).unwrap();

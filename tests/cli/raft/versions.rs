@@ -8,10 +8,10 @@ use tempfile::TempDir;
 use crate::common::cluster::Cluster;
 use crate::common::http::{self, Http, listing, set_body};
 use crate::common::replicas::Replicas;
-use crate::common::{ProcessResult, TestNode, eventually, raft_ctl, replica_node, run, run_with};
+use crate::common::{ProcessResult, TestNode, data_dir, eventually, raft_ctl, replica_node, run, run_with};
 
 fn alone() -> (TestNode, TempDir) {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     (TestNode::alone(dir.path()), dir)
 }
 
@@ -111,7 +111,7 @@ fn restored_replicas_repeat_no_etag_of_earlier_clusters() {
 
 #[test]
 fn replica_restore_ignores_rolled_back_skip() {
-    let (replicas, dir) = (Replicas::of_three(&[]), tempfile::tempdir().unwrap());
+    let (replicas, dir) = (Replicas::of_three(&[]), data_dir());
     let file = dir.path().join("1-1.jsonl");
     fs::write(&file, r#"{"term":1,"offset":2,"key":"","deleted":true}"#).unwrap();
     let mut restore = replica_node();

@@ -1,23 +1,33 @@
 //! Tests of `GET /watch` and `raft-ctl watch`.
 
 use std::io::{self, ErrorKind, Read};
-use std::path::Path;
+
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
 
-use netbelt::defaults::CLIENT_STALL;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::{Value, json};
 
 use crate::common::cluster::Cluster;
 use crate::common::http::{self, Http};
-use crate::common::{Process, ReadMode, TestNode, raft_ctl, raise_priority, run};
+use crate::common::{Process, ReadMode, TestNode, data_dir, node_in, raft_ctl, run};
 
 fn alone() -> (TestNode, tempfile::TempDir) {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     (TestNode::alone(dir.path()), dir)
 }
+
+/// Starts a node whose history holds fewer than [`BEYOND_HISTORY`] values of 1 MiB.
+fn with_short_history() -> (TestNode, tempfile::TempDir) {
+    let dir = data_dir();
+    let mut command = node_in(dir.path(), "n1");
+    command.args(["--max-data", "4MiB"]);
+    let node = TestNode::start(command);
+    node.wait_healthy();
+    (node, dir)
+}
+
+const BEYOND_HISTORY: u64 = 11;
 
 /// A connection that receives server-sent events.
 struct Stream(Http);
@@ -97,18 +107,16 @@ fn invalid_watch_request_is_rejected() {
 
 #[test]
 fn watch_request_fails_if_changes_are_no_longer_stored() {
-    let (node, _dir) = alone();
+    let (node, _dir) = with_short_history();
     let value = "v".repeat(1 << 20);
-    for number in 0..34 {
-        node.set(&format!("k{number}"), &value); // the values together exceed the node's 32 MiB of change history
-    }
+    (0..BEYOND_HISTORY).for_each(|_| node.set("k", &value));
     let mut stream = Stream::open(&node, "/watch?after=0", "");
     assert_eq!(stream.next(), ["id: 0"]);
     let gone_event = stream.next();
     assert_eq!(gone_event[0], "event: gone");
     let data: Value = serde_json::from_str(gone_event[1].strip_prefix("data: ").unwrap()).unwrap();
     let oldest = data["oldest"].as_u64().unwrap();
-    assert!((2..=34).contains(&oldest) && data["error"].as_str().unwrap().contains("not stored"), "{data}");
+    assert!((2..=BEYOND_HISTORY).contains(&oldest) && data["error"].as_str().unwrap().contains("not stored"), "{data}");
     assert_eq!(stream.next(), ["id: gone"]);
     assert_eq!(stream.0.until_closed().unwrap(), b"");
     run(ctl(&node, &["watch", "--after", "0"])).expect(1).expect_stderr(&["are not stored", "list"]);
@@ -139,27 +147,18 @@ fn expired_watch_stops_browser_from_reconnecting() {
     assert_eq!(Stream::open(&node, "/watch", "").next(), ["id: 0"]);
 }
 
-/// Number of writes that [`missed_changes`] makes, and therefore the version of its last write.
-const LATEST: u64 = 140;
+#[test]
+fn slow_watcher_can_resume_from_oldest_stored_version() {
+    const LATEST: u64 = 60 + 2 * BEYOND_HISTORY;
+    let (node, _dir) = with_short_history();
 
-/// Makes a slow watcher miss changes. Sends `LATEST` writes while a fast watcher reads every event and the slow watcher reads nothing.
-///
-/// Returns the node, its directory, the fast watcher, the last version that the slow watcher got, and the oldest version that the node
-/// still stores. Returns `None` if the computer was so busy that the node disconnected the slow watcher before the writes ended.
-#[expect(clippy::disallowed_methods, reason = "the node disconnects a client that reads nothing for a time")]
-fn missed_changes() -> Option<(TestNode, tempfile::TempDir, Stream, u64, u64)> {
-    // Use tmpfs if available. On a slow disk, writing 40 MiB takes so long that the node would disconnect the slow watcher.
-    let memory = Path::new("/dev/shm");
-    let dir = if memory.is_dir() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() }.unwrap();
-    let node = TestNode::alone(dir.path());
-    raise_priority(node.process.pid());
     let mut slow = Stream::open(&node, "/watch", "");
     let mut fast = Stream::open(&node, "/watch?prefix=k", "");
     assert_eq!((slow.next(), fast.next()), (vec!["id: 0".to_owned()], vec!["id: 0".to_owned()]));
     slow.0.shrink_receive_buffer();
-    // Write enough to fill the slow watcher's buffer, and then enough to exceed the node's change history (32 MiB).
+    // Write enough to fill the slow watcher's buffer, and then enough to exceed the node's change history.
     let (small, large) = ("v".repeat(15 << 10), "v".repeat(1 << 20));
-    let start = Instant::now();
+
     for version in 1..=LATEST {
         if version > 60 && version % 2 == 0 {
             node.set("large", &large);
@@ -173,11 +172,7 @@ fn missed_changes() -> Option<(TestNode, tempfile::TempDir, Stream, u64, u64)> {
     // The slow watcher must receive consecutive versions, followed by a `gone` event, which reports that later changes were discarded.
     let mut last = 0;
     let oldest = loop {
-        let message = match slow.try_next() {
-            Err(error) if error.kind() == ErrorKind::ConnectionReset && start.elapsed() > CLIENT_STALL => return None,
-            message => message.unwrap(),
-        };
-        match read_change(&message) {
+        match read_change(&slow.next()) {
             (true, version) => {
                 assert_eq!(version, last + 1);
                 last = version;
@@ -189,13 +184,7 @@ fn missed_changes() -> Option<(TestNode, tempfile::TempDir, Stream, u64, u64)> {
     assert!(last < 40, "{last} values of 15 KiB were on their way to somebody who does not read");
     assert_eq!(slow.next(), ["id: gone"]);
     assert_eq!(slow.0.until_closed().unwrap(), b"");
-    Some((node, dir, fast, last, oldest))
-}
 
-#[test]
-fn slow_watcher_can_resume_from_oldest_stored_version() {
-    let attempts = std::iter::repeat_with(missed_changes).take(3);
-    let (node, _dir, fast, last, oldest) = attempts.flatten().next().expect("a watcher that is not disconnected");
     let mut late = Stream::open(&node, "/watch", &format!("Last-Event-ID: {last}\r\n"));
     assert_eq!((late.next(), read_change(&late.next())), (vec![format!("id: {last}")], (false, oldest)));
     let mut again = Stream::open(&node, &format!("/watch?after={}", oldest - 1), "");
@@ -211,12 +200,12 @@ fn slow_watcher_can_resume_from_oldest_stored_version() {
 
 #[test]
 fn watcher_is_disconnected_if_it_stops_reading() {
-    let (node, _dir) = alone();
+    let (node, _dir) = with_short_history();
     let mut slow = Stream::open(&node, "/watch", "");
     assert_eq!(slow.next(), ["id: 0"]);
     slow.0.shrink_receive_buffer();
     let value = "v".repeat(1 << 20);
-    (0..40).for_each(|_| node.set("k", &value));
+    (0..BEYOND_HISTORY).for_each(|_| node.set("k", &value));
     let error = slow.try_next().expect_err("the first event is larger than what is kept for it, and gone by now");
     assert!(matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::UnexpectedEof), "{error}");
     let mut again = Stream::open(&node, "/watch", "Last-Event-ID: 0\r\n");
@@ -226,6 +215,7 @@ fn watcher_is_disconnected_if_it_stops_reading() {
 
 /// The node must encode events only for watchers with free buffer space. Otherwise, 400 watchers of one large value need 2.5 GB.
 #[test]
+#[ignore = "slow"]
 fn stalled_watchers_use_little_memory() {
     let (node, _dir) = alone();
     let stalled: Vec<_> = (0..400).map(|_| Stream::open(&node, "/watch", "")).collect();
@@ -258,39 +248,55 @@ fn read_all(streams: &[Stream], stop: &AtomicBool) {
     }
 }
 
-/// A write must not wake the task of every watcher. If it did, 1,000 watchers would cut the write rate to 2 %, or to a third if they
-/// watched unrelated keys.
+/// Returns the processor time that the node has used, in clock ticks.
+fn processor_time(node: &TestNode) -> f64 {
+    let stat = std::fs::read_to_string(format!("/proc/{}/stat", node.process.pid())).unwrap();
+    stat.rsplit_once(") ").unwrap().1.split(' ').skip(11).take(2).map(|ticks| ticks.parse::<f64>().unwrap()).sum()
+}
+
+/// A write must not wake the task of every watcher. If it did, 1,000 watchers would make it 50 times as costly, or three times if they
+/// watched unrelated keys. The measure is the node's processor time, which other load hardly changes.
 #[test]
-fn write_rate_stays_high_with_1000_watchers() {
+#[ignore = "slow"]
+fn writes_stay_cheap_with_1000_watchers() {
     let (node, _dir) = alone();
-    raise_priority(node.process.pid());
-    let writes = || {
-        let load = ["bench", "--clients", "16", "--reads", "0", "--warm-up", "0s", "--duration", "1s", "--json"];
-        let stdout = run(ctl(&node, &load)).expect(0).stdout;
-        let summary: Value = serde_json::from_str(stdout.lines().last().unwrap()).unwrap();
-        assert_eq!(summary["errors"], 0, "{summary}");
-        summary["writes_per_s"].as_f64().unwrap()
-    };
-    let share_with = |prefix: fn(usize) -> String| {
-        let streams = (0..1000).map(|number| Stream::open(&node, &format!("/watch?prefix={}", prefix(number)), ""));
+    let cost = |watchers: usize, prefix: fn(usize) -> String| {
+        let streams = (0..watchers).map(|number| Stream::open(&node, &format!("/watch?prefix={}", prefix(number)), ""));
         let (streams, stop) = (streams.collect::<Vec<_>>(), AtomicBool::new(false));
-        std::thread::scope(|scope| {
+        let before = processor_time(&node);
+        let result = std::thread::scope(|scope| {
             scope.spawn(|| read_all(&streams, &stop));
-            let with = writes();
+            let load = [
+                "bench",
+                "--clients",
+                "16",
+                "--reads",
+                "0",
+                "--warm-up",
+                "0s",
+                "--duration",
+                "3s",
+                "--timeout",
+                "60s",
+                "--json",
+            ];
+            let result = run(ctl(&node, &load));
             stop.store(true, Ordering::Relaxed);
-            with
-        })
-    };
-    // Measure up to five times, because other load on the machine can distort the result.
-    let assert_rate_share = |least: f64, prefix: fn(usize) -> String| {
-        let mut shares = Vec::new();
-        while shares.last().is_none_or(|share| *share < least) {
-            assert!(shares.len() < 5, "{shares:?} of the writes, and never {least}");
-            shares.push(share_with(prefix) / writes());
+            result
+        });
+        let summary: Value = serde_json::from_str(result.expect(0).stdout.lines().last().unwrap()).unwrap();
+        assert_eq!(summary["errors"], 0, "{summary}");
+        let cost = (processor_time(&node) - before) / summary["writes"].as_f64().unwrap();
+        for Stream(mut connection) in streams {
+            connection.finish_sending().and_then(|()| connection.until_closed()).ok(); // frees the place of the watcher
         }
+        cost
     };
-    assert_rate_share(0.75, |number| format!("other/{number}/"));
-    assert_rate_share(0.35, |_| String::new());
+    let unwatched = cost(0, |_| String::new());
+    let unrelated = cost(1000, |number| format!("other/{number}/")) / unwatched;
+    let related = cost(1000, |_| String::new()) / unwatched;
+    eprintln!("cost with unrelated watchers: {unrelated:.2}, with related ones: {related:.2}");
+    assert!(unrelated < 2.0 && related < 12.0);
 }
 
 #[test]

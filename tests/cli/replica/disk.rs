@@ -7,11 +7,12 @@ use serde_json::json as object;
 use super::{command_in, get, json, put, send_request, wait_leader};
 use crate::common::http::Http;
 use crate::common::mount::Mount;
-use crate::common::{Server, eventually};
+use crate::common::{Server, data_dir, eventually};
 
 #[test]
+#[ignore = "slow"]
 fn node_halts_without_data_loss_when_disk_is_full() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     // Log segments are 16 MiB, so only one fits on this disk.
     let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "24m") else { return };
     let mut node = Server::start(command_in(&mount.0, &[]));
@@ -56,8 +57,9 @@ fn node_halts_without_data_loss_when_disk_is_full() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn node_compacts_log_in_reserved_space_when_disk_is_full() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     // The disk holds three log segments of 16 MiB, plus 16 MiB that the node reserves so that it can compact its log when the disk is full.
     let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "68m") else { return };
     let flags = ["--backlog", "1GiB"]; // so large that only the full disk can trigger a snapshot

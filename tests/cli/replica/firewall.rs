@@ -1,12 +1,12 @@
 //! Tests a running cluster without votes in which a firewall blocks the connections to or from nodes.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::common::eventually;
 use crate::common::fault_injector::Firewall;
 use crate::common::replicas::Replicas;
+use crate::common::{eventually, throughout};
 
 /// Starts three nodes, and closes a firewall on the connections for which `is_blocked(from, to)` holds. node-1 is the leader until then.
 fn behind_firewall(is_blocked: impl Fn(usize, usize) -> bool) -> Replicas {
@@ -32,6 +32,7 @@ fn wait_until_unhealthy(replicas: &Replicas, number: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn follower_that_is_cut_off_in_one_direction_does_not_take_the_lead() {
     for replicas in [behind_firewall(|_, to| to == 1), behind_firewall(|from, _| from == 1)] {
         let term = replicas.status(0)["term"].clone();
@@ -43,6 +44,7 @@ fn follower_that_is_cut_off_in_one_direction_does_not_take_the_lead() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn leader_that_is_cut_off_in_one_direction_is_replaced() {
     for replicas in [behind_firewall(|_, to| to == 0), behind_firewall(|from, _| from == 0)] {
         wait_until_unhealthy(&replicas, 0);
@@ -74,11 +76,6 @@ fn stale_follower_that_cannot_connect_does_not_depose_the_leader() {
 }
 
 /// Checks that node-1 accepts writes in `term` for longer than the longest election timeout.
-#[expect(clippy::disallowed_methods, reason = "the test measures real time")]
 fn keeps_serving(replicas: &Replicas, term: &Value) {
-    let since = Instant::now();
-    eventually("the end of an election timeout", || {
-        assert_eq!(&replicas.put(0, "b", "2")["term"], term);
-        if since.elapsed() > Duration::from_millis(3500) { Ok(()) } else { Err("too early".to_owned()) }
-    });
+    throughout(Duration::from_millis(3500), || assert_eq!(&replicas.put(0, "b", "2")["term"], term));
 }

@@ -19,7 +19,7 @@ use tempfile::TempDir;
 
 use crate::common::http::{Http, Response};
 use crate::common::replicas::TIMES;
-use crate::common::{Server, eventually, replica_node};
+use crate::common::{Server, data_dir, eventually, replica_node};
 
 /// Returns the command that starts node-1 with its data in `dir`.
 fn command_in(dir: &Path, flags: &[&str]) -> Command {
@@ -30,7 +30,7 @@ fn command_in(dir: &Path, flags: &[&str]) -> Command {
 
 /// Starts a single node with `flags` and waits until it is the leader.
 fn single_node_with(flags: &[&str]) -> (Server, TempDir) {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let node = Server::start(command_in(dir.path(), flags));
     wait_leader(&node);
     (node, dir)
@@ -42,7 +42,7 @@ fn single_node() -> (Server, TempDir) {
 
 /// Starts a node that cannot elect a leader, because its only peer is not running.
 fn without_leader() -> (Server, TempDir) {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let flags = ["--rule", "vote", "--peer", "node-2=127.0.0.1:9", "--peers-have-no-data"];
     (Server::start(command_in(dir.path(), &flags)), dir)
 }
@@ -80,7 +80,7 @@ fn json(response: Response) -> Value {
 /// A firewall can let a node connect to its peers, but block connections to it. If that node became the leader, all writes would fail.
 #[test]
 fn unreachable_peer_is_not_accepted_as_leader() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let first = Server::start(command_in(dir.path(), &["--rule", "highest", "--peer", "node-2=127.0.0.1:1"]));
     wait_leader(&first);
     let mut command = replica_node();

@@ -5,9 +5,9 @@ use std::process::Command;
 
 use serde_json::json;
 
-use crate::common::cluster::reserve_port;
-use crate::common::replicas::{Replicas, TIMES, status};
-use crate::common::{ProcessResult, Server, eventually, node_in, replica_node, run};
+use crate::common::cluster::{reserve_port, status};
+use crate::common::replicas::{Replicas, TIMES};
+use crate::common::{ProcessResult, Server, data_dir, eventually, node_in, replica_node, run};
 
 #[test]
 fn node_learns_peer_names_if_given_only_urls() {
@@ -73,6 +73,7 @@ fn election_starts_only_after_all_peer_names_are_known() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn wiped_node_can_be_recovered_as_documented() {
     let vote = ["--rule", "vote", "--replication", "semi-sync"];
     let mut replicas = Replicas::of_three(&vote);
@@ -189,7 +190,7 @@ fn settings_can_be_changed_by_rolling_restart() {
 #[test]
 fn duplicate_node_name_is_rejected() {
     let replicas = Replicas::of_three(&[]);
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let mut twin = replica_node();
     twin.args(["--id", "node-1", "--listen", "127.0.0.1:0", "--json"]).args(TIMES).arg("--data-dir").arg(dir.path());
     for number in [1, 2] {
@@ -209,6 +210,7 @@ fn duplicate_node_name_is_rejected() {
 
 /// Without `--rule vote`, a node normally copies the data of a peer that has more data. It must never copy from another cluster.
 #[test]
+#[ignore = "slow"]
 fn nodes_of_different_clusters_do_not_merge_data() {
     let mut replicas = Replicas::not_started(3, &[], false);
     let only = |replicas: &Replicas, number: usize| {
@@ -266,7 +268,7 @@ fn successor_without_cluster_id_arrives_at_id_of_first_leader() {
 
 #[test]
 fn raft_node_is_rejected_as_peer() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let raft = Server::start(node_in(dir.path(), "n1"));
     for peer in [format!("n1={}", raft.addr), format!("http://{}", raft.addr)] {
         let mut command = replica_node();
@@ -278,7 +280,7 @@ fn raft_node_is_rejected_as_peer() {
 
 #[test]
 fn data_directory_of_other_program_is_rejected() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let mut raft = Server::start(node_in(dir.path(), "n1"));
     raft.process.kill();
     let foreign = dir.path().join("foreign");

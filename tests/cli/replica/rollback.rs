@@ -114,16 +114,6 @@ fn rollback_waits_until_writes_are_saved_to_file() {
 /// writes a failover can lose.
 #[test]
 fn partitioned_leader_rejects_writes_after_lag_timeout() {
-    let lag = Duration::from_millis(400);
-    // A busy machine can delay the moment at which the leader stops acknowledging writes, so repeat the measurement until it passes.
-    eventually("a leader that stops in time", || {
-        let last = time_until_last_acknowledged_write();
-        if last <= 2 * lag { Ok(()) } else { Err(format!("acknowledged {last:?} after the cut")) }
-    });
-}
-
-/// Partitions a leader with `--lag-timeout 400ms`. Returns the time from the partition until the last successful write was sent.
-fn time_until_last_acknowledged_write() -> Duration {
     let flags = ["--rule", "vote", "--cut", "--min-replicas", "1", "--lag-timeout", "400ms"];
     let replicas = Replicas::of_three(&flags);
     let first = replicas.put_at_leader("a", "1");
@@ -157,7 +147,8 @@ fn time_until_last_acknowledged_write() -> Duration {
     let lost: BTreeSet<_> =
         rejected["writes"].as_array().unwrap().iter().map(|write| write["key"].as_str().unwrap().to_owned()).collect();
     assert_eq!(lost, acknowledged, "those of the lag time-out, and no others");
-    last
+    // A delay cannot raise `last`, because it is the time at which a write was sent.
+    assert!(last <= 2 * Duration::from_millis(400), "acknowledged {last:?} after the cut");
 }
 
 /// The node with the lowest id restarts first with an empty directory and becomes leader. The other nodes must keep their data.

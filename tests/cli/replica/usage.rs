@@ -4,7 +4,7 @@ use std::fs;
 
 use super::{command_in, single_node, single_node_with, wait_leader, without_leader};
 use crate::common::replicas::TIMES;
-use crate::common::{ProcessResult, Server, replica_node, run};
+use crate::common::{ProcessResult, Server, data_dir, replica_node, run};
 
 fn replica(arguments: &[&str]) -> ProcessResult {
     let mut command = replica_node();
@@ -39,7 +39,7 @@ fn invalid_options_are_rejected_with_advice() {
     let exposed = ["--id", "node-1", "--listen", "0.0.0.0:0"];
     replica(&exposed).expect(2).expect_stderr(&["0.0.0.0:0", "--insecure", "network that you trust"]);
     replica(&[&exposed[..], &["--insecure", "--cut"]].concat()).expect(2).expect_stderr(&["--cut", "127.0.0.1"]);
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     replica(&["rejected", dir.path().to_str().unwrap()])
         .expect(6)
         .expect_stderr(&["is not a data directory of netbelt"]);
@@ -47,7 +47,7 @@ fn invalid_options_are_rejected_with_advice() {
 
 #[test]
 fn options_are_read_from_environment_variables() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let mut command = replica_node();
     command
         .env("NODE_ID", "node-1")
@@ -68,7 +68,7 @@ fn options_are_read_from_environment_variables() {
 
 #[test]
 fn node_runs_alone_if_its_only_peer_is_itself() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let port = crate::common::cluster::reserve_port();
     for rule in ["lowest", "vote"] {
         let mut command = replica_node();
@@ -103,7 +103,7 @@ fn node_rejects_unusable_data_directory() {
     let mut moved = Server::start(command_in(dir.path(), &["--data-dir", "copy", "--moved"]));
     wait_leader(&moved);
     assert!(moved.stop().success());
-    let log = fs::read_dir(original.join("log")).unwrap().next().unwrap().unwrap().path();
+    let log = original.join("log/00000000000000000001.log");
     let mut bytes = fs::read(&log).unwrap();
     bytes[20] ^= 1;
     fs::write(&log, bytes).unwrap();
@@ -113,7 +113,7 @@ fn node_rejects_unusable_data_directory() {
 
 #[test]
 fn node_warns_if_semi_sync_is_used_without_voting() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let flags = ["--replication", "semi-sync", "--peer", "node-2=127.0.0.1:9"];
     let node = Server::start(command_in(dir.path(), &flags));
     node.process.err.line_with("can lose acknowledged writes without --rule vote");
@@ -132,7 +132,7 @@ fn node_warns_about_options_that_have_no_effect() {
         (&["--min-replicas", "0"], "--min-replicas has no effect with --replication async"),
         (&["--lag-timeout", "1s"], "--lag-timeout limits the loss at a failover only with --rule vote"),
     ] {
-        let dir = tempfile::tempdir().unwrap();
+        let dir = data_dir();
         let node = Server::start(command_in(dir.path(), &[&["--peer", "node-2=127.0.0.1:9"], flags].concat()));
         node.process.err.line_with(expected);
     }

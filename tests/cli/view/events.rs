@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use serde_json::Value;
 
 use crate::common::cluster::{Cluster, status};
-use crate::common::electors::Electors;
+use crate::common::electors::{Electors, TIMES};
 use crate::common::http::{self, Http};
 use crate::common::replicas::Replicas;
 use crate::common::{eventually, raft_ctl, run};
@@ -34,7 +34,7 @@ impl Events {
 
 #[test]
 fn raft_node_gives_the_reason_for_each_change_of_role() {
-    let mut cluster = Cluster::with_election_timeout("2s..3s");
+    let mut cluster = Cluster::of_three();
     let first = cluster.leader();
     let (second, third) = ((first + 1) % 3, (first + 2) % 3);
     let (mut at_first, mut at_second) = (Events::open(cluster.addr(first)), Events::open(cluster.addr(second)));
@@ -57,7 +57,7 @@ fn raft_node_gives_the_reason_for_each_change_of_role() {
 
 #[test]
 fn bully_elect_gives_the_reason_for_an_election() {
-    let mut electors = Electors::of(3, &[]).started();
+    let mut electors = Electors::of(3, &TIMES).started();
     electors.wait_for(3);
     let mut events = Events::open(electors.addr(2));
     electors.kill(3);

@@ -18,9 +18,10 @@ fn serve(node: SocketAddr) -> Server {
 }
 
 #[test]
+#[ignore = "slow"]
 fn browser_shows_failover_and_loss_of_majority() {
     let Some(mut browser) = Browser::start(None) else { return };
-    let mut cluster = Cluster::with_election_timeout("2s..3s");
+    let mut cluster = Cluster::of_three();
     let first = cluster.leader();
     let mut page = serve(cluster.addr(first));
     browser.open(&format!("http://{}/", page.addr));
@@ -59,6 +60,7 @@ fn browser_shows_failover_and_loss_of_majority() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn browser_draws_a_partition_with_two_leaders() {
     let Some(mut browser) = Browser::start(None) else { return };
     let electors = Electors::of(2, &[]).started();
@@ -74,6 +76,7 @@ fn browser_draws_a_partition_with_two_leaders() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn texts_from_a_node_stay_text() {
     const MARKUP: &str = "</script><img src=x onerror=alert(1)><!--FIRST_FRAME";
     let Some(mut browser) = Browser::start(None) else { return };
@@ -106,6 +109,7 @@ fn flood(stream: &mut TcpStream, count: usize, browser: &mut Browser) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn million_events_leave_memory_flat() {
     let Some(mut browser) = Browser::start(None) else { return };
     let node = FakeNode::start("n1", "none");

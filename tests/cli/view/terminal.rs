@@ -7,7 +7,7 @@ use super::view;
 use crate::common::cluster::{Cluster, reserve_port};
 use crate::common::electors::Electors;
 use crate::common::replicas::Replicas;
-use crate::common::{Process, ReadMode, TestNode, belt_view, eventually, netsim, run, run_with};
+use crate::common::{Process, ReadMode, TestNode, belt_view, data_dir, eventually, netsim, run, run_with};
 use crate::pool::terminal::Terminal;
 
 #[track_caller]
@@ -50,7 +50,7 @@ fn address_has_the_default_of_raft_ctl() {
 
 #[test]
 fn recording_of_a_failover_can_be_drawn() {
-    let mut cluster = Cluster::with_election_timeout("2s..3s");
+    let mut cluster = Cluster::of_three();
     let first = cluster.leader();
     let mut recorder = Process::start(view(cluster.addr(first), &["--json"]));
     recorder.out.line_with("3 of 3 nodes answer");
@@ -71,7 +71,7 @@ fn recording_of_a_failover_can_be_drawn() {
 
 #[test]
 fn paused_node_is_down_until_it_continues() {
-    let cluster = Cluster::with_election_timeout("2s..3s");
+    let cluster = Cluster::of_three();
     let leader = cluster.leader();
     let paused = cluster.node((leader + 1) % 3);
     let viewer = Process::start(view(cluster.addr(leader), &[]));
@@ -85,7 +85,7 @@ fn paused_node_is_down_until_it_continues() {
 
 #[test]
 fn full_screen_view_restores_the_terminal() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let node = TestNode::alone(dir.path());
     let terminal = Terminal::open(dir.path());
     terminal.send_keys(&format!("TERM=xterm belt-view {}\n", node.addr));
@@ -100,7 +100,7 @@ fn full_screen_view_restores_the_terminal() {
 
 #[test]
 fn view_ends_after_duration_or_when_its_pipe_closes() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let node = TestNode::alone(dir.path());
     let timed = run(view(node.addr, &["--json", "--duration", "300ms"])).expect(0);
     assert!(timed.stdout.lines().last().unwrap().starts_with(r#"{"event":"summary""#), "{timed:?}");

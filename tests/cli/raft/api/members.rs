@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{alone, without_leader};
-use crate::common::{TestNode, node_in};
+use crate::common::{TestNode, data_dir, node_in};
 
 #[test]
 fn last_member_cannot_be_removed() {
@@ -34,7 +34,7 @@ fn member_list_needs_leader_unless_stale_read_is_allowed() {
 
 #[test]
 fn node_rejects_membership_requests_before_it_has_joined() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let mut command = node_in(dir.path(), "n4");
     command.args(["--join", "127.0.0.1:1"]);
     let node = TestNode::start(command);

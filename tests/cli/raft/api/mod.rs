@@ -10,18 +10,18 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::common::http::{Http, Response};
-use crate::common::{TestNode, node_in};
+use crate::common::{TestNode, data_dir, node_in};
 
 const MIB: usize = 1 << 20;
 
 fn alone() -> (TestNode, TempDir) {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     (TestNode::alone(dir.path()), dir)
 }
 
 /// Starts one node of a two-node cluster. The other node never runs, so no leader is elected.
 fn without_leader() -> (TestNode, TempDir) {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:1", "--peers-have-no-data"]);
     (TestNode::start(command), dir)

@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 
 use super::{alone, without_leader};
 use crate::common::cluster::Cluster;
-use crate::common::eventually;
 use crate::common::http::{Http, request, set_body};
+use crate::common::{data_dir, eventually};
 
 #[test]
 fn status_endpoint_returns_all_documented_fields() {
@@ -62,7 +62,7 @@ fn node_without_leader_is_live_but_not_ready() {
 
 #[test]
 fn status_endpoint_warns_about_rejected_member() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let mut cluster = Cluster::of_three();
     let (leader, victim) = (cluster.leader(), (cluster.leader() + 1) % 3);
     let warnings = |cluster: &Cluster, number: usize| cluster.node(number).get("/status").json()["warnings"].clone();

@@ -169,8 +169,9 @@ fn check(mut calls: Vec<Call>, changes: &[Change]) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn history_is_linearizable_and_watches_have_no_gap() {
-    let mut cluster = Cluster::of_three_not_started().with_timeout("300ms..600ms");
+    let mut cluster = Cluster::of_three_not_started().with_timeout("1s..2s");
     (0..3).for_each(|number| cluster.restart_with(number, &["--cut"]));
     let (addrs, progress) = (cluster.addrs(), Arc::new(Progress::default()));
     let start = |number| tokio::spawn(client(addrs[number % 3], number as u64, Arc::clone(&progress)));

@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use super::client::{Grpc, Proto, proto};
 use crate::common::cluster::Cluster;
-use crate::common::{TestNode, WAIT_TIMEOUT, node_in, with_128_mib};
+use crate::common::{TestNode, WAIT_TIMEOUT, data_dir, node_in, with_128_mib};
 
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
@@ -73,8 +73,9 @@ async fn flood(node: &TestNode, what: &str, frames: &[u8], probe: (&str, &Proto)
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn floods_leave_the_node_serving_within_its_memory() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let node = small_node(&dir);
     node.set("large", &"x".repeat(1_000_000));
     let (put, watch) = (proto(1, "k").with(2, "v"), proto(1, proto(1, "idle")).framed());
@@ -97,6 +98,7 @@ async fn floods_leave_the_node_serving_within_its_memory() {
 
 /// A decoded transaction takes fifty times the memory of its message, and a write stays in the node after its client has cancelled it.
 #[tokio::test]
+#[ignore = "slow"]
 async fn requests_that_wait_for_a_leader_stay_within_the_memory() {
     let mut cluster = Cluster::of_three();
     cluster.node(0).set("k", "v");
@@ -114,7 +116,7 @@ async fn requests_that_wait_for_a_leader_stay_within_the_memory() {
 
 #[tokio::test]
 async fn bad_message_gets_a_status_and_the_connection_stays() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let node = small_node(&dir);
     let grpc = Grpc::connect(node.addr).await.unwrap();
     let nested = (0..3000).fold(Proto::default(), |inner, _| proto(2, proto(4, inner)));

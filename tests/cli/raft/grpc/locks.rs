@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::client::{Grpc, Proto, proto};
-use crate::common::{TestNode, eventually, raft_ctl, run};
+use crate::common::{TestNode, data_dir, eventually, raft_ctl, run};
 
 const LOCK: &str = "v3lockpb.Lock/Lock";
 
@@ -25,7 +25,7 @@ fn take(node: &TestNode, lease: u64) -> u16 {
 
 #[tokio::test]
 async fn cancelled_waiter_leaves_the_queue() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let (node, grpc) = with_holder(&dir).await;
     let has_status = |status| {
         let addr = node.addr;
@@ -44,7 +44,7 @@ async fn cancelled_waiter_leaves_the_queue() {
 
 #[tokio::test]
 async fn observers_leave_room_for_contenders() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let ((node, grpc), mut observers) = (with_holder(&dir).await, Vec::new());
     for _ in 0..1000 {
         let mut observer = grpc.open("v3electionpb.Election/Observe", &proto(1, "a")).await.unwrap();
@@ -56,7 +56,7 @@ async fn observers_leave_room_for_contenders() {
 
 #[tokio::test]
 async fn import_keeps_the_order_of_the_queue() {
-    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let dirs = [(); 2].map(|()| data_dir());
     let ((source, _), target) = (with_holder(&dirs[0]).await, TestNode::alone(dirs[1].path()));
     assert_eq!([2, 1].map(|lease| take(&source, lease)), [423, 423]);
     let mut import = raft_ctl();

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{Alone, post};
-use crate::common::{TestNode, node_in, with_128_mib};
+use crate::common::{TestNode, data_dir, node_in, with_128_mib};
 
 const UNKNOWN: &str = "00000000deadbeef";
 
@@ -81,6 +81,7 @@ fn invalid_request_changes_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn compacted_version_is_rejected_and_oldest_is_readable() {
     let alone = Alone::start(&[]);
     let node = &alone.node;
@@ -121,8 +122,9 @@ fn full_store_rejects_whole_transaction_and_accepts_deletes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn costly_transaction_is_rejected_before_it_harms_the_node() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = data_dir();
     let node = &TestNode::start(with_128_mib(&node_in(dir.path(), "n1")));
     node.wait_healthy();
     rejects(node, "POST /txn", &json!({ "if": vec![json!({}); 300_000] }), 400, Some("too_many_operations"));

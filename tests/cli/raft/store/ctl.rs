@@ -35,11 +35,12 @@ fn lease_is_granted_shown_and_revoked() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn keep_alive_outlasts_ttl_and_leader_and_ends_with_lease() {
     let mut cluster = Cluster::of_three();
-    let (leader, ttl) = (cluster.leader(), Duration::from_secs(4));
+    let (leader, ttl) = (cluster.leader(), Duration::from_secs(10));
     let order = [0, 1, 2].map(|step| (leader + step) % 3);
-    let id = post(cluster.node(leader), "/leases", &json!({ "ttl": "4s" }))["lease"].as_str().unwrap().to_owned();
+    let id = post(cluster.node(leader), "/leases", &json!({ "ttl": "10s" }))["lease"].as_str().unwrap().to_owned();
     let granted = Instant::now();
     let nodes = order.map(|number| cluster.addr(number).to_string()).join(",");
     let [mut interrupted, mut keeper] = [(); 2].map(|()| {

@@ -12,7 +12,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use crate::common::http::{Http, Response};
-use crate::common::{ProcessResult, TestNode, node_in, raft_ctl, run};
+use crate::common::{ProcessResult, TestNode, data_dir, node_in, raft_ctl, run};
 
 /// A single-node cluster.
 struct Alone {
@@ -22,7 +22,7 @@ struct Alone {
 
 impl Alone {
     fn start(flags: &[&str]) -> Self {
-        let dir = tempfile::tempdir().unwrap();
+        let dir = data_dir();
         let mut command = node_in(dir.path(), "n1");
         command.args(flags);
         let node = TestNode::start(command);
