@@ -87,15 +87,15 @@ fn first_clauses(text: &str, width: usize) -> &str {
     &text[..end.unwrap_or_default()]
 }
 
-/// Returns the heading and the first commands of the examples with which `notes` begins, and an empty line.
+/// Returns the heading and the first commands of the examples in `notes`, and an empty line.
 fn first_examples(notes: &str) -> String {
-    if !notes.starts_with("Example") {
+    let Some(examples) = notes.split("\n\n").find(|paragraph| paragraph.starts_with("Example")) else {
         return String::new();
-    }
+    };
     let (mut text, mut left) = (String::new(), 1 + EXAMPLES);
-    for line in notes.lines().take_while(|line| !line.is_empty()) {
+    for line in examples.lines() {
         text.extend([line, "\n"]);
-        left -= usize::from(!line.ends_with('\\') && !line.trim_start().starts_with('#'));
+        left -= usize::from(!line.ends_with(['\\', '|']) && !line.trim_start().starts_with('#'));
         if left == 0 {
             break;
         }
