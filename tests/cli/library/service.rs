@@ -167,6 +167,8 @@ async fn bad_requests_are_rejected_without_effect() {
     assert!(post("/command", "7").await.expect(400).error().contains("expected a string"));
     assert!(post("/query", "").await.expect(400).error().contains("EOF"));
     post("/kv", "{}").await.expect(404);
+    let welcome = spawn_blocking(move || send_request(addr, "GET", "/", "").unwrap()).await.unwrap();
+    assert!(welcome.expect(200).text().contains("POST /command"));
     assert!(matches!(service.apply(&"x".repeat(1 << 20)).await, Err(CallError::Invalid(_))));
     assert_eq!(post("/query", "9").await.expect(200).json(), json!("a"));
 
