@@ -1,5 +1,10 @@
 //! Tests of the executable `netbelt`: how it selects a tool, `netbelt cluster`, and the scripts that call it.
 
+mod default_nodes;
+mod destroy;
+mod short_help;
+mod welcome;
+
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
