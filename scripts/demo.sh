@@ -77,7 +77,7 @@ show 'kill $!'
 
 step "udp-listen, udp-send: numbered datagrams reveal loss and reordering"
 # The smallest usual receive buffer holds all these datagrams, so a slow listener loses none.
-show "udp-listen --listen $udp --count 100 --duration 1m --quiet >udp.log &"
+show "udp-listen --listen $udp --count 100 --duration 5m --quiet >udp.log &"
 logged ready udp.log
 show "udp-send $udp --stamp --count 100 --rate 1000"
 show "wait \$! && grep -o '100 of.*duplicates' udp.log" ' 0 lost'
