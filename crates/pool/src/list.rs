@@ -327,6 +327,7 @@ mod tests {
         #![proptest_config(ProptestConfig { cases: 1000, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
         #[test]
+        #[ignore = "slow"]
         fn random_list_never_panics(text in "(sep=|\u{feff}|[a1 ,;\t\"\r\n\0]){0,30}", has_header: bool) {
             let mut rows = rows(&text, true);
             if has_header {

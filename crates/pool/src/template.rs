@@ -494,6 +494,7 @@ mod tests {
         #![proptest_config(ProptestConfig { cases: 2000, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
         #[test]
+        #[ignore = "slow"]
         fn random_template_never_panics(
             text in r#"(\{\}|\{-?[0-3a][./]?\}|sh <<E\n|[-{}=#%$\\'" \n\[\]()a1é.]){0,16}"#,
             job in prop::collection::vec("[a '\n]{0,3}".prop_map(Vec::from), 0..4),

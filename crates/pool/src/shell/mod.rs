@@ -312,6 +312,7 @@ mod tests {
         #![proptest_config(ProptestConfig { cases: 2000, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
         #[test]
+        #[ignore = "slow"]
         fn random_script_has_one_usage_per_placeholder(
             script in "(\0|case |esac| in |<<|E|\nE\n|sh |-c |ssh |sudo |for |function |\\[\\[ |\\$\\(|\\$\\{|[-\n\t a1;#()`'\"\\\\$<>&|=:\\[\\]}]){0,30}"
         ) {

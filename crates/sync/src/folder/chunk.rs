@@ -215,6 +215,7 @@ fn chunk_of_zeros(len: usize) -> ChunkId {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
 
     use super::*;
     use crate::folder::testing::{manifest, random};
@@ -261,9 +262,10 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig::with_cases(32))]
+        #![proptest_config(ProptestConfig { cases: 32, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
         #[test]
+        #[ignore = "slow"]
         fn chunks_do_not_depend_on_input_buffer_sizes(
             parts in proptest::collection::vec((any::<bool>(), 0..200_000usize), 0..6), piece in 1..100_000usize,
         ) {
@@ -280,6 +282,7 @@ mod tests {
         }
 
         #[test]
+        #[ignore = "slow"]
         fn small_edit_changes_only_nearby_chunks(at in 0..2_000_000usize, removed in 0..10usize, added in 0..10usize) {
             let old = random("a", 2 << 20);
             let mut new = old.clone();

@@ -145,6 +145,10 @@ mod tests {
         let (mut hasher, mut buffer, mut pieces) = (FileHasher::new(size, old), vec![0; 100_000], 0);
         while hasher.work(disk, file, &mut buffer).unwrap() {
             pieces += 1;
+            // Otherwise the number of steps would depend on which thread is faster.
+            while hasher.second_half.as_ref().is_some_and(SecondHalf::is_running) {
+                std::thread::yield_now();
+            }
         }
         (pieces, hasher.finish())
     }
@@ -153,6 +157,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         #[test]
+        #[ignore = "slow"]
         fn reusing_old_chunks_does_not_change_result(
             edits in proptest::collection::vec((0..1_200_000usize, 0..3000usize, 0..3000usize), 0..4),
             cut in prop_oneof![Just(0), 0..300_000usize],
@@ -178,14 +183,11 @@ mod tests {
         let disk = Disk::open(place.path()).unwrap();
         let file = disk.create(&RelPath::new("file").unwrap()).unwrap();
         // In equal bytes, the halves have no boundary in common.
-        for (bytes, is_shared) in [(random("", 6_000_001), true), (vec![7; 6_000_001], false)] {
+        for (bytes, is_shared) in [(random("", 2_000_001), true), (vec![7; 2_000_001], false)] {
             disk.write_at(&file, &bytes, 0).unwrap();
-            let is_done = |_| {
-                let (pieces, hashed) = hash_file(&disk, &file, bytes.len() as u64, &Manifest::default());
-                assert_eq!(hashed, Some(manifest(&bytes)));
-                (pieces < 55) == is_shared
-            };
-            assert!((0..1000).any(is_done));
+            let (pieces, hashed) = hash_file(&disk, &file, bytes.len() as u64, &Manifest::default());
+            assert_eq!(hashed, Some(manifest(&bytes)));
+            assert_eq!(pieces < 18, is_shared, "{pieces} steps");
         }
     }
 

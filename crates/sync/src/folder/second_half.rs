@@ -43,6 +43,11 @@ impl SecondHalf {
         Some(Self { start, interest, result: Mutex::new(result) })
     }
 
+    #[cfg(test)]
+    pub(super) fn is_running(&self) -> bool {
+        Arc::weak_count(&self.interest) > 0
+    }
+
     /// Stops the thread, and returns the chunks that it has found.
     pub(super) fn end(self) -> Chunks {
         drop(self.interest);

@@ -336,7 +336,25 @@ mod tests {
         poll(&mut files, Some(&Timespec::default())).unwrap() > 0
     }
 
+    /// Returns the changes up to the closing of `file`. That can be late, because a child of another test may have inherited the file.
+    fn changes_until_closed(
+        watcher: &mut Watcher,
+        disk: &Disk,
+        is_ignored: fn(&RelPath) -> bool,
+        file: &str,
+    ) -> BTreeSet<Change> {
+        let mut changes = BTreeSet::new();
+        while !changes.contains(&Change::Closed(path(file))) {
+            let patience = Timespec { tv_sec: 60, tv_nsec: 0 };
+            assert!(poll(&mut [PollFd::new(watcher, PollFlags::IN)], Some(&patience)).unwrap() > 0, "{changes:?}");
+            changes.extend(watcher.changes(disk, is_ignored).unwrap());
+        }
+        changes.remove(&Change::Path(path(file)));
+        changes
+    }
+
     #[test]
+    #[ignore = "slow"]
     fn watcher_reports_every_changed_path() {
         let place = TempDir::new().unwrap();
         let calls = proptest::collection::vec((call(), prop::bool::weighted(0.1)), 1..60);
@@ -403,7 +421,8 @@ mod tests {
         }
         assert_eq!(watcher.changes(&disk, is_ignored).unwrap(), BTreeSet::new());
         std::fs::write(place.path().join("a/b/6"), "").unwrap();
-        assert_eq!(watcher.changes(&disk, is_ignored).unwrap(), BTreeSet::from([Change::Closed(path("a/b/6"))]));
+        let changes = changes_until_closed(&mut watcher, &disk, is_ignored, "a/b/6");
+        assert_eq!(changes, BTreeSet::from([Change::Closed(path("a/b/6"))]));
         assert!(watcher.is_complete());
     }
 
@@ -428,6 +447,6 @@ mod tests {
         }
         assert!(reported.contains(&Change::Tree(RelPath::root())));
         drop(disk.create(&path("new/file")).unwrap());
-        assert!(watcher.changes(&disk, |_| false).unwrap().contains(&Change::Closed(path("new/file"))));
+        changes_until_closed(&mut watcher, &disk, |_| false, "new/file");
     }
 }

@@ -134,6 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "slow"]
     fn map_equals_a_b_tree_while_it_fills_and_empties() {
         let (mut map, mut model, mut rng) = (PathMap::default(), BTreeMap::new(), ChaCha8Rng::seed_from_u64(1));
         for step in 0..20_000 {

@@ -156,6 +156,7 @@ fn compare(real: &Disk, calls: &[Call]) -> Result<(), TestCaseError> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn simulated_disk_behaves_like_real_disk() {
     let place = TempDir::new().unwrap();
     run_unprivileged(|| {

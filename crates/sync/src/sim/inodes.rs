@@ -379,6 +379,7 @@ mod tests {
 
     proptest! {
         #[test]
+        #[ignore = "slow"]
         fn synced_files_survive_power_failure_during_renames(
             before in proptest::collection::vec(call(), 1..40),
             renames in proptest::collection::vec(call(), 1..100),

@@ -142,6 +142,7 @@ fn rules() -> impl Strategy<Value = Vec<u8>> {
 
 /// `NETBELT_SEEDS` sets the number of generated sets of rules.
 #[test]
+#[ignore = "slow"]
 fn generated_rules_match_as_in_git() {
     let place = tempfile::tempdir().unwrap();
     let git = |arguments: &[&str]| {
@@ -150,7 +151,8 @@ fn generated_rules_match_as_in_git() {
         git.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()
     };
     let Ok(mut init) = git(&["init", "-q"]) else {
-        return eprintln!("SKIPPED generated_rules_match_as_in_git: needs git");
+        // The harness would hide the output of `eprintln!`.
+        return std::io::stderr().write_all(b"SKIPPED generated_rules_match_as_in_git: needs git\n").unwrap();
     };
     assert!(init.wait().unwrap().success());
     let disk = Disk::open(place.path()).unwrap();

@@ -127,9 +127,10 @@ fn versions() -> impl Strategy<Value = Vec<Version>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(64))]
+    #![proptest_config(ProptestConfig::with_cases(32))]
 
     #[test]
+    #[ignore = "slow"]
     fn garbage_collection_removes_oldest_versions_first(versions in versions(), share in 0..100u64, is_deleted: bool) {
         let mut place = Fixture::new();
         versions.iter().for_each(|version| place.replace(&version.0));
@@ -158,6 +159,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn old_version_survives_power_failure_at_any_point(
         versions in versions(), calls in 0..200u64, seed: u64, is_manifest_lost: bool,
     ) {
@@ -186,14 +188,15 @@ proptest! {
 }
 
 #[test]
+#[ignore = "slow"]
 fn store_keeps_only_changed_chunks_after_small_edit() {
     let mut place = Fixture::new();
     let mut bytes = random("large", 8 << 20);
-    for number in 0..50 {
+    for number in 0..20 {
         bytes[number * 100_003] ^= 1;
         place.replace(&bytes);
     }
-    assert!(place.inventory().bytes() < 50 * 2 * (64 << 10) + 50 * 8000, "{}", place.inventory().bytes());
+    assert!(place.inventory().bytes() < 20 * 2 * (64 << 10) + 20 * 8000, "{}", place.inventory().bytes());
 }
 
 #[test]

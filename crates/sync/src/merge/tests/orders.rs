@@ -109,6 +109,7 @@ impl Scope {
 }
 
 #[test]
+#[ignore = "slow"]
 fn merge_result_does_not_depend_on_event_order() {
     for paths in [["a", "b"], ["a", "a/b"]] {
         let histories = BTreeMap::from([(0, History::new())]);

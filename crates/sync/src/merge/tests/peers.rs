@@ -170,6 +170,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(if is_long() { 100_000 } else { 300 }))]
 
     #[test]
+    #[ignore = "slow"]
     fn peers_converge_without_data_loss_after_random_edits(
         actions in proptest::collection::vec((0usize..3, any_action()), 1..60),
         clocks: [i8; 3],

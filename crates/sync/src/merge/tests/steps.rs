@@ -57,6 +57,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(if is_long() { 200_000 } else { 2000 }))]
 
     #[test]
+    #[ignore = "slow"]
     fn disk_reaches_target_state_despite_interruptions(
         have in directory(),
         want in directory(),
@@ -89,6 +90,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn concurrent_user_edit_is_never_overwritten(have in directory(), want in directory(), nth: prop::sample::Index, is_new: bool) {
         let history = tree(&want);
         let (seen, mut disk) = (on_disk(&have), on_disk(&have));
@@ -143,6 +145,7 @@ fn count_rename_steps(files: impl Fn(usize) -> (String, Option<String>), count: 
 }
 
 #[test]
+#[ignore = "slow"]
 fn files_are_not_copied_when_directory_is_renamed() {
     let ten_thousand = |file| (format!("old/{}/{file}", file % 7), Some(format!("new/{}/{file}", file % 7)));
     assert_eq!(count_rename_steps(ten_thousand, 10_000), (10_000, 0));

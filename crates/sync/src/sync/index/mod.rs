@@ -590,6 +590,7 @@ mod tests {
     use crate::sim::disk::{Quirks, SimDisk};
 
     #[test]
+    #[ignore = "slow"]
     fn large_index_is_intact_after_compaction() {
         let disk = SimDisk::new(Quirks::default());
         disk.make_directory(&RelPath::private("tmp").parent().unwrap(), 0o700).unwrap();

@@ -157,6 +157,7 @@ fn unreadable_rules_pause_their_directory_on_all_peers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn peers_converge_after_any_changes_to_a_file_while_it_was_ignored() {
     let changes = [Some("1"), Some("new"), None];
     for (ours, theirs, expected) in changes

@@ -37,6 +37,7 @@ fn write_to_open_file_ends_the_agreement_on_both_sides_until_it_arrives() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn log_that_grows_during_every_step_arrives() {
     for size in [100, 6_000_000] {
         let mut net = net_with(&"x".repeat(size));

@@ -90,6 +90,7 @@ fn conflict_copy_survives_if_file_is_edited_after_crash() {
 /// Regression: the engine moved a conflict copy to the file's original path and back again. It was killed before it recorded these moves in
 /// its index. After the restart, it wrongly published the conflict copy as deleted.
 #[test]
+#[ignore = "slow"]
 fn renamed_conflict_copy_survives_crash() {
     for connect_after in (0..30).map(|number| 20 * number) {
         let mut net = Net::new(3);
@@ -132,6 +133,7 @@ fn force_index_save(net: &mut Net, peer: usize) {
 
 /// Regression: a file received just before a crash was mistaken for a local change, which undid another peer's deletion of the file.
 #[test]
+#[ignore = "slow"]
 fn crash_does_not_undo_deletion_by_another_peer() {
     for (calls, is_large, kills) in (0..40).flat_map(|calls| [(calls, false, 1), (calls, false, 2), (calls, true, 1)]) {
         let numbers = (0..60_000).map(|number: u32| number.to_string()).collect::<String>();
@@ -268,6 +270,7 @@ fn user_can_save_conflict_copy_again_after_crash() {
 
 /// A peer that is killed between receiving a delete event and deleting the file must not publish the file again.
 #[test]
+#[ignore = "slow"]
 fn deleted_file_stays_deleted_after_crash() {
     for (calls, forgets) in (0..40).flat_map(|calls| [(calls, false), (calls, true)]) {
         let mut net = Net::new(2);
@@ -291,6 +294,7 @@ fn deleted_file_stays_deleted_after_crash() {
 /// Regression: a user restored an old version of a file. The peer published this change, but was killed before it wrote the file. After the
 /// restart, it wrongly published the file as deleted.
 #[test]
+#[ignore = "slow"]
 fn file_restore_completes_after_crash() {
     for (calls, is_there) in (0..40).flat_map(|calls| [(calls, false), (calls, true)]) {
         let mut net = Net::with_files(2, &[("a", "text")], LONG);

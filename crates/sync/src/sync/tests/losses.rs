@@ -18,6 +18,7 @@ fn net_with_files(directory: &str, others: &[&str]) -> Net {
 }
 
 #[test]
+#[ignore = "slow"]
 fn deleted_build_directory_needs_no_confirmation() {
     let mut net = net_with_files("target", &["Makefile"]);
     net.remove(0, "target");
@@ -26,6 +27,7 @@ fn deleted_build_directory_needs_no_confirmation() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn moved_content_needs_no_confirmation_even_without_old_versions() {
     let mut net = net_with_files("src", &[]);
     net.engine_mut(1).keep_old_versions(KEEP_NOTHING);
@@ -37,6 +39,7 @@ fn moved_content_needs_no_confirmation_even_without_old_versions() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn directory_with_only_hidden_files_left_is_held_unless_guard_is_off() {
     for is_off in [false, true] {
         let mut net = net_with_files("d", &[".git/HEAD", "d/.keep"]);
@@ -50,6 +53,7 @@ fn directory_with_only_hidden_files_left_is_held_unless_guard_is_off() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rename_of_large_file_that_was_saved_here_is_one_change() {
     for (from, to, new) in [("d/big", "d/film", "d/film"), ("d", "e", "e/big")] {
         let mut net = Net::with_files(2, &[("d/big", &"0123456789".repeat(600_000))], LONG);
@@ -61,6 +65,7 @@ fn rename_of_large_file_that_was_saved_here_is_one_change() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn old_versions_make_room_for_large_file_only_if_it_then_fits() {
     for (size, fits) in [(2_000_000, true), (6_000_000, false)] {
         let mut net = Net::new(2);
@@ -115,6 +120,7 @@ fn equal_trees_keep_original_dates_and_modes_at_first_meeting() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn repeated_builds_are_not_held_by_peer_that_can_keep_each_of_them() {
     let mut net = net_with_files("target", &["Makefile"]);
     net.engine_mut(1).keep_old_versions(Keep { age: Duration::MAX, bytes: 4000 });

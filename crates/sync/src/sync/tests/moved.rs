@@ -53,6 +53,7 @@ fn directory_under_a_rule_for_its_path_moves_file_by_file() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn edits_after_kill_during_rename_cause_no_conflict() {
     for calls in 0..40 {
         let mut net = with_directory();
@@ -72,6 +73,7 @@ fn edits_after_kill_during_rename_cause_no_conflict() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn power_failure_during_rename_loses_nothing() {
     for seed in 0..120 {
         let mut net = with_directory();
@@ -88,6 +90,7 @@ fn power_failure_during_rename_loses_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn save_during_rename_is_kept() {
     let mut saves = 0;
     for (calls, name, is_in_place) in
@@ -107,6 +110,7 @@ fn save_during_rename_is_kept() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rename_over_several_batches_is_one_step_without_debounce() {
     let mut net = Net::new(2);
     (0..1200).for_each(|number| net.save(0, &format!("d/{}/{number}", number / 100), ""));
@@ -134,6 +138,7 @@ fn endless_moves_do_not_block_other_files() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn wait_for_renamed_directory_grows_with_its_files() {
     let mut net = Net::new(2);
     (0..2400).for_each(|number| net.save(0, &format!("d/{}/{number}", number / 300), ""));

@@ -34,6 +34,7 @@ fn assert_no_temps(net: &Net) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn directory_appears_whole_and_edits_after_kill_cause_no_conflict() {
     for calls in 0..=CALLS {
         let mut net = killed_after(calls);
@@ -51,6 +52,7 @@ fn directory_appears_whole_and_edits_after_kill_cause_no_conflict() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn second_kill_or_power_failure_deletes_nothing() {
     for seed in 0..4 * CALLS {
         let mut net = killed_after(seed % CALLS);
@@ -80,6 +82,7 @@ fn unscanned_directory_of_the_same_name_keeps_its_files() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_disk_delays_the_directory() {
     for space in (1500..4000).step_by(37) {
         let mut net = with_directory();

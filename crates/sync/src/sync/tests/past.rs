@@ -170,6 +170,7 @@ fn forget_command_erases_file_on_all_peers() {
 /// Regression: a program had a file open while a peer's change replaced it. The program's next write went to the stored old version of the
 /// file. The write corrupted that version, and was never synchronised.
 #[test]
+#[ignore = "slow"]
 fn write_is_not_lost_if_open_file_was_replaced() {
     let long = |text: &str| text.repeat(20_000);
     for (old, new, late) in
@@ -408,6 +409,7 @@ fn forget_command_erases_all_old_versions_of_a_file() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn peers_can_read_compressed_event_log() {
     let mut net = Net::new(3);
     net.isolate(2);

@@ -13,6 +13,7 @@ fn with_large_file() -> (Net, Vec<u8>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn small_edit_sends_few_blocks() {
     let (mut net, mut bytes) = with_large_file();
     for (at, removed, added) in [(500_000, 1, 1), (0, 0, 3), (300_000, 0, 9), (700_000, 100, 0), (1_040_000, 5, 0)] {

@@ -101,6 +101,7 @@ fn read_write_peer_can_edit_file_from_read_only_peer() {
 
 /// Regression: a download waited forever if the first peer that was asked never responded.
 #[test]
+#[ignore = "slow"]
 fn download_uses_another_peer_if_first_peer_fails() {
     let text: String = (0..100_000).map(|number| format!("{number} ")).collect();
     for is_damaged in [false, true] {

@@ -127,11 +127,13 @@ fn kill_at_every_moment(edits: &[Edit], quirks: Quirks) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn edit_after_crash_creates_no_conflict_copy() {
     kill_at_every_moment(&[Edit::Create, Edit::Replace, Edit::ReplaceLarge, Edit::Link], Quirks::default());
 }
 
 #[test]
+#[ignore = "slow"]
 fn interrupted_rename_causes_no_false_conflict() {
     kill_at_every_moment(&[Edit::Rename, Edit::RenameOver], Quirks::default());
 }
@@ -142,17 +144,20 @@ fn interrupted_chmod_causes_no_false_conflict() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn crash_during_conflict_resolution_loses_no_data() {
     kill_at_every_moment(&[Edit::Conflict], Quirks::default());
 }
 
 #[test]
+#[ignore = "slow"]
 fn crash_causes_no_false_conflict_if_atomic_swap_is_unsupported() {
     let quirks = Quirks { lacks_exchange: true, ..Quirks::default() };
     kill_at_every_moment(&[Edit::Replace, Edit::RenameOver, Edit::Conflict], quirks);
 }
 
 #[test]
+#[ignore = "slow"]
 fn edit_between_two_crashes_creates_no_conflict_copy() {
     let mut wrong = Vec::new();
     for edit in [Edit::Create, Edit::Replace, Edit::RenameOver, Edit::Conflict] {

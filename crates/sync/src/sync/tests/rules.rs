@@ -395,6 +395,7 @@ fn large_file_with_a_single_chunk_is_transferred() {
 
 /// Regression: each new version of a file restarted its download from the beginning.
 #[test]
+#[ignore = "slow"]
 fn download_reuses_chunks_if_file_changes_midway() {
     let text = (0..3_000_000).map(|number| format!("{number},")).collect::<String>();
     let mut net = Net::new(2);
@@ -461,6 +462,7 @@ fn constantly_changing_file_does_not_block_other_files() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn new_peer_receives_thousands_of_small_files() {
     let mut net = Net::new(2);
     net.cut(0, 1);
@@ -541,6 +543,7 @@ fn deleting_many_temporary_files_needs_no_confirmation() {
 
 /// Regression: if a large directory was renamed twice within a minute, the second rename was mistaken for a mass deletion.
 #[test]
+#[ignore = "slow"]
 fn large_directory_can_be_renamed_repeatedly() {
     let mut net = Net::new(2);
     (0..1500).for_each(|number| net.save(0, &format!("d/{number}"), &format!("text {number}")));

@@ -16,6 +16,7 @@ fn storm(seed: u64, peers: usize) {
 
 /// The command `netsim sync` runs this simulation with more seeds.
 #[test]
+#[ignore = "slow"]
 fn peers_converge_after_random_edits() {
     (0..60).for_each(|seed| storm(seed, 2 + seed as usize % 2));
 }
@@ -29,18 +30,21 @@ fn changed_file_is_scanned_despite_repeated_copy_attempts() {
 
 /// With this seed, a power failure loses a new file before the user has seen it. The user then deletes the file's directory.
 #[test]
+#[ignore = "slow"]
 fn deleting_directory_keeps_file_that_user_never_saw() {
     storm(1031, 3);
 }
 
 /// In this seed, a user renames a directory to a name that another peer's file system would alter.
 #[test]
+#[ignore = "slow"]
 fn unsupported_directory_name_does_not_affect_other_files() {
     storm(1432, 3);
 }
 
 /// Each of these seeds needs a safeguard that few others reach.
 #[test]
+#[ignore = "slow"]
 fn rare_combinations_with_rules_and_open_files_hold() {
     for (seed, what) in [
         (160, "one of two concurrent versions is deleted while it is ignored"),

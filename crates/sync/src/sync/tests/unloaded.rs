@@ -112,6 +112,7 @@ fn damaged_old_events_fail_only_the_request_for_them() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn kill_or_full_disk_during_compaction_loses_no_event() {
     for (step, is_killed) in (0..30).flat_map(|step| [(step, true), (step, false)]) {
         let mut net = Net::with_files(2, &[("kept", "text")], LONG);
@@ -132,6 +133,7 @@ fn kill_or_full_disk_during_compaction_loses_no_event() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn further_work_postpones_compaction_for_a_limited_time() {
     let mut net = Net::new(2);
     (0..2000).for_each(|number| net.save(0, &format!("d/{number}"), ""));

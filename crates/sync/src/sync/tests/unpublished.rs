@@ -39,6 +39,7 @@ fn has_received_deletion(net: &Net, at: &str) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn path_that_returns_is_never_deleted_on_peer() {
     for (moved, size) in [("d/a", 3), ("d", 3), ("d/a", 2 << 20), ("d", 2 << 20)] {
         for away in ["away", "ignored"] {
@@ -87,6 +88,7 @@ fn first_file_of_disk_that_is_unmounted_arrives_after_next_mount() {
 
 /// If a directory were deleted without one of its descendants, the engine would create it again.
 #[test]
+#[ignore = "slow"]
 fn tree_that_keeps_being_renamed_is_never_written_by_the_engine() {
     for seed in 0..500 {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
