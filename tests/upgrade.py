@@ -14,6 +14,8 @@ import threading
 import time
 
 OLD, NEW = sys.argv[1:]
+# 7e886a0 and 2eeec434 are both 0.1.0. Since 0.2.0 (e34e3173), a cluster has data format 3 from its start.
+NEEDS_SWITCH = subprocess.check_output([f"{OLD}/raft-node", "--version"], text=True).split()[1] == "0.1.0"
 HOME = tempfile.TemporaryDirectory()
 SOCKETS = [socket.create_server(("127.0.0.1", 0)) for _ in range(4)]
 PORTS = [listener.getsockname()[1] for listener in SOCKETS]
@@ -95,9 +97,9 @@ def main():
     load(300)
     for build, number in [(NEW, 0), (OLD, 0), (NEW, 0), (NEW, 1)]:
         restart(build, number)
-    status, refusal = grant(0)
-    assert status == 503 and "n2 is too old" in refusal["error"], refusal
-    print("two of three upgraded, after one rollback:", refusal["error"])
+    status, reply = grant(0)
+    assert (status == 503 and "n2 is too old" in reply["error"]) if NEEDS_SWITCH else status == 200, reply
+    print("two of three upgraded, after one rollback:", reply.get("error", "a lease is granted"))
     restart(NEW, 2)
     assert [grant(number)[0] for number in range(3)] == [200] * 3
     restart(NEW, 0)
@@ -114,11 +116,15 @@ def main():
 
     until(lambda: len(watched()) >= len(stored))
     assert watched() == list(range(1, len(stored) + 1))
-    print(f"switched; {len(acknowledged)} acknowledged writes are stored once, and a watcher has each in order")
+    print(f"upgraded; {len(acknowledged)} acknowledged writes are stored once, and a watcher has each in order")
     print("the older raft-ctl:", ctl(OLD, "snapshot", "--out", f"{HOME.name}/backup").split(": ", 1)[1], end="")
 
     joiner = [*command(OLD, 3), "--join", f"127.0.0.1:{PORTS[0]}"]
     processes[3] = subprocess.Popen(joiner, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
+    if not NEEDS_SWITCH:
+        until(lambda: call(3, "GET", "/kv/0%2F1")[0] == 200)
+        print("an older node joins, and serves the data")
+        return
     signal.signal(signal.SIGALRM, lambda *_: sys.exit("the older node was not refused"))
     signal.alarm(30)
     print("an older node:", next(line for line in processes[3].stderr if "too old" in line).split(": ", 1)[1], end="")
