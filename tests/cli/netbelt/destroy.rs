@@ -38,7 +38,7 @@ fn files_of_the_user_stay() {
     fs::create_dir(dir.join("disk")).unwrap();
     symlink("disk", dir.join("n2")).unwrap();
     run(place.command(netbelt(), "raft-ctl keygen --out belt.key")).expect(0);
-    for words in ["up --key-file belt.key", "stop n3", "wipe n3"] {
+    for words in ["up --key-file belt.key -- --election-timeout 1s..2s", "stop n3", "wipe n3"] {
         place.cluster(&format!("--dir . {words}")).expect(0);
     }
     fs::create_dir(dir.join("n3")).unwrap();
