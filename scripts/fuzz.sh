@@ -2,8 +2,12 @@
 # Fuzzes the decoders and state machines with libFuzzer, on a stable toolchain.
 # Usage: scripts/fuzz.sh [NAME...]      (default: all targets in fuzz/targets)
 # Environment: SECONDS_EACH, the time for each target (default: 60); RUNS, the number of inputs for each target (default: no limit)
-# Inputs that reach new code are added to fuzz/corpus, which crates/sim/tests/protocols/fuzz and tests/corpus replay. If an input
-# causes a failure, the script prints the name of the input's file and exits with status 1.
+#
+# fuzz/corpus/NAME.txt has one input on each line, in base64. crates/sim/tests/protocols/fuzz and tests/corpus replay it. After the fuzzing,
+# the script rewrites it with a small set of inputs that covers the same edges as all old and new ones. RUNS=0 does only that.
+#
+# If an input causes a failure, the script prints it and exits with status 1. Add it to the corpus, followed by a space and a note on the
+# fault. A line with a note is always kept.
 set -eu
 name=fuzz
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -23,17 +27,53 @@ set --
 for name in $names; do set -- "$@" --example "$name"; done
 RUSTFLAGS="$coverage" cargo build --locked --quiet --release --target "$host" "$@"
 
-found=$(mktemp -d)
-trap 'rm -rf "$found"' EXIT
+work=$(mktemp -d)
+remove_work() { rm -rf "$work"; }
+end_with remove_work
+
+# unpack DIR: writes each line of stdin to a file in DIR.
+unpack() {
+    mkdir "$1"
+    count=0
+    while read -r input _; do
+        count=$((count + 1))
+        base64 -d >"$1/$count" <<END
+$input
+END
+    done
+}
+# pack DIR: prints a line for each file in DIR.
+pack() { find "$1" -type f | while read -r file; do base64 -w 0 "$file" && echo; done | LC_ALL=C sort; }
+
+# fuzzer OPTION... DIR...: runs the target. Exits after a failure, which a merge reports only through the saved input.
+fuzzer() {
+    if ! "$CARGO_TARGET_DIR/$host/release/examples/$name" -max_len=1500 -timeout=5 -rss_limit_mb=1000 -artifact_prefix="$dir/failed/" "$@" \
+        2>"$dir/log" || [ -n "$(pack "$dir/failed")" ]; then
+        tail -n 40 "$dir/log" >&2
+        fail "$name fails on: $(pack "$dir/failed")"
+    fi
+}
+# describe WHEN DIR: prints the number of inputs in DIR, and of the edges that they cover.
+describe() {
+    fuzzer -runs=0 "$2"
+    echo "$1: $(find "$2" -type f | wc -l) inputs, $(sed -n 's/.*INITED cov: \([0-9]*\).*/\1/p' "$dir/log") edges"
+}
+
 for name in $names; do
-    mkdir -p "corpus/$name" "$found/$name"
     echo "== $name"
-    # Collect new inputs in a temporary directory. Then merge only those inputs into the corpus that add coverage.
-    "$CARGO_TARGET_DIR/$host/release/examples/$name" -max_total_time="${SECONDS_EACH:-60}" -runs="${RUNS:--1}" -max_len=1500 \
-        -timeout=5 -rss_limit_mb=1000 -print_final_stats=1 -artifact_prefix="$PWD/" "$found/$name" "corpus/$name" 2>"$found/log" || {
-        tail -n 40 "$found/log" >&2
-        exit 1
-    }
-    grep -E 'number_of_executed_units|average_exec_per_sec|peak_rss' "$found/log"
-    "$CARGO_TARGET_DIR/$host/release/examples/$name" -merge=1 "corpus/$name" "$found/$name" 2>&1 | grep -E 'MERGE-OUTER: [0-9]+ new files' || true
+    dir=$work/$name corpus=corpus/$name.txt
+    mkdir "$dir" "$dir/failed" "$dir/least"
+    touch "$corpus"
+    unpack "$dir/all" <"$corpus"
+    describe before "$dir/all"
+    if [ "${RUNS:-}" != 0 ]; then
+        fuzzer -max_total_time="${SECONDS_EACH:-60}" -runs="${RUNS:--1}" -print_final_stats=1 "$dir/all"
+        grep -E 'number_of_executed_units|average_exec_per_sec|peak_rss' "$dir/log"
+    fi
+    # With counters, an input would also be kept for running a loop more often.
+    fuzzer -set_cover_merge=1 -use_counters=0 "$dir/least" "$dir/all"
+    { sed -n '/ /p' "$corpus" && pack "$dir/least"; } | awk '!seen[$1]++' >"$dir/packed"
+    unpack "$dir/kept" <"$dir/packed"
+    describe after "$dir/kept"
+    cp "$dir/packed" "$corpus"
 done

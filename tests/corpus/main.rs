@@ -2,23 +2,13 @@
 
 mod cluster;
 mod discovery;
+mod packed;
 mod sync;
 
 use std::path::Path;
 
-/// Runs `check` on every file in the corpus `name`.
 fn replay(name: &str, check: fn(&[u8])) {
-    let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("fuzz/corpus").join(name);
-    let files = std::fs::read_dir(&corpus).unwrap_or_else(|error| panic!("{}: {error}", corpus.display()));
-    let mut count = 0;
-    for file in files {
-        let path = file.unwrap().path();
-        let bytes = std::fs::read(&path).unwrap();
-        // Catch the panic, so that the failure message can name the file.
-        assert!(std::panic::catch_unwind(|| check(&bytes)).is_ok(), "{}", path.display());
-        count += 1;
-    }
-    assert!(count > 10, "{count} files in {}", corpus.display());
+    packed::replay(&Path::new(env!("CARGO_MANIFEST_DIR")).join("fuzz/corpus"), name, check);
 }
 
 #[test]
