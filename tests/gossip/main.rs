@@ -4,6 +4,8 @@
 #[path = "../../examples/gossip/machine.rs"]
 mod machine;
 mod simulation;
+#[path = "../cli/common/skip.rs"]
+mod skip;
 mod tcp;
 mod udp;
 
@@ -15,7 +17,7 @@ use netbelt::host::{Host, Output};
 use netbelt::protocol::{Input, Time};
 
 /// Maximum time that a test waits for an event.
-const TIMEOUT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 #[test]
 fn node_replies_if_it_knows_larger_number() {

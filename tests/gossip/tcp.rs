@@ -70,7 +70,7 @@ impl TcpNode {
         timeout(TIMEOUT, self.events.recv()).await.expect("the node reports an event in time").unwrap()
     }
 
-    /// Stops the node abruptly, like a crash, and frees its port.
+    /// Stops the node abruptly, like a crash.
     async fn kill(mut self) {
         self.tasks.shutdown().await;
     }
@@ -90,8 +90,8 @@ async fn accept(listener: TcpListener, handle: Handle<Gossip<Largest>>) {
     }
 }
 
-fn bind(addr: SocketAddr) -> TcpListener {
-    tcp::bind("here", &[addr]).unwrap()
+fn bind() -> TcpListener {
+    tcp::bind("here", &[(Ipv4Addr::LOCALHOST, 0).into()]).unwrap()
 }
 
 /// Waits until all disk threads of this process have exited. A disk thread exits shortly after its node stops.
@@ -109,7 +109,7 @@ async fn wait_for_disk_threads() {
 #[tokio::test]
 async fn node_recovers_its_number_from_disk_after_crash() {
     let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
-    let listeners = [(); 3].map(|()| bind((Ipv4Addr::LOCALHOST, 0).into()));
+    let listeners = [(); 3].map(|()| bind());
     let addrs = listeners.each_ref().map(|listener| listener.local_addr().unwrap());
     let mut nodes = Vec::new();
     for ((listener, dir), seed) in listeners.into_iter().zip(&dirs).zip(1..) {
@@ -124,11 +124,15 @@ async fn node_recovers_its_number_from_disk_after_crash() {
     }
     wait_for_disk_threads().await;
 
-    let mut recovered = TcpNode::start(dirs[2].path(), bind(addrs[2]), &addrs, 4).await;
+    // The old ports may be taken by now.
+    let listeners = [(); 2].map(|()| bind());
+    let addrs = listeners.each_ref().map(|listener| listener.local_addr().unwrap());
+    let [first, second] = listeners;
+    let mut recovered = TcpNode::start(dirs[2].path(), first, &addrs, 4).await;
     let largest = recovered.handle.inspect(Gossip::largest).await.unwrap();
     assert_eq!(largest, 7, "there is nobody who could have told it");
     let empty = tempfile::tempdir().unwrap();
-    let mut wiped = TcpNode::start(empty.path(), bind(addrs[0]), &addrs, 5).await;
+    let mut wiped = TcpNode::start(empty.path(), second, &addrs, 5).await;
     assert_eq!(wiped.next_event().await, Raised(7));
     wiped.raise(8).await;
     assert_eq!(recovered.next_event().await, Raised(8));

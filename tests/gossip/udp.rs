@@ -49,7 +49,7 @@ impl UdpNode {
         timeout(TIMEOUT, self.events.recv()).await.expect("the node reports an event in time").unwrap()
     }
 
-    /// Stops the node abruptly, like a crash, and frees its port.
+    /// Stops the node abruptly, like a crash.
     async fn kill(mut self) {
         self.tasks.shutdown().await;
     }
@@ -72,6 +72,7 @@ async fn largest_number_spreads_to_all_nodes() {
     let sockets: Vec<_> = (0..5).map(|_| bind("127.0.0.1:0")).collect();
     let addrs: Vec<_> = sockets.iter().map(|(_, addr)| *addr).collect();
     let others = |own: SocketAddr| addrs.clone().into_iter().filter(move |addr| *addr != own);
+    let (udp, addr) = sockets[4].clone(); // a closed port could be taken before the restart
     let mut nodes = Vec::new();
     for ((udp, addr), seed) in sockets.into_iter().zip(1..) {
         nodes.push(UdpNode::start(udp, others(addr), seed).await);
@@ -82,7 +83,7 @@ async fn largest_number_spreads_to_all_nodes() {
     }
 
     nodes.pop().unwrap().kill().await;
-    let (udp, addr) = bind(&addrs[4].to_string());
+
     let mut restarted = UdpNode::start(udp, others(addr), 6).await;
     assert_eq!(restarted.next_event().await, Raised(7), "it had forgotten, and is told");
     restarted.raise(8).await;
@@ -113,6 +114,9 @@ async fn malformed_datagrams_are_ignored_and_counted() {
 
 #[tokio::test]
 async fn dual_stack_socket_works_with_ipv4_and_ipv6_peers() {
+    if let Err(error) = std::net::UdpSocket::bind("[::1]:0") {
+        return crate::skip::skip(format!("IPv6 ({error})"));
+    }
     let (everywhere, addr) = bind("[::]:0");
     let (four, at_four) = bind("127.0.0.1:0");
     let (six, at_six) = bind("[::1]:0");

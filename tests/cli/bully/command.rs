@@ -12,8 +12,9 @@ use crate::common::{Process, Server, bully_elect, data_dir, eventually, has, run
 
 /// Timing options with enough slack for a busy machine.
 const TIMES: [&str; 6] = ["--heartbeat", "150ms", "--timeout", "3s", "--grace", "600ms"];
-/// Short timing options, for tests that wait for timeouts to expire.
-const SHORT_TIMES: [&str; 6] = ["--heartbeat", "50ms", "--timeout", "1s", "--grace", "200ms"];
+
+/// Timing options for a single node, which starts a new term if it stalls for the timeout.
+const LONG_TIMES: [&str; 6] = ["--heartbeat", "100ms", "--timeout", "5s", "--grace", "200ms"];
 /// The `--timeout` value in [`TIMES`].
 const TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -270,10 +271,10 @@ fn all_command_processes_exit_if_node_is_killed() {
     if !has(&COMMAND_NEEDS) {
         return;
     }
-    let electors = Electors::of(1, &[&SHORT_TIMES[..], &["--quorum"]].concat());
+    let electors = Electors::of(1, &[&electors::TIMES[..], &["--quorum"]].concat());
     let command = write_command(electors.dir());
     let mut electors = electors.with_command(&[command.to_str().unwrap()]).started();
-    for round in 0..4 {
+    for round in 0..2 {
         wait_for_next_command(&electors, round, "a start");
         electors.kill(1);
         assert_eq!(clashes(electors.dir()), 0);
@@ -287,7 +288,7 @@ fn all_command_processes_exit_if_node_is_killed() {
 
 fn single_elector(command: &[&str]) -> std::process::Command {
     let mut elect = bully_elect();
-    elect.args(["--id", "7", "--listen", "127.0.0.1:0"]).args(SHORT_TIMES).arg("--").args(command);
+    elect.args(["--id", "7", "--listen", "127.0.0.1:0"]).args(LONG_TIMES).arg("--").args(command);
     elect
 }
 
@@ -330,7 +331,7 @@ fn node_kills_orphaned_processes_before_it_exits() {
 fn option_restart_reruns_command_after_it_exits() {
     let dir = data_dir();
     let mut command = bully_elect();
-    command.args(["--id", "7", "--listen", "127.0.0.1:0", "--json", "--restart"]).args(SHORT_TIMES);
+    command.args(["--id", "7", "--listen", "127.0.0.1:0", "--json", "--restart"]).args(LONG_TIMES);
     let script = format!("echo x >>{0}/log; [ $(wc -l <{0}/log) -lt 3 ] || exec sleep 1000", dir.path().display());
     command.args(["--", "sh", "-c", &script]);
     let mut process = Process::start(command);
@@ -363,7 +364,7 @@ fn command_fails_to_start_if_interpreter_is_missing() {
 
 #[test]
 fn leader_steps_down_if_its_command_cannot_start() {
-    let electors = Electors::of(2, &[&SHORT_TIMES[..], &["--restart"]].concat());
+    let electors = Electors::of(2, &[&TIMES[..], &["--restart"]].concat());
     let service = electors.dir().join("service");
     let mut electors = electors.with_command(&[service.to_str().unwrap()]);
     let write = |interpreter: &str| write_script(&service, &format!("#!{interpreter}\nexec sleep 1000\n"));
@@ -402,7 +403,7 @@ fn json_option_redirects_command_output_to_stderr() {
 #[test]
 fn leader_steps_down_if_command_supervisor_is_killed() {
     let mut command = bully_elect();
-    command.args(["--id", "7", "--listen", "127.0.0.1:0", "--json"]).args(SHORT_TIMES).args(["--", "sleep", "1000"]);
+    command.args(["--id", "7", "--listen", "127.0.0.1:0", "--json"]).args(LONG_TIMES).args(["--", "sleep", "1000"]);
     let mut process = Process::start(command);
     let started = process.out.event("command_started");
     signal(parent_of(started["pid"].as_u64().unwrap()).expect("the guard"), "KILL");

@@ -26,7 +26,10 @@ fn alone_in(dir: &Path, flags: &[&str]) -> Command {
 
 fn alone() -> (Server, tempfile::TempDir) {
     let dir = data_dir();
-    let server = Server::start(alone_in(dir.path(), &[]));
+    // A node that stalls for its timeout starts a new term.
+    let mut command = bully_elect();
+    command.args(["--id", "7", "--listen", "127.0.0.1:0", "--json", "--heartbeat", "100ms", "--timeout", "10m"]);
+    let server = Server::start(command);
     let wait = elect(&["wait", &server.addr.to_string()]).expect(0);
     assert_eq!(wait.stdout, "7\n");
     (server, dir)

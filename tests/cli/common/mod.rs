@@ -529,6 +529,18 @@ impl TestNode {
         });
     }
 
+    /// Waits until the node has finished the disk writes of its start. Until then, it warns, and blames its disk for each timeout.
+    #[track_caller]
+    pub(crate) fn wait_for_disk(&self) {
+        eventually("an idle disk", || {
+            let metrics = self.get("/metrics").text();
+            let value = |name: &str| metrics.lines().find_map(|line| line.strip_prefix(name)?.parse::<f64>().ok());
+            let is_idle = value("netbelt_raft_reserve_bytes ") > Some(0.0)
+                && value("netbelt_raft_fsync_in_hand_seconds ") == Some(0.0);
+            if is_idle { Ok(()) } else { Err(metrics) }
+        });
+    }
+
     /// Sends a GET request. Panics if no response arrives.
     #[track_caller]
     pub(crate) fn get(&self, path: &str) -> http::Response {

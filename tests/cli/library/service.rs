@@ -184,7 +184,7 @@ async fn query_without_majority_is_not_done() {
     let dir = data_dir();
     let mut config = config(dir.path(), 1);
     config.peers.insert(id(2), format!("127.0.0.1:{}", reserve_port()));
-    config.request_timeout = Duration::from_millis(300);
+    config.request_timeout = Duration::from_secs(4);
     let error = start(&config).await.query(&1).await.unwrap_err();
     assert!(matches!(error, CallError::NotDone { .. }) && error.to_string().contains("n2"), "{error}");
 }

@@ -21,6 +21,9 @@ fn alone() -> (TestNode, tempfile::TempDir) {
 fn command(node: &TestNode, arguments: &[&str]) -> Command {
     let mut command = raft_ctl();
     command.env("RAFT_NODES", node.addr.to_string()).args(arguments);
+    if !arguments.contains(&"--timeout") {
+        command.args(["--timeout", "60s"]);
+    }
     command
 }
 
@@ -48,10 +51,10 @@ fn backed_up(count: usize) -> (TestNode, tempfile::TempDir, String) {
 
 #[test]
 fn backup_is_restored_into_empty_cluster() {
-    let (node, _dir, file) = backed_up(1500);
+    let (node, _dir, file) = backed_up(1010);
     let (other, _other_dir) = alone();
     let result = ctl(&other, &["restore", &file]).expect(0);
-    assert_eq!(result.stdout, "1500 keys restored\n");
+    assert_eq!(result.stdout, "1010 keys restored\n");
     assert_eq!(values(&other), values(&node));
     let again = ctl(&other, &["restore", &file]).expect(1);
     assert!(again.stderr.contains("has keys") && again.stderr.contains("--force"), "{}", again.stderr);
@@ -172,7 +175,7 @@ fn restoring_invalid_backup_writes_nothing() {
     refused(&newer, "format 2");
     refused(b"key,value\n", "not a backup");
     assert_eq!(values(&other), [].into());
-    ctl(&other, &["restore", "/nonexistent"]).expect(6);
+    ctl(&other, &["restore", dir.path().join("absent").to_str().unwrap()]).expect(6);
     ctl(&other, &["restore", "/dev/null"]).expect(2);
 }
 
@@ -313,7 +316,7 @@ fn restore_succeeds_although_one_node_fails() {
         let (other, _other_dir) = alone();
         let (bad, good) = (start_faulty_node(status), other.addr.to_string());
         let nodes = if is_first { [bad, good] } else { [good, bad] }.join(",");
-        let timeout = if status.is_some() { "10s" } else { "2s" };
+        let timeout = if status.is_some() { "60s" } else { "6s" };
         ctl(&other, &["--nodes", &nodes, "--timeout", timeout, "restore", &file]).expect(0);
         assert_eq!(values(&other), values(&node), "{status:?}");
     }

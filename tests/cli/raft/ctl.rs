@@ -247,6 +247,7 @@ fn json_error_says_why_cluster_is_unavailable() {
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:1", "--peers-have-no-data"]);
     let node = TestNode::start(command);
+    node.wait_for_disk();
     for arguments in [&["get", "k"][..], &["set", "k", "v"], &["leader"], &["bench"]] {
         let mut command = raft_ctl();
         command.args(["--json", "--timeout", "1s", "--nodes", &node.addr.to_string()]).args(arguments);
@@ -408,6 +409,7 @@ fn error_says_nothing_was_written_if_there_is_no_leader() {
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:1"]);
     let node = TestNode::start(command);
+    node.wait_for_disk();
     for row in [&["set", "a", "1"][..], &["cas", "a", "1", "2"], &["del", "a"]] {
         let mut command = raft_ctl();
         command.args(["--nodes", &node.addr.to_string(), "--timeout", "1s"]).args(row);
@@ -612,6 +614,7 @@ fn status_subcommand_warns_about_disconnected_member() {
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:1"]);
     let node = TestNode::start(command);
+    node.wait_for_disk();
     let mut command = raft_ctl();
     command.args(["status", "--nodes", &node.addr.to_string()]);
     let table = run(command).expect(0).stdout;
@@ -689,6 +692,7 @@ fn sigint_interrupts_pending_request() {
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:1", "--peers-have-no-data"]);
     let node = TestNode::start(command);
+    node.wait_for_disk();
     let mut command = raft_ctl();
     command.args(["--timeout", "60s", "--nodes", &node.addr.to_string(), "get", "k"]);
     let mut process = Process::start(command);

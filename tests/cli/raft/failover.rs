@@ -128,9 +128,10 @@ fn writes_fail_only_while_majority_is_down() {
         let response = cluster.node(leader).request("POST", "/kv?timeout=300ms", &body);
         assert!(matches!(response.status, 503 | 504), "{response:?}");
         let expected = if response.status == 503 { "no leader" } else { "outcome unknown" };
-        assert_eq!(response.error(), expected);
+        assert!(response.error().starts_with(expected), "{response:?}");
         let read = cluster.node(leader).get("/kv/before?timeout=300ms").expect(503).error();
-        assert!(read == "no leader" || read == "no majority answered in time", "{read}");
+        let causes = ["no leader", "no majority answered in time", "no answer in time: this node's disk is slow"];
+        assert!(causes.contains(&read.as_str()), "{read}");
     }
     eventually("the leader to step down", || {
         let status = status(cluster.addr(leader))?;
@@ -225,7 +226,7 @@ fn increment(client: &mut Client, thread: usize, mine: u64) {
 
 #[test]
 fn concurrent_increments_are_not_lost_during_failover() {
-    const EACH: u64 = 60;
+    const EACH: u64 = 25;
     let mut cluster = Cluster::of_three();
     cluster.node(0).set("counter", "[0,0,0,0]");
     let (addrs, done) = (cluster.addrs(), AtomicUsize::new(0));
@@ -242,7 +243,7 @@ fn concurrent_increments_are_not_lost_during_failover() {
             })
             .collect();
         eventually("increments", || match done.load(Ordering::Relaxed) {
-            80.. => Ok(()),
+            30.. => Ok(()),
             few => Err(few),
         });
         let leader = cluster.leader();

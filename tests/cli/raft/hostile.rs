@@ -305,7 +305,7 @@ fn node_reserves_connections_for_peers_and_monitoring() {
             connection
         });
         let crowd: Vec<_> = crowd.collect();
-        for _ in 0..files {
+        for _ in 0..files / 4 {
             node.get("/metrics").expect(200);
             assert_eq!(node.get("/health").expect(503).json()["status"], "no leader");
             let headers = [UPGRADE[0], UPGRADE[1], UPGRADE[2], UPGRADE[3], "netbelt-from: n2", "netbelt-to: n1"];

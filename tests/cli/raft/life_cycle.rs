@@ -51,8 +51,8 @@ fn ready_event_is_written_to_stdout_and_ready_file() {
 fn unwritable_ready_file_is_named_in_error() {
     let dir = data_dir();
     let mut command = node_in(dir.path(), "n1");
-    command.args(["--ready-file", "/nonexistent/ready"]);
-    run(command).expect(6).expect_stderr(&["--ready-file", "/nonexistent/ready"]);
+    command.args(["--ready-file", "/dev/null/ready"]);
+    run(command).expect(6).expect_stderr(&["--ready-file", "/dev/null/ready"]);
 }
 
 #[test]
@@ -241,7 +241,8 @@ fn node_remembers_its_peers_after_restart() {
     node.process.err.line_with("cannot connect to n2 at 127.0.0.1:1");
     let status = node.get("/status").expect(200).json();
     assert_eq!((&status["members"][1]["id"], &status["members"][1]["voter"]), (&json!("n2"), &json!(true)), "{status}");
-    node.request("POST", "/kv?timeout=2s", &http::set_body("a", "1")).expect(503);
+    node.wait_for_disk();
+    node.request("POST", "/kv?timeout=1s", &http::set_body("a", "1")).expect(503);
 }
 
 /// If `--peer` names a node that is not a stored member, the node must not start, because such a mistake could split the cluster.
@@ -276,6 +277,7 @@ fn node_does_not_create_own_cluster_if_join_fails() {
     assert_eq!(node.process.out.text().lines().count(), 1, "it is ready, and not a member");
     let health = node.get("/health").expect(503).json()["status"].as_str().unwrap().to_owned();
     assert!(health.contains("127.0.0.1:1") && health.contains("refused"), "{health}");
+    node.wait_for_disk();
     node.request("POST", "/kv?timeout=1s", &http::set_body("a", "1")).expect(503);
     drop(node);
     // Even after a restart without --join, the node does not form its own cluster.
@@ -550,7 +552,9 @@ fn node_exits_0_on_sigterm_or_sigint() {
 fn without_leader(dir: &Path) -> TestNode {
     let mut command = node_in(dir, "n1");
     command.args(["--peer", "n2=127.0.0.1:1", "--peers-have-no-data"]);
-    TestNode::start(command)
+    let node = TestNode::start(command);
+    node.wait_for_disk();
+    node
 }
 
 /// Waits until the node has one pending request.

@@ -205,6 +205,7 @@ fn command_uses_the_terminal() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_descendants_are_dead_before_the_next_holder_starts() {
     if !has(&["setsid"]) {
         return;

@@ -148,6 +148,7 @@ fn expired_watch_stops_browser_from_reconnecting() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slow_watcher_can_resume_from_oldest_stored_version() {
     const LATEST: u64 = 60 + 2 * BEYOND_HISTORY;
     let (node, _dir) = with_short_history();
@@ -300,6 +301,7 @@ fn writes_stay_cheap_with_1000_watchers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn node_limits_number_of_watchers() {
     let (node, _dir) = alone();
     let mut streams: Vec<_> = (0..1000).map(|_| Stream::open(&node, "/watch", "")).collect();

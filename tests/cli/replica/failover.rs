@@ -49,13 +49,13 @@ fn read_blocks_until_follower_reaches_requested_offset() {
     // Node 1 cannot receive the next write until the partition heals, so a read of that offset must wait.
     replicas.partition(&[&[1], &[0], &[]]);
     let offset = replicas.put(0, "a", "2")["offset"].as_u64().unwrap();
-    let early = replicas.get(1, &format!("/key/a?after={offset}&timeout=10ms"));
+    let early = replicas.get(1, &format!("/key/a?after={offset}&timeout=500ms"));
     assert_eq!(early.expect(504).json()["offset"], offset - 1);
     let mut waiting = Http::connect(replicas.addr(1)).unwrap();
     waiting.send(http::request("GET", &format!("/key/a?after={offset}&timeout=30s"), &[], b"")).unwrap();
     replicas.partition(&[&[], &[], &[]]);
     assert_eq!(waiting.read_response(false).unwrap().expect(200).json()["value"], 2);
-    let late = replicas.get(1, &format!("/key/a?after={}&timeout=100ms", offset + 100)).expect(504).json();
+    let late = replicas.get(1, &format!("/key/a?after={}&timeout=1s", offset + 100)).expect(504).json();
     assert!(late["error"].as_str().unwrap().contains("did not arrive in time") && late["offset"].is_u64(), "{late}");
 }
 
@@ -258,6 +258,7 @@ fn restarted_node_regains_leadership_if_takeover_is_enabled() {
 #[test]
 fn data_survives_restart_of_all_nodes() {
     let mut replicas = Replicas::of_three(&["--replication", "sync"]);
+    replicas.wait_same(); // the leader waits only for followers that have caught up
     let written = replicas.put(0, "a", "1");
     assert_eq!(written["acks"], 3, "{written}");
     (0..3).for_each(|number| replicas.kill(number));
@@ -292,10 +293,13 @@ fn leader_warns_if_all_peers_are_down() {
     replicas.put(0, "a", "1");
     replicas.kill(1);
     replicas.kill(2);
-    let warning = replicas.node(0).process.out.event("warning");
-    assert!(warning["warning"].as_str().unwrap().contains("none of its 2 peers"), "{warning}");
+    let warning = eventually("a warning", || {
+        let status = replicas.status(0);
+        status["warning"].as_str().map(str::to_owned).ok_or(status)
+    });
+    assert!(warning.contains("none of its 2 peers"), "{warning}");
+    assert_eq!(replicas.node(0).process.out.event("warning")["warning"], warning);
     replicas.node(0).process.err.line_with("WARN");
-    assert_eq!(replicas.status(0)["warning"], warning["warning"]);
     assert_eq!(replicas.put(0, "b", "2")["success"], true);
     replicas.start(1);
     eventually("that it warns no more", || {

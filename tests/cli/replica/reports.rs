@@ -3,13 +3,16 @@
 use serde_json::{Value, json as object};
 
 use super::{get, json, put, send_request, single_node, without_leader};
-use crate::common::Server;
+use crate::common::{Server, eventually};
 
 #[test]
 fn status_endpoint_reports_role_keys_and_settings() {
     let (node, _dir) = single_node();
     let written = json(put(&node, "/key/a", "1"));
-    let status = json(get(&node, "/status"));
+    let status = eventually("the reserve on the disk, and so no warning", || {
+        let status = json(get(&node, "/status"));
+        if status["warnings"] == object!([]) { Ok(status) } else { Err(status) }
+    });
     for (field, value) in [
         ("nodeId", object!("node-1")),
         ("role", object!("leader")),
@@ -20,7 +23,6 @@ fn status_endpoint_reports_role_keys_and_settings() {
         ("rule", object!("lowest")),
         ("replication", object!("async")),
         ("health", object!("ok")),
-        ("warnings", object!([])),
         ("guarantee", object!("an acknowledged write may be lost on failover")),
     ] {
         assert_eq!(status[field], value, "{field}");

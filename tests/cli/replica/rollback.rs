@@ -201,7 +201,7 @@ fn write_stays_invisible_until_enough_replicas_have_it() {
     let replicas = Replicas::of_three(&["--replication", "semi-sync", "--min-replicas", "2", "--cut"]);
     replicas.put(0, "a", "1");
     replicas.partition(&[&[2], &[], &[0]]);
-    let late = replicas.request(0, "PUT", "/key/a?timeout=300ms", "2").expect(504).json();
+    let late = replicas.request(0, "PUT", "/key/a?timeout=1s", "2").expect(504).json();
     assert_eq!((&late["acks"], &late["needed"]), (&2.into(), &3.into()), "{late}");
     assert!(late["offset"].is_u64() && late["term"].is_u64());
     assert_eq!(replicas.get(0, "/key/a").expect(200).json()["value"], 1);

@@ -24,7 +24,9 @@ fn without_leader() -> (TestNode, TempDir) {
     let dir = data_dir();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:1", "--peers-have-no-data"]);
-    (TestNode::start(command), dir)
+    let node = TestNode::start(command);
+    node.wait_for_disk();
+    (node, dir)
 }
 
 fn send_request(node: &TestNode, method: &str, path: &str, headers: &[&str], body: &Value) -> Response {

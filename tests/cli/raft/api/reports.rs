@@ -12,6 +12,7 @@ fn status_endpoint_returns_all_documented_fields() {
     let (node, _dir) = alone();
     node.set("a", "1");
     node.set("b", "2");
+    node.wait_for_disk();
     let mut status = node.get("/status").expect(200).json();
     let mut debug = node.get("/debug").expect(200).json();
     assert_eq!(debug["stateMachine"], json!({ "a": "1", "b": "2" }));

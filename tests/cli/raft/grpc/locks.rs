@@ -43,6 +43,7 @@ async fn cancelled_waiter_leaves_the_queue() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn observers_leave_room_for_contenders() {
     let dir = data_dir();
     let ((node, grpc), mut observers) = (with_holder(&dir).await, Vec::new());

@@ -33,7 +33,7 @@ impl Alone {
     fn command(&self, arguments: &[impl AsRef<OsStr>]) -> Command {
         let mut command = raft_ctl();
         command.env("RAFT_NODES", self.node.addr.to_string()).env("XDG_STATE_HOME", self.dir.path().join("state"));
-        command.args(arguments);
+        command.args(["--timeout", "60s"]).args(arguments);
         command
     }
 
