@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::{NETBELT, Place, script};
-use crate::common::{netbelt, run};
+use crate::common::run;
 
 fn listing(dir: &Path) -> Vec<String> {
     let entries = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
@@ -37,17 +37,16 @@ fn files_of_the_user_stay() {
     let dir = place.dir.path();
     fs::create_dir(dir.join("disk")).unwrap();
     symlink("disk", dir.join("n2")).unwrap();
-    run(place.command(netbelt(), "raft-ctl keygen --out belt.key")).expect(0);
-    for words in ["up --key-file belt.key -- --election-timeout 1s..2s", "stop n3", "wipe n3"] {
+    for words in ["up -- --election-timeout 1s..2s", "stop n3", "wipe n3"] {
         place.cluster(&format!("--dir . {words}")).expect(0);
     }
     fs::create_dir(dir.join("n3")).unwrap();
     for file in ["n3/mine", "n4.log"] {
         fs::write(dir.join(file), "").unwrap();
     }
-    fs::rename(dir.join("belt.key"), dir.join("moved.key")).unwrap();
+    fs::write(dir.join("keys"), r#"["deleted.key"]"#).unwrap();
     place.cluster(&format!("destroy --dir {}", dir.display())).expect(0).expect_stderr(&["stays"]);
-    assert_eq!(listing(dir), ["disk", "moved.key", "n2", "n3", "n4.log"]);
+    assert_eq!(listing(dir), ["disk", "n2", "n3", "n4.log"]);
     assert!(dir.join("n3/mine").exists() && dir.join("disk/netbelt.json").exists());
 }
 
