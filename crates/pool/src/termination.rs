@@ -48,6 +48,7 @@ impl Family {
     /// Sends SIGTERM immediately and SIGKILL at `kill_at`. Returns when all processes have exited.
     pub(super) async fn terminate(&mut self, kill_at: Instant) {
         let (mut backoff, mut is_logged, mut empty_scans) = (Backoff::new(GROUP_PAUSE..=MAX_LEADER_PAUSE), false, 0);
+        let log_at = kill_at.max(Instant::now()) + KILL_TIMEOUT;
         self.ask_to_exit();
         // Return only after two scans of `/proc` in a row find no process, because a scan can miss a process that is just starting.
         while empty_scans < 2 {
@@ -55,15 +56,15 @@ impl Family {
                 backoff.reset();
                 self.kill();
             }
-            if !is_logged && Instant::now() >= kill_at + KILL_TIMEOUT {
+            let has_group = |group| test_kill_process_group(group).is_ok();
+            let is_alive = self.sweep(Instant::now()).unwrap_or_else(|| self.group.is_some_and(has_group));
+            empty_scans = if is_alive { 0 } else { empty_scans + 1 };
+            if is_alive && !is_logged && Instant::now() >= log_at {
                 is_logged = true;
                 tracing::error!(
                     "a process of the command still runs after SIGKILL, perhaps because it belongs to another user: waiting"
                 );
             }
-            let has_group = |group| test_kill_process_group(group).is_ok();
-            let is_alive = self.sweep(Instant::now()).unwrap_or_else(|| self.group.is_some_and(has_group));
-            empty_scans = if is_alive { 0 } else { empty_scans + 1 };
             if is_alive {
                 let next = Instant::now() + backoff.next_pause();
                 tokio::time::sleep_until(if self.is_killed { next } else { next.min(kill_at) }).await;

@@ -228,7 +228,9 @@ fn all_descendants_are_dead_before_the_next_holder_starts() {
         }
         assert!(next.wait_for_exit().success(), "{fault}: {}", next.err.text());
         holder.signal("CONT");
-        holder.wait_for_exit().code()
+        let code = holder.wait_for_exit().code();
+        assert!(fault != "STOP" || !holder.err.text().contains("still runs"), "{}", holder.err.text());
+        code
     };
     std::thread::scope(|scope| {
         let scenes = ["KILL", "STOP", "cut", "guard"].map(|fault| scope.spawn(move || scene(fault)));
