@@ -21,7 +21,7 @@ fn run_seeds(seeds: impl IntoIterator<Item = u64>) -> Figures {
 
 #[test]
 fn chosen_seeds_of_bully_simulation_are_safe() {
-    let sum = run_seeds([0, 1]);
+    let sum = run_seeds([0, 1, 8, 10, 18]);
     assert!(sum.leaders > 5 && sum.commands > 3, "the runs must do something: {sum}");
 }
 

@@ -6,7 +6,7 @@ use super::seeds;
 
 #[test]
 fn chosen_seeds_of_disk_loss_simulation_are_safe() {
-    let reports = [0, 1].map(|seed| run(seed).unwrap_or_else(|why| panic!("{why} (wipes, seed {seed})")));
+    let reports = [10, 27].map(|seed| run(seed).unwrap_or_else(|why| panic!("{why} (wipes, seed {seed})")));
     assert!(reports.iter().any(|report| report.wiped > 0 && report.acknowledged > 0), "the runs must do something");
 }
 
