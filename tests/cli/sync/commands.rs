@@ -86,7 +86,7 @@ fn large_transfer_does_not_delay_small_file() {
     let folder = Folder::of(2);
     let first = Server::start({
         let mut command = folder.command(0, &[], "run");
-        command.args(["--rate", "200KiB"]);
+        command.args(["--rate", "40KiB"]);
         command
     });
     let _second = folder.start(1, &[&first]);
@@ -101,5 +101,5 @@ fn large_transfer_does_not_delay_small_file() {
     });
     fs::write(folder.dir(0).join("small"), "x").unwrap();
     eventually("the small file is there", || fs::read(folder.dir(1).join("small")).map_err(|error| error.to_string()));
-    assert!(!folder.dir(1).join("huge").exists(), "2.4 MB in no time at 200 KiB a second");
+    assert!(!folder.dir(1).join("huge").exists(), "2.4 MB in no time at 40 KiB a second");
 }

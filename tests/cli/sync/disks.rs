@@ -260,7 +260,9 @@ fn unreadable_files_are_not_deleted_on_peers() {
         Ok(text) if text == "changed" => Ok(()),
         other => Err(format!("{other:?}")),
     });
-    assert_eq!(texts(&tree(&a)).len(), 5, "nothing is deleted");
+    // The mode of `dir/e` reaches peer 0, so only root could look into that directory.
+    let listed = sync(&["ls", a.to_str().unwrap()]).expect(0).stdout;
+    assert!(all.iter().all(|(path, _)| listed.contains(&format!(" {path}\n"))), "a file is deleted: {listed}");
     mode("closed", 0o600);
     mode("dir/e", 0o700);
     save(&b, &[("dir/e/y", "seen again")]);
