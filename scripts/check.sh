@@ -84,14 +84,14 @@ finish replica
 finish raft
 
 step "beside other programs, and in containers"
-together containers sh -c 'scripts/docker-raft.sh && scripts/docker-replica.sh && scripts/docker-queue.sh'
+for tool in raft replica queue; do together docker-$tool scripts/docker-$tool.sh; done
 together etcd tests/etcd/run.sh kubernetes differential services etcdctl keys import
 tests/interop/run.sh
 step "packages"
 scripts/play.sh || [ $? = 3 ] # 3: without the target, which the packages report
-scripts/release.sh "$outputs/packages"
+PROFILE=dev scripts/release.sh "$outputs/packages"
 tests/packages.sh "$outputs/packages"
-finish containers
+for tool in raft replica queue; do finish docker-$tool; done
 finish etcd
 finish lints
 
