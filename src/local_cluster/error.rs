@@ -16,6 +16,8 @@ pub(crate) enum Error {
     OtherKind(PathBuf, &'static str),
     #[error("another `up` or `destroy` is changing the cluster in {}", .0.display())]
     Locked(PathBuf),
+    #[error("another process uses {}, so nothing was deleted", .0.display())]
+    DataInUse(PathBuf),
     #[error("the options of running nodes cannot change")]
     OptionsInUse,
     /// `what` has happened to a node, and `cause` is a line of its log.

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::{NETBELT, Place, script};
-use crate::common::run;
+use crate::common::{Server, raft_node, run};
 
 fn listing(dir: &Path) -> Vec<String> {
     let entries = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
@@ -48,6 +48,38 @@ fn files_of_the_user_stay() {
     place.cluster(&format!("destroy --dir {}", dir.display())).expect(0).expect_stderr(&["stays"]);
     assert_eq!(listing(dir), ["disk", "n2", "n3", "n4.log"]);
     assert!(dir.join("n3/mine").exists() && dir.join("disk/netbelt.json").exists());
+}
+
+#[test]
+fn data_of_a_node_that_was_started_by_hand_stays() {
+    let place = Place::new("raft");
+    for words in ["up 1", "down"] {
+        place.cluster(words).expect(0);
+    }
+    let data = place.dir.path().join(".raft-cluster/n1");
+    let mut node = raft_node();
+    node.args(["--json", "--id", "n1", "--listen", &format!("127.0.0.1:{}", place.port), "--data-dir"]).arg(&data);
+    let mut node = Server::start(node);
+    let files = listing(&data);
+    place.cluster("destroy").expect(1).expect_stderr(&["another process uses .raft-cluster/n1"]);
+    assert_eq!(listing(&data), files);
+    assert!(node.stop().success());
+    place.cluster("destroy").expect(0);
+    assert_eq!(listing(place.dir.path()), [""; 0]);
+}
+
+#[test]
+fn original_runs_on_if_its_copy_is_destroyed() {
+    let place = Place::new("raft");
+    place.cluster("up 1").expect(0);
+    let (original, copy) = (place.dir.path().join(".raft-cluster"), place.dir.path().join("copy"));
+    fs::create_dir_all(copy.join("n1")).unwrap();
+    for file in ["cluster", "n1.pid", "n1/LOCK", "n1/netbelt.json"] {
+        fs::copy(original.join(file), copy.join(file)).unwrap();
+    }
+    place.cluster("destroy --dir copy").expect(0);
+    assert_eq!(listing(place.dir.path()), [".raft-cluster"]);
+    assert_eq!(place.line("leader"), "n1");
 }
 
 #[test]

@@ -55,6 +55,7 @@ impl From<Error> for Failure {
             Error::Damaged(_) => (Kind::Local, ". Choose another directory with --dir".into()),
             Error::OtherKind(..) => (Kind::No, ". Choose another --dir".into()),
             Error::Locked(_) => (Kind::No, String::new()),
+            Error::DataInUse(_) => (Kind::No, ". Stop that process first".into()),
             Error::OptionsInUse => (Kind::No, ". Run `down` first".into()),
             Error::NotStarted { cause, .. } => {
                 // The node suggests its own option, which the cluster sets.
