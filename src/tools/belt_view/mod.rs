@@ -26,7 +26,7 @@ impl Tool for Args {
 
     async fn run(mut self, output: &Output) -> Result<(), Failure> {
         if self.nodes.is_empty() {
-            self.nodes = super::default_nodes::for_view(&[NodeKind::Raft, NodeKind::Replica]);
+            self.nodes = super::default_nodes::for_cluster(&[NodeKind::Raft, NodeKind::Replica]);
         }
         let watcher = Watcher::start(super::client::new(&self.nodes, "node of netbelt", &self.keys)?);
         if self.web {

@@ -141,11 +141,10 @@ enum Command {
 impl Command {
     fn default_nodes(&self) -> Vec<String> {
         match self {
-            Self::Status(_) => default_nodes::for_view(&[NodeKind::Raft]),
             Self::Cut { .. } => default_nodes::for_one_node(),
             Self::Snapshot(options) if options.is_for_one_node() => default_nodes::for_one_node(),
             Self::Members(options) if options.is_for_one_node() => default_nodes::for_one_node(),
-            _ => default_nodes::for_requests(),
+            _ => default_nodes::for_cluster(&[NodeKind::Raft]),
         }
     }
 }

@@ -108,14 +108,12 @@ fn other_server_at_the_default_address_is_used_alone() {
 }
 
 #[test]
-fn cluster_on_other_ports_is_shown_but_gets_no_requests() {
+fn cluster_on_other_ports_is_named_but_gets_no_requests() {
     let Some(machine) = Machine::new() else { return };
     machine.run("a", "cluster up --port 8001").expect(0);
-    machine.run("a", "cluster kill n1").expect(0);
-    assert!(machine.view("a").contains("127.0.0.1:8003"));
-    assert!(machine.run("a", "raft-ctl status --timeout 60s").expect(0).stdout.contains("127.0.0.1:8003"));
-    machine.run("a", "raft-ctl set colour green").expect(3).expect_stderr(&["--nodes 127.0.0.1:8001,127.0.0.1:8002"]);
-    machine.run("b", "raft-ctl status").expect(3);
+    for words in ["raft-ctl set colour green", "raft-ctl status", "belt-view --once"] {
+        machine.run("a", words).expect(3).expect_stderr(&["pass 127.0.0.1:8001,127.0.0.1:8002"]);
+    }
     machine.run("a", "cluster down").expect(0);
     for words in ["raft-ctl get colour", "belt-view --once"] {
         machine.run("a", words).expect(3).expect_stderr(&["is down", "netbelt cluster up"]);
@@ -124,12 +122,9 @@ fn cluster_on_other_ports_is_shown_but_gets_no_requests() {
 
 #[test]
 fn replica_cluster_is_found_only_by_belt_view() {
-    for port in [4001, 7001] {
-        let Some(machine) = Machine::new() else { return };
-        let up = format!("cluster --kind replica up --port {port} -- --heartbeat 50ms --election-timeout 1s");
-        machine.run("a", &up).expect(0);
-        machine.run("a", "cluster kill n1").expect(0);
-        assert!(machine.view("b").contains(&format!("127.0.0.1:{}", port + 2)));
-        machine.run("a", "raft-ctl set colour green").expect(3).expect_stderr(&["127.0.0.1:7001"]);
-    }
+    let Some(machine) = Machine::new() else { return };
+    machine.run("a", "cluster --kind replica up --port 7001 -- --heartbeat 50ms --election-timeout 1s").expect(0);
+    machine.run("a", "cluster kill n1").expect(0);
+    assert!(machine.view("b").contains("127.0.0.1:7003"));
+    machine.run("a", "raft-ctl set colour green").expect(3).expect_stderr(&["127.0.0.1:7001"]);
 }
