@@ -7,6 +7,7 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
 command -v flock >/dev/null || fail "this exercise needs flock (Debian: apt-get install util-linux)"
+chosen_port=${BULLY_PORT:-}
 begin_demo bully-elect tcp-echo
 
 elect() { "$NETBELT_BIN/bully-elect" "$@"; }

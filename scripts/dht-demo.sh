@@ -6,6 +6,7 @@ name=dht-demo
 root=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
+chosen_port=${DHT_PORT:-}
 begin_demo dht-node dht-put dht-get
 export DHT_DIR="$work/nodes" DHT_PORT="$port"
 end_network() {

@@ -50,7 +50,7 @@ need_cargo() {
     command -v cargo >/dev/null || fail "cargo is not installed, and this needs it: install a Rust toolchain (https://rustup.rs)"
 }
 
-# The cargo profile and its output directory. A benchmark sets build_profile=dist before it sources this file.
+# The cargo profile and its output directory. A benchmark sets build_profile=release before it sources this file.
 build_profile=${build_profile:-dev}
 case $build_profile in
 dev) built=$root/target/debug ;;
@@ -208,7 +208,10 @@ end() {
 
 # Reserves 50 free ports of TCP and UDP until the script exits, and stores the first in `port`. Call end_with first. The ports are above
 # those of outgoing connections and of the tests. A directory is the lock between scripts, so its path must not depend on TMPDIR.
+# A script sets `chosen_port` to the user's choice, which is not reserved.
 reserve_ports() {
+    port=${chosen_port:-}
+    [ -z "$port" ] || return 0
     locks=/tmp
     [ -w /tmp ] || locks=${TMPDIR:-/tmp}
     for port in $(seq 61000 50 65450); do
@@ -306,6 +309,7 @@ begin_cluster() {
     RAFT_DIR=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-$name.XXXXXX")
     export RAFT_DIR
     end_with end_cluster
+    chosen_port=${RAFT_PORT:-}
     reserve_ports
     export RAFT_PORT="$port" RAFT_FLAGS="${RAFT_FLAGS:-$steady}"
 }

@@ -7,6 +7,7 @@ name=raft-demo
 root=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
+chosen_port=${RAFT_PORT:-}
 begin_demo netbelt raft-node raft-ctl belt-view
 explain_pasting
 

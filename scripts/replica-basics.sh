@@ -8,6 +8,7 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 . "$root/scripts/replica-lib.sh"
 
 need curl jq
+chosen_port=${REPLICA_PORT:-}
 begin_demo replica-node
 explain_pasting
 one=$port two=$((port + 1)) three=$((port + 2))

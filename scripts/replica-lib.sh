@@ -12,6 +12,8 @@ begin_replicas() {
     work=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-$name.XXXXXX")
     REPLICA_DIR=''
     end_with end_replicas
+    # shellcheck disable=SC2034  # for reserve_ports
+    chosen_port=${REPLICA_PORT:-}
     reserve_ports
 }
 end_replicas() {
