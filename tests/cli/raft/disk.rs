@@ -50,10 +50,16 @@ fn requests_time_out_if_disk_stalls() {
         assert!(node.get(path).expect(200).text().contains(r#""before","value":"1""#), "{path}");
     }
     // Reads never return data that is not yet durable, even with `consistency=stale`.
-    for path in ["/kv/stuck?consistency=stale&timeout=200ms", "/kv/before?timeout=200ms", "/kv?timeout=200ms"] {
-        let response = node.get(path).expect(503);
-        assert!(response.error().contains("no answer in time"), "{path}: {response:?}");
-    }
+    std::thread::scope(|scope| {
+        for path in ["/kv/stuck?consistency=stale&", "/kv/before?", "/kv?"] {
+            let node = &node;
+            scope.spawn(move || {
+                let began = Instant::now();
+                let response = node.get(&format!("{path}timeout={timeout:?}")).expect(503);
+                assert!(response.error().contains("no answer in time") && began.elapsed() >= timeout, "{path}: {response:?}");
+            });
+        }
+    });
     let health = eventually("a health that says why", || {
         let health = node.get("/health");
         if health.status == 503 { Ok(health.json()["status"].to_string()) } else { Err(health.text()) }
@@ -66,9 +72,10 @@ fn requests_time_out_if_disk_stalls() {
         metrics.lines().find_map(|line| line.strip_prefix("netbelt_raft_fsync_in_hand_seconds ")).unwrap();
     assert!(pending_seconds.parse::<f64>().unwrap() >= 1.0, "{pending_seconds}");
 
+    let began = Instant::now();
     node.process.signal("TERM");
     node.process.err.line_with("so the node stops without waiting for it");
-
+    assert!(began.elapsed() < Duration::from_secs(30), "the limit is 5 s, plus a margin for a busy machine");
     drop(injector); // the delayed disk thread cannot exit while strace is attached
     assert_eq!(node.process.wait_for_exit().code(), Some(6), "{}", node.process.err.text());
     let node = TestNode::start(node_in(dir.path(), "n1"));

@@ -16,7 +16,8 @@ fn head_response_matches_get_without_body() {
         let lengths =
             (head.header("content-length").expect("a length"), get.header("content-length").expect("a length"));
         // The status contains times, which can gain a digit between the two requests.
-        assert!(path == "/status" || lengths.0 == lengths.1, "{path}: {lengths:?}");
+        let difference = lengths.0.parse::<usize>().unwrap().abs_diff(lengths.1.parse().unwrap());
+        assert!(difference <= if path == "/status" { 16 } else { 0 }, "{path}: {lengths:?}");
     }
 }
 
