@@ -56,11 +56,15 @@ else
 fi
 step "one build for the demo and the tests"
 # features EDGES: prints the crates of a build with their features.
-features() { cargo tree --locked --edges "$1" --prefix none --format '{p} {f}' | sed 's/ (\*)$//' | sort -u; }
+features() {
+    tree=$(cargo tree --locked --edges "$1" --prefix none --format '{p} {f}')
+    echo "$tree" | sed 's/ (\*)$//' | sort -u
+}
 features normal,build >"$outputs/demo"
-features normal,build,dev | comm -23 "$outputs/demo" - | { ! grep .; } ||
+features normal,build,dev >"$outputs/tests"
+! comm -23 "$outputs/demo" "$outputs/tests" | grep . ||
     fail "the tests compile these crates again: add the features that dev-dependencies turn on to Cargo.toml"
-cargo tree --locked --edges normal | { ! grep async-nats; } || fail "the default build has the queue's crates"
+! grep async-nats "$outputs/demo" || fail "the default build has the queue's crates"
 
 step "tests"
 export FEATURES=nats

@@ -77,8 +77,9 @@ run first --no-run
     [ "$slow" = --ignored ] || run second --no-fail-fast --doc -- "$@"
     run second ${slow:+--config .cargo/optimised.toml} --no-fail-fast --test protocols --test storms -- $slow ${slow:+--skip large_model_check} "$@"
 } >"$scratch/output" 2>&1 &
+second=$!
 run first --test cli -- $slow "$@"
 [ -z "$slow" ] || echo "Waiting for the simulations, which are built with optimisation."
-wait
+wait "$second" || touch "$scratch/failed"
 cat "$scratch/output"
 [ ! -e "$scratch/failed" ]
