@@ -40,7 +40,11 @@ fn choose(kinds: &[NodeKind]) -> Option<Vec<String>> {
         return Some(owner.running.clone());
     }
     if let Some(cluster) = here.iter().find(|cluster| process::running(cluster).next().is_some()) {
-        tracing::warn!("the cluster in {} has other addresses: pass {}", cluster.dir.display(), cluster.addrs().join(","));
+        tracing::warn!(
+            "the cluster in {} has other addresses: pass {}",
+            cluster.dir.display(),
+            cluster.addrs().join(",")
+        );
     } else if let Some(cluster) = here.first() {
         tracing::warn!("the cluster in {} is down. Start it with {}", cluster.dir.display(), cluster.kind.up());
     }

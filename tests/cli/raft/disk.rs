@@ -56,7 +56,10 @@ fn requests_time_out_if_disk_stalls() {
             scope.spawn(move || {
                 let began = Instant::now();
                 let response = node.get(&format!("{path}timeout={timeout:?}")).expect(503);
-                assert!(response.error().contains("no answer in time") && began.elapsed() >= timeout, "{path}: {response:?}");
+                assert!(
+                    response.error().contains("no answer in time") && began.elapsed() >= timeout,
+                    "{path}: {response:?}"
+                );
             });
         }
     });
