@@ -119,7 +119,8 @@ fn load(nats: &Nats, sample: &str) {
         let (subject, headers) =
             (message["subject"].as_str().unwrap(), message["headers"].as_str().unwrap_or_default());
         let mut body = message["body"].as_str().map_or_else(|| message["body"].to_string(), str::to_owned);
-        if headers.contains("tuesday:3") || headers.contains("tuesday:run:true") {
+        let ends_tuesday = subject.ends_with(".tuesday") && body.contains(r#""is_complete":true"#);
+        if headers.contains("tuesday:3") || headers.contains("tuesday.3.") || ends_tuesday {
             continue;
         }
         if headers.contains("tuesday:run:false") {
@@ -133,8 +134,17 @@ fn load(nats: &Nats, sample: &str) {
 
 #[test]
 fn queue_without_fingerprints_keeps_working() {
+    assert_queue_works(include_str!("../../data/queue/before-fingerprints.jsonl"));
+}
+
+#[test]
+fn queue_of_0_2_0_keeps_working() {
+    assert_queue_works(include_str!("../../data/queue/0.2.0.jsonl"));
+}
+
+fn assert_queue_works(sample: &str) {
     let Some(nats) = Nats::start() else { return };
-    load(&nats, include_str!("../../data/queue/before-fingerprints.jsonl"));
+    load(&nats, sample);
     assert_eq!(nats.run("results", &["--run", "monday"]).expect(1).expect_stderr(&["on web1"]).stdout, "good\nbad\n");
     assert_eq!(nats.run("dead", &[]).expect(0).stdout, "monday:2\tbad\texit code 1\n");
     let continued = nats.submit("x\ny\nz\n");
