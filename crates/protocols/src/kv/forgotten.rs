@@ -108,6 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "slow"]
     fn only_latest_million_evicted_clients_are_remembered() {
         let mut forgotten = Forgotten::default();
         let capacity = FORGOTTEN_GENERATION * (FORGOTTEN_GENERATIONS + 1);

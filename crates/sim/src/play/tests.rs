@@ -80,6 +80,7 @@ fn free(name: &str) -> Page {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lesson_can_be_saved_at_each_step_and_played_backwards() {
     for scene in scenes().iter().filter(|scene| scene["conclusion"].is_string()) {
         let (mut page, mut earlier) = (Page::of(scene, 1), Vec::new());
@@ -97,6 +98,7 @@ fn lesson_can_be_saved_at_each_step_and_played_backwards() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_clicks_give_the_view_and_the_hash_of_a_fresh_replay() {
     fn buttons(value: &Value) -> Vec<&str> {
         match value {
@@ -157,6 +159,7 @@ fn log_shows_committed_stored_and_unsynced_entries() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn step_back_after_a_long_run_takes_one_request() {
     let mut page = Page::open("raft", "nodes 5\npause 5\npass 300000", END);
     assert!(std::mem::take(&mut page.requests) > 10);

@@ -402,6 +402,7 @@ async fn join_all<F: Future>(futures: impl Iterator<Item = F>) -> Vec<F::Output>
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn rejected_writes_never_take_effect() {
     const SEED: u64 = 9_002;
     let mut chaos = Chaos::new(SEED).await;

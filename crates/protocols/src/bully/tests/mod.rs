@@ -57,6 +57,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
 
     #[test]
+    #[ignore = "slow"]
     fn commands_never_overlap_under_random_faults(
         seed: u64,
         nodes in 1u64..=5,

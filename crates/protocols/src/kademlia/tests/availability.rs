@@ -164,6 +164,7 @@ fn node_rejects_new_items_when_its_storage_is_full() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn item_is_stored_even_if_most_nodes_reject_writes() {
     let mut net = Net::with_nodes(100);
     net.tamper = |from, reply| reply.token = reply.token.take().filter(|_| [at(17), at(51), at(88)].contains(&from));

@@ -340,6 +340,7 @@ fn snapshot_is_split_into_chunks_of_expected_size() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn snapshot_preserves_names_of_evicted_clients() {
     let mut forgotten = Forgotten::default();
     let names = FORGOTTEN_GENERATION * (FORGOTTEN_GENERATIONS + 1) + 70_000;

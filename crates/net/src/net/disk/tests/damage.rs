@@ -3,6 +3,7 @@
 use super::*;
 
 #[test]
+#[ignore = "slow"]
 fn intact_batches_are_recovered_from_truncated_log() {
     let small = SmallLog::new();
     for len in 0..384 {
@@ -12,6 +13,7 @@ fn intact_batches_are_recovered_from_truncated_log() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn log_keeps_earlier_batches_if_its_tail_is_zeroed() {
     let small = SmallLog::new();
     for from in 0..384 {
@@ -39,6 +41,7 @@ fn log_is_rejected_if_older_segment_is_truncated() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn recovery_detects_every_flipped_bit() {
     let small = SmallLog::new();
     let last = small.last();

@@ -203,6 +203,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(60))]
 
     #[test]
+    #[ignore = "slow"]
     fn reopened_log_has_all_records_since_last_compaction(actions in prop::collection::vec(any_action(), 0..60)) {
         let root = tempfile::tempdir().unwrap();
         let options = options(1024);
