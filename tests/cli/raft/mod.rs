@@ -4,6 +4,7 @@ mod addresses;
 mod api;
 mod backup;
 mod ctl;
+mod ctl_bench;
 mod disk;
 mod durability;
 mod failover;
