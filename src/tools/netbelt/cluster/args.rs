@@ -24,7 +24,7 @@ use crate::tools::key_options::KeyFiles;
     Exit codes: 0 done, 1 the cluster or node is not in the required state, 2 wrong command line,\n\
     3 no leader or no answer, 5 rejected, 6 a node cannot start")]
 pub(in crate::tools::netbelt) struct Options {
-    /// The kind of nodes [default: raft, or that of the running cluster]
+    /// The kind of nodes [default: raft, or that of the cluster in this directory]
     #[arg(long, global = true, value_enum)]
     pub(super) kind: Option<NodeKind>,
     /// Directory of the cluster [default: RAFT_DIR or .raft-cluster; REPLICA_DIR or .replica-cluster]
