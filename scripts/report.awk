@@ -13,7 +13,7 @@ function add_test(test) {
 
 { gsub(/\033(\[[0-9;]*m|\(B)/, "") }
 
-/^== / {
+/^== (cargo test |.* \(after [0-9]+ s\)$)/ {
     cargo = $2 == "cargo" ? "cargo test" : ""
     for (at = 3; cargo != "" && at < NF; at++)
         if ($at == "--features" || $at == "--config") cargo = cargo " " $at " " $(at + 1)

@@ -61,6 +61,7 @@ failures:
 
 ---- raft::one stdout ----
     an indented message
+== a heading of a script
 
 failures:
     raft::one
