@@ -97,9 +97,10 @@ show 'kill $(cat b1.pid b2.pid)'
 step "replica-node: a partition makes two leaders, and the write that loses is saved"
 show "netbelt cluster --kind replica up -q --port ${replica#*:}1 -- --heartbeat 100ms --election-timeout 1s" '^3 nodes'
 show 'netbelt cluster cut n1'
-show_when 'netbelt cluster leader' '^(n1 n[23]|n[23] n1)$'
+show_when 'netbelt cluster leader' '^n1 n[23]$'
+second=$(sed 's/.*n//' .output)
 show "echo '{\"key\":\"colour\",\"value\":\"red\"}' | replica-node restore ${replica}1" '^1 key written'
-show "echo '{\"key\":\"colour\",\"value\":\"blue\"}' | replica-node restore ${replica}3" '^1 key written'
+show "echo '{\"key\":\"colour\",\"value\":\"blue\"}' | replica-node restore $replica$second" '^1 key written'
 show 'netbelt cluster heal'
 show_when 'grep -h colour .replica-cluster/*/rejected/*.jsonl' '"acknowledged":true'
 if grep -q '"red"' .output; then winner=blue; else winner=red; fi

@@ -54,7 +54,7 @@ cluster kill half
 check "the value is found without any repair" \
     [ "$(dht-get "$address" --bootstrap "$(through 9)")" = 'hello, world' ]
 
-step "How the value is found: each hop leads closer to it"
+step "How the value is found: the search asks the closest nodes that it knows"
 print_command dht-get "$address" --trace --bootstrap "$(through 9)"
 dht-get "$address" --trace --bootstrap "$(through 9)" >"$work/value" 2>"$work/trace" || fail "$(cat "$work/trace")"
 cat "$work/trace"

@@ -280,7 +280,7 @@ show() {
 }
 # show_when LINE PATTERN: like `show`, but first waits until the command has this output.
 show_when() {
-    printf '%s$ %s%s\n' "$bold" "$1" "$plain"
+    printf '%s$ %s%s    # after a moment\n' "$bold" "$1" "$plain"
     eventually yields "$@" || reject "$@"
     print_output
 }
