@@ -19,7 +19,7 @@ say() {
 exits() { [ "$code" -eq "$1" ] || fail "the exit code is $code, not $1"; }
 
 step "Three workers, five jobs: each doubles a number"
-say "worker-pool demo --workers 3 --jobs 5"
+say "worker-pool demo --workers 3 --jobs 5 --job-time 200ms"
 exits 0
 for n in 1 2 3 4 5; do grep -q "^worker [123]: job $n -> $((2 * n))\$" out || fail "no worker doubled $n"; done
 
