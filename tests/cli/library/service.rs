@@ -68,6 +68,19 @@ async fn first(service: &Service<List>, count: usize) -> String {
     service.query(&count).await.unwrap()
 }
 
+/// Waits while the node applies back-pressure, as it does if a large snapshot delays its disk. Such a refusal must have no effect.
+async fn append(service: &Service<List>, text: &String) -> usize {
+    let deadline = tokio::time::Instant::now() + WAIT_TIMEOUT;
+    loop {
+        match service.apply(text).await {
+            Err(CallError::NotDone { reason, .. }) if reason == "overloaded" && tokio::time::Instant::now() < deadline => {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+            result => return result.unwrap(),
+        }
+    }
+}
+
 async fn ctl(addr: SocketAddr, arguments: &[&str]) -> ProcessResult {
     let mut command = raft_ctl();
     command.args(["--nodes", &addr.to_string()]).args(arguments);
@@ -95,7 +108,7 @@ async fn cluster_forwards_compacts_grows_shrinks_and_restarts() {
     while length < 12 || !is_compacted().await {
         assert!(length < 100, "the logs are not compacted");
         let text = ["a", "b"].get(length).map_or_else(|| "x".repeat(600_000), |text| (*text).to_owned());
-        assert_eq!(nodes[length % 3].apply(&text).await.unwrap(), length + 1);
+        assert_eq!(append(&nodes[length % 3], &text).await, length + 1);
         length += 1;
     }
     configs[3].join = Some(nodes[1].addr().to_string());
@@ -116,7 +129,7 @@ async fn cluster_forwards_compacts_grows_shrinks_and_restarts() {
     }
     let (one, _two) = (start(&configs[0]).await, start(&configs[1]).await);
     assert_eq!(first(&one, 2).await, "ab");
-    assert_eq!(one.apply(&"c".to_owned()).await.unwrap(), length + 1, "n1 and n2 are a majority without n3");
+    assert_eq!(append(&one, &"c".to_owned()).await, length + 1, "n1 and n2 are a majority without n3");
 }
 
 /// Duplicates the descriptors of this process that listen at `addr` or lock `dir`, as `fork` does.
