@@ -73,9 +73,9 @@ run first --no-run
 [ ! -e "$scratch/failed" ] || exit 1
 # The CLI tests mostly wait, and the others compute.
 {
-    run second --no-fail-fast --lib --test api --test corpus --test gossip --test tidy -- $slow "$@"
+    run second --no-fail-fast --lib --test api --test corpus --test gossip --test storms --test tidy -- $slow "$@"
     [ "$slow" = --ignored ] || run second --no-fail-fast --doc -- "$@"
-    run second ${slow:+--config .cargo/optimised.toml} --no-fail-fast --test protocols --test storms -- $slow ${slow:+--skip large_model_check} "$@"
+    run second ${slow:+--config .cargo/optimised.toml} --no-fail-fast --test protocols -- $slow ${slow:+--skip large_model_check} "$@"
 } >"$scratch/output" 2>&1 &
 second=$!
 run first --test cli -- $slow "$@"

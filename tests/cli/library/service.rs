@@ -73,7 +73,9 @@ async fn append(service: &Service<List>, text: &String) -> usize {
     let deadline = tokio::time::Instant::now() + WAIT_TIMEOUT;
     loop {
         match service.apply(text).await {
-            Err(CallError::NotDone { reason, .. }) if reason == "overloaded" && tokio::time::Instant::now() < deadline => {
+            Err(CallError::NotDone { reason, .. })
+                if reason == "overloaded" && tokio::time::Instant::now() < deadline =>
+            {
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
             result => return result.unwrap(),
