@@ -25,7 +25,7 @@ use crate::tools::key_options::{KeyFiles, server_name};
         5 with --once: the key is wrong, 6 problem with the port or the output"
 )]
 pub struct Args {
-    /// Addresses of one or more nodes; belt-view finds the other members [default: 127.0.0.1:7001]
+    /// Addresses of nodes; belt-view finds the other members [default: 127.0.0.1:7001]
     #[arg(value_name = "HOST:PORT", env = "RAFT_NODES", value_delimiter = ',', value_parser = args::node_address)]
     pub(super) nodes: Vec<String>,
     /// Serve a page for the browser

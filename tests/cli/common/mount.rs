@@ -46,6 +46,10 @@ impl Mount {
     fn run_mount(path: &Path, mount: &mut Command) -> Option<Self> {
         match mount.arg(path).output() {
             Ok(output) if output.status.success() => Some(Self(path.to_owned())),
+            Ok(_) if !rustix::process::geteuid().is_root() => {
+                crate::common::skip("root");
+                None
+            }
             Ok(output) => {
                 crate::common::skip(format!(
                     "permission to mount ({})",

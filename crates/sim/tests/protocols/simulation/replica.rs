@@ -45,7 +45,7 @@ fn check_quorum(mode: &str, seeds: &[u64]) {
 #[test]
 fn chosen_seeds_of_quorum_simulation_lose_no_writes() {
     check_quorum("semi-sync", &[0, 2]);
-    check_quorum("sync", &[1, 3]);
+    check_quorum("sync", &[2, 3]);
 }
 
 #[test]
