@@ -42,10 +42,18 @@ impl Electors {
         Self { command: command.iter().map(|word| (*word).to_owned()).collect(), ..self }
     }
 
+    /// Starts all nodes, and waits until each is connected to all others. Before that, a crash has the effect of a partition.
     #[track_caller]
     pub(crate) fn started(mut self) -> Self {
         for id in self.ids() {
             self.start(id);
+        }
+        for id in self.ids() {
+            eventually("all connections", || {
+                let status = self.status(id).map_err(|error| error.to_string())?;
+                let peers = status["peers"].as_array().expect("a list");
+                if peers.iter().all(|peer| peer["connected"] == true) { Ok(()) } else { Err(status.to_string()) }
+            });
         }
         self
     }
