@@ -22,7 +22,7 @@ fn run_seeds(seeds: impl IntoIterator<Item = u64>, choices: &[(&'static str, &st
 
 #[test]
 fn chosen_seeds_of_replica_simulation_are_safe() {
-    let sum = run_seeds([0, 1, 4, 5, 7], &[]);
+    let sum = run_seeds([0, 1, 4, 5, 7, 190], &[]);
     assert!(sum.acknowledged > 100, "the runs must do something: {sum}");
 }
 
@@ -44,7 +44,7 @@ fn check_quorum(mode: &str, seeds: &[u64]) {
 
 #[test]
 fn chosen_seeds_of_quorum_simulation_lose_no_writes() {
-    check_quorum("semi-sync", &[0, 2]);
+    check_quorum("semi-sync", &[0, 2, 96]);
     check_quorum("sync", &[2, 3]);
 }
 
