@@ -33,8 +33,10 @@ fn running_node_with_highest_id_becomes_leader() {
     let back = wait_for_leader_event(&electors, 2, 3);
     assert!(back["term"].as_u64() >= Some(third), "{back}");
     let events = electors.node(2).process.out.events();
-    let led = |event: &&Value| event["event"] == "leader" && event["leader"] == 2;
-    let reason = events.iter().rfind(led).expect("it led")["reason"].clone();
+    // Node 2 can also lead before 3 has started, and announces itself again if 3 returns with a higher term.
+    let led =
+        |event: &&Value| event["event"] == "leader" && event["leader"] == 2 && event["term"].as_u64() > Some(first);
+    let reason = events.iter().find(led).expect("it led")["reason"].clone();
     assert!(["heartbeat-timeout", "lower-id-asked"].contains(&reason.as_str().unwrap()), "who noticed first: {reason}");
     for name in ["election", "peer_up", "peer_down", "step_down"] {
         assert!(events.iter().any(|event| event["event"] == name), "{name}: {events:?}");
