@@ -131,7 +131,8 @@ pub(crate) fn running(cluster: &Cluster) -> impl Iterator<Item = Node> {
 fn of_other_cluster(cluster: &Cluster) -> Vec<String> {
     let is_other = |pid: &String| {
         let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-        let is_own = |node| find(cluster, node).is_some_and(|own| own.as_raw_pid().to_string() == *pid);
+        // `find` would read the command line again, which is empty if the node has just exited.
+        let is_own = |node| fs::read_to_string(cluster.file(node, "pid")).is_ok_and(|own| own.trim() == pid);
         cluster.nodes().any(|node| is_node(&line, cluster, node) && !is_own(node)) && shares_network(pid)
     };
     process_ids().filter(is_other).collect()
