@@ -33,7 +33,7 @@ fn running_node_with_highest_id_becomes_leader() {
     let back = wait_for_leader_event(&electors, 2, 3);
     assert!(back["term"].as_u64() >= Some(third), "{back}");
     let events = electors.node(2).process.out.events();
-    // Node 2 can also lead before 3 has started, and announces itself again if 3 returns with a higher term.
+    // Node 2 can also lead before 3 has started, and announces itself again if it sees a higher term.
     let led =
         |event: &&Value| event["event"] == "leader" && event["leader"] == 2 && event["term"].as_u64() > Some(first);
     let reason = events.iter().find(led).expect("it led")["reason"].clone();
