@@ -73,6 +73,8 @@ run first --no-run
 [ ! -e "$scratch/failed" ] || exit 1
 # The CLI tests mostly wait, and the others compute.
 {
+    # The slow ones get a lower priority, because a node that they starve runs into its own time limits.
+    [ -z "$slow" ] || clean="$clean nice -n 15"
     run second --no-fail-fast --lib --test api --test corpus --test gossip --test storms --test tidy -- $slow "$@"
     [ "$slow" = --ignored ] || run second --no-fail-fast --doc -- "$@"
     run second ${slow:+--config .cargo/optimised.toml} --no-fail-fast --test protocols -- $slow ${slow:+--skip large_model_check} "$@"
