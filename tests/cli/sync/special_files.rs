@@ -216,8 +216,6 @@ fn replacing_symlink_with_directory_causes_no_conflict() {
     for round in 0..5 {
         std::os::unix::fs::symlink("elsewhere", a.join("d")).unwrap();
         folder.agree("the link", |tree| tree.len() == 1);
-        // The link is visible before the peer has finished its installation.
-        sync(&["wait", b.to_str().unwrap(), "--timeout", "170s"]).expect(0);
         fs::remove_file(b.join("d")).unwrap();
         save(&b, &[("d/1", &round.to_string())]);
         folder.agree("the directory", |tree| tree.len() == 2);

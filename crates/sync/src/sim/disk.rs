@@ -54,6 +54,7 @@ impl SimDisk {
             errors,
             calls_left: None,
             scheduled_save: None,
+            scheduled_removal: None,
             open_for_writing: BTreeSet::new(),
         };
         Self { state: Rc::new(RefCell::new(state)), is_peer: true }
@@ -130,6 +131,12 @@ impl SimDisk {
     pub fn save_after(&self, calls: u64, path: RelPath, bytes: Vec<u8>, is_in_place: bool) {
         self.state.borrow_mut().scheduled_save =
             Some(ScheduledSave { calls_before: calls, path, bytes, is_in_place, old_content: None });
+    }
+
+    /// Simulates a user who removes `path` as soon as the sync engine has created it.
+    #[cfg(test)]
+    pub(crate) fn remove_on_arrival(&self, path: RelPath) {
+        self.state.borrow_mut().scheduled_removal = Some(path);
     }
 
     /// If the write that `save_after` scheduled has happened, returns the file's previous content and clears the schedule.
@@ -215,6 +222,7 @@ impl SimDisk {
         let mut state = self.state.borrow_mut();
         if self.is_peer {
             state.run_scheduled_save();
+            state.run_scheduled_removal();
             match &mut state.calls_left {
                 Some(0) => return Err(Errno::IO.into()),
                 Some(calls) => *calls -= 1,

@@ -30,6 +30,8 @@ pub(super) struct State {
     /// If set, the simulation kills the sync engine after this number of further disk calls.
     pub(super) calls_left: Option<u64>,
     pub(super) scheduled_save: Option<ScheduledSave>,
+    /// A path that the user removes before the first disk call of the sync engine at which it exists.
+    pub(super) scheduled_removal: Option<RelPath>,
     /// Inodes of the files that a program has open for writing.
     pub(super) open_for_writing: BTreeSet<u64>,
 }
@@ -101,6 +103,13 @@ impl State {
             Kind::Directory if node.is_unmounted => Ok(None),
             Kind::Directory => Ok(node.names.get(&self.key_and_spelling(name).0).map(|(_, inode)| *inode)),
             Kind::File | Kind::Symlink | Kind::Other(_) => Err(Errno::NOTDIR),
+        }
+    }
+
+    pub(super) fn run_scheduled_removal(&mut self) {
+        let Some(path) = self.scheduled_removal.clone() else { return };
+        if self.remove(&path, false).is_ok() || self.remove(&path, true).is_ok() {
+            self.scheduled_removal = None;
         }
     }
 

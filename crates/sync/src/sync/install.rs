@@ -12,7 +12,7 @@ use super::Notice;
 use super::index::{IndexEntry, Placement, Stamp};
 use super::rules::Editor;
 use super::shared::Shared;
-use crate::folder::{FileSystem, Stat, is_left_behind};
+use crate::folder::{FileSystem, Stat, is_absent, is_left_behind};
 use crate::merge::{ContentId, Entry, EventId, OnDisk, RelPath, Step};
 use netbelt_protocols::mutant;
 use netbelt_protocols::protocol::Time;
@@ -391,20 +391,25 @@ impl Installer {
         ready: Option<Stamp>,
     ) -> io::Result<StepOutcome> {
         let stat = match shared.disk.find(path)? {
-            Some(stat) => stat,
+            Some(stat) => Some(stat),
             None => {
-                // The file system altered the name, for example by Unicode normalisation. The next scan sees a renamed file.
+                // The user has already removed the entry, or the file system has altered its name, for example by Unicode normalisation.
+                // The next scan sees a deleted or renamed file.
                 shared.todo.listings.extend(path.parent());
-                shared.disk.stat(path)?
+                shared
+                    .disk
+                    .stat(path)
+                    .map(Some)
+                    .or_else(|error| if is_absent(&error) { Ok(None) } else { Err(error) })?
             }
         };
-        let stamp = Stamp::of(&stat);
-        let is_racy = ready.is_some_and(|ready| !ready.equals_except_ctime(&stamp)) && !entry.is_directory();
-        let on_disk = OnDisk { entry: entry.clone(), base: heads.to_vec() };
+        let stamp = stat.as_ref().map(Stamp::of);
+        let is_written = |stamp| ready.is_some_and(|ready| !ready.equals_except_ctime(&stamp)) && !entry.is_directory();
+        let (on_disk, is_racy) = (OnDisk { entry: entry.clone(), base: heads.to_vec() }, stamp.is_none_or(is_written));
         self.index_installed(
             shared,
             path,
-            IndexEntry { on_disk, stamp: Some(stamp), is_racy, is_unflushed: true, is_held: false },
+            IndexEntry { on_disk, stamp: stamp.or(ready), is_racy, is_unflushed: true, is_held: false },
         );
         Ok(StepOutcome::Applied)
     }

@@ -132,3 +132,21 @@ fn repeated_builds_are_not_held_by_peer_that_can_keep_each_of_them() {
         net.run(4 * LONG);
     }
 }
+
+#[test]
+fn entry_that_is_removed_directly_after_its_arrival_stays_removed() {
+    for kind in ["file", "link", "directory"] {
+        let mut net = Net::with_files(2, &[("other", "text")], SHORT);
+        net.peers[1].disk.remove_on_arrival(path("a"));
+        match kind {
+            "file" => net.save(0, "a", "new"),
+            "link" => net.link(0, &path("a"), "elsewhere").unwrap(),
+            _ => {
+                net.peers[0].disk.editor().make_directory(&path("a"), 0o755).unwrap();
+                net.engine_mut(0).scan_all();
+            }
+        }
+        net.run(LONG);
+        assert_eq!(net.agreed(), super::files(&[("other", "text")]), "{kind}");
+    }
+}
