@@ -189,7 +189,7 @@ fn signals_reach_the_command_unless_they_are_ignored() {
 fn command_uses_the_terminal() {
     let (node, dir) = one_node();
     let terminal = Terminal::open(dir.path());
-    let script = "echo $((1+1))up; read a; echo got-$a; read b </dev/tty; echo got-$b; read c";
+    let script = "echo $$ >pid; echo $((1+1))up; read a; echo got-$a; read b </dev/tty; echo got-$b; read c";
     terminal.send_keys(&format!(
         "XDG_STATE_HOME=$PWD raft-ctl --nodes {} lock a --ttl 1h -- sh -c '{script}'\n",
         node.addr
@@ -198,6 +198,13 @@ fn command_uses_the_terminal() {
         [("2up", "x\n"), ("got-x", "\x1a"), ("Stopped", "fg\ny\n"), ("got-y", "\x03"), ("ready> ", "echo code $?\n")]
     {
         terminal.wait_for(shown);
+        if shown == "Stopped" {
+            // The shell waits only for raft-ctl. Until the command has stopped too, its `read` can take a key.
+            let status = format!("/proc/{}/status", fs::read_to_string(dir.path().join("pid")).unwrap().trim());
+            eventually("the stop", || {
+                fs::read_to_string(&status).unwrap().contains("T (stopped)").then_some(()).ok_or("the command runs")
+            });
+        }
         terminal.send_keys(keys);
     }
     terminal.wait_for("code 130");
