@@ -133,7 +133,9 @@ pub const NAMES: &[&str] = &[
     "plan_parent_after_child",
     // sync-peer: the engine and its disk access.
     "sync_busy_peer_stays_in_step",
+    "sync_copy_publishes_dates",
     "sync_deletes_everything_unasked",
+    "sync_doubts_flushed_files",
     "sync_error_taken_for_absence",
     "sync_hollow_file_published",
     "sync_installed_before_durable",
@@ -142,6 +144,7 @@ pub const NAMES: &[&str] = &[
     "sync_sends_before_rules_arrive",
     "sync_sequence_used_twice",
     "sync_told_before_durable",
+    "sync_trusts_syncfs",
     "sync_trusts_the_index_after_a_kill",
     "sync_unclosed_file_not_read",
     "sync_winner_by_local_clock",

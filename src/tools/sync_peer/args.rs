@@ -334,6 +334,9 @@ pub(super) struct Run {
     /// Connect to this peer, too; repeatable. Only peers on other networks need it. Not with several directories
     #[arg(long, value_name = "HOST:PORT", value_parser = args::address, conflicts_with = "more")]
     pub(super) peer: Vec<String>,
+    /// Make the directory a mirror: its local changes go to the old versions, and are never sent
+    #[arg(long)]
+    pub(super) receive_only: bool,
     /// Find and accept peers only on this network interface
     #[arg(long, value_name = "NAME")]
     pub(super) interface: Option<String>,

@@ -12,7 +12,6 @@ use netbelt_sync::peer::worker::{self, BLOCKED_TIMEOUT};
 use netbelt_sync::peer::{Error, control, trace::trace};
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
-use tokio_util::sync::CancellationToken;
 
 use crate::command::signals::{self, interruptible};
 use crate::command::{Common, Failure, Kind, Output, Tool};
@@ -28,6 +27,7 @@ mod history;
 mod pair;
 mod path_args;
 mod report;
+mod stop;
 mod synchronise;
 mod top;
 
@@ -36,6 +36,7 @@ use args::Command;
 use errors::{blocked_error, fail_if_skipped, not_running_error};
 use event_output::EventPrinter;
 use path_args::find_peer;
+use stop::until_signal;
 use synchronise::{Mode, synchronise};
 
 const KEEP_ALL: Keep = Keep { age: Duration::MAX, bytes: u64::MAX };
@@ -83,12 +84,12 @@ impl Tool for Args {
                 reload_trusted(&home).await
             }
             Command::Run(run) => {
-                synchronise(run, Mode { once: None, stop: signals::stop_token()?, shows_progress }, output).await
+                until_signal(false, |stop| synchronise(run, Mode { once: None, stop, shows_progress }, output)).await
             }
             // For `sync-peer once`, a signal is an error, because the synchronisation is then incomplete.
             Command::Once { run, timeout } => {
-                let mode = Mode { once: Some(timeout), stop: CancellationToken::new(), shows_progress };
-                interruptible(synchronise(run, mode, output)).await
+                let once = Some(timeout);
+                until_signal(true, |stop| synchronise(run, Mode { once, stop, shows_progress }, output)).await
             }
             Command::Wait { peer, reachable, yes_delete, timeout, .. } => {
                 let home = home()?;

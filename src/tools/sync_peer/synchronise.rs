@@ -40,6 +40,7 @@ pub(super) fn config(keep: Keep) -> Config {
         copies: Copies::Existing,
         yes_delete: None,
         has_guard: true,
+        receives_only: None,
         compresses: true,
         expects_peer: false,
         verifies_peers: false,
@@ -146,6 +147,7 @@ async fn synchronise_one(
         copies: run.copies.into(),
         yes_delete: run.yes_delete,
         has_guard: !run.no_delete_guard,
+        receives_only: Some(run.receive_only),
         compresses: !run.no_compression,
         expects_peer: can_reach_peers && has_peers,
         verifies_peers: once.is_some(),
@@ -166,7 +168,10 @@ async fn synchronise_one(
         });
     }
     tokio::select! {
-        () = stop.cancelled() => return Ok(()),
+        () = stop.cancelled() => {
+            worker.stop().await;
+            return Ok(());
+        }
         opened = &mut worker.opened => if opened.is_err() { return Err(worker.failed().await.into()) },
     }
     let id = Some(home.id().to_string());

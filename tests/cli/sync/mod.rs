@@ -16,6 +16,7 @@ mod names;
 mod output;
 mod pairing;
 mod peer_names;
+mod restarts;
 mod roaming;
 mod special_files;
 mod top;

@@ -144,6 +144,18 @@ pub trait FileSystem {
     /// Flushes the whole file system that contains the root directory.
     fn sync_all(&self) -> io::Result<()>;
 
+    /// Returns false if a flush of the whole file system that contains `_directory` may not reach the disk.
+    #[doc(hidden)]
+    fn can_sync_all(&self, _directory: &RelPath) -> bool {
+        true
+    }
+
+    /// Flushes the whole file system that contains `_directory`.
+    #[doc(hidden)]
+    fn sync_all_at(&self, _directory: &RelPath) -> io::Result<()> {
+        self.sync_all()
+    }
+
     /// Creates a directory with exactly these permissions, regardless of the umask.
     fn make_directory(&self, path: &RelPath, mode: u32) -> io::Result<()>;
 

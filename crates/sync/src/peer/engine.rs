@@ -142,6 +142,8 @@ pub struct Config {
     /// Number of deletions from before the start that the user has confirmed.
     pub yes_delete: Option<usize>,
     pub has_guard: bool,
+    /// `None` keeps the setting of the last start.
+    pub receives_only: Option<bool>,
     /// False if contents are sent as they are, even to a peer that accepts bundles.
     pub compresses: bool,
     /// True if a peer will probably connect soon.

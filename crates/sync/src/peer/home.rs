@@ -10,12 +10,13 @@ use std::time::Duration;
 use ed25519_dalek::SigningKey;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
+use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
 use super::error::{Error, cannot, no_randomness};
 use crate::folder::{Disk, is_absent};
-use crate::merge::{DeviceId, History};
-use crate::sync::{self, Access, Life, LogError};
+use crate::merge::{DeviceId, History, WallTime};
+use crate::sync::{self, Access, Life, LogError, Past};
 use netbelt_net::atomic_file::AtomicFile;
 use netbelt_net::file_lock::LockedFile;
 use netbelt_protocols::wire::hex;
@@ -52,7 +53,7 @@ pub struct Home {
 }
 
 /// The content of `.sync/folder.json`.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Folder {
     format: u32,
     folder: String,
@@ -61,6 +62,19 @@ struct Folder {
     /// Inode and device number of the directory. A mismatch shows that the directory was copied.
     inode: u64,
     device: u64,
+    /// Modification time of the key in nanoseconds. A later time shows a copy that has not kept the dates.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    key_time: Option<i64>,
+    /// True if the last `run` or `once` had `--receive-only`. Other commands that scan must then publish nothing either.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    receive_only: bool,
+}
+
+/// What an engine needs to know at its start.
+pub(super) struct Start {
+    pub(super) life: Life,
+    pub(super) past: Past,
+    pub(super) receives_only: bool,
 }
 
 /// A trusted peer: a line of `.sync/peers.jsonl`.
@@ -113,7 +127,9 @@ impl Home {
         write(&own.join("key"), format!("{}\n", hex::of(&secret)).as_bytes())?;
         let home = Self { root: root.to_owned(), key: SigningKey::from_bytes(&secret), folder: folder.clone() };
         let at = fs::metadata(root).map_err(cannot("access", root))?;
-        let folder = Folder { format: FORMAT, folder, incarnation: entropy()?, inode: at.ino(), device: at.dev() };
+        let (inode, device, key_time) = (at.ino(), at.dev(), modified(&own.join("key")));
+        let receive_only = is_ready && read_folder(root).is_ok_and(|before| before.receive_only);
+        let folder = Folder { format: FORMAT, folder, incarnation: entropy()?, inode, device, key_time, receive_only };
         write_folder(root, &folder)?;
         hide_from_git(root)?;
         if !is_ready {
@@ -170,19 +186,30 @@ impl Home {
 
     /// Locks the directory and returns the start parameters for the engine. If the directory was copied or restored, it gets a new random
     /// id (`incarnation`), which distinguishes it from the original.
-    pub(super) fn lock_for_engine(&self) -> Result<(DirLock, Life), Error> {
+    /// `receives_only` is `None` to keep the setting of the last start.
+    pub(super) fn lock_for_engine(&self, receives_only: Option<bool>) -> Result<(DirLock, Start), Error> {
         let lock = lock(&self.root)?;
         hide_from_git(&self.root)?;
-        let mut folder = read_folder(&self.root)?;
+        let before = read_folder(&self.root)?;
         let at = fs::metadata(&self.root).map_err(cannot("access", &self.root))?;
         let boot = self.root.join(".sync/boot");
-        if folder.device != at.dev() && boot.exists() {
+        if before.device != at.dev() && fs::read(&boot).is_ok_and(|id| id == boot_id()) {
             // The last shutdown was not clean and the device number has changed, so the disk may have been unplugged and lost data. Store
             // an invalid boot id, which makes this start look like one after a power failure.
             write(&boot, b"elsewhere\n")?;
         }
-        if (folder.inode, folder.device) != (at.ino(), at.dev()) {
-            (folder.inode, folder.device, folder.incarnation) = (at.ino(), at.dev(), entropy()?);
+        let key_time = modified(&self.root.join(".sync/key"));
+        let has_lost_dates = before.key_time.zip(key_time).is_some_and(|(before, now)| is_later(now, before));
+        let is_other = has_lost_dates || (before.inode, before.device) != (at.ino(), at.dev());
+        let folder = Folder {
+            incarnation: if is_other { entropy()? } else { before.incarnation },
+            inode: at.ino(),
+            device: at.dev(),
+            key_time,
+            receive_only: receives_only.unwrap_or(before.receive_only),
+            ..before.clone()
+        };
+        if folder != before {
             write_folder(&self.root, &folder)?;
         }
         let lost_power = fs::read(&boot).is_ok_and(|before| before != boot_id());
@@ -190,7 +217,9 @@ impl Home {
             write(&boot, &boot_id())?;
         }
         let life = Life { incarnation: folder.incarnation, next: entropy()?, lost_power };
-        Ok((DirLock { _lock: lock, boot }, life))
+        let booted_at = Some(boot_time()).filter(|time| modified(&boot).is_some_and(|started| started < time.0));
+        let start = Start { life, past: Past { booted_at, has_lost_dates }, receives_only: folder.receive_only };
+        Ok((DirLock { _lock: lock, boot }, start))
     }
 
     /// Records that all files have been checked after a power failure. Until this call, the engine repeats that check at every start.
@@ -299,6 +328,21 @@ fn is_unfinished(own: &Path) -> bool {
 /// Returns the kernel's boot id, which changes at each reboot.
 fn boot_id() -> Vec<u8> {
     fs::read("/proc/sys/kernel/random/boot_id").unwrap_or_default()
+}
+
+fn boot_time() -> WallTime {
+    let uptime = clock_gettime(ClockId::Boottime);
+    WallTime(super::engine::wall_time().0 - uptime.tv_sec * 1_000_000_000 - uptime.tv_nsec)
+}
+
+/// Returns the modification time in nanoseconds.
+fn modified(path: &Path) -> Option<i64> {
+    fs::metadata(path).ok().map(|at| at.mtime().saturating_mul(1_000_000_000).saturating_add(at.mtime_nsec()))
+}
+
+/// Returns true if `now` is later than `before`, and the rounding of FAT and exFAT does not explain that.
+fn is_later(now: i64, before: i64) -> bool {
+    now > before.saturating_add(if now % 10_000_000 == 0 { 2_000_000_000 } else { 0 })
 }
 
 /// Returns the nearest synchronised directory that contains `root`.

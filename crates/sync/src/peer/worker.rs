@@ -3,7 +3,6 @@
 use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -16,7 +15,7 @@ use super::connect::Connections;
 use super::control;
 use super::engine::{self, Config, Event, Input};
 use super::error::{Error, cannot};
-use super::home::{DirLock, Home};
+use super::home::{DirLock, Home, Start};
 use super::rate::RateLimiter;
 use super::request::Request;
 use super::rules_channel::{RulesReceiver, rules_channel};
@@ -28,6 +27,8 @@ use netbelt_net::threads;
 
 /// How long the synchronisation must be stuck before a wait for it fails.
 pub const BLOCKED_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a stop waits for the last flush.
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum number of concurrent incoming handshakes, if the open-file limit allows it. Further connections wait to be accepted.
 const MAX_HANDSHAKES: usize = 2000;
 
@@ -40,7 +41,6 @@ pub struct Worker {
     pub opened: oneshot::Receiver<()>,
     pub status: watch::Receiver<SyncStatus>,
     end: oneshot::Receiver<Result<(), Error>>,
-    thread: JoinHandle<()>,
     claim: DirLock,
 }
 
@@ -61,7 +61,7 @@ impl Worker {
 
     fn start_engine(home: &Home, config: Config, mut on_event: OnEvent) -> Result<(Self, RulesReceiver), Error> {
         let (to_watcher, new_rules) = rules_channel().map_err(spawn_error)?;
-        let (claim, life) = home.lock_for_engine()?;
+        let (claim, Start { life, past, receives_only }) = home.lock_for_engine(config.receives_only)?;
         let (to_engine, inbox) = channel();
         let (status_sender, status) = watch::channel(SyncStatus::default());
         let ((open_now, opened), (ended, end)) = (oneshot::channel(), oneshot::channel());
@@ -69,18 +69,22 @@ impl Worker {
         let (epoch, span) = (Instant::now(), Span::current());
         let work = move || {
             let _span = span.enter();
-            let result =
-                Engine::open_with(disk, own.key.clone(), life, engine::clock(epoch), true).and_then(|mut engine| {
+            let result = Engine::open_with(disk, own.key.clone(), life, past, engine::clock(epoch), true).and_then(
+                |mut engine| {
                     let _ = open_now.send(()); // the receiver may have been dropped
                     engine.allow(trusted);
+                    if receives_only {
+                        engine.receive_only();
+                    }
                     let status = |now| drop(status_sender.send_replace(now));
                     Ok(engine::run(&own, (engine, to_watcher), epoch, config, &inbox, &mut on_event, status)?)
-                });
+                },
+            );
             on_event(&Event::Stopped(epoch.elapsed()));
             let _ = ended.send(result.map_err(|error| own.log_error(error))); // the `Worker` may have been dropped
         };
-        let thread = threads::spawn("engine", work).map_err(spawn_error)?;
-        Ok((Self { home: home.clone(), config, to_engine, opened, status, end, thread, claim }, new_rules))
+        threads::spawn("engine", work).map_err(spawn_error)?;
+        Ok((Self { home: home.clone(), config, to_engine, opened, status, end, claim }, new_rules))
     }
 
     /// Spawns the tasks that accept connections, and that connect to the `named` addresses and to those of paired peers.
@@ -115,9 +119,10 @@ impl Worker {
 
     pub async fn stop(self) {
         let _ = self.to_engine.send(Input::Stop); // fails only if the engine has already stopped
-        let _ = timeout(Duration::from_secs(5), self.end).await;
-        if self.thread.is_finished() {
-            self.claim.release();
+        match timeout(STOP_TIMEOUT, self.end).await {
+            Ok(Ok(Ok(()))) => self.claim.release(),
+            Ok(Ok(Err(error))) => tracing::warn!("{}", (self.config.explain)(error)),
+            Ok(Err(_)) | Err(_) => {} // the next start recovers
         }
     }
 }

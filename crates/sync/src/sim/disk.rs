@@ -18,7 +18,7 @@ use crate::merge::{RelPath, WallTime};
 /// The block size. Holes start and end at multiples of this size.
 const BLOCK: usize = 4096;
 
-/// The device number of a mounted file system. The disk itself is device 1.
+/// The device number of a mounted file system.
 const MOUNTED: u64 = 2;
 
 /// A handle for a simulated disk, held by either the sync engine or a simulated user. All handles share the same files, but injected errors
@@ -52,6 +52,8 @@ impl SimDisk {
             now,
             space,
             errors,
+            can_sync_all: true,
+            device: 1,
             calls_left: None,
             scheduled_save: None,
             scheduled_removal: None,
@@ -97,6 +99,28 @@ impl SimDisk {
     /// Returns true if the disk is so full that the engine may fail to start.
     pub fn is_full(&self) -> bool {
         self.state.borrow().space < 1 << 20
+    }
+
+    /// Returns true if the engine's calls can fail.
+    pub(super) fn is_faulty(&self) -> bool {
+        self.has_errors() || self.is_full() || self.state.borrow().calls_left.is_some()
+    }
+
+    /// Makes a flush of the whole file system succeed without an effect.
+    pub(crate) fn break_sync_all(&self) {
+        self.state.borrow_mut().can_sync_all = false;
+    }
+
+    /// Gives the disk another device number.
+    pub(crate) fn renumber(&self, device: u64) {
+        self.state.borrow_mut().device = device;
+    }
+
+    /// Sets the modification time of all files to the current time, as `cp -r` does.
+    pub(crate) fn renew_dates(&self) {
+        let mut state = self.state.borrow_mut();
+        let now = state.now;
+        state.inodes.renew_dates(now);
     }
 
     /// Mounts or unmounts another file system at an empty directory. While it is unmounted, the directory appears empty.
@@ -257,7 +281,9 @@ impl FileSystem for SimDisk {
             Kind::Directory if node.mode & 0o100 == 0 && !node.names.is_empty() => Err(Errno::ACCESS.into()),
             Kind::Directory if node.is_unmounted => Ok(Vec::new()),
             Kind::Directory => {
-                let stat = |(name, inode): &(Box<[u8]>, u64)| (name.clone(), stat_of(*inode, state.node(*inode)));
+                let stat = |(name, inode): &(Box<[u8]>, u64)| {
+                    (name.clone(), stat_of(*inode, state.node(*inode), state.device))
+                };
                 let mut all: Vec<_> = node.names.values().map(stat).collect();
                 all.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
                 Ok(all)
@@ -269,7 +295,7 @@ impl FileSystem for SimDisk {
     fn stat(&self, path: &RelPath) -> io::Result<Stat> {
         let state = self.call(&[path])?;
         let inode = state.find(path)?;
-        Ok(stat_of(inode, state.node(inode)))
+        Ok(stat_of(inode, state.node(inode), state.device))
     }
 
     fn has_spelling(&self, path: &RelPath) -> io::Result<bool> {
@@ -303,7 +329,9 @@ impl FileSystem for SimDisk {
     }
 
     fn stat_file(&self, file: &SimFile) -> io::Result<Stat> {
-        Ok(stat_of(file.inode, file.node(&mut *self.call(&[&file.path])?)?))
+        let mut state = self.call(&[&file.path])?;
+        let own = state.device;
+        Ok(stat_of(file.inode, file.node(&mut state)?, own))
     }
 
     fn read_at(&self, file: &SimFile, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
@@ -420,8 +448,15 @@ impl FileSystem for SimDisk {
     }
 
     fn sync_all(&self) -> io::Result<()> {
-        self.call(&[])?.inodes.sync_all();
+        let mut state = self.call(&[])?;
+        if state.can_sync_all {
+            state.inodes.sync_all();
+        }
         Ok(())
+    }
+
+    fn can_sync_all(&self, _directory: &RelPath) -> bool {
+        self.state.borrow().can_sync_all
     }
 
     fn make_directory(&self, path: &RelPath, mode: u32) -> io::Result<()> {
@@ -466,9 +501,10 @@ impl FileSystem for SimDisk {
     }
 }
 
-fn stat_of(inode: u64, node: &Inode) -> Stat {
+/// `own` is the device number of the disk itself.
+fn stat_of(inode: u64, node: &Inode, own: u64) -> Stat {
     let Inode { kind, mode, mtime, ctime, links, device, is_unmounted, .. } = *node;
-    let device = if is_unmounted { 1 } else { device };
+    let device = if is_unmounted || device != MOUNTED { own } else { device };
     Stat { kind, size: node.bytes.len() as u64, mode, mtime, ctime, inode, device, links }
 }
 

@@ -133,6 +133,10 @@ impl Inodes {
         copied
     }
 
+    pub(super) fn renew_dates(&mut self, now: WallTime) {
+        self.all.values_mut().for_each(|node| (node.mtime, node.durable.2) = (now, now));
+    }
+
     pub(super) fn allocated_bytes(&self) -> u64 {
         self.all.values().map(|node| node.allocated_bytes).sum()
     }

@@ -6,12 +6,13 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
+use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
 use super::disk::{Quirks, SimDisk};
 use crate::folder::{FileSystem, Kind};
 use crate::merge::{DeviceId, PRIVATE, RelPath, WallTime};
-use crate::sync::{Clock, Engine, Life, Message, Notice, Packet, Work};
+use crate::sync::{Clock, Engine, Life, Message, Notice, Packet, Past, Work};
 use netbelt_protocols::protocol::Time;
 use netbelt_sim::observe::{Facts, Label, Look, facts};
 use netbelt_sim::trace::{Flight, Keep, Loss, Trace, What};
@@ -57,6 +58,7 @@ pub struct Peer {
     /// The peer is paused until this time.
     pub sleeps_until: Duration,
     pub incarnation: u64,
+    pub(crate) past: Past,
     /// The next time at which the engine has work to do.
     next_at: Option<Duration>,
 }
@@ -123,6 +125,7 @@ impl Net {
                 is_ahead: 1001 * number as i64, // no two clocks show the same time
                 sleeps_until: Duration::ZERO,
                 incarnation: 100 + number,
+                past: Past::default(),
                 next_at: None,
             });
         }
@@ -165,7 +168,7 @@ impl Net {
         let clock = self.clock(peer);
         let one = &mut self.peers[peer];
         let life = Life { incarnation: one.incarnation, next: self.last_incarnation, lost_power: one.lost_power };
-        match Engine::open_with(one.disk.peer(), key(peer), life, clock, self.unloads) {
+        match Engine::open_with(one.disk.peer(), key(peer), life, std::mem::take(&mut one.past), clock, self.unloads) {
             Ok(mut engine) => {
                 engine.pack_log_from(PACK_THRESHOLD);
                 one.engine = Some(engine);
@@ -228,6 +231,16 @@ impl Net {
             let _ = engine.close(); // if this fails, the next start scans all files
         }
         self.record(|| What::Crashed { node: peer + 1 });
+    }
+
+    /// Kills a peer, and drops a random part of the data that is not durable. The machine then boots.
+    pub(crate) fn cut_power(&mut self, peer: usize, rng: &mut ChaCha8Rng) {
+        self.stop(peer, false);
+        self.advance_time(Duration::from_millis(1));
+        let booted_at = Some(self.clock(peer).wall);
+        let one = &mut self.peers[peer];
+        one.disk.cut_power(rng);
+        (one.lost_power, one.past.booted_at) = (true, booted_at);
     }
 
     /// Advances the virtual time without running any engine.

@@ -25,6 +25,10 @@ pub(super) struct State {
     pub(super) quirks: Quirks,
     pub(super) now: WallTime,
     pub(super) space: u64,
+    /// False if a flush of the whole file system does nothing, as with FUSE.
+    pub(super) can_sync_all: bool,
+    /// The device number of the disk itself.
+    pub(super) device: u64,
     /// Injected errors by path. If the sync engine accesses such a path or anything below it, the call fails with that error.
     pub(super) errors: BTreeMap<RelPath, Errno>,
     /// If set, the simulation kills the sync engine after this number of further disk calls.

@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::Notice;
 use super::guard::Verdict;
 use super::index::{IndexEntry, git_dir_of_object};
+use super::mirror::Mirror;
 use super::shared::Shared;
 use super::todo::LocalChange;
 use crate::folder::{FileSystem, Kind, Stat};
@@ -33,7 +34,10 @@ impl<F: FileSystem> Shared<F> {
         let arriving = self.todo.unpublished.values().filter_map(|found| found.entry.as_ref()?.content()).collect();
         let lost = self.lost_files(&missing, &arriving, |head| matches!(self.disk.find(head), Ok(Some(_))));
         let needs_judging = self.was_held(&lost) || !lost.is_empty() && self.is_emptied(&lost);
-        if needs_judging && self.judge_deletion(&lost, self.index.user_files() - queued) == Verdict::Hold {
+        if needs_judging
+            && self.mirror == Mirror::Off
+            && self.judge_deletion(&lost, self.index.user_files() - queued) == Verdict::Hold
+        {
             self.guard.hold(missing);
             self.hold_missing_rules();
             return false;
@@ -50,8 +54,8 @@ impl<F: FileSystem> Shared<F> {
     fn hold_missing_rules(&mut self) {
         let is_missing = |path: &&RelPath| matches!(self.disk.find(path), Ok(None));
         for path in self.rules.in_force().sources().filter(is_missing).cloned().collect::<Vec<_>>() {
-            if let Some(known) = self.index.get(&path).cloned() {
-                self.index.put(path.clone(), IndexEntry { is_held: true, ..known });
+            if self.index.get(&path).is_some() {
+                self.index.set_held(&path, true);
                 self.guard.hold([path]);
             }
         }
@@ -137,11 +141,7 @@ impl<F: FileSystem> Shared<F> {
     fn judge_deletion(&mut self, lost: &BTreeSet<RelPath>, files: usize) -> Verdict {
         let verdict = self.guard.judge(self.clock.now, lost, files, self.was_held(lost));
         if verdict == Verdict::Hold {
-            for path in lost {
-                if let Some(known) = self.index.get(path).cloned() {
-                    self.index.put(path.clone(), IndexEntry { is_held: true, ..known });
-                }
-            }
+            lost.iter().for_each(|path| self.index.set_held(path, true));
             self.notices.push_back(Notice::Doubtful { files: lost.len(), of: files });
         }
         verdict

@@ -44,7 +44,7 @@ impl<F: FileSystem> Shared<F> {
             *of == path && tree.at(copy).is_some_and(|node| node.entry.is_alike(&known.on_disk.entry))
         };
         if let Some((copy, _)) = tree.conflicts().find(is_its_copy).filter(|(copy, _)| self.index.get(copy).is_none()) {
-            self.index.put_dormant(copy.clone(), known);
+            self.index.pass_on_dormant(path, copy.clone());
         }
     }
 
@@ -87,8 +87,7 @@ impl<F: FileSystem> Shared<F> {
             let is_own = |id: &EventId| self.history.get(id).is_some_and(|event| event.author == self.author);
             if stat.is_some() || base.iter().all(is_own) && matches!(self.is_local(content, size), Ok(false)) {
                 let (on_disk, stamp) = (OnDisk { entry: node.entry.clone(), base }, stat.as_ref().map(Stamp::of));
-                let known = IndexEntry { on_disk, stamp, is_racy: true, is_unflushed: false, is_held: false };
-                self.index.put_dormant(path.clone(), known);
+                self.index.adopt_dormant(path.clone(), on_disk, stamp);
             }
         }
     }
@@ -107,9 +106,10 @@ impl<F: FileSystem> Engine<F> {
     }
 
     /// Notifies the engine that a peer will probably connect soon. A new directory then waits for that peer's rules before it publishes.
+    /// A copy waits too, because the peer's events may show that its files are no new changes.
     #[doc(hidden)]
     pub fn expect_peer(&mut self) {
-        if self.shared.history.count() == 0 {
+        if self.shared.history.count() == 0 || self.shared.recovery.is_copy() {
             self.shared.rules.wait_for_first_peer(self.shared.clock.now);
         }
     }
@@ -159,11 +159,10 @@ impl<F: FileSystem> Engine<F> {
             |(path, known): &(&RelPath, &IndexEntry)| rules.is_ignored(path, known.on_disk.entry.is_directory());
         let ignored: Vec<_> = index.range(directory).filter(is_ignored).map(|(path, _)| path.clone()).collect();
         for path in ignored {
-            let known = index.remove(&path).expect("the path is from the index");
             guard.release(&path);
             todo.unpublished.remove(&path);
             self.scanner.missing.remove(&path);
-            index.put_dormant(path, IndexEntry { is_held: false, ..known });
+            index.hide(path);
         }
         let may_be_directory = |path: &RelPath| !matches!(disk.stat(path), Ok(stat) if !Stamp::of(&stat).is_directory);
         troubles.clear_if(|path| rules.is_ignored(path, may_be_directory(path)));
@@ -182,7 +181,7 @@ impl<F: FileSystem> Engine<F> {
         for (path, known) in back {
             let is_directory = known.on_disk.entry.is_directory();
             if matches!(disk.find(&path), Ok(Some(stat)) if Stamp::of(&stat).is_directory == is_directory) {
-                index.put(path.clone(), known);
+                index.wake(&path);
                 todo.recheck(clock.now, path.clone());
                 todo.wanted.insert(path);
             } else if !known.on_disk.base.iter().any(|event| history.is_live(event)) {

@@ -62,6 +62,11 @@ impl<F: FileSystem> Engine<F> {
             && peers.values().all(|peer| self.has_same_events(peer) || self.is_incomplete(peer))
     }
 
+    /// Returns true if a peer is idle, and all its events are here.
+    pub(super) fn has_events_of_idle_peer(&self) -> bool {
+        self.shared.peers.values().any(|peer| self.has_same_events(peer) || self.is_incomplete(peer))
+    }
+
     fn has_same_events(&self, peer: &Peer) -> bool {
         peer.agreement.digest() == Some(self.shared.history.digest_with(&peer.rejected_chains))
     }

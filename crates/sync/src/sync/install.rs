@@ -39,8 +39,6 @@ pub(super) struct Installer {
     unstorable: BTreeSet<RelPath>,
     /// Time of the engine's last rename to each path. Used to recognise the change notifications that the engine itself caused.
     pub(super) installed_at: BTreeMap<RelPath, Time>,
-    /// Time of the last change that is not flushed yet.
-    pub(super) last_unflushed_change: Option<Time>,
 }
 
 pub(super) enum StepOutcome {
@@ -74,10 +72,7 @@ impl Installer {
     pub(super) fn do_step<F: FileSystem>(&mut self, shared: &mut Shared<F>, step: &Step) -> io::Result<StepOutcome> {
         match step {
             Step::Know { path, heads } => {
-                if let Some(known) = shared.index.get(path).cloned() {
-                    let on_disk = OnDisk { base: heads.clone(), ..known.on_disk };
-                    shared.index.put(path.clone(), IndexEntry { on_disk, ..known });
-                }
+                shared.index.set_base(path, heads.clone());
                 Ok(StepOutcome::Applied)
             }
             Step::Touch { path, entry, heads } => {
@@ -90,9 +85,7 @@ impl Installer {
                     shared.todo.listings.insert(path.clone()); // the directory may have been unreadable before
                 }
                 // A program may have written the file while its attributes were being set, so force a rehash.
-                if let Some(known) = shared.index.get(path).cloned() {
-                    shared.index.put(path.clone(), IndexEntry { is_racy: true, ..known });
-                }
+                shared.index.distrust_stamp(path);
                 Ok(StepOutcome::Applied)
             }
             Step::Move { from, to, entry, instead_of, heads } => {
@@ -116,7 +109,7 @@ impl Installer {
                 let done = self.put_in_place(shared, &temp, to, entry, instead_of.as_ref(), heads);
                 if !matches!(done, Ok(StepOutcome::Applied)) {
                     self.rename(shared, &temp, from)?;
-                    shared.index.put(from.clone(), moved);
+                    shared.index.record_change(from.clone(), moved);
                 }
                 done
             }
@@ -195,7 +188,7 @@ impl Installer {
             ready = Stamp::of(&shared.disk.stat(temp)?);
         }
         let on_disk = OnDisk { entry: entry.clone(), base: heads.to_vec() };
-        let known = IndexEntry { on_disk, stamp: Some(ready), is_racy: true, is_unflushed: true, is_held: false };
+        let known = IndexEntry::changed(on_disk, Some(ready), true);
         let ready = Some(ready);
         if instead_of.is_none() {
             return match self.place(shared, temp, path, &known, |it, shared| it.rename(shared, temp, path)) {
@@ -277,13 +270,7 @@ impl Installer {
             return shared.disk.rename_new(&aside, temp);
         }
         self.staged.remove(path);
-        self.keep_old(
-            shared,
-            path,
-            aside,
-            IndexEntry { on_disk, stamp: ready, is_racy: false, is_unflushed: false, is_held: false },
-            None,
-        );
+        self.keep_old(shared, path, aside, IndexEntry::changed(on_disk, ready, false), None);
         Ok(())
     }
 
@@ -314,9 +301,7 @@ impl Installer {
         if was.is_directory() {
             return match self.with_writable_parent(shared, path, |disk| disk.remove_directory(path)) {
                 Ok(()) => self.record_removed(shared, path),
-                Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => {
-                    self.keep_directory(shared, path, before)
-                }
+                Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => self.keep_directory(shared, path),
                 Err(error) => Err(error),
             };
         }
@@ -334,12 +319,7 @@ impl Installer {
 
     /// Handles a non-empty directory that a peer has deleted. If it contains new files, the files are published and all peers keep the
     /// directory. If it contains only ignored files, only this peer keeps the directory.
-    fn keep_directory<F: FileSystem>(
-        &mut self,
-        shared: &mut Shared<F>,
-        path: &RelPath,
-        before: IndexEntry,
-    ) -> io::Result<StepOutcome> {
+    fn keep_directory<F: FileSystem>(&mut self, shared: &mut Shared<F>, path: &RelPath) -> io::Result<StepOutcome> {
         let names = shared.disk.list(path)?;
         let is_synchronised = |(name, stat): &(Box<[u8]>, Stat)| {
             let is_directory = stat.kind == crate::folder::Kind::Directory;
@@ -357,8 +337,7 @@ impl Installer {
         if shared.history.tree().at(path).is_some() {
             return Err(io::Error::other("a peer replaced this directory by a file, but it contains ignored files"));
         }
-        let base = shared.history.tree().heads(path);
-        shared.index.put(path.clone(), IndexEntry { on_disk: OnDisk { base, ..before.on_disk }, ..before });
+        shared.index.set_base(path, shared.history.tree().heads(path));
         let why = "a peer deleted this directory, but it stays here because it contains ignored files";
         shared.notices.push_back(Notice::Skipped { path: path.clone(), why: why.to_owned() });
         Ok(StepOutcome::Applied)
@@ -406,11 +385,7 @@ impl Installer {
         let stamp = stat.as_ref().map(Stamp::of);
         let is_written = |stamp| ready.is_some_and(|ready| !ready.equals_except_ctime(&stamp)) && !entry.is_directory();
         let (on_disk, is_racy) = (OnDisk { entry: entry.clone(), base: heads.to_vec() }, stamp.is_none_or(is_written));
-        self.index_installed(
-            shared,
-            path,
-            IndexEntry { on_disk, stamp: stamp.or(ready), is_racy, is_unflushed: true, is_held: false },
-        );
+        self.index_installed(shared, path, IndexEntry::changed(on_disk, stamp.or(ready), is_racy));
         Ok(StepOutcome::Applied)
     }
 
@@ -422,11 +397,10 @@ impl Installer {
         }
         shared.guard.on_return(path);
         shared.pass_on_dormant(path);
-        shared.index.put(path.clone(), known);
+        shared.index.record_change(path.clone(), known);
         if shared.rules.touch(path, Editor::Peer) {
             shared.read_touched_rules(); // only rules that were read can linger if the user removes the file
         }
-        self.last_unflushed_change = Some(shared.clock.now);
         let after = self.take_latency(shared, path);
         shared.notices.push_back(Notice::Received { path: path.clone(), bytes: Some(bytes), after });
         if let Some(of) = shared.history.tree().at(path).and_then(|node| node.copy_of.clone()) {
@@ -439,7 +413,6 @@ impl Installer {
         shared.index.remove(path);
         shared.rules.touch(path, Editor::Peer);
         let after = self.take_latency(shared, path);
-        self.last_unflushed_change = Some(shared.clock.now);
         shared.notices.push_back(Notice::Received { path: path.clone(), bytes: None, after });
         Ok(StepOutcome::Applied)
     }
@@ -478,8 +451,13 @@ impl Installer {
             return;
         };
         let stamp = was.stamp.expect("it was looked at");
-        match shared.store.keep(&shared.disk, &aside, content, successor, (stamp.size, stamp.mtime)) {
+        let is_local = shared.is_local_version(&was);
+        let newer = successor.filter(|_| !is_local); // keep it as one file
+        match shared.store.keep(&shared.disk, &aside, content, newer, (stamp.size, stamp.mtime)) {
             Ok(is_written) => {
+                if is_local {
+                    shared.report_reverted(path, content);
+                }
                 if is_written && !mutant!("sync_no_look_after_exchange") {
                     shared.late.suspects.insert(content);
                 }

@@ -6,7 +6,7 @@ use std::io;
 use super::Notice;
 use super::copies::Copies;
 use super::index::Stamp;
-use super::shared::{MAX_SINGLE_FLUSHES, Shared};
+use super::shared::Shared;
 use crate::folder::{COPIES, FileSystem, copy_of, is_absent};
 use crate::merge::{ContentId, Entry, RelPath};
 
@@ -154,11 +154,7 @@ fn commit_copies<F: FileSystem>(shared: &mut Shared<F>, made: &[(RelPath, Conten
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
         Ok(()) | Err(_) => {}
     }
-    if made.len() <= MAX_SINGLE_FLUSHES {
-        made.iter().try_for_each(|(temp, _)| shared.disk.sync(&shared.disk.open(temp)?))?;
-    } else {
-        shared.disk.sync_all()?;
-    }
+    shared.flush_temps(made.iter().map(|(temp, _)| temp))?;
     for (temp, content) in made {
         shared.disk.rename_over(temp, &copy_of(*content))?;
         shared.copies.contents.insert(*content);

@@ -1,4 +1,4 @@
-//! Distinguishes files that a crash left behind from changes that the user made.
+//! Distinguishes what a crash or a backup has left behind from changes that the user made.
 
 use super::index::{IndexEntry, Stamp};
 use super::shared::Shared;
@@ -6,29 +6,66 @@ use crate::folder::FileSystem;
 use crate::merge::{Entry, OnDisk, RelPath};
 use netbelt_protocols::mutant;
 
-/// If a crash produced the scanned `entry`, returns the state to record in the index. Returns `None` if the user changed the file.
-pub(super) fn crash_leftover<F: FileSystem>(
+/// If a crash or a backup produced the scanned `entry`, returns the state to record in the index. Returns `None` if the user did.
+pub(super) fn leftover<F: FileSystem>(
     shared: &Shared<F>,
     path: &RelPath,
     known: Option<&IndexEntry>,
     entry: &Entry,
     stamp: &Stamp,
 ) -> Option<OnDisk> {
+    let (recovery, history) = (&shared.recovery, &shared.history);
+    if was_moved_by_user(shared, path, stamp) && !mutant!("sync_doubts_flushed_files") {
+        return None;
+    }
     let base = known.map(|known| &known.on_disk.base[..]).unwrap_or_default();
     // If the file equals a version in the history, the user may not have changed it. The engine may have installed that version just before
     // a crash, or a power failure may have reverted the file to that version.
-    if (shared.recovery.lost_power() || known.is_none())
-        && let Some(had) = shared.recovery.old_base(path)
-        && let Some(event) = shared.history.find(path, entry)
-        && !shared.history.seen_with(had).contains(&event)
+    if (recovery.doubts(path) || known.is_none())
+        && let Some(had) = recovery.old_base(path)
+        && let Some(event) = history.find(path, entry)
+        && !history.seen_with(had).contains(&event)
     {
         return Some(OnDisk { entry: entry.clone(), base: vec![event] });
     }
-    // A power failure can leave a recently written file empty or filled with zeros.
+    // A backup can have any version, because its files and its index were copied at different times. A user who goes back to an earlier
+    // version gives it a new date.
+    if recovery.is_copy()
+        && let Some(event) = history.find(path, entry).and_then(|event| history.get(&event))
+        && (recovery.has_lost_dates() || event.change.entry.as_ref() == Some(entry))
+    {
+        return Some(OnDisk { entry: entry.clone(), base: vec![event.id] });
+    }
+    // A power failure can leave a recently written file empty or filled with zeros, also if the user wrote it.
     let had_bytes = known.is_some_and(|known| matches!(known.on_disk.entry, Entry::File { size: 1.., .. }));
-    let is_hollow = || matches!(entry, Entry::File { size: 0, .. }) || has_only_zeros(shared, path, stamp);
-    let is_undone = shared.recovery.lost_power() && had_bytes && is_hollow() && !mutant!("sync_hollow_file_published");
+    let is_hollow = || match entry {
+        Entry::File { size: 0, .. } => recovery.doubts(path) || recovery.is_before_boot(stamp.ctime),
+        Entry::File { .. } => has_only_zeros(shared, path, stamp),
+        Entry::Directory { .. } | Entry::Symlink { .. } => false,
+    };
+    let is_undone = recovery.lost_power() && had_bytes && is_hollow() && !mutant!("sync_hollow_file_published");
     is_undone.then(|| OnDisk { entry: entry.clone(), base: base.to_vec() })
+}
+
+/// Returns true if the file has come from a path where it was durable and up to date. No power failure can have moved it from there.
+fn was_moved_by_user<F: FileSystem>(shared: &Shared<F>, path: &RelPath, stamp: &Stamp) -> bool {
+    shared.index.with_inode(stamp.inode).any(|from| {
+        from != path
+            && shared.index.get(from).is_some_and(|known| !known.is_unflushed)
+            && shared.index.matches(shared.history.tree(), from)
+    })
+}
+
+/// Returns true if the user may not have chosen the attributes of an entry whose content is unchanged. `before` is its indexed stamp.
+pub(super) fn has_leftover_attributes<F: FileSystem>(
+    shared: &Shared<F>,
+    path: &RelPath,
+    before: Option<Stamp>,
+    stamp: &Stamp,
+) -> bool {
+    // A copy that has not kept the date has probably not kept the mode either.
+    let is_copied = shared.recovery.is_copy() && before.is_none_or(|before| before.mtime != stamp.mtime);
+    shared.recovery.doubts(path) || is_copied && !mutant!("sync_copy_publishes_dates")
 }
 
 fn has_only_zeros<F: FileSystem>(shared: &Shared<F>, path: &RelPath, stamp: &Stamp) -> bool {

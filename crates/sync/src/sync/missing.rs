@@ -54,9 +54,7 @@ impl<F: FileSystem> Scanner<F> {
             for below in shared.with_all_below(path).split_off(1) {
                 shared.todo.checks.entry(below).or_insert(check);
             }
-            shared.index.remove(path);
-            shared.todo.wanted.insert(path.clone());
-            return;
+            return shared.fetch_again(path.clone());
         }
         if check.is_second {
             self.missing.insert(path.clone());
@@ -124,8 +122,7 @@ impl<F: FileSystem> Scanner<F> {
                 && !shared.todo.unpublished.contains_key(path)
         };
         for path in deleted.extract_if(.., is_lost).collect::<Vec<_>>() {
-            shared.index.remove(&path);
-            shared.todo.wanted.insert(path);
+            shared.fetch_again(path);
         }
         shared.delete(deleted);
     }

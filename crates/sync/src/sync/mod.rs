@@ -19,6 +19,8 @@
 //! | `backlog`, `fetch`, `serve`, `patch` | download content from peers, and send content to peers |
 //! | `guard`, `deletions` | holds a mass deletion until the user confirms it |
 //! | `recovery`, `leftovers` | distinguish local changes from unfinished installs after a crash |
+//! | `flush` | makes changes durable |
+//! | `mirror` | reverts the local changes of a directory that only receives |
 //! | `keep_copies` | keeps copies of the current files, which later become old versions |
 //! | `compact`, `checkpoint` | keep old events out of memory |
 //! | `restore`, `forget`, `clean` | restore or remove old versions |
@@ -38,6 +40,7 @@ mod copies;
 mod deletions;
 mod disclosure;
 mod fetch;
+mod flush;
 mod forget;
 mod guard;
 mod ignoring;
@@ -49,6 +52,7 @@ mod late;
 mod leftovers;
 mod log;
 mod message;
+mod mirror;
 mod missing;
 mod modes;
 mod move_directory;
@@ -100,11 +104,13 @@ use late::LateWrites;
 use log::Log;
 pub use log::{LogError, log_bytes, read_log};
 pub use message::{MAX_MESSAGE, Message};
+use mirror::Mirror;
 use modes::Modes;
 use netbelt_protocols::protocol::Time;
 pub use notice::Notice;
 pub(crate) use packet::{BUNDLE_BYTES, Bundle, Packet};
 use reconcile::Plan;
+pub(crate) use recovery_state::Past;
 use recovery_state::Recovery;
 use restore::Restorer;
 use rules::Rules;
@@ -151,6 +157,8 @@ pub struct Engine<F: FileSystem> {
     secrets: Secrets,
     polling: Polling,
     cleaning: Option<Cleaning>,
+    /// When to flush the changes, unless the engine becomes idle earlier.
+    flush_at: Option<Time>,
     /// When to request missing content from the peers again.
     refetch_at: Time,
     /// Time of the next check of the files that the engine has replaced, but that a program may still have open.
@@ -172,7 +180,7 @@ pub struct Engine<F: FileSystem> {
 
 /// Interval between requests for content that has not arrived.
 const REFETCH_INTERVAL: Duration = Duration::from_secs(5);
-/// Installed files are flushed to disk once nothing has changed for this time.
+/// Changes are flushed after this time if some work is still pending.
 const FLUSH_DELAY: Duration = Duration::from_secs(3);
 /// Interval between checks of replaced files that a program may still have open.
 const REPLACED_CHECK_INTERVAL: Duration = Duration::from_secs(60);
@@ -180,7 +188,7 @@ const REPLACED_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 impl<F: FileSystem> Engine<F> {
     /// Opens the directory and schedules a full scan.
     pub fn open(disk: F, key: SigningKey, life: Life, clock: Clock) -> Result<Self, LogError> {
-        Self::open_with(disk, key, life, clock, false)
+        Self::open_with(disk, key, life, Past::default(), clock, false)
     }
 
     /// If `unloads` is true, old events stay on the disk, and only [`Self::whole_history`] has them.
@@ -188,6 +196,7 @@ impl<F: FileSystem> Engine<F> {
         disk: F,
         key: SigningKey,
         life: Life,
+        past: Past,
         clock: Clock,
         unloads: bool,
     ) -> Result<Self, LogError> {
@@ -225,6 +234,9 @@ impl<F: FileSystem> Engine<F> {
         if has_lost_index || index.lacks_log_inode() {
             index.mark_all_unflushed();
         }
+        if past.has_lost_dates {
+            index.mark_copied();
+        }
         let is_copy = index.was_copied() || index.lacks_log_inode() && has_only_other_incarnations(&history, author);
         let shared = Shared {
             disk,
@@ -233,7 +245,8 @@ impl<F: FileSystem> Engine<F> {
             author,
             history,
             log,
-            recovery: Recovery::new(index.was_closed, lost_power, is_copy),
+            recovery: Recovery::new(index.was_closed, lost_power, is_copy, past),
+            mirror: Mirror::Off,
             index,
             store,
             rules,
@@ -265,6 +278,7 @@ impl<F: FileSystem> Engine<F> {
             secrets: Secrets::default(),
             polling: Polling::default(),
             cleaning: None,
+            flush_at: None,
             refetch_at: Time::ZERO,
             replaced_check_at: Time::ZERO,
             prune_at: Time::ZERO,
@@ -381,9 +395,12 @@ impl<F: FileSystem> Engine<F> {
     }
 
     fn publish_found(&mut self) -> io::Result<bool> {
+        if self.shared.mirror != Mirror::Off {
+            let is_due = !self.shared.todo.unpublished.is_empty() || self.shared.mirror == Mirror::Waiting;
+            return Ok(is_due && self.revert_found());
+        }
         let has_published = publish::publish(&mut self.shared)?;
         if has_published {
-            self.installer.last_unflushed_change = Some(self.shared.clock.now);
             self.retire_copies();
             self.queue_tree_changes();
         }
@@ -406,13 +423,13 @@ impl<F: FileSystem> Engine<F> {
         }
         let has_scanned_all =
             self.shared.todo.checks.values().all(|check| check.tries > 0) && !self.shared.rules.has_pause();
-        if has_scanned_all && self.shared.recovery.on_scan_complete() {
+        if has_scanned_all && self.shared.recovery.is_active() {
             if self.shared.recovery.lost_power() {
                 self.unindex_unreadable_paths();
                 self.shared.drop_doubtful_dormant();
             }
+            self.shared.recovery.on_scan_complete();
             self.shared.index.end_recovery();
-            self.installer.last_unflushed_change = Some(now);
         }
         if self.allowance_ends_with_scan && self.has_looked() && self.scanner.missing.is_empty() {
             self.allowance_ends_with_scan = false;
@@ -420,12 +437,7 @@ impl<F: FileSystem> Engine<F> {
         }
         self.installer.received_at.clear();
 
-        if !self.shared.recovery.is_active()
-            && self.installer.last_unflushed_change.is_some_and(|since| now >= since + FLUSH_DELAY)
-        {
-            self.shared.flush_all()?;
-            self.installer.last_unflushed_change = None;
-        }
+        self.flush_if_due()?;
         self.shared.save_index_if_due();
         if !self.shared.index.is_dirty() && self.shared.recovery.on_index_saved() {
             self.shared.notices.push_back(Notice::Recovered);
@@ -454,7 +466,11 @@ impl<F: FileSystem> Engine<F> {
             self.erase_forgotten()?;
         }
         if !self.is_idle && self.is_settled() {
+            self.shared.flush_all()?; // "in sync" includes that the files are durable
             self.is_idle = true;
+            if self.shared.mirror == Mirror::Reverting {
+                self.shared.mirror = Mirror::Ready;
+            }
             self.shared.todo.twins.clear();
             self.shared.todo.fresh = Fresh::default();
             self.shared.guard.allow(0);
@@ -486,8 +502,17 @@ impl<F: FileSystem> Engine<F> {
         Ok(false)
     }
 
-    /// Removes from the index each path that has been unreadable since a power failure, because its file may be damaged or lost. If such a
-    /// path becomes readable again, it has no index entry, so it cannot overwrite or delete the peers' copies.
+    fn flush_if_due(&mut self) -> io::Result<()> {
+        let now = self.shared.clock.now;
+        if self.shared.needs_flush() && (now >= *self.flush_at.get_or_insert(now + FLUSH_DELAY) || self.is_settled()) {
+            self.shared.flush_all()?;
+        }
+        self.flush_at.take_if(|_| !self.shared.needs_flush());
+        Ok(())
+    }
+
+    /// Removes from the index each doubtful path that has been unreadable since a power failure, because its file may be damaged or lost. If
+    /// such a path becomes readable again, it has no index entry, so it cannot overwrite or delete the peers' copies.
     fn unindex_unreadable_paths(&mut self) {
         let unread: Vec<_> = self
             .shared
@@ -500,9 +525,10 @@ impl<F: FileSystem> Engine<F> {
             .collect();
         let unread: BTreeSet<_> = unread.iter().flat_map(|path| self.shared.with_all_below(path)).collect();
         for path in unread {
-            self.shared.index.remove(&path);
-            self.shared.todo.wanted.insert(path.clone());
-            self.shared.recovery.mark_unreadable(path);
+            if self.shared.recovery.doubts(&path) {
+                self.shared.fetch_again(path.clone());
+                self.shared.recovery.mark_unreadable(path);
+            }
         }
     }
 
@@ -538,18 +564,26 @@ impl<F: FileSystem> Engine<F> {
             && self.shared.todo.listings.is_empty()
             && self.shared.todo.moves.directories.is_empty()
             && self.shared.todo.unpublished.is_empty()
+            && self.shared.mirror != Mirror::Waiting
             && !self.shared.rules.is_waiting()
             && self.shared.todo.wanted.iter().all(cannot)
+    }
+
+    /// Returns true if the engine is idle, and the disk has exactly the files that the events describe.
+    pub(crate) fn is_at_rest(&self) -> bool {
+        let Shared { todo, guard, troubles, rules, index, .. } = &self.shared;
+        self.is_idle
+            && self.is_settled()
+            && todo.wanted.is_empty()
+            && guard.held().is_empty()
+            && troubles.iter().next().is_none()
+            && index.all_dormant().next().is_none()
+            && !rules.has_pause()
     }
 
     fn next_deadline(&self) -> Option<Time> {
         let checks = self.shared.todo.checks.values().map(|check| check.due);
         let retries = self.shared.troubles.next_retry();
-        let flush = self
-            .installer
-            .last_unflushed_change
-            .filter(|_| !self.shared.recovery.is_active())
-            .map(|since| since + FLUSH_DELAY);
         let duplicate_check = self.shared.store.has_twins().then_some(self.replaced_check_at);
         let saves = self.shared.index.is_dirty().then_some(self.shared.save_at);
         let installs = (self.shared.todo.install_at > self.shared.clock.now).then_some(self.shared.todo.install_at);
@@ -563,7 +597,7 @@ impl<F: FileSystem> Engine<F> {
             .chain(self.shared.todo.moves.until.filter(|until| *until > self.shared.clock.now))
             .chain(self.compact_at.filter(|_| self.is_idle))
             .chain(retries)
-            .chain(flush)
+            .chain(self.flush_at)
             .chain(saves)
             .chain(duplicate_check)
             .min()
@@ -577,9 +611,7 @@ impl<F: FileSystem> Engine<F> {
         if self.is_idle && self.compact_at.is_some() {
             let _ = self.compact(); // a failure only slows the next start
         }
-        if self.installer.last_unflushed_change.is_some() && !self.shared.recovery.is_active() {
-            self.shared.flush_all()?;
-        }
+        self.shared.flush_all()?;
         self.shared.index.save(&self.shared.disk, self.shared.indexed_events(), !self.shared.recovery.is_active()) // the next start repeats an unfinished recovery
     }
 

@@ -10,7 +10,7 @@ use super::notice::Notice;
 use super::rules::Editor;
 use super::shared::Shared;
 use crate::folder::{FileSystem, Kind, Stat};
-use crate::merge::{OnDisk, RelPath};
+use crate::merge::RelPath;
 
 /// How long installs wait for the next batch of a rename.
 const PATIENCE: Duration = Duration::from_millis(500);
@@ -56,7 +56,7 @@ pub(super) fn move_all<F: FileSystem>(shared: &mut Shared<F>, hashing: &[&RelPat
 /// Updates the index if a crash has come between the rename of a directory and the next save.
 pub(super) fn finish_interrupted<F: FileSystem>(shared: &mut Shared<F>) {
     let is_there = |path: &RelPath| shared.disk.find(path).ok().flatten().filter(|stat| stat.kind == Kind::Directory);
-    let unfinished = &shared.index.unfinished;
+    let unfinished = shared.index.unfinished();
     let moved = unfinished.iter().filter(|to| shared.index.get(to).is_none()).find_map(|to| {
         let from = shared.index.with_inode(is_there(to)?.inode).find(|from| unfinished.contains(from))?;
         // Only the rename of a whole directory leaves its files unmarked. Otherwise the inode was reused.
@@ -135,19 +135,16 @@ fn rename<F: FileSystem>(shared: &mut Shared<F>, from: &RelPath, to: &RelPath) -
     (directories.iter().all(is_unchanged) || shared.disk.rename_new(to, from).is_err()).then_some(())
 }
 
-/// The stamps stay, so a scan finds each write since they were taken.
 fn reindex<F: FileSystem>(shared: &mut Shared<F>, paths: Vec<(RelPath, RelPath)>, after: Duration) {
     for (old, new) in paths {
-        let known = shared.index.remove(&old).expect("the path is from the index");
+        let known = shared.index.get(&old).expect("the path is from the index");
         let bytes = known.stamp.filter(|_| known.content().is_some()).map_or(0, |stamp| stamp.size);
         if known.content().is_none() {
             shared.notices.push_back(Notice::Received { path: old.clone(), bytes: None, after });
         }
-        let on_disk = OnDisk { base: shared.history.tree().heads(&new), ..known.on_disk };
-        shared.index.unfinished.remove(&old);
         shared.guard.on_return(&new);
         shared.pass_on_dormant(&new);
-        shared.index.put(new.clone(), IndexEntry { on_disk, is_unflushed: true, ..known });
+        shared.index.record_move(&old, new.clone(), shared.history.tree().heads(&new));
         shared.rules.touch(&new, Editor::Peer);
         shared.todo.wanted.wake(&new);
         shared.notices.push_back(Notice::Received { path: new, bytes: Some(bytes), after });

@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use super::fetch::Fetches;
+use super::flush::MAX_SINGLE_FLUSHES;
 use super::index::{IndexEntry, Stamp};
 use super::install::Installer;
-use super::shared::{MAX_SINGLE_FLUSHES, Shared};
+use super::shared::Shared;
 use crate::folder::{FileSystem, Kind};
 use crate::merge::{Entry, EventId, OnDisk, RelPath, Step};
 use netbelt_protocols::mutant;
@@ -89,7 +90,8 @@ fn select<'a, F: FileSystem>(
             && shared.disk.creates_alike(&parent, &RelPath::private("tmp"))
     };
     trees.retain(|entries| entries.len() > 1 && entries[0].0.parent().is_some_and(has_place));
-    if trees.iter().map(Vec::len).sum::<usize>() < MIN_ENTRIES { Vec::new() } else { trees }
+    let are_enough = trees.iter().map(Vec::len).sum::<usize>() >= MIN_ENTRIES;
+    if are_enough && shared.disk.can_sync_all(&RelPath::private("tmp")) { trees } else { Vec::new() }
 }
 
 /// Returns the final paths with their index entries. A rename of the directory does not change the stamps of its files.
@@ -112,7 +114,7 @@ fn build<F: FileSystem>(
         }
         let (on_disk, stamp) =
             (OnDisk { entry: entry.clone(), base: heads.clone() }, Some(Stamp::of(&disk.stat(&at)?)));
-        Ok((path.clone(), IndexEntry { on_disk, stamp, is_racy: false, is_unflushed: true, is_held: false }))
+        Ok((path.clone(), IndexEntry::changed(on_disk, stamp, false)))
     };
     let mut indexed = entries.iter().map(create).collect::<io::Result<Vec<_>>>()?;
     indexed[0].1.stamp = Some(Stamp::of(&disk.stat(temp)?)); // by this, an earlier release sees that the rename has not happened

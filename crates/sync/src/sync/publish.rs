@@ -5,10 +5,11 @@ use std::io;
 use std::time::Duration;
 
 use super::Notice;
+use super::flush::Flush;
 use super::index::IndexEntry;
-use super::shared::{MAX_SINGLE_FLUSHES, Shared};
+use super::shared::Shared;
 use super::todo::{INSTALL_RETRY_DELAY, LocalChange, Throttle};
-use crate::folder::{FileSystem, is_absent};
+use crate::folder::FileSystem;
 use crate::merge::{Batch, Change, Entry, Node, OnDisk, Recall, RelPath};
 use netbelt_protocols::mutant;
 
@@ -36,27 +37,17 @@ fn pair_renames(found: &BTreeMap<RelPath, LocalChange>) -> Vec<(&RelPath, &Local
 /// - A new file is lost, and the next scan reports it as deleted.
 /// - A rename is reverted. The next scan reports the new name as deleted, and the peers have already deleted the old name.
 fn flush_changes<F: FileSystem>(shared: &Shared<F>, found: &BTreeMap<RelPath, LocalChange>) -> io::Result<()> {
-    let is_new = |found: &LocalChange| matches!(found.entry, Some(Entry::File { .. })) && found.from.is_none();
-    let files: Vec<_> = found.iter().filter(|(_, found)| is_new(found)).map(|(path, _)| path).collect();
-    let deleted = found.iter().filter(|(_, found)| found.entry.is_none());
-    let mut directories: BTreeSet<_> = deleted.filter_map(|(path, _)| path.parent()).collect();
-    if files.len() + directories.len() > MAX_SINGLE_FLUSHES {
-        return shared.disk.sync_all();
+    let mut flush = Flush::new(&shared.disk);
+    for (path, change) in found {
+        match (&change.entry, change.stamp) {
+            (Some(Entry::File { .. }), Some(stamp)) if change.from.is_none() => flush.add_entry(stamp.device, path)?,
+            (Some(_), _) => {}
+            (None, _) => flush.add_name(shared.device_around(path), path)?,
+        }
     }
     // Skip a file that cannot be opened. It has changed again since the scan, and the next scan will detect that change.
-    for path in files {
-        if let Ok(file) = shared.disk.open(path) {
-            shared.disk.sync(&file)?;
-        }
-    }
-    // If a directory is gone too, its removal must be durable.
-    while let Some(directory) = directories.pop_last() {
-        match shared.disk.sync_directory(&directory) {
-            Err(error) if is_absent(&error) => directories.extend(directory.parent()),
-            synced => synced?,
-        }
-    }
-    Ok(())
+    let is_file = |path: &RelPath| found.get(path).and_then(|change| change.entry.as_ref()?.content()).is_some();
+    flush.finish()?.into_iter().find(|(path, _)| !is_file(path)).map_or(Ok(()), |(_, error)| Err(error))
 }
 
 fn change<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found: &LocalChange) -> Change {
@@ -176,10 +167,7 @@ fn index_batch<F: FileSystem>(
         let others: Vec<_> =
             names.filter(|other| *other != path && !moved_from.iter().any(|from| from == *other)).cloned().collect();
         others.into_iter().for_each(|other| shared.recheck(other));
-        shared.index.put(
-            path.clone(),
-            IndexEntry { on_disk: is, stamp: found.stamp, is_racy: found.is_racy, is_unflushed: true, is_held: false },
-        );
+        shared.index.record_change(path.clone(), IndexEntry::changed(is, found.stamp, found.is_racy));
     }
     contents
 }

@@ -7,6 +7,7 @@ use super::attributes::keep_originals;
 use super::guard::Verdict;
 use super::index::Stamp;
 use super::install::{Available, Staged, StepOutcome, path_of};
+use super::mirror::Mirror;
 use super::scan::Hashing;
 use super::shared::Shared;
 use super::todo::INSTALL_RETRY_DELAY;
@@ -17,8 +18,6 @@ use netbelt_protocols::mutant;
 
 /// Maximum number of install steps before other work can run. Tests use a small number to interleave the steps with other work.
 const MAX_STEPS: usize = if cfg!(test) { 3 } else { 1000 };
-/// Maximum number of temporary files that are flushed one by one. With more files, one flush of the whole file system is faster.
-const MAX_SINGLE_FLUSHES: usize = 16;
 
 /// The steps that bring the disk up to date with the changes of all peers. Changes that arrive after planning go into the next plan.
 #[derive(Default)]
@@ -49,6 +48,7 @@ impl<F: FileSystem> Engine<F> {
             || !self.shared.todo.listings.is_empty()
             || self.shared.rules.has_news()
             || self.shared.rules.waits_for_first_peer()
+            || self.shared.mirror == Mirror::Waiting
             || self.shared.recovery.is_active() && !self.scanner.hashing.is_empty()
             || move_directory::is_waiting(&mut self.shared)
         {
@@ -56,7 +56,6 @@ impl<F: FileSystem> Engine<F> {
         }
         let hashing: Vec<_> = self.scanner.hashing.iter().map(Hashing::path).collect();
         if move_directory::move_all(&mut self.shared, &hashing)? {
-            self.installer.last_unflushed_change = Some(self.shared.clock.now);
             return Ok(true);
         }
         self.queue_tree_changes();
@@ -281,8 +280,7 @@ impl<F: FileSystem> Engine<F> {
         for directory in held {
             shared.guard.release(&directory);
             if matches!(shared.disk.find(&directory), Ok(None)) {
-                shared.index.remove(&directory);
-                shared.todo.wanted.insert(directory);
+                shared.fetch_again(directory);
             }
         }
     }
@@ -362,13 +360,7 @@ impl<F: FileSystem> Engine<F> {
         if mutant!("sync_installed_before_durable") {
             return Ok(());
         }
-        if fresh.len() > MAX_SINGLE_FLUSHES {
-            self.shared.disk.sync_all()?;
-        } else {
-            for staged in &fresh {
-                self.shared.disk.sync(&self.shared.disk.open(&staged.temp)?)?;
-            }
-        }
+        self.shared.flush_temps(fresh.iter().map(|staged| &staged.temp))?;
         fresh.into_iter().for_each(|staged| staged.is_durable = true);
         Ok(())
     }

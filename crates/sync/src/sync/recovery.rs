@@ -64,19 +64,18 @@ pub(super) fn sweep_temps<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<(
 pub(super) fn was_at_rest<F: FileSystem>(Shared { recovery, index, history, .. }: &Shared<F>) -> bool {
     !recovery.lost_power()
         && !recovery.is_copy()
-        && index.unfinished.is_empty()
+        && index.unfinished().is_empty()
         && index.indexed_events == Some(history.count() as u64)
 }
 
 /// Updates the index with the changes that the engine made, but did not record, before it crashed.
 pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
-    if shared.recovery.lost_power() {
-        shared.recovery.suspect_all(shared.history.paths());
+    if shared.recovery.lost_power() && !mutant!("sync_doubts_flushed_files") {
+        shared.recovery.limit_doubts(shared.index.doubtful_paths(&shared.history));
     }
     replay_own_events(shared);
     move_directory::finish_interrupted(shared);
-    let (unfinished, mut placed) =
-        (shared.index.unfinished.clone(), std::mem::take(&mut shared.index.unindexed_installs));
+    let (unfinished, mut placed) = (shared.index.unfinished().clone(), shared.index.take_unindexed_installs());
     if shared.recovery.lost_power() {
         placed.clear(); // a power failure may have undone the renames that put these new files in place
     }
@@ -95,8 +94,7 @@ pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
                 // that the user's next edit supersedes both versions.
                 let seen = new.into_iter().flat_map(|new| &new.on_disk.base);
                 let base: BTreeSet<_> = known.on_disk.base.iter().chain(seen).copied().collect();
-                let on_disk = OnDisk { base: base.into_iter().collect(), ..known.on_disk };
-                shared.index.put(path.clone(), IndexEntry { on_disk, ..known });
+                shared.index.set_base(path, base.into_iter().collect());
                 continue;
             }
             // Before the crash, the engine moved the indexed file away from this path. A file that appears here later is therefore not an
@@ -109,7 +107,7 @@ pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
         }
         if let Some(new) = new {
             // The engine put a new version at this path before the crash. Index it, so that later local changes count as edits of it.
-            shared.index.put(path.clone(), new.clone());
+            shared.index.record_change(path.clone(), new.clone());
             shared.todo.wanted.insert(path.clone());
             shared.recheck(path.clone()); // check the path directly, because a scan misses deletions in unindexed directories
             continue;
@@ -128,15 +126,12 @@ fn replay_own_events<F: FileSystem>(shared: &mut Shared<F>) {
         shared.history.events_from(indexed_events).filter(|event| event.author == shared.author).collect();
     for Event { id, change: Change { path, entry, .. }, .. } in own {
         if !entry.as_ref().is_some_and(Entry::is_directory) {
-            shared.with_all_below(&path).iter().for_each(|below| drop(shared.index.remove(below)));
+            shared.index.remove_tree(&path);
         }
         shared.todo.wanted.insert(path.clone());
-        shared.index.unfinished.remove(&path);
         let Some(entry) = entry else { continue }; // a deletion has no entry, so there is nothing to add to the index
         let on_disk = OnDisk { entry, base: vec![id] };
-        shared
-            .index
-            .put(path.clone(), IndexEntry { on_disk, stamp: None, is_racy: true, is_unflushed: true, is_held: false });
+        shared.index.record_change(path.clone(), IndexEntry::changed(on_disk, None, true));
         shared.recheck(path); // check the path directly, because a scan misses deletions in unindexed directories
     }
 }

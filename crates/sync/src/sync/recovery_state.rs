@@ -2,13 +2,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::merge::{EventId, RelPath};
+use crate::merge::{EventId, RelPath, WallTime};
+
+/// What the caller of the engine knows about the time before its start, in addition to [`super::Life`].
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Past {
+    /// Time of the last boot, if it is known to be later than the last run.
+    pub(crate) booted_at: Option<WallTime>,
+    /// True if the directory was copied by a program that gives the files new dates.
+    pub(crate) has_lost_dates: bool,
+}
 
 #[derive(Default)]
 pub(super) struct Recovery {
     is_active: bool,
     lost_power: bool,
     is_copy: bool,
+    past: Past,
+    /// The paths at which a power failure may have undone something. `None` stands for all paths.
+    doubtful: Option<BTreeSet<RelPath>>,
     /// Paths where the engine may have written a file just before the crash, without updating the index. The value lists the events that
     /// produced the path's previous version, and is empty if those events are unknown.
     old_paths: BTreeMap<RelPath, Vec<EventId>>,
@@ -19,8 +31,8 @@ pub(super) struct Recovery {
 }
 
 impl Recovery {
-    pub(super) fn new(was_closed: bool, lost_power: bool, is_copy: bool) -> Self {
-        Self { is_active: !was_closed || lost_power || is_copy, lost_power, is_copy, ..Self::default() }
+    pub(super) fn new(was_closed: bool, lost_power: bool, is_copy: bool, past: Past) -> Self {
+        Self { is_active: !was_closed || lost_power || is_copy, lost_power, is_copy, past, ..Self::default() }
     }
 
     /// Returns true if the engine has restarted after a crash and has not completed its first full scan.
@@ -43,12 +55,30 @@ impl Recovery {
         self.is_active && self.lost_power
     }
 
-    /// Notes that a full scan is complete. Returns true if it ended the recovery.
-    pub(super) fn on_scan_complete(&mut self) -> bool {
+    /// Returns true if the disk may hold any version of `path`, because a power failure came before the engine had flushed it.
+    pub(super) fn doubts(&self, path: &RelPath) -> bool {
+        self.may_have_lost_writes() && self.doubtful.as_ref().is_none_or(|paths| paths.contains(path))
+    }
+
+    pub(super) fn limit_doubts(&mut self, paths: Option<BTreeSet<RelPath>>) {
+        self.doubtful = paths;
+    }
+
+    pub(super) fn is_before_boot(&self, time: WallTime) -> bool {
+        self.past.booted_at.is_some_and(|boot| time < boot)
+    }
+
+    pub(super) const fn has_lost_dates(&self) -> bool {
+        self.past.has_lost_dates
+    }
+
+    /// Ends the recovery.
+    pub(super) fn on_scan_complete(&mut self) {
         self.old_paths.clear();
+        self.doubtful = None;
         self.unknown_base.clear();
         self.is_copy = false;
-        std::mem::take(&mut self.is_active)
+        self.is_active = false;
     }
 
     /// Notes that the index is saved. Returns true once, if the recovery from a power failure is thereby complete.
@@ -58,21 +88,16 @@ impl Recovery {
 
     /// Returns true if a file at `path` that the index lacks may be a leftover of the engine.
     pub(super) fn may_have_written(&self, path: &RelPath) -> bool {
-        self.lost_power || self.is_copy || self.old_base(path).is_some_and(|base| !base.is_empty())
+        self.doubts(path) || self.is_copy || self.old_base(path).is_some_and(|base| !base.is_empty())
     }
 
     pub(super) fn old_base(&self, path: &RelPath) -> Option<&[EventId]> {
-        self.old_paths.get(path).map(Vec::as_slice)
+        if self.doubts(path) { Some(&[]) } else { self.old_paths.get(path).map(Vec::as_slice) }
     }
 
     /// Notes that the engine may have written `path`, whose previous version came from the events in `base`.
     pub(super) fn suspect(&mut self, path: RelPath, base: Vec<EventId>) {
         self.old_paths.entry(path).or_insert(base);
-    }
-
-    /// Notes that the disk may hold any version of these paths.
-    pub(super) fn suspect_all(&mut self, paths: impl IntoIterator<Item = RelPath>) {
-        self.old_paths.extend(paths.into_iter().map(|path| (path, Vec::new())));
     }
 
     /// Returns true if a scan may have to compare files with old versions.

@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use super::index::IndexEntry;
+use super::mirror::Mirror;
 use super::rules::Editor;
 use super::{Engine, Notice};
 use crate::folder::{FileSystem, Manifest, Stat};
-use crate::merge::{Change, ContentId, Entry, EventId, OnDisk, Recall, RelPath};
+use crate::merge::{Change, ContentId, Entry, EventId, Recall, RelPath};
 
 /// Number of replaced files that the engine checks per step for writes after the replacement. Other work runs between the steps.
 const LATE_CHECKS_PER_STEP: usize = 100;
@@ -64,8 +64,7 @@ impl<F: FileSystem> Engine<F> {
         if self.is_held_back(&path) {
             // The file was deleted locally, but the deletion still awaits confirmation. Cancel it, so that the peers never see it.
             self.shared.guard.release(&path);
-            self.shared.index.remove(&path);
-            self.shared.todo.wanted.insert(path.clone());
+            self.shared.fetch_again(path.clone());
             self.shared.rules.touch(&path, Editor::User);
             self.retire_copies();
         }
@@ -89,7 +88,7 @@ impl<F: FileSystem> Engine<F> {
         }
         self.shared.store.put_manifest(&self.shared.disk, &manifest)?;
         let entry = Entry::File { content: manifest.content(), size, mode, mtime };
-        self.shared.index.put(path.clone(), IndexEntry { on_disk: OnDisk { entry, ..known.on_disk }, ..known });
+        self.shared.index.record_damage(path, entry);
         self.shared.todo.wanted.insert(path.clone());
         Ok(self.shared.history.tree().at(path).map(|node| node.entry.clone()))
     }
@@ -156,7 +155,7 @@ impl<F: FileSystem> Engine<F> {
             self.shared.late.changes.extend(changes);
         }
         let (late, rules) = (&mut self.shared.late.changes, &self.shared.rules);
-        late.retain(|change| !rules.is_ignored(&change.path, false));
+        late.retain(|change| self.shared.mirror == Mirror::Off && !rules.is_ignored(&change.path, false));
         let changes: Vec<_> = late.extract_if(.., |change| !rules.is_paused(&change.path)).collect();
         if changes.is_empty() {
             return Ok(has_more && !self.shared.troubles.has(&RelPath::private("chunks")));

@@ -13,7 +13,7 @@ use rustix::io::Errno;
 
 use super::Notice;
 use super::index::{IndexEntry, Stamp};
-use super::leftovers::crash_leftover;
+use super::leftovers::{has_leftover_attributes, leftover, may_be_lost};
 use super::renames::{detect_rename, old_directory};
 use super::rules::Editor;
 use super::shared::Shared;
@@ -102,14 +102,9 @@ impl<F: FileSystem> Scanner<F> {
     ) {
         shared.pass_on_dormant(path);
         if !on_disk.entry.is_directory() {
-            for below in shared.with_all_below(path).split_off(1) {
-                shared.index.remove(&below);
-                shared.todo.wanted.insert(below);
-            }
+            shared.with_all_below(path).into_iter().skip(1).for_each(|below| shared.fetch_again(below));
         }
-        shared
-            .index
-            .put(path.clone(), IndexEntry { on_disk, stamp: Some(stamp), is_racy, is_unflushed: true, is_held: false });
+        shared.index.record_change(path.clone(), IndexEntry::changed(on_disk, Some(stamp), is_racy));
         shared.todo.wanted.wake(path); // the user may have supplied the content that it waits for
         shared.todo.wanted.insert(path.clone());
     }
@@ -275,10 +270,8 @@ impl<F: FileSystem> Scanner<F> {
         if shared.guard.release(path) {
             shared.todo.wanted.insert(path.clone()); // a peer may have deleted the path, so check it again
         }
-        if let Some(known) = shared.index.get(path).filter(|known| known.is_held).cloned()
-            && shared.history.tree().at(path).is_some()
-        {
-            shared.index.put(path.clone(), IndexEntry { is_held: false, ..known }); // the file has reappeared
+        if shared.index.get(path).is_some_and(|known| known.is_held) && shared.history.tree().at(path).is_some() {
+            shared.index.set_held(path, false); // the file has reappeared
             shared.guard.on_return(path);
         }
         if !is_directory {
@@ -432,35 +425,23 @@ impl<F: FileSystem> Scanner<F> {
             // The content is unchanged. Only update the index, and publish nothing, in two cases: the permissions and mtime are unchanged
             // too, or a peer's change is about to replace or delete the file.
             if !is_touched || wanted.is_none_or(|wanted| !wanted.is_alike(&entry)) {
-                let on_disk = OnDisk {
-                    entry: if is_touched { entry } else { known.on_disk.entry.clone() },
-                    ..known.on_disk.clone()
-                };
-                shared.index.put(
-                    path.clone(),
-                    IndexEntry {
-                        on_disk,
-                        stamp: Some(stamp),
-                        is_racy,
-                        is_unflushed: known.is_unflushed,
-                        is_held: false,
-                    },
-                );
-                return;
+                let entry = if is_touched { entry } else { known.on_disk.entry.clone() };
+                return shared.index.record_scan(path, entry, stamp, is_racy);
             }
-            // The permissions or the mtime have changed. During crash recovery, do not publish this change if a power failure may have
-            // caused it, or if the file equals its latest published version.
-            if shared.recovery.is_active() && (shared.recovery.lost_power() || wanted == Some(&entry)) {
+            // The permissions or the mtime have changed. During a recovery, do not publish this change if a power failure or a copy may
+            // have caused it, or if the file equals its latest published version.
+            if shared.recovery.is_active()
+                && (wanted == Some(&entry) || has_leftover_attributes(shared, path, known.stamp, &stamp))
+            {
                 let on_disk = OnDisk { entry, base: known.on_disk.base.clone() };
                 self.index_without_publishing(shared, path, on_disk, stamp, is_racy);
                 return;
             }
-        } else if !shared.recovery.may_have_lost_writes()
-            && known.as_ref().is_some_and(|known| shared.is_live_version(known))
-        {
-            // The user overwrote a version that is still current on the peers, so the code below must publish the change. Without that
+        } else if wanted.is_some_and(|wanted| wanted.is_alike(&entry))
+            // If the user overwrote a version that is still current on the peers, the code below must publish the change. Without that
             // event, the overwritten version would stay current and cause a conflict.
-        } else if wanted.is_some_and(|wanted| wanted.is_alike(&entry)) {
+            && (shared.recovery.doubts(path) || !known.as_ref().is_some_and(|known| shared.is_live_version(known)))
+        {
             // Another peer made the same change, or sync-peer installed this entry and crashed before updating the index.
             if known.is_none() && wanted != Some(&entry) && !shared.recovery.may_have_written(path) {
                 shared.todo.twins.insert(path.clone());
@@ -469,7 +450,7 @@ impl<F: FileSystem> Scanner<F> {
             self.index_without_publishing(shared, path, on_disk, stamp, is_racy);
             return;
         } else if shared.recovery.is_active()
-            && let Some(on_disk) = crash_leftover(shared, path, known.as_ref(), &entry, &stamp)
+            && let Some(on_disk) = leftover(shared, path, known.as_ref(), &entry, &stamp)
         {
             self.index_without_publishing(shared, path, on_disk, stamp, is_racy);
             return;
@@ -481,25 +462,22 @@ impl<F: FileSystem> Scanner<F> {
             self.index_without_publishing(shared, path, on_disk, stamp, is_racy);
             return;
         }
-        let is_apart = shared.recovery.may_have_lost_writes();
+        let is_apart = shared.recovery.doubts(path);
         if !entry.is_directory() {
             // If this file replaced a directory, the paths below that directory are missing. Normally they count as deleted. But a power
             // failure may have lost them, so in that case download them again.
-            let below = shared.with_all_below(path).split_off(1);
-            if is_apart {
-                for below in below {
-                    shared.index.remove(&below);
-                    shared.todo.wanted.insert(below);
-                }
-            } else if !shared.delete(below.into_iter().collect()) {
+            let is_lost =
+                |below: &RelPath| is_apart || shared.index.get(below).is_some_and(|it| may_be_lost(shared, below, it));
+            let (lost, deleted): (BTreeSet<_>, _) = shared.with_all_below(path).into_iter().skip(1).partition(is_lost);
+            lost.into_iter().for_each(|below| shared.fetch_again(below));
+            if !shared.delete(deleted) {
                 shared.guard.hold([path.clone()]);
                 return;
             }
         }
         if is_apart {
             // A power failure may have lost recent writes to the file or the index, so the version that the user edited is unknown.
-            shared.index.remove(path);
-            shared.todo.wanted.insert(path.clone());
+            shared.fetch_again(path.clone());
             shared.recovery.mark_base_unknown(path.clone());
         }
         shared

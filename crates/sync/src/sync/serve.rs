@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::access::Access;
 use super::agreement::Mark;
-use super::index::{IndexEntry, Stamp};
+use super::index::Stamp;
 use super::packet::Packet;
 use super::peer::{Peer, Push, Request};
 use super::shared::Shared;
@@ -132,8 +132,8 @@ impl Rights {
         shared.recall(Recall::For(&batch))?;
         // A recovering directory may be a copy, or may have lost its event log. Its disk may then already hold the file versions that these
         // events describe, although the log lacks the events. So record the paths of the events.
-        if shared.recovery.is_active() && (shared.recovery.lost_power() || shared.index.indexed_events.is_none()) {
-            shared.recovery.suspect_all(batch.events.iter().map(|event| event.change.path.clone()));
+        if shared.recovery.is_active() && (shared.recovery.is_copy() || shared.index.indexed_events.is_none()) {
+            batch.events.iter().for_each(|event| shared.recovery.suspect(event.change.path.clone(), Vec::new()));
         }
         let log = RelPath::private("events.jsonl");
         // Validate the events before appending them, because an inconsistent event log would prevent the next start.
@@ -476,10 +476,8 @@ fn manifest_for<F: FileSystem>(
     let Some(manifest) = shared.store.manifest(&shared.disk, content)? else {
         // A power failure may have destroyed the chunk list of an existing file. Rebuild the list before the peer retries.
         let path = shared.index.with_content(content).next().cloned();
-        if let Some((path, known)) = path.and_then(|path| shared.index.get(&path).cloned().map(|known| (path, known)))
-            && !shared.troubles.has(&path)
-        {
-            shared.index.put(path.clone(), IndexEntry { is_racy: true, ..known });
+        if let Some(path) = path.filter(|path| !shared.troubles.has(path)) {
+            shared.index.distrust_stamp(&path);
             shared.touch(path); // a program may be writing the file
         }
         return Ok(Message::Lacking(content));

@@ -12,6 +12,7 @@ use super::guard::Guard;
 use super::index::{Index, IndexEntry, Stamp};
 use super::late::LateWrites;
 use super::log::Log;
+use super::mirror::Mirror;
 use super::modes::Modes;
 use super::notice::Notice;
 use super::peer::{Peer, Push};
@@ -27,8 +28,6 @@ use netbelt_protocols::protocol::Time;
 
 /// Minimum interval between periodic saves of the index.
 pub(super) const SAVE_INTERVAL: Duration = Duration::from_millis(200);
-/// Maximum number of files that are flushed individually. For more files, the whole file system is flushed.
-pub(super) const MAX_SINGLE_FLUSHES: usize = 16;
 /// Delay before a failed save of the index is retried.
 const SAVE_RETRY_DELAY: Duration = Duration::from_secs(5);
 
@@ -70,6 +69,7 @@ pub(super) struct Shared<F: FileSystem> {
     pub(super) guard: Guard,
     pub(super) keep: Keep,
     pub(super) recovery: Recovery,
+    pub(super) mirror: Mirror,
     pub(super) space: Space,
     pub(super) modes: Modes,
     pub(super) late: LateWrites,
@@ -315,14 +315,10 @@ impl<F: FileSystem> Shared<F> {
         }
     }
 
-    /// Flushes all files to disk, and marks them as flushed in the index.
-    pub(super) fn flush_all(&mut self) -> io::Result<()> {
-        self.disk.sync_all()?;
-        let mut from = RelPath::root();
-        while !self.index.mark_some_flushed(&mut from) {
-            self.save_index();
-        }
-        Ok(())
+    /// Drops the entry of a path whose file is lost or unknown, so that the version of the peers is installed and nothing is published.
+    pub(super) fn fetch_again(&mut self, path: RelPath) {
+        self.index.remove(&path);
+        self.todo.wanted.insert(path);
     }
 
     pub(super) fn save_index_if_due(&mut self) {
@@ -342,6 +338,9 @@ impl<F: FileSystem> Shared<F> {
     /// Publishes changes to the peers before the engine applies them to the local files. Returns `Ok(Err(_))` if the disk is full. Nothing
     /// is published in that case.
     pub(super) fn publish_before_install(&mut self, changes: Vec<Change>) -> io::Result<io::Result<()>> {
+        if let Err(error) = self.check_may_publish() {
+            return Ok(Err(error));
+        }
         // The saved index records how many events it covers. After a crash, recovery assumes that any later events of this device were
         // already applied to the files. That would be wrong for `changes`, so first save the index with a count that covers all events.
         if let Err(error) = self.index.save(&self.disk, self.indexed_events().and(Some(usize::MAX)), false) {

@@ -7,6 +7,7 @@ mod attributes;
 mod flusher;
 mod modes;
 mod spelling;
+mod syncfs;
 mod writers;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -390,7 +391,15 @@ impl FileSystem for Disk {
     }
 
     fn sync_all(&self) -> io::Result<()> {
-        Ok(fs::syncfs(&self.root)?)
+        syncfs::flush(&self.root)
+    }
+
+    fn can_sync_all(&self, directory: &RelPath) -> bool {
+        self.open_at(directory, OFlags::RDONLY | OFlags::DIRECTORY).is_ok_and(syncfs::reaches_disk)
+    }
+
+    fn sync_all_at(&self, directory: &RelPath) -> io::Result<()> {
+        syncfs::flush(self.open_at(directory, OFlags::RDONLY | OFlags::DIRECTORY)?)
     }
 
     fn make_directory(&self, path: &RelPath, mode: u32) -> io::Result<()> {

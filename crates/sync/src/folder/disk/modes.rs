@@ -9,8 +9,8 @@ use crate::folder::FileSystem;
 use crate::merge::RelPath;
 
 /// File system types from `linux/magic.h`.
-const FAT: u64 = 0x4d44;
-const EXFAT: u64 = 0x2011_bab0;
+pub(super) const FAT: u64 = 0x4d44;
+pub(super) const EXFAT: u64 = 0x2011_bab0;
 const FUSE: u64 = 0x6573_5546;
 
 /// `opened` is the open `directory`.

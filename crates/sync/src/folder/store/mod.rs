@@ -238,6 +238,11 @@ impl Store {
         Ok(false)
     }
 
+    /// Returns the path of the file that holds all of `content`.
+    pub(crate) fn whole_file<F: FileSystem>(&self, disk: &F, content: ContentId) -> Option<RelPath> {
+        [CHUNKS, FILES].map(|kind| item_path(kind, content)).into_iter().find(|path| disk.stat(path).is_ok())
+    }
+
     /// Resets the age of an old file, so that the store keeps it for the full retention time. Returns false if the store does not have the
     /// whole file.
     pub fn renew<F: FileSystem>(&self, disk: &F, content: ContentId) -> io::Result<bool> {

@@ -4,6 +4,7 @@
 //! or deleted it. No file may contain data that no user saved. At all times, no peer sends an ignored file, and "in sync" is true.
 
 mod in_sync;
+mod restarts;
 mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,10 +42,17 @@ const RESTORE: Kind = Kind::Own("restore");
 const RULES: Kind = Kind::Own("rules");
 /// A program writes to a file, and keeps it open.
 const OPEN: Kind = Kind::Own("open");
+/// A machine restarts while its peer is at rest, and the user works before the peer starts.
+const REBOOT: Kind = Kind::Own("reboot");
+/// A directory is replaced by a copy whose files have new dates.
+const COPY: Kind = Kind::Own("copy");
+/// From then on, a flush of the whole file system does nothing.
+const SYNCFS: Kind = Kind::Own("syncfs");
 
 const FAULTS: [Kind; 9] = [Kind::Partition, Kind::Crash, Kind::Pause, POWER, FULL, ERROR, MOUNT, CLOCK, RESTORE];
 /// These have random numbers of their own, so that a run without them is the same whether or not they are drawn.
 const HABITS: [Kind; 2] = [RULES, OPEN];
+const RESTARTS: [Kind; 3] = [REBOOT, COPY, SYNCFS];
 
 /// The paths that users change. Some of them collide on a disk that ignores case.
 const NAMES: [&str; 10] = ["a", "b", "d", "d/a", "d/b", "d/e/a", "d/e", "A", "D/b", "ä"];
@@ -114,6 +122,8 @@ pub struct Storm {
     must_survive: BTreeMap<String, String>,
     /// All contents that users have ever saved.
     all_saved: BTreeSet<String>,
+    /// The short texts that users have saved at each path.
+    earlier_texts: BTreeMap<RelPath, Vec<String>>,
     text_counter: u64,
     /// Random bytes from which the content of each large file is derived.
     large: Vec<u8>,
@@ -145,7 +155,7 @@ impl Experiment for Storm {
     const DONE: &'static str = "had the same files";
 
     fn faults() -> Vec<Kind> {
-        [&FAULTS[..], &HABITS].concat()
+        [&FAULTS[..], &HABITS, &RESTARTS].concat()
     }
 
     fn draws(seed: u64, plan: &Plan) -> String {
@@ -177,10 +187,12 @@ impl Storm {
     fn draw(seed: u64, plan: &Plan) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let mut other_rng = ChaCha8Rng::seed_from_u64(!seed);
+        let mut third_rng = ChaCha8Rng::seed_from_u64(seed ^ 1 << 63);
         let weights = FAULTS
             .map(|kind| (kind, [0, 0, 1, 2][rng.next_u64() as usize % 4]))
             .into_iter()
             .chain(HABITS.map(|kind| (kind, [0, 0, 2, 4][other_rng.next_u64() as usize % 4])))
+            .chain(RESTARTS.map(|kind| (kind, [0, 0, 0, 1][third_rng.next_u64() as usize % 4])))
             .filter(|(kind, _)| plan.has(*kind));
         let mut large = vec![0; LARGE];
         rng.fill_bytes(&mut large);
@@ -195,6 +207,7 @@ impl Storm {
             figures: Figures::default(),
             must_survive: BTreeMap::new(),
             all_saved: BTreeSet::new(),
+            earlier_texts: BTreeMap::new(),
             text_counter: 0,
             large,
             backups: (0..plan.nodes).map(|_| None).collect(),
@@ -302,11 +315,10 @@ impl Storm {
                 self.net.peers[peer].sleeps_until =
                     self.net.now + Duration::from_millis(self.random_below(5000) as u64);
             }
-            POWER if !self.has_mounted(peer) => {
-                self.net.stop(peer, false);
-                disk.cut_power(&mut self.rng);
-                self.net.peers[peer].lost_power = true;
-            }
+            POWER if !self.has_mounted(peer) => self.net.cut_power(peer, &mut self.rng),
+            REBOOT => return self.reboot(peer),
+            COPY => return self.copy_without_dates(peer),
+            SYNCFS => disk.break_sync_all(),
             FULL => {
                 let space = self.one_of(&[0, 100, 5000, 1 << 50, 1 << 50]);
                 disk.set_space(space);
@@ -442,6 +454,9 @@ impl Storm {
     fn record_save(&mut self, peer: usize, at: &RelPath, text: String) {
         self.figures.saved += 1;
         self.all_saved.insert(text.clone());
+        if text.starts_with("text ") {
+            self.earlier_texts.entry(at.clone()).or_default().push(text.clone());
+        }
         self.must_survive.insert(text, format!("{at} at peer {}", peer + 1));
     }
 

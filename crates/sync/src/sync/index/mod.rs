@@ -7,10 +7,14 @@
 //! - The paths that the engine is about to change, so that a restarted engine does not mistake the result for a user's change.
 //! - Each file that is about to be renamed to its final path, because the user may replace that file before it is indexed.
 //! - How many events of the event log the index reflects. If this device wrote later events, their changes are already on the disk.
+//! - The last flush, which limits what a power failure can have undone.
 
+mod devices;
 pub mod fuzzing;
 mod path_table;
 mod record;
+mod transitions;
+mod unflushed;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -23,9 +27,10 @@ use crate::merge::{ContentId, Disk, EventId, History, OnDisk, RelPath, Tree};
 use path_table::PathTable;
 pub(super) use record::{IndexEntry, Placement, Stamp};
 use record::{
-    Origin, Record, put_dormant, put_frame, put_install_started, put_origin, put_placement, put_record, put_state,
-    read_frame, take_record,
+    Origin, Record, put_dormant, put_flushed, put_frame, put_install_started, put_origin, put_placement, put_record,
+    put_state, read_frame, take_record,
 };
+use unflushed::Unflushed;
 
 /// Target size in bytes of a frame (a checksummed group of records) in the index file.
 const FRAME_BYTES: usize = 1 << 20;
@@ -63,9 +68,12 @@ pub(super) struct Index<F: FileSystem> {
     /// True if the previous run shut down cleanly.
     pub(super) was_closed: bool,
     /// Paths that the engine was changing when it last stopped. Their state on the disk is unknown.
-    pub(super) unfinished: BTreeSet<RelPath>,
+    unfinished: BTreeSet<RelPath>,
     /// Files that the engine renamed to their final paths, but had not yet indexed when it last stopped.
-    pub(super) unindexed_installs: BTreeMap<RelPath, IndexEntry>,
+    unindexed_installs: BTreeMap<RelPath, IndexEntry>,
+    unflushed: Unflushed,
+    /// True if entries have changed without a record.
+    needs_rewrite: bool,
     /// Offset in the index file of the frame that holds the last `Placement` record.
     placement_at: u64,
     /// How many events of the event log were reflected in the index at start-up. `None` if the index file did not record this number.
@@ -76,7 +84,7 @@ pub(super) struct Index<F: FileSystem> {
     log_inode: u64,
     /// The event log's inode as stored in the index file. It is set to the current inode only after the first full scan.
     recorded_log_inode: Option<u64>,
-    /// Device number of the event log's file system. Files with another device number must be flushed separately.
+    /// Device number of the event log's file system.
     device: u64,
 }
 
@@ -113,6 +121,8 @@ impl<F: FileSystem> Index<F> {
             was_closed: false,
             unfinished: BTreeSet::new(),
             unindexed_installs: BTreeMap::new(),
+            unflushed: Unflushed::default(),
+            needs_rewrite: false,
             placement_at: 0,
             indexed_events: None,
             is_count_stale: false,
@@ -123,6 +133,9 @@ impl<F: FileSystem> Index<F> {
         let (mut paths, mut placements) = (BTreeMap::new(), BTreeMap::new());
         let last_frame = index.read(disk, size, &mut paths, &mut placements)?;
         paths.into_iter().for_each(|(path, known)| index.insert(tree.shared_path(path), known));
+        if !index.was_copied() {
+            index.follow_device_numbers(disk);
+        }
         for (path, placement) in placements {
             if placement.is_done(disk)? {
                 index.unindexed_installs.insert(path, placement.entry);
@@ -168,6 +181,10 @@ impl<F: FileSystem> Index<F> {
                 let Ok((path, record)) = take_record(&mut rest) else { return Ok(last_frame) };
                 match record {
                     Record::IndexedEvents(events) => self.indexed_events = Some(events),
+                    Record::Flushed(events) => {
+                        self.unflushed = Unflushed::default();
+                        self.unflushed.events = usize::try_from(events).ok();
+                    }
                     Record::LogInode(inode) => self.recorded_log_inode = Some(inode),
                     Record::Origin(inode, event) => self.push_origin(Origin { inode, event, path }),
                     Record::Present(known) => {
@@ -187,6 +204,7 @@ impl<F: FileSystem> Index<F> {
                         placements.remove(&path);
                         self.dormant.remove(&path);
                         paths.remove(&path);
+                        self.unflushed.on_removed(&path);
                     }
                     Record::InstallStarted => drop(self.unfinished.insert(path)),
                     Record::Placement(placement) => {
@@ -201,6 +219,7 @@ impl<F: FileSystem> Index<F> {
 
     /// Adds a path that is not in memory.
     fn insert(&mut self, path: RelPath, known: Box<IndexEntry>) {
+        self.unflushed.on_put(&path, &known);
         if let Some(content) = known.content() {
             self.git_objects += usize::from(git_dir_of_object(&path).is_some());
             self.contents.insert(content.prefix(), path.clone());
@@ -211,13 +230,18 @@ impl<F: FileSystem> Index<F> {
         self.paths.get_or_insert_with(path, || known);
     }
 
-    /// Marks all entries as possibly not durable. A scan then downloads a missing file again, instead of treating it as deleted.
-    pub(super) fn mark_all_unflushed(&mut self) {
-        self.paths
-            .iter_mut_from(&RelPath::root())
-            .map(|(_, known)| &mut **known)
-            .chain(self.dormant.values_mut())
-            .for_each(|known| known.is_unflushed = true);
+    /// Makes `was_copied` true until the end of the recovery, for a backup that was written over the old files.
+    pub(super) const fn mark_copied(&mut self) {
+        self.recorded_log_inode = Some(!self.log_inode);
+    }
+
+    /// Returns the paths that the engine was changing when it last stopped.
+    pub(super) const fn unfinished(&self) -> &BTreeSet<RelPath> {
+        &self.unfinished
+    }
+
+    pub(super) fn take_unindexed_installs(&mut self) -> BTreeMap<RelPath, IndexEntry> {
+        std::mem::take(&mut self.unindexed_installs)
     }
 
     /// Returns true if, since the index was written, the synchronised directory was copied or was restored from a backup. If a file is
@@ -257,7 +281,7 @@ impl<F: FileSystem> Index<F> {
     }
 
     /// Stores the entry of a path that is not indexed, because it is ignored. `put` and `remove` end this state.
-    pub(super) fn put_dormant(&mut self, path: RelPath, known: IndexEntry) {
+    fn put_dormant(&mut self, path: RelPath, known: IndexEntry) {
         put_dormant(&mut self.unsaved, &path, &known);
         self.dormant.insert(path, known);
     }
@@ -358,9 +382,10 @@ impl<F: FileSystem> Index<F> {
         self.version
     }
 
-    pub(super) fn put(&mut self, path: RelPath, known: IndexEntry) {
+    fn put(&mut self, path: RelPath, known: IndexEntry) {
         put_record(&mut self.unsaved, &path, Some(&known));
         self.unfinished.remove(&path);
+        self.unflushed.on_put(&path, &known);
         self.version += 1;
         let keys = |known: &IndexEntry| (known.content(), known.stamp.map(|stamp| stamp.inode));
         match self.paths.get_mut(&path) {
@@ -374,6 +399,7 @@ impl<F: FileSystem> Index<F> {
     pub(super) fn remove(&mut self, path: &RelPath) -> Option<IndexEntry> {
         let known = self.remove_from_memory(path)?;
         put_record(&mut self.unsaved, path, None);
+        self.unflushed.on_removed(path);
         Some(known)
     }
 
@@ -389,31 +415,6 @@ impl<F: FileSystem> Index<F> {
             self.inodes.remove(stamp.inode, path);
         }
         Some(*known)
-    }
-
-    /// Marks entries as flushed to disk. Returns true if no entry is left to mark. To limit memory use, stops early and returns false after
-    /// queuing `FRAME_BYTES` of index records. The caller must then save the index and call this function again.
-    /// It continues at `from`.
-    pub(super) fn mark_some_flushed(&mut self, from: &mut RelPath) -> bool {
-        let limit = self.unsaved.len() + FRAME_BYTES;
-        let is_elsewhere = |known: &IndexEntry| known.stamp.is_some_and(|stamp| stamp.device != self.device);
-        for (path, known) in
-            self.paths.iter_mut_from(from).filter(|(_, known)| known.is_unflushed && !is_elsewhere(known))
-        {
-            known.is_unflushed = false;
-            put_record(&mut self.unsaved, path, Some(known));
-            self.unfinished.remove(path);
-            self.version += 1;
-            if self.unsaved.len() > limit {
-                *from = path.clone();
-                return false;
-            }
-        }
-        for (path, known) in self.dormant.iter_mut().filter(|(_, known)| known.is_unflushed && !is_elsewhere(known)) {
-            known.is_unflushed = false;
-            put_dormant(&mut self.unsaved, path, known);
-        }
-        true
     }
 
     /// Returns true if the index has changes that are not written to its file.
@@ -487,19 +488,13 @@ impl<F: FileSystem> Index<F> {
         Ok(())
     }
 
-    /// Removes the entry of a file that the engine moved away before a crash, and marks the state of the path as unknown.
-    pub(super) fn mark_unknown(&mut self, path: &RelPath) {
-        self.remove(path);
-        self.unfinished.insert(path.clone());
-    }
-
     /// Marks all interrupted changes as resolved. Called after the first full scan that follows a crash.
     pub(super) fn end_recovery(&mut self) {
         self.recorded_log_inode = Some(self.log_inode);
         for path in std::mem::take(&mut self.unfinished) {
             self.repeat_record(&path);
         }
-        self.is_count_stale = true;
+        (self.is_count_stale, self.unflushed.is_new) = (true, true);
     }
 
     /// Writes the unsaved changes to the index file. `indexed_events` is how many events of the event log the index reflects, if known. If
@@ -509,7 +504,8 @@ impl<F: FileSystem> Index<F> {
     /// Returns disk errors. The next call then retries the write.
     pub(super) fn save(&mut self, disk: &F, indexed_events: Option<usize>, is_shutdown: bool) -> io::Result<()> {
         let needed = (self.paths.len() + self.dormant.len() + self.origins.len()) as u64 * 200;
-        if self.len > COMPACTION_FACTOR * (needed + FRAME_BYTES as u64) {
+        if self.needs_rewrite || self.len > COMPACTION_FACTOR * (needed + FRAME_BYTES as u64) {
+            self.needs_rewrite = false; // on a full disk, appending may still work
             return self.rewrite(disk, indexed_events, is_shutdown);
         }
         self.append(disk, indexed_events, is_shutdown)
@@ -546,8 +542,10 @@ impl<F: FileSystem> Index<F> {
         }
         let (file, mut len) = (disk.create(&new)?, 0);
         let (mut frames, mut frame) = (BytesMut::from(&MAGIC[..]), BytesMut::new());
-        for (path, known) in self.paths.iter() {
-            put_record(&mut frame, path, Some(known));
+        self.unflushed.events.into_iter().for_each(|events| put_flushed(&mut frame, events));
+        let removed = self.unflushed.removed.iter().map(|path| (path, None));
+        for (path, known) in removed.chain(self.paths.iter().map(|(path, known)| (path, Some(&**known)))) {
+            put_record(&mut frame, path, known);
             if frame.len() > FRAME_BYTES {
                 put_frame(&mut frames, &frame);
                 disk.write_at(&file, &frames, len)?;
@@ -568,7 +566,7 @@ impl<F: FileSystem> Index<F> {
         disk.rename_over(&new, &self::file())?;
         (self.file, self.len) = (file, len + frames.len() as u64);
         self.mark_saved(indexed_events);
-        Ok(())
+        disk.sync_directory(&new.parent().unwrap_or_default())
     }
 }
 
@@ -603,10 +601,12 @@ mod tests {
         (0..9000).for_each(|number| index.put(path(number), known.clone()));
         (0..=MAX_ORIGINS as u64)
             .for_each(|inode| index.push_origin(Origin { inode, event: EventId([2; 32]), path: path(inode) }));
-        assert_eq!([(); 3].map(|()| index.mark_some_flushed(&mut RelPath::root())), [false, false, true]);
+        index.mark_flushed(&disk, 7, |_| false).unwrap();
+        index.remove(&path(8999));
         index.rewrite(&disk, Some(0), true).unwrap();
         let index = Index::open(&disk, &Tree::default()).unwrap();
-        assert!(index.was_closed && index.len() == 9000 && index.paths.iter().all(|(_, known)| !known.is_unflushed));
+        assert!(index.was_closed && index.len() == 8999 && index.flushed_events() == Some(7));
+        assert_eq!(Vec::from_iter(index.unflushed()), [(&path(8999), None)]);
         assert_eq!([0, 1].map(|inode| index.origin(inode).map(|origin| origin.path.clone())), [None, Some(path(1))]);
     }
 }

@@ -20,6 +20,8 @@ pub(super) enum Record {
     Placement(Placement),
     /// Number of events from the event log that the index reflects.
     IndexedEvents(u64),
+    /// All earlier changes are durable, except in entries with `is_unflushed`. The log had this number of events.
+    Flushed(u64),
     /// Inode of the event log file. The inode changes when the synchronised directory is copied or restored from a backup.
     LogInode(u64),
     /// The inode of a file that the engine replaced or deleted, and the event that created that version of the file.
@@ -33,6 +35,8 @@ const PLACEMENT: u8 = 4;
 const LOG_INODE: u8 = 5;
 const ORIGIN: u8 = 6;
 const DORMANT: u8 = 7;
+/// With this path, a record of the kind `INDEXED_EVENTS` marks a flush. Earlier releases would stop reading at a new kind.
+const FLUSHED: &[u8] = b"flushed";
 
 /// File metadata for change detection. If the metadata is unchanged, the content is assumed to be unchanged too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -152,6 +156,12 @@ pub(super) fn put_state(
     }
 }
 
+pub(super) fn put_flushed(out: &mut BytesMut, events: usize) {
+    put_sized(out, FLUSHED);
+    out.put_u8(INDEXED_EVENTS);
+    out.put_u64(events as u64);
+}
+
 pub(super) fn put_install_started(out: &mut BytesMut, path: &RelPath) {
     put_sized(out, path.as_bytes());
     out.put_u8(INSTALL_STARTED);
@@ -207,6 +217,7 @@ pub(super) fn take_record(from: &mut Bytes) -> Result<(RelPath, Record), WireErr
     match from.try_get_u8()? {
         REMOVED => Ok((path, Record::Removed)),
         INSTALL_STARTED => Ok((path, Record::InstallStarted)),
+        INDEXED_EVENTS if path.as_bytes() == FLUSHED => Ok((path, Record::Flushed(from.try_get_u64()?))),
         INDEXED_EVENTS => Ok((path, Record::IndexedEvents(from.try_get_u64()?))),
         LOG_INODE => Ok((path, Record::LogInode(from.try_get_u64()?))),
         ORIGIN => Ok((path, Record::Origin(from.try_get_u64()?, EventId(take_id(from)?)))),

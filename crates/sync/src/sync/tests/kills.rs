@@ -49,7 +49,8 @@ fn file_is_downloaded_again_if_power_failure_empties_it() {
     net.stop(1, false);
     let disk = net.peers[1].disk.editor();
     disk.set_len(&disk.open(&path("a")).unwrap(), 0).unwrap();
-    net.peers[1].lost_power = true;
+    disk.settle();
+    net.cut_power(1, &mut ChaCha8Rng::seed_from_u64(0));
     net.start_and_sync(1, SHORT);
     assert_eq!(net.agreed(), files(&[("a", "text")]));
 }
@@ -61,7 +62,7 @@ fn stale_file_does_not_replace_directory_after_power_failure() {
         let mut net = Net::with_files(2, &[("d", "old")], Duration::from_secs(10));
         net.remove(0, "d");
         net.save(0, "d/x", "1");
-        net.run(SHORT);
+        assert!(net.run_until(SHORT, |net| net.tree(1).contains_key("d/x")));
         net.stop(1, false);
         net.peers[1].disk.cut_power(&mut ChaCha8Rng::seed_from_u64(seed));
         net.peers[1].lost_power = true;
@@ -378,7 +379,9 @@ fn peers_do_not_loop_if_chunk_list_is_lost() {
 /// files as deleted by the user.
 #[test]
 fn power_failure_recovery_resumes_after_restart() {
-    let mut net = Net::with_files(2, &[("a", "text")], SHORT); // the file is not flushed yet
+    let mut net = Net::new(2);
+    net.save(0, "a", "text");
+    assert!(net.run_until(SHORT, |net| net.tree(1).contains_key("a"))); // the file is not flushed yet
     net.stop(1, false);
     net.peers[1].disk.editor().remove_file(&path("a")).unwrap();
     net.peers[1].lost_power = true;

@@ -3,10 +3,12 @@
 use crate::sim::storm::Storm;
 use netbelt_sim::scenario::{Experiment, Plan};
 
-/// Runs a storm in which users neither change rules nor keep files open.
+/// Runs a storm in which users only edit files, with the faults of the first release.
 fn storm(seed: u64, peers: usize) {
-    let faults: Vec<_> =
-        Storm::faults().into_iter().filter(|kind| !matches!(kind.as_str(), "rules" | "open")).collect();
+    let faults: Vec<_> = Storm::faults()
+        .into_iter()
+        .filter(|kind| !matches!(kind.as_str(), "rules" | "open" | "reboot" | "copy" | "syncfs"))
+        .collect();
     let names = faults.iter().map(|kind| kind.as_str()).collect::<Vec<_>>().join(",");
     let plan = Plan { nodes: peers, faults: Some(faults), ..Plan::default() };
     if let Err(violation) = Storm::run(seed, &plan) {

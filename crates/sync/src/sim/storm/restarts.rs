@@ -1,0 +1,96 @@
+//! Users who work while their peer is down, and the checks that its start undoes none of that work and invents none.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::{NAMES, Storm};
+use crate::folder::Kind;
+use crate::merge::RelPath;
+use crate::sim::net::{path, text_of};
+use crate::sync::Engine;
+
+/// Enough for an engine to notice all changes, and to finish a scan.
+const SCAN_TIME: Duration = Duration::from_secs(4);
+
+impl Storm {
+    /// Cuts the power of a peer that is at rest, lets its user work, and starts it. Returns false if the peer was not at rest.
+    pub(super) fn reboot(&mut self, peer: usize) -> bool {
+        if !self.come_to_rest(peer) {
+            return false;
+        }
+        // A user's change can resolve a conflict, which moves or removes copies.
+        let has_conflicts = self.net.peers[peer].engine.iter().any(|it| it.history().tree().conflicts().count() > 0);
+        self.net.cut_power(peer, &mut self.rng);
+        if self.random_below(2) == 0 {
+            self.net.peers[peer].disk.renumber(10 + self.text_counter);
+        }
+        for _ in 0..1 + self.random_below(3) {
+            if self.random_below(2) == 0 { self.go_back(peer) } else { self.edit(peer) }
+        }
+        self.net.peers[peer].disk.heal(); // drops a save that `edit` has scheduled
+        self.scheduled_saves[peer] = None;
+        let expected = self.files(peer);
+        self.start_alone(peer);
+        let found = self.files(peer);
+        for (at, file) in expected.iter().filter(|_| !has_conflicts) {
+            assert_eq!(found.get(at), Some(file), "undone work: peer {} has changed {at} at its start", peer + 1);
+        }
+        true
+    }
+
+    /// Replaces the directory of a peer that is at rest by a copy with new dates. Returns false if the peer was not at rest.
+    pub(super) fn copy_without_dates(&mut self, peer: usize) -> bool {
+        if !self.come_to_rest(peer) {
+            return false;
+        }
+        self.net.stop(peer, true);
+        self.net.advance_time(SCAN_TIME);
+        let disk = self.net.peers[peer].disk.editor();
+        disk.restore(&disk.backup());
+        disk.renew_dates();
+        self.start_alone(peer);
+        let number = peer + 1;
+        assert!(!self.net.has_published(peer), "invented work: peer {number} publishes its copied files as changes");
+        true
+    }
+
+    /// Disconnects a peer, and returns true if it is then running without faults and has no work left.
+    fn come_to_rest(&mut self, peer: usize) -> bool {
+        (0..self.net.peers.len()).for_each(|other| self.net.cut(peer, other));
+        self.net.run(SCAN_TIME);
+        self.collect_notices_and_saves();
+        let one = &self.net.peers[peer];
+        one.engine.as_ref().is_some_and(Engine::is_at_rest)
+            && !one.disk.is_faulty()
+            && !self.has_mounted(peer)
+            && self.net.now > one.sleeps_until + SCAN_TIME
+            && self.scheduled_saves[peer].is_none()
+    }
+
+    fn start_alone(&mut self, peer: usize) {
+        self.net.start(peer);
+        self.net.run(SCAN_TIME);
+    }
+
+    /// Returns the content and the mode of each file and link.
+    fn files(&self, peer: usize) -> BTreeMap<String, (String, u32)> {
+        let mut files = self.net.peers[peer].tree(&RelPath::root());
+        files.retain(|_, (text, _)| text != "/");
+        files
+    }
+
+    /// Empties a file, or gives a path a text that it had before, as `git checkout` does.
+    fn go_back(&mut self, peer: usize) {
+        let name = self.one_of(&NAMES);
+        let at = self.net.peers[peer].disk.spelled(&path(name));
+        let mut texts = self.earlier_texts.get(&at).cloned().unwrap_or_default();
+        texts.push(String::new());
+        let text = texts.swap_remove(self.random_below(texts.len()));
+        let seen = self.texts(peer, &at);
+        if self.net.kind(peer, &at) != Some(Kind::Directory) && self.net.save_bytes(peer, &at, text.as_bytes()).is_ok()
+        {
+            self.allow_loss(seen);
+            self.all_saved.insert(text_of(text.as_bytes())); // it need not survive, because another user may have deleted the same text
+        }
+    }
+}

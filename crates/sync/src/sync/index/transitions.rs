@@ -1,0 +1,98 @@
+//! All the ways in which an entry of the index can change. Other modules report what has happened, and set no flag themselves.
+
+use super::{Index, IndexEntry, Stamp};
+use crate::folder::FileSystem;
+use crate::merge::{Entry, EventId, OnDisk, RelPath};
+
+impl IndexEntry {
+    /// Returns the entry of a path that has just been changed, by the user or by the engine.
+    pub(in crate::sync) const fn changed(on_disk: OnDisk, stamp: Option<Stamp>, is_racy: bool) -> Self {
+        Self { on_disk, stamp, is_racy, is_unflushed: true, is_held: false }
+    }
+}
+
+impl<F: FileSystem> Index<F> {
+    /// Records a change of the disk, which is not durable until the next flush.
+    pub(in crate::sync) fn record_change(&mut self, path: RelPath, known: IndexEntry) {
+        self.put(path, IndexEntry::changed(known.on_disk, known.stamp, known.is_racy));
+    }
+
+    /// Records that a scan has found the indexed content. `entry` has its attributes.
+    pub(in crate::sync) fn record_scan(&mut self, path: &RelPath, entry: Entry, stamp: Stamp, is_racy: bool) {
+        self.update(path, |known| {
+            (known.on_disk.entry, known.stamp, known.is_racy, known.is_held) = (entry, Some(stamp), is_racy, false);
+        });
+    }
+
+    /// Records that the file has other content than its stamp suggests.
+    pub(in crate::sync) fn record_damage(&mut self, path: &RelPath, entry: Entry) {
+        self.update(path, |known| known.on_disk.entry = entry);
+    }
+
+    /// Sets the events that the user's next change of `path` supersedes.
+    pub(in crate::sync) fn set_base(&mut self, path: &RelPath, base: Vec<EventId>) {
+        self.update(path, |known| known.on_disk.base = base);
+    }
+
+    /// Makes the next scan read the file, even if its stamp is unchanged.
+    pub(in crate::sync) fn distrust_stamp(&mut self, path: &RelPath) {
+        self.update(path, |known| known.is_racy = true);
+    }
+
+    /// Records whether the deletion of `path` waits for the user's confirmation.
+    pub(in crate::sync) fn set_held(&mut self, path: &RelPath, is_held: bool) {
+        self.update(path, |known| known.is_held = is_held);
+    }
+
+    /// Records that the engine has renamed `old` with its directory. The stamp stays, so a scan finds each write since it was taken.
+    pub(in crate::sync) fn record_move(&mut self, old: &RelPath, new: RelPath, base: Vec<EventId>) {
+        let known = self.remove(old).expect("the path is from the index");
+        self.unfinished.remove(old);
+        self.record_change(new, IndexEntry { on_disk: OnDisk { base, ..known.on_disk }, ..known });
+    }
+
+    /// Removes `path` and the paths below it, because an event shows that the user has replaced them with something that is no directory.
+    pub(in crate::sync) fn remove_tree(&mut self, path: &RelPath) {
+        let below: Vec<_> = self.range(path).map(|(path, _)| path.clone()).collect();
+        below.iter().chain([path]).for_each(|path| drop(self.remove(path)));
+        self.unfinished.remove(path);
+    }
+
+    /// Removes the entry of a file that the engine moved away before a crash, and marks the state of the path as unknown.
+    pub(in crate::sync) fn mark_unknown(&mut self, path: &RelPath) {
+        self.remove(path);
+        self.unfinished.insert(path.clone());
+    }
+
+    /// Makes the entry of a path dormant, because it has become ignored.
+    pub(in crate::sync) fn hide(&mut self, path: RelPath) {
+        let known = self.remove_from_memory(&path).expect("the path is from the index");
+        self.put_dormant(path, IndexEntry { is_held: false, ..known });
+    }
+
+    /// Indexes a dormant entry, because its rule has ended.
+    pub(in crate::sync) fn wake(&mut self, path: &RelPath) {
+        if let Some(known) = self.dormant.get(path).cloned() {
+            self.put(path.clone(), known);
+        }
+    }
+
+    /// Gives the conflict copy of a dormant version a dormant entry too.
+    pub(in crate::sync) fn pass_on_dormant(&mut self, path: &RelPath, copy: RelPath) {
+        if let Some(known) = self.dormant.get(path).cloned() {
+            self.put_dormant(copy, known);
+        }
+    }
+
+    /// Adds a dormant entry for an ignored file that an earlier release had dropped from the index.
+    pub(in crate::sync) fn adopt_dormant(&mut self, path: RelPath, on_disk: OnDisk, stamp: Option<Stamp>) {
+        self.put_dormant(path, IndexEntry { is_unflushed: false, ..IndexEntry::changed(on_disk, stamp, true) });
+    }
+
+    fn update(&mut self, path: &RelPath, change: impl FnOnce(&mut IndexEntry)) {
+        if let Some(mut known) = self.get(path).cloned() {
+            change(&mut known);
+            self.put(path.clone(), known);
+        }
+    }
+}

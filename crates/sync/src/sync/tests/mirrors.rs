@@ -1,0 +1,70 @@
+//! A directory that only receives.
+
+use super::{LONG, SHORT, files};
+use crate::folder::FileSystem;
+use crate::merge::RelPath;
+use crate::sim::net::{Net, id, path};
+use crate::sync::Notice;
+
+/// Returns the texts at the places that peer 1 has reported for its reverted files.
+fn reverted(net: &Net) -> Vec<String> {
+    let text = |notice: &Notice| {
+        let Notice::Skipped { why, .. } = notice else { return None };
+        let place = RelPath::private(why.split_once("moved to .sync/")?.1);
+        String::from_utf8(net.peers[1].disk.contents(&place)).ok()
+    };
+    let mut texts: Vec<_> = net.peers[1].told.iter().filter_map(text).collect();
+    texts.sort();
+    texts
+}
+
+#[test]
+fn local_changes_of_mirror_go_to_old_versions_and_never_travel() {
+    let first = [("edited", "1"), ("deleted", "2"), ("moved", "3"), ("mode", "4"), ("d/a", "5"), ("file", "6")];
+    let mut net = Net::with_files(2, &first, SHORT);
+    let (expected, events) = (net.agreed(), net.engine(0).history().count());
+    net.engine_mut(1).receive_only();
+    net.save(1, "edited", "edit");
+    net.save(1, "new/a", "new");
+    net.remove(1, "deleted");
+    net.rename(1, "moved", "elsewhere");
+    net.set_mode(1, &path("mode"), 0o600).unwrap();
+    net.remove(1, "d");
+    net.save(1, "d", "file for directory");
+    net.remove(1, "file");
+    net.save(1, "file/a", "directory for file");
+    net.run(LONG);
+    assert_eq!((net.agreed(), net.engine(1).history().count()), (expected, events));
+    assert_eq!(net.peers[1].disk.editor().stat(&path("mode")).unwrap().mode, 0o644);
+    assert_eq!(reverted(&net), ["directory for file", "edit", "file for directory", "new"]);
+    assert!(net.engine(0).is_in_step(id(1)));
+    assert!(net.engine_mut(1).forget(&path("edited")).unwrap().is_err());
+}
+
+#[test]
+fn mirror_keeps_its_files_until_it_has_met_a_peer() {
+    let mut net = Net::new(2);
+    net.cut(0, 1);
+    net.engine_mut(1).receive_only();
+    [(0, "same", "1"), (0, "other", "theirs"), (1, "same", "1"), (1, "other", "ours"), (1, "extra", "x")]
+        .into_iter()
+        .for_each(|(peer, at, text)| net.save(peer, at, text));
+    net.run(LONG);
+    assert_eq!(net.tree(1).len(), 3);
+    net.connect(0, 1);
+    net.run(LONG);
+    assert_eq!(net.agreed(), files(&[("same", "1"), ("other", "theirs")]));
+    assert_eq!(reverted(&net), ["ours", "x"]);
+    assert!(!net.has_published(1));
+}
+
+#[test]
+fn emptied_mirror_is_filled_again_without_confirmation() {
+    let mut net = Net::new(2);
+    net.engine_mut(1).receive_only();
+    (0..12).for_each(|number| net.save(0, &format!("d/{number}"), &format!("text {number}")));
+    net.run(SHORT);
+    net.remove(1, "d");
+    net.run(LONG);
+    assert_eq!(net.agreed().len(), 13);
+}

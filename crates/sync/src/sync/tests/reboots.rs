@@ -1,0 +1,118 @@
+//! The start after a reboot or a restore undoes no work, and publishes nothing that the user has not done.
+
+use std::collections::BTreeMap;
+
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::SeedableRng;
+
+use super::{LONG, SHORT, files};
+use crate::folder::FileSystem;
+use crate::merge::WallTime;
+use crate::sim::net::{Net, id, path};
+
+fn cut_power(net: &mut Net, peer: usize, seed: u64) {
+    net.cut_power(peer, &mut ChaCha8Rng::seed_from_u64(seed));
+}
+
+fn attributes(net: &Net, peer: usize, at: &str) -> (u32, WallTime) {
+    let stat = net.peers[peer].disk.editor().stat(&path(at)).unwrap();
+    (stat.mode, stat.mtime)
+}
+
+#[test]
+fn work_between_reboot_and_start_reaches_all_peers() {
+    for peer in 0..2 {
+        let first = [("taxes/1", "x"), ("code", "v1"), ("script", "s"), ("log", "l"), ("gone", "g")];
+        let mut net = Net::with_files(2, &first, SHORT);
+        net.rename(0, "taxes", "archive");
+        net.save(0, "code", "v2");
+        net.run(LONG);
+        cut_power(&mut net, peer, 0);
+        net.rename(peer, "archive", "taxes");
+        net.save(peer, "code", "v1");
+        net.save(peer, "log", "");
+        net.set_mode(peer, &path("script"), 0o755).unwrap();
+        net.remove(peer, "gone");
+        net.start_and_sync(peer, LONG);
+        let expected = [("taxes", "/"), ("taxes/1", "x"), ("code", "v1"), ("script", "s"), ("log", "")];
+        assert_eq!(net.agreed(), files(&expected), "{peer}");
+        assert_eq!(attributes(&net, 1 - peer, "script").0, 0o755);
+    }
+}
+
+#[test]
+fn file_that_keeps_changing_does_not_leave_others_in_doubt() {
+    let mut net = Net::with_files(2, &[("code", "v1"), ("log", "")], SHORT);
+    net.save(0, "code", "v2");
+    for _ in 0..100 {
+        net.append_unclosed(1, &path("log"), b".").unwrap();
+        net.run(SHORT / 20);
+    }
+    cut_power(&mut net, 1, 0);
+    net.save(1, "code", "v1");
+    net.start_and_sync(1, LONG);
+    assert_eq!(net.agreed()["code"], "v1");
+}
+
+#[test]
+fn files_are_durable_once_peer_is_in_sync() {
+    for (seed, has_syncfs) in [(0, true), (1, false), (2, false), (3, false)] {
+        let mut net = Net::with_files(2, &[("old", "text"), ("replaced", "1")], SHORT);
+        if !has_syncfs {
+            net.peers[1].disk.break_sync_all();
+        }
+        (0..20).for_each(|number| net.save(0, &format!("d/{number}"), &format!("text {number}")));
+        net.save(0, "replaced", "2");
+        net.remove(0, "old");
+        let expected = net.tree(0);
+        assert!(net.run_until(LONG, |net| net.tree(1) == expected && net.engine(0).is_in_step(id(1))));
+        cut_power(&mut net, 1, seed);
+        assert_eq!(net.tree(1), expected, "seed {seed}");
+    }
+}
+
+#[test]
+fn backup_without_dates_catches_up() {
+    let mut net = Net::with_files(2, &[("letter", "old"), ("deleted", "old"), ("photo", "jpeg")], SHORT);
+    net.set_mode(0, &path("photo"), 0o664).unwrap();
+    net.run(SHORT);
+    net.stop(1, true);
+    net.save(1, "draft", "not yet in the index of the backup");
+    let (disk, photo) = (net.peers[1].disk.editor(), attributes(&net, 0, "photo"));
+    let backup = disk.backup();
+    net.start_and_sync(1, SHORT);
+    net.save(0, "letter", "newer");
+    net.save(0, "draft", "final");
+    net.remove(0, "deleted");
+    net.run(LONG);
+    net.stop(1, true);
+    disk.restore(&backup);
+    disk.renew_dates();
+    net.set_mode(1, &path("photo"), 0o644).unwrap(); // the umask
+    net.save(1, "new", "after the restore");
+    net.peers[1].past.has_lost_dates = true;
+    net.start(1);
+    net.engine_mut(1).expect_peer();
+    net.start_and_sync(1, LONG);
+    let expected = [("letter", "newer"), ("draft", "final"), ("photo", "jpeg"), ("new", "after the restore")];
+    assert_eq!(net.agreed(), files(&expected));
+    assert_eq!([0, 1].map(|peer| attributes(&net, peer, "photo")), [photo; 2]);
+}
+
+#[test]
+fn disk_with_another_device_number_is_the_same_disk() {
+    let mut net = Net::with_files(2, &[("d/only", "1"), ("e/a", "2"), ("other", "3")], LONG);
+    net.stop(1, true);
+    net.peers[1].disk.renumber(7);
+    net.remove(1, "d/only");
+    net.rename(1, "e/a", "e/b");
+    net.start_and_sync(1, LONG);
+    assert_eq!(net.agreed(), files(&[("d", "/"), ("e", "/"), ("e/b", "2"), ("other", "3")]));
+    let moves: BTreeMap<_, _> =
+        net.engine(0).history().events_of(&path("e/b")).map(|it| (it.change.path, it.change.moved_from)).collect();
+    assert_eq!(moves[&path("e/b")], Some(path("e/a")));
+    cut_power(&mut net, 1, 0);
+    net.remove(1, "e/b");
+    net.start_and_sync(1, LONG);
+    assert!(!net.agreed().contains_key("e/b"));
+}

@@ -1,0 +1,30 @@
+//! Turns signals into an orderly stop of `run` and `once`, after which a reboot needs no recovery.
+
+use std::pin::pin;
+
+use rustix::process::Signal;
+use tokio_util::sync::CancellationToken;
+
+use crate::command::signals::Signals;
+use crate::command::{Failure, Kind, OrFail};
+use crate::pool::runner::signals::listen_unless_ignored;
+
+/// Runs `command`, and cancels its token at SIGINT, SIGTERM or SIGHUP. With `is_error`, such a stop is a failure.
+pub(super) async fn until_signal<F: Future<Output = Result<(), Failure>>>(
+    is_error: bool,
+    command: impl FnOnce(CancellationToken) -> F,
+) -> Result<(), Failure> {
+    let mut signals = Signals::install()?;
+    let mut hangup = listen_unless_ignored(Signal::HUP).or_local(|| "cannot handle signals")?;
+    let stop = CancellationToken::new();
+    let mut command = pin!(command(stop.clone()));
+    let signal = tokio::select! {
+        result = &mut command => return result,
+        signal = signals.stop() => signal,
+        Some(()) = async { hangup.as_mut()?.recv().await } => 1,
+    };
+    stop.cancel();
+    tracing::info!("stopping; a second signal stops at once");
+    let result = command.await;
+    if is_error { Err(Failure::new(Kind::Interrupted { signal }, "interrupted")) } else { result }
+}

@@ -1,0 +1,69 @@
+//! Tests of stops, of backups, and of settings that outlast a process.
+
+use std::fs::{self, File};
+use std::process::Command;
+use std::time::{Duration, SystemTime};
+
+use super::{Folder, save, sync, texts, tree};
+use crate::common::{Server, run};
+
+/// `.sync/boot` makes the start after a reboot recover from a power failure.
+#[test]
+fn hangup_termination_and_end_of_once_are_orderly_stops() {
+    let folder = Folder::of(2);
+    let (first, boot) = (folder.start(0, &[]), folder.dir(1).join(".sync/boot"));
+    for signal in ["HUP", "TERM"] {
+        let (inner, mut command) = (folder.command(1, &[&first], "run"), Command::new("env"));
+        command.arg("--default-signal=HUP").arg(inner.get_program()).args(inner.get_args());
+        let mut second = Server::start(command);
+        assert!(boot.exists());
+        second.process.signal(signal);
+        assert_eq!((second.process.wait_for_exit().code(), boot.exists()), (Some(0), false), "{signal}");
+    }
+    run(folder.command(1, &[&first], "once")).expect(0);
+    assert!(!boot.exists());
+}
+
+#[test]
+fn backup_that_is_copied_over_the_directory_catches_up() {
+    let folder = Folder::of(2);
+    let (a, b, backup) = (folder.dir(0), folder.dir(1), folder.home.path().join("backup"));
+    let then = SystemTime::UNIX_EPOCH + Duration::from_secs(1_400_000_000);
+    save(&a, &[("letter", "old"), ("deleted", "old"), ("photo", "jpeg")]);
+    File::open(a.join("photo")).unwrap().set_modified(then).unwrap();
+    let first = folder.start(0, &[]);
+    run(folder.command(1, &[&first], "once")).expect(0);
+    assert!(Command::new("cp").arg("-a").args([&b, &backup]).status().unwrap().success());
+    save(&a, &[("letter", "newer")]);
+    fs::remove_file(a.join("deleted")).unwrap();
+    run(folder.command(1, &[&first], "once")).expect(0);
+    assert!(Command::new("cp").arg("-r").args([&backup.join("."), &b]).status().unwrap().success());
+    run(folder.command(1, &[&first], "once")).expect(0);
+    folder.agree_on(&[("letter", "newer"), ("photo", "jpeg")]);
+    assert_eq!(fs::metadata(a.join("photo")).unwrap().modified().unwrap(), then);
+}
+
+#[test]
+fn mirror_publishes_nothing_until_it_runs_without_the_option() {
+    let folder = Folder::of(2);
+    let (a, b) = (folder.dir(0), folder.dir(1));
+    save(&a, &[("a", "theirs")]);
+    let first = folder.start(0, &[]);
+    let mirror = || {
+        let mut command = folder.command(1, &[&first], "once");
+        command.arg("--receive-only");
+        run(command).expect(0).stdout
+    };
+    mirror();
+    save(&b, &[("a", "ours"), ("b", "new")]);
+    sync(&["gc", b.to_str().unwrap()]).expect(0); // scans the directory
+    let events = mirror();
+    folder.agree_on(&[("a", "theirs")]);
+    let place = |line: &str| Some(line.split_once("moved to ")?.1.split_once('"')?.0.to_owned());
+    let mut kept: Vec<_> = events.lines().filter_map(place).map(|at| fs::read_to_string(b.join(at)).unwrap()).collect();
+    kept.sort();
+    assert_eq!(kept, ["new", "ours"]);
+    save(&b, &[("a", "ours")]);
+    run(folder.command(1, &[&first], "once")).expect(0);
+    assert_eq!(texts(&tree(&a))["a"], "ours");
+}
