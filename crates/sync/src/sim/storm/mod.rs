@@ -124,6 +124,8 @@ pub struct Storm {
     all_saved: BTreeSet<String>,
     /// The short texts that users have saved at each path.
     earlier_texts: BTreeMap<RelPath, Vec<String>>,
+    /// Time that checks have waited for a peer. It does not shorten the storm.
+    waited: Duration,
     text_counter: u64,
     /// Random bytes from which the content of each large file is derived.
     large: Vec<u8>,
@@ -208,6 +210,7 @@ impl Storm {
             must_survive: BTreeMap::new(),
             all_saved: BTreeSet::new(),
             earlier_texts: BTreeMap::new(),
+            waited: Duration::ZERO,
             text_counter: 0,
             large,
             backups: (0..plan.nodes).map(|_| None).collect(),
@@ -243,7 +246,7 @@ impl Storm {
             self.is_mounted = true;
         }
         let mut actions = 0;
-        while self.net.now < end && actions < max_actions {
+        while self.net.now < end + self.waited && actions < max_actions {
             self.random_action();
             self.let_time_pass()?;
             actions += 1;
@@ -318,7 +321,7 @@ impl Storm {
             POWER if !self.has_mounted(peer) => self.net.cut_power(peer, &mut self.rng),
             REBOOT => return self.reboot(peer),
             COPY => return self.copy_without_dates(peer),
-            SYNCFS => disk.break_sync_all(),
+            SYNCFS => return self.break_syncfs(peer),
             FULL => {
                 let space = self.one_of(&[0, 100, 5000, 1 << 50, 1 << 50]);
                 disk.set_space(space);

@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{NAMES, Storm};
-use crate::folder::Kind;
+use crate::folder::{FileSystem, Kind};
 use crate::merge::RelPath;
 use crate::sim::net::{path, text_of};
 use crate::sync::Engine;
 
 /// Enough for an engine to notice all changes, and to finish a scan.
 const SCAN_TIME: Duration = Duration::from_secs(4);
+/// More files than the engine flushes one by one.
+const MANY: usize = 18;
 
 impl Storm {
     /// Cuts the power of a peer that is at rest, lets its user work, and starts it. Returns false if the peer was not at rest.
@@ -18,13 +20,14 @@ impl Storm {
         if !self.come_to_rest(peer) {
             return false;
         }
-        // A user's change can resolve a conflict, which moves or removes copies.
-        let has_conflicts = self.net.peers[peer].engine.iter().any(|it| it.history().tree().conflicts().count() > 0);
+        // A user's change can resolve a conflict, which moves or removes its files.
+        let conflicts = self.net.peers[peer].engine.iter().flat_map(|engine| engine.history().tree().conflicts());
+        let contested: Vec<_> = conflicts.flat_map(|(copy, of)| [copy.to_string(), of.to_string()]).collect();
         self.net.cut_power(peer, &mut self.rng);
         if self.random_below(2) == 0 {
             self.net.peers[peer].disk.renumber(10 + self.text_counter);
         }
-        for _ in 0..1 + self.random_below(3) {
+        for _ in 0..1 + self.random_below(6) {
             if self.random_below(2) == 0 { self.go_back(peer) } else { self.edit(peer) }
         }
         self.net.peers[peer].disk.heal(); // drops a save that `edit` has scheduled
@@ -32,7 +35,7 @@ impl Storm {
         let expected = self.files(peer);
         self.start_alone(peer);
         let found = self.files(peer);
-        for (at, file) in expected.iter().filter(|_| !has_conflicts) {
+        for (at, file) in expected.iter().filter(|(at, _)| !contested.contains(at)) {
             assert_eq!(found.get(at), Some(file), "undone work: peer {} has changed {at} at its start", peer + 1);
         }
         true
@@ -44,7 +47,7 @@ impl Storm {
             return false;
         }
         self.net.stop(peer, true);
-        self.net.advance_time(SCAN_TIME);
+        self.net.advance_time(Duration::from_millis(1));
         let disk = self.net.peers[peer].disk.editor();
         disk.restore(&disk.backup());
         disk.renew_dates();
@@ -54,10 +57,34 @@ impl Storm {
         true
     }
 
+    /// Breaks `syncfs` on a peer, sends it many files, and checks that they survive a power failure. Returns false if it was broken before.
+    pub(super) fn break_syncfs(&mut self, peer: usize) -> bool {
+        let (disk, sender) = (self.net.peers[peer].disk.peer(), (peer + 1) % self.net.peers.len());
+        if !disk.can_sync_all(&RelPath::root()) {
+            return false;
+        }
+        disk.break_sync_all();
+        let many = path("many");
+        for number in 0..MANY {
+            let (at, text) = (path(&format!("many/{number}")), self.new_text());
+            if self.net.kind(sender, &at).is_none() && self.net.save_bytes(sender, &at, text.as_bytes()).is_ok() {
+                self.record_save(sender, &at, text);
+            }
+        }
+        self.net.connect(sender, peer);
+        self.wait();
+        if self.come_to_rest(peer) {
+            let before = self.net.peers[peer].tree(&many);
+            self.net.cut_power(peer, &mut self.rng);
+            assert!(self.net.peers[peer].tree(&many) == before, "durability: idle peer {} loses files", peer + 1);
+        }
+        true
+    }
+
     /// Disconnects a peer, and returns true if it is then running without faults and has no work left.
     fn come_to_rest(&mut self, peer: usize) -> bool {
         (0..self.net.peers.len()).for_each(|other| self.net.cut(peer, other));
-        self.net.run(SCAN_TIME);
+        self.wait();
         self.collect_notices_and_saves();
         let one = &self.net.peers[peer];
         one.engine.as_ref().is_some_and(Engine::is_at_rest)
@@ -67,9 +94,14 @@ impl Storm {
             && self.scheduled_saves[peer].is_none()
     }
 
+    fn wait(&mut self) {
+        self.net.run(SCAN_TIME);
+        self.waited += SCAN_TIME;
+    }
+
     fn start_alone(&mut self, peer: usize) {
         self.net.start(peer);
-        self.net.run(SCAN_TIME);
+        self.wait();
     }
 
     /// Returns the content and the mode of each file and link.
@@ -81,7 +113,8 @@ impl Storm {
 
     /// Empties a file, or gives a path a text that it had before, as `git checkout` does.
     fn go_back(&mut self, peer: usize) {
-        let name = self.one_of(&NAMES);
+        let used: Vec<_> = NAMES.into_iter().filter(|name| self.earlier_texts.contains_key(&path(name))).collect();
+        let name = self.one_of(if used.is_empty() { &NAMES } else { &used });
         let at = self.net.peers[peer].disk.spelled(&path(name));
         let mut texts = self.earlier_texts.get(&at).cloned().unwrap_or_default();
         texts.push(String::new());
