@@ -101,11 +101,6 @@ impl SimDisk {
         self.state.borrow().space < 1 << 20
     }
 
-    /// Returns true if the engine's calls can fail.
-    pub(super) fn is_faulty(&self) -> bool {
-        self.has_errors() || self.is_full() || self.state.borrow().calls_left.is_some()
-    }
-
     /// Makes a flush of the whole file system succeed without an effect.
     pub(crate) fn break_sync_all(&self) {
         self.state.borrow_mut().can_sync_all = false;

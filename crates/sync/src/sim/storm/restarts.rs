@@ -30,13 +30,16 @@ impl Storm {
         for _ in 0..1 + self.random_below(6) {
             if self.random_below(2) == 0 { self.go_back(peer) } else { self.edit(peer) }
         }
-        self.net.peers[peer].disk.heal(); // drops a save that `edit` has scheduled
-        self.scheduled_saves[peer] = None;
+        self.heal(peer); // drops a save that `edit` has scheduled
         let expected = self.files(peer);
         self.start_alone(peer);
-        let found = self.files(peer);
+        let mut found = self.files(peer);
+        // The engine replaces these files as soon as a peer sends the content.
+        for at in self.net.peers[peer].engine.iter().flat_map(Engine::waiting) {
+            found.remove(&at.to_string());
+        }
         for (at, file) in expected.iter().filter(|(at, _)| !contested.contains(at)) {
-            assert_eq!(found.get(at), Some(file), "undone work: peer {} has changed {at} at its start", peer + 1);
+            assert_eq!(found.get(at), Some(file), "undone work: peer {} changes {at} at its start", peer + 1);
         }
         true
     }
@@ -71,8 +74,6 @@ impl Storm {
                 self.record_save(sender, &at, text);
             }
         }
-        self.net.connect(sender, peer);
-        self.wait();
         if self.come_to_rest(peer) {
             let before = self.net.peers[peer].tree(&many);
             self.net.cut_power(peer, &mut self.rng);
@@ -81,17 +82,25 @@ impl Storm {
         true
     }
 
-    /// Disconnects a peer, and returns true if it is then running without faults and has no work left.
+    /// Ends the faults of a peer, lets it catch up, and disconnects it. Returns true if it then has no work left.
     fn come_to_rest(&mut self, peer: usize) -> bool {
+        if self.has_mounted(peer) {
+            return false;
+        }
+        self.collect_notices_and_saves();
+        self.heal(peer);
+        self.net.start(peer);
+        (0..self.net.peers.len()).for_each(|other| self.net.connect(peer, other));
+        self.wait();
         (0..self.net.peers.len()).for_each(|other| self.net.cut(peer, other));
         self.wait();
         self.collect_notices_and_saves();
-        let one = &self.net.peers[peer];
-        one.engine.as_ref().is_some_and(Engine::is_at_rest)
-            && !one.disk.is_faulty()
-            && !self.has_mounted(peer)
-            && self.net.now > one.sleeps_until + SCAN_TIME
-            && self.scheduled_saves[peer].is_none()
+        self.net.peers[peer].engine.as_ref().is_some_and(Engine::is_at_rest)
+    }
+
+    fn heal(&mut self, peer: usize) {
+        self.net.peers[peer].disk.heal();
+        (self.net.peers[peer].sleeps_until, self.scheduled_saves[peer]) = (Duration::ZERO, None);
     }
 
     fn wait(&mut self) {
