@@ -9,6 +9,8 @@ use serde_json::Value;
 use crate::command::{Failure, Kind};
 use crate::sync::LogError;
 
+const MAX_WAITING_LINES: usize = 5;
+
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let mount = ". Mount its disk if that is missing, or else";
@@ -59,6 +61,12 @@ pub(super) fn fail_if_skipped(skipped: &[Value]) -> Result<(), Failure> {
     }
     let lines: String = skipped.iter().map(|one| format!("\n  {}", path_and_reason(one))).collect();
     Err(Failure::new(Kind::No, format!("some files could not be synchronised:{lines}")))
+}
+
+/// Returns the error for an expired time limit. It lists the first files that were still waiting.
+pub(super) fn deadline_error(why: &str, now: &SyncStatus) -> Failure {
+    let lines = now.waiting.iter().take(MAX_WAITING_LINES).map(|one| format!("\n  {}", path_and_reason(one)));
+    Failure::new(Kind::Deadline, why.to_owned() + &lines.collect::<String>())
 }
 
 /// Returns the error for a stuck synchronisation. It lists the local files that cannot be synchronised, or else names the peer as the cause.

@@ -14,6 +14,9 @@ use crate::merge::{Entry, Event, RelPath};
 use crate::sync;
 use crate::tools::counted;
 
+/// Maximum number of waiting paths in the text of `status`.
+const MAX_WAITING_LINES: usize = 20;
+
 pub(super) async fn status(home: &Home, output: &Output) -> Result<(), Failure> {
     let history = home.read_log(false)?;
     let (now, unreachable) = match control::verified_status(home).await {
@@ -46,6 +49,7 @@ pub(super) async fn status(home: &Home, output: &Output) -> Result<(), Failure> 
         "log_bytes": log, "history_bytes": kept, "running": runs || unreachable.is_some(), "settled": has_answered.then_some(now.settled),
         "left": (has_answered || !runs).then_some(now.left), "skipped": (has_answered || !now.skipped.is_empty()).then_some(&now.skipped),
         "trusts": trusts.collect::<Vec<_>>(), "unreachable": unreachable, "unwatched": has_answered.then_some(&now.unwatched),
+        "waiting": has_answered.then_some(&now.waiting),
     });
     output.result(&json, || {
         let (conflicts, log, left) = (counted(conflicts as u64, "conflict"), counted(log, "byte"), now.left);
@@ -61,7 +65,7 @@ pub(super) async fn status(home: &Home, output: &Output) -> Result<(), Failure> 
             (false, _) => {
                 text += &format!("{stopped}\ndifferent from the log: {left} (changed here, or not received yet)");
             }
-            (true, 0) if now.settled => {}
+            (true, 0) if now.settled || !now.waiting.is_empty() => {}
             (true, 0) => text += "\nchecking for changes",
             (true, _) => text += &format!("\nstill missing here: {left}"),
         }
@@ -86,6 +90,12 @@ pub(super) async fn status(home: &Home, output: &Output) -> Result<(), Failure> 
             let may = if peer.read_only { " (read-only)" } else { "" };
             let name = peer.name.as_ref().map_or_else(String::new, |name| format!("{name}, "));
             text += &format!("\npeer {name}{id}{may}{is}");
+        }
+        text.extend(
+            now.waiting.iter().take(MAX_WAITING_LINES).map(|one| format!("\nwaiting for {}", path_and_reason(one))),
+        );
+        if now.waiting.len() > MAX_WAITING_LINES {
+            text += "\nwaiting for more files, which --json lists";
         }
         text.extend(now.skipped.iter().map(|one| format!("\ncannot synchronise {}", path_and_reason(one))));
         text

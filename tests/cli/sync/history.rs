@@ -8,7 +8,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use super::{Folder, sync};
-use crate::common::{Server, eventually};
+use crate::common::{Server, eventually, run};
 
 struct FolderWithHistory {
     folder: Folder,
@@ -160,4 +160,19 @@ fn forget_command_erases_file_on_all_peers() {
         past.run_subcommand("forget", &[all], 2);
     }
     assert!(past.folder.dir(0).join("list").exists());
+}
+
+#[test]
+fn once_applies_the_limits_for_old_versions() {
+    let folder = Folder::of(2);
+    let server = folder.start(0, &[]);
+    let stored_after = |text: &str, options: &[&str]| {
+        fs::write(folder.dir(0).join("a"), text.repeat(1000)).unwrap();
+        let mut once = folder.command(1, &[&server], "once");
+        once.args(options);
+        run(once).expect(0);
+        sync(&["status", folder.dir(1).to_str().unwrap(), "--json"]).expect(0).json()["history_bytes"].clone()
+    };
+    assert_eq!(["1", "2", "3"].map(|text| stored_after(text, &["--max-size", "1500"])), [0, 1000, 1000]);
+    assert_eq!(stored_after("3", &["--keep", "0s"]), 0);
 }

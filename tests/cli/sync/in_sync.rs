@@ -4,6 +4,9 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::Duration;
 
 use super::{Folder, save, sync, tree};
 use crate::common::mount::Mount;
@@ -132,4 +135,39 @@ fn emptied_directory_is_not_held_if_guard_is_off() {
     folder.agree("both have all", |tree| tree.len() == 13);
     fs::remove_dir_all(folder.dir(0).join("d")).unwrap();
     folder.agree_on(&[]);
+}
+
+#[test]
+fn wait_once_and_restore_end_while_logs_are_written() {
+    let folder = Folder::of(2);
+    let (a, b) = (folder.dir(0), folder.dir(1));
+    let dir = a.to_str().unwrap();
+    save(&a, &[("access.log", "start"), ("error.log", "start"), ("source", "old")]);
+    let (first, mut second) = folder.start_two();
+    sync(&["wait", dir]).expect(0);
+    // The logs are written until `_stop` is dropped, also by a panic.
+    let (_stop, stopped) = mpsc::channel::<()>();
+    let mut logs = ["access.log", "error.log"].map(|name| File::options().append(true).open(a.join(name)).unwrap());
+    let mut write = move || logs.iter_mut().for_each(|log| log.write_all(b"line\n").unwrap());
+    write();
+    thread::spawn(move || {
+        while stopped.recv_timeout(Duration::from_millis(50)) == Err(RecvTimeoutError::Timeout) {
+            write();
+        }
+    });
+    eventually("status to name the log", || {
+        let status = sync(&["status", dir]).expect(0).stdout;
+        if status.contains("\nwaiting for error.log: a program is writing it") { Ok(()) } else { Err(status) }
+    });
+    let check = |text: &str, command: &dyn Fn()| {
+        save(&a, &[("source", text)]);
+        let log = fs::read(a.join("error.log")).unwrap();
+        command();
+        assert_eq!(fs::read_to_string(b.join("source")).unwrap(), text);
+        assert!(fs::read(b.join("error.log")).unwrap().starts_with(&log));
+    };
+    check("for wait", &|| drop(sync(&["wait", dir]).expect(0)));
+    sync(&["restore", dir, "source"]).expect(0);
+    second.stop();
+    check("for once", &|| drop(run(folder.command(1, &[&first], "once")).expect(0)));
 }

@@ -50,6 +50,11 @@ impl Inventory {
         self.items.iter().map(|item| item.bytes).sum()
     }
 
+    /// Returns false if [`Self::garbage`] would select nothing.
+    pub(crate) fn exceeds(&self, since: WallTime, max_bytes: u64) -> bool {
+        self.bytes() > max_bytes || self.items.iter().any(|item| item.since < since)
+    }
+
     /// Selects the stored items to remove. First selects all items that were stored before the time `since`. Then selects further items,
     /// oldest first, until the total size of the remaining items is at most `max_bytes`.
     ///

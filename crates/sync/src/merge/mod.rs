@@ -18,6 +18,7 @@ mod explain;
 pub mod fuzzing;
 mod history;
 mod id;
+mod lineage;
 mod lookup;
 mod number_table;
 mod outline;

@@ -43,6 +43,9 @@ const MAX_INPUT_PAUSE: Duration = Duration::from_millis(100);
 const LARGE_GROUP: usize = 256;
 /// Interval between status updates while the engine is busy.
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum number of waiting paths in a status update, and in the response to a command.
+const WAITING_IN_UPDATE: usize = 5;
+const WAITING_IN_RESPONSE: usize = 1000;
 
 pub(super) enum Input {
     Joined {
@@ -176,7 +179,7 @@ pub(super) fn run(
     to_watcher.send(rules);
     // Until the watcher's first report, only a scan finds changes.
     engine.set_unwatched(BTreeSet::from([RelPath::root()]));
-    let mut has_watcher = false;
+    let (mut has_watcher, mut has_met_peer) = (false, false);
     engine.keep_old_versions(config.keep);
     engine.keep_copies(config.copies);
     engine.allow_deletes(config.yes_delete.unwrap_or(0));
@@ -232,12 +235,15 @@ pub(super) fn run(
             }
         }
         let now = (is_idle || Instant::now() >= status_at)
-            .then(|| current_status(&engine, outboxes.keys(), has_watcher, &mut left));
+            .then(|| current_status(&engine, outboxes.keys(), has_watcher, &mut left, WAITING_IN_UPDATE));
         if is_idle {
             last_in_sync
                 .record(outboxes.keys().copied().filter(|peer| engine.is_in_step(*peer)), engine.history().count());
         }
-        pending_requests.retain_mut(|request| !request.try_respond(now.as_ref().filter(|_| is_idle)));
+        pending_requests.retain_mut(|request| !request.try_respond(&engine, now.as_ref(), is_idle));
+        if !config.verifies_peers && !pending_requests.iter().any(PendingRequest::waits_for_peers) {
+            engine.end_calls();
+        }
         if let Some(now) = now {
             let (rules, version) = engine.ignore_rules();
             if std::mem::replace(&mut watched_rules, version) != version {
@@ -273,6 +279,7 @@ pub(super) fn run(
                         on_event(&Event::Joined(peer));
                     }
                     engine.join(peer);
+                    has_met_peer = true;
                     if config.verifies_peers || pending_requests.iter().any(PendingRequest::waits_for_peers) {
                         engine.ask_to_scan(peer);
                     }
@@ -318,10 +325,16 @@ pub(super) fn run(
                     if matches!(request, Request::Trust) {
                         reload_trusted(home, &mut engine, &mut outboxes, &mut on_event);
                     }
-                    let now = current_status(&engine, outboxes.keys(), has_watcher, &mut left);
+                    let now = current_status(&engine, outboxes.keys(), has_watcher, &mut left, WAITING_IN_RESPONSE);
                     pending_requests.push(PendingRequest::new(request, reply_to, &mut engine, &now, &recent));
                 }
-                Input::Stop => return engine.close(),
+                Input::Stop => {
+                    // `once` ends before the first regular clean-up.
+                    if has_met_peer && let Err(error) = engine.clean_now() {
+                        tracing::warn!("cannot remove old versions: {error}");
+                    }
+                    return engine.close();
+                }
             }
             if engine.has_enough() {
                 paused_until = if is_large { Instant::now() + MAX_INPUT_PAUSE } else { paused_until };
@@ -380,25 +393,31 @@ fn current_status<'a>(
     peers: impl Iterator<Item = &'a DeviceId> + Clone,
     has_watcher: bool,
     left: &mut Left,
+    max_waiting: usize,
 ) -> SyncStatus {
-    let troubles = engine.troubles().map(|(path, why)| {
-        let mut skipped = json!({});
-        put_path(&mut skipped, "path", path);
-        skipped["why"] = why.into();
-        skipped
-    });
+    let with_reason = |(path, why): (&RelPath, &str)| {
+        let mut object = json!({});
+        put_path(&mut object, "path", path);
+        object["why"] = why.into();
+        object
+    };
+    let those =
+        |is: &dyn Fn(DeviceId) -> bool| peers.clone().filter(|peer| is(**peer)).map(ToString::to_string).collect();
     let doubtful = engine.doubtful_deletes().map(|files| {
         let why = "to confirm their deletion, use sync-peer wait DIR --yes-delete; to undo it, sync-peer restore DIR .";
         json!({ "path": counted(files as u64, "file"), "why": why })
     });
     let settled = engine.is_settled();
     SyncStatus {
-        lacking: peers.clone().filter(|peer| engine.is_lacking(**peer)).map(ToString::to_string).collect(),
-        ignoring: peers.clone().filter(|peer| engine.is_read_only_for(**peer)).map(ToString::to_string).collect(),
-        refused: peers.clone().filter(|peer| engine.is_refused(**peer)).map(ToString::to_string).collect(),
+        lacking: those(&|peer| engine.is_lacking(peer) || engine.has_failed_barrier(peer)),
+        ignoring: those(&|peer| engine.is_read_only_for(peer)),
+        refused: those(&|peer| engine.is_refused(peer)),
+        caught_up: those(&|peer| engine.has_passed_barrier(peer)),
+        stuck: those(&|peer| engine.has_failed_barrier(peer)),
+        waiting: engine.delays().take(max_waiting).map(with_reason).collect(),
         peers: peers.map(|peer| (peer.to_string(), has_watcher && engine.is_in_step(*peer))).collect(),
         settled,
-        skipped: troubles.chain(doubtful).collect(),
+        skipped: engine.troubles().map(with_reason).chain(doubtful).collect(),
         left: left.count(engine, settled),
         unwatched: engine.unwatched().iter().filter(|_| has_watcher).map(ToString::to_string).collect(),
     }

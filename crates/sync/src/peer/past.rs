@@ -265,7 +265,8 @@ pub async fn blame(home: &Home, history: &History, path: &RelPath) -> Result<Res
     let (disk, versions) = (home.disk()?, versions(history, path));
     let entries: Vec<_> = versions.iter().filter_map(|event| event.change.entry.as_ref()).collect();
     let newest = *entries.first().ok_or_else(|| Error::UnknownPath(path.clone()))?;
-    let contents = Versions::fetch(home, &disk, history, entries.iter().copied()).await?;
+    let is_short = |entry: &&Entry| size_of(entry).is_some_and(|size| size <= MAX_TEXT_BYTES);
+    let contents = Versions::fetch(home, &disk, history, entries.iter().copied().take_while(is_short)).await?;
     let text = match contents.text(newest)? {
         Ok(text) => text,
         Err(gap) => return Ok(Err(gap)),

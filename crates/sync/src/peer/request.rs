@@ -13,7 +13,7 @@ use super::paths::path_event;
 use super::status::SyncStatus;
 use crate::folder::{Disk, IgnoreRules};
 use crate::merge::{ContentId, Entry, EventId, History, Moment, RelPath, WallTime};
-use crate::sync::{Engine, Keep, Notice};
+use crate::sync::{EarlierChanges, Engine, Keep, Notice};
 use netbelt_protocols::wire::hex;
 
 /// A request that a command sends to the running `sync-peer` over the control socket. That process may be an older release.
@@ -95,12 +95,14 @@ impl RecentNotices {
 /// A request that has no response yet.
 pub(super) struct PendingRequest {
     state: RequestState,
+    /// The local changes that must be published before a file is restored or forgotten.
+    earlier: EarlierChanges,
     answer: Option<oneshot::Sender<Response>>,
 }
 
 enum RequestState {
-    /// Waits until these peers are in sync.
-    Peers(Vec<String>),
+    /// Waits until these peers are in sync, or have caught up with the call that has this number.
+    Peers { peers: Vec<String>, call: u64 },
     /// Waits until this directory and its peers have finished their scans.
     Verifying,
     /// Waits for the directory scan to finish, and then restores `path`.
@@ -158,9 +160,10 @@ impl PendingRequest {
                     None => engine.scan_all(), // include files that were saved a moment ago
                 }
                 engine.hurry();
+                let call = engine.next_call();
                 let asked = status.peers.keys().filter(|peer| peers.is_empty() || peers.contains(peer));
                 asked.filter_map(|peer| peer.parse().ok()).for_each(|peer| engine.ask_to_scan(peer));
-                RequestState::Peers(peers)
+                RequestState::Peers { peers, call }
             }
             Request::Restore { path, at } => {
                 engine.scan_all();
@@ -184,11 +187,11 @@ impl PendingRequest {
                 RequestState::Cleaning
             }
         };
-        Self { state, answer: Some(answer) }
+        Self { state, earlier: EarlierChanges::default(), answer: Some(answer) }
     }
 
     pub(super) const fn waits_for_peers(&self) -> bool {
-        matches!(self.state, RequestState::Peers(_))
+        matches!(self.state, RequestState::Peers { .. })
     }
 
     /// Advances a request while the engine is idle. Returns true if the engine has new work.
@@ -208,8 +211,12 @@ impl PendingRequest {
             }
             return Ok(false);
         }
-        if !engine.has_looked() {
+        if !matches!(self.state, RequestState::ToRestore { .. } | RequestState::ToForget { .. }) {
             return Ok(false);
+        }
+        let was_listed = self.earlier.is_listed();
+        if !engine.has_looked_at(&mut self.earlier) {
+            return Ok(self.earlier.is_listed() && !was_listed); // listing makes checks due
         }
         let versions = match &self.state {
             RequestState::ToRestore { path, at } => {
@@ -275,8 +282,7 @@ impl PendingRequest {
     }
 
     /// Sends the response if it is ready. Returns true if the request is finished or its client has disconnected.
-    /// `idle_status` is `None` while the engine is busy.
-    pub(super) fn try_respond(&mut self, idle_status: Option<&SyncStatus>) -> bool {
+    pub(super) fn try_respond(&mut self, engine: &Engine<Disk>, status: Option<&SyncStatus>, is_idle: bool) -> bool {
         if self.answer.as_ref().is_none_or(oneshot::Sender::is_closed) {
             return true;
         }
@@ -286,11 +292,19 @@ impl PendingRequest {
                 Ok(json!({ "restored": done, "not": failed }))
             }
             RequestState::Fetching(left) if left.is_empty() => Ok(Value::Null),
-            RequestState::Peers(peers) if let Some(now) = idle_status.filter(|now| now.are_in_sync(peers)) => {
+            RequestState::Peers { peers, call } => {
+                let Some(now) = status else { return false };
+                let has_reached = |peer: &&String| {
+                    is_idle && now.settled && now.is_in_step(peer)
+                        || peer.parse().is_ok_and(|peer| engine.has_caught_up(peer, *call))
+                };
+                let peers = now.named_or_connected(peers);
+                if peers.is_empty() || !peers.iter().all(has_reached) {
+                    return false;
+                }
                 Ok(json!(now))
             }
-            RequestState::Peers(_)
-            | RequestState::Fetching(_)
+            RequestState::Fetching(_)
             | RequestState::Verifying
             | RequestState::Forgetting(_)
             | RequestState::ToForget { .. }
@@ -332,15 +346,25 @@ fn path_of(hexadecimal: &str) -> Result<RelPath, String> {
 /// Returns the state of `path` and of everything below it as of `at`, which is a time or an event id.
 fn versions(history: &History, path: &str, at: Option<&str>) -> Result<Vec<(RelPath, Entry)>, String> {
     let path = path_of(path)?;
-    let last = history.before_last_change(&path);
+    let is_file = !path.is_root() && history.tree().at(&path).is_none_or(|node| !node.entry.is_directory());
+    let last_edit = || history.before_last_edit(&path).filter(|_| is_file);
+    let last = history.before_last_change(&path).or_else(last_edit);
     let last = last.ok_or_else(|| Error::UnknownPath(path.clone()).to_string())?;
-    let moment = at.map_or(Ok(last), |at| parse_moment(history, at))?;
-    let past = history.past(moment).ok_or("the log does not have this event")?;
-    let here = past.at(&path).map(|node| (path.clone(), node.entry.clone()));
+    let past_at = |moment| history.past(moment).ok_or("the log does not have this event");
+    let mut past = past_at(at.map_or(Ok(last), |at| parse_moment(history, at))?)?;
+    let mut then = path.clone();
+    if !path.is_root() && past.at(&path).is_none() && (is_file || at.is_some()) {
+        // The path had another name then. The state before a rename has the same content, so the default goes back further.
+        if let Some(moment) = last_edit().filter(|_| at.is_none()) {
+            past = past_at(moment)?;
+        }
+        then = history.path_in(&past, &path).unwrap_or(then);
+    }
+    let here = past.at(&then).map(|node| (path.clone(), node.entry.clone()));
     // Older rules would release ignored files, so a current file with rules is restored only if it is named.
     let has_rules = |path: &RelPath| IgnoreRules::are_at(path) && history.tree().at(path).is_some();
-    let below =
-        past.below(&path).filter(|(path, _)| !has_rules(path)).map(|(path, node)| (path.clone(), node.entry.clone()));
+    let below = past.below(&then).filter_map(|(old, node)| Some((old.renamed(&then, &path)?, node.entry.clone())));
+    let below = below.filter(|(path, _)| !has_rules(path));
     let versions: Vec<_> = here.into_iter().chain(below).collect();
     if versions.is_empty() {
         return Err(format!("'{path}' did not exist at this time: sync-peer log lists its changes"));
@@ -373,5 +397,40 @@ pub(super) fn parse_moment(history: &History, at: &str) -> Result<Moment, String
         [] => Err(format!(
             "'{at}' is not a time (2026-01-02T03:04:05Z), an age (2h) or an event: sync-peer log lists the events"
         )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sim::net::Net;
+
+    #[test]
+    fn restore_follows_renamed_files_and_directories() {
+        let mut net = Net::new(1);
+        let mut change = |change: &dyn Fn(&mut Net)| {
+            change(&mut net);
+            net.run(Duration::from_secs(20));
+            net.peers[0].engine.as_mut().unwrap().whole_history().unwrap().clone()
+        };
+        let first = change(&|net| ["d/s/edited", "d/s/gone", "d/s/same"].iter().for_each(|at| net.save(0, at, "1")));
+        let first = first.events().last().unwrap().id.to_string();
+        change(&|net| net.save(0, "d/s/edited", "22"));
+        change(&|net| net.save(0, "d/s/edited", "333"));
+        change(&|net| net.remove(0, "d/s/gone"));
+        change(&|net| net.rename(0, "d", "e"));
+        change(&|net| net.rename(0, "e/s/edited", "e/s/final"));
+        let history = change(&|net| net.rename(0, "e", "f"));
+        let restored = |path: &str, at: Option<&str>| {
+            let size = |entry| super::super::past::size_of(&entry).unwrap_or(0);
+            let versions = versions(&history, &hex::of(path.as_bytes()), at).ok()?;
+            Some(Vec::from_iter(versions.into_iter().map(|(path, entry)| format!("{path}={}", size(entry)))).join(" "))
+        };
+        assert_eq!(restored("f/s/final", None).unwrap(), "f/s/final=2");
+        assert_eq!(restored("f/s/final", Some(&first)).unwrap(), "f/s/final=1");
+        assert_eq!(restored("f/s/gone", None).unwrap(), "f/s/gone=1");
+        assert_eq!(restored("f/s", Some(&first)).unwrap(), "f/s=0 f/s/edited=1 f/s/gone=1 f/s/same=1");
+        assert_eq!(restored("d/s/edited", None).unwrap(), "d/s/edited=3");
+        assert_eq!(["f/s/same", "f/s/never", "f"].map(|path| restored(path, None)), [None, None, None]);
     }
 }

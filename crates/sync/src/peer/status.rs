@@ -25,6 +25,12 @@ pub struct SyncStatus {
     pub left: Amount,
     /// Directories that are scanned at intervals, because they cannot be watched.
     pub unwatched: Vec<String>,
+    /// The first paths whose changes are delayed, as JSON objects with the path and the reason.
+    pub waiting: Vec<Value>,
+    /// Connected peers that have exchanged all changes from before the last `wait` or `once`, while files keep changing.
+    pub caught_up: BTreeSet<String>,
+    /// Those of `lacking` that are stuck with the changes from before that call, although this directory may not be `settled`.
+    pub stuck: BTreeSet<String>,
 }
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -55,23 +61,28 @@ impl SyncStatus {
         if peers.is_empty() { self.peers.keys().collect() } else { peers.iter().collect() }
     }
 
-    /// Returns true if no local work remains, and the named or connected peers are in sync. Returns false without such peers.
-    pub(super) fn are_in_sync(&self, peers: &[String]) -> bool {
-        let peers = self.named_or_connected(peers);
-        self.settled && !peers.is_empty() && peers.iter().all(|peer| self.is_in_step(peer))
+    /// Returns true if a connected peer is in sync, at least with the changes from before the last `wait` or `once`.
+    pub fn has_reached_any(&self) -> bool {
+        self.peers.keys().any(|peer| self.has_reached(peer))
     }
 
-    /// Returns true if no local work remains and the synchronisation is stuck with every connected peer. Returns false without peers.
+    fn has_reached(&self, peer: &str) -> bool {
+        self.settled && self.is_in_step(peer) || self.caught_up.contains(peer)
+    }
+
+    fn is_stuck(&self, peer: &str) -> bool {
+        self.settled && self.lacking.contains(peer) || self.stuck.contains(peer)
+    }
+
+    /// Returns true if the synchronisation is stuck with every connected peer. Returns false without peers.
     pub(super) fn are_all_blocked(&self) -> bool {
-        self.settled && !self.peers.is_empty() && self.peers.keys().all(|peer| self.lacking.contains(peer))
+        !self.peers.is_empty() && self.peers.keys().all(|peer| self.is_stuck(peer))
     }
 
-    /// Returns true if no local work remains, the synchronisation is stuck with one of the named or connected peers, and the others
-    /// are stuck or in sync.
+    /// Returns true if the synchronisation is stuck with one of the named or connected peers, and the others are stuck or in sync.
     pub fn is_blocked(&self, peers: &[String]) -> bool {
         let peers = self.named_or_connected(peers);
-        self.settled
-            && peers.iter().any(|peer| self.lacking.contains(*peer))
-            && peers.iter().all(|peer| self.lacking.contains(*peer) || self.is_in_step(peer))
+        peers.iter().any(|peer| self.is_stuck(peer))
+            && peers.iter().all(|peer| self.is_stuck(peer) || self.has_reached(peer))
     }
 }

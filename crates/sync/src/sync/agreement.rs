@@ -29,6 +29,16 @@ pub(super) enum Mark {
     Question(Scan, u64),
     /// The next digest describes the disk after the question with this number.
     Answer(u64),
+    /// A file was written after the question with this number, so the sender may never become idle. It also withdraws the last digest, as
+    /// the other marks of a [barrier](super::barrier) do.
+    Overtaken(u64),
+    /// The events of the round with this number are in front of this mark.
+    Barrier(u64),
+    /// The sender has installed those events, and has sent its own. `is_complete` is false if it cannot synchronise some files.
+    Reached {
+        round: u64,
+        is_complete: bool,
+    },
 }
 
 /// The first bytes of the marks that are not hashes. A letter and a number follow.
@@ -48,6 +58,9 @@ impl Mark {
             Self::Question(Scan::Unwatched, number) => numbered(b'u', number),
             Self::Question(Scan::All, number) => numbered(b's', number),
             Self::Answer(number) => numbered(b'a', number),
+            Self::Overtaken(number) => numbered(b'o', number),
+            Self::Barrier(round) => numbered(b'w', round),
+            Self::Reached { round, is_complete } => numbered(if is_complete { b'r' } else { b'i' }, round),
         })
     }
 
@@ -59,6 +72,10 @@ impl Mark {
             Self::Question(Scan::Unwatched, number),
             Self::Question(Scan::All, number),
             Self::Answer(number),
+            Self::Overtaken(number),
+            Self::Barrier(number),
+            Self::Reached { round: number, is_complete: true },
+            Self::Reached { round: number, is_complete: false },
         ];
         access.into_iter().chain(others).find(|mark| mark.message() == Message::Settled(id)).unwrap_or(Self::Digest(id))
     }
@@ -81,6 +98,8 @@ pub(super) struct Agreement {
     /// Numbers of the last question to the peer, and of its last answer.
     asked: u64,
     answered: u64,
+    /// Number of the last question for a scan of all files.
+    asked_for_all: u64,
     /// Number of the peer's last question, until it is answered.
     owed: Option<u64>,
 }
@@ -95,6 +114,15 @@ impl Agreement {
         self.answered < self.asked
     }
 
+    pub(super) const fn answers_questions(&self) -> bool {
+        self.answers_questions
+    }
+
+    /// Returns true if no scan of all files was requested after the question with this number.
+    pub(super) const fn is_current(&self, question: u64) -> bool {
+        question >= self.asked_for_all
+    }
+
     /// Returns the question to send, if the peer is known to answer.
     pub(super) fn ask(&mut self, scan: Scan) -> Option<Mark> {
         if !self.answers_questions {
@@ -102,6 +130,9 @@ impl Agreement {
             return None;
         }
         self.asked += 1;
+        if scan == Scan::All {
+            self.asked_for_all = self.asked;
+        }
         Some(Mark::Question(scan, self.asked))
     }
 
@@ -115,6 +146,7 @@ impl Agreement {
             }
             Mark::Question(_, number) => self.owed = Some(number),
             Mark::Answer(number) => (self.theirs, self.answered) = (None, number.min(self.asked)),
+            Mark::Overtaken(_) | Mark::Barrier(_) | Mark::Reached { .. } => self.theirs = None,
             Mark::Access(_) => {}
         }
         None

@@ -108,6 +108,18 @@ impl<F: FileSystem> Engine<F> {
             .for_each(|check| check.due = check.due.min(self.shared.clock.now));
     }
 
+    /// Like [`Self::hurry`], and also stops waiting for the programs that write to published files. A new file may be a temporary one, so
+    /// it keeps its delay.
+    pub(super) fn hurry_open_files(&mut self) {
+        self.hurry();
+        let (now, index) = (self.shared.clock.now, &self.shared.index);
+        for (path, check) in &mut self.shared.todo.checks {
+            if !check.is_second && index.get(path).is_some() {
+                (check.due, check.deadline) = (check.due.min(now), Some(now));
+            }
+        }
+    }
+
     /// Lists one directory, or checks some paths that are due. Returns false if nothing is due.
     pub(super) fn scan_some(&mut self) -> io::Result<bool> {
         if let Some(directory) = self.shared.todo.listings.pop_first() {

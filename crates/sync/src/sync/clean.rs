@@ -10,13 +10,36 @@ use super::space::Shortage;
 use super::{Engine, Notice, keep_copies};
 use crate::folder::{FileSystem, Inventory, Item};
 use crate::merge::WallTime;
+use netbelt_protocols::protocol::Time;
 
 /// Maximum number of old versions that are removed before other work can run.
 const REMOVALS_PER_STEP: usize = 100;
+/// Minimum interval between two clean-ups for the size limit, because each lists the whole store.
+const LIMIT_INTERVAL: Duration = Duration::from_secs(5);
+/// Time for which a command can rely on the old versions that it has fetched or counted.
+const COMMAND_TIME: Duration = Duration::from_secs(300);
+
+/// Decides when new old versions may have made the store too large.
+#[derive(Clone, Copy, Default)]
+pub(super) struct SizeLimit {
+    /// The size of the store after the last clean-up.
+    left: Option<u64>,
+    /// The value of `Store::added_bytes` at the start of that clean-up.
+    added_before: u64,
+    next_at: Time,
+}
+
+impl SizeLimit {
+    pub(super) fn postpone(&mut self, now: Time) {
+        self.next_at = now + COMMAND_TIME;
+    }
+}
 
 pub(super) struct Cleaning {
     keep: Keep,
     is_dry: bool,
+    /// True if no notice is due unless something is removed.
+    is_quiet: bool,
     /// Set if the clean-up makes room on a full disk.
     shortage: Option<Shortage>,
     phase: Phase,
@@ -35,8 +58,41 @@ impl<F: FileSystem> Engine<F> {
     /// [`Notice::Cleaned`].
     pub fn clean(&mut self, keep: Keep, is_dry: bool) {
         let phase = Phase::Counting(Inventory::default());
-        self.shared.copies.retired_bytes = 0;
-        self.cleaning = Some(Cleaning { keep, is_dry, shortage: None, phase, removed: 0, bytes: 0, total_bytes: 0 });
+        (self.size_limit.left, self.size_limit.added_before) = (None, self.shared.store.added_bytes());
+        if is_dry {
+            self.size_limit.postpone(self.shared.clock.now);
+        }
+        self.cleaning = Some(Cleaning {
+            keep,
+            is_dry,
+            is_quiet: false,
+            shortage: None,
+            phase,
+            removed: 0,
+            bytes: 0,
+            total_bytes: 0,
+        });
+    }
+
+    /// Removes the old versions beyond the limits at once. A recovery may still need them, and then they stay.
+    pub(crate) fn clean_now(&mut self) -> io::Result<()> {
+        if !self.shared.recovery.is_active() {
+            self.clean_quietly(self.shared.keep);
+            while self.clean_some()? {}
+        }
+        Ok(())
+    }
+
+    fn clean_quietly(&mut self, keep: Keep) {
+        self.clean(keep, false);
+        self.cleaning.iter_mut().for_each(|cleaning| cleaning.is_quiet = true);
+    }
+
+    /// Returns the time of the next clean-up, if the store may exceed its size limit.
+    pub(super) fn next_clean_at(&self) -> Option<Time> {
+        let (SizeLimit { left, added_before, next_at }, max) = (self.size_limit, self.shared.keep.bytes);
+        let added = self.shared.store.added_bytes() - added_before;
+        (added > 0 && max < u64::MAX && left.is_none_or(|left| left + added > max)).then_some(next_at)
     }
 
     /// Performs one step of the clean-up. Returns false if no clean-up is in progress.
@@ -48,6 +104,10 @@ impl<F: FileSystem> Engine<F> {
         {
             self.clean(Keep { age: Duration::MAX, bytes: u64::MAX }, false);
             self.cleaning.iter_mut().for_each(|cleaning| cleaning.shortage = Some(shortage));
+        }
+        if self.cleaning.is_none() && self.next_clean_at().is_some_and(|at| now >= at) {
+            self.size_limit.next_at = now + LIMIT_INTERVAL;
+            self.clean_quietly(Keep { age: Duration::MAX, ..self.shared.keep });
         }
         let Some(mut cleaning) = self.cleaning.take() else { return Ok(false) };
         match &mut cleaning.phase {
@@ -80,12 +140,11 @@ impl<F: FileSystem> Engine<F> {
                     if contents > 0 && !cleaning.is_dry {
                         self.shared.troubles.retry_all(now);
                     }
-                    self.shared.notices.push_back(Notice::Cleaned {
-                        contents,
-                        bytes,
-                        left: total_bytes - bytes,
-                        is_dry: cleaning.is_dry,
-                    });
+                    let (left, is_dry) = (total_bytes - bytes, cleaning.is_dry);
+                    self.size_limit.left = Some(if is_dry { total_bytes } else { left });
+                    if contents > 0 || !cleaning.is_quiet {
+                        self.shared.notices.push_back(Notice::Cleaned { contents, bytes, left, is_dry });
+                    }
                     return Ok(true);
                 }
             }
@@ -97,6 +156,9 @@ impl<F: FileSystem> Engine<F> {
     fn garbage(&self, inventory: Inventory, keep: Keep) -> io::Result<Vec<Item>> {
         let age = i64::try_from(keep.age.as_nanos()).unwrap_or(i64::MAX);
         let since = WallTime(self.shared.clock.wall.0.saturating_sub(age));
+        if !inventory.exceeds(since, keep.bytes) {
+            return Ok(Vec::new());
+        }
         // Keep every stored file version that the engine still has to write to the synchronised directory.
         let lacks = |path| self.shared.index.get(path).map(|known| &known.on_disk.entry);
         let tree = self.shared.history.tree().iter();

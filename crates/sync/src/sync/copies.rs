@@ -37,8 +37,6 @@ pub(super) struct OwnCopies {
     pub(super) has_copied: bool,
     /// Number of bytes that copying must leave free on the disk.
     pub(super) reserve: Option<u64>,
-    /// Total size of the backup copies that have become old versions since old versions were last cleaned up.
-    pub(super) retired_bytes: u64,
 }
 
 impl OwnCopies {

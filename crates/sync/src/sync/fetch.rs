@@ -15,14 +15,13 @@ use super::patch::{self, Guesses};
 use super::peer::Peer;
 use super::shared::Shared;
 use super::space::Shortage;
+use super::successors::successors;
 use super::{Message, Notice};
 use crate::folder::{Difference, FileSystem, Manifest, WHOLE};
 use crate::merge::{ChunkId, ContentId, DeviceId, Entry, History, RelPath};
 
 /// Local files up to this size are copied in one step. Larger files are copied incrementally, between other work.
 const MAX_ONE_STEP_SIZE: u64 = 8 << 20;
-/// Maximum number of requested bytes in flight per peer. It is large enough to keep the peer busy until the next request arrives.
-const WINDOW: u64 = 8 << 20;
 /// Maximum number of small files that are buffered in memory. Beyond this limit, unrequested files from peers are dropped.
 const MAX_BUFFERED: usize = 4096;
 
@@ -114,6 +113,17 @@ impl<F: FileSystem> Fetches<F> {
             let old = twin.or_else(before);
             let assembly = Assembly::open(shared, *content, *size, old)?;
             self.large.insert(*content, assembly);
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::start_fetch`], for an old version. Most of its chunks are usually in the file that it has become.
+    pub(super) fn start_old_fetch(&mut self, shared: &mut Shared<F>, path: &RelPath, entry: &Entry) -> io::Result<()> {
+        self.start_fetch(shared, path, entry)?;
+        if let Some(content) = entry.content()
+            && let Some(assembly) = self.large.get_mut(&content).filter(|assembly| assembly.basis.is_none())
+        {
+            assembly.basis = successors(shared, content)?.pop();
         }
         Ok(())
     }
@@ -402,9 +412,7 @@ impl<F: FileSystem> Fetches<F> {
         while let Some(chunk) = assembly.unrequested.front().copied() {
             let range = assembly.wanted[&chunk][0].clone();
             let len = range.end - range.start;
-            let is_free = |peer: &Peer| {
-                peer.may_send(&content) && (peer.bytes_in_flight() == 0 || peer.bytes_in_flight() + len <= WINDOW)
-            };
+            let is_free = |peer: &Peer| peer.may_send(&content) && peer.has_room(shared.clock.now, len);
             // Choose the peer with the fewest bytes in flight, so that the fastest peer sends the most chunks.
             let free = shared.peers.iter().filter(|(_, peer)| is_free(peer));
             let Some((&id, peer)) = free.min_by_key(|(_, peer)| peer.bytes_in_flight()) else { break };
@@ -461,7 +469,8 @@ impl<F: FileSystem> Fetches<F> {
 
     /// Advances the downloads of large contents. Returns false if no download can make progress.
     pub(super) fn fetch_some(&mut self, shared: &mut Shared<F>, sought: &BTreeSet<ContentId>) -> io::Result<bool> {
-        let contents: Vec<_> = self.large.keys().copied().collect();
+        let mut contents: Vec<_> = self.large.keys().copied().collect();
+        contents.sort_by_key(|content| self.large[content].size); // the smallest file gets the window first
         for content in contents {
             let mut assembly = self.large.remove(&content).expect("it is there");
             if !self.is_needed_elsewhere(&shared.history, &RelPath::root(), content) && !sought.contains(&content) {

@@ -2,6 +2,7 @@
 
 use super::access::Access;
 use super::agreement::{Mark, Scan, incomplete};
+use super::barrier::{CallTime, Round};
 use super::peer::Peer;
 use super::{Engine, Message, Notice};
 use crate::folder::FileSystem;
@@ -25,12 +26,6 @@ impl<F: FileSystem> Engine<F> {
         self.shared.peers.get(&peer).is_some_and(lacks)
     }
 
-    /// Asks a peer to scan all its files. The peer is not in step until it has done so. Peers of earlier releases are not asked.
-    #[doc(hidden)]
-    pub fn ask_to_scan(&mut self, peer: DeviceId) {
-        self.ask(peer, Scan::All);
-    }
-
     /// Scans the directories that are not watched, here and on the peers that seem to be in step.
     #[doc(hidden)]
     pub fn verify_steps(&mut self) {
@@ -45,7 +40,7 @@ impl<F: FileSystem> Engine<F> {
         self.shared.peers.values().any(|peer| peer.agreement.awaits_answer())
     }
 
-    fn ask(&mut self, peer: DeviceId, scan: Scan) {
+    pub(super) fn ask(&mut self, peer: DeviceId, scan: Scan) {
         if let Some(peer) = self.shared.peers.get_mut(&peer)
             && let Some(question) = peer.agreement.ask(scan)
         {
@@ -62,21 +57,23 @@ impl<F: FileSystem> Engine<F> {
             && peers.values().all(|peer| self.has_same_events(peer) || self.is_incomplete(peer))
     }
 
-    fn has_same_events(&self, peer: &Peer) -> bool {
+    pub(super) fn has_same_events(&self, peer: &Peer) -> bool {
         peer.agreement.digest() == Some(self.shared.history.digest_with(&peer.rejected_chains))
     }
 
-    fn is_incomplete(&self, peer: &Peer) -> bool {
+    pub(super) fn is_incomplete(&self, peer: &Peer) -> bool {
         peer.agreement.digest() == Some(incomplete(self.shared.history.digest_with(&peer.rejected_chains)))
     }
 
     /// Returns true if the disk is known to have exactly the files that the events describe.
     fn is_complete(&self) -> bool {
+        self.shared.todo.wanted.is_empty() && !self.may_hide_difference()
+    }
+
+    /// Returns true if the disk may have changes that cannot be published.
+    pub(super) fn may_hide_difference(&self) -> bool {
         let shared = &self.shared;
-        shared.todo.wanted.is_empty()
-            && shared.guard.held().is_empty()
-            && !shared.rules.has_pause()
-            && !shared.troubles.hides_difference()
+        !shared.guard.held().is_empty() || shared.rules.has_pause() || shared.troubles.hides_difference()
     }
 
     /// Reports to each peer that this engine is idle.
@@ -138,16 +135,22 @@ impl<F: FileSystem> Engine<F> {
                 peer.clear_failures();
                 self.fetches.request_missing_small(&mut self.shared);
             }
-            Mark::Question(scan, _) => {
+            Mark::Question(scan, number) => {
                 self.is_idle = false;
                 match scan {
                     Scan::Unwatched => self.poll(),
                     Scan::All => {
+                        peer.barriers.question = Some((number, CallTime::NEXT_STEP));
                         self.scan_all();
                         self.hurry();
                     }
                 }
             }
+            Mark::Overtaken(question) => {
+                self.calls.is_overtaken |= self.calls.since.is_some() && peer.agreement.is_current(question);
+            }
+            Mark::Barrier(round) => peer.barriers.theirs = Some(Round::new(round, self.shared.rules.version())),
+            Mark::Reached { round, is_complete } => peer.barriers.on_reached(round, is_complete),
             Mark::Answer(_) => {}
         }
     }

@@ -27,9 +27,8 @@ pub(super) fn retire<F: FileSystem>(shared: &mut Shared<F>) -> Vec<ContentId> {
             continue;
         }
         match retire_one(shared, content) {
-            Ok(bytes) => {
+            Ok(()) => {
                 shared.copies.contents.remove(&content);
-                shared.copies.retired_bytes += bytes;
                 shared.has_to_forget = true; // if the user ran `sync-peer forget` earlier, the content just stored may need erasing
                 stored.push(content);
             }
@@ -42,16 +41,16 @@ pub(super) fn retire<F: FileSystem>(shared: &mut Shared<F>) -> Vec<ContentId> {
     stored
 }
 
-fn retire_one<F: FileSystem>(shared: &mut Shared<F>, content: ContentId) -> io::Result<u64> {
+fn retire_one<F: FileSystem>(shared: &mut Shared<F>, content: ContentId) -> io::Result<()> {
     let path = copy_of(content);
-    let Some(stat) = shared.disk.find(&path)? else { return Ok(0) };
+    let Some(stat) = shared.disk.find(&path)? else { return Ok(()) };
     // If the version store already has this content, restart its retention period there and delete the backup copy.
     if shared.store.renew(&shared.disk, content)? {
         shared.disk.remove_file(&path)?;
     } else {
         shared.store.keep(&shared.disk, &path, content, None, (stat.size, stat.mtime))?;
     }
-    Ok(stat.size)
+    Ok(())
 }
 
 /// Makes backup copies of a limited number of files. Returns false if there is nothing left to copy.

@@ -12,6 +12,7 @@
 //! | `permissions`, `attributes`, `rule_merge` | publish the resolutions of conflicts that need no user |
 //! | `rules`, `ignoring`, `withholding` | keep ignored files out of the log, and their contents away from peers |
 //! | `agreement` | finds out whether a peer has the same files |
+//! | `barrier`, `catch_up` | find out whether a peer has the earlier changes, while files keep changing |
 //! | `reconcile` | plans the steps that make the disk match the merged tree (the files that result from all events) |
 //! | `install` | executes these steps without overwriting unscanned local changes |
 //! | `new_directory` | installs a new directory with its files in one step |
@@ -30,6 +31,8 @@ mod agreement;
 mod assembly;
 mod attributes;
 mod backlog;
+mod barrier;
+mod catch_up;
 mod changes;
 mod checkpoint;
 mod clean;
@@ -70,10 +73,13 @@ mod scan;
 mod serve;
 mod shared;
 mod space;
+mod successors;
 #[cfg(test)]
 mod tests;
 mod todo;
 mod troubles;
+mod waiting;
+mod window;
 mod withholding;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -86,8 +92,10 @@ use crate::folder::{FileSystem, Store};
 use crate::merge::{Author, DeviceId, Entry, History, Recall, RelPath};
 pub use access::Access;
 use backlog::Backlog;
+use barrier::Calls;
+pub(crate) use barrier::EarlierChanges;
 use changes::Polling;
-use clean::Cleaning;
+use clean::{Cleaning, SizeLimit};
 pub use copies::Copies;
 use copies::OwnCopies;
 use fetch::Fetches;
@@ -113,6 +121,7 @@ use serve::Rights;
 pub use shared::{Clock, Keep};
 use shared::{SAVE_INTERVAL, Shared};
 use space::Space;
+use successors::SharedChunks;
 use todo::{Fresh, InstallQueue, Todo};
 pub use troubles::Trouble;
 use troubles::Troubles;
@@ -151,6 +160,9 @@ pub struct Engine<F: FileSystem> {
     secrets: Secrets,
     polling: Polling,
     cleaning: Option<Cleaning>,
+    size_limit: SizeLimit,
+    shared_chunks: SharedChunks,
+    calls: Calls,
     /// When to request missing content from the peers again.
     refetch_at: Time,
     /// Time of the next check of the files that the engine has replaced, but that a program may still have open.
@@ -265,6 +277,9 @@ impl<F: FileSystem> Engine<F> {
             secrets: Secrets::default(),
             polling: Polling::default(),
             cleaning: None,
+            size_limit: SizeLimit::default(),
+            shared_chunks: SharedChunks::default(),
+            calls: Calls::default(),
             refetch_at: Time::ZERO,
             replaced_check_at: Time::ZERO,
             prune_at: Time::ZERO,
@@ -354,7 +369,7 @@ impl<F: FileSystem> Engine<F> {
         }
         let work = self.work_some()?;
         self.update_peers();
-        Ok(work)
+        self.advance_barriers(work)
     }
 
     fn work_some(&mut self) -> io::Result<Work> {
@@ -446,10 +461,6 @@ impl<F: FileSystem> Engine<F> {
             }
         }
         self.retire_copies();
-        let keep = self.shared.keep;
-        if self.shared.copies.retired_bytes > keep.bytes / 2 && self.cleaning.is_none() {
-            self.clean(keep, false);
-        }
         if std::mem::take(&mut self.shared.has_to_forget) {
             self.erase_forgotten()?;
         }
@@ -523,23 +534,24 @@ impl<F: FileSystem> Engine<F> {
 
     /// Returns true if all local changes are published and all peers' changes are applied. Ignores paths that cannot be synchronised.
     pub fn is_settled(&self) -> bool {
-        // If a directory cannot be created, for example because of a case conflict, the files below it cannot be installed either.
-        let lacks = |at: RelPath| self.shared.troubles.has(&at) && self.shared.index.get(&at).is_none();
-        let cannot = |path: &RelPath| {
-            self.shared.troubles.has(path)
-                || path.ancestors().any(lacks)
-                || self.shared.guard.is_held(path)
-                || self.scanner.is_below_unlisted(path)
-                || self.scanner.contains_unlisted(path)
-                || self.fetches.unavailable.contains(path)
-                || self.shared.rules.is_paused(path)
-        };
         self.shared.todo.checks.is_empty()
             && self.shared.todo.listings.is_empty()
             && self.shared.todo.moves.directories.is_empty()
             && self.shared.todo.unpublished.is_empty()
             && !self.shared.rules.is_waiting()
-            && self.shared.todo.wanted.iter().all(cannot)
+            && self.shared.todo.wanted.iter().all(|path| self.cannot_install(path))
+    }
+
+    fn cannot_install(&self, path: &RelPath) -> bool {
+        // If a directory cannot be created, for example because of a case conflict, the files below it cannot be installed either.
+        let lacks = |at: RelPath| self.shared.troubles.has(&at) && self.shared.index.get(&at).is_none();
+        self.shared.troubles.has(path)
+            || path.ancestors().any(lacks)
+            || self.shared.guard.is_held(path)
+            || self.scanner.is_below_unlisted(path)
+            || self.scanner.contains_unlisted(path)
+            || self.fetches.unavailable.contains(path)
+            || self.shared.rules.is_paused(path)
     }
 
     fn next_deadline(&self) -> Option<Time> {
@@ -558,6 +570,8 @@ impl<F: FileSystem> Engine<F> {
             [self.shared.rules.next_deadline(self.shared.clock.now), self.polling.next_at()].into_iter().flatten();
         checks
             .chain(others)
+            .chain(self.next_barrier_at())
+            .chain(self.next_clean_at())
             .chain(refetch)
             .chain(installs)
             .chain(self.shared.todo.moves.until.filter(|until| *until > self.shared.clock.now))

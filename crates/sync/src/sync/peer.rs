@@ -7,10 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::agreement::Agreement;
+use super::barrier::Barriers;
 use super::disclosure::Disclosure;
 use super::message::Message;
 use super::packet::Packet;
 use super::patch::{Guesses, signature};
+use super::window::Window;
 use crate::merge::{ChunkId, ContentId, EventId};
 use netbelt_protocols::protocol::Time;
 
@@ -49,6 +51,8 @@ pub(super) struct Peer {
     /// Start of the current response timeout: the time of the peer's last message, or of the first request after an idle period.
     last_activity: Time,
     pub(super) agreement: Agreement,
+    pub(super) barriers: Barriers,
+    window: Window,
     pub(super) disclosure: Disclosure,
     /// True once this engine has listed its events to the peer.
     pub(super) has_got_known: bool,
@@ -85,8 +89,20 @@ impl Peer {
             self.priority_queue.retain(|before| !matches!(before, Packet::Plain(Message::Known(_))));
             // `Known` lists this device's events. The peer then sends all missing events, including those that this device had rejected.
             self.rejected_chains.clear();
+            self.barriers.restart();
         }
         self.priority_queue.push_back(Packet::Plain(message));
+    }
+
+    /// Returns true if both sides have listed their events, and no further list waits in the queue.
+    pub(super) fn has_exchanged_summaries(&self) -> bool {
+        let is_summary = |packet: &Packet| matches!(packet, Packet::Plain(Message::Known(_)));
+        self.has_sent_known && self.has_got_known && !self.priority_queue.iter().any(is_summary)
+    }
+
+    /// Returns true if none of the first `batches` of the log waits in the queue.
+    pub(super) fn has_taken(&self, batches: usize) -> bool {
+        !self.push_queue.iter().any(|push| matches!(push, Push::Batch { number, .. } if *number < batches))
     }
 
     /// Sends `message`, a request for a small file or a chunk list, unless a request for `content` is already in flight.
@@ -120,8 +136,14 @@ impl Peer {
 
     /// Closes the request that the peer answered with a patch. Returns `None` if no patch is due.
     pub(super) fn on_patch(&mut self) -> Option<(ContentId, ChunkId, Guesses)> {
-        let (content, chunk, _, guesses) = self.chunks_in_flight.pop_front()?;
+        let (content, chunk, len, guesses) = self.chunks_in_flight.pop_front()?;
+        self.window.on_chunk(self.last_activity, len);
         Some((content, chunk, guesses?))
+    }
+
+    /// Returns true if a request for a chunk of `len` bytes fits into the window.
+    pub(super) fn has_room(&self, now: Time, len: u64) -> bool {
+        self.chunks_in_flight.is_empty() || self.bytes_in_flight() + len <= self.window.bytes(now)
     }
 
     /// Returns the total size of the chunks that were requested and have not arrived.
@@ -148,7 +170,9 @@ impl Peer {
     /// Records the arrival of a chunk whose hash is `chunk`. If that is not the expected hash, returns the content id of the chunk's file,
     /// because the peer's copy of that file is damaged.
     pub(super) fn on_chunk(&mut self, chunk: ChunkId) -> Option<ContentId> {
-        self.chunks_in_flight.pop_front().filter(|(_, asked, ..)| *asked != chunk).map(|(content, ..)| content)
+        let (content, asked, len, _) = self.chunks_in_flight.pop_front()?;
+        self.window.on_chunk(self.last_activity, len);
+        (asked != chunk).then_some(content)
     }
 
     /// Closes the request that the peer answered with `Message::Lacking`.

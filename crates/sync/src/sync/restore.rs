@@ -72,7 +72,7 @@ impl<F: FileSystem> Engine<F> {
         if let Entry::File { content, size, .. } = entry
             && !self.shared.is_local(content, size)?
         {
-            self.fetches.start_fetch(&mut self.shared, &path, &entry)?;
+            self.fetches.start_old_fetch(&mut self.shared, &path, &entry)?;
         }
         self.restorer.restores.insert(path, Restore::Fetching(entry));
         Ok(())
@@ -112,7 +112,7 @@ impl<F: FileSystem> Engine<F> {
         let entry = Entry::File { content, size, mode: 0o600, mtime: self.shared.clock.wall };
         let path = RelPath::private(&format!("brought/{content}")); // a placeholder that never exists on the disk
         if !self.shared.is_local(content, size)? {
-            self.fetches.start_fetch(&mut self.shared, &path, &entry)?;
+            self.fetches.start_old_fetch(&mut self.shared, &path, &entry)?;
         }
         self.restorer.restores.insert(path, Restore::StoreOnly(entry));
         Ok(())
@@ -237,6 +237,7 @@ impl<F: FileSystem> Engine<F> {
         }
         for (path, why) in ended {
             if let Some(Restore::StoreOnly(Entry::File { content, .. })) = self.restorer.restores.remove(&path) {
+                self.size_limit.postpone(self.shared.clock.now); // the command has yet to read the version
                 self.shared.notices.push_back(Notice::Brought { content, is_here: why.is_none() });
                 continue;
             }

@@ -11,6 +11,7 @@ use super::index::{IndexEntry, Stamp};
 use super::packet::Packet;
 use super::peer::{Peer, Push, Request};
 use super::shared::Shared;
+use super::successors::SharedChunks;
 use super::withholding::{Secrets, may_send};
 use super::{Engine, Message, Notice, patch};
 use crate::folder::{FileSystem, Manifest, WHOLE};
@@ -215,7 +216,7 @@ impl<F: FileSystem> Engine<F> {
 
     pub(crate) fn next_packet(&mut self, to: DeviceId) -> io::Result<Option<Packet>> {
         self.rights.check_caught_up(&mut self.shared);
-        next_packet(&mut self.shared, &mut self.secrets, to)
+        next_packet(&mut self.shared, &mut self.secrets, &mut self.shared_chunks, to)
     }
 
     /// Registers a newly connected peer, and sends it a summary of the local events as soon as they include the local ignore rules.
@@ -266,6 +267,7 @@ impl<F: FileSystem> Engine<F> {
         match message {
             Message::Known(theirs) => {
                 peer.has_sent_known = true;
+                peer.barriers.restart();
                 peer.disclosure.on_known(&theirs);
                 // Clear the send queue, but keep a queued `Followed` marker. The peer waits for file contents until that marker arrives.
                 let has_followed_marker = peer.push_queue.iter().any(|part| matches!(part, Push::Followed));
@@ -342,6 +344,7 @@ const MAX_CHUNK_REQUESTS: usize = 4096;
 fn next_packet<F: FileSystem>(
     shared: &mut Shared<F>,
     secrets: &mut Secrets,
+    shared_chunks: &mut SharedChunks,
     to: DeviceId,
 ) -> io::Result<Option<Packet>> {
     if let Some(packet) = shared.peers.get_mut(&to).and_then(|peer| peer.priority_queue.pop_front()) {
@@ -352,7 +355,12 @@ fn next_packet<F: FileSystem>(
     }
     let request = shared.peers.get_mut(&to).and_then(|peer| peer.chunk_requests.pop_front());
     let Some((content, offset, chunk, len, signature)) = request else { return Ok(None) };
-    let bytes = may_send(shared, secrets, to, content).then(|| read_chunk(shared, content, offset, chunk, len));
+    let bytes = may_send(shared, secrets, to, content).then(|| {
+        read_chunk(shared, content, offset, chunk, len).or_else(|| {
+            let is_old = shared.index.with_content(content).next().is_none();
+            is_old.then(|| shared_chunks.read(shared, content, chunk, len).ok())??.map(Bytes::from)
+        })
+    });
     Ok(Some(match (bytes.flatten(), signature) {
         (Some(bytes), Some(signature)) => Packet::Patch(patch::make(&bytes, &signature)),
         (Some(bytes), None) => Packet::Plain(Message::Chunk(bytes)),

@@ -33,6 +33,8 @@ pub(super) struct Todo {
     pub(super) install_at: Time,
     /// Rate limits for publishing files that have changed recently.
     pub(super) throttles: BTreeMap<RelPath, Throttle>,
+    /// The time of the latest write that a check has found.
+    pub(super) last_write: WallTime,
 }
 
 /// Paths whose remote changes are not on the disk yet. Blocked paths are kept apart from ready ones, because thousands may be blocked.

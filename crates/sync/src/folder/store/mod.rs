@@ -50,6 +50,8 @@ pub struct Store {
     duplicate_cursor: Option<RelPath>,
     /// The byte range of each chunk within each stored file, keyed by chunk id and file content id.
     chunks: BTreeMap<(ChunkId, ContentId), Range<u64>>,
+    /// The bytes that `keep` has added since the store was opened.
+    added_bytes: u64,
 }
 
 /// Returns the directories that contain old files.
@@ -114,6 +116,10 @@ impl Store {
             }
         }
         Ok(())
+    }
+
+    pub(crate) const fn added_bytes(&self) -> u64 {
+        self.added_bytes
     }
 
     fn index(&mut self, content: ContentId, manifest: &Manifest) {
@@ -208,6 +214,7 @@ impl Store {
             disk.set_mode(path, 0o600)?;
         }
         if size <= WHOLE {
+            self.added_bytes += stat.size;
             let kept = self.free_item_path(disk, CHUNKS, content)?;
             move_in(disk, path, &kept, &stat)?;
             return is_written(&kept);
@@ -224,14 +231,16 @@ impl Store {
         let dropped_chunks: BTreeMap<_, _> =
             manifest.ranges().filter(|(chunk, _)| !newer_chunks.contains(chunk)).collect();
         let file = disk.open(path)?;
-        let is_mostly_changed = 2 * dropped_chunks.values().map(|range| range.end - range.start).sum::<u64>() > size;
+        let dropped_bytes: u64 = dropped_chunks.values().map(|range| range.end - range.start).sum();
         // Call `has_writer` before `is_written`. In the opposite order, a program could write and close the file between the two checks.
-        if is_mostly_changed || disk.has_writer(&file) || is_written(path)? {
+        if 2 * dropped_bytes > size || disk.has_writer(&file) || is_written(path)? {
+            self.added_bytes += stat.size;
             let kept = self.free_item_path(disk, FILES, content)?;
             move_in(disk, path, &kept, &stat)?;
             self.index(content, &manifest);
             return is_written(&kept);
         }
+        self.added_bytes += dropped_bytes;
         self.copy_chunks(disk, &file, dropped_chunks)?;
         sync(disk, &[item_path(MANIFESTS, content)])?;
         disk.remove_file(path)?;

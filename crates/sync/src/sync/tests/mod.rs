@@ -1,5 +1,6 @@
 //! Tests that run engines on simulated disks, change files as a user would, and check the result on all peers.
 
+mod busy;
 mod ignoring;
 mod in_step;
 mod joining;
@@ -7,6 +8,7 @@ mod kills;
 mod losses;
 mod moved;
 mod new_directories;
+mod old_versions;
 mod past;
 mod patches;
 mod peers;
