@@ -33,7 +33,7 @@ mod top;
 
 pub use args::Args;
 use args::Command;
-use errors::{blocked_error, fail_if_skipped, not_running_error};
+use errors::{blocked_error, deadline_error, fail_if_skipped, not_running_error};
 use event_output::EventPrinter;
 use path_args::find_peer;
 use synchronise::{Mode, synchronise};
@@ -181,7 +181,10 @@ async fn wait(
     let now = answer?.ok_or_else(|| not_running_error(home))?.map_err(Error::Rejected)?;
     output.result(&json!({ "event": "in_step", "peers": now.peers, "skipped": now.skipped }), || {
         let but = if now.refused.is_empty() { "" } else { ", except for files that a read-only peer changed" };
-        format!("in sync with {}{but}", counted(now.named_or_connected(&peers).len() as u64, "peer"))
+        let peers = now.named_or_connected(&peers);
+        let later =
+            if peers.iter().all(|peer| now.is_in_step(peer)) { "" } else { ", up to the start of this command" };
+        format!("in sync with {}{later}{but}", counted(peers.len() as u64, "peer"))
     })?;
     fail_if_skipped(&now.skipped)
 }
@@ -231,7 +234,7 @@ async fn wait_timeout_error(home: &Home, peers: &[String]) -> Failure {
             away.join(", ")
         ),
     };
-    Failure::new(Kind::Deadline, why)
+    deadline_error(&why, &now)
 }
 
 /// Sends a request that needs an engine. A temporary engine keeps old versions within `keep`.

@@ -21,7 +21,7 @@ use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::args::Run;
-use super::errors::{blocked_error, fail_if_skipped};
+use super::errors::{blocked_error, deadline_error, fail_if_skipped};
 use super::event_output::{EventPrinter, describe};
 use crate::command::{Failure, Kind, OrFail, Output, bar, ready};
 use crate::net::tcp;
@@ -191,7 +191,7 @@ async fn synchronise_one(
         if shows_progress {
             show_progress(&mut progress, now.left);
         }
-        once.is_some() && now.settled && now.peers.values().any(|is_in_step| *is_in_step)
+        once.is_some() && now.has_reached_any()
     };
     let result = tokio::select! {
         () = stop.cancelled() => Ok(()),
@@ -214,7 +214,7 @@ async fn synchronise_one(
 
 fn timeout_error(now: &SyncStatus, home: &Home, connections: &Connections, used_discovery: bool) -> Failure {
     if !now.peers.is_empty() {
-        return Failure::new(Kind::Deadline, "timed out before everything was synchronised: raise --timeout");
+        return deadline_error("timed out before everything was synchronised: raise --timeout", now);
     }
     let Some(misses) = connections.misses() else {
         let why = "the connection was lost before everything was synchronised, and no peer connected again in time";

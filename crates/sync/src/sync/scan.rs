@@ -351,6 +351,9 @@ impl<F: FileSystem> Scanner<F> {
         let since = Duration::from_nanos(wall.0.saturating_sub(stamp.ctime.0).try_into().unwrap_or_default());
         let is_written =
             |before: &IndexEntry| before.stamp.is_none_or(|it| (it.size, it.mtime) != (stamp.size, stamp.mtime));
+        if shared.index.get(path).is_none_or(is_written) {
+            shared.todo.last_write = shared.todo.last_write.max(stamp.ctime.min(wall));
+        }
         let rest = check.writer.quiet_period(&stamp, shared.index.get(path).is_some());
         let deadline = check.deadline.unwrap_or(now + MAX_WRITER_WAIT);
         if since < rest && now < deadline && !is_renamed && shared.index.get(path).is_none_or(is_written) {
