@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::index::Index;
-use crate::folder::{FileSystem, IgnoreRules, Kind, Level, RuleFile, Unreadable, read_level, remember, remembered};
+use crate::folder::{FileSystem, IgnoreRules, Kind, Level, RuleFile, Unreadable, remember, remembered};
 use crate::merge::{Entry, History, RelPath, original_of};
 use netbelt_protocols::mutant;
 use netbelt_protocols::protocol::Time;
@@ -61,6 +61,8 @@ pub(super) struct Rules {
     pauses: BTreeMap<RelPath, Pause>,
     /// Levels to read again, each with the side that changed it and the paths that changed.
     stale: BTreeMap<RelPath, (Editor, BTreeSet<RelPath>)>,
+    /// The levels that included the files of git when the levels below them were read.
+    including_git: BTreeSet<RelPath>,
     /// True if the local level and that of the root must be read again.
     is_top_stale: bool,
     retry_at: Time,
@@ -234,11 +236,10 @@ impl Rules {
         now: Time,
     ) -> Vec<Unreadable> {
         let mut new = Vec::new();
-        for (directory, (by, mut candidates)) in std::mem::take(&mut self.stale) {
+        while let Some((directory, (by, mut candidates))) = self.next_stale(history) {
             candidates.extend(self.on_disk.level(&directory).into_iter().flat_map(|level| &level.paths).cloned());
-            let (mut level, unreadable) = read_level(disk, &directory, &candidates);
-            let originals: BTreeSet<_> =
-                IgnoreRules::file_of(&directory).into_iter().chain(level.paths.clone()).collect();
+            let (mut level, unreadable) = self.in_force.read_level(disk, &directory, &candidates, b"");
+            let originals: BTreeSet<_> = self.in_force.files_of(&directory).chain(level.paths.clone()).collect();
             let copies = history.tree().conflicts().filter(|(_, of)| originals.contains(of)).map(|(copy, _)| copy);
             let is_missing = |path: &&RelPath| is_awaited(history, index, path) && !self.is_ignored(path, false);
             let awaited: Vec<_> = originals.iter().chain(copies).filter(is_missing).cloned().collect();
@@ -254,6 +255,18 @@ impl Rules {
         }
         self.has_read = true;
         new
+    }
+
+    /// Takes a level that must be read. If the files of git have begun or ceased to apply, their levels are among those.
+    fn next_stale(&mut self, history: &History) -> Option<(RelPath, (Editor, BTreeSet<RelPath>))> {
+        if self.including_git != *self.in_force.including_git() {
+            self.including_git = self.in_force.including_git().clone();
+            let sources: Vec<_> = self.in_force.sources().cloned().collect();
+            for path in sources.iter().chain(history.tree().iter().map(|(path, _)| path)) {
+                self.touch(path, Editor::User);
+            }
+        }
+        self.stale.pop_first()
     }
 
     /// Returns the unreadable file, if the pause is new.

@@ -10,6 +10,7 @@ use super::text::{self, ByteSet, Rule};
 use crate::merge::{RelPath, original_name, original_of};
 
 const SHARED_FILE: &[u8] = b".syncignore";
+const GIT_FILE: &[u8] = b".gitignore";
 
 /// The rules of a directory tree.
 #[derive(Clone, Debug, Default)]
@@ -18,6 +19,8 @@ pub struct IgnoreRules {
     levels: BTreeMap<RelPath, Level>,
     /// Each path in [`Level::paths`], with the directory of its level.
     sources: BTreeSet<(RelPath, RelPath)>,
+    /// The directories of the levels that have the line [`Self::INCLUDE_GIT`].
+    including_git: BTreeSet<RelPath>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -33,11 +36,17 @@ pub(crate) struct RuleFile {
     path: RelPath,
     text: Vec<u8>,
     rules: Vec<Rule>,
+    /// True for a file of git, whose rules were not written for the files in `.git`.
+    is_from_git: bool,
+    includes_git: bool,
 }
 
 impl RuleFile {
     pub(super) fn new(path: RelPath, text: Vec<u8>) -> Arc<Self> {
-        Arc::new(Self { path, rules: text::parse(&text), text })
+        let original = original_of(&path).unwrap_or_else(|| path.clone());
+        let is_from_git = original.name() == GIT_FILE || is_in_repository(original.as_bytes());
+        let includes_git = text::lines(&text).any(|line| line == IgnoreRules::INCLUDE_GIT.as_bytes());
+        Arc::new(Self { path, rules: text::parse(&text), is_from_git, includes_git, text })
     }
 
     pub(crate) const fn path(&self) -> &RelPath {
@@ -51,12 +60,15 @@ impl RuleFile {
     /// Returns true if `newer` has all rules of this file in the same order, and no further negation.
     pub(crate) fn is_covered_by(&self, newer: &Self) -> bool {
         let mut old = self.rules.iter().peekable();
-        newer.rules.iter().all(|rule| old.next_if_eq(&rule).is_some() || !rule.is_negation()) && old.peek().is_none()
+        newer.rules.iter().all(|rule| old.next_if_eq(&rule).is_some() || !rule.is_negation())
+            && old.peek().is_none()
+            && (newer.includes_git || !self.includes_git)
     }
 
     /// Returns true if this file has a rule that `older` lacks, or lacks one of its negations.
     pub(crate) fn adds_to(&self, older: &Self) -> bool {
         self.rules.iter().any(|rule| !rule.is_negation() && !older.rules.contains(rule))
+            || self.includes_git && !older.includes_git
             || !self.rules.is_empty() && older.rules.iter().any(|rule| rule.is_negation() && !self.rules.contains(rule))
     }
 }
@@ -77,23 +89,43 @@ impl<'a> Verdict<'a> {
 }
 
 impl Level {
-    /// Judges a path that is relative to the directory of this level. A negation counts only if all files agree.
-    fn judge(&self, path: &[u8], is_directory: bool) -> Option<Verdict<'_>> {
-        let (mut negations, bytes) = (0, ByteSet::of(path));
-        for file in &self.files {
-            match file.rules.iter().rfind(|rule| rule.may_match(bytes) && rule.matches(path, is_directory)) {
+    pub(super) fn includes_git(&self) -> bool {
+        self.files.iter().any(|file| file.includes_git)
+    }
+
+    /// Judges a path that is relative to the directory of this level. An included `.gitignore` decides only if the other files do not.
+    fn judge(&self, path: &[u8], is_directory: bool, is_git_included: bool) -> Option<Verdict<'_>> {
+        let files =
+            |are_included| self.files.iter().filter(move |it| (is_git_included && it.is_from_git) == are_included);
+        Self::judge_by(files(false), path, is_directory).or_else(|| Self::judge_by(files(true), path, is_directory))
+    }
+
+    /// A negation counts only if all files agree.
+    fn judge_by<'a>(
+        files: impl Iterator<Item = &'a Arc<RuleFile>>,
+        path: &[u8],
+        is_directory: bool,
+    ) -> Option<Verdict<'a>> {
+        let (mut negations, mut others, bytes) = (0, 0, ByteSet::of(path));
+        for file in files {
+            let applies = |rule: &Rule| !file.is_from_git || !is_in_repository(path) || rule.names_repository();
+            let matches = |rule: &&Rule| rule.may_match(bytes) && rule.matches(path, is_directory) && applies(rule);
+            match file.rules.iter().rfind(matches) {
                 Some(rule) if rule.is_negation() => negations += 1,
                 Some(rule) => return Some(Verdict::Ignored(rule, file)),
-                None => {}
+                None => others += 1,
             }
         }
-        (negations > 0 && negations == self.files.len()).then_some(Verdict::Included)
+        (negations > 0 && others == 0).then_some(Verdict::Included)
     }
 }
 
 impl IgnoreRules {
     /// The file in `.sync` with the rules for this peer only.
     pub(crate) const LOCAL_FILE: &str = "ignore";
+    /// The line that makes the rules of git apply. Earlier releases read it as a comment.
+    #[doc(hidden)]
+    pub const INCLUDE_GIT: &str = "#include .gitignore";
 
     /// Returns true if `path` is a `.syncignore` or a conflict copy of one. These files are synchronised like any other.
     pub fn are_at(path: &RelPath) -> bool {
@@ -117,9 +149,10 @@ impl IgnoreRules {
             .ancestors()
             .filter_map(|at| Some((at.as_bytes().len() + usize::from(!at.is_root()), self.levels.get(&at)?)));
         let levels: Vec<_> = local.into_iter().chain(shared).collect();
+        let is_git_included = self.includes_git(path);
         let verdict = |count: usize, path: &[u8], is_directory| {
             let mut above = levels[..count].iter().copied().filter(|(from, _)| *from < path.len());
-            above.find_map(|(from, level)| level.judge(&path[from..], is_directory))
+            above.find_map(|(from, level)| level.judge(&path[from..], is_directory, is_git_included))
         };
         let reason = Verdict::reason;
         // As in git, no rule can re-include a path inside an ignored directory, so the outermost match decides.
@@ -131,7 +164,7 @@ impl IgnoreRules {
         if !is_directory && Self::are_at(path) {
             return None;
         }
-        // Peers need the target of a linked `.syncignore`, so only a local rule can ignore it.
+        // Peers need the target of a linked `.syncignore` and an included `.gitignore`, so only a local rule can ignore it.
         let is_target = self.levels_of(path).iter().any(|level| !level.is_private());
         let count = if is_target { usize::from(local.is_some()) } else { levels.len() };
         if let Some(verdict) = verdict(count, bytes, is_directory) {
@@ -150,11 +183,13 @@ impl IgnoreRules {
 
     /// Returns true if the rules from above certainly treat the entries of both directories alike.
     pub(crate) fn are_alike_below(&self, a: &RelPath, b: &RelPath) -> bool {
-        self.levels.iter().all(|(at, level)| {
-            let [covers_a, covers_b] = [a, b].map(|path| at.is_root() || at.is_private() || path.is_below(at));
-            let mut rules = level.files.iter().flat_map(|file| &file.rules);
-            covers_a == covers_b && !(covers_a && rules.any(Rule::spans_directories))
-        })
+        let [in_a, in_b] = [a, b].map(|path| path.name() == b".git" || is_in_repository(path.as_bytes()));
+        in_a == in_b
+            && self.levels.iter().all(|(at, level)| {
+                let [covers_a, covers_b] = [a, b].map(|path| at.is_root() || at.is_private() || path.is_below(at));
+                let mut rules = level.files.iter().flat_map(|file| &file.rules);
+                covers_a == covers_b && !(covers_a && rules.any(Rule::spans_directories))
+            })
     }
 
     pub(crate) fn local_level() -> RelPath {
@@ -166,12 +201,33 @@ impl IgnoreRules {
         if directory.is_private() { Some(RelPath::private(Self::LOCAL_FILE)) } else { directory.join(SHARED_FILE).ok() }
     }
 
+    /// Returns the path of the `.gitignore` in `directory`.
+    pub(super) fn git_file_of(directory: &RelPath) -> Option<RelPath> {
+        directory.join(GIT_FILE).ok().filter(|_| !directory.is_private())
+    }
+
+    /// Returns the paths of the files that the level of `directory` reads if they exist.
+    pub(crate) fn files_of(&self, directory: &RelPath) -> impl Iterator<Item = RelPath> + use<> {
+        let included = self.includes_git(directory).then(|| Self::git_file_of(directory));
+        Self::file_of(directory).into_iter().chain(included.flatten())
+    }
+
+    /// Returns true if the files of git apply at `path`.
+    pub(crate) fn includes_git(&self, path: &RelPath) -> bool {
+        self.including_git.iter().any(|at| at.is_private() || at == path || path.is_below(at))
+    }
+
+    pub(crate) const fn including_git(&self) -> &BTreeSet<RelPath> {
+        &self.including_git
+    }
+
     /// Returns the directories of the levels whose rules depend on `path`.
     pub(crate) fn levels_of(&self, path: &RelPath) -> BTreeSet<RelPath> {
         let original = original_of(path);
         let original = original.as_ref().unwrap_or(path);
         let linked = self.sources.range((original.clone(), RelPath::root())..).take_while(|(at, _)| at == original);
-        linked.map(|(_, level)| level.clone()).chain(Self::are_at(path).then(|| path.parent()).flatten()).collect()
+        let is_read = Self::are_at(path) || original.name() == GIT_FILE && self.includes_git(path);
+        linked.map(|(_, level)| level.clone()).chain(is_read.then(|| path.parent()).flatten()).collect()
     }
 
     /// Returns true if `path` provides rules, or is a directory above such a path.
@@ -193,6 +249,8 @@ impl IgnoreRules {
         for path in self.levels.remove(directory).unwrap_or_default().paths {
             self.sources.remove(&(path, directory.clone()));
         }
+        self.including_git.remove(directory);
+        self.including_git.extend(level.includes_git().then(|| directory.clone()));
         if level != Level::default() {
             self.sources.extend(level.paths.iter().map(|path| (path.clone(), directory.clone())));
             self.levels.insert(directory.clone(), level);
@@ -200,14 +258,21 @@ impl IgnoreRules {
     }
 }
 
-/// Returns the names of the files of which `name` can be a conflict copy, or the backup or swap file of an editor. Such a file has the
-/// content of the original, so the rules for the original apply to it.
+/// Returns true if `path` is below a directory `.git`.
+fn is_in_repository(path: &[u8]) -> bool {
+    path.rsplit(|byte| *byte == b'/').skip(1).any(|name| name == b".git")
+}
+
+/// Returns the names of the files of which `name` can be a conflict copy, or the backup, swap or temporary file of an editor. Such a file
+/// has the content of the original, so the rules for the original apply to it.
 fn derived_from(name: &[u8]) -> Vec<Vec<u8>> {
     let swapped =
         [b".swp", b".swo"].iter().find_map(|end| name.strip_suffix(*end)).filter(|rest| rest.starts_with(b"."));
     let autosaved = name.strip_prefix(b"#").and_then(|rest| rest.strip_suffix(b"#"));
     let backup = [&b"~"[..], b".bak", b".orig"].iter().find_map(|end| name.strip_suffix(*end));
-    let editors = [backup, autosaved, swapped, swapped.map(|hidden| &hidden[1..])];
+    let temporary = name.strip_suffix(b".tmp");
+    let unhidden = swapped.or(temporary).and_then(|hidden| hidden.strip_prefix(b"."));
+    let editors = [backup, autosaved, swapped, temporary, unhidden];
     editors
         .into_iter()
         .flatten()

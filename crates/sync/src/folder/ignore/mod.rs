@@ -3,6 +3,8 @@
 //! Rules come in *levels*. A `.syncignore` is the level of its directory, and is itself synchronised. `.sync/ignore` is the level of this
 //! peer only. It takes precedence, followed by the level of the nearest directory, as in git. A level can consist of several files, such as
 //! conflict copies, and then ignores what any of them ignores.
+//!
+//! The line `#include .gitignore` adds each `.gitignore` in and below its directory to the level of that file's directory.
 
 mod matching;
 mod read;
@@ -12,4 +14,4 @@ mod text;
 
 pub use matching::IgnoreRules;
 pub(crate) use matching::{Level, RuleFile};
-pub(crate) use read::{Unreadable, read_level, remember, remembered};
+pub(crate) use read::{Unreadable, remember, remembered};

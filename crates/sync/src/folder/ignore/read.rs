@@ -31,6 +31,11 @@ impl IgnoreRules {
     /// # Errors
     /// Fails if a file with rules cannot be read or understood. The caller must then send nothing to peers.
     pub fn read<F: FileSystem>(disk: &F) -> io::Result<(Self, Vec<String>)> {
+        Ok((Self::read_with(disk, b"")?, Vec::new()))
+    }
+
+    /// Like [`Self::read`], as if the `.syncignore` of the root ended with `addition`.
+    pub(crate) fn read_with<F: FileSystem>(disk: &F, addition: &[u8]) -> io::Result<Self> {
         let (mut rules, remembered) = (Self::default(), remembered(disk)?);
         let mut open = vec![RelPath::root(), Self::local_level()];
         while let Some(directory) = open.pop() {
@@ -38,7 +43,9 @@ impl IgnoreRules {
             let paths = names.iter().filter_map(|(name, stat)| Some((directory.join(name).ok()?, stat.kind)));
             let paths: Vec<_> = paths.collect();
             if directory.is_private() || !paths.is_empty() {
-                let (mut level, unreadable) = read_level(disk, &directory, paths.iter().map(|(path, _)| path));
+                let (candidates, addition) =
+                    (paths.iter().map(|(path, _)| path), if directory.is_root() { addition } else { b"" });
+                let (mut level, unreadable) = rules.read_level(disk, &directory, candidates, addition);
                 if let Some(unreadable) = unreadable {
                     return Err(io::Error::other(unreadable));
                 }
@@ -49,24 +56,79 @@ impl IgnoreRules {
             let is_open = |(path, kind): &(RelPath, Kind)| *kind == Kind::Directory && !rules.is_ignored(path, true);
             open.extend(paths.into_iter().filter(is_open).map(|(path, _)| path));
         }
-        Ok((rules, Vec::new()))
+        Ok(rules)
+    }
+
+    /// Returns the text with which the `.syncignore` of the root must end to have all `lines` in force.
+    pub(crate) fn addition<F: FileSystem>(disk: &F, lines: &[String]) -> io::Result<Vec<u8>> {
+        let path = Self::file_of(&RelPath::root()).expect("the name is valid");
+        let text = match disk.find(&path)? {
+            None => Vec::new(),
+            Some(stat) if stat.kind == Kind::File => read(disk, &path, stat.size)?,
+            Some(_) => {
+                let remedy = format!(
+                    "if it links to .gitignore, replace it with a file that has the line '{}'",
+                    Self::INCLUDE_GIT
+                );
+                return Err(io::Error::other(format!("it is not a regular file; {remedy}")));
+            }
+        };
+        let is_missing = |line: &&String| {
+            let opposite = line.strip_prefix('!').map_or_else(|| format!("!{line}"), str::to_owned);
+            let mut both = text::lines(&text).filter(|other| [line.as_bytes(), opposite.as_bytes()].contains(other));
+            both.next_back() != Some(line.as_bytes())
+        };
+        let mut addition: Vec<_> =
+            lines.iter().filter(is_missing).flat_map(|line| [line.as_bytes(), b"\n"].concat()).collect();
+        if !addition.is_empty() && text.contains(&0) {
+            return Err(io::Error::other("it is not text in UTF-8: convert it, or add the rules with an editor"));
+        }
+        if !addition.is_empty() && text.last().is_some_and(|last| *last != b'\n') {
+            addition.insert(0, b'\n');
+        }
+        Ok(addition)
+    }
+
+    /// Reads the level of `directory`, with those `candidates` that are conflict copies of its files. Also returns the first unreadable
+    /// file. The `.syncignore` counts as ending with `addition`.
+    pub(crate) fn read_level<'a, F: FileSystem>(
+        &self,
+        disk: &F,
+        directory: &RelPath,
+        candidates: impl IntoIterator<Item = &'a RelPath> + Clone,
+        addition: &[u8],
+    ) -> (Level, Option<Unreadable>) {
+        let mut level = Level::default();
+        let Some(main) = Self::file_of(directory) else { return (level, None) };
+        let mut unreadable = follow_with_copies(disk, &main, candidates.clone(), &mut level);
+        if !addition.is_empty() {
+            let old = level.files.extract_if(.., |file| *file.path() == main).next();
+            level.files.push(RuleFile::new(main, [old.as_ref().map_or(&[][..], |old| old.text()), addition].concat()));
+        }
+        if (level.includes_git() || self.includes_git(directory))
+            && let Some(git) = Self::git_file_of(directory).filter(|git| !level.paths.contains(git))
+        {
+            unreadable = unreadable.or(follow_with_copies(disk, &git, candidates, &mut level));
+        }
+        (level, unreadable)
     }
 }
 
-/// Reads the level of `directory`, with those `candidates` that are conflict copies of its files. Also returns the first unreadable file.
-pub(crate) fn read_level<'a, F: FileSystem>(
+/// Adds the file at `main` to the level, and those `candidates` that are its conflict copies. Returns the first unreadable file.
+fn follow_with_copies<'a, F: FileSystem>(
     disk: &F,
-    directory: &RelPath,
+    main: &RelPath,
     candidates: impl IntoIterator<Item = &'a RelPath>,
-) -> (Level, Option<Unreadable>) {
-    let mut level = Level::default();
-    let Some(main) = IgnoreRules::file_of(directory) else { return (level, None) };
-    let mut unreadable = follow(disk, &main, &mut level).err();
-    let is_copy = |path: &&RelPath| original_of(path).is_some_and(|of| of == main || level.paths.contains(&of));
+    level: &mut Level,
+) -> Option<Unreadable> {
+    let earlier = level.paths.clone();
+    let mut unreadable = follow(disk, main, level).err();
+    let is_original = |of: RelPath| of == *main || level.paths.contains(&of) && !earlier.contains(&of);
+    let is_copy = |path: &&RelPath| original_of(path).is_some_and(is_original);
     for copy in candidates.into_iter().filter(is_copy).collect::<BTreeSet<_>>() {
-        unreadable = unreadable.or(follow(disk, copy, &mut level).err());
+        unreadable = unreadable.or(follow(disk, copy, level).err());
     }
-    (level, unreadable)
+    unreadable
 }
 
 /// Adds the file at `first` to the level, or the file to which it links.

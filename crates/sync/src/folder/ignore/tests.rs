@@ -77,8 +77,40 @@ fn links_and_conflict_copies_provide_rules() {
 }
 
 #[test]
+fn rules_of_git_apply_in_a_repository_only_if_they_name_it() {
+    let rules = b"*.idx\ntags\n.git/hooks\n";
+    let names = "a.idx tags/a .git/a.idx .git/refs/tags/v1 d/.git/a.idx .git/hooks/a";
+    let linked: [(&str, &[u8]); 2] = [(".syncignore", b"-> .gitignore"), (".gitignore", rules)];
+    assert_eq!(ignored(&linked, names), "a.idx tags/a .git/hooks/a");
+    assert_eq!(ignored(&[(".syncignore", rules)], names), names);
+}
+
+#[test]
+fn included_files_of_git_apply_at_every_depth_and_yield_to_own_rules() {
+    let names = "a.o dist d/a.o d/keep.o d/key key .git/a.o .gitignore d/.gitignore";
+    let with = |own: (&str, &[u8])| {
+        ignored(&[own, (".gitignore", b"*.o\ndist"), ("d/.gitignore", b".*\nkey\n!keep.o")], names)
+    };
+    assert_eq!(with((".syncignore", b"#include .gitignore\r\n!dist")), "a.o d/a.o d/key");
+    assert_eq!(with((".sync/ignore", b"#include .gitignore")), "a.o dist d/a.o d/key");
+    assert_eq!(with(("d/.syncignore", b"#include .gitignore")), "d/key");
+    assert_eq!(with((".syncignore", b"# include .gitignore")), "");
+}
+
+#[test]
+fn addition_has_the_lines_that_are_not_in_force() {
+    let addition = |text: &[u8]| {
+        let addition = IgnoreRules::addition(&disk_with(&[(".syncignore", text)]), &["a".into(), "b".into()]);
+        addition.map_or_else(|error| error.to_string(), |bytes| String::from_utf8(bytes).unwrap())
+    };
+    assert_eq!([&b""[..], b"b\r\na", b"a", b"a\nb\n!a\n"].map(addition), ["a\nb\n", "", "\nb\n", "a\n"]);
+    assert!(addition(b"\xff\xfec\0").contains("UTF-8"));
+    assert!(addition(b"-> .gitignore").contains("#include .gitignore"));
+}
+
+#[test]
 fn copies_of_ignored_file_are_ignored() {
-    let copies = "key.sync-conflict-1a2b3c4d-5e6f7a8.pem key.pem~ .env.bak .key.pem.swp #key.pem# d/.env.swp";
+    let copies = "key.sync-conflict-1a2b3c4d-5e6f7a8.pem key.pem~ .env.bak .key.pem.swp #key.pem# d/.env.swp .env.tmp .key.pem.tmp";
     assert_eq!(ignored(&[(".syncignore", b"key.pem\n.env")], &format!("{copies} other~")), copies);
 }
 

@@ -62,6 +62,11 @@ impl Rule {
         self.text.trim_matches('/').contains('/') || self.text.contains("**")
     }
 
+    /// Returns true if the rule spells out a path in a repository, such as `.git/hooks`.
+    pub(super) fn names_repository(&self) -> bool {
+        self.text.trim_start_matches('!').split('/').any(|name| name == ".git")
+    }
+
     pub(super) fn is_negation(&self) -> bool {
         self.readings[0].is_negative()
     }
@@ -94,6 +99,11 @@ pub(super) fn parse(text: &[u8]) -> Vec<Rule> {
         rules.extend(Rule::new(if start > 0 { last.strip_suffix(b"\r").unwrap_or(last) } else { last }));
     }
     rules
+}
+
+pub(super) fn lines(text: &[u8]) -> impl DoubleEndedIterator<Item = &[u8]> {
+    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+    text.split(|byte| matches!(byte, b'\n' | b'\r')).map(without_trailing_spaces)
 }
 
 /// Removes the spaces at the end that no backslash escapes.

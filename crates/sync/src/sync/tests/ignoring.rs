@@ -252,3 +252,41 @@ fn rules_are_held_with_a_mass_deletion_and_come_back_with_it() {
         assert_eq!((net.tree(1).len(), has_text(&net, 1, "secret")), (22, false), "{pause:?}");
     }
 }
+
+#[test]
+fn included_gitignore_applies_on_both_peers_until_the_line_is_removed() {
+    let mut net = net_with(&[("d/.gitignore", "key\n")]);
+    net.save(0, ".syncignore", "#include .gitignore\n");
+    net.save(0, "d/key", "secret");
+    net.run(SHORT);
+    net.save(1, "e/.gitignore", "*\n");
+    net.save(1, "e/a", "other secret");
+    net.save(1, "d/f/key", "other secret");
+    net.run(AGES);
+    net.stop(0, false);
+    net.remove(0, "d/.gitignore");
+    net.start_and_sync(0, Duration::from_secs(9));
+    net.save(0, "d/.gitignore", "key\n");
+    net.save(0, ".syncignore", "");
+    net.run(Duration::from_secs(9));
+    net.save(0, ".syncignore", "#include .gitignore\n");
+    net.run(AGES);
+    assert!(!has_text(&net, 1, "secret") && !has_text(&net, 0, "other secret"));
+    assert!(net.tree(0).contains_key("e/.gitignore") && net.engine(0).is_in_step(id(1)));
+    net.save(0, ".syncignore", "");
+    net.run(AGES);
+    assert_eq!(net.agreed()["d/key"], "secret");
+}
+
+#[test]
+fn new_peer_sends_nothing_that_an_included_gitignore_of_the_folder_ignores() {
+    let mut net = Net::new(2);
+    net.stop(1, true);
+    net.save(1, "d/key", "secret");
+    net.save(0, "d/.gitignore", "key\n");
+    net.run(SHORT);
+    net.save(0, ".syncignore", "#include .gitignore\n");
+    net.run(SHORT);
+    net.start_and_sync(1, AGES);
+    assert!(!has_text(&net, 0, "secret") && net.engine(0).is_in_step(id(1)));
+}
