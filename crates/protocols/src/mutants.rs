@@ -133,6 +133,7 @@ pub const NAMES: &[&str] = &[
     "plan_parent_after_child",
     // sync-peer: the engine and its disk access.
     "sync_busy_peer_stays_in_step",
+    "sync_copy_sent_before_its_rules",
     "sync_deletes_everything_unasked",
     "sync_error_taken_for_absence",
     "sync_hollow_file_published",
@@ -141,6 +142,7 @@ pub const NAMES: &[&str] = &[
     "sync_no_look_after_exchange",
     "sync_sends_before_rules_arrive",
     "sync_sequence_used_twice",
+    "sync_temporary_file_sent",
     "sync_told_before_durable",
     "sync_trusts_the_index_after_a_kill",
     "sync_unclosed_file_not_read",

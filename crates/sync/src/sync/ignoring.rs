@@ -120,6 +120,7 @@ impl<F: FileSystem> Engine<F> {
         let has_events = shared.peers.values().any(|peer| peer.disclosure.is_caught_up());
         shared.rules.check_first_peer(now, !shared.peers.is_empty(), has_events);
         shared.refresh_rules();
+        shared.release_new_files();
         shared.recall(Recall::Heads(&shared.rules.lingering()))?;
         let is_undecided = |path: &RelPath| {
             shared.todo.checks.contains_key(path)

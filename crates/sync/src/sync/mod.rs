@@ -10,7 +10,7 @@
 //! | `scan`, `missing` | compare the disk with the `index` to find local changes |
 //! | `publish` | appends local changes to the `log` as events, and sends the events |
 //! | `permissions`, `attributes`, `rule_merge` | publish the resolutions of conflicts that need no user |
-//! | `rules`, `ignoring`, `withholding` | keep ignored files out of the log, and their contents away from peers |
+//! | `rules`, `ignoring`, `new_files`, `withholding` | keep ignored files out of the log, and their contents away from peers |
 //! | `agreement` | finds out whether a peer has the same files |
 //! | `reconcile` | plans the steps that make the disk match the merged tree (the files that result from all events) |
 //! | `install` | executes these steps without overwriting unscanned local changes |
@@ -53,6 +53,7 @@ mod missing;
 mod modes;
 mod move_directory;
 mod new_directory;
+mod new_files;
 mod notice;
 mod packet;
 mod patch;
@@ -102,6 +103,7 @@ pub use log::{LogError, log_bytes, read_log};
 pub use message::{MAX_MESSAGE, Message};
 use modes::Modes;
 use netbelt_protocols::protocol::Time;
+use new_files::NewFiles;
 pub use notice::Notice;
 pub(crate) use packet::{BUNDLE_BYTES, Bundle, Packet};
 use reconcile::Plan;
@@ -237,6 +239,7 @@ impl<F: FileSystem> Engine<F> {
             index,
             store,
             rules,
+            new_files: NewFiles::new(clock.now),
             buffer: vec![0; 256 * 1024],
             troubles: Troubles::default(),
             notices: VecDeque::new(),
@@ -558,6 +561,7 @@ impl<F: FileSystem> Engine<F> {
             [self.shared.rules.next_deadline(self.shared.clock.now), self.polling.next_at()].into_iter().flatten();
         checks
             .chain(others)
+            .chain(self.shared.new_files.next_deadline())
             .chain(refetch)
             .chain(installs)
             .chain(self.shared.todo.moves.until.filter(|until| *until > self.shared.clock.now))

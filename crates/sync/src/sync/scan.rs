@@ -254,7 +254,9 @@ impl<F: FileSystem> Scanner<F> {
         if self.is_held_back(shared, path, check) || self.is_below_unlisted(path) {
             return Ok(());
         }
-        if shared.is_excluded(path, is_directory) {
+        let is_excluded = shared.is_excluded(path, is_directory);
+        shared.note_entry(path, stat, is_excluded);
+        if is_excluded {
             // A rule can match only directories, or only files. If such an entry has replaced the other kind, that one is deleted.
             let is_replaced =
                 shared.index.get(path).is_some_and(|known| known.on_disk.entry.is_directory() != is_directory);
@@ -362,9 +364,8 @@ impl<F: FileSystem> Scanner<F> {
             );
             return Ok(());
         }
-        if let Some(next) =
-            shared.todo.throttles.get(path).map(|pace| pace.next).filter(|next| *next > now && !is_renamed)
-        {
+        let next = shared.todo.throttles.get(path).map(|pace| pace.next).max(shared.new_file_due(path, &stamp));
+        if let Some(next) = next.filter(|next| *next > now && !is_renamed) {
             let writer =
                 if check.writer == Writer::Closed(None) { Writer::Closed(Some(stamp.ctime)) } else { check.writer };
             let deadline = check.deadline.filter(|_| !rest.is_zero());

@@ -13,6 +13,7 @@ use super::index::{Index, IndexEntry, Stamp};
 use super::late::LateWrites;
 use super::log::Log;
 use super::modes::Modes;
+use super::new_files::NewFiles;
 use super::notice::Notice;
 use super::peer::{Peer, Push};
 use super::recovery_state::Recovery;
@@ -63,6 +64,7 @@ pub(super) struct Shared<F: FileSystem> {
     pub(super) index: Index<F>,
     pub(super) store: Store,
     pub(super) rules: Rules,
+    pub(super) new_files: NewFiles,
     pub(super) buffer: Vec<u8>,
     pub(super) troubles: Troubles,
     pub(super) notices: VecDeque<Notice>,

@@ -106,6 +106,8 @@ type OpenFile = (RelPath, u64, SimFile);
 pub struct Storm {
     net: Net,
     rng: ChaCha8Rng,
+    /// Chooses how ignored files are saved.
+    secrets_rng: ChaCha8Rng,
     /// The frequency of each kind of fault, relative to the actions of users.
     weights: Vec<(Kind, usize)>,
     tally: Tally,
@@ -190,6 +192,7 @@ impl Storm {
         Self {
             weights: weights.collect(),
             rng,
+            secrets_rng: other_rng,
             net: Net::unloading(disks, plan.keep, true),
             tally: Tally::default(),
             figures: Figures::default(),

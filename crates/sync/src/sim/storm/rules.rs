@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use rand_chacha::rand_core::Rng;
+
 use super::{Secret, Storm};
 use crate::folder::{FileSystem, IgnoreRules};
 use crate::merge::RelPath;
@@ -19,6 +21,7 @@ impl Storm {
         let file = self.one_of(&[SHARED, SHARED, NESTED, ""]);
         let file = if file.is_empty() { RelPath::private("ignore") } else { path(file) };
         match self.random_below(8) {
+            0 | 1 if file == path(NESTED) && self.is_new_directory(peer, &file) => self.copy_project(peer, &file),
             0 | 1 => {
                 if let Some(at) = self.add_secret_rule(peer, &file) {
                     self.save_secret(peer, at, false);
@@ -41,19 +44,63 @@ impl Storm {
 
     /// Adds a rule for a new name, and returns the path that it protects.
     fn add_secret_rule(&mut self, peer: usize, file: &RelPath) -> Option<RelPath> {
-        self.text_counter += 1;
-        let name = format!("secret-{}", self.text_counter);
-        let directory = file.parent().filter(|parent| !parent.is_private()).unwrap_or_default();
-        self.toggle_rule(peer, file, name.as_bytes()).then(|| directory.join(name.as_bytes()).ok())?
+        let at = self.new_secret_path(file);
+        self.toggle_rule(peer, file, at.name()).then_some(at)
     }
 
+    /// Returns an unused path to which the rules in `file` apply.
+    fn new_secret_path(&mut self, file: &RelPath) -> RelPath {
+        self.text_counter += 1;
+        let directory = file.parent().filter(|parent| !parent.is_private()).unwrap_or_default();
+        directory.join(format!("secret-{}", self.text_counter).as_bytes()).expect("the name is valid")
+    }
+
+    /// Returns true if neither the disk nor the log of `peer` has the directory of `file`.
+    fn is_new_directory(&self, peer: usize, file: &RelPath) -> bool {
+        let directory = file.parent().unwrap_or_default();
+        let is_logged = |engine: &crate::sync::Engine<_>| engine.history().tree().at(&directory).is_some();
+        self.net.kind(peer, &directory).is_none() && !self.net.peers[peer].engine.iter().any(is_logged)
+    }
+
+    /// Creates a directory as `cp -r` can: first an ignored file, and a moment later the `file` with its rule.
+    fn copy_project(&mut self, peer: usize, file: &RelPath) {
+        let (at, text) = (self.new_secret_path(file), self.new_text());
+        if self.net.save_bytes(peer, &at, text.as_bytes()).is_ok() {
+            self.protect(Secret { peer, at: at.clone(), text, relies_on_peers: false });
+            self.net.run(Duration::from_millis(self.secrets_rng.next_u64() % 450));
+            if !self.toggle_rule(peer, file, at.name()) {
+                self.release(|secret| secret.at == at);
+            }
+        }
+    }
+
+    /// Saves an ignored file, often through a temporary name that exists for up to 2.5 s while the engines run.
     fn save_secret(&mut self, peer: usize, at: RelPath, relies_on_peers: bool) {
         let text = self.new_text();
-        if self.net.save_bytes(peer, &at, text.as_bytes()).is_ok() {
-            self.record_save(peer, &at, text.clone());
-            self.net.secrets.insert(text.clone().into_bytes());
-            self.secrets.push(Secret { peer, at, text, relies_on_peers });
+        let name = match self.secrets_rng.next_u64() % 4 {
+            0 => format!("sed{:06}", self.text_counter).into_bytes(),
+            1 => [at.name(), b".tmp"].concat(),
+            _ => at.name().to_vec(),
+        };
+        let parent = at.parent().unwrap_or_default();
+        let first = parent.join(&name).expect("the name is valid");
+        if self.net.save_bytes(peer, &first, text.as_bytes()).is_err() {
+            return;
         }
+        self.protect(Secret { peer, at: at.clone(), text, relies_on_peers });
+        if first != at {
+            self.net.run(Duration::from_millis(self.secrets_rng.next_u64() % 2500));
+            let renamed = self.net.rename_over(peer, &first, &at);
+            if renamed.and_then(|()| self.net.peers[peer].disk.editor().sync_directory(&parent)).is_err() {
+                self.release(|secret| secret.at == at);
+            }
+        }
+    }
+
+    fn protect(&mut self, secret: Secret) {
+        self.record_save(secret.peer, &secret.at, secret.text.clone());
+        self.net.secrets.insert(secret.text.clone().into_bytes());
+        self.secrets.push(secret);
     }
 
     /// Disconnects `peer`, gives all others a new rule, and saves a file for that rule on `peer`.

@@ -7,6 +7,7 @@ mod kills;
 mod losses;
 mod moved;
 mod new_directories;
+mod new_files;
 mod past;
 mod patches;
 mod peers;
