@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::{Args as Arguments, Parser, Subcommand, ValueEnum};
 
+use super::ignore_options::IgnoreOptions;
 use crate::command::{Common, args};
 use crate::sync::{Copies, Keep};
 
@@ -88,6 +89,9 @@ pub(super) enum Command {
     Once {
         #[command(flatten)]
         run: Run,
+        /// List what would be sent, but change nothing and contact no peer
+        #[arg(long, short = 'n')]
+        dry_run: bool,
         /// Time limit
         #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = args::duration)]
         timeout: Duration,
@@ -343,6 +347,8 @@ pub(super) struct Run {
     /// Send contents uncompressed, so that the traffic does not show how well they compress
     #[arg(long)]
     pub(super) no_compression: bool,
+    #[command(flatten)]
+    pub(super) rules: IgnoreOptions,
     #[command(flatten)]
     pub(super) history: History,
     /// Keep copies of the current files, so that this directory has old versions of files that only you have changed

@@ -22,9 +22,11 @@ use crate::tools::counted;
 use crate::wire::hex;
 
 mod args;
+mod dry_run;
 mod errors;
 mod event_output;
 mod history;
+mod ignore_options;
 mod pair;
 mod path_args;
 mod report;
@@ -85,8 +87,9 @@ impl Tool for Args {
             Command::Run(run) => {
                 synchronise(run, Mode { once: None, stop: signals::stop_token()?, shows_progress }, output).await
             }
+            Command::Once { run, dry_run: true, .. } => dry_run::dry_run(&run, output),
             // For `sync-peer once`, a signal is an error, because the synchronisation is then incomplete.
-            Command::Once { run, timeout } => {
+            Command::Once { run, timeout, dry_run: false } => {
                 let mode = Mode { once: Some(timeout), stop: CancellationToken::new(), shows_progress };
                 interruptible(synchronise(run, mode, output)).await
             }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use netbelt_sync::peer::add_rules::add_rules;
 use netbelt_sync::peer::connect::{Connections, Miss};
 use netbelt_sync::peer::discover::discover;
 use netbelt_sync::peer::engine::Config;
@@ -151,6 +152,7 @@ async fn synchronise_one(
         verifies_peers: once.is_some(),
         ..config(run.history.into())
     };
+    add_rules(&home.root, &run.rules.lines())?;
     let mut worker = Worker::start(&home, config, Box::new(move |event| printer.print(event)))?;
     if !has_peers {
         let dir = run.dir.display();

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 
 use super::{Folder, save, sync, texts, tree};
-use crate::common::{Server, eventually};
+use crate::common::{Server, eventually, run};
 
 fn names(folder: &Folder, peer: usize) -> String {
     texts(&tree(&folder.dir(peer))).into_keys().collect::<Vec<_>>().join(" ")
@@ -107,4 +107,36 @@ fn watches_follow_the_rules() {
     eventually("the file", || fs::read(folder.dir(1).join("p/modules/7/a")));
     save(&a, &[(".sync/ignore", "modules/\n")]);
     has_watches(2..100);
+}
+
+#[test]
+fn options_add_rules_for_both_peers_and_dry_run_predicts_what_is_sent() {
+    let folder = Folder::of(2);
+    let (a, b) = (folder.dir(0), folder.dir(1));
+    save(&a, &[("p/.gitignore", "*.idx\n"), ("p/a.idx", "1"), ("p/.git/a.idx", "2"), (".env", "3"), ("a", "4")]);
+    let second = folder.start(1, &[]);
+    let once = |more: &[&str]| {
+        let mut command = folder.command(0, &[&second], "once");
+        command.args(["--gitignore", "--ignore", ".env"]).args(more);
+        run(command)
+    };
+    let dry_run = || {
+        let before = (tree(&a), tree(&a.join(".sync")));
+        let lines = once(&["--dry-run"]).expect(0).stdout;
+        assert_eq!((tree(&a), tree(&a.join(".sync"))), before);
+        let events = lines.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
+        events.map(|it| format!("{} {}", it["action"], it["path"]).replace('"', "")).collect::<Vec<_>>().join(", ")
+    };
+    assert_eq!(dry_run(), "send .syncignore, send a, send p, send p/.git, send p/.git/a.idx, send p/.gitignore");
+    once(&[]).expect(0);
+    assert_eq!(names(&folder, 1), ".syncignore a p/.git/a.idx p/.gitignore");
+    assert_eq!(dry_run(), "");
+    save(&b, &[("p/b.idx", "5"), ("p/.env", "6")]);
+    save(&a, &[("p/.git/a.idx", "7")]);
+    fs::remove_file(a.join("a")).unwrap();
+    assert_eq!(dry_run(), "delete a, send p/.git/a.idx");
+    once(&[]).expect(0);
+    assert_eq!(names(&folder, 0), ".env .syncignore p/.git/a.idx p/.gitignore p/a.idx");
+    assert_eq!(fs::read(b.join(".syncignore")).unwrap(), b"#include .gitignore\n.env\n");
+    once(&["--ignore", "./a"]).expect(2).expect_stderr(&["write /NAME"]);
 }

@@ -3,8 +3,9 @@
 //! - `home` has the files in `.sync`. `worker` starts the threads of `engine` and `watch`.
 //! - `connect`, `discover`, `roaming` and `rate` connect trusted peers, and `pair` establishes the trust.
 //! - `control` carries a `request` from another process, and returns the `status`.
-//! - `past`, `trace` and `verify` read the log.
+//! - `past`, `preview`, `trace` and `verify` read the log.
 
+pub mod add_rules;
 pub mod connect;
 pub mod control;
 pub mod device_names;
@@ -20,6 +21,7 @@ mod pace;
 pub mod pair;
 pub mod past;
 pub mod paths;
+pub mod preview;
 pub mod rate;
 pub mod request;
 mod roaming;

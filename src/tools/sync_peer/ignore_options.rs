@@ -1,0 +1,37 @@
+//! The options that add ignore rules.
+
+use clap::Args;
+
+use crate::folder::IgnoreRules;
+
+#[derive(Clone, Debug, Args)]
+pub(super) struct IgnoreOptions {
+    /// Add this rule to .syncignore, where it stays and applies on all peers; repeatable
+    #[arg(long, value_name = "RULE", value_parser = rule)]
+    ignore: Vec<String>,
+    /// Ignore what the .gitignore files ignore, on all peers. It adds the line '#include .gitignore' to .syncignore
+    #[arg(long)]
+    gitignore: bool,
+}
+
+impl IgnoreOptions {
+    /// Returns the lines that `.syncignore` must have.
+    pub(super) fn lines(&self) -> Vec<String> {
+        let include = self.gitignore.then(|| IgnoreRules::INCLUDE_GIT.to_owned());
+        include.into_iter().chain(self.ignore.iter().cloned()).collect()
+    }
+}
+
+/// Rejects a rule that would silently ignore nothing.
+fn rule(text: &str) -> Result<String, &'static str> {
+    match text.strip_prefix('!').unwrap_or(text) {
+        pattern if pattern.trim().is_empty() => Err("the rule is empty, perhaps because a variable is not set"),
+        pattern if pattern.contains(['\n', '\r']) => Err("a rule has one line: repeat the option"),
+        pattern if pattern.starts_with("./") || pattern.starts_with("../") => {
+            Err("a rule cannot start with ./ or ../: write /NAME for NAME at the top of the directory")
+        }
+        _ if text.starts_with('#') => Err("# starts a comment: write \\# for a name that starts with it"),
+        _ if text.ends_with("\\ ") => Ok(text.to_owned()),
+        _ => Ok(text.trim_end_matches(' ').to_owned()),
+    }
+}
