@@ -10,11 +10,13 @@ use crate::sim::net::{Net, path};
 
 const CALLS: u64 = 50;
 
-/// Returns two disconnected peers, of which the first has published a directory.
+/// Returns two disconnected peers, of which the first has published a directory in one batch with its files.
 fn with_directory() -> Net {
     let mut net = Net::new(2);
-    net.cut(0, 1);
+    net.stop(0, true);
     [("d/a", "1"), ("d/b", ""), ("d/sub/c", "3")].iter().for_each(|(at, text)| net.save(0, at, text));
+    net.run(SHORT);
+    net.start(0);
     net.run(LONG);
     net
 }

@@ -79,7 +79,7 @@ fn copied_directory_waits_for_rules_that_come_last() {
             if is_one_large_file {
                 net.append_unclosed(0, &path("p/src/0"), &vec![1; 1100 << 10]).unwrap();
             } else {
-                net.save(0, &format!("p/src/{part}"), "text");
+                net.save(0, &format!("p/src/{part}.c"), "text");
             }
         }
         net.save(0, "p/.syncignore", ".env\n");
