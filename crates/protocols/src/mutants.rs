@@ -134,6 +134,7 @@ pub const NAMES: &[&str] = &[
     // sync-peer: the engine and its disk access.
     "sync_busy_peer_stays_in_step",
     "sync_copy_publishes_dates",
+    "sync_copy_sent_before_its_rules",
     "sync_deletes_everything_unasked",
     "sync_doubts_flushed_files",
     "sync_error_taken_for_absence",
@@ -143,6 +144,7 @@ pub const NAMES: &[&str] = &[
     "sync_no_look_after_exchange",
     "sync_sends_before_rules_arrive",
     "sync_sequence_used_twice",
+    "sync_temporary_file_sent",
     "sync_told_before_durable",
     "sync_trusts_syncfs",
     "sync_trusts_the_index_after_a_kill",

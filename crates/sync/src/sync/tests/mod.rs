@@ -10,6 +10,7 @@ mod mirrors;
 mod moved;
 mod new_directories;
 mod old_versions;
+mod new_files;
 mod past;
 mod patches;
 mod peers;
