@@ -21,6 +21,8 @@ pub mod escape;
 #[doc(hidden)]
 pub mod file_lock;
 #[doc(hidden)]
+pub mod files;
+#[doc(hidden)]
 pub mod helpers;
 pub mod http;
 #[doc(hidden)]
@@ -30,6 +32,8 @@ pub mod net;
 pub mod node;
 #[warn(missing_docs)]
 pub mod service;
+#[doc(hidden)]
+pub mod ssh;
 #[doc(hidden)]
 pub mod stdio;
 pub mod threads;

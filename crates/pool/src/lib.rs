@@ -61,7 +61,7 @@ pub mod exit;
 #[doc(hidden)]
 pub mod family;
 #[doc(hidden)]
-pub mod files;
+pub use netbelt_net::files;
 #[doc(hidden)]
 pub mod functions;
 #[doc(hidden)]

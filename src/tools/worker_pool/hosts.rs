@@ -8,13 +8,14 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
+use netbelt_net::ssh::{Binary, Error};
+
 use super::console::Console;
 use crate::command::escape::harmless;
 use crate::command::{Failure, Kind, OrFail};
 use crate::defaults::MAX_WORKERS;
 use crate::pool::family::MARKS;
 use crate::pool::remote::agent;
-use crate::pool::remote::connect::{Binary, Error};
 use crate::pool::remote::hosts::{HostOptions, Login};
 use crate::pool::remote::messages::{Base64, Setup};
 use crate::pool::runner::workers::Concurrency;
@@ -60,7 +61,7 @@ impl RemoteArgs {
     ) -> Result<HostOptions, Failure> {
         setup.workdir_base64 = workdir.map(|dir| Base64(keep_tilde(dir).into_os_string().into_vec()));
         setup.variables_base64 = self.env.iter().map(|name| variable(name)).collect::<Result<_, _>>()?;
-        let (logins, binary) = (self.logins()?.to_vec(), self.bring.then(Binary::own).transpose());
+        let (logins, binary) = (self.logins()?.to_vec(), self.bring.then(|| Binary::own("worker-pool")).transpose());
         let binary = binary.or_local(|| "--bring cannot read this program")?.map(Arc::new);
         let describe = |error| harmless(&host_failure(error).to_string()).into_owned();
         Ok(HostOptions { logins, jobs, binary, setup, notify: Arc::new(console.notifier()), describe })
@@ -86,7 +87,7 @@ pub(super) fn host_failure(error: Error) -> Failure {
         Error::NoSsh => return Failure::local("-S requires the command ssh: install the OpenSSH client"),
         Error::Start(_) => (Kind::Local, ""),
         Error::Unreachable { .. } => (Kind::Unreachable, ""),
-        Error::NoAgent(_) => (Kind::Peer, ": install it there, or add --bring"),
+        Error::NoAgent { .. } => (Kind::Peer, ": install it there, or add --bring"),
         Error::Version { .. } => (Kind::Peer, ": add --bring"),
         Error::Failed { is_copy: true, .. } => {
             (Kind::Peer, " (its C library may be too old: install worker-pool there)")

@@ -12,6 +12,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use netbelt_net::line_reader::{Line, LineReader};
+use netbelt_net::ssh::MAX_LINE;
 use netbelt_net::{stdio, threads};
 use netbelt_protocols::defaults::{MAX_OUTPUT_MEMORY, OUTPUT_QUEUE};
 use tokio::sync::mpsc;
@@ -19,7 +20,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
-use super::messages::{self, Base64, Event, HEARTBEAT, MAX_LINE, Order, Request, Setup, VERSION};
+use super::messages::{self, Base64, Event, HEARTBEAT, Order, Request, Setup, VERSION};
 use crate::capture::{Capture, Lines, Live};
 use crate::files;
 use crate::process::{self, Extras, Limits, Streams};

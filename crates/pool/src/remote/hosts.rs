@@ -13,15 +13,15 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::connect::{Binary, Connector, Error, Gates};
+use super::connect::{Connector, Gates};
 use super::link::{self, Link};
 use super::messages::Setup;
-use super::ssh::{ReadError, Ssh};
 use crate::joblog::LOCAL_HOST;
 use crate::process::TERMINAL;
 use crate::runner::ending::MAX_SUSPECTS;
 use crate::runner::local::Local;
 use crate::runner::workers::{Concurrency, processors};
+use netbelt_net::ssh::{Binary, Error, ReadError, Ssh};
 
 /// Delays in seconds before each reconnection attempt. The last delay repeats.
 const RECONNECT_DELAYS: [u64; 6] = [1, 1, 2, 5, 10, 30];
@@ -109,14 +109,13 @@ pub(crate) struct Slot<'a> {
 }
 
 /// The connections to all hosts, and the tasks that serve them.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Connections {
     unused: Vec<(usize, Connection)>,
     tasks: JoinSet<()>,
     closing: CancellationToken,
 }
 
-#[derive(Debug)]
 struct Connection {
     connector: Connector,
     ssh: Ssh,
@@ -183,12 +182,12 @@ impl HostOptions {
             // ssh may have failed because it needs a password. Retry with prompts enabled, for one host at a time.
             Err(Error::Unreachable { .. }) if began.elapsed() < MAX_REJECTION_TIME && File::open(TERMINAL).is_ok() => {
                 let _turn = PROMPT_LOCK.lock().await;
-                connector.may_prompt = true;
+                connector.login.may_prompt = true;
                 connector.connect(setup).await?
             }
             connected => connected?,
         };
-        connector.may_prompt = false; // on a reconnect, a prompt would mix with the output of jobs
+        connector.login.may_prompt = false; // on a reconnect, a prompt would mix with the output of jobs
         Ok(Connection { connector, ssh, setup })
     }
 }

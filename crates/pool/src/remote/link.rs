@@ -10,11 +10,11 @@ use tokio::net::unix::pipe;
 use tokio::sync::mpsc;
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::messages::{self, Base64, Event, HEARTBEAT, MAX_LINE, Order, Request};
-use super::ssh::{Output, ReadError, Ssh};
+use super::messages::{self, Base64, Event, HEARTBEAT, Order, Request};
 use crate::capture::Capture;
 use crate::runner::ending::{AttemptResult, JobError, Status};
 use crate::runner::local::Local;
+use netbelt_net::ssh::{MAX_LINE, Output, ReadError, Ssh};
 
 /// Handle that workers use to run jobs on a connection.
 #[derive(Clone, Debug)]

@@ -14,8 +14,6 @@ use crate::runner::ending::Status;
 /// Protocol version, which must match on both sides. Increase the number after the `+` whenever the messages change.
 pub(super) const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "+2");
 pub(super) const HEARTBEAT: Duration = Duration::from_secs(1);
-/// Maximum message length in bytes. Enough for the longest command line that Linux allows (6 MiB), encoded as Base64.
-pub(super) const MAX_LINE: usize = 16 << 20;
 
 /// A message from the pool to the agent.
 #[derive(Debug, Deserialize, Serialize)]

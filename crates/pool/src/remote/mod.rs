@@ -3,13 +3,12 @@
 //!
 //! - `messages` defines the JSON protocol. A command is sent as a list of arguments, so no remote shell parses it;
 //! - `agent` runs on the host, and terminates its jobs if the connection closes or times out;
-//! - `ssh` wraps one ssh process, and `connect` uses it to start an agent;
+//! - `connect` starts an agent;
 //! - `link` sends jobs and receives results on one connection;
 //! - `hosts` assigns jobs to hosts, and reconnects to lost hosts.
 
 pub mod agent;
-pub mod connect;
+mod connect;
 pub mod hosts;
 pub(crate) mod link;
 pub mod messages;
-mod ssh;

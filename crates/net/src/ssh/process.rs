@@ -5,70 +5,90 @@ use std::process::{Child, Command};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
+use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::unix::pipe;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::messages::{HEARTBEAT, MAX_LINE};
 use crate::files;
+use crate::line_reader::{Line, LineReader};
 
 /// Shell script that starts ssh with SIGHUP, SIGINT, SIGQUIT, SIGTERM and SIGTSTP ignored.
 ///
-/// ssh shares the pool's process group so that it can prompt for a password. It must survive signals to that group, because the pool still
-/// needs the results of the running jobs.
+/// ssh shares the tool's process group so that it can prompt for a password. It must survive signals to that group, because the tool still
+/// needs the connection for its orderly stop.
 const START: &str = r#"trap '' HUP INT QUIT TERM TSTP; exec ssh "$@""#;
 /// Maximum wait for ssh to exit after its input or output was closed.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of bytes that are kept from the end of stderr, where ssh reports its error.
 const STDERR_TAIL_BYTES: usize = 1024;
+const MAX_STDERR_LINE: usize = 64 << 10;
+/// Maximum wait for the end of stderr, which a background ssh process (`ControlPersist`) can keep open.
+const STDERR_TIMEOUT: Duration = Duration::from_millis(100);
+/// Maximum length of a line in bytes. Enough for the longest command line that Linux allows (6 MiB), encoded as Base64.
+pub const MAX_LINE: usize = 16 << 20;
+
+/// Receives each line of stderr.
+pub type OnStderr = Arc<dyn Fn(&str) + Send + Sync>;
 
 #[derive(Debug)]
-pub(super) struct Ssh {
-    pub(super) input: pipe::Sender,
-    pub(super) output: Output,
+pub struct Ssh {
+    pub input: pipe::Sender,
+    pub output: Output,
     process: Process,
 }
 
 /// The stdout of ssh.
 #[derive(Debug)]
-pub(super) struct Output(BufReader<pipe::Receiver>);
+pub struct Output(pub BufReader<pipe::Receiver>);
 
 /// The reason why no line could be read from ssh.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum ReadError {
+pub enum ReadError {
     #[error("the connection was closed")]
     Closed,
     #[error("no answer for {0} s")]
     Timeout(u64),
-    #[error("it sent data that is not from worker-pool")]
+    #[error("it sent unexpected data")]
     Invalid,
 }
 
 #[derive(Debug)]
-pub(super) struct Exit {
+pub struct Exit {
     /// The exit code of the remote command, or 255 for an error of ssh.
-    pub(super) code: Option<i32>,
+    pub code: Option<i32>,
     /// The last two lines of stderr, joined into one line.
-    pub(super) message: Option<String>,
+    pub message: Option<String>,
     /// True if a server closed the connection without giving a reason.
-    pub(super) is_dropped: bool,
+    pub is_dropped: bool,
+    /// True if ssh has rejected the server, or the server the user.
+    pub is_refused: bool,
 }
 
-/// The ssh child process, which is killed when this value is dropped.
+/// The child process.
 #[derive(Debug)]
 struct Process {
     child: Child,
+    is_killed_on_drop: bool,
     stderr: Arc<Mutex<Vec<u8>>>,
     stderr_reader: JoinHandle<()>,
 }
 
 impl Ssh {
-    pub(super) fn start(arguments: &[&str]) -> io::Result<Self> {
+    /// Starts ssh, which is killed when the value is dropped.
+    pub(super) fn start(arguments: &[&str], on_stderr: Option<OnStderr>) -> io::Result<Self> {
         let mut command = Command::new("sh");
+        command.args(["-c", START, "ssh"]).args(arguments);
+        let mut ssh = Self::local(command, on_stderr)?;
+        ssh.process.is_killed_on_drop = true;
+        Ok(ssh)
+    }
+
+    /// Starts an agent on this machine, without ssh. Like a remote agent, it is never killed, but must exit at the end of its input.
+    pub fn local(mut command: Command, on_stderr: Option<OnStderr>) -> io::Result<Self> {
         let (input, output, errors) = files::opening(|| {
             let ((stdin, input), (output, stdout), (errors, stderr)) = (io::pipe()?, io::pipe()?, io::pipe()?);
-            command.args(["-c", START, "ssh"]).args(arguments).stdin(stdin).stdout(stdout).stderr(stderr);
+            command.stdin(stdin).stdout(stdout).stderr(stderr);
             let receiver = |end: io::PipeReader| pipe::Receiver::from_owned_fd(files::keep(end.into()));
             io::Result::Ok((
                 pipe::Sender::from_owned_fd(files::keep(input.into()))?,
@@ -78,34 +98,35 @@ impl Ssh {
         })?;
         let child = files::starting(|| command.spawn())?;
         let stderr = Arc::default();
-        let stderr_reader = tokio::spawn(collect_stderr_tail(errors, Arc::clone(&stderr)));
+        let stderr_reader = tokio::spawn(collect_stderr_tail(errors, Arc::clone(&stderr), on_stderr));
         let output = Output(BufReader::with_capacity(64 << 10, output));
-        Ok(Self { input, output, process: Process { child, stderr, stderr_reader } })
+        Ok(Self { input, output, process: Process { child, is_killed_on_drop: false, stderr, stderr_reader } })
     }
 
     /// Closes stdin, and waits briefly for ssh to exit.
-    pub(super) async fn close(self) -> Exit {
+    pub async fn close(self) -> Exit {
         let Self { input, output: _output, process } = self;
         drop(input);
         process.exit().await
     }
 
-    /// Closes stdin, and waits for the remote command to exit. Times out after `max_missed` heartbeat intervals without output.
-    pub(super) async fn finish(self, max_missed: u64) -> Exit {
-        let Self { input, mut output, process } = self;
+    /// Closes stdin, and waits for the remote command to exit. Discards its output, and times out after `seconds` without any.
+    pub async fn finish(self, seconds: u64) -> Exit {
+        let Self { input, mut output, mut process } = self;
         drop(input);
-        while output.line(max_missed).await.is_ok() {}
+        while let Ok(()) | Err(ReadError::Invalid) = output.line(seconds).await.map(drop) {}
+        process.wait_for_stderr().await;
         process.exit().await
     }
 }
 
 impl Output {
-    /// Reads a line. Times out after `max_missed` heartbeat intervals without data. A suspension of this process (Ctrl-Z) counts as one
-    /// interval, however long it lasts.
-    pub(super) async fn line(&mut self, max_missed: u64) -> Result<Vec<u8>, ReadError> {
+    /// Reads a line. Times out after `max_missed` seconds without data. A suspension of this process (Ctrl-Z) counts as one second,
+    /// however long it lasts.
+    pub async fn line(&mut self, max_missed: u64) -> Result<Vec<u8>, ReadError> {
         let (mut line, mut missed) = (Vec::new(), 0);
         while !line.ends_with(b"\n") {
-            let data = match timeout(HEARTBEAT, self.0.fill_buf()).await {
+            let data = match timeout(Duration::from_secs(1), self.0.fill_buf()).await {
                 Ok(Ok([]) | Err(_)) => return Err(ReadError::Closed),
                 Ok(Ok(_)) if line.len() > MAX_LINE => return Err(ReadError::Invalid),
                 Ok(Ok(data)) => data,
@@ -125,6 +146,12 @@ impl Output {
 }
 
 impl Process {
+    async fn wait_for_stderr(&mut self) {
+        if !self.stderr_reader.is_finished() {
+            let _ = timeout(STDERR_TIMEOUT, &mut self.stderr_reader).await;
+        }
+    }
+
     async fn exit(mut self) -> Exit {
         let deadline = Instant::now() + EXIT_TIMEOUT;
         let code = loop {
@@ -134,8 +161,7 @@ impl Process {
             }
         };
         if code != Some(0) {
-            // Limit the wait, because a background ssh process (`ControlPersist`) can keep stderr open.
-            let _ = timeout(Duration::from_millis(100), &mut self.stderr_reader).await;
+            self.wait_for_stderr().await;
         }
         let stderr = String::from_utf8_lossy(&self.stderr.lock().unwrap_or_else(PoisonError::into_inner)).into_owned();
         let lines: Vec<_> = stderr
@@ -146,17 +172,14 @@ impl Process {
         // ssh has one exit code for all its errors, so only the text can tell. A refused login must not be repeated, because servers
         // ban such clients.
         let mentions = |phrases: &[&str]| phrases.iter().any(|phrase| stderr.contains(phrase));
+        let is_refused = mentions(&["Permission denied", "verification failed", "authentication failures"]);
         let is_dropped = mentions(&["_exchange_identification", "Connection closed by", "Connection reset by"])
-            && !mentions(&[
-                "Permission denied",
-                "verification failed",
-                "forwarding failed",
-                "ssh: ",
-                "Received disconnect",
-            ]);
+            && !is_refused
+            && !mentions(&["forwarding failed", "ssh: ", "Received disconnect"]);
         Exit {
             code,
             is_dropped,
+            is_refused,
             message: Some(lines[lines.len().saturating_sub(2)..].join("; ")).filter(|message| !message.is_empty()),
         }
     }
@@ -165,16 +188,21 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         self.stderr_reader.abort();
-        let _ = self.child.kill().and_then(|()| self.child.wait()); // fails if ssh has already exited
+        if self.is_killed_on_drop {
+            let _ = self.child.kill().and_then(|()| self.child.wait()); // fails if ssh has already exited
+        }
     }
 }
 
-async fn collect_stderr_tail(mut stderr: pipe::Receiver, end: Arc<Mutex<Vec<u8>>>) {
-    let mut chunk = [0; STDERR_TAIL_BYTES];
-    while let Ok(length @ 1..) = stderr.read(&mut chunk).await {
-        tracing::debug!("ssh: {}", chunk[..length].trim_ascii().escape_ascii());
+async fn collect_stderr_tail(stderr: pipe::Receiver, end: Arc<Mutex<Vec<u8>>>, on_line: Option<OnStderr>) {
+    let mut lines = LineReader::new(BufReader::new(stderr), MAX_STDERR_LINE);
+    while let Ok(Some(Line::Whole(line) | Line::Unterminated(line) | Line::TooLong(line))) = lines.next_line().await {
+        tracing::debug!("ssh: {}", line.trim_ascii().escape_ascii());
+        if let Some(on_line) = &on_line {
+            on_line(String::from_utf8_lossy(&line).trim_end());
+        }
         let mut end = end.lock().unwrap_or_else(PoisonError::into_inner);
-        end.extend_from_slice(&chunk[..length]);
+        end.extend(line.into_iter().chain([b'\n']));
         let excess = end.len().saturating_sub(STDERR_TAIL_BYTES);
         end.drain(..excess);
     }
