@@ -4,8 +4,10 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::builder::ArgPredicate;
 use clap::{Args as Arguments, Parser, Subcommand, ValueEnum};
 
+use super::with::WithArgs;
 use crate::command::{Common, args};
 use crate::sync::{Copies, Keep};
 
@@ -18,7 +20,9 @@ use crate::sync::{Copies, Keep};
     name = "sync-peer",
     version,
     after_help = "Examples:\n  \
-        # On both machines: prepare a directory, compare a code, synchronise\n  \
+        # Keep a directory the same here and on a server, through ssh\n  \
+        sync-peer run notes --with server:notes\n  \
+        # Without ssh, on both machines: prepare a directory, compare a code, synchronise\n  \
         sync-peer init notes\n  \
         sync-peer pair notes\n  \
         sync-peer run notes\n  \
@@ -84,13 +88,14 @@ pub(super) enum Command {
     },
     /// Keep a directory synchronised until a signal stops the process
     Run(Run),
-    /// Synchronise once with a peer that is running, then exit
+    /// Synchronise once, with a running peer or --with a directory, then exit
     Once {
         #[command(flatten)]
         run: Run,
-        /// Time limit
+        /// Time limit; with --with, there is none by default
         #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = args::duration)]
-        timeout: Duration,
+        #[arg(default_value_if("with", ArgPredicate::IsPresent, None))]
+        timeout: Option<Duration>,
     },
     /// Wait until all trusted peers have the current files on their disks
     Wait {
@@ -231,6 +236,12 @@ pub(super) enum Command {
         #[arg(long, short = 'n')]
         dry_run: bool,
     },
+    /// Serve the other directory of --with on stdin and stdout
+    #[command(hide = true)]
+    Agent {
+        #[arg(skip)]
+        dir: PathBuf,
+    },
 }
 
 impl Command {
@@ -255,6 +266,7 @@ impl Command {
             | Self::Restore { dir, .. }
             | Self::Forget { dir, .. }
             | Self::Verify { dir }
+            | Self::Agent { dir }
             | Self::Gc { dir, .. } => dir,
         }
     }
@@ -328,6 +340,8 @@ pub(super) struct Run {
     /// More synchronised directories, for this process to synchronise, too
     #[arg(value_name = "DIR")]
     pub(super) more: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(super) with: WithArgs,
     /// Address on which peers connect; port 0 selects a free port. Each further directory uses the next port
     #[arg(long, value_name = "HOST:PORT", default_value = "[::]:0", value_parser = args::address)]
     pub(super) listen: String,

@@ -31,7 +31,7 @@ pub(super) fn add_directory(given: Vec<OsString>) -> Vec<OsString> {
         let word = Path::new(word);
         word.is_absolute() && (takes_only_dirs || !word.starts_with(root)) || is_prepared(word)
     };
-    if given[name + 1..].iter().any(is_dir) {
+    if given[name..].windows(2).any(|pair| pair[0] != "--with" && is_dir(&pair[1])) {
         return given;
     }
     if given[name] == "init" || Args::try_parse_from(&given).is_ok_and(|args| names_one(&args)) {

@@ -18,15 +18,17 @@ use serde::{Deserialize, Serialize};
 use socket2::{Domain, SockAddr, Socket, Type};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpStream, UnixListener, UnixStream};
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::{Semaphore, SetOnce, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::connect::Connections;
 use super::engine::Input;
 use super::error::{Error, Obstacle};
 use super::home::{self, Home};
 use super::request::{Request, Response};
 use super::status::SyncStatus;
 use netbelt_net::line_reader::{Line, LineReader};
+use netbelt_net::net::noise::End;
 use netbelt_net::net::tcp::{self, Acceptor, Listen};
 use netbelt_protocols::defaults::BACKLOG;
 
@@ -41,6 +43,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(2);
 const ROOT: u32 = 0;
+/// After this line, the socket carries the connection of a peer. Earlier releases close it.
+const TUNNEL: &str = r#"{"ask":"tunnel"}"#;
 
 /// The content of `.sync/control.json`.
 #[derive(Serialize, Deserialize)]
@@ -131,7 +135,11 @@ const fn may_command(client: u32, server: u32) -> bool {
 }
 
 /// Binds the control socket, and spawns a task that serves requests until the process exits. The caller must hold the lock of `dir`.
-pub(super) fn serve(dir: &Path, to_engine: Sender<Input>) -> io::Result<()> {
+pub(super) fn serve(
+    dir: &Path,
+    to_engine: Sender<Input>,
+    connections: Arc<SetOnce<Arc<Connections>>>,
+) -> io::Result<()> {
     let mut acceptor = Acceptor::new(Listener::on_disk(dir).or_else(|error| {
         tracing::debug!("cannot create .sync/control, so an abstract socket is used: {error}");
         Listener::in_abstract_namespace(dir)
@@ -141,9 +149,9 @@ pub(super) fn serve(dir: &Path, to_engine: Sender<Input>) -> io::Result<()> {
         loop {
             let turn = Arc::clone(&turns).acquire_owned().await.ok(); // the semaphore is never closed
             let (stream, ()) = acceptor.next().await;
-            let to_engine = to_engine.clone();
+            let (to_engine, connections) = (to_engine.clone(), Arc::clone(&connections));
             tokio::spawn(async move {
-                if let Err(error) = serve_connection(stream, &to_engine).await {
+                if let Err(error) = serve_connection(stream, &to_engine, &connections).await {
                     tracing::debug!("cannot answer a request of another command: {error}");
                 }
                 drop(turn);
@@ -153,12 +161,24 @@ pub(super) fn serve(dir: &Path, to_engine: Sender<Input>) -> io::Result<()> {
     Ok(())
 }
 
-async fn serve_connection(stream: TcpStream, to_engine: &Sender<Input>) -> io::Result<()> {
+async fn serve_connection(
+    stream: TcpStream,
+    to_engine: &Sender<Input>,
+    connections: &SetOnce<Arc<Connections>>,
+) -> io::Result<()> {
     let (reads, mut writes) = stream.into_split();
     let mut lines = LineReader::new(BufReader::new(reads), MAX_REQUEST_BYTES);
     let Some(Line::Whole(line) | Line::Unterminated(line)) = lines.next_line().await? else {
         return Err(ErrorKind::InvalidData.into());
     };
+    if line == TUNNEL.as_bytes() {
+        return connections
+            .wait()
+            .await
+            .run_tunnel(lines.get_mut(), writes, End::Listens)
+            .await
+            .map_err(io::Error::other);
+    }
     let request = serde_json::from_slice(&line)?;
     let (reply_to, answer) = oneshot::channel();
     let _ = to_engine.send(Input::Request { request, reply_to }); // if the engine has stopped, `answer` fails below
@@ -196,6 +216,12 @@ async fn connect(dir: &Path) -> io::Result<Option<Result<UnixStream, Obstacle>>>
         server if may_command(own_uid(), server) => Ok(Some(Ok(stream))),
         server => Ok(Some(Err(Obstacle::OtherUser(server)))),
     }
+}
+
+/// Opens a connection on which the running process expects a peer. Returns `None` if the process cannot be reached.
+pub(super) async fn tunnel(home: &Home) -> Option<UnixStream> {
+    let mut stream = connect(&home.root).await.ok()??.ok()?;
+    stream.write_all(format!("{TUNNEL}\n").as_bytes()).await.ok().map(|()| stream)
 }
 
 /// Sends a request to the process that synchronises the directory. Returns `None` if no process holds the lock of the directory.

@@ -74,6 +74,9 @@ pub struct Peer {
     /// The address at which the peer was paired.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub addr: Option<String>,
+    /// Each `MACHINE:PATH` at which `--with` has met the peer.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) places: Vec<String>,
 }
 
 /// An exclusive lock on the directory, held until this value is dropped.
@@ -289,7 +292,7 @@ pub(super) fn is_locked(root: &Path) -> bool {
 }
 
 /// Returns true if `.sync` contains only the leftovers of an `init` that failed, for example on a full disk. `init` may then run again.
-fn is_unfinished(own: &Path) -> bool {
+pub(super) fn is_unfinished(own: &Path) -> bool {
     let first = ["key", "key.tmp", "folder.json.tmp", "key.new", "folder.new"]; // earlier releases use `.new`
     fs::read_dir(own).is_ok_and(|mut names| {
         names.all(|name| name.is_ok_and(|name| first.iter().any(|own| name.file_name() == *own)))

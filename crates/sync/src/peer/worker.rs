@@ -1,5 +1,6 @@
 //! Starts the engine of a directory, its file watcher and its connections.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
@@ -8,7 +9,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 use tokio::net::TcpListener;
-use tokio::sync::{Semaphore, oneshot, watch};
+use tokio::sync::{Semaphore, SetOnce, oneshot, watch};
 use tokio::time::{Instant, timeout};
 use tracing::Span;
 
@@ -22,6 +23,7 @@ use super::request::Request;
 use super::rules_channel::{RulesReceiver, rules_channel};
 use super::status::SyncStatus;
 use crate::folder::Disk;
+use crate::merge::RelPath;
 use crate::sync::Engine;
 use netbelt_net::net::{noise::End, tcp};
 use netbelt_net::threads;
@@ -42,6 +44,7 @@ pub struct Worker {
     end: oneshot::Receiver<Result<(), Error>>,
     thread: JoinHandle<()>,
     claim: DirLock,
+    connections: Arc<SetOnce<Arc<Connections>>>,
 }
 
 type OnEvent = Box<dyn FnMut(&Event<'_>) + Send>;
@@ -53,10 +56,22 @@ impl Worker {
         let (watched, to_engine, span) = (open(home)?, worker.to_engine.clone(), Span::current());
         let watch = move || span.in_scope(|| super::watch::watch(&watched, &new_rules, &to_engine));
         threads::spawn("watcher", watch).map_err(spawn_error)?;
-        if let Err(error) = control::serve(&home.root, worker.to_engine.clone()) {
+        Ok(worker.with_control_socket())
+    }
+
+    /// Like [`Self::start`], but scans at intervals. For a short run, a watcher would cost a second scan, a check of each installed file,
+    /// and a wait for the kernel at the exit.
+    pub fn start_unwatched(home: &Home, config: Config, on_event: OnEvent) -> Result<Self, Error> {
+        let (worker, _) = Self::start_engine(home, config, on_event)?;
+        let _ = worker.to_engine.send(Input::Unwatched(BTreeSet::from([RelPath::root()]))); // `failed` reports a stopped engine
+        Ok(worker.with_control_socket())
+    }
+
+    fn with_control_socket(self) -> Self {
+        if let Err(error) = control::serve(&self.home.root, self.to_engine.clone(), Arc::clone(&self.connections)) {
             tracing::warn!("other sync-peer commands cannot reach this process: {error}");
         }
-        Ok(worker)
+        self
     }
 
     fn start_engine(home: &Home, config: Config, mut on_event: OnEvent) -> Result<(Self, RulesReceiver), Error> {
@@ -80,12 +95,32 @@ impl Worker {
             let _ = ended.send(result.map_err(|error| own.log_error(error))); // the `Worker` may have been dropped
         };
         let thread = threads::spawn("engine", work).map_err(spawn_error)?;
-        Ok((Self { home: home.clone(), config, to_engine, opened, status, end, thread, claim }, new_rules))
+        Ok((
+            Self {
+                home: home.clone(),
+                config,
+                to_engine,
+                opened,
+                status,
+                end,
+                thread,
+                claim,
+                connections: Arc::default(),
+            },
+            new_rules,
+        ))
+    }
+
+    /// Returns the set of connections, without opening a port. From now on, the control socket accepts tunnels.
+    pub fn connections(&self, rates: Arc<[RateLimiter; 2]>) -> Arc<Connections> {
+        let all = Arc::new(Connections::new(self.home.clone(), self.to_engine.clone(), rates, &self.config));
+        assert!(self.connections.set(Arc::clone(&all)).is_ok(), "an engine has one set of connections");
+        all
     }
 
     /// Spawns the tasks that accept connections, and that connect to the `named` addresses and to those of paired peers.
     pub fn connect(&self, listener: TcpListener, named: &[String], rates: Arc<[RateLimiter; 2]>) -> Arc<Connections> {
-        let all = Arc::new(Connections::new(self.home.clone(), self.to_engine.clone(), rates, &self.config));
+        let all = self.connections(rates);
         let paired = self.home.addrs().unwrap_or_default().into_iter().filter(|addr| !named.contains(addr));
         for addr in named.iter().cloned().chain(paired) {
             let (connections, is_named) = (Arc::clone(&all), named.contains(&addr));
@@ -106,6 +141,14 @@ impl Worker {
             }
         });
         all
+    }
+
+    /// Like [`Self::stop`], but without a time limit, and fails unless the files are durable.
+    pub(super) async fn close(self) -> Result<(), Error> {
+        let _ = self.to_engine.send(Input::Stop); // fails only if the engine has already stopped
+        self.end.await.map_err(|_| Error::Crashed(self.home.root))??;
+        self.claim.release();
+        Ok(())
     }
 
     /// Waits until the engine thread exits unexpectedly, and returns the error.
