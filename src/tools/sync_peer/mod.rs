@@ -30,6 +30,7 @@ mod path_args;
 mod report;
 mod synchronise;
 mod top;
+mod with;
 
 pub use args::Args;
 use args::Command;
@@ -39,6 +40,7 @@ use path_args::find_peer;
 use synchronise::{Mode, synchronise};
 
 const KEEP_ALL: Keep = Keep { age: Duration::MAX, bytes: u64::MAX };
+const NO_TIME_LIMIT: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 /// Interval at which `sync-peer wait` checks whether the synchronisation is stuck.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -87,7 +89,11 @@ impl Tool for Args {
             }
             // For `sync-peer once`, a signal is an error, because the synchronisation is then incomplete.
             Command::Once { run, timeout } => {
-                let mode = Mode { once: Some(timeout), stop: CancellationToken::new(), shows_progress };
+                let mode = Mode {
+                    once: Some(timeout.unwrap_or(NO_TIME_LIMIT)),
+                    stop: CancellationToken::new(),
+                    shows_progress,
+                };
                 interruptible(synchronise(run, mode, output)).await
             }
             Command::Wait { peer, reachable, yes_delete, timeout, .. } => {
@@ -128,6 +134,7 @@ impl Tool for Args {
             Command::Restore { path, at, timeout, .. } => {
                 interruptible(restore(&home()?, &path_in(&path)?, at, timeout, output)).await
             }
+            Command::Agent { .. } => with::serve().await,
             Command::Verify { .. } => report::verify(&home()?, output),
             Command::Gc { keep, dry_run, .. } => interruptible(clean(&home()?, keep.into(), dry_run, output)).await,
         }

@@ -23,6 +23,7 @@ use tokio_util::sync::CancellationToken;
 use super::args::Run;
 use super::errors::{blocked_error, fail_if_skipped};
 use super::event_output::{EventPrinter, describe};
+use super::with;
 use crate::command::{Failure, Kind, OrFail, Output, bar, ready};
 use crate::net::tcp;
 use crate::sync::{Copies, Keep};
@@ -127,35 +128,39 @@ async fn synchronise_one(
     output: &Output,
 ) -> Result<(), Failure> {
     ready::forget(run.ready_file.as_deref());
-    let (began, home) = (Instant::now(), Home::open(&run.dir)?);
-    let can_reach_peers = !run.no_discovery || !run.peer.is_empty() || !home.addrs()?.is_empty();
-    if once.is_some() && !can_reach_peers {
-        return Err(Failure::usage(
-            "--no-discovery leaves no peer to synchronise with: pass --peer HOST:PORT, or record the address with sync-peer pair DIR HOST:PORT",
-        ));
-    }
-    let (listener, addr) = listen(&run.listen).await?;
-    if let Some(interface) = &run.interface {
-        let bound = socket2::SockRef::from(&listener).bind_device(Some(interface.as_bytes()));
-        bound
-            .map_err(|error| Failure::of(Kind::Usage, error).context(format!("cannot use --interface {interface}")))?;
-    }
-    let has_peers = !home.trusted()?.is_empty();
+    let deadline = once.map(|timeout| Instant::now() + timeout);
     let config = Config {
         rate: run.rate,
         copies: run.copies.into(),
         yes_delete: run.yes_delete,
         has_guard: !run.no_delete_guard,
         compresses: !run.no_compression,
-        expects_peer: can_reach_peers && has_peers,
         verifies_peers: once.is_some(),
         ..config(run.history.into())
     };
-    let mut worker = Worker::start(&home, config, Box::new(move |event| printer.print(event)))?;
+    let (home, mut partner) = match &run.with.target {
+        None => (Home::open(&run.dir)?, None),
+        Some(target) => tokio::select! {
+            () = stop.cancelled() => return Ok(()),
+            () = crate::tools::at(deadline) => return Err(Failure::new(Kind::Unreachable, format!("{target} was not reached in time"))),
+            set_up = run.with.set_up(&run.dir, target, &config, once.is_some(), output) => set_up.map(|(home, partner)| (home, Some(partner)))?,
+        },
+    };
+    let can_reach_peers = partner.is_some() || !run.no_discovery || !run.peer.is_empty() || !home.addrs()?.is_empty();
+    if once.is_some() && !can_reach_peers {
+        return Err(Failure::usage(
+            "--no-discovery leaves no peer to synchronise with: pass --peer HOST:PORT, or record the address with sync-peer pair DIR HOST:PORT",
+        ));
+    }
+    let port = if partner.is_some() { None } else { Some(open_port(&run).await?) };
+    let has_peers = partner.is_some() || !home.trusted()?.is_empty();
+    let config = Config { expects_peer: can_reach_peers && has_peers, ..config };
+    let start = if once.is_some() && partner.is_some() { Worker::start_unwatched } else { Worker::start };
+    let mut worker = start(&home, config, Box::new(move |event| printer.print(event)))?;
     if !has_peers {
         let dir = run.dir.display();
         tracing::warn!("{dir} has no peers yet: add one with sync-peer pair {dir}");
-    } else if once.is_none() {
+    } else if once.is_none() && partner.is_none() {
         let (id, mut status_receiver) = (home.id(), worker.status.clone());
         tokio::spawn(async move {
             if timeout(NO_PEER_HINT_DELAY, status_receiver.wait_for(|now| !now.peers.is_empty())).await.is_err() {
@@ -165,25 +170,29 @@ async fn synchronise_one(
             }
         });
     }
+    let link = partner.as_mut().map(|partner| partner.keep_connected(worker.connections(Arc::clone(&rates))));
+    let mut link_failure = Box::pin(async {
+        let Some(link) = link else { return std::future::pending().await };
+        with::failure(link.await, &run.dir)
+    });
     tokio::select! {
         () = stop.cancelled() => return Ok(()),
+        failure = &mut link_failure => {
+            worker.stop().await;
+            return Err(failure);
+        }
         opened = &mut worker.opened => if opened.is_err() { return Err(worker.failed().await.into()) },
     }
     let id = Some(home.id().to_string());
-    if let Err(failure) = ready::announce(output, "sync-peer", id, addr, run.ready_file.as_deref()) {
+    let addr =
+        port.as_ref().map(|(_, addr)| addr.to_string()).or_else(|| run.with.target.as_ref().map(ToString::to_string));
+    if let Err(failure) = ready::announce(output, "sync-peer", id, addr.unwrap_or_default(), run.ready_file.as_deref())
+    {
         worker.stop().await;
         return Err(failure);
     }
     tracing::info!("folder '{}', id {}", home.folder, home.id());
-    let connections = worker.connect(listener, &run.peer, rates);
-    if !run.no_discovery {
-        let (connections, interface) = (Arc::clone(&connections), run.interface.clone());
-        tokio::spawn(async move {
-            if let Err(error) = discover(connections, addr.port(), interface.as_deref()).await {
-                tracing::warn!("cannot search for peers on the local network: {error}. Name them with --peer");
-            }
-        });
-    }
+    let connections = port.map(|port| connect(&worker, port, &run, rates));
 
     let (mut status_receiver, last) = (worker.status.clone(), worker.status.clone());
     let mut progress = None;
@@ -199,7 +208,8 @@ async fn synchronise_one(
         // `wait_for` fails if the engine thread has exited, which must not count as success.
         Ok(now) = status_receiver.wait_for(is_done) => fail_if_skipped(&now.skipped),
         () = wait_until_all_blocked(last.clone()), if once.is_some() => Err(blocked_error(&last.borrow())),
-        () = crate::tools::at(once.map(|timeout| began + timeout)) => Err(timeout_error(&last.borrow(), &home, &connections, !run.no_discovery)),
+        failure = &mut link_failure => Err(failure),
+        () = crate::tools::at(deadline) => Err(timeout_error(&last.borrow(), &home, connections.as_deref(), !run.no_discovery)),
         () = home.displaced() => Err(Failure::local(format!(
             "{} was moved, unmounted or replaced, or its .sync was removed: put it back, and start sync-peer again",
             run.dir.display()
@@ -208,14 +218,55 @@ async fn synchronise_one(
     if stop.is_cancelled() {
         ready::stopping();
     }
-    worker.stop().await;
-    result
+    drop(link_failure);
+    let must_confirm = once.is_some() && result.is_ok() && !stop.is_cancelled();
+    let closed = async {
+        let Some(partner) = partner else { return Ok(()) };
+        tokio::select! {
+            closed = with::close(partner, &run.dir, must_confirm) => closed,
+            () = stop.cancelled(), if must_confirm => Ok(()),
+            () = crate::tools::at(deadline), if must_confirm => Err(late_error()),
+        }
+    };
+    let (closed, ()) = tokio::join!(closed, worker.stop());
+    result.and(closed)
 }
 
-fn timeout_error(now: &SyncStatus, home: &Home, connections: &Connections, used_discovery: bool) -> Failure {
-    if !now.peers.is_empty() {
-        return Failure::new(Kind::Deadline, "timed out before everything was synchronised: raise --timeout");
+async fn open_port(run: &Run) -> Result<(TcpListener, SocketAddr), Failure> {
+    let (listener, addr) = listen(&run.listen).await?;
+    if let Some(interface) = &run.interface {
+        let bound = socket2::SockRef::from(&listener).bind_device(Some(interface.as_bytes()));
+        bound
+            .map_err(|error| Failure::of(Kind::Usage, error).context(format!("cannot use --interface {interface}")))?;
     }
+    Ok((listener, addr))
+}
+
+/// Accepts peers, connects to the known ones, and searches for the others.
+fn connect(
+    worker: &Worker,
+    (listener, addr): (TcpListener, SocketAddr),
+    run: &Run,
+    rates: Arc<[RateLimiter; 2]>,
+) -> Arc<Connections> {
+    let connections = worker.connect(listener, &run.peer, rates);
+    if !run.no_discovery {
+        let (connections, interface) = (Arc::clone(&connections), run.interface.clone());
+        tokio::spawn(async move {
+            if let Err(error) = discover(connections, addr.port(), interface.as_deref()).await {
+                tracing::warn!("cannot search for peers on the local network: {error}. Name them with --peer");
+            }
+        });
+    }
+    connections
+}
+
+fn late_error() -> Failure {
+    Failure::new(Kind::Deadline, "timed out before everything was synchronised: raise --timeout")
+}
+
+fn timeout_error(now: &SyncStatus, home: &Home, connections: Option<&Connections>, used_discovery: bool) -> Failure {
+    let Some(connections) = connections.filter(|_| now.peers.is_empty()) else { return late_error() };
     let Some(misses) = connections.misses() else {
         let why = "the connection was lost before everything was synchronised, and no peer connected again in time";
         return Failure::new(Kind::Unreachable, why).remedy(": check that sync-peer run is still running there");

@@ -20,6 +20,7 @@ mod roaming;
 mod special_files;
 mod top;
 mod transfers;
+mod with;
 
 use std::collections::BTreeMap;
 use std::fs;

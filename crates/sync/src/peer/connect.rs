@@ -12,11 +12,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::BytesMut;
-use snow::StatelessTransportState;
 use socket2::{SockRef, TcpKeepalive};
-use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -24,31 +22,35 @@ use tokio_util::sync::CancellationToken;
 
 use super::engine::{Config, Input, Outbox};
 use super::error::Error;
+use super::framing::Framing;
 use super::home::Home;
 use super::inbox::{self, Inbox};
 use super::rate::RateLimiter;
 use super::roaming::{Network, NetworkChange};
 use crate::merge::DeviceId;
-use crate::sync::{Bundle, MAX_MESSAGE, Packet};
+use crate::sync::{Bundle, Packet};
 use netbelt_net::backoff::Backoff;
 use netbelt_net::net::noise::{CompletedHandshake, End, HandshakeError, Introduction, shake_hands};
-use netbelt_net::net::{session::Session, tcp};
+use netbelt_net::net::tcp;
 
 /// The greeting that both sides send at the start of a connection.
 const PROTOCOL: &str = "netbelt sync-peer 1\n";
 /// Time limit for connecting, and again for the handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The same for a tunnel, whose other end may still be preparing its directory.
+const TUNNEL_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time after which a connection is closed if the peer accepts no data (`TCP_USER_TIMEOUT`).
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 /// Size of the read buffer.
 const CHUNK: usize = 256 << 10;
 /// Range of the exponential backoff between attempts to connect to the same address.
-const RECONNECT_BACKOFF: std::ops::RangeInclusive<Duration> = Duration::from_millis(200)..=Duration::from_secs(10);
+pub(super) const RECONNECT_BACKOFF: std::ops::RangeInclusive<Duration> =
+    Duration::from_millis(200)..=Duration::from_secs(10);
 
 /// Two processes with the same key keep replacing each other's connection, whereas a restarted peer replaces its connection only once. A
 /// key counts as duplicated after this number of replacements in a row, each of a connection younger than `SHORT_CONNECTION`.
 const MAX_TAKEOVERS: u32 = 3;
-const SHORT_CONNECTION: Duration = Duration::from_secs(10);
+pub(super) const SHORT_CONNECTION: Duration = Duration::from_secs(10);
 /// Time for which further connections with a key are rejected after two processes were found to use that key.
 const DUPLICATE_KEY_LOCKOUT: Duration = Duration::from_secs(60);
 
@@ -59,7 +61,8 @@ const CROSSING_TIME: Duration = Duration::from_secs(1);
 
 struct Connection {
     number: u64,
-    local: IpAddr,
+    /// The local address. `None` for a tunnel.
+    local: Option<IpAddr>,
     close: CancellationToken,
     /// True if the device with the smaller id opened the connection. If both devices connect at once, this connection is kept.
     is_preferred: bool,
@@ -121,7 +124,9 @@ impl Connections {
         loop {
             let change = network.next_change().await;
             tracing::debug!("the network has changed: {change:?}");
-            for (_, broken) in self.connected().extract_if(.., |_, connection| change.breaks(connection.local)) {
+            for (_, broken) in
+                self.connected().extract_if(.., |_, it| it.local.is_some_and(|local| change.breaks(local)))
+            {
                 broken.close.cancel();
             }
             self.network_changes.send_replace(change);
@@ -231,12 +236,9 @@ impl Connections {
         SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
         SockRef::from(&stream).set_tcp_user_timeout(Some(SEND_TIMEOUT))?;
         let (local, mut network_changes) = (stream.local_addr()?.ip(), self.network_changes());
-        let own = Introduction { protocol: PROTOCOL, key: &self.home.key, hello: self.home.folder.as_bytes() };
-        let shaken =
-            shake_hands(&mut stream, end, &own, |key, folder| self.admit(DeviceId(key.to_bytes()), folder, end));
-        let shaken = unless_broken(&mut network_changes, local, timeout(HANDSHAKE_TIMEOUT, shaken)).await?;
+        let shaken = self.shake_hands(&mut stream, end, HANDSHAKE_TIMEOUT);
         let CompletedHandshake { state, admitted: peer, .. } =
-            shaken.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
+            unless_broken(&mut network_changes, local, shaken).await??;
         drop(handshake_permit);
         // If both peers connect at the same time, both keep the connection that the peer with the smaller id opened.
         let is_preferred = (self.home.id() < peer) == (end == End::Dials);
@@ -245,15 +247,35 @@ impl Connections {
         {
             return Ok(peer);
         }
-        let close = CancellationToken::new();
-        if let Some(connection) = self.register(peer, is_preferred, local, close.clone()) {
-            self.exchange(stream, state, peer, connection, close).await;
-            let mut connected = self.connected();
-            if connected.get(&peer).is_some_and(|current| current.number == connection) {
-                connected.remove(&peer);
-            }
-        }
+        let framings = [Arc::clone(&state), state].map(Framing::noise);
+        let _ = self.exchange(stream.into_split(), framings, peer, is_preferred, Some(local)).await; // it logs its error
         Ok(peer)
+    }
+
+    /// Like [`Self::run_connection`], for a stream that is already private, such as that of ssh. Fails with `TimedOut` if the peer has
+    /// fallen silent.
+    pub(super) async fn run_tunnel(
+        &self,
+        mut reads: impl AsyncRead + Unpin,
+        mut writes: impl AsyncWrite + Unpin,
+        end: End,
+    ) -> Result<(), HandshakeError> {
+        let peer = self
+            .shake_hands(&mut tokio::io::join(&mut reads, &mut writes), end, TUNNEL_HANDSHAKE_TIMEOUT)
+            .await?
+            .admitted;
+        Ok(self.exchange((reads, writes), [Framing::Tunnel, Framing::Tunnel], peer, true, None).await?)
+    }
+
+    async fn shake_hands(
+        &self,
+        stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
+        end: End,
+        limit: Duration,
+    ) -> Result<CompletedHandshake<DeviceId>, HandshakeError> {
+        let own = Introduction { protocol: PROTOCOL, key: &self.home.key, hello: self.home.folder.as_bytes() };
+        let shaken = shake_hands(stream, end, &own, |key, folder| self.admit(DeviceId(key.to_bytes()), folder, end));
+        timeout(limit, shaken).await.map_err(io::Error::from)?
     }
 
     /// Returns true if `peer` has no preferred connection, or if that connection ends or proves dead while `stream` waits.
@@ -280,7 +302,13 @@ impl Connections {
     }
 
     /// Registers a new connection in the place of an existing one, and returns its number. Returns `None` if the peer's key is duplicated.
-    fn register(&self, peer: DeviceId, is_preferred: bool, local: IpAddr, close: CancellationToken) -> Option<u64> {
+    fn register(
+        &self,
+        peer: DeviceId,
+        is_preferred: bool,
+        local: Option<IpAddr>,
+        close: CancellationToken,
+    ) -> Option<u64> {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let mut connected = self.connected();
         let mut takeovers = 0;
@@ -328,48 +356,51 @@ impl Connections {
         Ok(peer)
     }
 
+    /// Registers the connection, and exchanges messages until it ends.
     async fn exchange(
         &self,
-        stream: TcpStream,
-        state: Arc<StatelessTransportState>,
+        (reads, writes): (impl AsyncRead + Unpin, impl AsyncWrite + Unpin),
+        [opens, seals]: [Framing; 2],
         peer: DeviceId,
-        connection: u64,
-        cut: CancellationToken,
-    ) {
-        let (reads, writes) = stream.into_split();
+        is_preferred: bool,
+        local: Option<IpAddr>,
+    ) -> io::Result<()> {
+        let cut = CancellationToken::new();
+        let Some(connection) = self.register(peer, is_preferred, local, cut.clone()) else { return Ok(()) };
         let (messages, queue) = unbounded_channel();
         let (bytes, takes_bundles) = (Arc::new(AtomicUsize::new(Packet::Offer.size())), AtomicBool::new(false));
         let _ = messages.send(vec![Packet::Offer]); // `queue` is open
         let outbox = Outbox { connection, messages, bytes: Arc::clone(&bytes), disconnect: cut.clone() };
-        if self.to_engine.send(Input::Joined { peer, outbox }).is_err() {
-            return; // the engine has stopped
-        }
-        let seals = Session::noise(Arc::clone(&state), MAX_MESSAGE + 1);
-        let opens = Session::noise(state, MAX_MESSAGE + 1);
+        let _ = self.to_engine.send(Input::Joined { peer, outbox }); // if the engine has stopped, `queue` closes
         let why = tokio::select! {
             why = self.write(writes, seals, queue, &bytes, &takes_bundles) => why,
             why = self.read(reads, opens, peer, connection, &takes_bundles) => why,
             () = cut.cancelled() => Ok(()),
         };
-        match why {
+        match &why {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 tracing::warn!("peer {peer} breaks the protocol: {error}");
             }
             why => tracing::debug!("the connection to peer {peer} was closed: {why:?}"),
         }
         let _ = self.to_engine.send(Input::Left { peer, connection });
+        let mut connected = self.connected();
+        if connected.get(&peer).is_some_and(|current| current.number == connection) {
+            connected.remove(&peer);
+        }
+        why
     }
 
     async fn write(
         &self,
-        mut stream: OwnedWriteHalf,
-        mut session: Session,
+        mut stream: impl AsyncWrite + Unpin,
+        mut session: Framing,
         mut queue: UnboundedReceiver<Vec<Packet>>,
         bytes: &AtomicUsize,
         takes_bundles: &AtomicBool,
     ) -> io::Result<()> {
         let mut frames = BytesMut::new();
-        while let Some(packets) = queue.recv().await {
+        while let Some(packets) = session.with_heartbeats(&mut stream, &mut queue).await? {
             let sizes = packets.iter().map(Packet::size).sum();
             let is_bundled =
                 |packet: &Packet| self.compresses && takes_bundles.load(Ordering::Relaxed) && packet.is_compressible();
@@ -395,8 +426,8 @@ impl Connections {
 
     async fn read(
         &self,
-        mut stream: OwnedReadHalf,
-        mut session: Session,
+        mut stream: impl AsyncRead + Unpin,
+        mut session: Framing,
         peer: DeviceId,
         connection: u64,
         takes_bundles: &AtomicBool,
@@ -411,8 +442,11 @@ impl Connections {
                     inbox.push(message).await?;
                 }
             }
-            arrived.reserve(CHUNK);
-            let read = inbox.wait(stream.read_buf(&mut arrived)).await??;
+            // A tunnel's messages stay in this buffer, and growing it early would copy them.
+            if arrived.len() == arrived.capacity() || matches!(session, Framing::Noise(_)) {
+                arrived.reserve(CHUNK);
+            }
+            let read = inbox.wait(session.unless_silent(stream.read_buf(&mut arrived))).await??;
             if read == 0 {
                 return Ok(());
             }

@@ -2,6 +2,7 @@
 //!
 //! - `home` has the files in `.sync`. `worker` starts the threads of `engine` and `watch`.
 //! - `connect`, `discover`, `roaming` and `rate` connect trusted peers, and `pair` establishes the trust.
+//! - `with` sets up and connects a peer through ssh.
 //! - `control` carries a `request` from another process, and returns the `status`.
 //! - `past`, `trace` and `verify` read the log.
 
@@ -11,6 +12,7 @@ pub mod device_names;
 pub mod discover;
 pub mod engine;
 mod error;
+mod framing;
 mod heap;
 pub mod home;
 mod inbox;
@@ -28,6 +30,7 @@ pub mod status;
 pub mod trace;
 pub mod verify;
 mod watch;
+pub mod with;
 pub mod worker;
 
 pub use error::Error;

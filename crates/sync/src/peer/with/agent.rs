@@ -1,0 +1,124 @@
+//! The other end of `--with`: synchronises one directory over stdin and stdout.
+//!
+//! If a process already synchronises the directory, the agent only passes the bytes on to it.
+
+use std::ffi::OsString;
+use std::io;
+use std::os::fd::AsFd;
+use std::os::unix::ffi::OsStringExt;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::Value;
+use tokio::io::{AsyncBufReadExt, BufReader, copy_buf};
+use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf, pipe};
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use super::messages::{self, Greeting, PROTOCOL, Settings, Start};
+use super::side::{self, Side};
+use super::{AGENT, target};
+use crate::peer::control::{self, START_TIMEOUT};
+use crate::peer::engine::{Config, Event};
+use crate::peer::error::Error;
+use crate::peer::home::Home;
+use crate::peer::rate::RateLimiter;
+use crate::peer::request::Request;
+use crate::peer::worker::Worker;
+use netbelt_net::net::noise::End;
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+const BUFFER_BYTES: usize = 64 << 10;
+
+/// A connection to the process that synchronises the directory.
+type Running = (BufReader<OwnedReadHalf>, OwnedWriteHalf);
+
+struct Stdio {
+    input: BufReader<pipe::Receiver>,
+    output: pipe::Sender,
+}
+
+impl Stdio {
+    /// Some ssh servers pass sockets, which work like pipes.
+    fn open() -> io::Result<Self> {
+        let (input, output) = (io::stdin().as_fd().try_clone_to_owned()?, io::stdout().as_fd().try_clone_to_owned()?);
+        for end in [&input, &output] {
+            rustix::io::ioctl_fionbio(end, true)?;
+        }
+        let input = BufReader::with_capacity(BUFFER_BYTES, pipe::Receiver::from_owned_fd_unchecked(input)?);
+        Ok(Self { input, output: pipe::Sender::from_owned_fd_unchecked(output)? })
+    }
+}
+
+/// Serves the caller until it disconnects or `stop` is cancelled, and closes the engine. For `once`, returns the paths that cannot be
+/// synchronised. The caller's options override `config`.
+pub async fn serve(config: Config, on_event: fn(&Event<'_>), stop: &CancellationToken) -> Result<Vec<Value>, Error> {
+    let mut stdio = Stdio::open().map_err(broken)?;
+    let Some((home, settings)) = stop.run_until_cancelled(set_up(&mut stdio)).await.transpose()? else {
+        return Ok(Vec::new());
+    };
+    let deadline = Instant::now() + START_TIMEOUT;
+    let start = if settings.is_once { Worker::start_unwatched } else { Worker::start };
+    let mut worker = loop {
+        match start(&home, settings.apply(config), Box::new(on_event)) {
+            Err(Error::Locked(_)) if Instant::now() < deadline => {}
+            started => break started?,
+        }
+        // The process that has the lock may be starting or stopping.
+        if let Some(running) = attach(&home).await {
+            if let Some(files) = settings.yes_delete {
+                control::send_quick::<Value>(&home, &Request::Confirm { files }).await?;
+            }
+            stop.run_until_cancelled(relay(stdio, running)).await;
+            return Ok(Vec::new());
+        }
+        sleep(RETRY_INTERVAL).await;
+    };
+    let connections = worker.connections(Arc::new([settings.rate; 2].map(RateLimiter::new)));
+    let result = tokio::select! {
+        () = stop.cancelled() => Ok(()),
+        error = worker.failed() => return Err(error),
+        // The caller reports a failed handshake.
+        _ = connections.run_tunnel(&mut stdio.input, &mut stdio.output, End::Listens) => Ok(()),
+        () = home.displaced() => Err(Error::Rejected("it was moved, unmounted or replaced, or its .sync was removed".to_owned())),
+    };
+    let status = worker.status.clone();
+    result
+        .and(worker.close().await)
+        .map(|()| if settings.is_once { status.borrow().skipped.clone() } else { Vec::new() })
+}
+
+async fn set_up(Stdio { input, output }: &mut Stdio) -> Result<(Home, Settings), Error> {
+    messages::send(output, &Greeting { sync_peer: PROTOCOL, version: AGENT.version.to_owned() })
+        .await
+        .map_err(broken)?;
+    let path = PathBuf::from(OsString::from_vec(messages::receive(input).await.map_err(broken)?));
+    let root = target::resolve(&path).map_err(|error| Error::System("resolve the path", error))?;
+    let side = Side::of(&root)?;
+    messages::send(output, &side).await.map_err(broken)?;
+    let Start { folder, mode, id, place, settings } = messages::receive(input).await.map_err(broken)?;
+    let home = side::prepare(&root, &side, folder, mode)?;
+    side::trust(&home, &id, &place)?;
+    messages::send(output, &home.id().to_string()).await.map_err(broken)?;
+    Ok((home, settings))
+}
+
+/// Returns a connection on which the running process has begun its handshake.
+async fn attach(home: &Home) -> Option<Running> {
+    let (reads, writes) = control::tunnel(home).await?.into_split();
+    let mut reads = BufReader::with_capacity(BUFFER_BYTES, reads);
+    let has_answered = reads.fill_buf().await.is_ok_and(|first| !first.is_empty());
+    has_answered.then_some((reads, writes))
+}
+
+async fn relay(Stdio { mut input, mut output }: Stdio, (mut from_running, mut to_running): Running) {
+    tokio::select! {
+        _ = copy_buf(&mut input, &mut to_running) => {}
+        _ = copy_buf(&mut from_running, &mut output) => {}
+    }
+}
+
+const fn broken(error: io::Error) -> Error {
+    Error::System("exchange messages with the caller", error)
+}

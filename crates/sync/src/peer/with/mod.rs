@@ -1,0 +1,19 @@
+//! Synchronises with a directory that has no running peer, through an agent that ssh starts there (`--with`).
+//!
+//! - `target` parses `HOST:PATH`.
+//! - `partner` starts the agent, and starts it again after a lost connection. `agent` is the other end.
+//! - `messages` has the JSON lines that both exchange before the usual handshake. The path is in them, so no shell ever sees it.
+//! - `side` decides whether two directories belong together before either is changed, and sets them up.
+//!
+//! The agent logs to stderr. At the end of its input, it closes its engine, and its exit code is the result.
+
+pub mod agent;
+mod messages;
+mod partner;
+mod side;
+mod target;
+
+pub use messages::Settings;
+pub use partner::{AGENT, Partner, PartnerError};
+pub use side::Mismatch;
+pub use target::Target;

@@ -1,0 +1,289 @@
+//! Decides whether two directories may be synchronised, and sets them up.
+//!
+//! Each side records the place of the other: its machine and path. A known place without `.sync` is probably an unmounted disk.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::path::Path;
+use std::{fs, io};
+
+use rustix::fs::{Access, access};
+use serde::{Deserialize, Serialize};
+
+use crate::merge::DeviceId;
+use crate::peer::error::{Error, cannot};
+use crate::peer::home::{self, Home};
+
+/// The state of a directory before the set-up.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Side {
+    /// The absolute path.
+    pub(super) path: String,
+    /// The permissions, if the directory exists.
+    pub(super) mode: Option<u32>,
+    state: State,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum State {
+    Unprepared {
+        exists: bool,
+        is_empty: bool,
+        /// The reason why the directory cannot be prepared.
+        obstacle: Option<String>,
+    },
+    Prepared {
+        id: String,
+        folder: String,
+        /// The places of each trusted peer, by id.
+        peers: BTreeMap<String, Vec<String>>,
+    },
+}
+
+/// A side, and the name by which the other side knows its machine.
+#[derive(Clone, Copy)]
+pub(super) struct Located<'a> {
+    pub(super) side: &'a Side,
+    pub(super) machine: &'a str,
+}
+
+/// What a side records about the other.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Place {
+    name: String,
+    /// `MACHINE:PATH`.
+    place: String,
+}
+
+/// The reason why two directories are not synchronised. "Here" is DIR, and "there" the directory of `--with`.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Mismatch {
+    #[error("{place} was synchronised before, but now it has no .sync")]
+    GoneHere { place: String, folder: String },
+    #[error("{place} was synchronised before, but now it has no .sync")]
+    GoneThere { place: String, id: String },
+    #[error("cannot use {place}: {why}")]
+    Unusable { place: String, why: String, is_here: bool },
+    #[error("neither {here} nor {there} exists")]
+    BothMissing { here: String, there: String },
+    #[error("{place} belongs to the folder '{theirs}', not to '{ours}'")]
+    OtherFolder { place: String, ours: String, theirs: String },
+    #[error("{place} belongs to another folder named '{folder}', which has no peer in common with this one")]
+    Unrelated { place: String, folder: String, id: String },
+    #[error("{place} has the same id as this directory, so it is this directory or a copy of it")]
+    SameId { place: String },
+    #[error("{0} and {1} are the same directory, or one contains the other")]
+    Nested(String, String),
+    #[error("{place} and this directory no longer trust each other")]
+    Untrusted { place: String },
+}
+
+impl Side {
+    /// Reads the state of the directory at the absolute path `root`, and changes nothing.
+    pub(super) fn of(root: &Path) -> Result<Self, Error> {
+        let state = match Home::open(root) {
+            Ok(home) => {
+                let peers = home.peers()?.into_iter().map(|(id, peer)| (id.to_string(), peer.places)).collect();
+                State::Prepared { id: home.id().to_string(), folder: home.folder, peers }
+            }
+            Err(error) if root.is_dir() && !matches!(error, Error::Unprepared { .. }) => return Err(error),
+            Err(_) => State::Unprepared {
+                exists: root.exists(),
+                is_empty: fs::read_dir(root).map_or(true, |mut names| names.next().is_none()),
+                obstacle: check_new(root).err().map(|error| error.to_string()),
+            },
+        };
+        let mode = fs::metadata(root).ok().map(|found| found.mode() & 0o777);
+        Ok(Self { path: root.to_string_lossy().into_owned(), mode, state })
+    }
+
+    fn name(&self) -> &str {
+        self.path.rsplit('/').next().filter(|name| !["", ".."].contains(name)).unwrap_or("folder")
+    }
+}
+
+/// Checks that `root` can be prepared. Like rsync, the set-up creates only the last directory of a path.
+fn check_new(root: &Path) -> io::Result<()> {
+    let refuse = |why: String| Err(io::Error::other(why));
+    let existing = match (fs::metadata(root), root.parent()) {
+        (Ok(found), _) if found.is_dir() => root,
+        (Ok(_), _) => return refuse("it is not a directory".to_owned()),
+        (Err(_), _) if root.is_symlink() => return refuse("it is a link to a missing directory".to_owned()),
+        (Err(error), Some(parent)) if error.kind() == io::ErrorKind::NotFound => parent,
+        (Err(error), _) => return Err(error),
+    };
+    if !existing.exists() {
+        return refuse(format!("{} does not exist", existing.display()));
+    }
+    let own = root.join(".sync");
+    if own.exists() && !home::is_unfinished(&own) {
+        return refuse("its .sync is damaged, or belongs to another program".to_owned());
+    }
+    if let Some(outer) = existing.canonicalize()?.ancestors().find(|outer| outer.join(".sync/folder.json").exists()) {
+        return refuse(format!("it is inside the synchronised directory {}", outer.display()));
+    }
+    Ok(access(existing, Access::WRITE_OK | Access::EXEC_OK)?)
+}
+
+/// Fails if one of two absolute paths of this machine is, or contains, the other.
+pub(super) fn check_apart(one: &Path, other: &Path) -> Result<(), Mismatch> {
+    let real = |path: &Path| {
+        let in_parent = || Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?));
+        path.canonicalize().ok().or_else(in_parent).unwrap_or_else(|| path.to_owned())
+    };
+    if real(one).starts_with(real(other)) || real(other).starts_with(real(one)) {
+        return Err(Mismatch::Nested(one.display().to_string(), other.display().to_string()));
+    }
+    Ok(())
+}
+
+impl Located<'_> {
+    fn place(self) -> String {
+        format!("{}:{}", self.machine, self.side.path)
+    }
+
+    /// A peer is named after its machine, or after its directory if both sides are on one machine.
+    pub(super) fn seen_from(self, other: Self) -> Place {
+        let name = if self.machine == other.machine { self.side.name() } else { self.machine };
+        Place { name: name.to_owned(), place: self.place() }
+    }
+
+    /// Returns the id of the peer that this side has met at the place of `other`.
+    fn peer_at(self, other: Self) -> Option<String> {
+        let State::Prepared { peers, .. } = &self.side.state else { return None };
+        peers.iter().find(|(_, places)| places.contains(&other.place())).map(|(id, _)| id.clone())
+    }
+}
+
+/// Returns the name of the folder to which both directories belong or may be added.
+pub(super) fn common_folder(here: Located<'_>, there: Located<'_>) -> Result<String, Mismatch> {
+    use State::{Prepared, Unprepared};
+    let place = there.place();
+    match (&here.side.state, &there.side.state) {
+        (Prepared { .. }, Unprepared { .. }) if let Some(id) = here.peer_at(there) => {
+            Err(Mismatch::GoneThere { place, id })
+        }
+        (Unprepared { .. }, Prepared { folder, .. }) if there.peer_at(here).is_some() => {
+            Err(Mismatch::GoneHere { place: here.side.path.clone(), folder: folder.clone() })
+        }
+        (Unprepared { obstacle: Some(why), .. }, _) => {
+            Err(Mismatch::Unusable { place: here.side.path.clone(), why: why.clone(), is_here: true })
+        }
+        (_, Unprepared { obstacle: Some(why), .. }) => {
+            Err(Mismatch::Unusable { place, why: why.clone(), is_here: false })
+        }
+        (Unprepared { exists: false, .. }, Unprepared { exists: false, .. }) => {
+            Err(Mismatch::BothMissing { here: here.side.path.clone(), there: place })
+        }
+        (Unprepared { is_empty: true, .. }, Unprepared { is_empty: false, .. }) => Ok(there.side.name().to_owned()),
+        (Unprepared { .. }, Unprepared { .. }) => Ok(here.side.name().to_owned()),
+        (Prepared { folder, .. }, Unprepared { .. }) => Ok(folder.clone()),
+        // Files join an existing folder only if a name shows that they belong to it.
+        (Unprepared { is_empty, .. }, Prepared { folder, .. }) => {
+            if *is_empty || [folder.as_str(), there.side.name()].contains(&here.side.name()) {
+                return Ok(folder.clone());
+            }
+            Err(Mismatch::OtherFolder { place, ours: here.side.name().to_owned(), theirs: folder.clone() })
+        }
+        (Prepared { id: own, .. }, Prepared { id, .. }) if own == id => Err(Mismatch::SameId { place }),
+        (Prepared { folder: ours, .. }, Prepared { folder: theirs, .. }) if ours != theirs => {
+            Err(Mismatch::OtherFolder { place, ours: ours.clone(), theirs: theirs.clone() })
+        }
+        // Unrelated folders often have the same name, such as `src`.
+        (Prepared { id: own, peers: ours, .. }, Prepared { id, folder, peers: theirs }) => {
+            let known: BTreeSet<_> = ours.keys().chain([own]).collect();
+            if ours.is_empty() || theirs.is_empty() || theirs.keys().chain([id]).any(|peer| known.contains(peer)) {
+                return Ok(folder.clone());
+            }
+            Err(Mismatch::Unrelated { place, folder: folder.clone(), id: id.clone() })
+        }
+    }
+}
+
+/// Fails unless both sides trust each other. A reconnection must not undo an `untrust`.
+pub(super) fn check_trust(here: Located<'_>, there: Located<'_>) -> Result<(), Mismatch> {
+    match (&here.side.state, &there.side.state) {
+        (State::Prepared { id: own, peers: ours, .. }, State::Prepared { id, peers: theirs, .. })
+            if ours.contains_key(id) && theirs.contains_key(own) =>
+        {
+            Ok(())
+        }
+        _ => Err(Mismatch::Untrusted { place: there.place() }),
+    }
+}
+
+/// Opens the directory, and prepares it if `side` has found it unprepared. A new directory is as private as the other side, whose
+/// permissions are `mode`.
+pub(super) fn prepare(root: &Path, side: &Side, folder: String, mode: Option<u32>) -> Result<Home, Error> {
+    match side.state {
+        State::Prepared { .. } => Home::open(root),
+        State::Unprepared { exists, .. } => {
+            if !exists {
+                fs::DirBuilder::new()
+                    .mode(mode.unwrap_or(0o777) | 0o700)
+                    .create(root)
+                    .map_err(cannot("create", root))?;
+            }
+            Home::init(root, Some(folder), false)
+        }
+    }
+}
+
+/// Trusts the other side, and records its place. A known peer keeps its name and its rights.
+pub(super) fn trust(home: &Home, id: &str, Place { name, place }: &Place) -> Result<(), Error> {
+    let id: DeviceId = id.parse().map_err(|_| Error::Rejected("the other side has sent an invalid id".to_owned()))?;
+    if home.peers()?.get(&id).is_some_and(|peer| peer.places.contains(place)) {
+        return Ok(());
+    }
+    home.trust(id, |peer| {
+        peer.name.get_or_insert_with(|| name.clone());
+        peer.places.push(place.clone());
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn prepared(path: &str, id: &str, folder: &str, peers: &[(&str, &str)]) -> Side {
+        let peers = peers.iter().map(|(id, place)| ((*id).to_owned(), vec![(*place).to_owned()])).collect();
+        Side {
+            path: path.to_owned(),
+            mode: None,
+            state: State::Prepared { id: id.to_owned(), folder: folder.to_owned(), peers },
+        }
+    }
+
+    fn plain(path: &str, is_empty: bool) -> Side {
+        Side { path: path.to_owned(), mode: None, state: State::Unprepared { exists: true, is_empty, obstacle: None } }
+    }
+
+    #[test]
+    fn only_directories_of_one_folder_are_joined() {
+        let laptop = || prepared("/src", "a", "src", &[("b", "there:/copy")]);
+        let server = || prepared("/copy", "b", "src", &[("a", "here:/src")]);
+        for (here, there, expected) in [
+            (plain("/src", false), plain("/copy", false), "src"),
+            (plain("/new", true), plain("/src", false), "src"),
+            (laptop(), server(), "src"),
+            (laptop(), plain("/second", true), "src"),
+            (plain("/clone", true), server(), "src"),
+            (plain("/old/src", false), server(), "src"),
+            (prepared("/c", "c", "src", &[("a", "")]), server(), "src"),
+            (laptop(), prepared("/copy", "c", "src", &[]), "src"),
+            (laptop(), plain("/copy", true), "GoneThere"),
+            (laptop(), plain("/copy", false), "GoneThere"),
+            (plain("/src", true), server(), "GoneHere"),
+            (plain("/photos", false), server(), "OtherFolder"),
+            (prepared("/c", "c", "photos", &[]), server(), "OtherFolder"),
+            (prepared("/c", "c", "src", &[("d", "")]), server(), "Unrelated"),
+            (laptop(), laptop(), "SameId"),
+        ] {
+            let found =
+                common_folder(Located { side: &here, machine: "here" }, Located { side: &there, machine: "there" });
+            let found = found.unwrap_or_else(|mismatch| format!("{mismatch:?}"));
+            assert_eq!(found.split(' ').next(), Some(expected), "{} with {}", here.path, there.path);
+        }
+    }
+}

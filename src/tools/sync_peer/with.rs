@@ -1,0 +1,127 @@
+//! `--with`: its options, the remedies for its errors, and the agent's side of the command line.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::builder::{OsStringValueParser, TypedValueParser};
+use netbelt_net::ssh::{self, Binary};
+use netbelt_sync::peer::engine::{Config, Event};
+use netbelt_sync::peer::home::Home;
+use netbelt_sync::peer::with::{AGENT, Mismatch, Partner, PartnerError, Settings, Target, agent};
+use serde_json::json;
+use tokio::time::timeout;
+
+use super::KEEP_ALL;
+use super::errors::fail_if_skipped;
+use super::event_output::EventPrinter;
+use super::synchronise::config;
+use crate::command::{Failure, Kind, OrFail, Output, signals};
+use crate::sync::Notice;
+
+/// How long a command that has failed or was stopped waits for the agent, which also stops on its own.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Debug, clap::Args)]
+pub(super) struct WithArgs {
+    /// Synchronise with this directory, through ssh if it has a HOST. Prepares both sides, and opens no port
+    #[arg(id = "with", long = "with", value_name = "[HOST:]PATH", conflicts_with_all = ["more", "listen", "peer", "interface"])]
+    #[arg(value_parser = OsStringValueParser::new().try_map(Target::parse))]
+    pub(super) target: Option<Target>,
+    /// Copy this program to ~/.cache/netbelt on the HOST, and use it instead of an installed sync-peer
+    #[arg(long, requires = "with")]
+    bring: bool,
+}
+
+impl WithArgs {
+    /// Connects to `target`, and prepares both directories.
+    pub(super) async fn set_up(
+        &self,
+        dir: &Path,
+        target: &Target,
+        config: &Config,
+        is_once: bool,
+        output: &Output,
+    ) -> Result<(Home, Partner), Failure> {
+        let binary = self.bring.then(|| Binary::own(AGENT.name)).transpose();
+        let binary = binary.or_local(|| "--bring cannot read this program")?;
+        let (name, output) = (target.to_string(), output.clone());
+        let on_warning = Arc::new(move |text: &str| {
+            if output.is_json() {
+                // A closed stdout must not stop the synchronisation.
+                let _ = output.line(&json!({ "event": "warning", "with": name, "message": text }).to_string());
+            } else {
+                tracing::warn!("{name}: {text}");
+            }
+        });
+        let connected = async {
+            let mut partner =
+                Partner::new(dir, target.clone(), binary, Settings::of(config, is_once), on_warning).await?;
+            Ok::<_, PartnerError>((partner.set_up().await?, partner))
+        };
+        connected.await.map_err(|error| failure(error, dir))
+    }
+}
+
+/// Ends the connection. If `must_confirm` is true, succeeds only after the other side has closed its engine without an error.
+pub(super) async fn close(partner: Partner, dir: &Path, must_confirm: bool) -> Result<(), Failure> {
+    if must_confirm {
+        return partner.close().await.map_err(|error| failure(error, dir));
+    }
+    if let Ok(Err(error @ PartnerError::Failed { .. })) = timeout(CLOSE_TIMEOUT, partner.close()).await {
+        tracing::warn!("{}", crate::command::escape::harmless(&error.to_string()));
+    }
+    Ok(())
+}
+
+pub(super) fn failure(error: PartnerError, dir: &Path) -> Failure {
+    let (dir, anew) = (dir.display(), ". Mount its disk, or to fill it anew, run sync-peer");
+    let (kind, remedy) = match error {
+        PartnerError::Local(error) => return error.into(),
+        PartnerError::Ssh(ssh::Error::NoSsh) => (Kind::Local, ": install the OpenSSH client".to_owned()),
+        PartnerError::Ssh(ssh::Error::Start(_)) => (Kind::Local, String::new()),
+        PartnerError::Ssh(ssh::Error::Unreachable { .. }) | PartnerError::Lost { .. } => {
+            (Kind::Unreachable, String::new())
+        }
+        PartnerError::Ssh(ssh::Error::NoAgent { .. }) => (Kind::Peer, ": install it there, or add --bring".to_owned()),
+        PartnerError::Ssh(ssh::Error::Version { .. }) => (Kind::Peer, ": add --bring".to_owned()),
+        PartnerError::Ssh(ssh::Error::Failed { is_copy: true, .. }) => {
+            (Kind::Peer, " (its C library may be too old: install sync-peer there)".to_owned())
+        }
+        PartnerError::Failed { code: Some(code), .. } if code == i32::from(Kind::No.code()) => {
+            (Kind::No, String::new())
+        }
+        PartnerError::Ssh(ssh::Error::Failed { .. }) | PartnerError::Failed { .. } => (Kind::Peer, String::new()),
+        PartnerError::Mismatch(ref mismatch) => match mismatch {
+            Mismatch::GoneHere { folder, .. } => (Kind::Local, format!("{anew} init {dir} --folder '{folder}'")),
+            Mismatch::GoneThere { id, .. } => (Kind::Peer, format!("{anew} untrust {dir} {id}")),
+            Mismatch::Unusable { is_here, .. } => (if *is_here { Kind::Local } else { Kind::Peer }, String::new()),
+            Mismatch::BothMissing { .. } => (Kind::Local, ": check the paths".to_owned()),
+            Mismatch::OtherFolder { theirs, .. } => (
+                Kind::Peer,
+                format!(". Check the path, or to merge both, run sync-peer init {dir} --folder '{theirs}'"),
+            ),
+            Mismatch::Unrelated { id, .. } => {
+                (Kind::Peer, format!(". Check the path, or to merge both, run sync-peer trust {dir} {id}"))
+            }
+            Mismatch::SameId { .. } => (Kind::Peer, ". For a copy, run sync-peer init --new-id there".to_owned()),
+            Mismatch::Nested(..) => (Kind::Usage, ": choose a directory outside".to_owned()),
+            Mismatch::Untrusted { .. } => (Kind::Peer, ": to renew the trust, run this command again".to_owned()),
+        },
+    };
+    Failure::of(kind, error).remedy(remedy)
+}
+
+/// `sync-peer agent`.
+pub(super) async fn serve() -> Result<(), Failure> {
+    if std::io::IsTerminal::is_terminal(&std::io::stdin()) {
+        return Err(Failure::usage("this command is the other end of --with, which starts it"));
+    }
+    // The caller reports each conflict itself.
+    let on_event = |event: &Event<'_>| {
+        if !matches!(event, Event::Notice(Notice::Conflict { .. })) {
+            EventPrinter::default().print(event);
+        }
+    };
+    fail_if_skipped(&agent::serve(config(KEEP_ALL), on_event, &signals::stop_token()?).await?)
+}

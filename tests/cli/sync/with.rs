@@ -1,0 +1,158 @@
+//! Tests of `--with`.
+
+use super::*;
+use crate::common::{Process, signal, skip, write_script};
+
+/// Stands in for ssh. It prints a banner and the output of a start-up file, and appends the id of each session's shell to `sessions`.
+const SSH: &str = r#"[ "$1" = -G ] && exit
+shift $(($# - 1))
+echo $$ >>sessions
+echo 'Authorised users only' >&2; printf 'You have mail.\nNo newline'
+cd host && HOME=$PWD PATH=$PWD/bin exec /bin/sh -c "$1""#;
+
+/// A working directory with a command `ssh`, for which `host` is the home of every host.
+struct Site(TempDir);
+
+impl Site {
+    fn new() -> Self {
+        let site = Self(tempfile::tempdir().unwrap());
+        fs::create_dir_all(site.path("host/bin")).unwrap();
+        symlink(env!("CARGO_BIN_EXE_sync-peer"), site.path("host/bin/sync-peer")).unwrap();
+        site.set_ssh(SSH);
+        site
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    fn set_ssh(&self, script: &str) {
+        write_script(&self.path("ssh"), &format!("#!/bin/sh\n{script}\n"));
+    }
+
+    fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = sync_peer();
+        command.args(arguments).current_dir(&self.0).env("PATH", format!("{}:/usr/bin:/bin", self.0.path().display()));
+        command
+    }
+
+    fn once(&self, dir: &str, with: &str) -> ProcessResult {
+        run(self.command(&["once", dir, "--with", with]))
+    }
+
+    #[track_caller]
+    fn wait_for(&self, file: &str) {
+        eventually(file, || fs::read(self.path(file)));
+    }
+}
+
+#[test]
+fn once_sets_up_both_sides_and_no_shell_reads_the_path() {
+    let (site, odd) = (Site::new(), "-a b'\"$HOME`id`;*\n");
+    let there = site.path("host").join(odd);
+    save(&site.path("notes"), &[("d/ours", "1")]);
+    save(&there, &[("theirs", "2")]);
+    site.once("notes", &format!("ada@[::1]:~/{odd}")).expect(0);
+    assert_eq!((tree(&there).len(), tree(&there)), (3, tree(&site.path("notes"))));
+    // Inside the directory, an absolute path after `--with` is not DIR.
+    let mut local = site.command(&["once", "--with", site.path("usb").to_str().unwrap()]);
+    local.current_dir(site.path("notes/d"));
+    fs::set_permissions(site.path("notes"), fs::Permissions::from_mode(0o700)).unwrap();
+    run(local).expect(0);
+    assert_eq!(site.path("usb").metadata().unwrap().mode() & 0o777, 0o700);
+    assert_eq!(tree(&site.path("usb")), tree(&there));
+
+    assert!(Command::new("mkfifo").arg(there.join("pipe")).status().unwrap().success());
+    let result = run(site.command(&["once", "notes", "--with", &format!("web:{odd}"), "--json"]));
+    let result = result.expect(1).expect_stderr(&["web:-a b", "pipe: it is a FIFO"]);
+    assert!(result.stdout.lines().any(|line| line.contains(r#""warning""#) && line.contains("FIFO")), "{result:?}");
+    fs::remove_file(there.join("pipe")).unwrap();
+    // The link dies before the agent's exit code arrives.
+    site.set_ssh(&format!("({SSH}); exit 255"));
+    site.once("notes", &format!("web:{odd}")).expect(3).expect_stderr(&["lost the connection"]);
+}
+
+#[test]
+fn wrong_directory_is_reported_and_nothing_changes() {
+    let site = Site::new();
+    save(site.0.path(), &[("notes/a", "1"), ("photos/b", "2"), ("host/file", "")]);
+    site.once("notes", "web:disk").expect(0);
+    let refuse = |dir, with, code, text| {
+        let all = || ["notes/.sync", "photos/.sync", "host", "host/disk/.sync"].map(|dir| tree(&site.path(dir)));
+        let before = all();
+        site.once(dir, with).expect(code).expect_stderr(&[text]);
+        assert_eq!(all(), before, "{with}");
+        assert!(!site.path("photos/.sync").exists() && !site.path("typo").exists(), "{with}");
+    };
+    refuse("photos", "web:disk", 5, "belongs to the folder 'notes', not to 'photos'");
+    refuse("photos", "web:disk/new", 5, "inside the synchronised directory");
+    refuse("photos", "web:no/such", 5, "host/no does not exist");
+    refuse("photos", "web:file", 5, "it is not a directory");
+    refuse("typo", "web:typo", 6, "neither");
+    refuse("photos", "photos/copy", 2, "one contains the other");
+    fs::rename(site.path("host/disk"), site.path("unmounted")).unwrap();
+    fs::create_dir(site.path("host/disk")).unwrap();
+    refuse("notes", "ada@web:~/disk/", 5, "was synchronised before, but now it has no .sync");
+    assert!(!site.path("host/disk/.sync").exists());
+    fs::remove_file(site.path("host/bin/sync-peer")).unwrap();
+    refuse("photos", "web:new", 5, "web has no sync-peer in its PATH: install it there, or add --bring");
+}
+
+#[test]
+fn run_reconnects_and_shares_the_directory_with_another_caller() {
+    let site = Site::new();
+    save(site.0.path(), &[("notes/a", "1")]);
+    let mut first = Process::start(site.command(&["run", "notes", "--with", "web:notes"]));
+    site.wait_for("host/notes/a");
+    signal(fs::read_to_string(site.path("sessions")).unwrap().trim().parse().unwrap(), "KILL");
+    first.err.line_with("lost the connection to web:notes");
+    save(site.0.path(), &[("notes/b", "2")]);
+    site.wait_for("host/notes/b");
+
+    save(site.0.path(), &[("second/notes/c", "3")]);
+    site.once("second/notes", "web:notes").expect(0);
+    assert_eq!(tree(&site.path("second/notes")).len(), 3);
+    site.wait_for("notes/c");
+
+    run(site.command(&["untrust", "notes", "web"])).expect(0);
+    assert_eq!(first.wait_for_exit().code(), Some(5));
+    first.err.line_with("no longer trust each other");
+    eventually("the end of the agent", || {
+        let status = run(site.command(&["status", "host/notes"])).stdout;
+        if status.contains("is not running") { Ok(()) } else { Err(status) }
+    });
+}
+
+#[test]
+fn options_apply_to_the_other_directory() {
+    let site = Site::new();
+    (0..12).for_each(|file| save(&site.path("notes"), &[(&format!("d/{file}"), "text")]));
+    site.once("notes", "copy").expect(0);
+    fs::remove_dir_all(site.path("copy/d")).unwrap();
+    run(site.command(&["once", "notes", "--with", "copy", "--yes-delete", "12"])).expect(0);
+    assert!(tree(&site.path("notes")).is_empty());
+}
+
+#[test]
+#[ignore = "slow"]
+fn program_is_brought_through_real_sshd() {
+    if !Path::new("/usr/sbin/sshd").exists() || fs::create_dir_all("/run/sshd").is_err() {
+        return skip("openssh-server");
+    }
+    let site = Site::new();
+    let at = site.0.path().display();
+    let mut keygen = Command::new("ssh-keygen");
+    keygen.args(["-q", "-t", "ed25519", "-N", "", "-f", &format!("{at}/key")]);
+    run(keygen).expect(0);
+    let server = format!(
+        "HostKey {at}/key\nAuthorizedKeysFile {at}/key.pub\nStrictModes no\nSetEnv HOME={at}/host PATH=/usr/bin:/bin\n"
+    );
+    let client = format!(
+        "ProxyCommand /usr/sbin/sshd -i -f {at}/server\nIdentityFile {at}/key\nUserKnownHostsFile {at}/known\n\
+         StrictHostKeyChecking no\nRequestTTY force\nRemoteCommand tmux\n"
+    );
+    save(site.0.path(), &[("server", &server), ("client", &client), ("notes/a", "1")]);
+    site.set_ssh(&format!("exec /usr/bin/ssh -F {at}/client \"$@\""));
+    run(site.command(&["once", "notes", "--with", "web:~/notes", "--bring"])).expect(0);
+    assert_eq!(tree(&site.path("host/notes")), tree(&site.path("notes")));
+}
