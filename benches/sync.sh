@@ -7,11 +7,14 @@
 #   text   the bytes on the wire for 23 MB of Python's library, as one file and as 10,000
 #   save   the time from saving a file until the other side has it
 #   many   100,000 files: time and memory, also after they were renamed and deleted (only sync-peer)
+#   once   `sync-peer once --with` and `rsync -a`, each from the command to its exit, with the login of ssh and the set-up of both sides.
+#          Its parts can be named alone: once-files (10,000 new files, then no change), once-large, once-many (peak memory)
 #
-# The times include the scan of the source. All programs are connected before the files appear: ssh is already logged in. sync-peer and
-# syncthing call fsync. rsync and unison do not; add rsync-fsync or rsync-local-sync to PROGRAMS to see its cost. sshd needs root.
+# The times include the scan of the source. In the other rows, all programs are connected before the files appear: ssh is already
+# logged in. sync-peer and syncthing call fsync. rsync and unison do not; add rsync-fsync or rsync-local-sync to PROGRAMS to see its cost.
+# sshd needs root.
 # Environment: see lib.sh; ROWS (all); PROGRAMS (sync-peer rsync rsync-local unison syncthing); DIRS, of 100 small files each (100);
-# MIB, the large file (1024); FILES, for `many` (100000)
+# MIB, the large file (1024); FILES, for `many` and `once-many` (100000)
 set -eu
 
 name=sync.sh
@@ -40,17 +43,20 @@ start_sync_peer() {
 }
 copy_sync_peer() { sync-peer wait run/from --timeout 1h; }
 
-start_sshd() {
+start_sshd_alone() {
     mkdir -p /run/sshd
     [ -f key ] || ssh-keygen -q -t ed25519 -N '' -f key
     # With another HOME, the login does not run the user's start-up files, and unison does not touch the user's archives.
     spawn /usr/sbin/sshd -D -e -f /dev/null -p "$port" -h "$dir/key" -o ListenAddress=127.0.0.1 -o AuthorizedKeysFile="$dir/key.pub" \
         -o StrictModes=no -o PidFile=none -o PasswordAuthentication=no -o KbdInteractiveAuthentication=no \
-        -o SetEnv="HOME=$dir/run"
+        -o SetEnv="HOME=$dir/run PATH=$dir/agents:$PATH"
     # AES-GCM is faster than ssh's default cipher on processors with AES instructions.
     printf '%s\n' "Port $port" "IdentityFile $dir/key" "UserKnownHostsFile $dir/known" 'StrictHostKeyChecking accept-new' \
         'Ciphers aes128-gcm@openssh.com' 'KexAlgorithms curve25519-sha256' 'ControlPath ssh-%p' >ssh_config
     await ssh -F ssh_config 127.0.0.1 true
+}
+start_sshd() {
+    start_sshd_alone
     spawn ssh -F ssh_config -M -N 127.0.0.1
     await ssh -F ssh_config -O check 127.0.0.1
 }
@@ -256,7 +262,68 @@ many_files() {
     restart "$files files renamed and deleted"
 }
 
-for row in ${ROWS:-files large text save many}; do
+# measure_once FUNCTION: runs FUNCTION in each round for sync-peer and for rsync, which both copy `data` to run/to through a new login.
+measure_once() {
+    program=once
+    if ! has_program rsync || ! has_sshd; then
+        rm -r data
+        return
+    fi
+    mkdir -p client
+    printf '#!/bin/sh\nexec "%s" -F "%s/ssh_config" "$@"\n' "$(command -v ssh)" "$dir" >client/ssh
+    chmod +x client/ssh
+    find data -type f -exec touch -d yesterday {} +
+    sleep 2 # sync-peer reads a new file twice
+    for round in $(seq "$rounds"); do
+        for program in $(in_order "$round" sync-peer rsync); do
+            mkdir run
+            start_sshd_alone
+            find data -type f -exec cat {} + >/dev/null
+            "$1"
+            diff -rq -x .sync data run/to >&2 || fail "$program made a wrong copy"
+            stop_all
+            [ ! -d data/.sync ] || mv data/.sync run/
+            find run -type f -size +10M -delete
+            mv run "done-$port"
+        done
+    done
+    mv data "data-$port"
+}
+# copy_once [WRAPPER...]
+copy_once() {
+    if [ "$program" = rsync ]; then
+        set -- "$@" rsync -a data/ "127.0.0.1:$dir/run/to/"
+    else
+        set -- "$@" sync-peer once data --with "127.0.0.1:$dir/run/to"
+    fi
+    PATH=$dir/client:$PATH "$@" >>log 2>&1 || fail "$program: $(tail -n 3 log)"
+}
+timed_once() {
+    sync
+    began=$(now_ms)
+    copy_once
+    record "once, $1: seconds" "$program" "$(seconds)"
+}
+once_files() {
+    timed_once "${dirs}00 new files"
+    sleep 2
+    # sync-peer reads the files again that it has written within the last 2 s of its previous run.
+    timed_once "${dirs}00 files, first run without a change"
+    timed_once "${dirs}00 files, nothing changed"
+}
+once_large() { timed_once "$mib MiB"; }
+once_many() {
+    mkdir agents
+    printf '#!/bin/sh\nexec python3 "%s" peak "%s/run/remote" "%s" "$@"\n' "$helper" "$dir" "$(command -v "$program")" >"agents/$program"
+    chmod +x "agents/$program"
+    for label in "$files new files" "$files files, nothing changed"; do
+        copy_once python3 "$helper" peak run/local
+        for side in local remote; do record "once, $label: peak MiB, $side" "$program" "$(cat "run/$side")"; done
+    done
+    rm -r agents
+}
+
+for row in $(echo " ${ROWS:-files large text save many once} " | sed 's/ once / once-files once-large once-many /'); do
     case $row in
     files)
         python3 "$helper" random data "$dirs"
@@ -279,6 +346,19 @@ for row in ${ROWS:-files large text save many}; do
         watches=false
         ;;
     many) measure many_files sync-peer ;;
+    once-files)
+        python3 "$helper" random data "$dirs"
+        measure_once once_files
+        ;;
+    once-large)
+        mkdir data
+        head -c "${mib}M" /dev/urandom >data/large
+        measure_once once_large
+        ;;
+    once-many)
+        python3 "$helper" make data "$files"
+        measure_once once_many
+        ;;
     *) fail "unknown row in ROWS: $row" ;;
     esac
 done

@@ -147,12 +147,21 @@ def watch(pid, gib):
     print(f"history of {edits} such edits: {(used('to/.sync') - held) / 1e6:.1f} MB", flush=True)
 
 
+def run_for_peak(report, command):
+    """Runs `command`, and writes the peak memory of its largest process to `report`, in MiB. The result is at least that of Python."""
+    _, status, usage = os.wait4(os.posix_spawnp(command[0], command, os.environ), 0)
+    Path(report).write_text(f"{usage.ru_maxrss / 1024}\n")
+    sys.exit(os.waitstatus_to_exitcode(status))
+
+
 if sys.argv[1] == "make":
     make(sys.argv[2], int(sys.argv[3]))
 elif sys.argv[1] == "random":
     write_all(sys.argv[2], (os.urandom(1000 + 37 * (number % 100)) for number in range(100 * int(sys.argv[3]))))
 elif sys.argv[1] == "text":
     write_all(sys.argv[2], text_parts(int(sys.argv[3])))
+elif sys.argv[1] == "peak":
+    run_for_peak(sys.argv[2], sys.argv[3:])
 elif sys.argv[1] == "save":
     print(1000 * statistics.median(save_until_seen(number, os.urandom(300)) for number in range(11)))
 else:
