@@ -3,12 +3,12 @@
 use super::*;
 use crate::common::{Process, signal, skip, write_script};
 
-/// Stands in for ssh. It prints a banner and the output of a start-up file, and appends the id of each session's shell to `sessions`.
+/// Stands in for ssh. It prints a banner and the output of a start-up file, and appends the process id of each session to `sessions`.
 const SSH: &str = r#"[ "$1" = -G ] && exit
 shift $(($# - 1))
 echo $$ >>sessions
 echo 'Authorised users only' >&2; printf 'You have mail.\nNo newline'
-cd host && HOME=$PWD PATH=$PWD/bin exec /bin/sh -c "$1""#;
+cd host && HOME=$PWD PATH=$PWD/bin exec /bin/sh -c "exec $1""#;
 
 /// A working directory with a command `ssh`, for which `host` is the home of every host.
 struct Site(TempDir);
