@@ -32,6 +32,7 @@ mod report;
 mod stop;
 mod synchronise;
 mod top;
+mod with;
 
 pub use args::Args;
 use args::Command;
@@ -42,6 +43,7 @@ use stop::until_signal;
 use synchronise::{Mode, synchronise};
 
 const KEEP_ALL: Keep = Keep { age: Duration::MAX, bytes: u64::MAX };
+const NO_TIME_LIMIT: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 /// Interval at which `sync-peer wait` checks whether the synchronisation is stuck.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -91,7 +93,7 @@ impl Tool for Args {
             Command::Once { run, dry_run: true, .. } => dry_run::dry_run(&run, output),
             // For `sync-peer once`, a signal is an error, because the synchronisation is then incomplete.
             Command::Once { run, timeout, dry_run: false } => {
-                let once = Some(timeout);
+                let once = Some(timeout.unwrap_or(NO_TIME_LIMIT));
                 until_signal(true, |stop| synchronise(run, Mode { once, stop, shows_progress }, output)).await
             }
             Command::Wait { peer, reachable, yes_delete, timeout, .. } => {
@@ -132,6 +134,7 @@ impl Tool for Args {
             Command::Restore { path, at, timeout, .. } => {
                 interruptible(restore(&home()?, &path_in(&path)?, at, timeout, output)).await
             }
+            Command::Agent { .. } => with::serve().await,
             Command::Verify { .. } => report::verify(&home()?, output),
             Command::Gc { keep, dry_run, .. } => interruptible(clean(&home()?, keep.into(), dry_run, output)).await,
         }
