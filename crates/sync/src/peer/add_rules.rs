@@ -1,4 +1,4 @@
-//! Adds ignore rules to the `.syncignore` of the root, through which they reach all peers.
+//! Adds ignore rules to the `.syncignore` of the root, through which they reach all peers, or to `.sync/ignore`.
 
 use std::fs::{File, OpenOptions};
 use std::io::Write;
@@ -7,12 +7,17 @@ use std::path::Path;
 use super::error::{Error, cannot};
 use super::home::is_locked;
 use crate::folder::{Disk, IgnoreRules};
+use crate::merge::RelPath;
 
-pub(super) const FILE: &str = ".syncignore";
+pub(super) fn shared_file() -> RelPath {
+    IgnoreRules::file_of(&RelPath::root()).expect("the name is valid")
+}
 
 /// Appends those `lines` that are not in force yet. Call this before the engine starts.
-pub fn add_rules(root: &Path, lines: &[String]) -> Result<(), Error> {
-    let (addition, path) = (addition(root, lines)?, root.join(FILE));
+/// A mirror needs `is_local`, because it would revert its `.syncignore`.
+pub fn add_rules(root: &Path, lines: &[String], is_local: bool) -> Result<(), Error> {
+    let file = if is_local { RelPath::private(IgnoreRules::LOCAL_FILE) } else { shared_file() };
+    let (addition, path) = (addition(root, &file, lines)?, root.join(file.to_string()));
     if addition.is_empty() {
         return Ok(());
     }
@@ -22,7 +27,7 @@ pub fn add_rules(root: &Path, lines: &[String]) -> Result<(), Error> {
     let appended = OpenOptions::new().append(true).create(true).open(&path).and_then(|mut file| {
         file.write_all(&addition)?;
         file.sync_all()?;
-        File::open(root)?.sync_all()
+        File::open(path.parent().unwrap_or(root))?.sync_all()
     });
     appended.map_err(cannot("add rules to", &path))?;
     tracing::info!("added to {}: {}", path.display(), String::from_utf8_lossy(&addition).trim().replace('\n', ", "));
@@ -30,10 +35,10 @@ pub fn add_rules(root: &Path, lines: &[String]) -> Result<(), Error> {
 }
 
 /// Returns the text that [`add_rules`] would append.
-pub(super) fn addition(root: &Path, lines: &[String]) -> Result<Vec<u8>, Error> {
+pub(super) fn addition(root: &Path, file: &RelPath, lines: &[String]) -> Result<Vec<u8>, Error> {
     if lines.is_empty() {
         return Ok(Vec::new());
     }
     let disk = Disk::open(root).map_err(cannot("open", root))?;
-    IgnoreRules::addition(&disk, lines).map_err(cannot("add rules to", &root.join(FILE)))
+    IgnoreRules::addition(&disk, file, lines).map_err(cannot("add rules to", &root.join(file.to_string())))
 }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 
-use super::add_rules::{self, addition};
+use super::add_rules::{addition, shared_file};
 use super::error::{Error, cannot};
 use super::home::Home;
 use super::last_in_sync;
@@ -71,7 +71,7 @@ pub fn preview(root: &Path, lines: &[String]) -> Result<BTreeMap<RelPath, Action
             (history, backlog)
         }
     };
-    let (disk, addition) = (Disk::open(root).map_err(cannot("open", root))?, addition(root, lines)?);
+    let (disk, addition) = (Disk::open(root).map_err(cannot("open", root))?, addition(root, &shared_file(), lines)?);
     let rules = IgnoreRules::read_with(&disk, &addition).map_err(cannot("read", root))?;
     let (found, tree) = (list(root, &disk, &rules)?, history.tree());
     // Without permissions, a disk shows the same mode for the key as for all files.
@@ -95,7 +95,7 @@ pub fn preview(root: &Path, lines: &[String]) -> Result<BTreeMap<RelPath, Action
         actions.insert(path.clone(), action);
     }
     if !addition.is_empty() {
-        let path = RelPath::root().join(add_rules::FILE.as_bytes()).expect("the name is valid");
+        let path = shared_file();
         let size = found.get(&path).map_or(0, |stat| stat.size) + addition.len() as u64;
         actions.insert(path, Action::Send(Some(size)));
     }

@@ -172,7 +172,7 @@ impl<F: FileSystem> Engine<F> {
                     let Some(is_installed) = self.install_earlier(left) else { return Ok(false) };
                     round.is_complete &= is_installed;
                     if round.is_complete {
-                        self.make_durable()?;
+                        self.shared.flush_all()?;
                     }
                     return Ok(true);
                 }
@@ -227,11 +227,6 @@ impl<F: FileSystem> Engine<F> {
             |path: &RelPath| !shared.todo.wanted.contains(path) || shared.index.matches(shared.history.tree(), path);
         while left.pop_if(|path| is_installed(path)).is_some() {}
         left.iter().rev().all(|path| is_installed(path) || self.cannot_install(path)).then_some(left.is_empty())
-    }
-
-    fn make_durable(&mut self) -> io::Result<()> {
-        // During a recovery, the index must keep its doubts.
-        if self.shared.recovery.is_active() { self.shared.disk.sync_all() } else { self.shared.flush_all() }
     }
 
     /// Earlier releases take an unknown mark for a digest, so the real one must follow.

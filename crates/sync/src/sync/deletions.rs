@@ -9,7 +9,6 @@ use std::time::Duration;
 use super::Notice;
 use super::guard::Verdict;
 use super::index::{IndexEntry, git_dir_of_object};
-use super::mirror::Mirror;
 use super::shared::Shared;
 use super::todo::LocalChange;
 use crate::folder::{FileSystem, Kind, Stat};
@@ -35,7 +34,7 @@ impl<F: FileSystem> Shared<F> {
         let lost = self.lost_files(&missing, &arriving, |head| matches!(self.disk.find(head), Ok(Some(_))));
         let needs_judging = self.was_held(&lost) || !lost.is_empty() && self.is_emptied(&lost);
         if needs_judging
-            && self.mirror == Mirror::Off
+            && self.mirror.is_none()
             && self.judge_deletion(&lost, self.index.user_files() - queued) == Verdict::Hold
         {
             self.guard.hold(missing);

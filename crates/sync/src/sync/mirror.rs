@@ -10,45 +10,72 @@ use super::{Engine, Notice};
 use crate::folder::FileSystem;
 use crate::merge::{ContentId, OnDisk, RelPath};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Mirror {
-    Off,
-    Ready,
-    /// Local changes wait until the log has all events of a peer, which may have the same files. Installs wait too.
-    Waiting,
-    /// A scan is finding the changes that have waited.
-    Reverting,
+const REFUSAL: &str = "this directory only receives changes: do this on another peer";
+
+#[derive(Default)]
+pub(super) struct Mirror {
+    has_met_idle_peer: bool,
+    /// Set if local changes were dropped. A scan finds them again when the reach has grown beyond this one.
+    postponed_at: Option<Reach>,
 }
 
-const REFUSAL: &str = "this directory only receives changes: do this on another peer";
+/// The local changes that may be reverted.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Reach {
+    /// No peer has sent its events.
+    None,
+    /// Those at the paths of the tree. A peer may still be scanning the others.
+    Tree,
+    All,
+}
 
 impl<F: FileSystem> Engine<F> {
     /// Makes the engine revert local changes, and publish nothing.
     #[doc(hidden)]
-    pub const fn receive_only(&mut self) {
-        self.shared.mirror = Mirror::Ready;
+    pub fn receive_only(&mut self) {
+        self.shared.mirror = Some(Mirror::default());
     }
 
     /// Takes the place of publishing. Returns false if there was nothing to do.
     pub(super) fn revert_found(&mut self) -> bool {
-        self.shared.drop_excluded_changes();
-        let (found, has_events) = (std::mem::take(&mut self.shared.todo.unpublished), self.has_events_of_idle_peer());
-        let has_found = !found.is_empty();
-        match self.shared.mirror {
-            Mirror::Waiting if has_events => {
-                self.shared.mirror = Mirror::Reverting;
-                self.scan_all();
-                return true;
-            }
-            Mirror::Ready if has_found && !has_events => self.shared.mirror = Mirror::Waiting,
-            Mirror::Ready | Mirror::Reverting => self.shared.revert(found),
-            Mirror::Off | Mirror::Waiting => {}
+        let Some(mut mirror) = self.shared.mirror.take() else { return false };
+        mirror.has_met_idle_peer = mirror.has_met_idle_peer || self.has_events_of_idle_peer();
+        let reach = match self.shared.peers.values().any(|peer| peer.disclosure.is_caught_up()) {
+            false => Reach::None,
+            true if mirror.has_met_idle_peer => Reach::All,
+            true => Reach::Tree,
+        };
+        let has_grown = mirror.postponed_at.take_if(|before| reach > *before).is_some();
+        if has_grown {
+            self.scan_all();
         }
-        has_found
+        let has_found = !self.shared.todo.unpublished.is_empty();
+        if has_found {
+            self.shared.drop_excluded_changes();
+            let tree = self.shared.history.tree();
+            let is_reached = |path: &RelPath| reach == Reach::All || reach == Reach::Tree && tree.at(path).is_some();
+            let (found, postponed): (_, BTreeMap<_, _>) =
+                std::mem::take(&mut self.shared.todo.unpublished).into_iter().partition(|(path, _)| is_reached(path));
+            if !postponed.is_empty() {
+                mirror.postponed_at = Some(reach);
+            }
+            self.shared.revert(found);
+        }
+        self.shared.mirror = Some(mirror);
+        has_grown || has_found
     }
 }
 
 impl<F: FileSystem> Shared<F> {
+    pub(super) fn has_postponed_reverts(&self) -> bool {
+        self.mirror.as_ref().is_some_and(|mirror| mirror.postponed_at.is_some())
+    }
+
+    /// Returns true if an install could meet a postponed change, and would scan it again and again.
+    pub(super) fn must_revert_first(&self) -> bool {
+        self.mirror.as_ref().is_some_and(|mirror| mirror.postponed_at == Some(Reach::None))
+    }
+
     /// Indexes the changes as differences from the tree, which the next plan removes.
     fn revert(&mut self, found: BTreeMap<RelPath, LocalChange>) {
         for (path, LocalChange { entry, stamp, is_racy, .. }) in found {
@@ -66,7 +93,7 @@ impl<F: FileSystem> Shared<F> {
     /// Returns true if no event has the content of `was`, because it is a local change of a mirror.
     pub(super) fn is_local_version(&self, was: &IndexEntry) -> bool {
         let mut versions = was.on_disk.base.iter().filter_map(|event| self.history.get(event)?.change.entry);
-        self.mirror != Mirror::Off && !versions.any(|version| version.is_alike(&was.on_disk.entry))
+        self.mirror.is_some() && !versions.any(|version| version.is_alike(&was.on_disk.entry))
     }
 
     /// Reports where a local change is kept. The log cannot lead the user there.
@@ -77,6 +104,6 @@ impl<F: FileSystem> Shared<F> {
     }
 
     pub(super) fn check_may_publish(&self) -> io::Result<()> {
-        if self.mirror == Mirror::Off { Ok(()) } else { Err(io::Error::other(REFUSAL)) }
+        if self.mirror.is_none() { Ok(()) } else { Err(io::Error::other(REFUSAL)) }
     }
 }

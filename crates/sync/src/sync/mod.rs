@@ -113,7 +113,6 @@ use late::LateWrites;
 use log::Log;
 pub use log::{LogError, log_bytes, read_log};
 pub use message::{MAX_MESSAGE, Message};
-use mirror::Mirror;
 use modes::Modes;
 use netbelt_protocols::protocol::Time;
 use new_files::NewFiles;
@@ -130,7 +129,7 @@ pub use shared::{Clock, Keep};
 use shared::{SAVE_INTERVAL, Shared};
 use space::Space;
 use successors::SharedChunks;
-use todo::{Fresh, InstallQueue, Todo};
+use todo::{Check, Fresh, InstallQueue, Todo};
 pub use troubles::Trouble;
 use troubles::Troubles;
 use withholding::Secrets;
@@ -260,7 +259,7 @@ impl<F: FileSystem> Engine<F> {
             history,
             log,
             recovery: Recovery::new(index.was_closed, lost_power, is_copy, past),
-            mirror: Mirror::Off,
+            mirror: None,
             index,
             store,
             rules,
@@ -413,9 +412,8 @@ impl<F: FileSystem> Engine<F> {
     }
 
     fn publish_found(&mut self) -> io::Result<bool> {
-        if self.shared.mirror != Mirror::Off {
-            let is_due = !self.shared.todo.unpublished.is_empty() || self.shared.mirror == Mirror::Waiting;
-            return Ok(is_due && self.revert_found());
+        if self.shared.mirror.is_some() {
+            return Ok(self.revert_found());
         }
         let has_published = publish::publish(&mut self.shared)?;
         if has_published {
@@ -439,8 +437,9 @@ impl<F: FileSystem> Engine<F> {
         if self.shared.todo.moves.directories.is_empty() {
             self.queue_tree_changes(); // while installs are delayed, the new events would otherwise count as applied
         }
-        let has_scanned_all =
-            self.shared.todo.checks.values().all(|check| check.tries > 0) && !self.shared.rules.has_pause();
+        // A file that keeps changing always has a check.
+        let was_read = |(path, check): (_, &Check)| check.tries > 0 || self.shared.todo.throttles.contains_key(path);
+        let has_scanned_all = self.shared.todo.checks.iter().all(was_read) && !self.shared.rules.has_pause();
         if has_scanned_all && self.shared.recovery.is_active() {
             if self.shared.recovery.lost_power() {
                 self.unindex_unreadable_paths();
@@ -482,9 +481,6 @@ impl<F: FileSystem> Engine<F> {
         if !self.is_idle && self.is_settled() {
             self.shared.flush_all()?; // "in sync" includes that the files are durable
             self.is_idle = true;
-            if self.shared.mirror == Mirror::Reverting {
-                self.shared.mirror = Mirror::Ready;
-            }
             self.shared.todo.twins.clear();
             self.shared.todo.fresh = Fresh::default();
             self.shared.guard.allow(0);
@@ -567,7 +563,7 @@ impl<F: FileSystem> Engine<F> {
             && self.shared.todo.listings.is_empty()
             && self.shared.todo.moves.directories.is_empty()
             && self.shared.todo.unpublished.is_empty()
-            && self.shared.mirror != Mirror::Waiting
+            && !self.shared.has_postponed_reverts()
             && !self.shared.rules.is_waiting()
             && self.shared.todo.wanted.iter().all(|path| self.cannot_install(path))
     }

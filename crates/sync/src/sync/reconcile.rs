@@ -7,7 +7,6 @@ use super::attributes::keep_originals;
 use super::guard::Verdict;
 use super::index::Stamp;
 use super::install::{Available, Staged, StepOutcome, path_of};
-use super::mirror::Mirror;
 use super::scan::Hashing;
 use super::shared::Shared;
 use super::todo::INSTALL_RETRY_DELAY;
@@ -48,7 +47,7 @@ impl<F: FileSystem> Engine<F> {
             || !self.shared.todo.listings.is_empty()
             || self.shared.rules.has_news()
             || self.shared.rules.waits_for_first_peer()
-            || self.shared.mirror == Mirror::Waiting
+            || self.shared.must_revert_first()
             || self.shared.recovery.is_active() && !self.scanner.hashing.is_empty()
             || move_directory::is_waiting(&mut self.shared)
         {

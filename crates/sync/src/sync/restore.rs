@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use super::mirror::Mirror;
 use super::rules::Editor;
 use super::{Engine, Notice};
 use crate::folder::{FileSystem, Manifest, Stat};
@@ -155,7 +154,7 @@ impl<F: FileSystem> Engine<F> {
             self.shared.late.changes.extend(changes);
         }
         let (late, rules) = (&mut self.shared.late.changes, &self.shared.rules);
-        late.retain(|change| self.shared.mirror == Mirror::Off && !rules.is_ignored(&change.path, false));
+        late.retain(|change| self.shared.mirror.is_none() && !rules.is_ignored(&change.path, false));
         let changes: Vec<_> = late.extract_if(.., |change| !rules.is_paused(&change.path)).collect();
         if changes.is_empty() {
             return Ok(has_more && !self.shared.troubles.has(&RelPath::private("chunks")));

@@ -71,7 +71,8 @@ pub(super) struct Shared<F: FileSystem> {
     pub(super) guard: Guard,
     pub(super) keep: Keep,
     pub(super) recovery: Recovery,
-    pub(super) mirror: Mirror,
+    /// Set if the directory only receives.
+    pub(super) mirror: Option<Mirror>,
     pub(super) space: Space,
     pub(super) modes: Modes,
     pub(super) late: LateWrites,

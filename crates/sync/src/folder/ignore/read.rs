@@ -59,12 +59,11 @@ impl IgnoreRules {
         Ok(rules)
     }
 
-    /// Returns the text with which the `.syncignore` of the root must end to have all `lines` in force.
-    pub(crate) fn addition<F: FileSystem>(disk: &F, lines: &[String]) -> io::Result<Vec<u8>> {
-        let path = Self::file_of(&RelPath::root()).expect("the name is valid");
-        let text = match disk.find(&path)? {
+    /// Returns the text with which the file at `path` must end to have all `lines` in force.
+    pub(crate) fn addition<F: FileSystem>(disk: &F, path: &RelPath, lines: &[String]) -> io::Result<Vec<u8>> {
+        let text = match disk.find(path)? {
             None => Vec::new(),
-            Some(stat) if stat.kind == Kind::File => read(disk, &path, stat.size)?,
+            Some(stat) if stat.kind == Kind::File => read(disk, path, stat.size)?,
             Some(_) => {
                 let remedy = format!(
                     "if it links to .gitignore, replace it with a file that has the line '{}'",

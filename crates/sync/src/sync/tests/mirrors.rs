@@ -68,3 +68,23 @@ fn emptied_mirror_is_filled_again_without_confirmation() {
     net.run(LONG);
     assert_eq!(net.agreed().len(), 13);
 }
+
+#[test]
+fn mirror_follows_peer_that_is_never_idle() {
+    let mut net = Net::with_files(2, &[("a", "1"), ("log", "")], SHORT);
+    net.cut(0, 1);
+    net.engine_mut(1).receive_only();
+    net.save(1, "a", "edit");
+    net.save(1, "extra", "x");
+    net.save(0, "b", "2");
+    for tick in 0..50 {
+        net.append_unclosed(0, &path("log"), b".").unwrap();
+        if tick == 20 {
+            net.connect(0, 1);
+        }
+        net.run(SHORT / 20);
+    }
+    assert_eq!(["a", "b"].map(|at| net.tree(1)[at].clone()), ["1", "2"]);
+    net.run(LONG);
+    assert_eq!(net.agreed().len(), 3);
+}

@@ -1,6 +1,7 @@
 //! The start after a reboot or a restore undoes no work, and publishes nothing that the user has not done.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
@@ -44,7 +45,10 @@ fn work_between_reboot_and_start_reaches_all_peers() {
 fn file_that_keeps_changing_does_not_leave_others_in_doubt() {
     let mut net = Net::with_files(2, &[("code", "v1"), ("log", "")], SHORT);
     net.save(0, "code", "v2");
-    for _ in 0..100 {
+    net.stop(1, false); // the recovery must end too
+    net.append_unclosed(1, &path("log"), b".").unwrap();
+    net.start_and_sync(1, Duration::ZERO);
+    for _ in 0..200 {
         net.append_unclosed(1, &path("log"), b".").unwrap();
         net.run(SHORT / 20);
     }
