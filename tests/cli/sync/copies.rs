@@ -16,19 +16,21 @@ fn check_old_versions(folder: &Folder, options: &[&str]) {
     let mut command = folder.command(0, &[], "run");
     command.args(options);
     let mut run = Server::start(command);
-    let has_copies = |count: usize| {
-        eventually(&format!("{count} copies"), || {
-            let copies = fs::read_dir(dir.join(".sync/copies")).map_or(0, Iterator::count);
-            if copies == count { Ok(()) } else { Err(copies) }
+    let has_copies = |expected: &[u64]| {
+        eventually(&format!("copies of {expected:?} bytes"), || {
+            let copies = fs::read_dir(dir.join(".sync/copies")).into_iter().flatten();
+            let mut sizes: Vec<_> = copies.filter_map(|copy| Some(copy.ok()?.metadata().ok()?.len())).collect();
+            sizes.sort_unstable();
+            if sizes == expected { Ok(()) } else { Err(format!("{sizes:?}")) }
         });
     };
-    has_copies(3);
+    has_copies(&[1, 3, 220_000]);
     let root = dir.to_str().unwrap();
     let log = sync(&["log", root, "--json"]).expect(0).stdout;
     let last: Value = serde_json::from_str(log.lines().last().unwrap()).unwrap();
     fs::remove_file(dir.join("deleted")).unwrap();
     save(&dir, &[("changed", "new"), ("large", "short")]);
-    has_copies(2);
+    has_copies(&[3, 5]);
     assert_eq!(run.stop().code(), Some(0));
     let out = folder.home.path().join("out");
     sync(&["checkout", root, out.to_str().unwrap(), "--at", last["id"].as_str().unwrap()]).expect(0);
@@ -37,7 +39,7 @@ fn check_old_versions(folder: &Folder, options: &[&str]) {
     assert!(read("large") == large);
     // `gc` removes only old versions, so the copies of the current files remain.
     sync(&["gc", root, "--keep", "0s"]).expect(0).expect_stderr(&[]);
-    has_copies(2);
+    has_copies(&[3, 5]);
 }
 
 #[test]
