@@ -124,6 +124,17 @@ fn run_reconnects_and_shares_the_directory_with_another_caller() {
 }
 
 #[test]
+fn run_fails_if_the_other_directory_disappears() {
+    let site = Site::new();
+    save(site.0.path(), &[("notes/a", "1")]);
+    let mut process = Process::start(site.command(&["run", "notes", "--with", "usb"]));
+    site.wait_for("usb/a");
+    fs::rename(site.path("usb"), site.path("away")).unwrap();
+    assert_eq!(process.wait_for_exit().code(), Some(5));
+    assert!(!site.path("usb").exists());
+}
+
+#[test]
 fn options_apply_to_the_other_directory() {
     let site = Site::new();
     (0..12).for_each(|file| save(&site.path("notes"), &[(&format!("d/{file}"), "text")]));

@@ -21,7 +21,7 @@ use super::side::{self, Side};
 use super::{AGENT, target};
 use crate::peer::control::{self, START_TIMEOUT};
 use crate::peer::engine::{Config, Event};
-use crate::peer::error::Error;
+use crate::peer::error::{Error, cannot};
 use crate::peer::home::Home;
 use crate::peer::rate::RateLimiter;
 use crate::peer::request::Request;
@@ -81,7 +81,10 @@ pub async fn serve(config: Config, on_event: fn(&Event<'_>), stop: &Cancellation
         error = worker.failed() => return Err(error),
         // The caller reports a failed handshake.
         _ = connections.run_tunnel(&mut stdio.input, &mut stdio.output, End::Listens) => Ok(()),
-        () = home.displaced() => Err(Error::Rejected("it was moved, unmounted or replaced, or its .sync was removed".to_owned())),
+        () = home.displaced() => {
+            let why = "it was moved, unmounted or replaced, or its .sync was removed";
+            Err(cannot("use", &home.root)(io::Error::other(why)))
+        }
     };
     let status = worker.status.clone();
     result

@@ -232,7 +232,8 @@ pub(super) fn prepare(root: &Path, side: &Side, folder: String, mode: Option<u32
 
 /// Trusts the other side, and records its place. A known peer keeps its name and its rights.
 pub(super) fn trust(home: &Home, id: &str, Place { name, place }: &Place) -> Result<(), Error> {
-    let id: DeviceId = id.parse().map_err(|_| Error::Rejected("the other side has sent an invalid id".to_owned()))?;
+    let id: DeviceId =
+        id.parse().map_err(|_| Error::System("read the id of the peer", io::ErrorKind::InvalidData.into()))?;
     if home.peers()?.get(&id).is_some_and(|peer| peer.places.contains(place)) {
         return Ok(());
     }
