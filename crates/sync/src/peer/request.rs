@@ -220,6 +220,7 @@ impl PendingRequest {
         }
         let versions = match &self.state {
             RequestState::ToRestore { path, at } => {
+                let rules = engine.ignore_rules().0.clone();
                 // Without `--at`, undo the last change of the path. Two kinds of change are not in the event log: the corruption of a file,
                 // and a deletion that awaits confirmation. Check for these first, and then fall back to the log.
                 let unlogged = match path_of(path) {
@@ -233,7 +234,7 @@ impl PendingRequest {
                     engine
                         .whole_history()
                         .map_err(|error| error.to_string())
-                        .and_then(|all| versions(all, path, at.as_deref()))
+                        .and_then(|all| versions(all, &rules, path, at.as_deref()))
                 } else {
                     Ok(unlogged)
                 }
@@ -344,7 +345,12 @@ fn path_of(hexadecimal: &str) -> Result<RelPath, String> {
 }
 
 /// Returns the state of `path` and of everything below it as of `at`, which is a time or an event id.
-fn versions(history: &History, path: &str, at: Option<&str>) -> Result<Vec<(RelPath, Entry)>, String> {
+fn versions(
+    history: &History,
+    rules: &IgnoreRules,
+    path: &str,
+    at: Option<&str>,
+) -> Result<Vec<(RelPath, Entry)>, String> {
     let path = path_of(path)?;
     let is_file = !path.is_root() && history.tree().at(&path).is_none_or(|node| !node.entry.is_directory());
     let last_edit = || history.before_last_edit(&path).filter(|_| is_file);
@@ -362,7 +368,7 @@ fn versions(history: &History, path: &str, at: Option<&str>) -> Result<Vec<(RelP
     }
     let here = past.at(&then).map(|node| (path.clone(), node.entry.clone()));
     // Older rules would release ignored files, so a current file with rules is restored only if it is named.
-    let has_rules = |path: &RelPath| IgnoreRules::are_at(path) && history.tree().at(path).is_some();
+    let has_rules = |path: &RelPath| !rules.levels_of(path).is_empty() && history.tree().at(path).is_some();
     let below = past.below(&then).filter_map(|(old, node)| Some((old.renamed(&then, &path)?, node.entry.clone())));
     let below = below.filter(|(path, _)| !has_rules(path));
     let versions: Vec<_> = here.into_iter().chain(below).collect();
@@ -423,7 +429,7 @@ mod tests {
         let history = change(&|net| net.rename(0, "e", "f"));
         let restored = |path: &str, at: Option<&str>| {
             let size = |entry| super::super::past::size_of(&entry).unwrap_or(0);
-            let versions = versions(&history, &hex::of(path.as_bytes()), at).ok()?;
+            let versions = versions(&history, &IgnoreRules::default(), &hex::of(path.as_bytes()), at).ok()?;
             Some(Vec::from_iter(versions.into_iter().map(|(path, entry)| format!("{path}={}", size(entry)))).join(" "))
         };
         assert_eq!(restored("f/s/final", None).unwrap(), "f/s/final=2");

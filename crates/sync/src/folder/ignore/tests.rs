@@ -100,7 +100,11 @@ fn included_files_of_git_apply_at_every_depth_and_yield_to_own_rules() {
 #[test]
 fn addition_has_the_lines_that_are_not_in_force() {
     let addition = |text: &[u8]| {
-        let addition = IgnoreRules::addition(&disk_with(&[(".syncignore", text)]), &["a".into(), "b".into()]);
+        let addition = IgnoreRules::addition(
+            &disk_with(&[(".syncignore", text)]),
+            &path(".syncignore"),
+            &["a".into(), "b".into()],
+        );
         addition.map_or_else(|error| error.to_string(), |bytes| String::from_utf8(bytes).unwrap())
     };
     assert_eq!([&b""[..], b"b\r\na", b"a", b"a\nb\n!a\n"].map(addition), ["a\nb\n", "", "\nb\n", "a\n"]);

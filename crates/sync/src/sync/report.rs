@@ -1,0 +1,72 @@
+//! Describes the state of the engine to its caller.
+
+use super::shared::Shared;
+use super::todo::Todo;
+use super::{Engine, fetch};
+use crate::folder::FileSystem;
+use crate::merge::{Entry, History, RelPath};
+
+impl<F: FileSystem> Engine<F> {
+    /// Describes the pending work, for debugging.
+    pub fn state(&self) -> String {
+        let Shared { todo, troubles, rules, .. } = &self.shared;
+        let Todo { checks, listings, unpublished, wanted, .. } = todo;
+        let unpublished: Vec<_> = unpublished.keys().collect();
+        format!(
+            "looks {checks:?}, listings {listings:?}, found {unpublished:?}, {wanted:?}, gone {:?}, {:?}, \
+             {troubles:?}, pause {}, fetches {}",
+            self.scanner.missing,
+            self.shared.guard,
+            rules.has_pause(),
+            self.fetches.state()
+        )
+    }
+
+    pub const fn history(&self) -> &History {
+        &self.shared.history
+    }
+
+    /// Returns the paths that cannot be synchronised at present, each with the reason.
+    pub fn troubles(&self) -> impl Iterator<Item = (&RelPath, &str)> {
+        let unavailable = self.fetches.unavailable.iter().filter(|path| !self.shared.troubles.has(path));
+        let errors = self
+            .shared
+            .troubles
+            .iter()
+            .filter(|(path, _)| self.shared.rules.unreadable().all(|(file, _)| file != *path));
+        errors.chain(self.shared.rules.unreadable()).chain(unavailable.map(|path| (path, fetch::UNAVAILABLE)))
+    }
+
+    /// Returns the paths that cannot be updated yet, usually because no connected peer has their content.
+    pub fn waiting(&self) -> impl Iterator<Item = &RelPath> {
+        self.shared.todo.wanted.waiting().iter()
+    }
+
+    /// Returns the number of files that are not installed yet, and the number of bytes still to fetch.
+    pub fn left(&self) -> (usize, u64) {
+        // Sizes come from peers and are not trusted, so the sum saturates.
+        let add = |(files, bytes): (usize, u64), (_, left, _)| (files + 1, bytes.saturating_add(left));
+        self.coming().fold((0, 0), add)
+    }
+
+    /// Returns the number of files on the disk.
+    pub fn files(&self) -> usize {
+        self.shared.index.files()
+    }
+
+    /// Returns the path, the remaining bytes and the total size of each file that is not installed yet.
+    pub fn coming(&self) -> impl Iterator<Item = (&RelPath, u64, u64)> {
+        self.shared.todo.wanted.iter().filter_map(|path| match self.shared.history.tree().at(path)?.entry {
+            Entry::File { content, size, .. } => {
+                Some((path, self.fetches.remaining_bytes(content).unwrap_or(size), size))
+            }
+            Entry::Directory { .. } | Entry::Symlink { .. } => None,
+        })
+    }
+
+    /// Returns the number of files whose deletion waits for the user's confirmation, or `None` if there are none.
+    pub fn doubtful_deletes(&self) -> Option<usize> {
+        let is_held = |path: &&RelPath| self.shared.index.get(path).is_some_and(|known| known.is_held);
+        Some(self.shared.guard.held().iter().filter(is_held).count()).filter(|files| *files > 0)
+    }
+}
