@@ -4,11 +4,11 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::builder::ArgPredicate;
+use clap::builder::{ArgPredicate, OsStringValueParser, TypedValueParser};
 use clap::{Args as Arguments, Parser, Subcommand, ValueEnum};
+use netbelt_sync::peer::with::Target;
 
 use super::ignore_options::IgnoreOptions;
-use super::with::WithArgs;
 use crate::command::{Common, args};
 use crate::sync::{Copies, Keep};
 
@@ -383,6 +383,17 @@ pub(super) struct Run {
     /// Also write the ready line to this file, as JSON
     #[arg(long, value_name = "FILE", conflicts_with = "more")]
     pub(super) ready_file: Option<PathBuf>,
+}
+
+#[derive(Clone, Debug, Arguments)]
+pub(super) struct WithArgs {
+    /// Synchronise with this directory, through ssh if it has a HOST. Prepares both sides, and opens no port
+    #[arg(id = "with", long = "with", value_name = "[HOST:]PATH", conflicts_with_all = ["more", "listen", "peer", "interface"])]
+    #[arg(value_parser = OsStringValueParser::new().try_map(Target::parse))]
+    pub(super) target: Option<Target>,
+    /// Copy this program to ~/.cache/netbelt on the HOST, and use it instead of an installed sync-peer
+    #[arg(long, requires = "with")]
+    pub(super) bring: bool,
 }
 
 /// Parses a rate such as `10MiB` or `10MiB/s`.

@@ -134,7 +134,7 @@ impl Tool for Args {
             Command::Restore { path, at, timeout, .. } => {
                 interruptible(restore(&home()?, &path_in(&path)?, at, timeout, output)).await
             }
-            Command::Agent { .. } => with::serve().await,
+            Command::Agent { .. } => with::serve(synchronise::config(KEEP_ALL)).await,
             Command::Verify { .. } => report::verify(&home()?, output),
             Command::Gc { keep, dry_run, .. } => interruptible(clean(&home()?, keep.into(), dry_run, output)).await,
         }

@@ -9,6 +9,8 @@ use crate::command::signals::Signals;
 use crate::command::{Failure, Kind, OrFail};
 use crate::pool::runner::signals::listen_unless_ignored;
 
+const HANGUP: u8 = 1;
+
 /// Runs `command`, and cancels its token at SIGINT, SIGTERM or SIGHUP. With `is_error`, such a stop is a failure.
 pub(super) async fn until_signal<F: Future<Output = Result<(), Failure>>>(
     is_error: bool,
@@ -21,10 +23,13 @@ pub(super) async fn until_signal<F: Future<Output = Result<(), Failure>>>(
     let signal = tokio::select! {
         result = &mut command => return result,
         signal = signals.stop() => signal,
-        Some(()) = async { hangup.as_mut()?.recv().await } => 1,
+        Some(()) = async { hangup.as_mut()?.recv().await } => HANGUP,
     };
     stop.cancel();
     tracing::info!("stopping; a second signal stops at once");
     let result = command.await;
+    if signal == HANGUP {
+        let _ = signal_hook::low_level::emulate_default_handler(HANGUP.into()); // the process dies of the signal, as other tools do
+    }
     if is_error { Err(Failure::new(Kind::Interrupted { signal }, "interrupted")) } else { result }
 }

@@ -1,10 +1,10 @@
 //! `--with`: its options, the remedies for its errors, and the agent's side of the command line.
 
+use std::io::IsTerminal;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clap::builder::{OsStringValueParser, TypedValueParser};
 use netbelt_net::ssh::{self, Binary};
 use netbelt_sync::peer::engine::{Config, Event};
 use netbelt_sync::peer::home::Home;
@@ -12,26 +12,14 @@ use netbelt_sync::peer::with::{AGENT, Mismatch, Partner, PartnerError, Settings,
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::KEEP_ALL;
+use super::args::WithArgs;
 use super::errors::fail_if_skipped;
 use super::event_output::EventPrinter;
-use super::synchronise::config;
 use crate::command::{Failure, Kind, OrFail, Output, signals};
 use crate::sync::Notice;
 
 /// How long a command that has failed or was stopped waits for the agent, which also stops on its own.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
-
-#[derive(Clone, Debug, clap::Args)]
-pub(super) struct WithArgs {
-    /// Synchronise with this directory, through ssh if it has a HOST. Prepares both sides, and opens no port
-    #[arg(id = "with", long = "with", value_name = "[HOST:]PATH", conflicts_with_all = ["more", "listen", "peer", "interface"])]
-    #[arg(value_parser = OsStringValueParser::new().try_map(Target::parse))]
-    pub(super) target: Option<Target>,
-    /// Copy this program to ~/.cache/netbelt on the HOST, and use it instead of an installed sync-peer
-    #[arg(long, requires = "with")]
-    bring: bool,
-}
 
 impl WithArgs {
     /// Connects to `target`, and prepares both directories.
@@ -113,8 +101,8 @@ pub(super) fn failure(error: PartnerError, dir: &Path) -> Failure {
 }
 
 /// `sync-peer agent`.
-pub(super) async fn serve() -> Result<(), Failure> {
-    if std::io::IsTerminal::is_terminal(&std::io::stdin()) {
+pub(super) async fn serve(config: Config) -> Result<(), Failure> {
+    if std::io::stdin().is_terminal() {
         return Err(Failure::usage("this command is the other end of --with, which starts it"));
     }
     // The caller reports each conflict itself.
@@ -123,5 +111,5 @@ pub(super) async fn serve() -> Result<(), Failure> {
             EventPrinter::default().print(event);
         }
     };
-    fail_if_skipped(&agent::serve(config(KEEP_ALL), on_event, &signals::stop_token()?).await?)
+    fail_if_skipped(&agent::serve(config, on_event, &signals::stop_token()?).await?)
 }

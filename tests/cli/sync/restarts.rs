@@ -5,20 +5,18 @@ use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use super::{Folder, save, sync, texts, tree};
-use crate::common::{Server, run};
+use crate::common::run;
 
 /// `.sync/boot` makes the start after a reboot recover from a power failure.
 #[test]
 fn hangup_termination_and_end_of_once_are_orderly_stops() {
     let folder = Folder::of(2);
     let (first, boot) = (folder.start(0, &[]), folder.dir(1).join(".sync/boot"));
-    for signal in ["HUP", "TERM"] {
-        let (inner, mut command) = (folder.command(1, &[&first], "run"), Command::new("env"));
-        command.arg("--default-signal=HUP").arg(inner.get_program()).args(inner.get_args());
-        let mut second = Server::start(command);
+    for (signal, code) in [("HUP", None), ("TERM", Some(0))] {
+        let mut second = folder.start(1, &[&first]);
         assert!(boot.exists());
         second.process.signal(signal);
-        assert_eq!((second.process.wait_for_exit().code(), boot.exists()), (Some(0), false), "{signal}");
+        assert_eq!((second.process.wait_for_exit().code(), boot.exists()), (code, false), "{signal}");
     }
     run(folder.command(1, &[&first], "once")).expect(0);
     assert!(!boot.exists());

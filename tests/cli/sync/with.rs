@@ -88,6 +88,10 @@ fn wrong_directory_is_reported_and_nothing_changes() {
     refuse("photos", "web:disk/new", 5, "inside the synchronised directory");
     refuse("photos", "web:no/such", 5, "host/no does not exist");
     refuse("photos", "web:file", 5, "it is not a directory");
+    refuse("photos", "web:", 5, "it is the home or root directory");
+    run(site.command(&["once", "photos", "--with", "typo", "--receive-only"]))
+        .expect(5)
+        .expect_stderr(&["missing or empty"]);
     refuse("typo", "web:typo", 6, "neither");
     refuse("photos", "photos/copy", 2, "one contains the other");
     fs::rename(site.path("host/disk"), site.path("unmounted")).unwrap();
@@ -132,6 +136,28 @@ fn run_fails_if_the_other_directory_disappears() {
     fs::rename(site.path("usb"), site.path("away")).unwrap();
     assert_eq!(process.wait_for_exit().code(), Some(5));
     assert!(!site.path("usb").exists());
+}
+
+#[test]
+fn directory_inside_the_other_is_found_through_ssh() {
+    let site = Site::new();
+    save(site.0.path(), &[("host/notes/sub/a", "1")]);
+    site.once("host/notes", "web:notes/sub").expect(5).expect_stderr(&["is inside the other directory"]);
+}
+
+#[test]
+fn other_directory_keeps_its_own_larger_limits() {
+    let site = Site::new();
+    save(site.0.path(), &[("notes/a", "first")]);
+    site.once("notes", "server").expect(0);
+    let mut replace = ["second", "third"].into_iter().map(|text| {
+        save(site.0.path(), &[("notes/a", text)]);
+        run(site.command(&["once", "notes", "--with", "server", "--max-size", "1"])).expect(0);
+        texts(&tree(&site.path("server/.sync/chunks"))).into_values().collect::<Vec<_>>()
+    });
+    assert_eq!(replace.next().unwrap(), [""; 0]);
+    site.once("server", "usb").expect(0);
+    assert_eq!(replace.next().unwrap(), ["second"]);
 }
 
 #[test]

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::error::{Error, cannot, no_randomness};
 use crate::folder::{Disk, is_absent};
 use crate::merge::{DeviceId, History, WallTime};
-use crate::sync::{self, Access, Life, LogError, Past};
+use crate::sync::{self, Access, Keep, Life, LogError, Past};
 use netbelt_net::atomic_file::AtomicFile;
 use netbelt_net::file_lock::LockedFile;
 use netbelt_protocols::wire::hex;
@@ -68,6 +68,9 @@ struct Folder {
     /// True if the last `run` or `once` had `--receive-only`. Other commands that scan must then publish nothing either.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     receive_only: bool,
+    /// `--keep` and `--max-size` of that command. A peer's `--with` must not remove what they keep.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    limits: Option<(Duration, u64)>,
 }
 
 /// What an engine needs to know at its start.
@@ -96,6 +99,7 @@ pub struct Peer {
 /// An exclusive lock on the directory, held until this value is dropped.
 pub(super) struct DirLock {
     _lock: LockedFile,
+    root: PathBuf,
     boot: PathBuf,
 }
 
@@ -132,7 +136,9 @@ impl Home {
         let at = fs::metadata(root).map_err(cannot("access", root))?;
         let (inode, device, key_time) = (at.ino(), at.dev(), modified(&own.join("key")));
         let receive_only = is_ready && read_folder(root).is_ok_and(|before| before.receive_only);
-        let folder = Folder { format: FORMAT, folder, incarnation: entropy()?, inode, device, key_time, receive_only };
+        let incarnation = entropy()?;
+        let folder =
+            Folder { format: FORMAT, folder, incarnation, inode, device, key_time, receive_only, limits: None };
         write_folder(root, &folder)?;
         hide_from_git(root)?;
         if !is_ready {
@@ -189,8 +195,8 @@ impl Home {
 
     /// Locks the directory and returns the start parameters for the engine. If the directory was copied or restored, it gets a new random
     /// id (`incarnation`), which distinguishes it from the original.
-    /// `receives_only` is `None` to keep the setting of the last start.
-    pub(super) fn lock_for_engine(&self, receives_only: Option<bool>) -> Result<(DirLock, Start), Error> {
+    /// `receives_only` is `None` unless the command is `run` or `once`, whose options are recorded.
+    pub(super) fn lock_for_engine(&self, receives_only: Option<bool>, keep: Keep) -> Result<(DirLock, Start), Error> {
         let lock = lock(&self.root)?;
         hide_from_git(&self.root)?;
         let before = read_folder(&self.root)?;
@@ -210,6 +216,7 @@ impl Home {
             device: at.dev(),
             key_time,
             receive_only: receives_only.unwrap_or(before.receive_only),
+            limits: receives_only.map(|_| (keep.age, keep.bytes)).or(before.limits),
             ..before.clone()
         };
         if folder != before {
@@ -222,7 +229,13 @@ impl Home {
         let life = Life { incarnation: folder.incarnation, next: entropy()?, lost_power };
         let booted_at = Some(boot_time()).filter(|time| modified(&boot).is_some_and(|started| started < time.0));
         let start = Start { life, past: Past { booted_at, has_lost_dates }, receives_only: folder.receive_only };
-        Ok((DirLock { _lock: lock, boot }, start))
+        Ok((DirLock { _lock: lock, root: self.root.clone(), boot }, start))
+    }
+
+    /// Raises `keep` to the limits of the last `run` or `once` in this directory.
+    pub(super) fn at_least_own(&self, keep: Keep) -> Result<Keep, Error> {
+        let (age, bytes) = read_folder(&self.root)?.limits.unwrap_or_default();
+        Ok(Keep { age: age.max(keep.age), bytes: bytes.max(keep.bytes) })
     }
 
     /// Records that all files have been checked after a power failure. Until this call, the engine repeats that check at every start.
@@ -290,6 +303,13 @@ impl Home {
 impl DirLock {
     /// Records a clean shutdown and releases the lock.
     pub(super) fn release(self) {
+        // A key that was touched while the engine ran is no sign of a copy.
+        let key_time = modified(&self.root.join(".sync/key"));
+        if let Ok(folder) = read_folder(&self.root)
+            && folder.key_time != key_time
+        {
+            let _ = write_folder(&self.root, &Folder { key_time, ..folder });
+        }
         if fs::read(&self.boot).is_ok_and(|boot| boot == boot_id()) {
             // If the removal fails, the next reboot looks like a power failure. That only causes an unnecessary check of all files.
             let _ = fs::remove_file(&self.boot);
@@ -335,7 +355,8 @@ fn boot_id() -> Vec<u8> {
 
 fn boot_time() -> WallTime {
     let uptime = clock_gettime(ClockId::Boottime);
-    WallTime(super::engine::wall_time().0 - uptime.tv_sec * 1_000_000_000 - uptime.tv_nsec)
+    let now = clock_gettime(ClockId::Realtime);
+    WallTime((now.tv_sec - uptime.tv_sec).saturating_mul(1_000_000_000).saturating_add(now.tv_nsec - uptime.tv_nsec))
 }
 
 /// Returns the modification time in nanoseconds.
@@ -349,7 +370,7 @@ fn is_later(now: i64, before: i64) -> bool {
 }
 
 /// Returns the nearest synchronised directory that contains `root`.
-fn outer(root: &Path) -> Option<PathBuf> {
+pub(super) fn outer(root: &Path) -> Option<PathBuf> {
     let root = root.canonicalize().ok()?;
     root.ancestors().skip(1).find(|outer| outer.join(".sync/folder.json").exists()).map(Path::to_path_buf)
 }

@@ -76,7 +76,7 @@ impl Worker {
 
     fn start_engine(home: &Home, config: Config, mut on_event: OnEvent) -> Result<(Self, RulesReceiver), Error> {
         let (to_watcher, new_rules) = rules_channel().map_err(spawn_error)?;
-        let (claim, Start { life, past, receives_only }) = home.lock_for_engine(config.receives_only)?;
+        let (claim, Start { life, past, receives_only }) = home.lock_for_engine(config.receives_only, config.keep)?;
         let (to_engine, inbox) = channel();
         let (status_sender, status) = watch::channel(SyncStatus::default());
         let ((open_now, opened), (ended, end)) = (oneshot::channel(), oneshot::channel());

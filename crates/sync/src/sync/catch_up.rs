@@ -97,7 +97,11 @@ impl<F: FileSystem> Engine<F> {
             self.advance_own_round(id)?;
             self.advance_their_round(id)?;
         }
-        Ok(if has_round && work != Work::More { Work::Until(self.next_deadline()) } else { work })
+        Ok(match work {
+            Work::Until(_) if has_round && !self.shared.todo.listings.is_empty() => Work::More,
+            Work::Until(_) if has_round => Work::Until(self.next_deadline()),
+            Work::Until(_) | Work::More => work,
+        })
     }
 
     fn advance_own_round(&mut self, id: DeviceId) -> io::Result<()> {
@@ -168,6 +172,7 @@ impl<F: FileSystem> Engine<F> {
                 Stage::Asking if self.has_same_events(&self.shared.peers[&id]) => round.on_answer(true),
                 Stage::Asking if self.is_incomplete(&self.shared.peers[&id]) => round.on_answer(false),
                 Stage::Asking => return Ok(false),
+                Stage::Installing(None) if self.on_scanned_peer() => return Ok(false),
                 Stage::Installing(left) => {
                     let Some(is_installed) = self.install_earlier(left) else { return Ok(false) };
                     round.is_complete &= is_installed;

@@ -74,10 +74,10 @@ impl<F: FileSystem> Engine<F> {
         });
     }
 
-    /// Removes the old versions beyond the limits at once. A recovery may still need them, and then they stay.
+    /// Removes the old versions beyond the size limit at once. A recovery may still need them, and then they stay.
     pub(crate) fn clean_now(&mut self) -> io::Result<()> {
         if !self.shared.recovery.is_active() {
-            self.clean_quietly(self.shared.keep);
+            self.clean_quietly(Keep { age: Duration::MAX, ..self.shared.keep });
             while self.clean_some()? {}
         }
         Ok(())

@@ -74,7 +74,10 @@ impl<F: FileSystem> Shared<F> {
                 Step::Know { .. } | Step::Touch { .. } => {}
             }
         }
-        if self.keep.age >= SAFE_AGE && bytes <= self.keep.bytes && !self.was_held(&removed) {
+        // `restore` cannot bring back the local files of a mirror, and many of them suggest the wrong peer or direction.
+        let is_local = |path| self.index.get(path).is_some_and(|known| self.is_local_version(known));
+        let can_undo = self.keep.age >= SAFE_AGE && bytes <= self.keep.bytes && !removed.iter().any(is_local);
+        if can_undo && !self.was_held(&removed) {
             return Verdict::Delete;
         }
         let lost = self.lost_files(&removed, &arriving, |head| self.history.tree().at(head).is_some());

@@ -147,7 +147,17 @@ impl<F: FileSystem> Shared<F> {
             }
             flush.add_name(last.1, path)?;
         }
-        let failures = flush.finish()?;
+        let mut failures = flush.finish()?;
+        // A file system that is mounted inside receives no changes, and its failure must not stop the engine.
+        let is_fatal = |path: &RelPath, error: &mut io::Error| {
+            let device = self.index.get(path).and_then(|known| known.stamp).map(|stamp| stamp.device);
+            !is_absent(error)
+                && error.kind() != io::ErrorKind::PermissionDenied
+                && device.unwrap_or_else(|| self.device_around(path)) == self.index.device()
+        };
+        if let Some((_, error)) = failures.extract_if(.., is_fatal).next() {
+            return Err(error);
+        }
         self.index.take_new_changes();
         if self.recovery.is_active() {
             return Ok(()); // the next start may have to repeat the recovery, with the same doubts

@@ -116,11 +116,11 @@ impl<F: FileSystem> Engine<F> {
 
     /// Brings the rules up to date, and applies their changes.
     pub(super) fn follow_rules(&mut self) -> io::Result<()> {
-        let (now, shared) = (self.shared.clock.now, &mut self.shared);
+        let (now, is_watched, shared) = (self.shared.clock.now, self.unwatched().is_empty(), &mut self.shared);
         let has_events = shared.peers.values().any(|peer| peer.disclosure.is_caught_up());
         shared.rules.check_first_peer(now, !shared.peers.is_empty(), has_events);
         shared.refresh_rules();
-        shared.release_new_files();
+        shared.release_new_files(is_watched);
         shared.recall(Recall::Heads(&shared.rules.lingering()))?;
         let is_undecided = |path: &RelPath| {
             shared.todo.checks.contains_key(path)

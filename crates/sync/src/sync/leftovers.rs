@@ -50,8 +50,10 @@ pub(super) fn leftover<F: FileSystem>(
 /// Returns true if the file has come from a path where it was durable and up to date. No power failure can have moved it from there.
 fn was_moved_by_user<F: FileSystem>(shared: &Shared<F>, path: &RelPath, stamp: &Stamp) -> bool {
     shared.index.with_inode(stamp.inode).any(|from| {
+        // Some file systems reuse inode numbers, or assign them anew at each mount.
+        let is_it = |before: Stamp| before.is_directory && stamp.is_directory || before.equals_except_ctime(stamp);
         from != path
-            && shared.index.get(from).is_some_and(|known| !known.is_unflushed)
+            && shared.index.get(from).is_some_and(|known| !known.is_unflushed && known.stamp.is_some_and(is_it))
             && shared.index.matches(shared.history.tree(), from)
     })
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use super::index::IndexEntry;
+use super::mirror_state::{Mirror, Reach};
 use super::shared::Shared;
 use super::todo::LocalChange;
 use super::{Engine, Notice};
@@ -12,28 +13,17 @@ use crate::merge::{ContentId, OnDisk, RelPath};
 
 const REFUSAL: &str = "this directory only receives changes: do this on another peer";
 
-#[derive(Default)]
-pub(super) struct Mirror {
-    has_met_idle_peer: bool,
-    /// Set if local changes were dropped. A scan finds them again when the reach has grown beyond this one.
-    postponed_at: Option<Reach>,
-}
-
-/// The local changes that may be reverted.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Reach {
-    /// No peer has sent its events.
-    None,
-    /// Those at the paths of the tree. A peer may still be scanning the others.
-    Tree,
-    All,
-}
-
 impl<F: FileSystem> Engine<F> {
     /// Makes the engine revert local changes, and publish nothing.
     #[doc(hidden)]
     pub fn receive_only(&mut self) {
         self.shared.mirror = Some(Mirror::default());
+    }
+
+    /// Notes that a peer has published its scan. Returns true if the engine must scan for postponed changes.
+    pub(super) fn on_scanned_peer(&mut self) -> bool {
+        self.shared.mirror.iter_mut().for_each(|mirror| mirror.has_met_idle_peer = true);
+        self.revert_found()
     }
 
     /// Takes the place of publishing. Returns false if there was nothing to do.
@@ -52,8 +42,13 @@ impl<F: FileSystem> Engine<F> {
         let has_found = !self.shared.todo.unpublished.is_empty();
         if has_found {
             self.shared.drop_excluded_changes();
-            let tree = self.shared.history.tree();
-            let is_reached = |path: &RelPath| reach == Reach::All || reach == Reach::Tree && tree.at(path).is_some();
+            let (tree, index) = (self.shared.history.tree(), &self.shared.index);
+            let is_removed =
+                |at: RelPath| index.get(&at).is_some() && !tree.at(&at).is_some_and(|it| it.entry.is_directory());
+            let is_known = |path: &RelPath| {
+                tree.at(path).is_some() || index.get(path).is_some() || path.ancestors().any(is_removed)
+            };
+            let is_reached = |path: &RelPath| reach == Reach::All || reach == Reach::Tree && is_known(path);
             let (found, postponed): (_, BTreeMap<_, _>) =
                 std::mem::take(&mut self.shared.todo.unpublished).into_iter().partition(|(path, _)| is_reached(path));
             if !postponed.is_empty() {

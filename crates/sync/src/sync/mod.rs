@@ -38,11 +38,13 @@ mod catch_up;
 mod changes;
 mod checkpoint;
 mod clean;
+mod clock;
 mod compact;
 mod copies;
 mod deletions;
 mod disclosure;
 mod fetch;
+mod fillings;
 mod flush;
 mod forget;
 mod guard;
@@ -56,6 +58,7 @@ mod leftovers;
 mod log;
 mod message;
 mod mirror;
+mod mirror_state;
 mod missing;
 mod modes;
 mod move_directory;
@@ -102,9 +105,11 @@ use barrier::Calls;
 pub(crate) use barrier::EarlierChanges;
 use changes::Polling;
 use clean::{Cleaning, SizeLimit};
+pub use clock::Clock;
 pub use copies::Copies;
 use copies::OwnCopies;
 use fetch::Fetches;
+use fillings::NewFiles;
 use guard::Guard;
 use index::Index;
 #[doc(hidden)]
@@ -116,7 +121,6 @@ pub use log::{LogError, log_bytes, read_log};
 pub use message::{MAX_MESSAGE, Message};
 use modes::Modes;
 use netbelt_protocols::protocol::Time;
-use new_files::NewFiles;
 pub use notice::Notice;
 pub(crate) use packet::{BUNDLE_BYTES, Bundle, Packet};
 use reconcile::Plan;
@@ -126,7 +130,7 @@ use restore::Restorer;
 use rules::Rules;
 use scan::Scanner;
 use serve::Rights;
-pub use shared::{Clock, Keep};
+pub use shared::Keep;
 use shared::{SAVE_INTERVAL, Shared};
 use space::Space;
 use successors::SharedChunks;
@@ -251,6 +255,7 @@ impl<F: FileSystem> Engine<F> {
         if past.has_lost_dates {
             index.mark_copied();
         }
+        let past = Past { has_lost_dates: index.is_marked_copied(), ..past }; // an earlier start may have found that out
         let is_copy = index.was_copied() || index.lacks_log_inode() && has_only_other_incarnations(&history, author);
         let shared = Shared {
             disk,

@@ -8,102 +8,19 @@
 //!
 //! Changed and renamed files never wait. A directory that was moved here whole, or that is older than the start, is not being filled.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::fillings::{FILLING, Filling, Wait, age};
 use super::index::Stamp;
-use super::shared::{Clock, Shared};
-use super::todo::Todo;
+use super::shared::Shared;
 use crate::folder::{FileSystem, Kind, Stat};
-use crate::merge::{RelPath, WallTime};
+use crate::merge::RelPath;
 use netbelt_protocols::mutant;
 use netbelt_protocols::protocol::Time;
 
-/// A wait for something to stop changing.
-#[derive(Clone, Copy)]
-struct Wait {
-    quiet: Duration,
-    /// The wait ends after this time in any case, because some programs never stop.
-    limit: Duration,
-}
-
 const TEMPORARY_NAME: Wait = Wait { quiet: Duration::from_secs(3), limit: Duration::from_secs(10) };
 const BESIDE_IGNORED: Wait = Wait { quiet: Duration::from_millis(200), limit: Duration::from_secs(2) };
-const FILLING: Wait = Wait { quiet: Duration::from_millis(500), limit: Duration::from_secs(30) };
-/// A file that has grown by more bytes per second is being copied. A slower one may be a log, and does not delay its directory.
-const COPY_RATE: u64 = 1 << 20;
-
-/// A new directory in which entries keep appearing.
-struct Filling {
-    /// Entries with an earlier ctime came with the directory, which was complete then.
-    complete_at: Option<WallTime>,
-    began: Time,
-    quiet_at: Time,
-    entries: BTreeSet<RelPath>,
-}
-
-impl Filling {
-    fn limit(&self) -> Time {
-        self.began + FILLING.limit
-    }
-
-    fn end(&self) -> Time {
-        self.quiet_at.min(self.limit())
-    }
-
-    fn includes(&self, ctime: WallTime) -> bool {
-        self.complete_at.is_none_or(|at| ctime >= at)
-    }
-
-    /// Returns true if the copy has gone on without the scan having seen it.
-    fn has_news<F: FileSystem>(&mut self, top: &RelPath, disk: &F, todo: &Todo, clock: Clock) -> bool {
-        let is_inside = |path: &&RelPath| *path == top || path.is_below(top);
-        let pending = || todo.checks.range(top..).map(|(path, _)| path).take_while(is_inside);
-        let known = self.entries.len();
-        self.entries.extend(pending().cloned());
-        let copied = COPY_RATE * clock.now.since(self.began).as_secs().max(1);
-        let is_copied = |stat: Stat| stat.size > copied && age(clock, stat.ctime) < FILLING.quiet;
-        self.entries.len() > known
-            || todo.listings.range(top..).next().filter(is_inside).is_some()
-            || pending().any(|path| disk.stat(path).is_ok_and(is_copied))
-    }
-}
-
-pub(super) struct NewFiles {
-    started: Time,
-    /// The directories in which the scan has met an ignored file.
-    with_ignored: BTreeSet<RelPath>,
-    /// When the scan first met each fresh file that it has not read yet.
-    met: BTreeMap<RelPath, Time>,
-    /// No key is below another.
-    fillings: BTreeMap<RelPath, Filling>,
-}
-
-impl NewFiles {
-    pub(super) const fn new(started: Time) -> Self {
-        Self { started, with_ignored: BTreeSet::new(), met: BTreeMap::new(), fillings: BTreeMap::new() }
-    }
-
-    pub(super) fn next_deadline(&self) -> Option<Time> {
-        self.fillings.values().map(Filling::end).min()
-    }
-
-    fn filling_of(&mut self, path: &RelPath) -> Option<&mut Filling> {
-        let (top, filling) = self.fillings.range_mut(..=path).next_back()?;
-        (path == top || path.is_below(top)).then_some(filling)
-    }
-
-    fn end_fillings(&mut self, todo: &mut Todo, now: Time, has_ended: impl Fn(&RelPath, &Filling) -> bool) {
-        for (top, filling) in self.fillings.extract_if(.., |top, filling| has_ended(top, filling)) {
-            let inside = todo.checks.range_mut(&top..).take_while(|(path, _)| **path == top || path.is_below(&top));
-            inside.filter(|(_, check)| check.due == filling.limit()).for_each(|(_, check)| check.due = now);
-        }
-    }
-
-    fn is_since_start(&self, clock: Clock, ctime: WallTime) -> bool {
-        age(clock, ctime) < clock.now.since(self.started)
-    }
-}
 
 impl<F: FileSystem> Shared<F> {
     /// Notes an entry that the scan has met. `is_excluded` is the result of [`Self::is_excluded`].
@@ -128,7 +45,13 @@ impl<F: FileSystem> Shared<F> {
             // A new entry sets both times of its directory. A move, and the last step of `cp -a`, leave an older mtime.
             let is_complete = age(clock, stat.mtime) > age(clock, stat.ctime) + FILLING.quiet;
             let complete_at = is_complete.then_some(stat.ctime);
-            let filling = Filling { complete_at, began: clock.now, quiet_at, entries: BTreeSet::from([path.clone()]) };
+            let filling = Filling {
+                complete_at,
+                began: clock.now,
+                quiet_at,
+                entries: BTreeSet::from([path.clone()]),
+                listed_with: 0,
+            };
             new.end_fillings(&mut self.todo, clock.now, |top, _| top.is_below(path));
             new.fillings.insert(path.clone(), filling);
         } else if !is_excluded && !is_directory {
@@ -167,21 +90,21 @@ impl<F: FileSystem> Shared<F> {
         Some(if extends_one { TEMPORARY_NAME } else { BESIDE_IGNORED })
     }
 
-    /// Lets the scan read the files of the directories that are complete.
-    pub(super) fn release_new_files(&mut self) {
+    /// Lets the scan read the files of the directories that are complete. Without a watcher, only another listing shows that.
+    pub(super) fn release_new_files(&mut self, is_watched: bool) {
         let Self { new_files, todo, disk, clock, .. } = self;
         new_files.met.retain(|path, _| todo.checks.contains_key(path));
         for (top, filling) in &mut new_files.fillings {
+            if clock.now >= filling.quiet_at && !is_watched && filling.listed_with < filling.entries.len() {
+                filling.listed_with = filling.entries.len();
+                todo.listings.insert(top.clone());
+            }
             if clock.now >= filling.quiet_at && filling.has_news(top, disk, todo, *clock) {
                 filling.quiet_at = clock.now + FILLING.quiet;
             }
         }
         new_files.end_fillings(todo, clock.now, |_, filling| clock.now >= filling.end());
     }
-}
-
-fn age(clock: Clock, time: WallTime) -> Duration {
-    Duration::from_nanos(clock.wall.0.saturating_sub(time.0).try_into().unwrap_or_default())
 }
 
 /// Returns true for the names that `sed -i`, `perl -i`, `mktemp` and most libraries and scripts choose.

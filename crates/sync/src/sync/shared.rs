@@ -7,14 +7,15 @@ use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
 
+use super::clock::Clock;
 use super::copies::OwnCopies;
+use super::fillings::NewFiles;
 use super::guard::Guard;
 use super::index::{Index, IndexEntry, Stamp};
 use super::late::LateWrites;
 use super::log::Log;
-use super::mirror::Mirror;
+use super::mirror_state::Mirror;
 use super::modes::Modes;
-use super::new_files::NewFiles;
 use super::notice::Notice;
 use super::peer::{Peer, Push};
 use super::recovery_state::Recovery;
@@ -23,7 +24,7 @@ use super::space::{Shortage, Space};
 use super::todo::{Todo, Writer};
 use super::troubles::Troubles;
 use crate::folder::{FileHasher, FileSystem, Manifest, Stat, Store};
-use crate::merge::{Added, Author, Batch, Change, ContentId, DeviceId, Entry, History, Recall, RelPath, WallTime};
+use crate::merge::{Added, Author, Batch, Change, ContentId, DeviceId, Entry, History, Recall, RelPath};
 use netbelt_protocols::mutant;
 use netbelt_protocols::protocol::Time;
 
@@ -39,15 +40,6 @@ pub struct Keep {
     pub age: Duration,
     /// Maximum total size of the old versions. The oldest are removed first.
     pub bytes: u64,
-}
-
-/// The current time, as supplied by the caller.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Clock {
-    /// Monotonic time, for deadlines.
-    pub now: Time,
-    /// Wall-clock time, for the timestamps of events.
-    pub wall: WallTime,
 }
 
 /// State shared by all parts of the engine. The parts communicate only through this struct or through the engine.

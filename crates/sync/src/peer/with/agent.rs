@@ -60,8 +60,10 @@ pub async fn serve(config: Config, on_event: fn(&Event<'_>), stop: &Cancellation
     };
     let deadline = Instant::now() + START_TIMEOUT;
     let start = if settings.is_once { Worker::start_unwatched } else { Worker::start };
+    let config = settings.apply(config);
+    let config = Config { keep: home.at_least_own(config.keep)?, ..config };
     let mut worker = loop {
-        match start(&home, settings.apply(config), Box::new(on_event)) {
+        match start(&home, config, Box::new(on_event)) {
             Err(Error::Locked(_)) if Instant::now() < deadline => {}
             started => break started?,
         }

@@ -50,6 +50,9 @@ pub struct Settings {
     has_guard: bool,
     compresses: bool,
     pub(super) is_once: bool,
+    /// True if the caller only receives.
+    #[serde(skip)]
+    pub(super) is_mirror: bool,
 }
 
 impl Settings {
@@ -60,7 +63,8 @@ impl Settings {
             Copies::Shared | Copies::Existing => None,
         };
         let Config { rate, keep, yes_delete, has_guard, compresses, .. } = *config;
-        Self { rate, keep: keep.age, max_size: keep.bytes, keeps_copies, yes_delete, has_guard, compresses, is_once }
+        let (Keep { age: keep, bytes: max_size }, is_mirror) = (keep, matches!(config.receives_only, Some(true)));
+        Self { rate, keep, max_size, keeps_copies, yes_delete, has_guard, compresses, is_once, is_mirror }
     }
 
     pub(super) fn apply(&self, config: Config) -> Config {

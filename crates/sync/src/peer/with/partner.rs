@@ -181,6 +181,9 @@ impl Partner {
         let ours = Located { side: &here, machine: &own_machine };
         let theirs = Located { side: &there, machine: self.target.machine().unwrap_or(&own_machine) };
         let folder = side::common_folder(ours, theirs)?;
+        if self.settings.is_mirror {
+            side::check_source(theirs)?;
+        }
         if is_again {
             side::check_trust(ours, theirs)?;
         }

@@ -116,6 +116,12 @@ fn check_new(root: &Path) -> io::Result<()> {
     if !existing.exists() {
         return refuse(format!("{} does not exist", existing.display()));
     }
+    let real = root.canonicalize().unwrap_or_default();
+    if real == Path::new("/") || std::env::home_dir().and_then(|home| home.canonicalize().ok()) == Some(real) {
+        return refuse(
+            "it is the home or root directory; to synchronise all of it, run sync-peer init there".to_owned(),
+        );
+    }
     let own = root.join(".sync");
     if own.exists() && !home::is_unfinished(&own) {
         return refuse("its .sync is damaged, or belongs to another program".to_owned());
@@ -201,6 +207,13 @@ pub(super) fn common_folder(here: Located<'_>, there: Located<'_>) -> Result<Str
     }
 }
 
+/// Fails if a mirror of `there` would only be emptied.
+pub(super) fn check_source(there: Located<'_>) -> Result<(), Mismatch> {
+    let State::Unprepared { is_empty: true, .. } = there.side.state else { return Ok(()) };
+    let why = "it is missing or empty, so --receive-only would remove all files here".to_owned();
+    Err(Mismatch::Unusable { place: there.place(), why, is_here: false })
+}
+
 /// Fails unless both sides trust each other. A reconnection must not undo an `untrust`.
 pub(super) fn check_trust(here: Located<'_>, there: Located<'_>) -> Result<(), Mismatch> {
     match (&here.side.state, &there.side.state) {
@@ -234,6 +247,10 @@ pub(super) fn prepare(root: &Path, side: &Side, folder: String, mode: Option<u32
 pub(super) fn trust(home: &Home, id: &str, Place { name, place }: &Place) -> Result<(), Error> {
     let id: DeviceId =
         id.parse().map_err(|_| Error::System("read the id of the peer", io::ErrorKind::InvalidData.into()))?;
+    // Through ssh, the paths do not show that both sides are on one file system.
+    if home::outer(&home.root).is_some_and(|outer| Home::open(&outer).is_ok_and(|outer| outer.id() == id)) {
+        return Err(Error::Rejected(format!("{} is inside the other directory", home.root.display())));
+    }
     if home.peers()?.get(&id).is_some_and(|peer| peer.places.contains(place)) {
         return Ok(());
     }

@@ -25,15 +25,13 @@ use crate::folder::FileSystem;
 use crate::merge::path_map::PathMap;
 use crate::merge::{ContentId, Disk, EventId, History, OnDisk, RelPath, Tree};
 use path_table::PathTable;
-pub(super) use record::{IndexEntry, Placement, Stamp};
 use record::{
-    Origin, Record, put_dormant, put_flushed, put_frame, put_install_started, put_origin, put_placement, put_record,
-    put_state, read_frame, take_record,
+    FRAME_BYTES, Origin, Record, put_dormant, put_flushed, put_frame, put_install_started, put_origin, put_placement,
+    put_record, put_state, read_frame, take_record,
 };
+pub(super) use record::{IndexEntry, Placement, Stamp};
 use unflushed::Unflushed;
 
-/// Target size in bytes of a frame (a checksummed group of records) in the index file.
-const FRAME_BYTES: usize = 1 << 20;
 /// The index file is rewritten when it exceeds its estimated minimum size by this factor.
 const COMPACTION_FACTOR: u64 = 3;
 /// Maximum number of replaced files that can be looked up by inode. Older replaced files are identified by their content instead.
@@ -233,6 +231,10 @@ impl<F: FileSystem> Index<F> {
     /// Makes `was_copied` true until the end of the recovery, for a backup that was written over the old files.
     pub(super) const fn mark_copied(&mut self) {
         self.recorded_log_inode = Some(!self.log_inode);
+    }
+
+    pub(super) fn is_marked_copied(&self) -> bool {
+        self.recorded_log_inode == Some(!self.log_inode)
     }
 
     /// Returns the paths that the engine was changing when it last stopped.

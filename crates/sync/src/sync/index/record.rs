@@ -9,6 +9,9 @@ use crate::folder::{FileSystem, Kind, Stat};
 use crate::merge::{ContentId, Entry, EventId, OnDisk, RelPath, WallTime};
 use netbelt_protocols::wire::{WireError, put_sized, take, take_sized};
 
+/// Target size in bytes of a frame (a checksummed group of records) in the index file.
+pub(super) const FRAME_BYTES: usize = 1 << 20;
+
 pub(super) enum Record {
     Removed,
     Present(IndexEntry),

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use super::record::{put_dormant, put_flushed, put_record};
-use super::{FRAME_BYTES, Index, IndexEntry, Stamp};
+use super::record::{FRAME_BYTES, put_dormant, put_flushed, put_record};
+use super::{Index, IndexEntry, Stamp};
 use crate::folder::FileSystem;
 use crate::merge::{History, RelPath};
 

@@ -60,8 +60,11 @@ fn stale_file_does_not_replace_directory_after_power_failure() {
     let mut undone = 0;
     for seed in 0..20 {
         let mut net = Net::with_files(2, &[("d", "old")], Duration::from_secs(10));
+        net.cut(0, 1);
         net.remove(0, "d");
         net.save(0, "d/x", "1");
+        net.run(SHORT);
+        net.connect(0, 1);
         assert!(net.run_until(SHORT, |net| net.tree(1).contains_key("d/x")));
         net.stop(1, false);
         net.peers[1].disk.cut_power(&mut ChaCha8Rng::seed_from_u64(seed));

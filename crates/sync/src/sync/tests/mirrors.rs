@@ -71,11 +71,14 @@ fn emptied_mirror_is_filled_again_without_confirmation() {
 
 #[test]
 fn mirror_follows_peer_that_is_never_idle() {
-    let mut net = Net::with_files(2, &[("a", "1"), ("log", "")], SHORT);
+    let mut net = Net::with_files(2, &[("a", "1"), ("log", ""), ("gone", "2"), ("d/gone", "3")], SHORT);
     net.cut(0, 1);
     net.engine_mut(1).receive_only();
     net.save(1, "a", "edit");
     net.save(1, "extra", "x");
+    net.save(1, "gone", "edit");
+    net.save(1, "d/extra", "y");
+    ["gone", "d"].into_iter().for_each(|at| net.remove(0, at));
     net.save(0, "b", "2");
     for tick in 0..50 {
         net.append_unclosed(0, &path("log"), b".").unwrap();
@@ -85,6 +88,27 @@ fn mirror_follows_peer_that_is_never_idle() {
         net.run(SHORT / 20);
     }
     assert_eq!(["a", "b"].map(|at| net.tree(1)[at].clone()), ["1", "2"]);
+    assert_eq!(Vec::from_iter(net.tree(1).into_keys()), ["a", "b", "extra", "log"]);
+    let call = net.engine(1).next_call();
+    net.engine_mut(1).ask_to_scan(id(0));
+    let has_ended = (0..50).any(|_| {
+        net.append_unclosed(0, &path("log"), b".").unwrap();
+        net.run(SHORT / 20);
+        net.engine(1).has_caught_up(id(0), call)
+    });
+    assert!(has_ended && !net.tree(1).contains_key("extra"));
     net.run(LONG);
     assert_eq!(net.agreed().len(), 3);
+}
+
+#[test]
+fn mirror_needs_confirmation_to_remove_most_of_its_own_files() {
+    let mut net = Net::new(2);
+    net.engine_mut(1).receive_only();
+    (0..12).for_each(|number| net.save(1, &number.to_string(), &format!("text {number}")));
+    net.run(LONG);
+    assert_eq!((net.tree(1).len(), net.engine(1).doubtful_deletes()), (12, Some(12)));
+    net.engine_mut(1).allow_held(12);
+    net.run(LONG);
+    assert_eq!((net.agreed().len(), reverted(&net).len()), (0, 12));
 }

@@ -113,3 +113,23 @@ fn first_scan_and_moved_directory_do_not_wait() {
     net.rename(0, "outside", "moved");
     assert_eq!(delay(&mut net, "moved/a", "2"), Duration::ZERO);
 }
+
+#[test]
+fn copy_is_followed_without_a_watcher() {
+    let mut net = Net::with_files(2, &[("a", "1")], SHORT);
+    net.engine_mut(0).set_unwatched([crate::merge::RelPath::root()].into());
+    let mut copy = |name: &str, text: &str| {
+        let engine = net.peers[0].engine.take(); // no change is reported
+        net.save(0, name, text);
+        net.peers[0].engine = engine;
+        if name == "new/.env" {
+            net.engine_mut(0).scan_all();
+        }
+        net.run(ms(300));
+    };
+    copy("new/.env", "secret");
+    (0..10).for_each(|number| copy(&format!("new/d/{number}"), "text"));
+    copy("new/.syncignore", ".env\n");
+    net.run(LONG);
+    assert!(net.tree(1).contains_key("new/d/9") && !logged(&mut net).contains(".env"));
+}

@@ -96,6 +96,8 @@ fn backup_without_dates_catches_up() {
     net.save(1, "new", "after the restore");
     net.peers[1].past.has_lost_dates = true;
     net.start(1);
+    net.stop(1, true);
+    net.start(1);
     net.engine_mut(1).expect_peer();
     net.start_and_sync(1, LONG);
     let expected = [("letter", "newer"), ("draft", "final"), ("photo", "jpeg"), ("new", "after the restore")];
