@@ -12,7 +12,7 @@ use crate::tools::counted;
 
 pub(super) fn dry_run(run: &Run, output: &Output) -> Result<(), Failure> {
     for dir in std::iter::once(&run.dir).chain(&run.more) {
-        let actions = preview(dir, &run.rules.lines())?;
+        let actions = preview(dir, &run.rules.lines(), run.with.target.as_ref())?;
         let named = (!run.more.is_empty()).then(|| dir.display().to_string());
         let json = |(path, action): &(&RelPath, &Action)| {
             let bytes = if let Action::Send(bytes) = action { *bytes } else { None };

@@ -50,17 +50,25 @@ fn mirror_publishes_nothing_until_it_runs_without_the_option() {
     let mirror = || {
         let mut command = folder.command(1, &[&first], "once");
         command.arg("--receive-only");
-        run(command).expect(0).stdout
+        run(command).expect(0);
     };
     mirror();
     save(&b, &[("a", "ours"), ("b", "new")]);
     sync(&["gc", b.to_str().unwrap()]).expect(0); // scans the directory
-    let events = mirror();
+    mirror();
     folder.agree_on(&[("a", "theirs")]);
-    let place = |line: &str| Some(line.split_once("moved to ")?.1.split_once('"')?.0.to_owned());
-    let mut kept: Vec<_> = events.lines().filter_map(place).map(|at| fs::read_to_string(b.join(at)).unwrap()).collect();
+    let text = |line| {
+        let line: serde_json::Value = serde_json::from_str(line).unwrap();
+        format!(
+            "{}={}",
+            line["path"].as_str().unwrap(),
+            fs::read_to_string(b.join(line["kept"].as_str().unwrap())).unwrap()
+        )
+    };
+    let list = fs::read_to_string(b.join(".sync/reverted.jsonl")).unwrap();
+    let mut kept: Vec<_> = list.lines().map(text).collect();
     kept.sort();
-    assert_eq!(kept, ["new", "ours"]);
+    assert_eq!(kept, ["a=ours", "b=new"]);
     save(&b, &[("a", "ours")]);
     run(folder.command(1, &[&first], "once")).expect(0);
     assert_eq!(texts(&tree(&a))["a"], "ours");

@@ -77,6 +77,10 @@ fn wrong_directory_is_reported_and_nothing_changes() {
     let site = Site::new();
     save(site.0.path(), &[("notes/a", "1"), ("photos/b", "2"), ("host/file", "")]);
     site.once("notes", "web:disk").expect(0);
+    let preview = |with| run(site.command(&["once", "notes", "--with", with, "--dry-run"])).expect(0).stdout;
+    assert_eq!(["web:~/disk", "web:new", "usb"].map(preview), ["", "send     a\n", "send     a\n"]);
+    let misplaced = site.command(&["once", "notes", "--with", "web:disk", "--ignore", "notes/a"]);
+    assert!(run(misplaced).stderr.contains("write /a") && !site.path("notes/.syncignore").exists());
     let refuse = |dir, with, code, text| {
         let all = || ["notes/.sync", "photos/.sync", "host", "host/disk/.sync"].map(|dir| tree(&site.path(dir)));
         let before = all();

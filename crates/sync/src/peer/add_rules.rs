@@ -39,6 +39,16 @@ pub(super) fn addition(root: &Path, file: &RelPath, lines: &[String]) -> Result<
     if lines.is_empty() {
         return Ok(Vec::new());
     }
+    // A shell completes a path from the working directory. As a rule, it would ignore nothing.
+    for line in lines.iter().filter(|line| line.trim_end_matches('/').contains('/')) {
+        if let (Ok(path), Ok(top)) = (Path::new(line).canonicalize(), root.canonicalize())
+            && let Ok(inside) = path.strip_prefix(top)
+            && !root.join(line.trim_start_matches('/')).exists()
+        {
+            let why = format!("the rule '{line}' is not relative to {}: write /{}", root.display(), inside.display());
+            return Err(Error::Rejected(why));
+        }
+    }
     let disk = Disk::open(root).map_err(cannot("open", root))?;
     IgnoreRules::addition(&disk, file, lines).map_err(cannot("add rules to", &root.join(file.to_string())))
 }

@@ -406,7 +406,9 @@ fn current_status<'a>(
     let those =
         |is: &dyn Fn(DeviceId) -> bool| peers.clone().filter(|peer| is(**peer)).map(ToString::to_string).collect();
     let doubtful = engine.doubtful_deletes().map(|files| {
-        let why = "to confirm their deletion, use sync-peer wait DIR --yes-delete; to undo it, sync-peer restore DIR .";
+        let why = format!(
+            "to confirm their deletion, use sync-peer wait DIR --yes-delete, or once with --yes-delete {files}; to undo it, sync-peer restore DIR ."
+        );
         json!({ "path": counted(files as u64, "file"), "why": why })
     });
     let settled = engine.is_settled();

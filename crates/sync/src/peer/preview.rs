@@ -10,6 +10,7 @@ use super::add_rules::{addition, shared_file};
 use super::error::{Error, cannot};
 use super::home::Home;
 use super::last_in_sync;
+use super::with::Target;
 use crate::folder::{Disk, FileSystem, IgnoreRules, Kind, Stat, is_left_behind};
 use crate::merge::{DeviceId, Entry, History, PRIVATE, RelPath};
 
@@ -37,14 +38,15 @@ struct Backlog {
 }
 
 impl Backlog {
-    fn of(home: &Home, history: &History) -> Result<Self, Error> {
+    fn of(home: &Home, history: &History, with: Option<&Target>) -> Result<Self, Error> {
         let (in_sync, own, tree) = (last_in_sync::read(home), home.id(), history.tree());
         let changed = |first: usize, but_by: DeviceId| {
             let events = history.events_from(first).filter(move |event| event.author.device != but_by);
             events.filter(|event| history.is_live(&event.id)).map(|event| event.change.path)
         };
-        let (peers, mut unsent): (Vec<_>, _) = (home.trusted()?.into_keys().collect(), BTreeSet::new());
-        for peer in &peers {
+        let (mut peers, mut unsent) = (home.peers()?, BTreeSet::new());
+        peers.retain(|_, peer| with.is_none_or(|with| peer.places.iter().any(|place| with.may_be(place))));
+        for peer in peers.keys() {
             match in_sync.get(peer) {
                 Some(events) => unsent.extend(changed(*events, *peer)),
                 None => unsent.extend(changed(0, *peer).filter(|path| tree.at(path).is_some())),
@@ -61,13 +63,13 @@ impl Backlog {
 }
 
 /// Returns what a synchronisation of `root` would do if `lines` were added to its rules. The directory need not be prepared.
-pub fn preview(root: &Path, lines: &[String]) -> Result<BTreeMap<RelPath, Action>, Error> {
+pub fn preview(root: &Path, lines: &[String], with: Option<&Target>) -> Result<BTreeMap<RelPath, Action>, Error> {
     let (history, backlog) = match Home::open(root) {
         Err(Error::Unprepared { .. }) => (History::new(), Backlog::default()),
         home => {
             let home = home?;
             let history = home.read_log(false)?;
-            let backlog = Backlog::of(&home, &history)?;
+            let backlog = Backlog::of(&home, &history, with)?;
             (history, backlog)
         }
     };

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use serde_json::json;
+
 use super::index::IndexEntry;
 use super::mirror_state::{Mirror, Reach};
 use super::shared::Shared;
@@ -42,7 +44,14 @@ impl<F: FileSystem> Engine<F> {
         let has_found = !self.shared.todo.unpublished.is_empty();
         if has_found {
             self.shared.drop_excluded_changes();
-            let (tree, index) = (self.shared.history.tree(), &self.shared.index);
+            let (tree, index, rules) = (self.shared.history.tree(), &self.shared.index, self.shared.rules.in_force());
+            // The mirror's own files with rules stay, because the files that they ignore would be removed next.
+            self.shared.todo.unpublished.retain(|path, _| {
+                let has_place = |at: RelPath| at.is_root() || tree.at(&at).is_some_and(|it| it.entry.is_directory());
+                let is_own =
+                    tree.at(path).is_none() && index.get(path).is_none() && path.parent().is_some_and(has_place);
+                !is_own || rules.levels_of(path).is_empty()
+            });
             let is_removed =
                 |at: RelPath| index.get(&at).is_some() && !tree.at(&at).is_some_and(|it| it.entry.is_directory());
             let is_known = |path: &RelPath| {
@@ -96,6 +105,15 @@ impl<F: FileSystem> Shared<F> {
         let place = self.store.whole_file(&self.disk, content).unwrap_or_else(|| RelPath::private("chunks"));
         let why = format!("this directory only receives changes, so the local version was moved to {place}");
         self.notices.push_back(Notice::Skipped { path: path.clone(), why });
+        let line = json!({ "time": self.clock.wall.to_string(), "path": path.to_string(), "kept": place.to_string() });
+        let list = RelPath::private("reverted.jsonl");
+        let appended = self.disk.find(&list).and_then(|stat| {
+            let file = if stat.is_some() { self.disk.open_to_write(&list) } else { self.disk.create(&list) }?;
+            self.disk.write_at(&file, format!("{line}\n").as_bytes(), stat.map_or(0, |stat| stat.size))
+        });
+        if let Err(error) = appended {
+            self.record_error(list, &error);
+        }
     }
 
     pub(super) fn check_may_publish(&self) -> io::Result<()> {

@@ -31,6 +31,16 @@ impl Target {
         }
     }
 
+    /// Returns true if a recorded `MACHINE:PATH` is probably this directory. Only a host knows the base of a relative path.
+    pub(in crate::peer) fn may_be(&self, place: &str) -> bool {
+        let Some((machine, path)) = place.split_once(":/") else { return false };
+        let path = Path::new("/").join(path);
+        match self.machine() {
+            None => resolve(&self.path).is_ok_and(|own| own == path && own.join(".sync").exists()),
+            Some(own) => own == machine && path.ends_with(self.path.strip_prefix("~").unwrap_or(&self.path)),
+        }
+    }
+
     /// Returns the host without the user.
     pub(super) fn machine(&self) -> Option<&str> {
         self.host.as_deref()?.rsplit('@').next()

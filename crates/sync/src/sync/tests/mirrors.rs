@@ -112,3 +112,14 @@ fn mirror_needs_confirmation_to_remove_most_of_its_own_files() {
     net.run(LONG);
     assert_eq!((net.agreed().len(), reverted(&net).len()), (0, 12));
 }
+
+#[test]
+fn mirror_keeps_its_own_rules_and_what_they_ignore() {
+    let mut net = Net::with_files(2, &[("a", "1")], SHORT);
+    net.engine_mut(1).receive_only();
+    let own = [(".syncignore", ".env\n"), (".env", "secret")];
+    own.into_iter().for_each(|(at, text)| net.save(1, at, text));
+    net.run(3 * LONG);
+    assert_eq!([0, 1].map(|peer| net.tree(peer)), [files(&[("a", "1")]), files(&[own[0], own[1], ("a", "1")])]);
+    assert!(net.engine(1).is_in_step(id(0)));
+}
