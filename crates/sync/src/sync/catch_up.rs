@@ -7,6 +7,7 @@ use super::agreement::{Mark, Scan};
 use super::barrier::{CallTime, Calls, EarlierChange, EarlierChanges, Round, Stage};
 use super::index::Stamp;
 use super::peer::Peer;
+use super::scan::Hashing;
 use super::{Engine, Work};
 use crate::folder::FileSystem;
 use crate::merge::{DeviceId, RelPath};
@@ -203,7 +204,7 @@ impl<F: FileSystem> Engine<F> {
                 path: RelPath::clone(path),
                 stale: [self.indexed_stamp(path), being_read(path)],
             };
-            let hashing = self.scanner.hashing.iter().map(|hashing| hashing.path());
+            let hashing = self.scanner.hashing.iter().map(Hashing::path);
             self.shared.todo.checks.keys().chain(hashing).chain(&self.scanner.missing).map(change).collect()
         });
         while left.pop_if(|change| self.is_published(change)).is_some() {}

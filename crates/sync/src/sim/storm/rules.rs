@@ -24,7 +24,7 @@ impl Storm {
             0 | 1 if file == path(NESTED) && self.is_new_directory(peer, &file) => self.copy_project(peer, &file),
             0 | 1 => {
                 if let Some(at) = self.add_secret_rule(peer, &file) {
-                    self.save_secret(peer, at, false);
+                    self.save_secret(peer, &at, false);
                 }
             }
             2 => self.save_secret_while_apart(peer),
@@ -75,7 +75,7 @@ impl Storm {
     }
 
     /// Saves an ignored file, often through a temporary name that exists for up to 2.5 s while the engines run.
-    fn save_secret(&mut self, peer: usize, at: RelPath, relies_on_peers: bool) {
+    fn save_secret(&mut self, peer: usize, at: &RelPath, relies_on_peers: bool) {
         let text = self.new_text();
         let name = match self.secrets_rng.next_u64() % 4 {
             0 => format!("sed{:06}", self.text_counter).into_bytes(),
@@ -88,11 +88,11 @@ impl Storm {
             return;
         }
         self.protect(Secret { peer, at: at.clone(), text, relies_on_peers });
-        if first != at {
+        if first != *at {
             self.net.run(Duration::from_millis(self.secrets_rng.next_u64() % 2500));
-            let renamed = self.net.rename_over(peer, &first, &at);
+            let renamed = self.net.rename_over(peer, &first, at);
             if renamed.and_then(|()| self.net.peers[peer].disk.editor().sync_directory(&parent)).is_err() {
-                self.release(|secret| secret.at == at);
+                self.release(|secret| secret.at == *at);
             }
         }
     }
@@ -122,7 +122,7 @@ impl Storm {
             self.net.peers[*other].engine.as_ref().is_some_and(is_idle)
         };
         if others.iter().all(has_rule) {
-            self.save_secret(peer, at, true);
+            self.save_secret(peer, &at, true);
         }
     }
 
