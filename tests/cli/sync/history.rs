@@ -163,7 +163,7 @@ fn forget_command_erases_file_on_all_peers() {
 }
 
 #[test]
-fn once_applies_the_limits_for_old_versions() {
+fn once_applies_the_size_limit_for_old_versions() {
     let folder = Folder::of(2);
     let server = folder.start(0, &[]);
     let stored_after = |text: &str, options: &[&str]| {
@@ -174,5 +174,5 @@ fn once_applies_the_limits_for_old_versions() {
         sync(&["status", folder.dir(1).to_str().unwrap(), "--json"]).expect(0).json()["history_bytes"].clone()
     };
     assert_eq!(["1", "2", "3"].map(|text| stored_after(text, &["--max-size", "1500"])), [0, 1000, 1000]);
-    assert_eq!(stored_after("3", &["--keep", "0s"]), 0);
+    assert_eq!(stored_after("3", &["--max-size", "1"]), 0);
 }

@@ -249,7 +249,7 @@ pub(super) fn trust(home: &Home, id: &str, Place { name, place }: &Place) -> Res
         id.parse().map_err(|_| Error::System("read the id of the peer", io::ErrorKind::InvalidData.into()))?;
     // Through ssh, the paths do not show that both sides are on one file system.
     if home::outer(&home.root).is_some_and(|outer| Home::open(&outer).is_ok_and(|outer| outer.id() == id)) {
-        return Err(Error::Rejected(format!("{} is inside the other directory", home.root.display())));
+        return Err(cannot("use", &home.root)(io::Error::other("it is inside the other directory")));
     }
     if home.peers()?.get(&id).is_some_and(|peer| peer.places.contains(place)) {
         return Ok(());
