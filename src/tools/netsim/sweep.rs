@@ -41,7 +41,7 @@ pub(super) struct SeedOptions<S: Experiment> {
     until: Duration,
     #[arg(
         long, value_name = "KINDS", default_value = "all", value_parser = faults::<S>,
-        help = format!("Kinds of faults: all, none, or some of {}", names(&S::faults()))
+        help = format!("Kinds of faults, joined by commas: all, none, or some of {}", names(&S::faults()).replace(',', " "))
     )]
     faults: Faults,
     /// Run every tenth seed twice, and fail if the two runs differ
