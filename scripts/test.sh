@@ -71,21 +71,20 @@ esac
 
 run first --no-run
 [ ! -e "$scratch/failed" ] || exit 1
+# This slow unit test runs nodes with real timers, so it must not get the lower priority. With a NAME, little else runs.
+timed=''
+[ -z "$slow" ] || [ $# -gt 0 ] || timed=rejected_writes_never_take_effect
 # The CLI tests mostly wait, and the others compute.
 {
-    if [ -z "$slow" ]; then
-        run second --no-fail-fast --lib --test api --test corpus --test gossip --test storms --test tidy -- "$@"
-    else
-        # A starved node runs into its own time limits. Some unit tests run nodes too, so they keep their priority, and take turns.
-        run second --no-fail-fast --lib -- $slow --test-threads 1 "$@"
-        clean="$clean nice -n 15"
-        run second --no-fail-fast --test api --test corpus --test gossip --test storms --test tidy -- $slow "$@"
-    fi
+    # The slow ones get a lower priority, because a node that they starve runs into its own time limits.
+    [ -z "$slow" ] || clean="$clean nice -n 15"
+    run second --no-fail-fast --lib --test api --test corpus --test gossip --test storms --test tidy -- $slow ${timed:+--skip "$timed"} "$@"
     [ "$slow" = --ignored ] || run second --no-fail-fast --doc -- "$@"
     run second ${slow:+--config .cargo/optimised.toml} --no-fail-fast --test protocols -- $slow ${slow:+--skip large_model_check} "$@"
 } >"$scratch/output" 2>&1 &
 second=$!
 run first --test cli -- $slow "$@"
+[ -z "$timed" ] || run first --lib -- $slow "$timed"
 [ -z "$slow" ] || echo "Waiting for the simulations, which are built with optimisation."
 wait "$second" || touch "$scratch/failed"
 cat "$scratch/output"
