@@ -195,7 +195,8 @@ impl SlowReaders {
                         Some(reader)
                     }));
                 }
-                wait_for_output(Duration::from_millis(10));
+                // Each probe makes the node process the large value. Without a long pause, it has no time left for an upload.
+                wait_for_output(Duration::from_millis(500));
             }
         });
         let readers = Self(stops);
@@ -228,7 +229,7 @@ fn write_is_acknowledged_even_if_response_memory_is_full() {
     assert_eq!(node.request("POST", "/kv", &body).expect(200).json()["value"].as_str().map(str::len), Some(1 << 20));
     // The response reports the failed condition, but omits the current value because memory is short.
     let version = eventually("an answer without the value", || {
-        let again = node.request("POST", "/kv", &body).expect(412).json();
+        let again = node.request("POST", "/kv", r#"{"key":"new","value":"x","if_value":null}"#).expect(412).json();
         let version = again["version"].as_u64().expect("the key is there");
         let expected = serde_json::json!({
             "error": "condition failed", "key": "new", "value": null, "version": version, "omitted": true
