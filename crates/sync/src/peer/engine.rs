@@ -238,7 +238,8 @@ pub(super) fn run(
         }
         let now = (is_idle || Instant::now() >= status_at)
             .then(|| current_status(&engine, outboxes.keys(), has_watcher, &mut left, WAITING_IN_UPDATE));
-        if is_idle {
+        // `once` may stop the engine as soon as it sees this status.
+        if now.is_some() {
             last_in_sync
                 .record(outboxes.keys().copied().filter(|peer| engine.is_in_step(*peer)), engine.history().count());
         }
@@ -335,6 +336,8 @@ pub(super) fn run(
                     if has_met_peer && let Err(error) = engine.clean_now() {
                         tracing::warn!("cannot remove old versions: {error}");
                     }
+                    // A peer can end the run after the last message, before the engine has reported its status.
+                    on_status(current_status(&engine, outboxes.keys(), has_watcher, &mut left, WAITING_IN_UPDATE));
                     return engine.close();
                 }
             }

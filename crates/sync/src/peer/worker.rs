@@ -190,3 +190,35 @@ pub async fn wait_until_all_blocked(mut status_receiver: watch::Receiver<SyncSta
     }
     std::future::pending::<()>().await; // the engine thread has exited, and `Worker::failed` reports the error
 }
+
+#[cfg(test)]
+mod tests {
+    use rustix::fs::{CWD, Mode, mkfifoat};
+
+    use super::*;
+    use crate::sync::{Copies, Keep};
+
+    #[tokio::test]
+    async fn status_after_close_has_the_last_skipped_paths() {
+        let dir = tempfile::tempdir().unwrap();
+        mkfifoat(CWD, dir.path().join("pipe"), Mode::RUSR).unwrap();
+        let config = Config {
+            rate: None,
+            keep: Keep { age: Duration::MAX, bytes: u64::MAX },
+            copies: Copies::Never,
+            yes_delete: None,
+            has_guard: true,
+            receives_only: None,
+            compresses: true,
+            expects_peer: false,
+            verifies_peers: false,
+            describe: |_| Value::Null,
+            explain: |error| error.to_string(),
+        };
+        let home = Home::init(dir.path(), None, false).unwrap();
+        let (worker, _) = Worker::start_engine(&home, config, Box::new(|_| {})).unwrap();
+        let status = worker.status.clone();
+        worker.close().await.unwrap();
+        assert_eq!(status.borrow().skipped[0]["path"], "pipe");
+    }
+}
