@@ -107,16 +107,22 @@ impl Ssh {
     pub async fn close(self) -> Exit {
         let Self { input, output: _output, process } = self;
         drop(input);
-        process.exit().await
+        process.exit(EXIT_TIMEOUT).await
     }
 
     /// Closes stdin, and waits for the remote command to exit. Discards its output, and times out after `seconds` without any.
     pub async fn finish(self, seconds: u64) -> Exit {
         let Self { input, mut output, mut process } = self;
         drop(input);
-        while let Ok(()) | Err(ReadError::Invalid) = output.line(seconds).await.map(drop) {}
+        let limit = loop {
+            match output.line(seconds).await {
+                Ok(_) | Err(ReadError::Invalid) => {}
+                Err(ReadError::Closed) => break Duration::from_secs(seconds).max(EXIT_TIMEOUT),
+                Err(ReadError::Timeout(_)) => break EXIT_TIMEOUT,
+            }
+        };
         process.wait_for_stderr().await;
-        process.exit().await
+        process.exit(limit).await
     }
 }
 
@@ -152,11 +158,11 @@ impl Process {
         }
     }
 
-    async fn exit(mut self) -> Exit {
-        let deadline = Instant::now() + EXIT_TIMEOUT;
+    async fn exit(mut self, limit: Duration) -> Exit {
+        let began = Instant::now();
         let code = loop {
             match self.child.try_wait() {
-                Ok(None) if Instant::now() < deadline => sleep(Duration::from_millis(2)).await,
+                Ok(None) if began.elapsed() < limit => sleep(Duration::from_millis(2)).await,
                 status => break status.ok().flatten().and_then(|status| status.code()),
             }
         };
