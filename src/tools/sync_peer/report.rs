@@ -37,6 +37,7 @@ pub(super) async fn status(home: &Home, output: &Output) -> Result<(), Failure> 
         now.left = verify::count_mismatches(&disk, tree, &rules);
     }
     let kept = history_bytes(&home.root).map_err(home.read_error())?;
+    let is_mirror = home.is_mirror()?;
     let peers: Vec<_> = home.peers()?.into_iter().map(|(id, peer)| (id.to_string(), peer)).collect();
     let trusts = peers.iter().map(|(id, peer)| {
         json!({
@@ -49,7 +50,7 @@ pub(super) async fn status(home: &Home, output: &Output) -> Result<(), Failure> 
         "log_bytes": log, "history_bytes": kept, "running": runs || unreachable.is_some(), "settled": has_answered.then_some(now.settled),
         "left": (has_answered || !runs).then_some(now.left), "skipped": (has_answered || !now.skipped.is_empty()).then_some(&now.skipped),
         "trusts": trusts.collect::<Vec<_>>(), "unreachable": unreachable, "unwatched": has_answered.then_some(&now.unwatched),
-        "waiting": has_answered.then_some(&now.waiting),
+        "waiting": has_answered.then_some(&now.waiting), "receive_only": is_mirror,
     });
     output.result(&json, || {
         let (conflicts, log, left) = (counted(conflicts as u64, "conflict"), counted(log, "byte"), now.left);
@@ -58,6 +59,9 @@ pub(super) async fn status(home: &Home, output: &Output) -> Result<(), Failure> 
             home.folder,
             home.id()
         );
+        if is_mirror {
+            text += "\nreceives only: local changes are reverted";
+        }
         let stopped = "\nsync-peer run is not running for this directory";
         match (runs, left.files) {
             _ if let Some(why) = &unreachable => text += &format!("\n{why}"),

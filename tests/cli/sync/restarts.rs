@@ -1,6 +1,7 @@
 //! Tests of stops, of backups, and of settings that outlast a process.
 
 use std::fs::{self, File};
+use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, SystemTime};
 
@@ -69,6 +70,8 @@ fn mirror_publishes_nothing_until_it_runs_without_the_option() {
     let mut kept: Vec<_> = list.lines().map(text).collect();
     kept.sort();
     assert_eq!(kept, ["a=ours", "b=new"]);
+    let is_mirror = |dir: &Path| sync(&["status", dir.to_str().unwrap()]).expect(0).stdout.contains("receives only");
+    assert_eq!((is_mirror(&a), is_mirror(&b)), (false, true));
     save(&b, &[("a", "ours")]);
     run(folder.command(1, &[&first], "once")).expect(0);
     assert_eq!(texts(&tree(&a))["a"], "ours");

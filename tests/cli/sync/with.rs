@@ -67,6 +67,9 @@ fn once_sets_up_both_sides_and_no_shell_reads_the_path() {
     let result = result.expect(1).expect_stderr(&["web:-a b", "pipe: it is a FIFO"]);
     assert!(result.stdout.lines().any(|line| line.contains(r#""warning""#) && line.contains("FIFO")), "{result:?}");
     fs::remove_file(there.join("pipe")).unwrap();
+    // The exit code arrives long after the end of the output.
+    site.set_ssh(&format!("({SSH}); code=$?; exec >&- 2>&-; sleep 3; exit $code"));
+    site.once("notes", &format!("web:{odd}")).expect(0);
     // The link dies before the agent's exit code arrives.
     site.set_ssh(&format!("({SSH}); exit 255"));
     site.once("notes", &format!("web:{odd}")).expect(3).expect_stderr(&["lost the connection"]);
@@ -146,7 +149,15 @@ fn run_fails_if_the_other_directory_disappears() {
 fn directory_inside_the_other_is_found_through_ssh() {
     let site = Site::new();
     save(site.0.path(), &[("host/notes/sub/a", "1")]);
-    site.once("host/notes", "web:notes/sub").expect(5).expect_stderr(&["is inside the other directory"]);
+    symlink("notes/sub", site.path("host/link")).unwrap();
+    let before = tree(&site.path("host"));
+    for (dir, with) in
+        [("", "notes/sub"), ("", "link/new"), ("", "notes"), ("/sub", "notes"), ("/new", "notes"), ("/sub", "link")]
+    {
+        site.once(&format!("host/notes{dir}"), &format!("web:{with}")).expect(2).expect_stderr(&["contains the other"]);
+    }
+    assert_eq!(tree(&site.path("host")), before);
+    assert!(!site.path("host/notes/.sync").exists());
 }
 
 #[test]

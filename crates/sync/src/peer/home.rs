@@ -232,6 +232,11 @@ impl Home {
         Ok((DirLock { _lock: lock, root: self.root.clone(), boot }, start))
     }
 
+    /// Returns true if the last `run` or `once` had `--receive-only`.
+    pub fn is_mirror(&self) -> Result<bool, Error> {
+        Ok(read_folder(&self.root)?.receive_only)
+    }
+
     /// Raises `keep` to the limits of the last `run` or `once` in this directory.
     pub(super) fn at_least_own(&self, keep: Keep) -> Result<Keep, Error> {
         let (age, bytes) = read_folder(&self.root)?.limits.unwrap_or_default();
@@ -349,7 +354,7 @@ pub(super) fn is_unfinished(own: &Path) -> bool {
 }
 
 /// Returns the kernel's boot id, which changes at each reboot.
-fn boot_id() -> Vec<u8> {
+pub(super) fn boot_id() -> Vec<u8> {
     fs::read("/proc/sys/kernel/random/boot_id").unwrap_or_default()
 }
 
@@ -370,7 +375,7 @@ fn is_later(now: i64, before: i64) -> bool {
 }
 
 /// Returns the nearest synchronised directory that contains `root`.
-pub(super) fn outer(root: &Path) -> Option<PathBuf> {
+fn outer(root: &Path) -> Option<PathBuf> {
     let root = root.canonicalize().ok()?;
     root.ancestors().skip(1).find(|outer| outer.join(".sync/folder.json").exists()).map(Path::to_path_buf)
 }

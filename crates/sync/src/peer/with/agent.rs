@@ -45,6 +45,7 @@ impl Stdio {
         let (input, output) = (io::stdin().as_fd().try_clone_to_owned()?, io::stdout().as_fd().try_clone_to_owned()?);
         for end in [&input, &output] {
             rustix::io::ioctl_fionbio(end, true)?;
+            messages::widen(end);
         }
         let input = BufReader::with_capacity(BUFFER_BYTES, pipe::Receiver::from_owned_fd_unchecked(input)?);
         Ok(Self { input, output: pipe::Sender::from_owned_fd_unchecked(output)? })
@@ -63,10 +64,11 @@ pub async fn serve(config: Config, on_event: fn(&Event<'_>), stop: &Cancellation
     let config = settings.apply(config);
     let config = Config { keep: home.at_least_own(config.keep)?, ..config };
     let mut worker = loop {
-        match start(&home, config, Box::new(on_event)) {
-            Err(Error::Locked(_)) if Instant::now() < deadline => {}
+        let is_last_attempt = Instant::now() >= deadline;
+        let locked = match start(&home, config, Box::new(on_event)) {
+            Err(locked @ Error::Locked(_)) => locked,
             started => break started?,
-        }
+        };
         // The process that has the lock may be starting or stopping.
         if let Some(running) = attach(&home).await {
             if let Some(files) = settings.yes_delete {
@@ -74,6 +76,9 @@ pub async fn serve(config: Config, on_event: fn(&Event<'_>), stop: &Cancellation
             }
             stop.run_until_cancelled(relay(stdio, running)).await;
             return Ok(Vec::new());
+        }
+        if is_last_attempt {
+            return Err(locked);
         }
         sleep(RETRY_INTERVAL).await;
     };

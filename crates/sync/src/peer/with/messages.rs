@@ -1,6 +1,7 @@
 //! The lines that set up a connection: the path as an array of bytes, [`Greeting`], [`Side`](super::side::Side), [`Start`], and the agent's id.
 
 use std::io;
+use std::os::fd::AsFd;
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
@@ -18,6 +19,7 @@ pub(super) const PROTOCOL: u32 = 1;
 /// The bytes with which a greeting begins.
 pub(super) const GREETING: &str = r#"{"sync_peer":"#;
 const MAX_LINE: usize = 1 << 20;
+const PIPE_BYTES: usize = 1 << 20;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Serialize, Deserialize)]
@@ -74,6 +76,11 @@ impl Settings {
             self.keeps_copies.map_or(Copies::Shared, |keeps| if keeps { Copies::Always } else { Copies::Never });
         Config { rate, keep, copies, yes_delete, has_guard, compresses, expects_peer: true, ..config }
     }
+}
+
+/// Enlarges a pipe, if the system allows it. With the default of 64 KiB, both of its processes spend most of their time waking each other.
+pub(super) fn widen(pipe: impl AsFd) {
+    let _ = rustix::pipe::fcntl_setpipe_size(pipe, PIPE_BYTES);
 }
 
 pub(super) async fn send(to: &mut (impl AsyncWrite + Unpin), message: &impl Serialize) -> io::Result<()> {

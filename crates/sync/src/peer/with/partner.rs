@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use super::messages::{self, GREETING, Greeting, PROTOCOL, Settings, Start};
 use super::side::{self, Located, Mismatch, Place, Side};
-use super::target::{self, Target};
+use super::target::Target;
 use crate::peer::connect::{Connections, RECONNECT_BACKOFF, SHORT_CONNECTION};
 use crate::peer::error::Error;
 use crate::peer::home::{self, Home};
@@ -171,11 +171,10 @@ impl Partner {
     async fn open(&mut self, is_again: bool) -> Result<Home, PartnerError> {
         let unresolved = |error| Error::System("resolve the path", error);
         let root: PathBuf = std::path::absolute(&self.dir).map_err(unresolved)?.components().collect();
-        if self.login.is_none() {
-            side::check_apart(&root, &target::resolve(&self.target.path).map_err(unresolved)?)?;
-        }
         let here = Side::of(&root)?;
         let mut ssh = self.start_agent().await?;
+        messages::widen(&ssh.input);
+        messages::widen(ssh.output.0.get_ref());
         let Ok(there) = messages::receive(&mut ssh.output.0).await else { return Err(self.explain(ssh.close().await)) };
         let own_machine = own_machine();
         let ours = Located { side: &here, machine: &own_machine };

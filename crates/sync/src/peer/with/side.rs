@@ -21,7 +21,32 @@ pub(super) struct Side {
     pub(super) path: String,
     /// The permissions, if the directory exists.
     pub(super) mode: Option<u32>,
+    position: Position,
     state: State,
+}
+
+/// Shows whether two directories contain each other. Their paths cannot, because ssh may lead to this machine or into a container.
+#[derive(Default, Serialize, Deserialize)]
+struct Position {
+    boot_id: Vec<u8>,
+    /// The device and inode of the directory, if it exists.
+    own: Option<(u64, u64)>,
+    /// The same for the directory and for those above it.
+    above: Vec<(u64, u64)>,
+}
+
+impl Position {
+    fn of(root: &Path) -> Self {
+        let inode = |path: &Path| fs::metadata(path).ok().map(|found| (found.dev(), found.ino()));
+        let real = root.ancestors().find_map(|path| path.canonicalize().ok()).unwrap_or_default();
+        Self { boot_id: home::boot_id(), own: inode(root), above: real.ancestors().filter_map(inode).collect() }
+    }
+
+    fn contains(&self, other: &Self) -> bool {
+        !self.boot_id.is_empty()
+            && self.boot_id == other.boot_id
+            && self.own.is_some_and(|own| other.above.contains(&own))
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -95,7 +120,7 @@ impl Side {
             },
         };
         let mode = fs::metadata(root).ok().map(|found| found.mode() & 0o777);
-        Ok(Self { path: root.to_string_lossy().into_owned(), mode, state })
+        Ok(Self { path: root.to_string_lossy().into_owned(), mode, position: Position::of(root), state })
     }
 
     fn name(&self) -> &str {
@@ -132,18 +157,6 @@ fn check_new(root: &Path) -> io::Result<()> {
     Ok(access(existing, Access::WRITE_OK | Access::EXEC_OK)?)
 }
 
-/// Fails if one of two absolute paths of this machine is, or contains, the other.
-pub(super) fn check_apart(one: &Path, other: &Path) -> Result<(), Mismatch> {
-    let real = |path: &Path| {
-        let in_parent = || Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?));
-        path.canonicalize().ok().or_else(in_parent).unwrap_or_else(|| path.to_owned())
-    };
-    if real(one).starts_with(real(other)) || real(other).starts_with(real(one)) {
-        return Err(Mismatch::Nested(one.display().to_string(), other.display().to_string()));
-    }
-    Ok(())
-}
-
 impl Located<'_> {
     fn place(self) -> String {
         format!("{}:{}", self.machine, self.side.path)
@@ -166,6 +179,9 @@ impl Located<'_> {
 pub(super) fn common_folder(here: Located<'_>, there: Located<'_>) -> Result<String, Mismatch> {
     use State::{Prepared, Unprepared};
     let place = there.place();
+    if here.side.position.contains(&there.side.position) || there.side.position.contains(&here.side.position) {
+        return Err(Mismatch::Nested(here.side.path.clone(), place));
+    }
     match (&here.side.state, &there.side.state) {
         (Prepared { .. }, Unprepared { .. }) if let Some(id) = here.peer_at(there) => {
             Err(Mismatch::GoneThere { place, id })
@@ -247,10 +263,6 @@ pub(super) fn prepare(root: &Path, side: &Side, folder: String, mode: Option<u32
 pub(super) fn trust(home: &Home, id: &str, Place { name, place }: &Place) -> Result<(), Error> {
     let id: DeviceId =
         id.parse().map_err(|_| Error::System("read the id of the peer", io::ErrorKind::InvalidData.into()))?;
-    // Through ssh, the paths do not show that both sides are on one file system.
-    if home::outer(&home.root).is_some_and(|outer| Home::open(&outer).is_ok_and(|outer| outer.id() == id)) {
-        return Err(cannot("use", &home.root)(io::Error::other("it is inside the other directory")));
-    }
     if home.peers()?.get(&id).is_some_and(|peer| peer.places.contains(place)) {
         return Ok(());
     }
@@ -269,12 +281,14 @@ mod tests {
         Side {
             path: path.to_owned(),
             mode: None,
+            position: Position::default(),
             state: State::Prepared { id: id.to_owned(), folder: folder.to_owned(), peers },
         }
     }
 
     fn plain(path: &str, is_empty: bool) -> Side {
-        Side { path: path.to_owned(), mode: None, state: State::Unprepared { exists: true, is_empty, obstacle: None } }
+        let state = State::Unprepared { exists: true, is_empty, obstacle: None };
+        Side { path: path.to_owned(), mode: None, position: Position::default(), state }
     }
 
     #[test]
