@@ -140,6 +140,9 @@ impl<F: FileSystem> Engine<F> {
                     if contents > 0 && !cleaning.is_dry {
                         self.shared.troubles.retry_all(now);
                     }
+                    if !cleaning.is_dry {
+                        let _ = self.shared.prune_reverted(); // on a full disk, the next clean-up does it
+                    }
                     let (left, is_dry) = (total_bytes - bytes, cleaning.is_dry);
                     self.size_limit.left = Some(if is_dry { total_bytes } else { left });
                     if contents > 0 || !cleaning.is_quiet {

@@ -362,7 +362,7 @@ fn add_whole(
 }
 
 /// Creates the file at `path` atomically, with the data that `write` produces.
-fn write_atomically<F: FileSystem>(
+pub(super) fn write_atomically<F: FileSystem>(
     disk: &F,
     path: &RelPath,
     write: impl FnOnce(&F::File) -> io::Result<()>,
@@ -380,7 +380,7 @@ fn write_atomically<F: FileSystem>(
     written.and_then(|()| disk.sync_directory(&log_directory()))
 }
 
-fn read_all<F: FileSystem>(disk: &F, file: &F::File) -> io::Result<Vec<u8>> {
+pub(super) fn read_all<F: FileSystem>(disk: &F, file: &F::File) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; usize::try_from(disk.stat_file(file)?.size).map_err(io::Error::other)?];
     let read = disk.read_at(file, &mut bytes, 0)?;
     bytes.truncate(read);

@@ -1,11 +1,12 @@
 //! A directory that only receives: its local changes are reverted instead of being published.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::index::IndexEntry;
+use super::log::{read_all, write_atomically};
 use super::mirror_state::{Mirror, Reach};
 use super::shared::Shared;
 use super::todo::LocalChange;
@@ -13,6 +14,7 @@ use super::{Engine, Notice};
 use crate::folder::FileSystem;
 use crate::merge::{ContentId, OnDisk, RelPath};
 
+const REVERTED: &str = "reverted.jsonl";
 const REFUSAL: &str = "this directory only receives changes: do this on another peer";
 
 impl<F: FileSystem> Engine<F> {
@@ -106,7 +108,7 @@ impl<F: FileSystem> Shared<F> {
         let why = format!("this directory only receives changes, so the local version was moved to {place}");
         self.notices.push_back(Notice::Skipped { path: path.clone(), why });
         let line = json!({ "time": self.clock.wall.to_string(), "path": path.to_string(), "kept": place.to_string() });
-        let list = RelPath::private("reverted.jsonl");
+        let list = RelPath::private(REVERTED);
         let appended = self.disk.find(&list).and_then(|stat| {
             let file = if stat.is_some() { self.disk.open_to_write(&list) } else { self.disk.create(&list) }?;
             self.disk.write_at(&file, format!("{line}\n").as_bytes(), stat.map_or(0, |stat| stat.size))
@@ -114,6 +116,28 @@ impl<F: FileSystem> Shared<F> {
         if let Err(error) = appended {
             self.record_error(list, &error);
         }
+    }
+
+    /// Shortens the list of reverted files to the last line of each version that is still kept.
+    pub(super) fn prune_reverted(&self) -> io::Result<()> {
+        let list = RelPath::private(REVERTED);
+        if self.disk.find(&list)?.is_none() {
+            return Ok(());
+        }
+        let (text, mut seen) = (read_all(&self.disk, &self.disk.open(&list)?)?, BTreeSet::new());
+        let mut is_needed = |line: &[u8]| {
+            let line: Value = serde_json::from_slice(line).ok()?;
+            let kept = RelPath::private(line["kept"].as_str()?.strip_prefix(".sync/")?);
+            Some(!matches!(self.disk.find(&kept), Ok(None)) && seen.insert((line["path"].to_string(), kept)))
+        };
+        let lines = text.split_inclusive(|byte| *byte == b'\n');
+        let mut lines: Vec<_> = lines.rev().filter(|line| is_needed(line) == Some(true)).collect();
+        lines.reverse();
+        let pruned = lines.concat();
+        if pruned == text {
+            return Ok(());
+        }
+        write_atomically(&self.disk, &list, |file| self.disk.write_at(file, &pruned, 0))
     }
 
     pub(super) fn check_may_publish(&self) -> io::Result<()> {

@@ -4,7 +4,7 @@ use super::{LONG, SHORT, files};
 use crate::folder::FileSystem;
 use crate::merge::RelPath;
 use crate::sim::net::{Net, id, path};
-use crate::sync::Notice;
+use crate::sync::{Keep, Notice};
 
 /// Returns the texts at the places that peer 1 has reported for its reverted files.
 fn reverted(net: &Net) -> Vec<String> {
@@ -122,4 +122,20 @@ fn mirror_keeps_its_own_rules_and_what_they_ignore() {
     net.run(3 * LONG);
     assert_eq!([0, 1].map(|peer| net.tree(peer)), [files(&[("a", "1")]), files(&[own[0], own[1], ("a", "1")])]);
     assert!(net.engine(1).is_in_step(id(0)));
+}
+
+#[test]
+fn clean_up_drops_repeated_and_removed_versions_from_reverted_list() {
+    let mut net = Net::with_files(2, &[("a", "1")], SHORT);
+    net.engine_mut(1).receive_only();
+    for text in ["x", "y", "x"] {
+        net.save(1, "a", text);
+        net.run(LONG);
+    }
+    let lines = [None, Some(u64::MAX), Some(0)].map(|bytes| {
+        bytes.into_iter().for_each(|bytes| net.engine_mut(1).clean(Keep { age: 100 * LONG, bytes }, false));
+        net.run(SHORT);
+        net.peers[1].disk.contents(&RelPath::private("reverted.jsonl")).split_inclusive(|byte| *byte == b'\n').count()
+    });
+    assert_eq!(lines, [3, 2, 0]);
 }
