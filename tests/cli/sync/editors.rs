@@ -137,8 +137,8 @@ fn peer_receives_only_complete_versions_when_editor_saves() {
 #[test]
 fn new_file_is_sent_only_after_writer_closes_it() {
     let folder = Folder::of(2);
-    let (_first, second) = folder.start_two();
-    second.process.out.event("idle");
+    let _peers = folder.start_two();
+    sync(&["wait", folder.dir(0).to_str().unwrap()]).expect(0); // the watcher has started
     in_place(&folder.dir(0).join("new"), &version(1));
     let text = eventually("the file", || fs::read(folder.dir(1).join("new")));
     assert_eq!(number_of(&text), Some(1), "{} bytes", text.len());

@@ -79,12 +79,12 @@ fn restore_of_directory_keeps_current_rules() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     let _peers = folder.start_two();
-    for text in ["old\n", "old\nnew\n"] {
+    let [last_old, _] = ["old\n", "old\nnew\n"].map(|text| {
         save(&a, &[("d/.syncignore", text), ("d/a", text)]);
         wait(&folder, 0);
-    }
-    let log = sync(&["log", a.to_str().unwrap(), "d", "--json"]).expect(0).stdout;
-    let last_old: serde_json::Value = serde_json::from_str(log.lines().nth(2).unwrap()).unwrap();
+        let log = sync(&["log", a.to_str().unwrap(), "d", "--json"]).expect(0).stdout;
+        serde_json::from_str::<serde_json::Value>(log.lines().last().unwrap()).unwrap()
+    });
     let restored = sync(&["restore", a.to_str().unwrap(), "d", "--at", last_old["id"].as_str().unwrap()]).expect(0);
     assert_eq!(restored.stdout, "d\nd/a\n");
     assert_eq!(fs::read(a.join("d/.syncignore")).unwrap(), b"old\nnew\n");
