@@ -18,8 +18,8 @@ use crate::merge::{RelPath, WallTime};
 /// The block size. Holes start and end at multiples of this size.
 const BLOCK: usize = 4096;
 
-/// The device number of a mounted file system.
-const MOUNTED: u64 = 2;
+/// The device number of a mounted file system, with the bit that marks a mount point.
+const MOUNTED: u64 = 1 << 63 | 2;
 
 /// A handle for a simulated disk, held by either the sync engine or a simulated user. All handles share the same files, but injected errors
 /// affect only the engine.
@@ -563,7 +563,7 @@ mod tests {
         disk.set_mounted(&path("photos"), true).unwrap();
         assert_eq!(
             (names(&disk, &path("photos")), disk.stat(&path("photos/1")).unwrap().device),
-            (vec!["1".to_owned()], 2)
+            (vec!["1".to_owned()], MOUNTED)
         );
     }
 

@@ -36,6 +36,8 @@ pub struct Net {
     pub(super) trace: Trace,
     /// File contents that no peer may send.
     pub(super) secrets: BTreeSet<Vec<u8>>,
+    /// True if a peer has stopped before it had recovered from a power failure. Its next start also doubts the work of that run.
+    pub(super) has_cut_recovery: bool,
     /// The messages in flight on each connection, by sender and receiver.
     links: BTreeMap<(usize, usize), VecDeque<(u64, Packet)>>,
     last_message_id: u64,
@@ -105,6 +107,7 @@ impl Net {
             steps: 0,
             trace: Trace::new(keep),
             secrets: BTreeSet::new(),
+            has_cut_recovery: false,
             links: BTreeMap::new(),
             last_message_id: 0,
             last_incarnation: 0,
@@ -227,6 +230,7 @@ impl Net {
         let one = &mut self.peers[peer];
         let Some(engine) = one.engine.take() else { return };
         one.next_at = None;
+        self.has_cut_recovery |= one.lost_power;
         if in_order {
             let _ = engine.close(); // if this fails, the next start scans all files
         }

@@ -617,7 +617,7 @@ impl Storm {
         // Peers never apply remote changes below the mount point `m`, so a path there may be missing. This is allowed only after a restore,
         // or if the path was ignored for a while, because no other peer changes such a path.
         let is_mounted = |path: &str| (has_been(RESTORE) || has_been(RULES)) && path.starts_with("m/");
-        let may_wait = has_been(POWER) || has_been(RESTORE);
+        let may_wait = self.may_have_lost_contents();
         // A peer may lack a path if its disk cannot store the name. Either the disk ignores case and already has a colliding name, or the
         // disk would apply Unicode normalisation to a directory name in the path.
         let is_taken = |number: usize, at: &str| {

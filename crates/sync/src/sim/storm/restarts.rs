@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{NAMES, Storm};
+use super::{NAMES, POWER, RESTORE, Storm};
 use crate::folder::{FileSystem, Kind};
 use crate::merge::RelPath;
 use crate::sim::net::{path, text_of};
@@ -80,6 +80,11 @@ impl Storm {
             assert!(self.net.peers[peer].tree(&many) == before, "durability: idle peer {} loses files", peer + 1);
         }
         true
+    }
+
+    /// Returns true if the deletion of a file's only copy may never be published. A power failure at rest is no such cause.
+    pub(super) fn may_have_lost_contents(&self) -> bool {
+        self.tally.of(POWER) + self.tally.of(RESTORE) > 0 || self.net.has_cut_recovery
     }
 
     /// Ends the faults of a peer, lets it catch up, and disconnects it. Returns true if it then has no work left.

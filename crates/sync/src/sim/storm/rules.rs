@@ -199,9 +199,10 @@ impl Storm {
                 self.remove_rules(peer, &file);
                 had_rules = true;
             }
+            let may_be_lost = self.may_have_lost_contents();
             let Some(engine) = &mut self.net.peers[peer].engine else { continue };
             let lost: BTreeSet<_> = engine.waiting().filter(|at| IgnoreRules::are_at(at)).cloned().collect();
-            for file in lost.iter().filter(|_| self.tally.of(super::POWER) + self.tally.of(super::RESTORE) > 0) {
+            for file in lost.iter().filter(|_| may_be_lost) {
                 had_rules |= engine.forget(file).is_ok();
             }
         }

@@ -70,6 +70,8 @@ pub(super) struct Index<F: FileSystem> {
     /// Files that the engine renamed to their final paths, but had not yet indexed when it last stopped.
     unindexed_installs: BTreeMap<RelPath, IndexEntry>,
     unflushed: Unflushed,
+    /// True until the record of the last flush is durable.
+    has_unsynced_flush: bool,
     /// True if entries have changed without a record.
     needs_rewrite: bool,
     /// Offset in the index file of the frame that holds the last `Placement` record.
@@ -120,6 +122,7 @@ impl<F: FileSystem> Index<F> {
             unfinished: BTreeSet::new(),
             unindexed_installs: BTreeMap::new(),
             unflushed: Unflushed::default(),
+            has_unsynced_flush: false,
             needs_rewrite: false,
             placement_at: 0,
             indexed_events: None,
@@ -142,6 +145,7 @@ impl<F: FileSystem> Index<F> {
             }
         }
         if index.len == 0 {
+            disk.sync_directory(&path.parent().unwrap_or_default())?;
             disk.set_len(&index.file, 0)?;
             disk.write_at(&index.file, MAGIC, 0)?;
             index.len = MAGIC.len() as u64;
@@ -421,7 +425,7 @@ impl<F: FileSystem> Index<F> {
 
     /// Returns true if the index has changes that are not written to its file.
     pub(super) fn is_dirty(&self) -> bool {
-        self.is_count_stale || !self.unsaved.is_empty()
+        self.is_count_stale || self.has_unsynced_flush || !self.unsaved.is_empty()
     }
 
     /// Records in the index file that the engine is about to change these paths on the disk.
@@ -508,9 +512,15 @@ impl<F: FileSystem> Index<F> {
         let needed = (self.paths.len() + self.dormant.len() + self.origins.len()) as u64 * 200;
         if self.needs_rewrite || self.len > COMPACTION_FACTOR * (needed + FRAME_BYTES as u64) {
             self.needs_rewrite = false; // on a full disk, appending may still work
-            return self.rewrite(disk, indexed_events, is_shutdown);
+            self.rewrite(disk, indexed_events, is_shutdown)?;
+        } else {
+            self.append(disk, indexed_events, is_shutdown)?;
         }
-        self.append(disk, indexed_events, is_shutdown)
+        if self.has_unsynced_flush {
+            disk.sync(&self.file)?;
+            self.has_unsynced_flush = false;
+        }
+        Ok(())
     }
 
     fn append(&mut self, disk: &F, indexed_events: Option<usize>, is_shutdown: bool) -> io::Result<()> {

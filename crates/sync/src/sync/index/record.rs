@@ -60,6 +60,10 @@ impl Stamp {
         Self { size, mode: mode & 0o777, mtime, ctime, inode, device, is_directory }
     }
 
+    pub(in crate::sync) const fn is_mount_point(&self) -> bool {
+        self.device >> 63 == 1
+    }
+
     /// Returns true if the metadata is equal except for the ctime, which a rename changes.
     pub(in crate::sync) fn equals_except_ctime(&self, other: &Self) -> bool {
         Self { ctime: other.ctime, ..*self } == *other

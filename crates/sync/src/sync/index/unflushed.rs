@@ -119,7 +119,7 @@ impl<F: FileSystem> Index<F> {
         self.unflushed.removed.clear();
         (self.unflushed.events, self.unflushed.is_new) = (Some(events), false);
         put_flushed(&mut self.unsaved, events);
-        self.save(disk, Some(events), false)?;
-        disk.sync(&self.file)
+        self.has_unsynced_flush = true;
+        self.save(disk, Some(events), false)
     }
 }

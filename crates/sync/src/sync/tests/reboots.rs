@@ -122,3 +122,33 @@ fn disk_with_another_device_number_is_the_same_disk() {
     net.start_and_sync(1, LONG);
     assert!(!net.agreed().contains_key("e/b"));
 }
+
+#[test]
+fn deletion_after_reboot_counts_although_a_peer_has_edited_the_file() {
+    let mut net = Net::with_files(2, &[("a", "1")], SHORT);
+    net.cut(0, 1);
+    net.save(1, "a", "deleted later");
+    net.run(LONG);
+    net.save(0, "a", "theirs");
+    net.run(LONG);
+    cut_power(&mut net, 1, 0);
+    net.remove(1, "a");
+    net.start_and_sync(1, LONG);
+    assert_eq!((net.agreed(), net.waiting()), (files(&[("a", "theirs")]), Vec::new()));
+}
+
+#[test]
+fn directory_without_its_files_on_renumbered_disk_is_not_unmounted() {
+    for is_restored in [false, true] {
+        let mut net = Net::with_files(2, &[("d/only", "1")], LONG);
+        net.stop(1, true);
+        let disk = net.peers[1].disk.editor();
+        net.remove(1, "d/only");
+        if is_restored {
+            disk.restore(&disk.backup());
+        }
+        disk.renumber(7);
+        net.start_and_sync(1, LONG);
+        assert_eq!((net.agreed().contains_key("d/only"), net.troubles().len()), (is_restored, 0));
+    }
+}

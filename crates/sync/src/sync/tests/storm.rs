@@ -59,6 +59,7 @@ fn rare_combinations_with_rules_and_open_files_hold() {
         (1911, "an ignored directory replaces a file that a power failure has lost"),
         (2884, "rules are emptied for a moment while a conflict copy has them"),
         (3058, "a full disk drops the events of a peer"),
+        (3653, "only the index's own flush makes its name durable"),
         (6216, "a file becomes ignored before the scan after a power failure"),
         (9227, "a power failure leaves a download with its temporary mode"),
         (10_993, "rules are removed directly after their arrival"),
