@@ -262,7 +262,7 @@ many_files() {
     restart "$files files renamed and deleted"
 }
 
-# measure_once FUNCTION: runs FUNCTION in each round for sync-peer and for rsync, which both copy `data` to run/to through a new login.
+# measure_once FUNCTION [PROGRAM]: runs FUNCTION in each round for sync-peer and rsync, which copy `data` to run/to through a new login.
 measure_once() {
     program=once
     if ! has_program rsync || ! has_sshd; then
@@ -275,7 +275,7 @@ measure_once() {
     find data -type f -exec touch -d yesterday {} +
     sleep 2 # sync-peer reads a new file twice
     for round in $(seq "$rounds"); do
-        for program in $(in_order "$round" sync-peer rsync); do
+        for program in $(in_order "$round" sync-peer rsync ${2:+"$2"}); do
             mkdir run
             start_sshd_alone
             find data -type f -exec cat {} + >/dev/null
@@ -291,11 +291,11 @@ measure_once() {
 }
 # copy_once [WRAPPER...]
 copy_once() {
-    if [ "$program" = rsync ]; then
-        set -- "$@" rsync -a data/ "127.0.0.1:$dir/run/to/"
-    else
-        set -- "$@" sync-peer once data --with "127.0.0.1:$dir/run/to"
-    fi
+    case $program in
+    rsync) set -- "$@" rsync -a data/ "127.0.0.1:$dir/run/to/" ;;
+    ssh-alone) set -- "$@" sh -c "ssh 127.0.0.1 'mkdir ~/to && cat >~/to/large' <data/large" ;;
+    *) set -- "$@" sync-peer once data --with "127.0.0.1:$dir/run/to" ;;
+    esac
     PATH=$dir/client:$PATH "$@" >>log 2>&1 || fail "$program: $(tail -n 3 log)"
 }
 timed_once() {
@@ -353,7 +353,7 @@ for row in $(echo " ${ROWS:-files large text save many once} " | sed 's/ once / 
     once-large)
         mkdir data
         head -c "${mib}M" /dev/urandom >data/large
-        measure_once once_large
+        measure_once once_large ssh-alone
         ;;
     once-many)
         python3 "$helper" make data "$files"
