@@ -124,7 +124,8 @@ impl<F: FileSystem> Shared<F> {
         if self.disk.find(&list)?.is_none() {
             return Ok(());
         }
-        let (text, mut seen) = (read_all(&self.disk, &self.disk.open(&list)?)?, BTreeSet::new());
+        let text = read_all(&self.disk, &self.disk.open(&list)?)?;
+        let mut seen = BTreeSet::new();
         let mut is_needed = |line: &[u8]| {
             let line: Value = serde_json::from_slice(line).ok()?;
             let kept = RelPath::private(line["kept"].as_str()?.strip_prefix(".sync/")?);

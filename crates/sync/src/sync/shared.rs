@@ -174,8 +174,9 @@ impl<F: FileSystem> Shared<F> {
     pub(super) fn is_unmounted(&self, directory: &RelPath) -> bool {
         let Some(before) = self.index.get(directory).and_then(|known| known.stamp) else { return false };
         let Ok(now) = self.disk.stat(directory) else { return false };
-        let is_same_directory = now.inode == before.inode && !before.is_mount_point();
-        let has_moved_with_root = now.device == self.index.device() && (self.recovery.is_copy() || is_same_directory);
+        let has_moved_with_root = !before.is_mount_point()
+            && now.device == self.index.device()
+            && (self.recovery.is_copy() || now.inode == before.inode);
         if now.device == before.device || has_moved_with_root {
             return false;
         }

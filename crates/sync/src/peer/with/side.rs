@@ -25,7 +25,7 @@ pub(super) struct Side {
     state: State,
 }
 
-/// Shows whether two directories contain each other. Their paths cannot, because ssh may lead to this machine or into a container.
+/// Shows whether two directories contain each other. Their paths cannot, because ssh may lead to this machine.
 #[derive(Default, Serialize, Deserialize)]
 struct Position {
     boot_id: Vec<u8>,
@@ -43,9 +43,7 @@ impl Position {
     }
 
     fn contains(&self, other: &Self) -> bool {
-        !self.boot_id.is_empty()
-            && self.boot_id == other.boot_id
-            && self.own.is_some_and(|own| other.above.contains(&own))
+        self.boot_id == other.boot_id && self.own.is_some_and(|own| other.above.contains(&own))
     }
 }
 

@@ -152,3 +152,18 @@ fn directory_without_its_files_on_renumbered_disk_is_not_unmounted() {
         assert_eq!((net.agreed().contains_key("d/only"), net.troubles().len()), (is_restored, 0));
     }
 }
+
+#[test]
+fn copied_directory_writes_nothing_into_a_bare_mount_point() {
+    let mut net = Net::with_files(2, &[("photos/x", "0")], SHORT);
+    net.remove(0, "photos/x");
+    net.peers[0].disk.set_mounted(&path("photos"), true).unwrap();
+    net.save(0, "photos/a", "1");
+    net.run(LONG);
+    net.stop(0, true);
+    net.peers[0].disk.set_mounted(&path("photos"), false).unwrap();
+    net.peers[0].past.has_lost_dates = true;
+    net.start_and_sync(0, LONG);
+    let troubles: Vec<_> = net.engine(0).troubles().map(|(at, _)| at.to_string()).collect();
+    assert_eq!((troubles, net.tree(1).contains_key("photos/a")), (vec!["photos".to_owned()], true));
+}
