@@ -159,6 +159,9 @@ async fn synchronise_one(
     let port = if partner.is_some() { None } else { Some(open_port(&run).await?) };
     let has_peers = partner.is_some() || !home.trusted()?.is_empty();
     let config = Config { expects_peer: can_reach_peers && has_peers, ..config };
+    if !run.receive_only && home.is_mirror()? {
+        tracing::warn!("{} was a mirror: without --receive-only, its changes are sent", run.dir.display());
+    }
     add_rules(&home.root, &run.rules.lines(), run.receive_only)?;
     let start = if once.is_some() && partner.is_some() { Worker::start_unwatched } else { Worker::start };
     let mut worker = start(&home, config, Box::new(move |event| printer.print(event)))?;
