@@ -155,7 +155,8 @@ fn directory_without_its_files_on_renumbered_disk_is_not_unmounted() {
 
 #[test]
 fn copied_directory_writes_nothing_into_a_bare_mount_point() {
-    let mut net = Net::with_files(2, &[("photos/x", "0")], SHORT);
+    let mut net = Net::new(2);
+    net.save(0, "photos/x", "0");
     net.remove(0, "photos/x");
     net.peers[0].disk.set_mounted(&path("photos"), true).unwrap();
     net.save(0, "photos/a", "1");
