@@ -26,7 +26,7 @@ fn run_seeds(seeds: Range<u64>) -> Figures {
 /// These seeds find the known bugs that the slow test finds, which `scripts/mutants.sh` checks.
 #[test]
 fn chosen_seeds_converge_without_loss_or_leak() {
-    let saved = [0, 3, 4, 5, 11, 16, 27, 59, 66, 105, 152].map(|seed| run_seeds(seed..seed + 1).saved);
+    let saved = [0, 3, 4, 5, 11, 16, 27, 59, 66, 105, 184].map(|seed| run_seeds(seed..seed + 1).saved);
     assert!(saved.iter().sum::<u64>() > 20, "the runs must do something: {saved:?}");
 }
 
