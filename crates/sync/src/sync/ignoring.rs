@@ -166,7 +166,11 @@ impl<F: FileSystem> Engine<F> {
             index.hide(path);
         }
         let may_be_directory = |path: &RelPath| !matches!(disk.stat(path), Ok(stat) if !Stamp::of(&stat).is_directory);
-        troubles.clear_if(|path| rules.is_ignored(path, may_be_directory(path)));
+        let is_hidden = |path: &&RelPath| rules.is_ignored(path, may_be_directory(path));
+        for path in troubles.iter().map(|(path, _)| path).filter(is_hidden).cloned().collect::<Vec<_>>() {
+            troubles.clear(&path);
+            todo.wanted.wake(&path); // no retry will do that
+        }
         self.scanner.unlisted.retain(|path| !rules.is_ignored(path, true));
         self.fetches.unavailable.retain(|path| !rules.is_ignored(path, false));
     }

@@ -68,10 +68,6 @@ impl Troubles {
         self.0.remove(path);
     }
 
-    pub(super) fn clear_if(&mut self, is_over: impl Fn(&RelPath) -> bool) {
-        self.0.retain(|path, _| !is_over(path));
-    }
-
     /// Starts the retry of a path early. Returns false if the path has no error.
     pub(super) fn retry(&mut self, path: &RelPath) -> bool {
         self.0.get_mut(path).map(|trouble| trouble.is_retrying = true).is_some()

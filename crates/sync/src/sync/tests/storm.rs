@@ -64,6 +64,7 @@ fn rare_combinations_with_rules_and_open_files_hold() {
         (9227, "a power failure leaves a download with its temporary mode"),
         (10_993, "rules are removed directly after their arrival"),
         (14_923, "an ignored download has its temporary mode, and no index entry"),
+        (39_877, "a path becomes ignored while its removal waits for a retry"),
     ] {
         if let Err(violation) = Storm::run(seed, &Plan { nodes: 3, ..Plan::default() }) {
             panic!("{what}: {violation} (netsim sync --seed {seed})");
