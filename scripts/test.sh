@@ -74,6 +74,8 @@ run first --no-run
 # This slow unit test runs nodes with real timers, so it must not get the lower priority. With a NAME, little else runs.
 timed=''
 [ -z "$slow" ] || [ $# -gt 0 ] || timed=rejected_writes_never_take_effect
+# These upload up to 128 MiB within the node's time limit for a body, so they run alone.
+uploads=${timed:+stalled_uploads_do_not_block write_is_acknowledged_even_if_response_memory}
 # The CLI tests mostly wait, and the others compute.
 {
     # The slow ones get a lower priority, because a node that they starve runs into its own time limits.
@@ -83,9 +85,11 @@ timed=''
     run second ${slow:+--config .cargo/optimised.toml} --no-fail-fast --test protocols -- $slow ${slow:+--skip large_model_check} "$@"
 } >"$scratch/output" 2>&1 &
 second=$!
-run first --test cli -- $slow "$@"
+# shellcheck disable=SC2046,SC2086 # the names are words
+run first --test cli -- $slow ${uploads:+$(printf -- '--skip %s ' $uploads)} "$@"
 [ -z "$timed" ] || run first --lib -- $slow "$timed"
 [ -z "$slow" ] || echo "Waiting for the simulations, which are built with optimisation."
 wait "$second" || touch "$scratch/failed"
 cat "$scratch/output"
+for test in $uploads; do run first --test cli -- $slow "$test"; done
 [ ! -e "$scratch/failed" ]
