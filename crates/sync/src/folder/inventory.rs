@@ -45,6 +45,10 @@ impl Inventory {
         Ok(true)
     }
 
+    pub(crate) fn leave_out(&mut self, contents: &BTreeSet<ContentId>) {
+        self.items.retain(|item| !contents.contains(&item.content));
+    }
+
     /// Returns the total size of the listed items.
     pub fn bytes(&self) -> u64 {
         self.items.iter().map(|item| item.bytes).sum()

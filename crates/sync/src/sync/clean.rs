@@ -9,7 +9,7 @@ use super::shared::Keep;
 use super::space::Shortage;
 use super::{Engine, Notice, keep_copies};
 use crate::folder::{FileSystem, Inventory, Item};
-use crate::merge::WallTime;
+use crate::merge::{ContentId, WallTime};
 use netbelt_protocols::protocol::Time;
 
 /// Maximum number of old versions that are removed before other work can run.
@@ -113,12 +113,15 @@ impl<F: FileSystem> Engine<F> {
         match &mut cleaning.phase {
             Phase::Counting(inventory) => {
                 if !inventory.work(&self.shared.disk)? {
+                    // These versions must not displace the others.
+                    let spared = self.shared.spared_versions(self.oldest_kept(cleaning.keep))?;
+                    inventory.leave_out(&spared);
                     cleaning.total_bytes = inventory.bytes();
                     if let Some(shortage) = cleaning.shortage {
                         let Some(bytes) = shortage.bytes_to_keep(cleaning.total_bytes) else { return Ok(true) };
                         cleaning.keep.bytes = bytes;
                     }
-                    let garbage = self.garbage(std::mem::take(inventory), cleaning.keep)?;
+                    let garbage = self.garbage(std::mem::take(inventory), cleaning.keep, spared)?;
                     cleaning.phase = Phase::Removing(garbage);
                 }
             }
@@ -156,9 +159,13 @@ impl<F: FileSystem> Engine<F> {
         Ok(true)
     }
 
-    fn garbage(&self, inventory: Inventory, keep: Keep) -> io::Result<Vec<Item>> {
+    fn oldest_kept(&self, keep: Keep) -> WallTime {
         let age = i64::try_from(keep.age.as_nanos()).unwrap_or(i64::MAX);
-        let since = WallTime(self.shared.clock.wall.0.saturating_sub(age));
+        WallTime(self.shared.clock.wall.0.saturating_sub(age))
+    }
+
+    fn garbage(&self, inventory: Inventory, keep: Keep, spared: BTreeSet<ContentId>) -> io::Result<Vec<Item>> {
+        let since = self.oldest_kept(keep);
         if !inventory.exceeds(since, keep.bytes) {
             return Ok(Vec::new());
         }
@@ -173,7 +180,7 @@ impl<F: FileSystem> Engine<F> {
         let late = self.shared.late.changes.iter().filter_map(|change| change.entry.as_ref()?.content());
         let written = self.shared.late.suspects.iter().copied().chain(late);
         let tree = tree.filter_map(|(_, node)| node.entry.content());
-        let needed: BTreeSet<_> = tree.chain(restores).chain(written).collect();
+        let needed: BTreeSet<_> = tree.chain(restores).chain(written).chain(spared).collect();
         let is_in_tree =
             |content| needed.contains(&content) || self.shared.index.with_content(content).next().is_some();
         inventory.garbage(&self.shared.disk, &self.shared.store, since, keep.bytes, &needed, is_in_tree)

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
@@ -12,9 +13,11 @@ use super::shared::Shared;
 use super::todo::LocalChange;
 use super::{Engine, Notice};
 use crate::folder::FileSystem;
-use crate::merge::{ContentId, OnDisk, RelPath};
+use crate::merge::{ContentId, OnDisk, RelPath, WallTime};
 
 const REVERTED: &str = "reverted.jsonl";
+/// For this time, the size limit spares a reverted version, because no peer has a copy.
+const SPARED_FOR: Duration = Duration::from_secs(24 * 3600);
 const REFUSAL: &str = "this directory only receives changes: do this on another peer";
 
 impl<F: FileSystem> Engine<F> {
@@ -107,7 +110,8 @@ impl<F: FileSystem> Shared<F> {
         let place = self.store.whole_file(&self.disk, content).unwrap_or_else(|| RelPath::private("chunks"));
         let why = format!("this directory only receives changes, so the local version was moved to {place}");
         self.notices.push_back(Notice::Skipped { path: path.clone(), why });
-        let line = json!({ "time": self.clock.wall.to_string(), "path": path.to_string(), "kept": place.to_string() });
+        let line =
+            json!({ "time": self.clock.wall, "path": path.to_string(), "kept": place.to_string(), "content": content });
         let list = RelPath::private(REVERTED);
         let appended = self.disk.find(&list).and_then(|stat| {
             let file = if stat.is_some() { self.disk.open_to_write(&list) } else { self.disk.create(&list) }?;
@@ -118,13 +122,28 @@ impl<F: FileSystem> Shared<F> {
         }
     }
 
-    /// Shortens the list of reverted files to the last line of each version that is still kept.
-    pub(super) fn prune_reverted(&self) -> io::Result<()> {
+    /// Returns the reverted versions that the size limit spares, without those from before `since`.
+    pub(super) fn spared_versions(&self, since: WallTime) -> io::Result<BTreeSet<ContentId>> {
+        let since = since.max(WallTime(self.clock.wall.0.saturating_sub(SPARED_FOR.as_nanos() as i64)));
+        let spared = |line: &[u8]| {
+            let line: Value = serde_json::from_slice(line).ok()?;
+            let time: WallTime = line["time"].as_str()?.parse().ok()?;
+            line["content"].as_str()?.parse().ok().filter(|_| time > since)
+        };
+        Ok(self.read_reverted()?.split(|byte| *byte == b'\n').filter_map(spared).collect())
+    }
+
+    fn read_reverted(&self) -> io::Result<Vec<u8>> {
         let list = RelPath::private(REVERTED);
         if self.disk.find(&list)?.is_none() {
-            return Ok(());
+            return Ok(Vec::new());
         }
-        let text = read_all(&self.disk, &self.disk.open(&list)?)?;
+        read_all(&self.disk, &self.disk.open(&list)?)
+    }
+
+    /// Shortens the list of reverted files to the last line of each version that is still kept.
+    pub(super) fn prune_reverted(&self) -> io::Result<()> {
+        let text = self.read_reverted()?;
         let mut seen = BTreeSet::new();
         let mut is_needed = |line: &[u8]| {
             let line: Value = serde_json::from_slice(line).ok()?;
@@ -138,7 +157,7 @@ impl<F: FileSystem> Shared<F> {
         if pruned == text {
             return Ok(());
         }
-        write_atomically(&self.disk, &list, |file| self.disk.write_at(file, &pruned, 0))
+        write_atomically(&self.disk, &RelPath::private(REVERTED), |file| self.disk.write_at(file, &pruned, 0))
     }
 
     pub(super) fn check_may_publish(&self) -> io::Result<()> {

@@ -1,5 +1,7 @@
 //! A directory that only receives.
 
+use std::time::Duration;
+
 use super::{LONG, SHORT, files};
 use crate::folder::FileSystem;
 use crate::merge::RelPath;
@@ -132,10 +134,30 @@ fn clean_up_drops_repeated_and_removed_versions_from_reverted_list() {
         net.save(1, "a", text);
         net.run(LONG);
     }
-    let lines = [None, Some(u64::MAX), Some(0)].map(|bytes| {
-        bytes.into_iter().for_each(|bytes| net.engine_mut(1).clean(Keep { age: 100 * LONG, bytes }, false));
+    let lines = [None, Some(100 * LONG), Some(SHORT)].map(|age| {
+        age.into_iter().for_each(|age| net.engine_mut(1).clean(Keep { age, bytes: u64::MAX }, false));
         net.run(SHORT);
         net.peers[1].disk.contents(&RelPath::private("reverted.jsonl")).split_inclusive(|byte| *byte == b'\n').count()
     });
     assert_eq!(lines, [3, 2, 0]);
+}
+
+#[test]
+fn size_limit_spares_reverted_version_for_a_day() {
+    let mut net = Net::with_files(2, &[("a", "1")], SHORT);
+    let keep = Keep { age: Duration::MAX, bytes: 5 };
+    net.engine_mut(1).receive_only();
+    net.engine_mut(1).keep_old_versions(keep);
+    net.save(0, "a", "2");
+    net.run(LONG);
+    net.save(1, "a", "only copy");
+    let lines = [LONG, Duration::from_secs(24 * 3600)].map(|time| {
+        net.run(time);
+        net.engine_mut(1).clean_now().unwrap();
+        String::from_utf8(net.peers[1].disk.contents(&RelPath::private("reverted.jsonl"))).unwrap().lines().count()
+    });
+    assert_eq!(lines, [1, 0]);
+    let removed = |notice: &Notice| if let Notice::Cleaned { bytes, .. } = notice { *bytes } else { 0 };
+    net.run(SHORT);
+    assert_eq!(net.peers[1].told.iter().map(removed).sum::<u64>(), 9, "the other old version stays");
 }
