@@ -124,7 +124,7 @@ fn text(notice: &Notice) -> (bool, String) {
             let (size, after) = (counted(*bytes, "byte"), after.as_millis());
             info(format!("received {path}, {size}, in {after} ms"))
         }
-        Notice::Received { path, bytes: None, .. } => info(format!("deleted by a peer: {path}")),
+        Notice::Received { path, bytes: None, .. } => info(format!("deleted to match a peer: {path}")),
         Notice::Idle { files, .. } => info(format!("up to date: {}", counted(*files as u64, "file"))),
         Notice::Busy { path } => info(format!("{path} changed while it was read, and will be read again")),
         Notice::Restored { path } => info(format!("restored {path}")),

@@ -87,10 +87,10 @@ pub(super) fn failure(error: PartnerError, dir: &Path) -> Failure {
             Mismatch::BothMissing { .. } => (Kind::Local, ": check the paths".to_owned()),
             Mismatch::OtherFolder { theirs, .. } => (
                 Kind::Peer,
-                format!(". Check the path, or to merge both, run sync-peer init {dir} --folder '{theirs}'"),
+                format!(". Check the path, or to join that folder, run sync-peer init {dir} --folder '{theirs}'"),
             ),
             Mismatch::Unrelated { id, .. } => {
-                (Kind::Peer, format!(". Check the path, or to merge both, run sync-peer trust {dir} {id}"))
+                (Kind::Peer, format!(". Check the path, or to join that folder, run sync-peer trust {dir} {id}"))
             }
             Mismatch::SameId { .. } => (Kind::Peer, ". For a copy, run sync-peer init --new-id there".to_owned()),
             Mismatch::Nested(..) => (Kind::Usage, ": choose a directory outside".to_owned()),
