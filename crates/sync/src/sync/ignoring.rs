@@ -10,7 +10,7 @@ use super::index::{IndexEntry, Stamp};
 use super::rules::Editor;
 use super::shared::Shared;
 use crate::folder::{FileSystem, IgnoreRules};
-use crate::merge::{Change, Entry, EventId, OnDisk, Recall, RelPath};
+use crate::merge::{Change, Entry, EventId, OnDisk, PRIVATE, Recall, RelPath};
 
 impl<F: FileSystem> Shared<F> {
     /// Returns true if the path must not be scanned or written, because it is ignored or its rules are unknown.
@@ -34,6 +34,17 @@ impl<F: FileSystem> Shared<F> {
             Some(entry) => !rules.skips(path, entry.is_directory()) && !rules.is_paused(path),
             None => !rules.skips(path, index.get(path).is_some_and(|known| known.on_disk.entry.is_directory())),
         });
+    }
+
+    /// Ends the wait for the first peer if this directory has no files that the peer's rules could cover. Call this when contents arrive.
+    /// They belong to the peer's newest events, so they can be written while the peer is still scanning.
+    pub(super) fn stop_waiting_if_empty(&mut self) {
+        if self.rules.waits_for_first_peer()
+            && !self.recovery.is_copy()
+            && self.disk.names(&RelPath::root()).is_ok_and(|names| names.iter().all(|name| **name == *PRIVATE))
+        {
+            self.rules.check_first_peer(self.clock.now, true, true);
+        }
     }
 
     /// Call this before another version takes `path`. If the path's dormant version has lost a conflict, its entry moves to the copy.

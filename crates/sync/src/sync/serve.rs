@@ -289,6 +289,9 @@ impl<F: FileSystem> Engine<F> {
             Message::Batch { text, contents_follow } => {
                 self.is_idle = false;
                 peer.contents_follow |= contents_follow;
+                if contents_follow {
+                    self.shared.stop_waiting_if_empty();
+                }
                 return self.rights.on_batch(&mut self.shared, from, &text);
             }
             Message::Followed => {
