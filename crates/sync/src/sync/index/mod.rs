@@ -34,6 +34,10 @@ use unflushed::Unflushed;
 
 /// The index file is rewritten when it exceeds its estimated minimum size by this factor.
 const COMPACTION_FACTOR: u64 = 3;
+/// Size of the record of a file, without its path.
+const RECORD_BYTES: usize = 140;
+/// A shutdown rewrites the index file only to save this many bytes. Tests have few files.
+const MIN_SAVING: usize = if cfg!(test) { 1 << 10 } else { 64 << 10 };
 /// Maximum number of replaced files that can be looked up by inode. Older replaced files are identified by their content instead.
 const MAX_ORIGINS: usize = 10_000;
 /// First bytes of the index file, which identify its format.
@@ -513,6 +517,11 @@ impl<F: FileSystem> Index<F> {
         if self.needs_rewrite || self.len > COMPACTION_FACTOR * (needed + FRAME_BYTES as u64) {
             self.needs_rewrite = false; // on a full disk, appending may still work
             self.rewrite(disk, indexed_events, is_shutdown)?;
+        } else if is_shutdown && self.slows_start() {
+            if self.rewrite(disk, indexed_events, true).is_err() {
+                let _ = disk.remove_file(&RelPath::private("index.new")); // it may have filled the disk
+                self.append(disk, indexed_events, true)?;
+            }
         } else {
             self.append(disk, indexed_events, is_shutdown)?;
         }
@@ -521,6 +530,14 @@ impl<F: FileSystem> Index<F> {
             self.has_unsynced_flush = false;
         }
         Ok(())
+    }
+
+    /// Returns true if the next start would read many outdated records, as after a first download.
+    fn slows_start(&self) -> bool {
+        let paths = self.paths.iter().map(|(path, _)| path).chain(self.dormant.keys());
+        let paths = paths.chain(self.origins.iter().map(|origin| &origin.path));
+        let needed: usize = paths.map(|path| RECORD_BYTES + path.as_bytes().len()).sum();
+        self.len as usize + self.unsaved.len() > needed * 3 / 2 + MIN_SAVING
     }
 
     fn append(&mut self, disk: &F, indexed_events: Option<usize>, is_shutdown: bool) -> io::Result<()> {

@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use super::{LONG, SHORT};
+use crate::folder::FileSystem;
+use crate::merge::RelPath;
 use crate::sim::net::{Net, id};
+use crate::sync::{Message, Packet};
 
 /// Peer 1 joins the others, which have 60 files of 10 bytes in three batches.
 fn joining(peers: usize) -> Net {
@@ -58,4 +61,41 @@ fn silent_peer_delays_a_join_by_one_timeout() {
         net.run(Duration::from_secs(30));
         assert_eq!(net.engine(1).files(), 60);
     }
+}
+
+#[test]
+fn only_empty_directory_installs_before_its_peer_has_scanned() {
+    for own_files in [0, 1] {
+        let mut net = Net::new(2);
+        net.stop(1, true);
+        net.save(0, "theirs", "text");
+        (0..own_files).for_each(|_| net.save(1, "ours", "secret"));
+        net.run(SHORT);
+        net.start(1);
+        net.cut(0, 1);
+        net.engine_mut(1).expect_peer();
+        (0..2).for_each(|peer| net.engine_mut(peer).join(id(1 - peer)));
+        for from in [0, 1].repeat(5) {
+            net.run(SHORT / 10);
+            while let Some(packet) = net.engine_mut(from).next_packet(id(1 - from)).unwrap() {
+                // A peer sends its summary at the end of its scan.
+                if from == 1 || !matches!(packet, Packet::Plain(Message::Known(_))) {
+                    net.engine_mut(1 - from).receive_packet(id(from), packet).unwrap().unwrap();
+                }
+            }
+        }
+        assert_eq!((net.tree(1).contains_key("theirs"), net.has_published(1)), (own_files == 0, false));
+    }
+}
+
+#[test]
+fn stop_after_first_download_shortens_the_index() {
+    let mut net = joining(2);
+    net.run(LONG);
+    let size = |net: &Net| net.peers[1].disk.editor().stat(&RelPath::private("index")).unwrap().size;
+    let before = size(&net);
+    net.stop(1, true);
+    assert!(size(&net) < before * 2 / 3, "{} of {before} bytes", size(&net));
+    net.start_and_sync(1, LONG);
+    assert_eq!((net.agreed().len(), net.has_published(1)), (63, false));
 }
