@@ -162,7 +162,7 @@ pub struct Config {
 /// Runs the engine until it receives `Input::Stop`. Fails if the engine cannot write to the disk.
 pub(super) fn run(
     home: &Home,
-    (mut engine, to_watcher): (Engine<Disk>, RulesSender),
+    (engine, to_watcher): (&mut Engine<Disk>, RulesSender),
     epoch: Instant,
     config: Config,
     inbox: &Receiver<Input>,
@@ -232,18 +232,18 @@ pub(super) fn run(
             on_event(&Event::Scanned { files: engine.files(), took: began.elapsed() });
         }
         for request in pending_requests.iter_mut().filter(|_| is_idle) {
-            if request.advance(&mut engine)? {
+            if request.advance(engine)? {
                 wait = Some(Duration::ZERO);
             }
         }
         let now = (is_idle || Instant::now() >= status_at)
-            .then(|| current_status(&engine, outboxes.keys(), has_watcher, &mut left, WAITING_IN_UPDATE));
+            .then(|| current_status(engine, outboxes.keys(), has_watcher, &mut left, WAITING_IN_UPDATE));
         // `once` may stop the engine as soon as it sees this status.
         if now.is_some() {
             last_in_sync
                 .record(outboxes.keys().copied().filter(|peer| engine.is_in_step(*peer)), engine.history().count());
         }
-        pending_requests.retain_mut(|request| !request.try_respond(&engine, now.as_ref(), is_idle));
+        pending_requests.retain_mut(|request| !request.try_respond(engine, now.as_ref(), is_idle));
         if !config.verifies_peers && !pending_requests.iter().any(PendingRequest::waits_for_peers) {
             engine.end_calls();
         }
@@ -269,7 +269,7 @@ pub(super) fn run(
         let first = match inbox.recv_timeout(wait.map_or(next_at, |wait| wait.min(next_at))) {
             Ok(input) => Some(input),
             Err(RecvTimeoutError::Timeout) => None,
-            Err(RecvTimeoutError::Disconnected) => return engine.close(),
+            Err(RecvTimeoutError::Disconnected) => return engine.shut_down(),
         };
         // Handle inputs in batches, so that the engine can combine their work.
         for input in first.into_iter().chain(inbox.try_iter().take(INPUT_BATCH)) {
@@ -286,7 +286,7 @@ pub(super) fn run(
                     if config.verifies_peers || pending_requests.iter().any(PendingRequest::waits_for_peers) {
                         engine.ask_to_scan(peer);
                     }
-                    reload_trusted(home, &mut engine, &mut outboxes, &mut on_event); // the list may have changed since the handshake
+                    reload_trusted(home, engine, &mut outboxes, &mut on_event); // the list may have changed since the handshake
                 }
                 Input::Left { peer, connection } => {
                     if outboxes.get(&peer).is_some_and(|outbox| outbox.connection == connection) {
@@ -297,7 +297,7 @@ pub(super) fn run(
                 }
                 Input::Received { peer, connection, packets, permit } => {
                     if outboxes.get(&peer).is_some_and(|outbox| outbox.connection == connection)
-                        && let Err(what) = receive_all(&mut engine, peer, packets)?
+                        && let Err(what) = receive_all(engine, peer, packets)?
                     {
                         let offence = Notice::Offence { peer, what };
                         on_event(&Event::Notice(&offence));
@@ -326,10 +326,10 @@ pub(super) fn run(
                 Input::Writable => {}
                 Input::Request { request, reply_to } => {
                     if matches!(request, Request::Trust) {
-                        reload_trusted(home, &mut engine, &mut outboxes, &mut on_event);
+                        reload_trusted(home, engine, &mut outboxes, &mut on_event);
                     }
-                    let now = current_status(&engine, outboxes.keys(), has_watcher, &mut left, WAITING_IN_RESPONSE);
-                    pending_requests.push(PendingRequest::new(request, reply_to, &mut engine, &now, &recent));
+                    let now = current_status(engine, outboxes.keys(), has_watcher, &mut left, WAITING_IN_RESPONSE);
+                    pending_requests.push(PendingRequest::new(request, reply_to, engine, &now, &recent));
                 }
                 Input::Stop => {
                     // `once` ends before the first regular clean-up.
@@ -337,8 +337,8 @@ pub(super) fn run(
                         tracing::warn!("cannot remove old versions: {error}");
                     }
                     // A peer can end the run after the last message, before the engine has reported its status.
-                    on_status(current_status(&engine, outboxes.keys(), has_watcher, &mut left, WAITING_IN_UPDATE));
-                    return engine.close();
+                    on_status(current_status(engine, outboxes.keys(), has_watcher, &mut left, WAITING_IN_UPDATE));
+                    return engine.shut_down();
                 }
             }
             if engine.has_enough() {

@@ -84,8 +84,10 @@ impl Worker {
         let (epoch, span) = (Instant::now(), Span::current());
         let work = move || {
             let _span = span.enter();
-            let result = Engine::open_with(disk, own.key.clone(), life, past, engine::clock(epoch), true).and_then(
-                |mut engine| {
+            let mut freed_last = None;
+            let result =
+                Engine::open_with(disk, own.key.clone(), life, past, engine::clock(epoch), true).and_then(|engine| {
+                    let engine = freed_last.insert(engine);
                     let _ = open_now.send(()); // the receiver may have been dropped
                     engine.allow(trusted);
                     if receives_only {
@@ -93,8 +95,7 @@ impl Worker {
                     }
                     let status = |now| drop(status_sender.send_replace(now));
                     Ok(engine::run(&own, (engine, to_watcher), epoch, config, &inbox, &mut on_event, status)?)
-                },
-            );
+                });
             on_event(&Event::Stopped(epoch.elapsed()));
             let _ = ended.send(result.map_err(|error| own.log_error(error))); // the `Worker` may have been dropped
         };

@@ -22,7 +22,7 @@ impl<F: FileSystem> Engine<F> {
         Ok(&self.shared.history)
     }
 
-    /// Call this only while the engine is idle. An error loses nothing.
+    /// Call this only after a flush, and while no event is being published or applied. An error loses nothing.
     pub(super) fn compact(&mut self) -> io::Result<()> {
         let packed = self.shared.log.pack(&self.shared.disk);
         if self.shared.log.needs_checkpoint() && self.unload() && packed.is_ok() {
@@ -45,22 +45,20 @@ impl<F: FileSystem> Engine<F> {
         }
     }
 
-    pub(super) fn compact_if_due(&mut self) {
-        if !self.is_idle {
-            return;
+    /// Call this only while no event is being published or applied. Fails if the flush fails.
+    pub(super) fn compact_if_due(&mut self) -> io::Result<()> {
+        if self.compact_at.take_if(|at| self.shared.clock.now >= *at).is_some() {
+            self.shared.flush_all()?;
+            if let Err(error) = self.compact() {
+                self.shared.record_error(RelPath::private("events.next"), &error);
+            }
         }
-        if self.compact_at.take_if(|at| self.shared.clock.now >= *at).is_some()
-            && let Err(error) = self.compact()
-        {
-            self.shared.record_error(RelPath::private("events.next"), &error);
-        }
-        if self.compact_at.is_none()
-            && self
-                .kept_events
-                .is_some_and(|kept| self.shared.history.loaded() >= kept + UNLOAD_THRESHOLD.max(kept / 10))
-        {
+        let has_grown = |kept: usize| self.shared.history.loaded() >= kept + UNLOAD_THRESHOLD.max(kept / 10);
+        if self.compact_at.is_none() && self.kept_events.is_some_and(has_grown) {
+            self.shared.flush_all()?;
             self.unload();
         }
+        Ok(())
     }
 
     /// Returns false if all events must stay.

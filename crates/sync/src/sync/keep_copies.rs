@@ -7,6 +7,7 @@ use super::Notice;
 use super::copies::Copies;
 use super::index::Stamp;
 use super::shared::Shared;
+use super::todo::Todo;
 use crate::folder::{COPIES, FileSystem, copy_of, is_absent};
 use crate::merge::{ContentId, Entry, RelPath};
 
@@ -105,7 +106,9 @@ pub(super) fn copy_some<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<boo
 fn files_without_copy<F: FileSystem>(shared: &Shared<F>) -> (Vec<(RelPath, ContentId, u64)>, bool) {
     let (mut files, mut new, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
     let takes_space = shared.copies.policy == Copies::Always;
-    for (path, known) in shared.index.range(&RelPath::root()) {
+    let Todo { checks, throttles, .. } = &shared.todo;
+    let is_changing = |path| checks.contains_key(path) || !checks.is_empty() && throttles.contains_key(path);
+    for (path, known) in shared.index.range(&RelPath::root()).filter(|(path, _)| !is_changing(*path)) {
         let Entry::File { content, size, .. } = known.on_disk.entry else { continue };
         let has_copy = shared.copies.contents.contains(&content) || shared.copies.skipped.contains(&content);
         if size == 0 || has_copy || takes_space && size > MAX_FULL_COPY_SIZE || !new.insert(content) {

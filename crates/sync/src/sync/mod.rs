@@ -186,6 +186,8 @@ pub struct Engine<F: FileSystem> {
     /// True if the user's advance confirmation of a mass deletion is valid only until the current scan ends.
     allowance_ends_with_scan: bool,
     is_idle: bool,
+    /// The start of the first wait since the engine was idle.
+    busy_since: Option<Time>,
     /// Number of events that the last unloading left in memory. `None` if the engine never unloads events.
     kept_events: Option<usize>,
     compact_at: Option<Time>,
@@ -200,6 +202,8 @@ pub struct Engine<F: FileSystem> {
 const REFETCH_INTERVAL: Duration = Duration::from_secs(5);
 /// Changes are flushed after this time if some work is still pending.
 const FLUSH_DELAY: Duration = Duration::from_secs(3);
+/// Housekeeping waits this long for the engine to become idle.
+const MAX_BUSY_TIME: Duration = Duration::from_secs(30);
 /// Interval between checks of replaced files that a program may still have open.
 const REPLACED_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -307,6 +311,7 @@ impl<F: FileSystem> Engine<F> {
             prune_at: Time::ZERO,
             allowance_ends_with_scan: false,
             is_idle: false,
+            busy_since: None,
             kept_events: unloads.then_some(0),
             compact_at: None,
             compact_from: Time::ZERO,
@@ -386,7 +391,9 @@ impl<F: FileSystem> Engine<F> {
         self.poll_if_due();
         if clock.now >= self.prune_at {
             self.prune_at = clock.now + scan::WATCHER_LATENCY;
+            let before = self.shared.todo.throttles.len();
             self.shared.todo.throttles.retain(|_, pace| !pace.has_expired(clock.now));
+            self.shared.copies.complete_at_version.take_if(|_| self.shared.todo.throttles.len() < before);
             self.installer.installed_at.retain(|_, at| clock.now < *at + scan::WATCHER_LATENCY);
         }
         let work = self.work_some()?;
@@ -487,8 +494,10 @@ impl<F: FileSystem> Engine<F> {
         if !self.is_idle && self.is_settled() {
             self.shared.flush_all()?; // "in sync" includes that the files are durable
             self.is_idle = true;
+            self.busy_since = None;
             self.shared.todo.twins.clear();
             self.shared.todo.fresh = Fresh::default();
+            self.shared.copies.complete_at_version = None; // files that kept changing were left out
             self.shared.guard.allow(0);
             self.send_settled();
             self.schedule_compaction();
@@ -499,8 +508,11 @@ impl<F: FileSystem> Engine<F> {
                     .push_back(Notice::Idle { files: self.shared.index.files(), paths: self.shared.index.len() });
             }
         }
-        self.compact_if_due();
-        if self.is_idle && keep_copies::copy_some(&mut self.shared)? {
+        let is_resting = self.is_idle || self.rest_beside_busy_files();
+        if is_resting {
+            self.compact_if_due()?;
+        }
+        if is_resting && keep_copies::copy_some(&mut self.shared)? {
             return Ok(true);
         }
         if self.are_all_peers_idle() && self.drop_lost_versions()? {
@@ -516,6 +528,22 @@ impl<F: FileSystem> Engine<F> {
             return Ok(!combined.is_empty() && self.shared.publish_before_install(combined)?.is_ok());
         }
         Ok(false)
+    }
+
+    /// Returns true if only files that keep changing have kept the engine from being idle for long. Housekeeping cannot wait for those.
+    fn rest_beside_busy_files(&mut self) -> bool {
+        let now = self.shared.clock.now;
+        let is_resting = now >= *self.busy_since.get_or_insert(now) + MAX_BUSY_TIME
+            && self.has_only_checks()
+            && self.scanner.missing.is_empty()
+            && !self.shared.recovery.is_active();
+        if is_resting && !self.allowance_ends_with_scan {
+            self.shared.guard.allow(0);
+        }
+        if is_resting && self.compact_at.is_none() {
+            self.schedule_compaction();
+        }
+        is_resting
     }
 
     fn flush_if_due(&mut self) -> io::Result<()> {
@@ -565,8 +593,12 @@ impl<F: FileSystem> Engine<F> {
 
     /// Returns true if all local changes are published and all peers' changes are applied. Ignores paths that cannot be synchronised.
     pub fn is_settled(&self) -> bool {
-        self.shared.todo.checks.is_empty()
-            && self.shared.todo.listings.is_empty()
+        self.shared.todo.checks.is_empty() && self.has_only_checks()
+    }
+
+    /// Returns true if no work is left, except to read some files again.
+    fn has_only_checks(&self) -> bool {
+        self.shared.todo.listings.is_empty()
             && self.shared.todo.moves.directories.is_empty()
             && self.shared.todo.unpublished.is_empty()
             && !self.shared.has_postponed_reverts()
@@ -628,6 +660,11 @@ impl<F: FileSystem> Engine<F> {
     /// # Errors
     /// Returns disk errors. The engine then performs crash recovery at its next start.
     pub fn close(mut self) -> io::Result<()> {
+        self.shut_down()
+    }
+
+    /// Like [`Self::close`], but lets the caller report the result before it frees the memory. The engine must not be used again.
+    pub(crate) fn shut_down(&mut self) -> io::Result<()> {
         if self.is_idle && self.compact_at.is_some() {
             let _ = self.compact(); // a failure only slows the next start
         }

@@ -6,11 +6,11 @@ use std::time::Duration;
 use rustix::io::Errno;
 
 use super::{LONG, SHORT};
-use crate::folder::FileSystem;
 use crate::folder::testing::random;
+use crate::folder::{FileSystem, copied};
 use crate::sim::net::{Net, id, path};
 use crate::sync::agreement::Mark;
-use crate::sync::{EarlierChanges, Message, Packet};
+use crate::sync::{Copies, EarlierChanges, Message, Notice, Packet};
 
 const TICK: Duration = Duration::from_millis(100);
 
@@ -216,4 +216,24 @@ fn small_save_does_not_wait_behind_large_file_on_slow_link() {
         }
         assert!(busy.run_until(400, |net| net.engine(0).is_in_step(id(1))), "the link must stay full");
     }
+}
+
+#[test]
+fn live_logs_do_not_prevent_copies_and_compaction() {
+    let mut busy = Busy::new(&[(0, "a")]);
+    busy.run(205);
+    busy.net.save(0, "b", "");
+    busy.logs.push((0, "b")); // the logs are not published at the same time
+    busy.run(200);
+    busy.net.peers[0].told.clear();
+    busy.net.engine_mut(0).keep_copies(Copies::Always);
+    for number in 0..60 {
+        busy.net.save(0, "note", &format!("version {number}"));
+        busy.run(20);
+    }
+    busy.run(200);
+    assert!(!busy.net.peers[0].told.iter().any(|notice| matches!(notice, Notice::Idle { .. })));
+    assert_eq!(copied(&busy.net.peers[0].disk.editor()).unwrap().len(), 1, "the logs are not copied");
+    let history = busy.net.engine(0).history();
+    assert!(history.count() > 60 && history.loaded() < 30, "{} of {} events", history.loaded(), history.count());
 }
