@@ -24,6 +24,7 @@ mod demo;
 mod harness;
 mod hosts;
 mod options;
+mod pipe;
 mod plan;
 mod queue;
 mod report;

@@ -2,15 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
-use std::io;
-use std::num::NonZeroUsize;
 use std::os::unix::ffi::OsStrExt;
 
 use regex::bytes::RegexBuilder;
 
-use crate::command::stdio::Blocking;
 use crate::command::{Failure, Kind, OrFail};
-use crate::pool::blocks::{Blocks, Cut};
 use crate::pool::inputs::{Error as InputError, Input, Inputs, Layout, Source};
 use crate::pool::list::{Dialect, Format};
 use crate::pool::placeholders::Syntax;
@@ -23,8 +19,6 @@ use crate::pool::template::{Error, Passing, Template};
 use super::options::Options;
 use super::result_files::ResultFiles;
 use super::rules::{Rules, ShellCheck, warn_of_shell_name, warn_of_shell_syntax};
-
-const DEFAULT_BLOCK: NonZeroUsize = NonZeroUsize::new(1 << 20).unwrap();
 
 /// The command template, and the source of the jobs.
 pub(super) struct Plan {
@@ -123,20 +117,12 @@ impl Options {
         if !sources.is_empty() {
             return Err(Failure::usage("--pipe reads stdin, and cannot be used with ::: or ::::"));
         }
-        if self.max_args == Some(0) || self.max_lines == Some(0) {
-            return Err(Failure::usage("with --pipe, -N and -L must be at least 1"));
-        }
+        let blocks = self.blocks()?;
         let syntax = self.syntax(1, true);
         let template = self.template(command, &syntax)?;
         self.check_script(&template, warn)?;
-        let cut = Cut {
-            bytes: self.block.unwrap_or(DEFAULT_BLOCK),
-            records: self.max_args.and_then(NonZeroUsize::new),
-            lines: self.max_lines.and_then(NonZeroUsize::new).unwrap_or(NonZeroUsize::MIN),
-            has_header: self.header,
-        };
         Ok(Plan {
-            feed: Feed::of_blocks(Blocks::new(Blocking(io::stdin()), cut)),
+            feed: Feed::of_blocks(blocks),
             rules: None,
             template,
             results: self.result_files(&syntax, None)?,
