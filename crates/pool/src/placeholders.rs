@@ -2,6 +2,7 @@
 
 use super::parts::Part;
 use super::refusal::Refusal;
+use super::shell::is_shell;
 
 /// Maximum length of the text between a placeholder's braces.
 const MAX_INSIDE: usize = 256;
@@ -26,8 +27,10 @@ pub struct Syntax {
     pub values: usize,
     /// True if each job is one line of stdin. Such commands rarely need `{1}`, so it is text wherever it may be.
     pub is_plain_line: bool,
-    /// If false, a number above `values` is always text.
+    /// False with `-I`: braces that are no placeholder are text, whatever they look like.
     pub is_strict: bool,
+    /// If false, a placeholder in the single quotes of a script is an error.
+    pub replaces_in_single_quotes: bool,
     /// The names of the columns, if the list has a header.
     pub names: Vec<Vec<u8>>,
 }
@@ -36,6 +39,8 @@ pub struct Syntax {
 struct Parser<'a> {
     syntax: &'a Syntax,
     is_script: bool,
+    /// True if the command starts a program that expands `${1}` itself.
+    has_shell: bool,
     /// True if the command has `{0}`, as a format string of Python has.
     has_format_string: bool,
     has_regex_tool: bool,
@@ -46,15 +51,33 @@ struct Parser<'a> {
     unsure: Option<String>,
     /// The first `{N}` that was taken for text, although N is just one above the number of values.
     doubtful: Option<String>,
+    /// The warning for the first placeholder that may be meant as text.
+    replaced: Option<String>,
+    /// The first braces that look like a placeholder, but are none.
+    unknown: Option<Refusal>,
 }
 
 pub(super) struct Parsed {
     pub(super) words: Vec<Vec<Piece>>,
-    /// Braces that stay text, although they may be meant as a placeholder.
-    pub(super) unsure: Option<String>,
+    /// Warnings about braces that have two readings.
+    pub(super) warnings: Vec<String>,
+    /// True if a shell gets the values.
+    pub(super) has_shell: bool,
 }
 
 impl Syntax {
+    /// Returns the syntax in which only `job` and the numbers up to `values` stand for values.
+    pub fn plain(job: &[u8], values: usize) -> Self {
+        Self {
+            job: job.to_vec(),
+            values,
+            is_plain_line: false,
+            is_strict: false,
+            replaces_in_single_quotes: false,
+            names: Vec::new(),
+        }
+    }
+
     pub fn has_placeholder(&self, word: &[u8]) -> Result<bool, Refusal> {
         Ok(self.parse(&[word], false)?.words.iter().flatten().any(|piece| !matches!(piece, Piece::Text(_))))
     }
@@ -62,9 +85,7 @@ impl Syntax {
     /// Splits each word. Values are inserted only afterwards, so a `{}` inside a value is never expanded.
     pub(super) fn parse(&self, words: &[&[u8]], is_script: bool) -> Result<Parsed, Refusal> {
         let line = words.join(&b' ');
-        if let Some(expression) = perl_expression(&line).filter(|_| !self.job.starts_with(b"{=")) {
-            return Err(Refusal::Perl(lossy(expression)));
-        }
+        let perl = perl_expression(&line).filter(|_| !self.job.starts_with(b"{=")).map(lossy);
         if self.is_strict && has_braces_of_find(&line) {
             return Err(Refusal::Find);
         }
@@ -74,20 +95,29 @@ impl Syntax {
         let mut parser = Parser {
             syntax: self,
             is_script,
+            has_shell: names.iter().any(|name| is_shell(name)) || has("ssh perl -c --command"),
             has_format_string: line.windows(3).any(|three| three == b"{0}"),
             has_regex_tool: has_awk || names.iter().any(|name| name.ends_with(b"grep")) || has("sed perl rg -regex =~"),
             has_interpreter: has_awk || has("sed perl jq yq python python3 ruby node"),
             has_git: has("git"),
-            unsure: None,
+            unsure: perl.clone(),
             doubtful: None,
+            replaced: None,
+            unknown: perl.map(Refusal::Perl),
         };
         let words = words.iter().map(|word| parser.pieces(word)).collect::<Result<Vec<_>, _>>()?;
-        match parser.doubtful {
-            Some(text) if words.iter().flatten().any(|piece| matches!(piece, Piece::Nth(..))) => {
-                Err(Refusal::NoSuchValue { text, values: self.values })
-            }
-            Some(_) | None => Ok(Parsed { words, unsure: parser.unsure }),
+        let has_piece = |wanted: fn(&Piece) -> bool| words.iter().flatten().any(wanted);
+        // Even with `-I`, the job is not appended to a command whose only placeholder is wrong.
+        let appends = !has_piece(|piece| !matches!(piece, Piece::Text(_)));
+        if let Some(refusal) = parser.unknown.filter(|_| self.is_strict || appends) {
+            return Err(refusal);
         }
+        if let Some(text) = parser.doubtful.filter(|_| has_piece(|piece| matches!(piece, Piece::Nth(..)))) {
+            return Err(Refusal::NoSuchValue { text, values: self.values });
+        }
+        let unsure = parser.unsure.map(|text| format!("{text} is passed as text, and not as a placeholder"));
+        let warnings = unsure.into_iter().chain(parser.replaced).collect();
+        Ok(Parsed { words, warnings, has_shell: is_script || parser.has_shell })
     }
 }
 
@@ -120,8 +150,10 @@ impl Parser<'_> {
         let inside = &inside[..end];
         let dollars = before.iter().rev().take_while(|byte| **byte == b'$').count();
         let is_escaped = before[..before.len() - dollars].ends_with(b"\\");
-        if self.is_script && dollars > 0 && (dollars - usize::from(is_escaped)) % 2 == 1 && !inside.ends_with(b".") {
-            return Ok(None); // a parameter of the shell
+        let may_be_parameter = dollars > 0 && !inside.ends_with(b".");
+        let is_parameter = may_be_parameter && (dollars - usize::from(is_escaped)) % 2 == 1;
+        if is_parameter && (self.is_script || self.has_shell) {
+            return Ok(None);
         }
         let piece = match (column(inside, &self.syntax.names), inside) {
             (Some((number, part)), _) => {
@@ -136,10 +168,26 @@ impl Parser<'_> {
             (None, b"%") => Some(Piece::Worker),
             (None, _) => match (Part::named(inside), numbered(inside)) {
                 (Some(part), _) => Some(Piece::Each(part)),
+                // The first fault is reported, and not a number in a Perl expression.
+                (None, Some(_)) if self.unknown.is_some() && self.syntax.is_strict => None,
                 (None, Some((number, part))) => self.numbered(before, inside, number, part)?,
-                (None, None) => return self.check_name(before, inside).map(|()| None),
+                (None, None) => {
+                    self.check_name(before, inside);
+                    None
+                }
             },
         };
+        if may_be_parameter && piece.is_some() {
+            let text = format!("${{{}}}", lossy(inside));
+            // In `sh -c "rm \${1}"`, the backslash saves the parameter for the inner shell.
+            if is_escaped && self.has_shell {
+                self.unsure.get_or_insert(text);
+                return Ok(None);
+            } else if is_parameter {
+                self.replaced
+                    .get_or_insert(format!("{text} becomes $ and a value, because the command names no shell"));
+            }
+        }
         Ok(piece.map(|piece| (end + 2, piece)))
     }
 
@@ -164,6 +212,11 @@ impl Parser<'_> {
         if number.unsigned_abs() <= values {
             let is_doubted = is_text || may_be_text || follows_atom && self.has_regex_tool;
             if !is_doubted || number > 0 && !is_plain_line {
+                if is_bare && is_plain_line {
+                    self.replaced.get_or_insert(format!(
+                        "{text} is replaced by the line, but was text before 0.2.0: write {{}} for the line, or add -I {{}} for text"
+                    ));
+                }
                 return Ok(Some(Piece::Nth(number, part)));
             }
         } else if !is_text && !may_be_text {
@@ -178,14 +231,15 @@ impl Parser<'_> {
                 return Ok(None);
             }
         }
-        if !is_text {
+        // 0.2.0 has replaced the number in spite of `-I {}`.
+        if !is_text || !is_strict && self.syntax.job == b"{}" && number.unsigned_abs() <= values {
             self.unsure.get_or_insert(text);
         }
         Ok(None)
     }
 
-    /// Fails if the list has a header, and `inside` looks like the name of a column.
-    fn check_name(&mut self, before: &[u8], inside: &[u8]) -> Result<(), Refusal> {
+    /// Takes note if the list has a header, and `inside` looks like the name of a column.
+    fn check_name(&mut self, before: &[u8], inside: &[u8]) {
         let names = &self.syntax.names;
         let simplified =
             |name: &[u8]| lossy(name).to_lowercase().replace(|c: char| c.is_whitespace() || "_-".contains(c), "");
@@ -193,26 +247,23 @@ impl Parser<'_> {
         let is_similar =
             |name: &&Vec<u8>| !name.is_empty() && [&stem, &simplified(inside)].contains(&&simplified(name));
         let similar = names.iter().find(is_similar).filter(|_| !inside.starts_with(b" "));
-        if names.is_empty() {
-            return Ok(());
+        // `{{json .}}` is a template of Go or Jinja.
+        if names.is_empty() || similar.is_none() && before.ends_with(b"{") {
+            return;
         }
-        if similar.is_none() && !is_name(inside) {
-            let text = lossy(inside);
-            let has_words = text.starts_with(char::is_alphanumeric) && text.contains(char::is_alphabetic);
-            if !has_words || self.has_interpreter || before.ends_with(b"$") {
-                return Ok(());
-            }
-            let is_list = !text.contains(' ') && (text.contains(',') || text.contains(".."));
-            if is_list || text.contains(['"', '=', ';', '{', '+']) {
-                self.unsure.get_or_insert_with(|| format!("{{{text}}}"));
-                return Ok(());
-            }
+        let name = lossy(inside);
+        let has_words = name.starts_with(char::is_alphanumeric) && name.contains(char::is_alphabetic);
+        let is_prose = has_words && name.chars().all(|c| c.is_alphabetic() || c == ' ');
+        let braces = format!("{{{name}}}");
+        if let Some(similar) = similar {
+            self.unknown.get_or_insert(Refusal::SimilarColumn { name, similar: lossy(similar) });
+        } else if is_name(inside) || is_prose && !self.has_interpreter {
+            let known = names.iter().map(|name| format!("{{{}}}", lossy(name))).collect::<Vec<_>>().join(" ");
+            self.unknown.get_or_insert(Refusal::UnknownColumn { name, known });
+        } else if !has_words || self.has_interpreter || !self.syntax.is_strict || before.ends_with(b"$") {
+            return;
         }
-        let known = names.iter().map(|name| format!("{{{}}}", lossy(name))).collect::<Vec<_>>().join(" ");
-        Err(match similar {
-            Some(similar) => Refusal::SimilarColumn { name: lossy(inside), similar: lossy(similar) },
-            None => Refusal::UnknownColumn { name: lossy(inside), known },
-        })
+        self.unsure.get_or_insert(braces);
     }
 }
 
@@ -235,10 +286,15 @@ pub(super) fn is_name(inside: &[u8]) -> bool {
     const AWK: [&[u8]; 9] = [b"print", b"printf", b"next", b"exit", b"getline", b"delete", b"if", b"for", b"while"];
     let is_letter = |byte: &u8| byte.is_ascii_alphabetic() || *byte == b'_' || !byte.is_ascii();
     let first_word = inside.split(|byte| *byte == b' ').next().unwrap_or_default();
+    // Unlike `{Size(MB)}` and `{Last, first}`, code begins in lower case.
+    let is_title = inside.first().is_some_and(u8::is_ascii_uppercase);
+    let is_phrase = is_title && inside.contains(&b' ');
     inside.first().is_some_and(|first| is_letter(first) || first.is_ascii_digit() || *first == b'-')
         && inside.iter().any(is_letter)
-        && inside.iter().all(|byte| is_letter(byte) || byte.is_ascii_digit() || b" -./#%?'&()[]".contains(byte))
-        && !first_word.iter().any(|byte| b"([".contains(byte))
+        && inside.iter().all(|byte| {
+            is_letter(byte) || byte.is_ascii_digit() || b" -./#%?'&()[]".contains(byte) || *byte == b',' && is_phrase
+        })
+        && (is_title || !first_word.iter().any(|byte| b"([".contains(byte)))
         && !inside.windows(2).any(|pair| pair == b".." || pair == b"--")
         && !AWK.contains(&first_word)
 }
@@ -257,14 +313,15 @@ fn ends_with_character_class(text: &[u8]) -> bool {
     }
 }
 
-/// Returns true if `line` has a `{}` in the command of find's `-exec`.
+/// Returns true if `line` has a `{}` in the command of find's `-exec`, and no `\{\}` before it stands for the file that was found.
 fn has_braces_of_find(line: &[u8]) -> bool {
-    let words = line.split(|byte| b" \t\n'\"\\(`|&".contains(byte));
+    let words = line.split(|byte| b" \t\n'\"\\(`|&".contains(byte)).filter(|word| !word.is_empty());
+    let words: Vec<_> = words.skip_while(|word| !word.ends_with(b"find")).collect();
     let mut is_in_action = false;
-    words.skip_while(|word| !word.ends_with(b"find")).any(|word| {
-        is_in_action =
-            matches!(word, b"-exec" | b"-execdir" | b"-ok" | b"-okdir") || is_in_action && !word.starts_with(b";");
-        is_in_action && word.windows(2).any(|pair| pair == b"{}")
+    words.windows(2).any(|pair| {
+        let is_end = pair[1].starts_with(b";") || pair[0].ends_with(b"{") && pair[1].starts_with(b"}");
+        is_in_action = matches!(pair[1], b"-exec" | b"-execdir" | b"-ok" | b"-okdir") || is_in_action && !is_end;
+        is_in_action && pair[1].windows(2).any(|two| two == b"{}")
     })
 }
 
@@ -289,7 +346,7 @@ mod tests {
     /// Parses the words of `command`, and returns its number of placeholders.
     fn count(command: &str, values: usize, names: &[&str]) -> Result<usize, Refusal> {
         let names = names.iter().map(|name| name.as_bytes().to_vec()).collect();
-        let syntax = Syntax { job: b"{}".to_vec(), values, is_plain_line: values == 1, is_strict: true, names };
+        let syntax = Syntax { is_plain_line: values == 1, is_strict: true, names, ..Syntax::plain(b"{}", values) };
         let words: Vec<_> = command.split('~').map(str::as_bytes).collect();
         Ok(syntax.parse(&words, false)?.words.iter().flatten().filter(|piece| !matches!(piece, Piece::Text(_))).count())
     }

@@ -53,8 +53,8 @@ pub enum Refusal {
     #[error("the script is nested too deeply to find its placeholders: move it to a file")]
     TooDeep,
     #[error(
-        "the script has no {{}}, and an appended job must not choose the program, or land in a comment or a here-document: write {{}} \
-         where the job belongs"
+        "the script has no {{}}, and an appended job must not choose the program, or land in a here-document: write {{}} where the job \
+         belongs"
     )]
     CannotAppend,
     #[error("{{}} after find's -exec can mean the job or the file that was found: add -I @@, and write @@ for the job")]
@@ -67,6 +67,10 @@ pub enum Refusal {
     NoValues,
     #[error("the command uses {{{number}}}, but the job has {}", count(*values))]
     Missing { number: isize, values: usize },
+    #[error(
+        "{0} gives an empty name, so a path in the command would mean another directory: correct or remove this job"
+    )]
+    EmptyName(String),
     #[error(
         "the value has special characters, which cannot be quoted safely here. Pass it to another shell as an argument (sh FILE {{}}) or in \
          a here-document (sh <<END), and keep the placeholder out of $(..) and ${{..}}"

@@ -7,7 +7,7 @@ use super::parts::Part;
 use super::placeholders::Piece;
 use super::quote::quote;
 use super::refusal::{Error, Refusal};
-use super::shell::{self, Context, Guard, PLACEHOLDER, Usage};
+use super::shell::{self, Bashism, Context, Guard, PLACEHOLDER, Usage};
 use super::substitution::Substitution;
 
 /// The length limit of Linux for one argument, such as the script.
@@ -18,6 +18,8 @@ pub(super) struct Script {
     sections: Vec<Section>,
     /// True if the script first copies its parameters to variables, because `$1` changes in functions and with `shift` or `set`.
     uses_variables: bool,
+    /// True if the script then removes its parameters, because a file that it reads with `source` would take them for arguments.
+    clears_parameters: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,22 +33,36 @@ struct Section {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Style {
     Current,
+    /// Like `Current`, but the parameters are never removed.
+    Inherited,
     /// Always `${1}`, with quotes only in a word.
     Positional,
     /// Always `${1}`, with quotes everywhere but in double quotes.
     Quoted,
 }
 
+impl Style {
+    /// Returns true if values can be copied to variables, and be quoted for another shell.
+    pub(super) const fn has_variables(self) -> bool {
+        matches!(self, Self::Current | Self::Inherited)
+    }
+}
+
 impl Script {
-    pub(super) fn new(pieces: Vec<Piece>, repeats_words: bool) -> Result<Self, Refusal> {
-        let analysis = shell::analyse(&marked(&pieces)).ok_or(Refusal::TooDeep)?;
+    pub(super) fn new(pieces: Vec<Piece>, repeats_words: bool, opens_single_quotes: bool) -> Result<Self, Refusal> {
+        let text = marked(&pieces);
+        let analysis = shell::analyse(&text).ok_or(Refusal::TooDeep)?;
+        // After a placeholder, the rest of `$'..'` would lose its escapes.
+        let opens_single_quotes = opens_single_quotes && !Bashism::find(&text).contains(&Bashism::DollarQuotes);
         let mut usages = analysis.usages.into_iter();
         let mut placed = Vec::new();
         for piece in pieces {
             let usage = if let Piece::Text(_) = piece { None } else { usages.next() };
             let usage = usage.unwrap_or(Usage { context: Context::Word, guards: Vec::new(), word: None });
             match (&piece, usage.context) {
-                (Piece::Each(_) | Piece::Nth(..), Context::SingleQuotes) => return Err(Error::SingleQuotes.into()),
+                (Piece::Each(_) | Piece::Nth(..), Context::SingleQuotes) if !opens_single_quotes => {
+                    return Err(Error::SingleQuotes.into());
+                }
                 (Piece::Each(_) | Piece::Nth(..), Context::QuotedDocument) => return Err(Error::QuotedDocument.into()),
                 (Piece::Each(_) | Piece::Nth(..), Context::Escaped) => return Err(Refusal::Escaped),
                 _ => placed.push((piece, usage)),
@@ -54,7 +70,7 @@ impl Script {
         }
         let sections =
             if repeats_words { words(placed)? } else { vec![Section { pieces: placed, is_repeated: false }] };
-        Ok(Self { sections, uses_variables: analysis.changes_parameters })
+        Ok(Self { sections, uses_variables: analysis.changes_parameters, clears_parameters: analysis.leaks_parameters })
     }
 
     pub(super) fn pieces(&self) -> impl Iterator<Item = &Piece> {
@@ -81,8 +97,9 @@ impl Script {
         };
         let (mut fixed, mut per_value) = (0, 0);
         for section in &self.sections {
-            for (piece, _) in &section.pieces {
-                let length = if let Piece::Text(text) = piece { text.len() } else { reference };
+            for (piece, usage) in &section.pieces {
+                let quotes = 2 * usize::from(usage.context == Context::SingleQuotes);
+                let length = if let Piece::Text(text) = piece { text.len() } else { reference + quotes };
                 *if section.is_repeated || matches!(piece, Piece::Each(_)) { &mut per_value } else { &mut fixed } +=
                     length;
             }
@@ -104,7 +121,7 @@ impl Script {
 
     /// Returns the arguments of the shell. The parameters are the job's values, followed by derived values such as that of `{/}`.
     pub(super) fn arguments(&self, filling: &Substitution<'_>, style: Style) -> Result<Vec<OsString>, Refusal> {
-        let uses_variables = self.uses_variables && style == Style::Current;
+        let uses_variables = self.uses_variables && style.has_variables();
         let mut writer = Writer {
             filling,
             style,
@@ -131,6 +148,9 @@ impl Script {
             used.sort_unstable();
             used.dedup();
             script.extend(format!("{}; ", copies("_wp", used)).into_bytes());
+        }
+        if self.clears_parameters && style == Style::Current {
+            script.extend(b"set --; ");
         }
         script.extend(text);
         let start = [b"-c".to_vec(), script, b"sh".to_vec()];
@@ -229,7 +249,7 @@ impl Writer<'_> {
         let job = self.filling.job;
         let original = nth.map_or(&[][..], |nth| part.of(&job[nth]));
         let mut value = original.to_vec();
-        if self.style == Style::Current {
+        if self.style.has_variables() {
             let arithmetic = (usage.context == Context::Arithmetic).then_some(&Guard::Number);
             for guard in arithmetic.into_iter().chain(&usage.guards) {
                 let refusal = if *guard == Guard::Number { Error::NotANumber.into() } else { Refusal::NeedsQuoting };
@@ -259,7 +279,8 @@ impl Writer<'_> {
             _ => true,
         };
         let quote = if is_quoted { "\"" } else { "" };
-        self.text.extend_from_slice(format!("{quote}${{{name}}}{quote}").as_bytes());
+        let single = if usage.context == Context::SingleQuotes { "'" } else { "" };
+        self.text.extend_from_slice(format!("{single}{quote}${{{name}}}{quote}{single}").as_bytes());
         Ok(())
     }
 }

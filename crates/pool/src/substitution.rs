@@ -1,5 +1,6 @@
-//! The values that replace placeholders.
+//! The values that replace placeholders, and the check that an empty value does not change the meaning of a path.
 
+use super::parts::Part;
 use super::placeholders::Piece;
 
 /// Returns the index of the value for `{number}` in a job with `values` values.
@@ -32,4 +33,76 @@ impl Substitution<'_> {
             Piece::Worker => self.worker,
         }
     }
+}
+
+/// Returns the value that `piece` takes a part of. `each` is the value for `{}`, and a missing value is empty.
+fn source<'a>(piece: &Piece, job: &'a [Vec<u8>], each: &'a [u8]) -> Option<(Part, &'a [u8])> {
+    match piece {
+        Piece::Each(part) => Some((*part, each)),
+        Piece::Nth(number, part) => Some((*part, index(*number, job.len()).map_or(b"", |nth| &job[nth]))),
+        Piece::Text(_) | Piece::Number | Piece::Worker => None,
+    }
+}
+
+/// Returns true if `piece` gives no text, or loses its file name, as `{.}` of `dir/.git` does.
+pub(super) fn is_empty(piece: &Piece, job: &[Vec<u8>], each: &[u8]) -> bool {
+    source(piece, job, each).is_some_and(|(part, value)| {
+        part.of(value).is_empty() || part == Part::Stem && part.of(value).ends_with(b"/") && !value.ends_with(b"/")
+    })
+}
+
+/// Returns the placeholder, as the user can write it.
+pub(super) fn spelling(piece: &Piece) -> String {
+    let suffix =
+        |part| ["", ".", "/", "//", "/."].into_iter().find(|signs| Part::named(signs.as_bytes()) == Some(part));
+    match piece {
+        Piece::Each(part) => format!("{{{}}}", suffix(*part).unwrap_or_default()),
+        Piece::Nth(number, part) => format!("{{{number}{}}}", suffix(*part).unwrap_or_default()),
+        Piece::Text(_) | Piece::Number | Piece::Worker => String::new(),
+    }
+}
+
+/// Returns an empty placeholder that was to be a name in a path. `line` is the whole command, with blanks between its words.
+pub(super) fn empty_name<'a>(line: &'a [Piece], job: &[Vec<u8>], each: &[u8]) -> Option<&'a Piece> {
+    if !line.iter().any(|piece| is_empty(piece, job, each)) {
+        return None;
+    }
+    let mut text = vec![b' '];
+    let mut gaps = Vec::new();
+    for piece in line {
+        match (piece, source(piece, job, each)) {
+            (Piece::Text(literal), _) => text.extend(literal.iter().filter(|byte| !b"'\"\\".contains(byte))),
+            // Only the slashes and dots of a value have a meaning.
+            (_, Some((part, value))) => {
+                text.extend(part.of(value).iter().map(|byte| if b"/.".contains(byte) { *byte } else { b'x' }));
+            }
+            (_, None) => text.push(b'x'),
+        }
+        gaps.extend(is_empty(piece, job, each).then_some((text.len(), piece)));
+    }
+    gaps.into_iter().find(|(at, _)| lacks_name(&text[..*at], &text[*at..])).map(|(_, piece)| piece)
+}
+
+/// Returns true if a name is missing between `before` and `after`, as in `build/`, `/bin`, `build/.`, `*` or after `cd`.
+fn lacks_name(before: &[u8], after: &[u8]) -> bool {
+    let is_boundary = |byte: u8| b"/ \t\n;&|()<>`=:,{}?".contains(&byte);
+    let is_filler = |byte: &&u8| b".*".contains(byte);
+    let (head, left_filler) = before.split_at(before.len() - before.iter().rev().take_while(is_filler).count());
+    let (right_filler, tail) = after.split_at(after.iter().take_while(is_filler).count());
+    let left = head.last().copied().unwrap_or(b' ');
+    let right = tail.first().copied().unwrap_or(b' ');
+    let is_pattern = left_filler.contains(&b'*') || right_filler.contains(&b'*');
+    let mut words = head.rsplit(|byte| is_boundary(*byte)).filter(|word| !word.is_empty() && *word != b"--");
+    let follows_cd = left == b' ' && matches!(words.next(), Some(b"cd" | b"pushd"));
+    // The replacement in `sed s/old//` may be empty.
+    let is_replacement = right == b'/'
+        && head
+            .rsplit(|byte| *byte == b'/')
+            .nth(2)
+            .is_some_and(|start| start.ends_with(b" s") || start.ends_with(b";s"))
+        && memchr::memmem::find(head, b"sed ").is_some();
+    is_boundary(left)
+        && is_boundary(right)
+        && (left == b'/' || right == b'/' || is_pattern || follows_cd)
+        && !is_replacement
 }

@@ -4,12 +4,12 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use super::parts::Part;
-use super::placeholders::{self, Parsed, Piece, Syntax};
+use super::placeholders::{self, Piece, Syntax};
 pub use super::refusal::Error;
 use super::refusal::Refusal;
 use super::script::{Script, Style, marked};
 use super::shell::{self, Context, Usage, choice};
-use super::substitution::{Substitution, index};
+use super::substitution::{Substitution, empty_name, index, is_empty, spelling};
 
 /// Space for the text that is repeated with each value. Linux allows 2 MiB for all arguments and the environment.
 const MAX_REPEATED_BYTES: usize = 1 << 20;
@@ -21,7 +21,13 @@ const MAX_REPEATED_BYTES: usize = 1 << 20;
 pub struct Template {
     form: Form,
     passing: Passing,
-    unsure: Option<String>,
+    warnings: Vec<String>,
+    /// True if a shell gets the values, and can build a path from them.
+    has_shell: bool,
+    /// The whole command, in which no empty value may be a name in a path. It is empty for a program that only prints.
+    line: Vec<Piece>,
+    /// True if `line` has such a place.
+    has_paths: bool,
     /// True if a job can lack the value for a placeholder that is a whole argument.
     allows_short_jobs: bool,
 }
@@ -45,8 +51,10 @@ pub enum Passing {
     RepeatedWord,
     /// `x1 2y`
     List,
-    /// Jobs have no values.
+    /// Jobs have no values, so `{}` is an error.
     Nothing,
+    /// Jobs have no values, so `{}` vanishes.
+    Dropped,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,8 +73,7 @@ impl Default for Places {
 
 impl Places {
     fn syntax(&self) -> Syntax {
-        let job = self.job.as_bytes().to_vec();
-        Syntax { job, values: self.numbered, is_plain_line: false, is_strict: false, names: Vec::new() }
+        Syntax::plain(self.job.as_bytes(), self.numbered)
     }
 }
 
@@ -75,7 +82,7 @@ impl Template {
     /// contains `{}` is repeated for each value of the job.
     ///
     /// # Errors
-    /// Fails if `words` is empty, or has a Perl expression of GNU parallel.
+    /// Fails if `words` is empty, or has a Perl expression of GNU parallel and no placeholder.
     pub fn words(words: &[OsString], places: &Places) -> Result<Self, Error> {
         Ok(Self::new(words, None, &places.syntax(), Passing::Usual)?)
     }
@@ -94,32 +101,47 @@ impl Template {
     /// Creates a template that runs in `shell`, or without a shell.
     pub fn new(words: &[OsString], shell: Option<&OsStr>, syntax: &Syntax, passing: Passing) -> Result<Self, Refusal> {
         let words: Vec<_> = words.iter().map(|word| word.as_bytes()).collect();
-        let appends = |words: &[Vec<Piece>]| {
-            passing != Passing::Nothing && words.iter().flatten().all(|piece| matches!(piece, Piece::Text(_)))
+        let parsed = match shell {
+            Some(_) => syntax.parse(&[&words.join(&b' ')], true)?,
+            None => syntax.parse(&words, false)?,
         };
-        let mut unsure = None;
+        let appends =
+            passing != Passing::Nothing && parsed.words.iter().flatten().all(|piece| matches!(piece, Piece::Text(_)));
+        let blank = Piece::Text(b" ".to_vec());
+        let only_prints = shell.is_none() && matches!(words[..], [b"echo" | b"printf", ..]);
+        let line = if only_prints { Vec::new() } else { parsed.words.join(&blank) };
+        let has_paths = empty_name(&line, &[], b"").or_else(|| empty_name(&line, &[], b"dir/.name")).is_some();
         let form = match shell {
             Some(shell) if words.is_empty() && passing != Passing::Nothing => Form::Jobs(shell.to_owned()),
             _ if words.is_empty() => return Err(Error::NoCommand.into()),
             Some(shell) => {
-                let script;
-                Parsed { words: script, unsure } = syntax.parse(&[&words.join(&b' ')], true)?;
-                let mut pieces = script.concat();
-                if appends(&script) {
-                    pieces.extend([Piece::Text(b" ".to_vec()), Piece::Each(Part::Whole)]);
-                    check_appended(&marked(&pieces))?;
+                let mut pieces = parsed.words.concat();
+                if appends {
+                    let longer = [&pieces[..], &[blank, Piece::Each(Part::Whole)]].concat();
+                    match check_appended(&marked(&longer)) {
+                        Ok(()) => pieces = longer,
+                        Err(_) if passing == Passing::Dropped => {}
+                        Err(refusal) => return Err(refusal),
+                    }
                 }
-                Form::Script(shell.to_owned(), Script::new(pieces, passing == Passing::RepeatedWord)?)
+                let script = Script::new(pieces, passing == Passing::RepeatedWord, syntax.replaces_in_single_quotes)?;
+                Form::Script(shell.to_owned(), script)
             }
             None => {
-                let parsed = syntax.parse(&words, false)?;
-                unsure = parsed.unsure;
                 let mut words = parsed.words;
-                words.extend(appends(&words).then(|| vec![Piece::Each(Part::Whole)]));
+                words.extend(appends.then(|| vec![Piece::Each(Part::Whole)]));
                 Form::Words(words)
             }
         };
-        let template = Self { form, passing, unsure, allows_short_jobs: false };
+        let template = Self {
+            form,
+            passing,
+            warnings: parsed.warnings,
+            has_shell: parsed.has_shell,
+            line,
+            has_paths,
+            allows_short_jobs: false,
+        };
         if passing == Passing::Nothing
             && template.pieces().any(|piece| matches!(piece, Piece::Each(_) | Piece::Nth(..)))
         {
@@ -133,9 +155,9 @@ impl Template {
         self.allows_short_jobs = true;
     }
 
-    /// Returns braces that stay text, although they may be meant as a placeholder.
-    pub fn unsure(&self) -> Option<&str> {
-        self.unsure.as_deref()
+    /// Returns the warnings about braces that can be a placeholder or text.
+    pub fn warnings(&self) -> &[String] {
+        &self.warnings
     }
 
     /// Returns the number of a placeholder such as `{2}` for which the job has no value.
@@ -206,7 +228,9 @@ impl Template {
 
     /// Returns true if [`Template::check`] can fail.
     pub fn can_refuse(&self) -> bool {
-        self.numbers().next().is_some() || matches!(&self.form, Form::Script(_, script) if script.has_guards())
+        self.has_paths
+            || self.numbers().next().is_some()
+            || matches!(&self.form, Form::Script(_, script) if script.has_guards())
     }
 
     /// Fails if the job does not fit the placeholders. Faults that only make the job itself fail, such as a NUL byte, are not reported.
@@ -217,9 +241,26 @@ impl Template {
         }
     }
 
-    /// Returns the number of a placeholder such as `{2}` whose value is empty.
-    pub fn empty_value(&self, job: &[Vec<u8>]) -> Option<isize> {
-        self.numbers().find(|number| index(*number, job.len()).is_some_and(|nth| job[nth].is_empty()))
+    /// Returns a placeholder that is empty for this job. A `{}` that is a whole argument counts only if a shell gets it.
+    pub fn empty_value(&self, job: &[Vec<u8>]) -> Option<String> {
+        let is_alone = |piece: &Piece| match &self.form {
+            Form::Words(words) => words.iter().all(|word| word.len() == 1 || !word.contains(piece)),
+            Form::Script(..) | Form::Jobs(_) => false,
+        };
+        let counts = |piece: &&Piece| match piece {
+            Piece::Each(Part::Whole) if !self.has_shell && is_alone(piece) => false,
+            Piece::Each(_) => job.iter().any(|value| is_empty(piece, job, value)),
+            Piece::Nth(number, _) => index(*number, job.len()).is_some() && is_empty(piece, job, b""),
+            Piece::Text(_) | Piece::Number | Piece::Worker => false,
+        };
+        self.pieces().find(counts).map(spelling)
+    }
+
+    /// Returns a placeholder that is empty for this job, although a path needs it as a name.
+    fn empty_name(&self, job: &[Vec<u8>]) -> Option<&Piece> {
+        // Without values, a word with `{}` vanishes, but the text around it stays in a script.
+        let none = (job.is_empty() && self.is_script()).then_some(&[][..]);
+        job.iter().map(Vec::as_slice).chain(none).find_map(|each| empty_name(&self.line, job, each))
     }
 
     /// Returns a job's script in GNU parallel's log format, in which values replace the placeholders. Returns `None` without a shell.
@@ -241,7 +282,7 @@ impl Template {
         Ok(self.fill(job, number, worker.to_string().as_bytes(), Style::Current)?)
     }
 
-    /// Like [`Template::command`], but also fails if the job has no value for a placeholder.
+    /// Like [`Template::command`], but also fails if the job has no value for a placeholder, or an empty one for a name in a path.
     pub fn build(&self, job: &[Vec<u8>], number: u64, worker: usize) -> Result<Vec<OsString>, Refusal> {
         let missing = match &self.form {
             Form::Words(words) if self.allows_short_jobs => {
@@ -251,9 +292,10 @@ impl Template {
             Form::Script(_, script) if self.allows_short_jobs => first_missing(script.embedded(), job),
             _ => self.missing_value(job),
         };
-        match missing {
-            Some(number) => Err(Refusal::Missing { number, values: job.len() }),
-            None => self.fill(job, number, worker.to_string().as_bytes(), Style::Current),
+        match (missing, self.empty_name(job)) {
+            (Some(number), _) => Err(Refusal::Missing { number, values: job.len() }),
+            (None, Some(piece)) => Err(Refusal::EmptyName(spelling(piece))),
+            (None, None) => self.fill(job, number, worker.to_string().as_bytes(), Style::Current),
         }
     }
 
@@ -264,7 +306,7 @@ impl Template {
 
     /// Returns each form of [`Template::identity`] that a release has written to job logs.
     pub fn identities(&self, job: &[Vec<u8>], number: u64) -> impl Iterator<Item = Vec<OsString>> {
-        let styles = [Style::Current, Style::Positional, Style::Quoted];
+        let styles = [Style::Current, Style::Inherited, Style::Positional, Style::Quoted];
         let differ = matches!(self.form, Form::Script(..)) || self.missing_value(job).is_some();
         let styles = styles.into_iter().take(if differ { styles.len() } else { 1 });
         styles.filter_map(move |style| self.fill(job, number, b"{%}", style).ok())
@@ -274,7 +316,7 @@ impl Template {
         if job.iter().any(|value| value.contains(&0)) {
             return Err(Error::Nul.into());
         }
-        let drops_missing = self.allows_short_jobs && style == Style::Current;
+        let drops_missing = self.allows_short_jobs && style.has_variables();
         let filling = Substitution { job, number: number.to_string(), worker, drops_missing };
         Ok(match &self.form {
             Form::Words(words) => {
@@ -288,12 +330,10 @@ impl Template {
     }
 }
 
-/// Fails if the placeholder that was appended to `script` is a program, is in a comment, or spoils the delimiter of a here-document.
+/// Fails if the placeholder that was appended to `script` is a program, or spoils the delimiter of a here-document.
 fn check_appended(script: &[u8]) -> Result<(), Refusal> {
     match shell::analyse(script).and_then(|mut analysis| analysis.usages.pop()) {
-        Some(Usage { word: Some(0), .. } | Usage { context: Context::Document | Context::Comment, .. }) => {
-            Err(Refusal::CannotAppend)
-        }
+        Some(Usage { word: Some(0), .. } | Usage { context: Context::Document, .. }) => Err(Refusal::CannotAppend),
         Some(_) | None => Ok(()),
     }
 }
@@ -502,7 +542,7 @@ mod tests {
             (values, has_header, has_shell) in (0_usize..4, any::<bool>(), any::<bool>()),
         ) {
             let names = if has_header { job.clone() } else { Vec::new() };
-            let syntax = Syntax { job: b"{}".to_vec(), values, is_plain_line: values == 1, is_strict: true, names };
+            let syntax = Syntax { is_plain_line: values == 1, is_strict: true, names, ..Syntax::plain(b"{}", values) };
             if let Ok(template) = Template::new(&os(&[&text]), has_shell.then_some("sh".as_ref()), &syntax, passing) {
                 let _ = (template.build(&job, 1, 1), template.identities(&job, 1).count(), template.inlined(&job, 1));
                 let _ = (template.max_values(), template.lets_job_choose_program(), template.empty_value(&job));

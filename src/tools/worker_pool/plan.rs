@@ -2,9 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
+use std::io;
+use std::os::fd::AsFd;
 use std::os::unix::ffi::OsStrExt;
 
 use regex::bytes::RegexBuilder;
+use rustix::fs::{AtFlags, CWD, statat};
 
 use crate::command::{Failure, Kind, OrFail};
 use crate::pool::inputs::{Error as InputError, Input, Inputs, Layout, Source};
@@ -13,12 +16,11 @@ use crate::pool::placeholders::Syntax;
 use crate::pool::refusal::Refusal;
 use crate::pool::runner::feed::Feed;
 use crate::pool::runner::job::Job;
-use crate::pool::shell::echoes_value;
 use crate::pool::template::{Error, Passing, Template};
 
 use super::options::Options;
 use super::result_files::ResultFiles;
-use super::rules::{Rules, ShellCheck, warn_of_shell_name, warn_of_shell_syntax};
+use super::rules::{Rules, ShellCheck, echoes_value, warn_of_lines_in_words, warn_of_shell_name, warn_of_shell_syntax};
 
 /// The command template, and the source of the jobs.
 pub(super) struct Plan {
@@ -57,7 +59,7 @@ impl Options {
             Some(at) if !behind_dashes => at,
             Some(_) | None => self.command.len(),
         });
-        if self.shell.is_none() && !behind_dashes {
+        if self.shell_of(command).is_none() && !behind_dashes {
             warn_of_shell_syntax(command, warn);
         }
         let (sources, linked) = self.sources(behind)?;
@@ -67,6 +69,7 @@ impl Options {
         let lines = self.lines()?;
         // With `-n 0`, the command runs once per line and ignores the line's content, so blank lines are not skipped.
         let dialect = self.dialect(lines > 0)?;
+        warn_of_lines_in_words(&sources, dialect.terminator, warn);
         let has_columns = dialect.columns.is_some() || self.csv;
         let values = if has_columns { usize::MAX } else { sources.len().max(1).saturating_mul(lines) };
         let mut syntax =
@@ -92,14 +95,14 @@ impl Options {
             template: template.clone(),
             name: results.as_ref().and_then(ResultFiles::template).cloned(),
             used_names: BTreeSet::new(),
-            scripts: self.check_script(&template, warn)?.filter(|_| command.is_empty()),
+            scripts: self.check_script(command, &template, warn)?.filter(|_| command.is_empty()),
             headless_command: (has_columns && !self.header).then(|| command.join(" ".as_ref())),
             has_columns,
             warns_of_returns,
-            warns_of_backslashes: self.shell == Some(None)
+            warns_of_backslashes: self.has_default_sh(command)
                 && template.script_text().is_some_and(|script| echoes_value(&script)),
             warns_of_missing_value: true,
-            warns_of_empty_value: has_columns,
+            warns_of_empty_value: true,
         };
         rules.preview(&inputs, warn)?;
         Ok(Plan {
@@ -120,7 +123,7 @@ impl Options {
         let blocks = self.blocks()?;
         let syntax = self.syntax(1, true);
         let template = self.template(command, &syntax)?;
-        self.check_script(&template, warn)?;
+        self.check_script(command, &template, warn)?;
         Ok(Plan {
             feed: Feed::of_blocks(blocks),
             rules: None,
@@ -154,6 +157,7 @@ impl Options {
             ));
         }
         let layout = Layout { dialect: self.dialect(true)?, lines: 1, linked, wraps: false };
+        warn_of_lines_in_words(&sources, layout.dialect.terminator, &|warning| tracing::warn!("{warning}"));
         Inputs::open_with(&sources, layout).or_fail(Kind::Local)
     }
 
@@ -169,9 +173,6 @@ impl Options {
         let syntax = if columns.is_some() { self.syntax(usize::MAX, false) } else { self.syntax(1, true) };
         let template = self.template(&self.command, &syntax)?;
         if template.lets_job_choose_program() {
-            if self.program().is_some_and(|program| program.as_bytes().contains(&b' ')) {
-                return Err(Failure::usage("the command is one word with blanks: use --shell, or remove the quotes"));
-            }
             return Err(Failure::usage(
                 "a job from a queue must not choose the program, or be code for eval or another shell. Name a program, and pass {} as \
                  its argument",
@@ -180,7 +181,7 @@ impl Options {
         if !self.is_behind_dashes() && self.command.iter().any(|word| is_separator(word)) {
             return Err(Failure::usage("work takes its jobs from the queue. Pass ::: to worker-pool submit"));
         }
-        self.check_script(&template, &|warning| tracing::warn!("{warning}"))?;
+        self.check_script(&self.command, &template, &|warning| tracing::warn!("{warning}"))?;
         Ok((template, columns))
     }
 
@@ -220,13 +221,43 @@ impl Options {
     }
 
     fn syntax(&self, values: usize, is_plain_line: bool) -> Syntax {
-        let job = self.replace.as_deref().map_or(&b"{}"[..], OsStr::as_bytes).to_vec();
-        Syntax { is_strict: job == b"{}", job, values, is_plain_line, names: Vec::new() }
+        let job = self.replace.as_deref().map_or(&b"{}"[..], OsStr::as_bytes);
+        Syntax {
+            is_plain_line,
+            is_strict: self.replace.is_none(),
+            replaces_in_single_quotes: self.shell.is_none(),
+            ..Syntax::plain(job, values)
+        }
+    }
+
+    /// Returns the shell that runs `command`. As in GNU parallel, one word with blanks is a script, unless it names a file.
+    pub(super) fn shell_of(&self, command: &[OsString]) -> Option<&str> {
+        self.shell().or_else(|| match command {
+            [word] if word.as_bytes().iter().any(u8::is_ascii_whitespace) && !self.names_file(word) => {
+                Some(if is_in_path("bash".as_ref()) { "bash" } else { "sh" })
+            }
+            _ => None,
+        })
+    }
+
+    /// Returns true if `word` is a file, or if its first blank is in the name of a directory, as in `my tools/{}`.
+    fn names_file(&self, word: &OsStr) -> bool {
+        let workdir = self.open_workdir().ok().flatten();
+        let bytes = word.as_bytes();
+        let blank = bytes.iter().position(u8::is_ascii_whitespace).unwrap_or(0);
+        let end = memchr::memchr(b'/', &bytes[blank..]).map_or(bytes.len(), |slash| blank + slash);
+        statat(workdir.as_ref().map_or(CWD, AsFd::as_fd), &bytes[..end], AtFlags::empty()).is_ok() || is_in_path(word)
+    }
+
+    /// Returns true if `command` runs in `sh`, and the user has not named this shell.
+    fn has_default_sh(&self, command: &[OsString]) -> bool {
+        self.shell_of(command) == Some("sh") && !matches!(self.shell, Some(Some(_)))
     }
 
     const fn passing(&self) -> Passing {
         match (self.pipe, self.repeats_word, self.fills_command) {
             (true, ..) => Passing::Nothing,
+            _ if matches!((self.max_args, self.max_lines), (Some(0), _) | (_, Some(0))) => Passing::Dropped,
             (_, true, _) => Passing::RepeatedWord,
             (.., true) => Passing::List,
             (false, false, false) => Passing::Usual,
@@ -234,7 +265,7 @@ impl Options {
     }
 
     fn template(&self, command: &[OsString], syntax: &Syntax) -> Result<Template, Failure> {
-        Template::new(command, self.shell().map(OsStr::new), syntax, self.passing()).map_err(|refusal| match refusal {
+        Template::new(command, self.shell_of(command).map(OsStr::new), syntax, self.passing()).map_err(|refusal| match refusal {
             Refusal::Basic(Error::NoCommand) if !self.pipe => Failure::usage(
                 "there is no command: add one, as in ls | worker-pool -- wc -l, or use --shell to run each line as a \
                  command",
@@ -244,14 +275,17 @@ impl Options {
     }
 
     /// Warns of likely mistakes in the command, and checks a script for `sh` for syntax of bash. Returns the checker for further scripts.
-    fn check_script(&self, template: &Template, warn: &dyn Fn(&str)) -> Result<Option<ShellCheck>, Failure> {
-        if let Some(text) = template.unsure() {
-            warn(&format!("{text} is passed as text, and not as a placeholder"));
-        }
+    fn check_script(
+        &self,
+        command: &[OsString],
+        template: &Template,
+        warn: &dyn Fn(&str),
+    ) -> Result<Option<ShellCheck>, Failure> {
+        template.warnings().iter().for_each(|warning| warn(warning));
         if self.shell == Some(None) {
             warn_of_shell_name(&self.command, warn);
         }
-        let mut checker = (self.shell == Some(None)).then(|| ShellCheck::new(self.on_hosts.is_used()));
+        let mut checker = self.has_default_sh(command).then(|| ShellCheck::new(self.on_hosts.is_used()));
         if let (Some(checker), Some(script)) = (&mut checker, template.script_text()) {
             checker.check(&script, warn).or_fail(Kind::Usage)?;
         }
@@ -294,6 +328,11 @@ impl Options {
         let before = crate::command::arguments().len().checked_sub(self.command.len() + 1);
         before.and_then(|before| crate::command::arguments().nth(before)).is_some_and(|word| word == "--")
     }
+}
+
+fn is_in_path(program: &OsStr) -> bool {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    std::env::split_paths(&path).any(|dir| dir.join(program).is_file())
 }
 
 /// A header with another delimiter means that an option is missing.

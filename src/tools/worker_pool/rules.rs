@@ -7,13 +7,14 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::bail;
+use memchr::memmem;
 
 use super::text::shorten;
 use crate::command::{Failure, Kind, OrFail};
 use crate::pool::files;
 use crate::pool::functions::Functions;
-use crate::pool::inputs::{Input, Inputs};
-use crate::pool::shell::{Bashism, is_shell};
+use crate::pool::inputs::{Input, Inputs, Source};
+use crate::pool::shell::{Bashism, PLACEHOLDER, is_shell};
 use crate::pool::template::Template;
 
 /// Maximum number of values that are checked before the first job starts. Later ones are checked when they are read.
@@ -65,7 +66,7 @@ impl Rules {
         if let Some(command) = self.headless_command.take() {
             let is_named = |value: &&Vec<u8>| {
                 value.iter().any(u8::is_ascii_alphabetic)
-                    && memchr::memmem::find(command.as_bytes(), &[b"{", &value[..], b"}"].concat()).is_some()
+                    && memmem::find(command.as_bytes(), &[b"{", &value[..], b"}"].concat()).is_some()
             };
             if let Some(name) = values.iter().find(is_named) {
                 let name = String::from_utf8_lossy(name);
@@ -108,13 +109,11 @@ impl Rules {
                 "job {number} ends with a carriage return, which the command gets, too (remove them with tr -d '\\r')"
             ));
         }
-        if let Some(column) = self.template.empty_value(values)
-            && mem::take(&mut self.warns_of_empty_value)
+        if self.warns_of_empty_value
+            && let Some(placeholder) = self.template.empty_value(values)
         {
-            warn(&format!(
-                "job {number} ({}) has an empty column {column}, which the command uses",
-                shorten(&values.join(&b' '))
-            ));
+            self.warns_of_empty_value = false;
+            warn(&format!("job {number} ({}) has an empty value for {placeholder}", shorten(&values.join(&b' '))));
         }
     }
 }
@@ -170,32 +169,62 @@ pub(super) fn warn_of_shell_name(command: &[OsString], warn: &dyn Fn(&str)) {
     }
 }
 
+/// Returns true if a placeholder follows `echo` in a line of `script`.
+pub(super) fn echoes_value(script: &[u8]) -> bool {
+    let echoes = |part: &[u8]| memmem::find(part, b"echo ").is_some_and(|at| part[at..].contains(&PLACEHOLDER));
+    script.split(|byte| b"\n;|&".contains(byte)).any(echoes)
+}
+
+/// Warns about `::: "$(ls)"`, which GNU parallel splits into lines.
+pub(super) fn warn_of_lines_in_words(sources: &[Source], terminator: u8, warn: &dyn Fn(&str)) {
+    let mut words = sources.iter().flat_map(|source| if let Source::Words(words) = source { &words[..] } else { &[] });
+    if let Some(word) = words.find(|word| word.as_bytes().contains(&terminator)) {
+        warn(&format!(
+            "{} after ::: is one value, which GNU parallel would split: pass it on stdin to split it, or add -0",
+            shorten(word.as_bytes())
+        ));
+    }
+}
+
 /// Warns if a command that runs without a shell has a word that only a shell would interpret.
 pub(super) fn warn_of_shell_syntax(command: &[OsString], warn: &dyn Fn(&str)) {
     let words: Vec<_> = command.iter().map(|word| word.as_bytes()).collect();
     let names: Vec<_> = words.iter().filter_map(|word| word.rsplit(|byte| *byte == b'/').next()).collect();
-    // These programs have such words as their own arguments, or pass them to a shell.
-    let is_exempt = |name: &&[u8]| {
-        is_shell(name)
-            || name.ends_with(b"awk")
-            || matches!(*name, b"ssh" | b"find" | b"tr" | b"expr" | b"perl" | b"jq")
+    let has_own_variables =
+        names.iter().any(|name| is_shell(name) || name.ends_with(b"awk") || matches!(*name, b"ssh" | b"perl" | b"jq"));
+    let is_syntax = |nth: &usize| {
+        let word = words[*nth];
+        let before = &names[..*nth];
+        // These are the arguments of `find -exec`, `tr`, `expr`, `cut -d` and `awk -F`.
+        let is_operand = word == b";" && before.contains(&&b"find"[..])
+            || before.iter().rev().take(2).any(|name| matches!(*name, b"tr" | b"expr"))
+            || matches!(before, [.., b"-d" | b"-F"]);
+        let is_variable = matches!(word, [b'$', b'(' | b'A'..=b'Z', ..]) || memmem::find(word, b"$PARALLEL_").is_some();
+        is_operator(word) && !is_operand
+            || is_variable && !has_own_variables
+            || *nth == 0 && (word.contains(&b'=') || matches!(word, b"cd" | b"for" | b"if" | b"exit" | b"export"))
     };
-    if names.iter().any(is_exempt) {
-        return;
-    }
-    let is_syntax = |(nth, word): &(usize, &&[u8])| match **word {
-        [b'$', b'(' | b'A'..=b'Z', ..] => true,
-        [b'|' | b'>' | b'<' | b';'] | b"||" | b"&&" | b">>" | b"2>" | b"&>" | b"2>&1" => true,
-        [b'>', b'/' | b'{', ..] | [b'2', b'>', b'/', ..] => true,
-        _ => {
-            *nth == 0 && (word.contains(&b'=') || matches!(**word, b"cd" | b"for" | b"if" | b"exit" | b"export"))
-                || memchr::memmem::find(word, b"$PARALLEL_").is_some()
-        }
-    };
-    if let Some((nth, _)) = words.iter().enumerate().find(is_syntax) {
+    if let Some(nth) = (0..words.len()).find(is_syntax) {
         warn(&format!(
-            "there is no shell to interpret {}: use --shell, or put -- before the command if it is meant as text",
+            "there is no local shell to interpret {}: use --shell, or put -- before the command if it is meant as text",
             crate::pool::quote::quote(words[nth])
         ));
     }
+}
+
+/// Returns true if `word` begins with a redirection, a pipe or a separator of commands, or has one after a placeholder or at its end.
+fn is_operator(word: &[u8]) -> bool {
+    let starts_with_operator = |text: &[u8]| match text {
+        [b'<', rest @ ..] if rest.contains(&b'>') => false,
+        [b'|' | b';', ..] | [b'&'] | [b'&', b'&' | b'>', ..] | [b'1' | b'2', b'>', ..] => true,
+        // `>chr1` is a pattern for grep.
+        [b'>' | b'<', rest @ ..] => rest.is_empty() || rest.iter().any(|byte| b" /{.&<>".contains(byte)),
+        _ => false,
+    };
+    // A word with blanks is code for another program.
+    let is_simple = !word.iter().any(u8::is_ascii_whitespace);
+    starts_with_operator(word)
+        || is_simple
+            && (word.ends_with(b";")
+                || word.split(|byte| *byte == b'}').skip(1).any(|rest| rest != b">" && starts_with_operator(rest)))
 }

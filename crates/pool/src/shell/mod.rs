@@ -19,7 +19,7 @@ pub use bashism::Bashism;
 pub use programs::is_shell;
 pub use scan::{Context, PLACEHOLDER};
 
-use programs::{Code, MAX_LEVELS, Reader, code, reader, scan_words, unwrapped};
+use programs::{Code, MAX_LEVELS, Reader, code, is_in, reader, scan_words, unwrapped};
 use scan::{Command, EXPANSION, Place, Script, Word, scan};
 
 /// How a script uses one placeholder.
@@ -90,18 +90,26 @@ pub struct Analysis {
     pub usages: Vec<Usage>,
     /// True if `$1` can change while the script runs.
     pub changes_parameters: bool,
+    /// True if the script has `source` or `.`, and does not use its parameters itself.
+    pub leaks_parameters: bool,
 }
 
 /// Returns `None` if the script is nested too deeply.
 pub fn analyse(text: &[u8]) -> Option<Analysis> {
     let script = scan(text);
-    let may_change = |command: &Command| {
-        unwrapped(&command.words).first().is_some_and(|program| {
-            program.is_dynamic()
-                || matches!(program.name(), b"set" | b"shift" | b"." | b"source" | b"eval" | b"alias" | b"trap")
-        })
-    };
-    let changes_parameters = !script.functions.is_empty() || script.commands.iter().any(may_change);
+    let commands = || script.commands.iter().filter_map(|command| unwrapped(&command.words).split_first());
+    let runs = |names: &[&str]| commands().any(|(program, _)| is_in(names, program.name()));
+    let changes_parameters = !script.functions.is_empty()
+        || commands().any(|(program, _)| program.is_dynamic())
+        || runs(&["set", "shift", ".", "source", "eval", "alias", "trap"]);
+    let uses_parameters =
+        commands().any(|(program, arguments)| match program.name() {
+            b"eval" | b"alias" | b"trap" => arguments.iter().any(|word| word.text.contains(&b'$')),
+            // The `.` of dash ignores its arguments, so the file can read a job only from the parameters.
+            b"." => arguments.iter().skip(1).any(|word| !word.places.is_empty()),
+            name => matches!(name, b"shift" | b"getopts") || name == b"for" && arguments.len() == 1,
+        }) || script.variables.iter().any(|name| matches!(name[..], [b'@' | b'*' | b'#' | b'1'..=b'9']));
+    let leaks_parameters = runs(&[".", "source"]) && !uses_parameters;
     let usages = script.places.iter().zip(guards(&script, 0));
     let mut usages: Vec<_> =
         usages.map(|(place, guards)| Usage { context: place.context, guards, word: None }).collect();
@@ -112,15 +120,7 @@ pub fn analyse(text: &[u8]) -> Option<Analysis> {
             }
         }
     }
-    (!script.is_too_deep).then_some(Analysis { usages, changes_parameters })
-}
-
-/// Returns true if `script` passes a placeholder to `echo`.
-pub fn echoes_value(script: &[u8]) -> bool {
-    scan(script).commands.iter().any(|command| match &command.words[..] {
-        [program, arguments @ ..] => program.text == b"echo" && arguments.iter().any(|word| !word.direct.is_empty()),
-        [] => false,
-    })
+    (!script.is_too_deep).then_some(Analysis { usages, changes_parameters, leaks_parameters })
 }
 
 /// Returns true if a placeholder in this context is quoted again if its word is code. An unquoted one stays code, as in GNU parallel.

@@ -44,7 +44,7 @@ pub fn is_shell(name: &[u8]) -> bool {
     is_in(&SHELLS, name)
 }
 
-fn is_in(names: &[&str], name: &[u8]) -> bool {
+pub(super) fn is_in(names: &[&str], name: &[u8]) -> bool {
     names.iter().any(|known| known.as_bytes() == name)
 }
 
