@@ -1,4 +1,4 @@
-//! Runs the command lines of `gnu.txt` with GNU parallel and with `worker-pool`, and compares their output, files and success.
+//! Runs the command lines of `gnu.txt` and `public.txt` with GNU parallel or xargs and with `worker-pool`, and compares their output, files and success.
 //!
 //! `WORKER_POOL_BIN` selects another binary. `--nocapture` shows the count for each outcome.
 
@@ -9,11 +9,13 @@ use std::thread;
 use super::*;
 use crate::common::run;
 
-const FILES: [(&str, &str); 7] = [
+const FILES: [(&str, &str); 9] = [
     ("in/a.txt", "one\n"),
     ("in/b c.txt", "two\nlines\n"),
     ("in/d.log", "three\n"),
     ("out/keep", ""),
+    ("job.sh", "echo \"job $*\"\n"),
+    ("activate", "[ $# = 0 ] && VENV=base\n"),
     ("list", "a\nb c\nd\n"),
     ("numbers", "1\n20\n300\n"),
     ("table", "name\tsize\na.png\t1\nb c.png\t2\n"),
@@ -34,7 +36,7 @@ enum Outcome {
 type Effect = (String, BTreeMap<PathBuf, String>, bool);
 
 /// Runs `line` in a new directory. Also returns whether the files are unchanged.
-fn effect(line: &str, variables: [&str; 3], home: &Path) -> (Effect, ProcessResult, bool) {
+fn effect(line: &str, variables: [&str; 4], home: &Path) -> (Effect, ProcessResult, bool) {
     let dir = tempfile::tempdir().unwrap();
     for (name, text) in FILES {
         let path = dir.path().join(name);
@@ -44,7 +46,7 @@ fn effect(line: &str, variables: [&str; 3], home: &Path) -> (Effect, ProcessResu
     let before = files(dir.path(), dir.path());
     let mut command = Command::new("bash");
     command.args(["-o", "pipefail", "-c", line]).current_dir(dir.path());
-    command.envs(["P", "S", "B"].into_iter().zip(variables)).env_remove("PARALLEL");
+    command.envs(["P", "X", "S", "B"].into_iter().zip(variables)).env_remove("PARALLEL");
     command.env("HOME", home).env("PARALLEL_SHELL", "/bin/bash").env("LC_ALL", "C");
     let result = run(command);
     let after = files(dir.path(), dir.path());
@@ -63,15 +65,15 @@ fn files(root: &Path, dir: &Path) -> BTreeMap<PathBuf, String> {
     paths.flat_map(below).collect()
 }
 
-/// Returns the outcome of a line of `gnu.txt`, and a report if the line expects another one.
+/// Returns the outcome of an entry, and a report if the line expects another one.
 fn compare(entry: &str, program: &str, home: &Path) -> (Outcome, Option<String>) {
     let (verdict, line) = entry.split_once(" :: ").unwrap();
     let (verdict, text) = verdict.trim().split_once(' ').unwrap_or((verdict.trim(), ""));
-    let (ours, result, is_unchanged) = effect(line, [program, "--shell", "--shell=bash"], home);
+    let (ours, result, is_unchanged) = effect(line, [program, program, "--shell", "--shell=bash"], home);
     let is_named = if verdict == "refused" { result.stderr.contains(text) } else { result.code == Some(2) };
     let is_refused = !ours.2 && ours.0.is_empty() && is_unchanged && is_named;
     // GNU parallel needs most of the test's time, so it runs only if its result matters.
-    let theirs = (!is_refused || verdict != "refused").then(|| effect(line, ["parallel", "", ""], home).0);
+    let theirs = (!is_refused || verdict != "refused").then(|| effect(line, ["parallel", "xargs", "", ""], home).0);
     let page = include_str!("../../../docs/worker-pool.md");
     let (_, differences) = page.split_once("## Coming from").unwrap();
     let is_pinned = line.ends_with(&format!(" # {} {:?}", result.code.unwrap_or(-1), result.stdout));
@@ -90,6 +92,18 @@ fn compare(entry: &str, program: &str, home: &Path) -> (Outcome, Option<String>)
 #[test]
 #[ignore = "slow"]
 fn command_line_of_gnu_parallel_gives_same_result_or_clear_refusal() {
+    compare_list(include_str!("gnu.txt"));
+}
+
+#[test]
+#[ignore = "slow"]
+fn most_lines_of_public_scripts_work_as_typed() {
+    let list = include_str!("public.txt");
+    assert!(list.lines().filter(|line| line.starts_with("same")).count() >= 32);
+    compare_list(list);
+}
+
+fn compare_list(list: &str) {
     let home = tempfile::tempdir().unwrap();
     let version = Command::new("parallel").arg("--version").env("HOME", home.path()).output();
     let sh_is_bash = Command::new("sh").args(["-c", "[[ a ]]"]).output().unwrap().status.success();
@@ -97,7 +111,7 @@ fn command_line_of_gnu_parallel_gives_same_result_or_clear_refusal() {
         return crate::common::skip("parallel, and dash as sh");
     }
     let program = std::env::var("WORKER_POOL_BIN").unwrap_or_else(|_| env!("CARGO_BIN_EXE_worker-pool").to_owned());
-    let text = include_str!("gnu.txt").replace("\\\n", "\0");
+    let text = list.replace("\\\n", "\0");
     let entries: Vec<_> = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
     let compare_all = |entries: &[&str]| {
         entries.iter().map(|entry| compare(&entry.replace('\0', "\n"), &program, home.path())).collect::<Vec<_>>()

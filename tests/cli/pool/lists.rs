@@ -113,7 +113,6 @@ fn ambiguous_csv_is_rejected_with_its_cause() {
         ("a,b\nx,y\n", &["--header", "echo", "{Size(MB)}"], 2, "no column {Size(MB)}"),
         ("a,b\nx,y\n", &["--header", "echo", "{for sale}"], 2, "no column {for sale}"),
         ("a,b\nx,y\n", &["--header", "echo", "{New, name}"], 2, "no column {New, name}"),
-        ("a,b\nx,y\n", &["--header", "echo", "{a:b}"], 2, "no column {a:b}"),
         ("New name,b\nx,y\nNew name,b\n", named, 6, "line 3 repeats the header"),
         ("New name,b\nx,y\nz\n", named, 6, "1 in line 3, but 2 in the header"),
         ("dir,b\nx,y\n", &["echo", "build/{dir}"], 6, "add --header"),
@@ -133,7 +132,7 @@ fn doubtful_row_runs_with_one_warning() {
         ("\"a\",b\n\"c\",d\n", &["-C,", "true"], "line 1 has a column in quotes"),
         ("Report,\na,b\n", &["--csv", "true"], "line 1 looks like a title"),
         ("a,b\nc, d\ne, f\n", &["--csv", "true"], "line 2 has blanks around a value"),
-        ("a,b\nc,\nd,\n", &["--csv", "true", "{2}"], "job 2 ('c ') has an empty column 2"),
+        ("a,b\nc,\nd,\n", &["--csv", "true", "{2}"], "job 2 ('c ') has an empty value for {2}"),
     ] {
         assert_eq!(run_pool(list, arguments).expect(0).expect_stderr(&[warning]).stderr.lines().count(), 1, "{list}");
     }

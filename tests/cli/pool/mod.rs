@@ -22,6 +22,8 @@ mod lists;
 mod order;
 mod output;
 mod pipe;
+mod reading;
+mod released;
 mod remote;
 mod results;
 mod shell;
@@ -44,6 +46,15 @@ fn run_pool_in(dir: &Path, jobs: impl Into<Vec<u8>>, arguments: &[&str]) -> Proc
     let mut command = pool(arguments);
     command.current_dir(dir);
     run_with(command, jobs)
+}
+
+/// Runs a line of bash that can call `worker-pool`.
+fn run_line(dir: &Path, line: &str) -> ProcessResult {
+    let programs = Path::new(env!("CARGO_BIN_EXE_worker-pool")).parent().unwrap();
+    let mut command = Command::new("bash");
+    command.args(["-c", line]).current_dir(dir);
+    command.env("PATH", format!("{}:{}", programs.display(), std::env::var("PATH").unwrap()));
+    run_with(command, "")
 }
 
 /// Parses each line of stdout as JSON.

@@ -24,7 +24,7 @@ fn input_lines_can_be_run_as_shell_commands() {
 
 #[test]
 fn pool_prints_hint_if_command_needs_shell() {
-    run_pool("a\n", &["echo {} | rev"]).expect(1).expect_stderr(&["cannot run echo a | rev", "use --shell"]);
+    run_pool("a\n", &["echo -n", "{}"]).expect(1).expect_stderr(&["cannot run echo -n", "use --shell"]);
     assert!(!run_pool("a\n", &["no-such-command"]).expect(1).stderr.contains("--shell"));
 }
 
@@ -111,7 +111,6 @@ fn placeholder_that_the_shell_would_not_replace_is_rejected() {
         ("echo hi &", "an appended job"),
         ("echo hi &&", "an appended job"),
         ("echo hi |", "an appended job"),
-        ("echo hi # comment", "an appended job"),
         ("awk '{print $1, \"{}\"}'", "awk -v"),
         ("cat <<E\n$1\nE", "an appended job"),
     ] {

@@ -1,0 +1,166 @@
+//! Tests how a command is read: which braces are placeholders, when a shell runs, and what an empty value does to a path.
+
+use super::*;
+
+/// Runs a line of bash in a directory with `build/old` and `build/keep`. Also returns the names that are left in `build`.
+fn beside_build(line: &str) -> (ProcessResult, String) {
+    let dir = tempfile::tempdir().unwrap();
+    for name in ["build/old", "build/keep"] {
+        fs::create_dir_all(dir.path().join(name)).unwrap();
+    }
+    let result = run_line(dir.path(), line);
+    let left: Vec<_> =
+        ["keep", "old"].into_iter().filter(|name| dir.path().join("build").join(name).exists()).collect();
+    (result, left.join(" "))
+}
+
+#[test]
+fn parameter_in_braces_belongs_to_the_inner_shell() {
+    for arguments in [
+        r#"-n 1 -I{} bash -c 'rm -r "./build/${1}"' _ {}"#,
+        r#"-L 1 env sh -ec 'rm -r "./build/${1}"' _"#,
+        r#"--csv flock lock -c 'set -- {1}; rm -r "./build/${1}"'"#,
+        r#"/bin/bash -c 'rm -r "./build/${1}"' _ {} ::: old"#,
+        r#"--header bash -c 'dir=$1; rm -r "./build/${dir}"' _ {dir} ::: dir old"#,
+        r#"-n 1 --shell 'sh -c "rm -r ./build/\${1}" _ {}'"#,
+        r#"-n 1 'sh -c "rm -r ./build/\${1}" _ {}'"#,
+        r#"-n 1 perl -e '"{}" =~ /(.+)/; rmdir "./build/${1}"'"#,
+    ] {
+        let (result, left) = beside_build(&format!("echo old | worker-pool {arguments}"));
+        assert_eq!((result.code, &*left), (Some(0), "keep"), "{arguments}: {}", result.stderr);
+    }
+    assert_eq!(run_pool("a", &["bash", "-c", "echo ${#}", "_", "x"]).expect(0).stdout, "2\n");
+}
+
+#[test]
+fn empty_name_in_a_path_is_refused_before_the_first_job() {
+    for arguments in [
+        "rm -rf ./build/{/} ::: old src/a/",
+        "rm -rf ./build/{/.} ::: old .gitignore",
+        "rm -rf {.} ::: build/old build/.gitignore",
+        "rm -rf ./build/{} ::: old ''",
+        "-X rm -rf ./build/{} ::: old ''",
+        "-I @ rm -rf ./build/@/ ::: old ''",
+        "rm -rf {1}{2} ::: build/ ::: old ''",
+        "--csv --header rm -rf ./build/{dir} ::: dir,size old,1 ,1",
+        "--keep-blank -a <(echo) sh -c 'rm -rf ./build/{}; true'",
+        "'rm -rf \"./build/{}\"/*' ::: old ''",
+        "'cd build && rm -rf {}*' ::: old ''",
+        "'cd build && cd {/} && rm -rf ./*' ::: old src/a/",
+        "-N0 --shell 'rm -rf ./build/{}' ::: old",
+        "ls {}/tmp ::: ''",
+        "ls ./build/.{} ::: ''",
+        "--results out/{/} echo ::: old a/",
+    ] {
+        let (result, left) = beside_build(&format!("worker-pool {arguments}"));
+        assert_eq!((result.code, &*left), (Some(6), "keep old"), "{arguments}: {}", result.stderr);
+        result.expect_stderr(&["gives an empty name"]);
+    }
+}
+
+#[test]
+fn other_empty_value_runs_with_a_warning() {
+    for (arguments, wanted) in [
+        (&["env", "echo", "out/{/.}.txt", ":::", ".git"][..], "out/.txt\n"),
+        (&["env", "echo", "out{}/x", ":::", ""], "out/x\n"),
+        (&["echo", "out/{}", ":::", ""], "out/\n"),
+        (&["name={/}; echo out/$name", ":::", "a/"], "out/\n"),
+        (&["sh", "-c", "echo out/$1", "sh", ":::", ""], "out/\n"),
+    ] {
+        assert_eq!(run_pool("", arguments).expect(0).expect_stderr(&["has an empty value for {"]).stdout, wanted);
+    }
+    assert_eq!(run_pool("", &["env", "echo", "out/{.}", ":::", "a/"]).expect(0).stderr, "");
+}
+
+#[test]
+fn own_placeholder_switches_the_guessing_off() {
+    for (option, job) in [("-I{}", "{}"), ("-I@", "@")] {
+        for text in ["%AC{1}", "{2}", "{=a=}", "find -exec"] {
+            assert_eq!(run_pool("a", &[option, "echo", text, job]).expect(0).stdout, format!("{text} a\n"));
+        }
+        let named = run_pool("name\na", &[option, "--header", "echo", r"\emph{word}", "{name}"]).expect(0);
+        assert_eq!(named.stdout, "\\emph{word} a\n");
+        run_pool("name\na", &[option, "--header", "echo", "{nmae}"]).expect(2).expect_stderr(&["no column {nmae}"]);
+    }
+}
+
+#[test]
+fn one_word_with_blanks_runs_in_a_shell() {
+    let job = "it's  $(touch ran) *";
+    for script in [
+        "printf %s {} | cat",
+        "printf %s",
+        "printf %s '{}'",
+        "[[ {} ]] && cat <(printf %s \"{}\")",
+        "sh -c 'printf %s {}'",
+        "sh -c 'printf %s \"{}\"'",
+        "printf\t%s\t{}\n",
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let result = run_pool_in(dir.path(), job, &[script]).expect(0);
+        assert_eq!((&*result.stdout, &*result.stderr), (job, ""), "{script}");
+        assert_eq!(dir.path().read_dir().unwrap().count(), 0, "{script}");
+    }
+    assert_eq!(run_pool("a\nb\n", &["--pipe", "cat | wc -l"]).expect(0).stdout, "2\n");
+    run_pool("a", &["echo $'{}\\n'"]).expect(2).expect_stderr(&["single quotes"]);
+}
+
+#[test]
+fn one_word_that_names_a_file_is_a_program() {
+    let line = "mkdir bin; ln -s /bin/echo 'bin/my tool'
+        PATH=bin:$PATH worker-pool 'my tool' ::: a; worker-pool --workdir bin './my tool' ::: b";
+    assert_eq!(run_line(tempfile::tempdir().unwrap().path(), line).expect(0).stdout, "a\nb\n");
+}
+
+#[test]
+fn sourced_file_does_not_get_the_values() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("activate"), "printf '%s ' $#").unwrap();
+    for (arguments, wanted) in [
+        (&["source ./activate && echo {} {/}"][..], "0 a/b b\n"),
+        (&["source ./activate && echo"], "0 a/b\n"),
+        (&["source ./activate; source ./activate {} x; echo {#}"], "0 2 1\n"),
+        (&["source ./activate; echo {} | awk '{print $1}'"], "0 a/b\n"),
+        (&["--shell", ". ./activate; sh -c \"echo {}\""], "0 a/b\n"),
+        (&["--shell", ". ./activate; eval 'echo $1' # {}"], "1 a/b\n"),
+        (&["--shell", ". ./activate; for v do echo $v; done # {}"], "1 a/b\n"),
+    ] {
+        assert_eq!(run_pool_in(dir.path(), "a/b", arguments).expect(0).stdout, wanted, "{arguments:?}");
+    }
+}
+
+#[test]
+fn logged_script_that_kept_its_parameters_is_skipped() {
+    let line = r#"worker-pool --joblog log true ::: x
+        printf '2\t:\t1.0\t0.1\t0\t0\t0\t0\t%s\n' "sh -c '_wp1=\${1}; . /dev/null; echo \"\${_wp1?}\"' sh a" >> log
+        worker-pool --joblog log --resume --shell '. /dev/null; echo {}' ::: a b"#;
+    assert_eq!(run_line(tempfile::tempdir().unwrap().path(), line).expect(0).stdout, "b\n");
+}
+
+#[test]
+fn text_that_gnu_parallel_would_interpret_gets_a_warning() {
+    let stderr = |words: &str| {
+        let words: Vec<_> = ["--dry-run"].into_iter().chain(words.split(',')).collect();
+        run_pool("a", &words).expect(0).stderr
+    };
+    for words in [
+        "bash,job.sh,{},>,out",
+        "awk,-f,x,{},|,wc",
+        "tr,a,b,<,{}",
+        "echo,>out/{}",
+        "echo,{},2>>log",
+        "echo,{}>{.}.out",
+        "echo,{};,touch,x",
+        "cd,x,&& ls",
+        "echo,{},| wc -l",
+    ] {
+        assert!(stderr(words).contains("use --shell"), "{words}");
+    }
+    for words in
+        ["sh,-c,a {}; b > c", "find,.,-exec,ls,;", "tr,|,;", "cut,-d,|", "grep,>chr1", "printf,<%s>", "echo,<{}>"]
+    {
+        assert_eq!(stderr(words), "", "{words}");
+    }
+    assert!(stderr("echo,:::,a\nb").contains("GNU parallel would split"));
+    assert_eq!(stderr("-0,echo,:::,a\nb"), "");
+}
