@@ -95,7 +95,7 @@ impl Syntax {
         let mut parser = Parser {
             syntax: self,
             is_script,
-            has_shell: names.iter().any(|name| is_shell(name)) || has("ssh perl -c --command"),
+            has_shell: names.iter().any(|name| is_shell(name)) || has("ssh su perl -c --command"),
             has_format_string: line.windows(3).any(|three| three == b"{0}"),
             has_regex_tool: has_awk || names.iter().any(|name| name.ends_with(b"grep")) || has("sed perl rg -regex =~"),
             has_interpreter: has_awk || has("sed perl jq yq python python3 ruby node"),
@@ -179,8 +179,9 @@ impl Parser<'_> {
         };
         if may_be_parameter && piece.is_some() {
             let text = format!("${{{}}}", lossy(inside));
-            // In `sh -c "rm \${1}"`, the backslash saves the parameter for the inner shell.
-            if is_escaped && self.has_shell {
+            // In `sh -c "rm \${1}"`, the backslash saves the parameter for the inner shell. An unknown program can run
+            // `rm build/${1}` too.
+            if is_escaped && self.has_shell || before.ends_with(b"/$") && !self.has_interpreter {
                 self.unsure.get_or_insert(text);
                 return Ok(None);
             } else if is_parameter {

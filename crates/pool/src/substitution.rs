@@ -102,7 +102,7 @@ fn lacks_name(before: &[u8], after: &[u8]) -> bool {
             .is_some_and(|start| start.ends_with(b" s") || start.ends_with(b";s"))
         && memchr::memmem::find(head, b"sed ").is_some();
     is_boundary(left)
-        && is_boundary(right)
+        && (is_boundary(right) || after.starts_with(b"*"))
         && (left == b'/' || right == b'/' || is_pattern || follows_cd)
         && !is_replacement
 }

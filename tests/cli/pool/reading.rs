@@ -29,6 +29,8 @@ fn parameter_in_braces_belongs_to_the_inner_shell() {
         let (result, left) = beside_build(&format!("echo old | worker-pool {arguments}"));
         assert_eq!((result.code, &*left), (Some(0), "keep"), "{arguments}: {}", result.stderr);
     }
+    let unknown = run_pool("a", &["-n1", "echo", "rm build/${1}", "{}"]).expect(0);
+    assert_eq!(unknown.expect_stderr(&["${1} is passed as text"]).stdout, "rm build/${1} a\n");
     assert_eq!(run_pool("a", &["bash", "-c", "echo ${#}", "_", "x"]).expect(0).stdout, "2\n");
 }
 
@@ -48,6 +50,7 @@ fn empty_name_in_a_path_is_refused_before_the_first_job() {
         "'cd build && rm -rf {}*' ::: old ''",
         "'cd build && cd {/} && rm -rf ./*' ::: old src/a/",
         "-N0 --shell 'rm -rf ./build/{}' ::: old",
+        "'rm -rf ./build/{/}*p' ::: old src/a/",
         "ls {}/tmp ::: ''",
         "ls ./build/.{} ::: ''",
         "--results out/{/} echo ::: old a/",
