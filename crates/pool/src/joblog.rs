@@ -3,9 +3,10 @@
 //! A command is identified by a hash of its words, regardless of quoting and job number. Resuming therefore works even if the input was
 //! edited or reordered. If a command occurs twice in the input, it must be logged twice for both jobs to be skipped.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
+use std::ops::Range;
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -14,8 +15,10 @@ use netbelt_net::file_lock::LockedFile;
 use netbelt_net::line_reader::{Line, LineReader};
 use rustix::fs::{FlockOperation, flock};
 use sha2::{Digest, Sha256};
+use tokio::time::Instant;
 
 use super::quote;
+use super::shutdown::{SIGNAL_DELAY, is_signalled};
 
 /// Maximum length of a line in a job log. This is enough for the longest command that Linux accepts, once quoted, plus the other columns.
 const MAX_JOBLOG_LINE: usize = 16 << 20;
@@ -29,8 +32,10 @@ pub const LOCAL_HOST: &str = ":";
 pub struct Joblog {
     file: File,
     /// A second descriptor of `file`. Stdout has none, because its lock would be that of another program.
-    _lock: Option<LockedFile>,
+    lock: Option<LockedFile>,
     path: PathBuf,
+    /// The failures that a signal can still retract: the end of each job, and the place of its line in the file.
+    failures: VecDeque<(Instant, Range<u64>)>,
 }
 
 /// One line of the job log.
@@ -54,7 +59,7 @@ pub struct Entry<C = String> {
 /// Selects which of the logged commands `--resume` skips.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Skip {
-    /// Skips all logged commands, including failed ones.
+    /// Skips all logged commands, including failed ones, unless SIGHUP, SIGINT or SIGTERM has ended them.
     Finished,
     /// Skips only the commands that succeeded.
     Succeeded,
@@ -132,7 +137,7 @@ impl Joblog {
         let path = PathBuf::from("-");
         let file =
             io::stdout().as_fd().try_clone_to_owned().map_err(|error| Error::Io { path: path.clone(), error })?;
-        let mut log = Self { file: file.into(), _lock: None, path };
+        let mut log = Self { file: file.into(), lock: None, path, failures: VecDeque::new() };
         log.write(HEADER.as_bytes())?;
         Ok(log)
     }
@@ -150,7 +155,7 @@ impl Joblog {
             }
         }
         let lock = (!is_special).then(|| file.try_clone()).transpose().map_err(failed)?;
-        Ok(Self { file, _lock: lock.map(LockedFile), path: path.to_owned() })
+        Ok(Self { file, lock: lock.map(LockedFile), path: path.to_owned(), failures: VecDeque::new() })
     }
 
     /// Appends a line for a local job. Uses a single write, so that killing this process does not leave half a line.
@@ -163,12 +168,50 @@ impl Joblog {
         self.write(&entry.to_line(host))
     }
 
+    /// Appends a line that [`Joblog::retract`] can remove, if the log is a regular file.
+    pub fn append_failure(&mut self, host: &str, entry: &Entry<Vec<u8>>, ended: Instant) -> Result<(), Error> {
+        let line = entry.to_line(host);
+        self.write(&line)?;
+        while self.failures.pop_front_if(|(earlier, _)| *earlier + SIGNAL_DELAY < ended).is_some() {}
+        if self.lock.is_some() {
+            let end = self.file.stream_position().map_err(|error| Error::Io { path: self.path.clone(), error })?;
+            self.failures.push_back((ended, end.saturating_sub(line.len() as u64)..end));
+        }
+        Ok(())
+    }
+
+    /// Removes the failures of the jobs that may have received the signal before this process did at `signalled`.
+    ///
+    /// Delaying these lines instead would reorder the log, or lose the later lines in a crash.
+    pub fn retract(&mut self, signalled: Instant) -> Result<(), Error> {
+        let recent = self.failures.drain(..).filter(|(ended, _)| *ended + SIGNAL_DELAY >= signalled);
+        let lines: Vec<_> = recent.map(|(_, line)| line).collect();
+        remove(&self.file, &lines).map_err(|error| Error::Io { path: self.path.clone(), error })
+    }
+
     fn write(&mut self, line: &[u8]) -> Result<(), Error> {
         self.file.write_all(line).map_err(|error| Error::Io { path: self.path.clone(), error })
     }
 }
 
+/// Removes the ascending `ranges` from a file that is open for appending.
+fn remove(mut file: &File, ranges: &[Range<u64>]) -> io::Result<()> {
+    let Some(first) = ranges.first() else { return Ok(()) };
+    let mut kept = Vec::new();
+    for (range, end) in ranges.iter().zip(ranges[1..].iter().map(|next| next.start).chain([u64::MAX])) {
+        file.seek(SeekFrom::Start(range.end))?;
+        file.take(end.saturating_sub(range.end)).read_to_end(&mut kept)?;
+    }
+    file.set_len(first.start.min(file.metadata()?.len()))?;
+    file.write_all(&kept)
+}
+
 impl<C: AsRef<[u8]>> Entry<C> {
+    /// Returns true if the signal of a shutdown has ended the job, and no timeout.
+    fn is_interrupted(&self) -> bool {
+        self.exit != -1 && is_signalled(self.exit, self.signal)
+    }
+
     fn to_line(&self, host: &str) -> Vec<u8> {
         let Self { number, started, took, received, exit, signal, command } = self;
         let (started, took) = (started.as_secs_f64(), took.as_secs_f64());
@@ -280,7 +323,8 @@ fn read(log: impl BufRead, path: &Path, skip: Skip) -> Result<(u64, Seen), Error
                 seen.remaining.entry(key(entry.command)).or_default().ok += 1;
             }
             Ok(entry) => {
-                seen.remaining.entry(key(entry.command)).or_default().failed += u64::from(skip == Skip::Finished);
+                let is_skipped = skip == Skip::Finished && !entry.is_interrupted();
+                seen.remaining.entry(key(entry.command)).or_default().failed += u64::from(is_skipped);
             }
             Err(_) if is_header(text) || number > 1 && text.trim_ascii().is_empty() => {}
             Err(_) if number == 1 => return wrong(why_no_header(text)),
@@ -354,6 +398,26 @@ mod tests {
         assert_eq!(seen.failed(), 2);
         let (_, mut seen) = Joblog::resume(&path, Skip::Succeeded).unwrap();
         assert_eq!(["a", "a", "b"].map(|command| seen.take(command)), [true, false, false]);
+    }
+
+    #[test]
+    fn signal_retracts_only_recent_failures() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("log");
+        let mut log = Joblog::create(&path).unwrap();
+        let start = Instant::now();
+        for (command, exit, ms) in [("old", 1, 0), ("a", 1, 900), ("ok", 0, 0), ("late", 1, 100), ("b", 1, 1400)] {
+            let Entry { number, started, took, received, exit, signal, command } = entry(command, exit);
+            let entry = Entry { number, started, took, received, exit, signal, command: command.into_bytes() };
+            match exit {
+                0 => log.append_for(LOCAL_HOST, &entry).unwrap(),
+                _ => log.append_failure(LOCAL_HOST, &entry, start + Duration::from_millis(ms)).unwrap(),
+            }
+        }
+        log.retract(start + Duration::from_millis(1500)).unwrap();
+        log.append(&entry("next", 0)).unwrap();
+        let kept = [("old", 1), ("ok", 0), ("late", 1), ("next", 0)].map(|(command, exit)| line(&entry(command, exit)));
+        assert_eq!(fs::read_to_string(&path).unwrap(), HEADER.to_owned() + &kept.concat());
     }
 
     #[test]

@@ -102,6 +102,7 @@ pub mod runner;
 mod script;
 #[doc(hidden)]
 pub mod shell;
+mod shutdown;
 #[doc(hidden)]
 pub mod size;
 mod substitution;

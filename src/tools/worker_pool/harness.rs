@@ -119,6 +119,7 @@ impl Harness {
             has_multiple_values: false,
             lines,
             joblog: None,
+            exit_at: Instant::now(),
             results: None,
             bar: hidden_bar(&work),
             shows_bar: false,
@@ -170,11 +171,12 @@ impl Harness {
                     (Signal::Interval, _) => console.interval.notify_one(),
                     (Signal::Stop(number), true) => {
                         (signal, deadline) = (Some(number), Instant::now().checked_add(shutdown));
+                        work.interrupt();
                         work.cancel_all();
                     }
                     (Signal::Stop(number), false) if signal.is_none() => {
                         signal = Some(number);
-                        work.stop.cancel();
+                        work.interrupt();
                         let what = "no new jobs start; a second signal ends the running jobs";
                         if is_json { tracing::debug!("{what}") } else { console.notice(what) } // the `summary` event reports it
                     }

@@ -10,7 +10,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget};
 use serde_json::json;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, interval_at};
+use tokio::time::{Instant, interval_at, timeout_at};
 
 use super::console::Console;
 use super::result_files::ResultFiles;
@@ -33,6 +33,9 @@ const BAR_AFTER: Duration = Duration::from_millis(500);
 /// Interval between redraws of the progress bar.
 const BAR_TICK: Duration = Duration::from_millis(100);
 
+/// If the last jobs fail, a signal for the pool may be on its way. The pool waits for it this long, but no longer than these jobs ran.
+const MAX_LINGER: Duration = Duration::from_millis(250);
+
 /// Maximum number of lost jobs that the summary lists. A job is lost if its connection fails before its result arrives.
 const MAX_LISTED_LOST: usize = 1000;
 
@@ -47,6 +50,8 @@ pub(super) struct Printer {
     pub(super) lines: mpsc::Receiver<Lines>,
     pub(super) work: Arc<Work>,
     pub(super) joblog: Option<Joblog>,
+    /// The earliest time to exit without a signal.
+    pub(super) exit_at: Instant,
     /// The files that get the output of jobs, with `--results`.
     pub(super) results: Option<ResultFiles>,
     pub(super) bar: ProgressBar,
@@ -87,6 +92,7 @@ impl Printer {
                 Some(lines) = self.lines.recv() => {
                     if outcome.is_ok() && self.is_stdout_open() { self.print_lines(&lines) } else { Ok(()) }
                 }
+                () = self.work.state.signal.notified() => self.retract_failures(),
                 () = self.console.interval.notified() => self.print_interval(),
                 _ = tick.tick(), if self.shows_bar => {
                     if !self.console.bar_shown.swap(true, Ordering::Relaxed) {
@@ -101,9 +107,21 @@ impl Printer {
                 outcome = Err(failure);
             }
         }
+        if self.exit_at > Instant::now() && self.work.state.signalled_at.get().is_none() {
+            let _ = timeout_at(self.exit_at, self.work.state.signal.notified()).await;
+        }
+        let outcome = outcome.and(self.retract_failures());
         self.bar.finish_and_clear();
         self.console.bar_shown.store(false, Ordering::Relaxed);
         (self, outcome)
+    }
+
+    /// After a signal, removes the failures that it may have caused from the job log.
+    fn retract_failures(&mut self) -> Result<(), Failure> {
+        let (Some(log), Some(signalled)) = (&mut self.joblog, self.work.state.signalled_at.get()) else {
+            return Ok(());
+        };
+        log.retract(*signalled).map_err(super::options::joblog_failure)
     }
 
     fn is_stdout_open(&self) -> bool {
@@ -152,7 +170,13 @@ impl Printer {
         })?;
         self.update_bar();
         if let (Some(log), Some(entry)) = (&mut self.joblog, entry) {
-            let logged = bar.suspend(|| log.append_for(job.host.as_deref().unwrap_or(LOCAL_HOST), &entry));
+            let host = job.host.as_deref().unwrap_or(LOCAL_HOST);
+            let logged = if job.may_be_interrupted() {
+                self.exit_at = self.exit_at.max(job.ended + job.took.min(MAX_LINGER));
+                bar.suspend(|| log.append_failure(host, &entry, job.ended))
+            } else {
+                bar.suspend(|| log.append_for(host, &entry))
+            };
             logged.map_err(|error| match error {
                 LogError::Io { path, error }
                     if path.as_os_str() == "-" && error.kind() == io::ErrorKind::BrokenPipe =>
@@ -201,14 +225,16 @@ impl Printer {
         Ok(())
     }
 
-    /// Returns the job log entry for `job`. A cancelled job gets no entry, so that `--resume` repeats it.
+    /// Returns the job log entry for `job`. An unfinished job gets no entry, so that `--resume` repeats it.
     fn entry(&self, job: &Finished) -> Option<Entry<Vec<u8>>> {
         let command = self.work.template.identity(&job.values, job.number).ok()?;
         let (exit, signal) = match job.ending.status {
-            Status::Cancelled => return None,
+            _ if self.work.state.is_unfinished(job) => return None,
             Status::Timeout => (-1, 15), // the values that GNU parallel logs
             Status::Lost => (255, 0),    // the exit code of ssh
-            Status::Ok | Status::Failed => (job.ending.exit.unwrap_or(0), job.ending.signal.unwrap_or(0)),
+            Status::Ok | Status::Failed | Status::Cancelled => {
+                (job.ending.exit.unwrap_or(0), job.ending.signal.unwrap_or(0))
+            }
         };
         if matches!(job.ending.error, Some(JobError::TooLong(_) | JobError::Output(_) | JobError::Template(_))) {
             return None;

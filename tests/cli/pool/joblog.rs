@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use super::*;
-use crate::common::{Process, run};
+use crate::common::{Process, run, signal};
 
 const HEADER: &str = "Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand";
 
@@ -353,4 +353,65 @@ fn resumed_run_warns_if_logged_commands_match_no_job() {
     assert_eq!(go("a\nb\n"), "");
     assert!(!go("a\nb\nc\nd\n").contains("no job matches"));
     assert!(go("new\na\nb\nc\nd\n").contains("no job matches 2 of the commands"));
+}
+
+/// Returns the names of the files in `dir` that start with `prefix`, without it.
+fn marked(dir: &Path, prefix: &str) -> String {
+    let names = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    let marks: String = names.filter_map(|name| Some(format!("{}\n", name.strip_prefix(prefix)?))).collect();
+    sorted(&marks).join(" ")
+}
+
+#[test]
+fn jobs_that_get_the_signal_after_the_pool_run_again() {
+    for (name, trap) in [("TERM", ""), ("INT", ""), ("HUP", ""), ("TERM", "trap 'exit 1' TERM;"), ("KILL", "")] {
+        let dir = tempfile::tempdir().unwrap();
+        fifo(&dir.path().join("gate"));
+        let script = format!("{trap} [ -e second ] || {{ echo $$ >> pids; read _ <> gate; }}; touch done.$1");
+        let arguments = ["-j2", "--joblog", "log", "--resume", "sh", "-c", &script, "sh", ":::", "1", "2", "3"];
+        let mut command = pool(&arguments);
+        command.current_dir(&dir);
+        let mut process = Process::start(command);
+        let jobs = pids(&dir.path().join("pids"), 2);
+        process.signal("TERM");
+        process.err.line_with("no new jobs start");
+        jobs.iter().for_each(|job| signal(job.parse().unwrap(), name));
+        assert_eq!(process.wait_for_exit().code(), Some(143));
+        assert_eq!(lines(&dir.path().join("log")).len(), 0, "{name} {trap}");
+        fs::write(dir.path().join("second"), "").unwrap();
+        run_pool_in(dir.path(), "", &arguments).expect(0);
+        assert_eq!(marked(dir.path(), "done."), "1 2 3");
+    }
+}
+
+/// The job after a logged failure sends the signal. Only if the machine has stalled in between may the failure stay in the log.
+#[test]
+fn failure_just_before_the_signal_is_retracted() {
+    for name in ["TERM", "INT", "HUP"] {
+        let dir = tempfile::tempdir().unwrap();
+        let last = format!("until [ $(wc -l < log) = 6 ]; do sleep .01; done; kill -{name} $PPID; exit 9");
+        let jobs = format!("echo a\nexit 1\necho b\nexit 2\necho c\n{last}\n");
+        let started = tokio::time::Instant::now();
+        let mut command = pool(&["-j1", "--joblog", "log", "--shell"]);
+        command.current_dir(&dir);
+        let (mut process, mut stdin) = Process::start_with_stdin(command);
+        stdin.write_all(jobs.as_bytes()).unwrap();
+        process.wait_for_exit();
+        let is_in_time = started.elapsed().as_secs() < 1;
+        let logged: Vec<_> =
+            lines(&dir.path().join("log")).into_iter().filter(|line| is_in_time || line[6] == "0").collect();
+        assert_eq!(logged.iter().map(|line| &line[0]).collect::<Vec<_>>(), ["1", "3", "5"], "{name}");
+    }
+}
+
+#[test]
+fn resumed_run_repeats_logged_jobs_that_a_stop_signal_has_ended() {
+    let dir = tempfile::tempdir().unwrap();
+    let endings = [(0, 15), (0, 2), (0, 1), (143, 0), (130, 0), (129, 0), (-1, 15), (0, 9), (0, 11), (1, 0), (0, 0)];
+    let line = |(job, (exit, signal))| format!("{job}\t:\t1.0\t1.0\t0\t0\t{exit}\t{signal}\techo {job}\n");
+    let log: String = (1..).zip(endings).map(line).collect();
+    fs::write(dir.path().join("log"), format!("{HEADER}\n{log}")).unwrap();
+    let resume = || run_pool_in(dir.path(), seq(11), &["-k", "--joblog", "log", "--resume", "echo"]).expect(0);
+    assert_eq!(resume().expect_stderr(&["skipped 5 jobs", "4 of them had failed"]).stdout, seq(6));
+    assert_eq!(resume().stdout, "");
 }

@@ -28,6 +28,7 @@ use crate::inputs::Input;
 use crate::list::split_columns;
 use crate::runner::ending::{JobError, Status};
 use crate::runner::job::{Finished, Job, Work, describe};
+use crate::shutdown::{SIGNAL_DELAY, is_signalled};
 
 /// Interval of the progress signals for a job. Two of them may be lost before the server gives the job to another worker.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(ACK_TIME.as_secs() / 3);
@@ -37,8 +38,6 @@ const REQUEST_LIFETIME: Duration = Duration::from_secs(2);
 const LAST_DELIVERY: Duration = Duration::from_millis(200);
 /// Time limit for each step that returns a job. If it passes, the job returns after `ACK_TIME`.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(2);
-/// In a shutdown, a job can get its signal this much earlier than its worker.
-const SIGNAL_DELAY: Duration = Duration::from_secs(1);
 /// Time for which a job that has exited with 126 or 127 stays behind the other jobs.
 const SUSPECT_DELAY: Duration = Duration::from_secs(2);
 /// Maximum number of failures that wait to be stored.
@@ -286,8 +285,8 @@ impl Worker {
         if ending.status != Status::Failed || *attempts == 0 {
             return false;
         }
-        // A shell reports SIGHUP, SIGINT and SIGTERM as 128 plus the signal. The slot waits, because a new job would miss the signal.
-        let is_signalled = matches!(ending.signal.or(ending.exit.map(|exit| exit - 128)), Some(1 | 2 | 15));
+        // The slot waits, because a new job would miss the signal.
+        let is_signalled = is_signalled(ending.exit.unwrap_or(0).into(), ending.signal.unwrap_or(0).into());
         self.work.stop.is_cancelled() || is_signalled && timeout(SIGNAL_DELAY, self.work.stop.cancelled()).await.is_ok()
     }
 

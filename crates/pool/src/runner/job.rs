@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use netbelt_net::backoff::Backoff;
-use tokio::sync::{Mutex, mpsc};
+use tokio::sync::{Mutex, Notify, mpsc};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
@@ -21,6 +21,7 @@ use crate::inputs::Input;
 use crate::process::{self, Extras, Limits, Streams};
 use crate::remote::hosts::{Hosts, Slot};
 use crate::remote::link::Link;
+use crate::shutdown::SIGNAL_DELAY;
 use crate::template::Template;
 
 /// Maximum delay before a job is retried. The limit ensures that a job resumes soon after a service that it needs has recovered.
@@ -80,6 +81,9 @@ pub struct State {
     /// True if Ctrl-C killed a job that uses the terminal. The pool receives the same SIGINT, but might start another job before it handles
     /// the signal. So the pool stops as soon as it sees the killed job.
     pub is_interrupted: AtomicBool,
+    /// The time of the first signal that stops the pool. `signal` is notified when it is set.
+    pub signalled_at: OnceLock<Instant>,
+    pub signal: Notify,
     /// True once the pool has warned that jobs must wait for resources.
     has_warned: AtomicBool,
     /// Set if the pool stopped because no command could be spawned.
@@ -90,6 +94,13 @@ impl State {
     /// Returns the number of jobs that have been read from the input.
     pub fn read(&self) -> u64 {
         self.submitted.load(Ordering::Relaxed) + self.skipped.load(Ordering::Relaxed)
+    }
+
+    /// Returns true if `job` was cancelled, or may have failed because of the pool's signal. A job that handles the signal can exit with
+    /// any code.
+    pub fn is_unfinished(&self, job: &Finished) -> bool {
+        job.ending.status == Status::Cancelled
+            || job.may_be_interrupted() && self.signalled_at.get().is_some_and(|at| job.ended + SIGNAL_DELAY >= *at)
     }
 }
 
@@ -147,6 +158,7 @@ pub struct Finished {
     pub attempts: u32,
     pub started: SystemTime,
     pub took: Duration,
+    pub ended: Instant,
     /// The result of the last attempt.
     pub ending: AttemptResult,
 }
@@ -155,6 +167,11 @@ impl Finished {
     /// Returns the id of a job from a queue, which is the same for each attempt.
     pub fn id(&self) -> Option<String> {
         self.run.as_ref().map(|run| format!("{run}:{}", self.number))
+    }
+
+    /// Returns true if a signal could explain the result. A queue decides this itself, and cancels such a job.
+    pub const fn may_be_interrupted(&self) -> bool {
+        self.run.is_none() && matches!(self.ending.status, Status::Failed | Status::Lost)
     }
 
     /// Returns the job's values, joined with spaces and not quoted.
@@ -204,6 +221,7 @@ impl Work {
             attempts: 0,
             started,
             took: Duration::ZERO,
+            ended: start_time,
             ending: AttemptResult::new(Status::Failed, None),
         };
         let extras = Extras { variables: variables(job.number, worker), id: finished.id(), stdin: job.stdin.clone() };
@@ -211,7 +229,8 @@ impl Work {
             Ok(command) => start_time = self.run_with_retries(&command, &extras, &mut finished).await,
             Err(error) => finished.ending.error = Some(error),
         }
-        finished.took = start_time.elapsed();
+        finished.ended = Instant::now();
+        finished.took = finished.ended - start_time;
         self.state.running.fetch_sub(1, Ordering::Relaxed);
         self.workers_file.iter().for_each(|file| file.reload(&self.notify));
         if finished.attempts == 0 && finished.ending.error.is_none() {
@@ -395,6 +414,13 @@ impl Work {
 
     pub fn notice(&self, what: &str) {
         (self.notify)(what);
+    }
+
+    /// Stops starting jobs because of a signal.
+    pub fn interrupt(&self) {
+        self.state.signalled_at.get_or_init(Instant::now);
+        self.state.signal.notify_one();
+        self.stop.cancel();
     }
 
     /// Stops starting jobs, and terminates the running jobs.
