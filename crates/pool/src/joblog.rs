@@ -14,6 +14,7 @@ use std::time::Duration;
 use netbelt_net::file_lock::LockedFile;
 use netbelt_net::line_reader::{Line, LineReader};
 use rustix::fs::{FlockOperation, flock};
+use rustix::io::Errno;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
@@ -27,7 +28,7 @@ const HEADER: &str = "Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\t
 /// The value of the `Host` column for the local machine.
 pub const LOCAL_HOST: &str = ":";
 
-/// A job log that is open for writing. The file is locked against other writers until this value is dropped.
+/// A job log that is open for writing. If the file system has locks, it is locked against other writers until it is dropped.
 #[derive(Debug)]
 pub struct Joblog {
     file: File,
@@ -148,11 +149,9 @@ impl Joblog {
         let mut options = OpenOptions::new();
         options.append(true).read(!is_special).create(!is_special);
         let file = options.open(path).map_err(failed)?;
-        if !is_special {
-            match flock(&file, FlockOperation::NonBlockingLockExclusive) {
-                Err(rustix::io::Errno::WOULDBLOCK) => return Err(Error::InUse { path: path.to_owned() }),
-                other => other.map_err(|error| failed(error.into()))?,
-            }
+        // Other errors mean that the file system has no locks, as is common for Lustre and NFS.
+        if !is_special && flock(&file, FlockOperation::NonBlockingLockExclusive) == Err(Errno::WOULDBLOCK) {
+            return Err(Error::InUse { path: path.to_owned() });
         }
         let lock = (!is_special).then(|| file.try_clone()).transpose().map_err(failed)?;
         Ok(Self { file, lock: lock.map(LockedFile), path: path.to_owned(), failures: VecDeque::new() })

@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use super::*;
-use crate::common::{Process, run, signal};
+use crate::common::{Process, has, inside, run, signal};
 
 const HEADER: &str = "Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand";
 
@@ -414,4 +414,19 @@ fn resumed_run_repeats_logged_jobs_that_a_stop_signal_has_ended() {
     let resume = || run_pool_in(dir.path(), seq(11), &["-k", "--joblog", "log", "--resume", "echo"]).expect(0);
     assert_eq!(resume().expect_stderr(&["skipped 5 jobs", "4 of them had failed"]).stdout, seq(6));
     assert_eq!(resume().stdout, "");
+}
+
+#[test]
+fn job_log_works_on_a_file_system_without_locks() {
+    if !has(&["strace"]) {
+        return;
+    }
+    let dir = tempfile::tempdir().unwrap();
+    for (last, error) in (1..).zip(["ENOSYS", "ENOLCK", "EOPNOTSUPP"]) {
+        let mut strace = Command::new("strace");
+        strace.args(["-o", "/dev/null", "-e", "trace=flock", "-e", &format!("inject=flock:error={error}")]);
+        let mut command = inside(strace, &pool(&["--joblog", "log", "--resume", "echo"]));
+        command.current_dir(&dir);
+        assert_eq!(run_with(command, seq(last)).expect(0).stdout, format!("{last}\n"));
+    }
 }
