@@ -13,7 +13,7 @@
 
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
-use std::io;
+use std::io::{self, Read};
 use std::mem;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::CommandExt;
@@ -23,6 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
+use rustix::fs::{Access, access};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 use tokio::io::AsyncWriteExt;
@@ -196,7 +197,42 @@ pub struct Extras {
     pub stdin: Option<Bytes>,
 }
 
+/// Like [`start`], with further input. A script without `#!` runs in a shell.
 pub fn start_with(
+    words: &[OsString],
+    mark: String,
+    extras: &Extras,
+    streams: &Streams,
+    limits: &Limits,
+    groups: &Arc<Groups>,
+) -> Result<Running, Error> {
+    let started = spawn(words, mark.clone(), extras, streams, limits, groups);
+    if let Err(Error::Start { error, .. }) = &started
+        && Errno::from_io_error(error) == Some(Errno::NOEXEC)
+        && let Some(in_shell) = in_shell(words)
+    {
+        return spawn(&in_shell, mark, extras, streams, limits, groups);
+    }
+    started
+}
+
+/// Returns the command that runs a script without `#!`, or `None` if the program is binary. The shell is bash if possible: under GNU
+/// parallel such a script runs in the login shell, and dash would misread its `&>` or `source`.
+fn in_shell(words: &[OsString]) -> Option<Vec<OsString>> {
+    let script = find(&words[0])?;
+    let mut start = [b'\n'; 128];
+    files::opening(|| File::open(&script)?.read(&mut start)).ok()?;
+    let is_text = start.iter().take_while(|byte| **byte != b'\n').all(|byte| *byte != 0);
+    let shell = find("bash".as_ref()).unwrap_or_else(|| "/bin/sh".into());
+    is_text.then(|| [&[shell.into(), "--".into(), script.into()], &words[1..]].concat())
+}
+
+/// Returns the file that `exec` runs for `program`.
+fn find(program: &OsStr) -> Option<PathBuf> {
+    locations(program).into_iter().find(|path| path.is_file() && access(path, Access::EXEC_OK).is_ok())
+}
+
+fn spawn(
     words: &[OsString],
     mark: String,
     extras: &Extras,

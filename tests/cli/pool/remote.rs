@@ -267,6 +267,49 @@ fn host_file_and_variables_reach_the_job_despite_remote_command() {
     }
 }
 
+/// Returns a `worker-pool` in `dir` whose `ssh` starts the agent on this machine, and appends the host to the file `dialled`.
+fn pool_with_fake_ssh(dir: &Path, arguments: &[&str]) -> Command {
+    let ssh =
+        "#!/bin/sh\n[ \"$1\" = -G ] && exit\nshift $(($# - 2))\necho \"$1\" >>dialled\nexec \"$AGENT\" --remote\n";
+    write_script(&dir.join("ssh"), ssh);
+    let mut command = pool(arguments);
+    command.current_dir(dir).env("AGENT", env!("CARGO_BIN_EXE_worker-pool"));
+    command.env("PATH", format!("{}:/usr/bin:/bin", dir.display()));
+    command
+}
+
+#[test]
+fn script_without_interpreter_line_runs_here_and_on_a_host() {
+    let dir = tempfile::tempdir().unwrap();
+    write_script(&dir.path().join("plain"), "[[ $1 ]] && echo \"$1\" &>/dev/stdout\nexit 3\n");
+    write_script(&dir.path().join("binary"), "\x7fELF\0\ntouch ran\n");
+    for host in [":", "web"] {
+        let go = |program| run(pool_with_fake_ssh(dir.path(), &["-S", host, program, ":::", "a  $b"])).expect(1);
+        for program in ["./plain", "plain"] {
+            assert_eq!(go(program).expect_stderr(&["exit code 3"]).stdout, "a  $b\n");
+        }
+        go("./binary").expect_stderr(&["cannot run ./binary: Exec format error"]);
+    }
+    assert!(!dir.path().join("ran").exists());
+}
+
+#[test]
+fn interrupted_remote_job_runs_again() {
+    for victim in [0, 1] {
+        let dir = tempfile::tempdir().unwrap();
+        fifo(&dir.path().join("gate"));
+        let script = "trap 'exit 1' TERM; [ -e pids ] || { echo $$ $PPID > pids; read _ <> gate; }; echo {}";
+        let arguments = ["-S", "web", "--joblog", "log", "--resume", "--shell", script, ":::", "x"];
+        let process = Process::start(pool_with_fake_ssh(dir.path(), &arguments));
+        let job_and_agent = pids(&dir.path().join("pids"), 2);
+        process.signal("TERM");
+        process.err.line_with("no new jobs start");
+        signal(job_and_agent[victim].parse().unwrap(), "TERM");
+        wait_for_exit(process).expect(143);
+        assert_eq!(run(pool_with_fake_ssh(dir.path(), &arguments)).expect(0).stdout, "x\n");
+    }
+}
+
 #[test]
 fn tilde_in_workdir_is_the_home_on_the_host() {
     let dir = tempfile::tempdir().unwrap();
