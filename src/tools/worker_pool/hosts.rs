@@ -1,5 +1,6 @@
 //! The options that name the hosts and the environment of their jobs, and the remedies for the errors of both sides.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::Read;
@@ -78,8 +79,22 @@ impl RemoteArgs {
         if logins.is_empty() {
             return Err(Failure::usage("--bring needs hosts. Name them with --hosts (-S) or --sshloginfile"));
         }
-        Ok(self.logins.get_or_init(|| logins))
+        Ok(self.logins.get_or_init(|| merge_repeated(logins)))
     }
+}
+
+/// Keeps one login for each host, with the last number of jobs. A batch scheduler's host file repeats a host for each processor.
+fn merge_repeated(logins: Vec<Login>) -> Vec<Login> {
+    let mut places = BTreeMap::new();
+    let mut merged: Vec<Login> = Vec::new();
+    for login in logins {
+        let place = *places.entry(login.name.clone()).or_insert(merged.len());
+        match merged.get_mut(place) {
+            Some(first) => first.jobs = login.jobs.or(first.jobs),
+            None => merged.push(login),
+        }
+    }
+    merged
 }
 
 pub(super) fn host_failure(error: Error) -> Failure {

@@ -311,6 +311,17 @@ fn interrupted_remote_job_runs_again() {
 }
 
 #[test]
+fn repeated_host_gets_one_connection_and_one_share_of_jobs() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("hosts"), "a\nb/9\n".repeat(500) + "b/2\nb\n").unwrap();
+    let together = "echo >> all; until [ $(wc -l < all) -ge 3 ]; do sleep .01; done # {}";
+    let command = pool_with_fake_ssh(dir.path(), &["-S", "a", "--slf", "hosts", "-j1", "--json", "--shell", together]);
+    let (jobs, _) = jobs_and_summary(&run_with(command, seq(6)).expect(0));
+    assert_eq!(jobs.iter().filter_map(|job| job["worker"].as_u64()).max(), Some(3));
+    assert_eq!(sorted(&fs::read_to_string(dir.path().join("dialled")).unwrap()), ["a", "b"]);
+}
+
+#[test]
 fn tilde_in_workdir_is_the_home_on_the_host() {
     let dir = tempfile::tempdir().unwrap();
     let home = dir.path().canonicalize().unwrap().join("home");
