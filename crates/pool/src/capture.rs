@@ -1,9 +1,10 @@
-//! Captures a command's output in memory, or in a temporary file if it is long. Can also forward the output line by line.
+//! Captures a command's output in memory, or in a temporary file if it is long. Can also forward it line by line, or write it to
+//! a file of the user.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, Write};
-use std::path::PathBuf;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Weak};
 
 use memchr::memrchr;
 use tempfile::NamedTempFile;
@@ -27,9 +28,34 @@ pub enum Spill {
 pub enum Error {
     #[error("cannot read its output: {0}")]
     Read(io::Error),
-    /// Writing the temporary file failed, for example because the disk is full or the directory is missing.
-    #[error("cannot write its output to {}: {error} (set TMPDIR to a directory with free space)", dir.display())]
+    /// Writing the temporary file or an [`Outlet`] failed, for example because the disk is full or the directory is missing.
+    #[error("cannot write its output to {}: {error}{}", dir.display(), spill_hint(dir))]
     Spill { dir: PathBuf, error: io::Error },
+}
+
+fn spill_hint(dir: &Path) -> &'static str {
+    if dir == tempfile::env::temp_dir() { " (set TMPDIR or --tmpdir to a directory with free space)" } else { "" }
+}
+
+/// A file that gets one stream of a command while the command runs.
+#[derive(Debug)]
+pub struct Outlet {
+    file: File,
+    path: PathBuf,
+}
+
+/// The outlets for stdout and stderr.
+pub type Outlets = [Arc<Outlet>; 2];
+
+impl Outlet {
+    /// Creates or empties the file, and creates its directory.
+    pub fn create(path: PathBuf) -> Result<Arc<Self>, Error> {
+        let dir = path.parent().map_or(Ok(()), fs::create_dir_all);
+        match dir.and_then(|()| files::opening(|| File::create(&path).map(keep))) {
+            Ok(file) => Ok(Arc::new(Self { file, path })),
+            Err(error) => Err(Error::Spill { dir: path, error }),
+        }
+    }
 }
 
 /// Destination for the output lines of a running command.
@@ -52,6 +78,8 @@ pub struct Lines {
 #[derive(Debug)]
 pub struct Capture {
     live: Option<(Live, bool)>,
+    /// Weak, so that a result that waits to be printed keeps no file open.
+    outlet: Option<Weak<Outlet>>,
     spill: Spill,
     head: Vec<u8>,
     file: Option<Spilled>,
@@ -71,12 +99,21 @@ const CHUNK: usize = 64 << 10;
 
 impl Capture {
     pub const fn new(spill: Spill) -> Self {
-        Self { live: None, spill, head: Vec::new(), file: None, bytes: 0 }
+        Self { live: None, outlet: None, spill, head: Vec::new(), file: None, bytes: 0 }
     }
 
     /// Creates a `Capture` that forwards each complete line to `live`.
     pub fn live(live: Live, is_stderr: bool) -> Self {
         Self { live: Some((live, is_stderr)), ..Self::new(Spill::Unnamed) }
+    }
+
+    /// Writes the output to `outlet`. Unless the spill is named, the output is then only counted.
+    pub(crate) fn with_outlet(self, outlet: Option<&Arc<Outlet>>) -> Self {
+        Self { outlet: outlet.map(Arc::downgrade), ..self }
+    }
+
+    pub const fn has_outlet(&self) -> bool {
+        self.outlet.is_some()
     }
 
     pub const fn bytes(&self) -> u64 {
@@ -112,7 +149,7 @@ impl Capture {
         if let Some((live, is_stderr)) = self.live.clone() {
             return self.forward_lines(pipe, &live, is_stderr).await;
         }
-        while self.file.is_none() {
+        while self.file.is_none() && self.outlet.is_none() {
             let free = MAX_OUTPUT_MEMORY - self.head.len();
             if free == 0 {
                 let mut one_more = [0];
@@ -133,19 +170,31 @@ impl Capture {
         loop {
             match pipe.read(&mut chunk).await.map_err(Error::Read)? {
                 0 => return Ok(()),
-                length => self.spill(&chunk[..length])?,
+                length => self.store(&chunk[..length])?,
             }
         }
     }
 
     pub async fn push(&mut self, bytes: &[u8]) -> Result<(), Error> {
+        self.store(bytes)?;
+        if let Some((live, is_stderr)) = self.live.clone() {
+            self.send_lines(&live, is_stderr).await;
+        }
+        Ok(())
+    }
+
+    fn store(&mut self, bytes: &[u8]) -> Result<(), Error> {
+        if let Some(outlet) = self.outlet.as_ref().and_then(Weak::upgrade) {
+            (&outlet.file).write_all(bytes).map_err(|error| Error::Spill { dir: outlet.path.clone(), error })?;
+            if self.spill == Spill::Unnamed {
+                self.bytes += bytes.len() as u64;
+                return Ok(());
+            }
+        }
         let free = if self.live.is_some() { usize::MAX } else { MAX_OUTPUT_MEMORY - self.head.len() };
         let (kept, rest) = bytes.split_at(bytes.len().min(free));
         self.head.extend_from_slice(kept);
         self.bytes += kept.len() as u64;
-        if let Some((live, is_stderr)) = self.live.clone() {
-            self.send_lines(&live, is_stderr).await;
-        }
         if rest.is_empty() { Ok(()) } else { self.spill(rest) }
     }
 
@@ -177,7 +226,7 @@ impl Capture {
     fn spill(&mut self, bytes: &[u8]) -> Result<(), Error> {
         let written = self.try_spill(bytes);
         self.bytes += bytes.len() as u64;
-        written.map_err(|error| Error::Spill { dir: std::env::temp_dir(), error })
+        written.map_err(|error| Error::Spill { dir: tempfile::env::temp_dir(), error })
     }
 
     fn try_spill(&mut self, bytes: &[u8]) -> io::Result<()> {

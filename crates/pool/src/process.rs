@@ -32,7 +32,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use super::capture::{self, Capture, Live, Spill};
+use super::capture::{self, Capture, Live, Outlets, Spill};
 use super::exit::ExitWatch;
 use super::groups::{Groups, Pause};
 use super::termination::Family;
@@ -188,13 +188,21 @@ pub fn start_with_variable(
 }
 
 /// The data that a command receives besides its arguments.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Extras {
     pub variables: Vec<(OsString, OsString)>,
     /// The value of [`family::MARKS`] for a job from a queue.
     pub id: Option<String>,
     /// The command reads these bytes from a pipe, which needs one file descriptor in addition to [`FILES`].
     pub stdin: Option<Bytes>,
+    pub outlets: Option<Outlets>,
+}
+
+impl Extras {
+    pub(crate) fn capture(&self, streams: &Streams, spill: Spill, is_stderr: bool) -> Capture {
+        let outlet = self.outlets.as_ref().map(|outlets| &outlets[usize::from(is_stderr)]);
+        streams.capture(spill, is_stderr).with_outlet(outlet)
+    }
 }
 
 /// Like [`start`], with further input. A script without `#!` runs in a shell.
@@ -245,8 +253,8 @@ fn spawn(
     // Open the files before spawning, so that running out of file descriptors cannot affect a command that is already running.
     let has_terminal = matches!(streams, Streams::Terminal);
     let open = || {
-        let (stdout, out) = Stream::open(limits.spill, streams, false)?;
-        let (stderr, err) = Stream::open(limits.spill, streams, true)?;
+        let (stdout, out) = Stream::open(extras.capture(streams, limits.spill, false), has_terminal)?;
+        let (stderr, err) = Stream::open(extras.capture(streams, limits.spill, true), has_terminal)?;
         let (feed, stdin) = match &extras.stdin {
             Some(bytes) => Feed::open(bytes.clone()).map(|(feed, stdin)| (Some(feed), stdin))?,
             None => (None, File::open(if has_terminal { TERMINAL } else { "/dev/null" })?.into()),
@@ -512,9 +520,8 @@ impl Feed {
 
 impl Stream {
     /// Creates the pipe for a command's stdout or stderr. Returns the reading side, and the `Stdio` to pass to the command.
-    fn open(spill: Spill, streams: &Streams, is_stderr: bool) -> io::Result<(Self, Stdio)> {
-        let capture = streams.capture(spill, is_stderr);
-        if matches!(streams, Streams::Terminal) {
+    fn open(capture: Capture, is_inherited: bool) -> io::Result<(Self, Stdio)> {
+        if is_inherited {
             return Ok((Self { pipe: None, capture }, Stdio::inherit()));
         }
         let (read, write) = io::pipe()?;

@@ -19,6 +19,7 @@ use super::bar::hidden_bar;
 use super::console::Console;
 use super::options::Options;
 use super::report::{Printed, Printer};
+use super::result_files::ResultFiles;
 use super::text::TextFormat;
 use crate::command::signals::{Signal, Signals};
 use crate::command::{Failure, Kind, OrFail, Output, closed};
@@ -27,7 +28,7 @@ use crate::pool::capture::Spill;
 use crate::pool::functions::Functions;
 use crate::pool::remote::hosts::Hosts;
 use crate::pool::runner::ending::Tally;
-use crate::pool::runner::job::{Finished, OutputMode, Work};
+use crate::pool::runner::job::{Finished, OpenOutlets, OutputMode, Work};
 use crate::pool::runner::local::Local;
 use crate::pool::runner::signals::{PauseSignals, listen_unless_ignored};
 use crate::pool::runner::sizing::{Sizing, pool_for};
@@ -70,6 +71,14 @@ impl Stops {
     }
 }
 
+/// The settings of a pool that do not follow from the options alone.
+pub(super) struct Parts {
+    pub(super) template: Template,
+    pub(super) hosts: Option<Arc<Hosts>>,
+    pub(super) results: Option<ResultFiles>,
+    pub(super) spill: Spill,
+}
+
 pub(super) struct Harness {
     pub(super) printer: Printer,
     sizing: Sizing,
@@ -79,15 +88,16 @@ pub(super) struct Harness {
 impl Harness {
     pub(super) fn new(
         options: &Options,
-        template: Template,
-        hosts: Option<Arc<Hosts>>,
+        Parts { template, hosts, results, spill }: Parts,
         (workers, workers_file): (NonZeroUsize, Option<WorkersFile>),
-        spill: Spill,
         console: &Arc<Console>,
         output: &Output,
     ) -> Result<Self, Failure> {
         let pause = PauseSignals::new().or_local(|| "cannot handle signals")?;
         let (live, lines) = mpsc::channel(OUTPUT_QUEUE);
+        let results = results.map(Arc::new);
+        let open_outlets =
+            |files: Arc<ResultFiles>| -> OpenOutlets { Box::new(move |job, command| files.open(job, command)) };
         let work = Arc::new(Work {
             template,
             functions: Functions::exported(),
@@ -105,13 +115,13 @@ impl Harness {
                 (false, true) => OutputMode::Live(live),
                 (false, false) => OutputMode::Collected,
             },
+            open_outlets: results.clone().map(open_outlets),
             first: options.first,
             stop: Default::default(),
             state: Default::default(),
         });
         let Options { queue, keep_order, window, pipe, .. } = *options;
-        let sizing =
-            Sizing { workers, queue, keep_order, window, pipe, result_files: options.results.is_some().into() };
+        let sizing = Sizing { workers, queue, keep_order, window, pipe };
         let printer = Printer {
             output: output.clone(),
             console: Arc::clone(console),
@@ -120,7 +130,7 @@ impl Harness {
             lines,
             joblog: None,
             exit_at: Instant::now(),
-            results: None,
+            results,
             bar: hidden_bar(&work),
             shows_bar: false,
             signal: None,

@@ -146,8 +146,8 @@ pub(super) struct Options {
     /// String that stands for the job in CMD, instead of {}
     #[arg(short = 'I', value_name = "REPLACE", value_parser = replace)]
     pub(super) replace: Option<OsString>,
-    /// Write the output of each job to the files stdout, stderr and seq in DIR/1/VALUE/2/VALUE/.., and do not print it. With a
-    /// placeholder, write to NAME, NAME.err and NAME.seq, or into NAME/ if it ends with a slash
+    /// Write the output of each job to the files stdout, stderr and seq in DIR/1/VALUE/2/VALUE/.. while it runs, and do not print
+    /// it. With a placeholder, write to NAME, NAME.err and NAME.seq, or into NAME/ if it ends with a slash
     #[arg(long, aliases = ["result", "res"], value_name = "DIR|NAME", conflicts_with_all = ["tag", "line_buffer", "tty"])]
     pub(super) results: Option<OsString>,
     /// Print each command to stderr before it runs, as -v does among other messages
@@ -310,8 +310,8 @@ impl Options {
             None => Concurrency::DEFAULT,
         };
         let workdir = self.workdir.as_deref().map(|dir| path::absolute(dir).map_err(|error| no_workdir(dir, error)));
-        let (timeout, grace, is_live) = (self.timeout, self.grace, self.line_buffer);
-        let setup = Setup { timeout, grace, is_live, ..Setup::default() };
+        let is_live = self.line_buffer || self.results.is_some();
+        let setup = Setup { timeout: self.timeout, grace: self.grace, is_live, ..Setup::default() };
         self.on_hosts.host_options(jobs, setup, workdir.transpose()?, console).map(Some)
     }
 

@@ -53,7 +53,7 @@ pub(super) struct Printer {
     /// The earliest time to exit without a signal.
     pub(super) exit_at: Instant,
     /// The files that get the output of jobs, with `--results`.
-    pub(super) results: Option<ResultFiles>,
+    pub(super) results: Option<Arc<ResultFiles>>,
     pub(super) bar: ProgressBar,
     pub(super) shows_bar: bool,
     /// Number of the signal that stopped the pool.
@@ -156,10 +156,12 @@ impl Printer {
             self.lost.insert(job.number);
         }
         let entry = self.joblog.is_some().then(|| self.entry(&job)).flatten();
-        if let Some(files) =
-            self.results.as_ref().filter(|_| job.attempts > 0 && job.ending.status != Status::Cancelled)
+        if let Some(files) = &self.results
+            && job.attempts > 0
+            && !matches!(job.ending.error, Some(JobError::Output(_)))
+            && !self.work.state.is_unfinished(&job)
         {
-            files.write(&job)?;
+            files.finish(&job)?;
         }
         // While the progress bar is visible, each job's output must end with a newline, or the bar overwrites its last line. Decide this
         // before calling `bar.suspend`, because `bar.is_hidden` would deadlock inside that call.

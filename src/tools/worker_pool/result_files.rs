@@ -4,13 +4,16 @@ use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{self, Path, PathBuf};
 
 use anyhow::{Context, bail};
 
 use crate::command::{Failure, OrFail};
+use crate::pool::capture::{Error, Outlet, Outlets};
 use crate::pool::files;
 use crate::pool::placeholders::Syntax;
+use crate::pool::refusal::Refusal;
 use crate::pool::template::{Passing, Template};
 
 use super::text::TextFormat;
@@ -64,22 +67,40 @@ impl ResultFiles {
         fs::create_dir_all(&self.base).or_local(|| cannot_write(&self.base))
     }
 
-    pub(super) fn write(&self, job: &Finished) -> Result<(), Failure> {
-        let ([stdout, stderr, seq], printed) = (self.paths(job)?, job.ending.output.as_ref());
+    /// Removes the number of an earlier run, and creates the files for the output. Returns `None` if `command` names one of them, so that
+    /// the job can read it before [`Self::finish`] replaces it.
+    pub(super) fn open(&self, job: &Finished, command: &[OsString]) -> Result<Option<Outlets>, Error> {
+        let failed = |path: &Path, error| Error::Spill { dir: path.to_owned(), error };
+        let [stdout, stderr, seq] = self.paths(job).map_err(|why| failed(&self.base, io::Error::other(why)))?;
+        let inode = |path: &Path| fs::metadata(path).ok().map(|file| (file.dev(), file.ino()));
+        let is_named = |file| command.iter().any(|word| inode(word.as_ref()) == Some(file));
+        if [&stdout, &stderr, &seq].iter().any(|path| inode(path).is_some_and(is_named)) {
+            return Ok(None);
+        }
+        if seq.exists() {
+            fs::remove_file(&seq).map_err(|error| failed(&seq, error))?;
+        }
+        Ok(Some([Outlet::create(stdout)?, Outlet::create(stderr)?]))
+    }
+
+    /// Writes the output that had no outlet, and then the number of the job.
+    pub(super) fn finish(&self, job: &Finished) -> Result<(), Failure> {
+        let [stdout, stderr, seq] = self.paths(job).or_local(|| "--results")?;
         let write = |path: &Path, fill: &dyn Fn(&mut File) -> io::Result<()>| {
             path.parent().map_or(Ok(()), fs::create_dir_all)?;
             fill(&mut files::opening(|| File::create(path))?)
         };
         let plain = TextFormat { tag: false, finish_lines: false };
-        for (path, capture) in [(stdout, printed.map(|both| &both.0)), (stderr, printed.map(|both| &both.1))] {
-            let copy = |file: &mut File| capture.map_or(Ok(()), |capture| plain.copy(b"", capture, file));
-            write(&path, &copy).or_local(|| cannot_write(&path))?;
+        if let Some(output) = job.ending.output.as_ref().filter(|output| !output.0.has_outlet()) {
+            for (path, capture) in [(stdout, &output.0), (stderr, &output.1)] {
+                write(&path, &|file| plain.copy(b"", capture, file)).or_local(|| cannot_write(&path))?;
+            }
         }
         write(&seq, &|file| write!(file, "{}", job.number)).or_local(|| cannot_write(&seq))
     }
 
     /// Returns the files for stdout, stderr and the number of the job.
-    fn paths(&self, job: &Finished) -> Result<[PathBuf; 3], Failure> {
+    fn paths(&self, job: &Finished) -> Result<[PathBuf; 3], Refusal> {
         let dir = match &self.naming {
             Naming::Tree { names, row_width } => {
                 let column = |nth: usize| match names.len() {
@@ -100,8 +121,7 @@ impl ResultFiles {
                 }
             }
             Naming::Template(template) => {
-                let words = template.build(&job.values, job.number, job.worker);
-                let name = words.or_local(|| "--results")?.join(" ".as_ref());
+                let name = template.build(&job.values, job.number, job.worker)?.join(" ".as_ref());
                 if !name.as_bytes().ends_with(b"/") {
                     return Ok(["", ".err", ".seq"].map(|end| self.base.join([&*name, end.as_ref()].join("".as_ref()))));
                 }

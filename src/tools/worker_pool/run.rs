@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::bar::set_total;
 use super::console::Console;
-use super::harness::{Harness, Stops};
+use super::harness::{Harness, Parts, Stops};
 use super::hosts::host_failure;
 use super::options::Options;
 use super::plan::Plan;
@@ -73,10 +73,11 @@ pub(super) async fn run(
     let stops = Stops::install(signals)?; // before this point, a signal terminates the process
 
     let spill = if output.is_json() { Spill::Named } else { Spill::Unnamed };
-    let mut harness = Harness::new(options, plan.template.clone(), hosts, workers, spill, console, output)?;
+    let parts = Parts { template: plan.template.clone(), hosts, results: plan.results.take(), spill };
+    let mut harness = Harness::new(options, parts, workers, console, output)?;
     let printer = &mut harness.printer;
     let shows_bar = io::stderr().is_terminal() && (options.bar || !output.is_json() && !console.quiet) && !options.tty;
-    (printer.joblog, printer.results, printer.shows_bar) = (joblog, plan.results.take(), shows_bar);
+    (printer.joblog, printer.shows_bar) = (joblog, shows_bar);
     printer.has_multiple_values = plan.has_multiple_values;
     let (work, bar) = (Arc::clone(&printer.work), printer.bar.clone());
     if let Some(hosts) = &work.hosts {

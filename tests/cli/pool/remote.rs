@@ -322,6 +322,14 @@ fn repeated_host_gets_one_connection_and_one_share_of_jobs() {
 }
 
 #[test]
+fn results_of_a_remote_job_arrive_while_it_runs() {
+    let dir = tempfile::tempdir().unwrap();
+    let script = "echo {}; until [ -s 1 ]; do sleep .01; done; printf end";
+    run(pool_with_fake_ssh(dir.path(), &["-S", "web", "--results", "{#}", "--shell", script, ":::", "x"])).expect(0);
+    assert_eq!(fs::read(dir.path().join("1")).unwrap(), b"x\nend");
+}
+
+#[test]
 fn tilde_in_workdir_is_the_home_on_the_host() {
     let dir = tempfile::tempdir().unwrap();
     let home = dir.path().canonicalize().unwrap().join("home");

@@ -1,6 +1,7 @@
 //! Tests `--results`. `gnu` compares the usual names with GNU parallel.
 
 use super::*;
+use crate::common::Process;
 
 #[test]
 fn each_value_has_its_own_directory_below_the_base() {
@@ -47,4 +48,66 @@ fn two_jobs_cannot_have_the_same_name() {
     for _ in 0..2 {
         go("r/{#}{/}").expect(0);
     }
+}
+
+#[test]
+fn output_is_visible_while_the_job_runs_and_seq_marks_its_end() {
+    let dir = tempfile::tempdir().unwrap();
+    let read = |name| fs::read_to_string(dir.path().join(name)).ok();
+    fifo(&dir.path().join("gate"));
+    fs::write(dir.path().join("out.a.seq"), "7").unwrap();
+    let script = "printf {}; printf e >&2; [ -e second ] || read _ < gate; echo end";
+    let arguments = ["--results", "out.{}", "--joblog", "log", "--resume", "--shell", script, ":::", "a"];
+    let mut command = pool(&arguments);
+    command.current_dir(&dir);
+    let mut process = Process::start(command);
+    let partial = [Some("a".to_owned()), Some("e".to_owned()), None];
+    let files = || ["out.a", "out.a.err", "out.a.seq"].map(read);
+    eventually("partial output", || if files() == partial { Ok(()) } else { Err(format!("{:?}", files())) });
+    process.signal("HUP");
+    assert_eq!(process.wait_for_exit().code(), Some(129));
+    assert_eq!(files(), partial);
+    fs::write(dir.path().join("second"), "").unwrap();
+    run_pool_in(dir.path(), "", &arguments).expect(0);
+    assert_eq!(files().map(Option::unwrap), ["aend\n", "e", "1"]);
+}
+
+#[test]
+fn files_hold_the_last_attempt_and_need_no_temporary_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let script = "if mkdir tried; then echo old >&2; seq 999999; false; else head -c {} /dev/zero; fi";
+    let mut command =
+        pool(&["--results", "{#}", "--joblog", "log", "--tries", "2", "--backoff", "0", "--shell", script]);
+    command.current_dir(&dir).env("TMPDIR", "/no/such/directory");
+    run_with(command, "2000000\n").expect(0);
+    let read = |name| fs::read_to_string(dir.path().join(name)).unwrap();
+    assert!(read("1") == "\0".repeat(2_000_000) && !read("1.err").contains("old"));
+    assert!(read("log").contains("\t2000000\t0\t0\t"));
+}
+
+#[test]
+fn json_event_has_the_output_too() {
+    let dir = tempfile::tempdir().unwrap();
+    let (jobs, _) =
+        jobs_and_summary(&run_pool_in(dir.path(), "a\n", &["--results", "{#}", "--json", "echo"]).expect(0));
+    assert_eq!(jobs[0]["stdout"], "a\n");
+    assert_eq!(fs::read(dir.path().join("1")).unwrap(), b"a\n");
+}
+
+#[test]
+fn job_can_read_the_file_that_its_output_replaces() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("list"), "b\na\n").unwrap();
+    run_pool_in(dir.path(), "list\n", &["--results", "./{}", "sort"]).expect(0);
+    assert_eq!(fs::read(dir.path().join("list")).unwrap(), b"a\nb\n");
+}
+
+#[test]
+fn job_is_not_logged_if_the_disk_fills_while_it_runs() {
+    let dir = tempfile::tempdir().unwrap();
+    std::os::unix::fs::symlink("/dev/full", dir.path().join("1")).unwrap();
+    let result = run_pool_in(dir.path(), "a\n", &["--results", "{#}", "--joblog", "log", "echo"]).expect(6);
+    assert!(!result.expect_stderr(&["/1: No space left"]).stderr.contains("TMPDIR"));
+    assert_eq!(fs::read_to_string(dir.path().join("log")).unwrap().lines().count(), 1);
+    assert!(!dir.path().join("1.seq").exists());
 }

@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use super::ending::{AttemptResult, JobError, LACKS_PROGRAM, MAX_SUSPECTS, Status};
 use super::local::{Call, Local, Start, now};
 use super::workers::WorkersFile;
-use crate::capture::{Lines, Live};
+use crate::capture::{self, Lines, Live, Outlets};
 use crate::functions::Functions;
 use crate::inputs::Input;
 use crate::process::{self, Extras, Limits, Streams};
@@ -38,6 +38,9 @@ pub struct Job {
     pub stdin: Option<Bytes>,
 }
 
+/// Creates the files for the output of one attempt of a job with the given command. `None` means that the output is collected as usual.
+pub type OpenOutlets = Box<dyn Fn(&Finished, &[OsString]) -> Result<Option<Outlets>, capture::Error> + Send + Sync>;
+
 /// Settings and state that all jobs of the pool share.
 pub struct Work {
     pub template: Template,
@@ -55,6 +58,7 @@ pub struct Work {
     pub delay: Duration,
     pub workers_file: Option<WorkersFile>,
     pub output_mode: OutputMode,
+    pub open_outlets: Option<OpenOutlets>,
     /// If true, the first successful job cancels all others.
     pub first: bool,
     /// When this token is cancelled, no new jobs start.
@@ -224,7 +228,12 @@ impl Work {
             ended: start_time,
             ending: AttemptResult::new(Status::Failed, None),
         };
-        let extras = Extras { variables: variables(job.number, worker), id: finished.id(), stdin: job.stdin.clone() };
+        let extras = Extras {
+            variables: variables(job.number, worker),
+            id: finished.id(),
+            stdin: job.stdin.clone(),
+            outlets: None,
+        };
         match self.command(&mut finished, job) {
             Ok(command) => start_time = self.run_with_retries(&command, &extras, &mut finished).await,
             Err(error) => finished.ending.error = Some(error),
@@ -328,11 +337,16 @@ impl Work {
 
     async fn attempt_on(&self, link: Option<&Link>, call: Call<'_>, job: &Finished) -> Option<(Start, AttemptResult)> {
         let (command, extras, streams) = call;
+        let extras = match self.open_outlets.as_ref().map(|open| open(job, command)) {
+            None => extras,
+            Some(Ok(outlets)) => &Extras { outlets, ..extras.clone() },
+            Some(Err(error)) => return Some((now(), AttemptResult::new(Status::Failed, Some(error.into())))),
+        };
         let in_bash = self.functions.resolve(command, self.template.is_script(), link.is_some());
         let command = in_bash.as_deref().unwrap_or(command);
         let Some(link) = link else { return self.attempt_locally((command, extras, streams)).await };
         self.local.one_started.cancel();
-        let printed = (streams.capture(self.limits.spill, false), streams.capture(self.limits.spill, true));
+        let printed = [false, true].map(|is_stderr| extras.capture(streams, self.limits.spill, is_stderr)).into();
         Some((now(), link.run(job.number, job.worker, command, printed).await))
     }
 

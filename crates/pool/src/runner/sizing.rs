@@ -23,8 +23,6 @@ pub struct Sizing {
     pub window: Option<NonZeroUsize>,
     /// True if each job reads a block from a pipe.
     pub pipe: bool,
-    /// Number of files that the reader of the results opens at a time.
-    pub result_files: u64,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -88,8 +86,10 @@ fn fit_to_file_limit(options: &Sizing, work: &Work) -> Result<(Pool, NonZeroUsiz
     // Without ordered results, reserve files for three jobs per worker: one that is running and two whose results are not yet printed.
     let window = if options.keep_order { options.window } else { Some(max_workers.saturating_mul(THREE)) };
     let open = window.unwrap_or(max_workers.saturating_mul(WINDOW)).get() as u64;
-    let per_job = process::FILES + u64::from(options.pipe);
-    let other = OTHER_FILES + options.result_files;
+    // With outlets, each job has two more files, and the reader of the results has one.
+    let outlets = u64::from(work.open_outlets.is_some());
+    let per_job = process::FILES + u64::from(options.pipe) + 2 * outlets;
+    let other = OTHER_FILES + outlets;
     let files = |jobs: u64, threads: NonZeroUsize| {
         other + threads.get() as u64 * FILES_PER_THREAD + jobs.saturating_mul(per_job)
     };

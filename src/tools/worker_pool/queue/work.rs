@@ -14,7 +14,7 @@ use crate::pool::queue::delivery::Worker;
 use crate::pool::queue::repair::keep_repaired;
 use crate::pool::runner::job::Work;
 use crate::tools::worker_pool::console::Console;
-use crate::tools::worker_pool::harness::{Harness, Stops};
+use crate::tools::worker_pool::harness::{Harness, Parts, Stops};
 
 pub(super) async fn run(
     args::Work { address, replicas, options }: &args::Work,
@@ -46,7 +46,8 @@ pub(super) async fn run(
     }
 
     // A result names the file of a long output.
-    let mut harness = Harness::new(options, template, None, workers, Spill::Named, console, output)?;
+    let parts = Parts { template, hosts: None, results: None, spill: Spill::Named };
+    let mut harness = Harness::new(options, parts, workers, console, output)?;
     (harness.printer.joblog, harness.printer.has_multiple_values) = (joblog, columns.is_some());
     let work = Arc::clone(&harness.printer.work);
     work.local.one_started.cancel(); // all slots wait for jobs from the start
