@@ -144,6 +144,20 @@ impl Capture {
         Ok(())
     }
 
+    /// Frees the memory that a complete output does not need. With `to_file`, moves a longer output to a temporary file if possible. The
+    /// head stays if the spill is named.
+    pub(crate) fn compact(&mut self, to_file: bool) {
+        if self.spill == Spill::Unnamed {
+            if to_file && self.head.len() > CHUNK / 4 {
+                let _ = self.try_spill(&[]); // on failure, the output stays in memory
+            }
+            if self.file.is_some() {
+                self.head.clear();
+            }
+        }
+        self.head.shrink_to_fit();
+    }
+
     /// Captures output until the pipe closes. Cancel-safe.
     pub async fn fill(&mut self, pipe: &mut pipe::Receiver) -> Result<(), Error> {
         if let Some((live, is_stderr)) = self.live.clone() {

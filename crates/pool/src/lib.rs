@@ -46,11 +46,14 @@ use tokio_util::sync::CancellationToken;
 use netbelt_net::threads;
 use netbelt_protocols::defaults::WINDOW_PER_WORKER;
 
+use backlog::Backlog;
 use reorder::Reorder;
 #[doc(inline)]
 pub use size::Size;
 
 // The modules run commands as jobs, for netbelt's tools. Start reading at `runner`, or at `guard` for a command under a lease.
+#[doc(hidden)]
+pub mod backlog;
 #[doc(hidden)]
 pub mod blocks;
 #[doc(hidden)]
@@ -128,6 +131,7 @@ pub struct Pool {
     queue: NonZeroUsize,
     /// Maximum number of jobs that have started but whose results have not been returned yet.
     window: Option<NonZeroUsize>,
+    backlog: Option<Backlog>,
     in_order: bool,
     alone_until: CancellationToken,
     stop: CancellationToken,
@@ -141,7 +145,7 @@ impl Pool {
         alone_until.cancel();
         let (threads, stop) = (Self::threads_for(workers), CancellationToken::new());
         let size = Size::new(workers.get());
-        Self { workers, size, threads, queue, window: None, in_order: false, alone_until, stop }
+        Self { workers, size, threads, queue, window: None, backlog: None, in_order: false, alone_until, stop }
     }
 
     /// Limits the number of active workers to the current value of `size`. The other workers wait.
@@ -193,6 +197,11 @@ impl Pool {
         self.open_at_most(window)
     }
 
+    /// Makes the pool return results in submission order, and start jobs only while `backlog` has room.
+    pub(crate) fn keep_order_with(self, backlog: Backlog) -> Self {
+        Self { in_order: true, backlog: Some(backlog), ..self }
+    }
+
     /// Limits the number of jobs that have started but whose results the caller has not read yet. Does not affect the order of results.
     #[must_use]
     pub fn open_at_most(mut self, jobs: NonZeroUsize) -> Self {
@@ -222,7 +231,7 @@ impl Pool {
         let (result_sender, results) = mpsc::channel(self.workers.get());
         let window = self.window.map(|window| Arc::new(Semaphore::new(window.get().min(Semaphore::MAX_PERMITS))));
         let (queue, size, stop) = (Arc::new(Mutex::new(queue)), self.size.clone(), self.stop.clone());
-        let shared = Shared { queue, window, size, stop, results: result_sender, work };
+        let shared = Shared { queue, window, backlog: self.backlog.clone(), size, stop, results: result_sender, work };
         let order = self.in_order.then(Reorder::default);
         let (_, thread) = threads::with_runtime("workers-1", move |runtime| shared.run_first_thread(runtime, &self))?;
         Ok((Jobs { submit, submitted: 0 }, Results { results, order, thread: Some(thread) }))
@@ -233,6 +242,7 @@ impl Pool {
 struct Shared<J, R, W> {
     queue: Arc<Queue<J>>,
     window: Option<Arc<Semaphore>>,
+    backlog: Option<Backlog>,
     size: Size,
     stop: CancellationToken,
     results: mpsc::Sender<PendingResult<R>>,
@@ -242,7 +252,15 @@ struct Shared<J, R, W> {
 impl<J, R, W: Clone> Clone for Shared<J, R, W> {
     fn clone(&self) -> Self {
         let (queue, window, size) = (Arc::clone(&self.queue), self.window.clone(), self.size.clone());
-        Self { queue, window, size, stop: self.stop.clone(), results: self.results.clone(), work: self.work.clone() }
+        Self {
+            queue,
+            window,
+            backlog: self.backlog.clone(),
+            size,
+            stop: self.stop.clone(),
+            results: self.results.clone(),
+            work: self.work.clone(),
+        }
     }
 }
 
@@ -313,9 +331,9 @@ where
 
     /// Runs jobs one at a time until there are no more jobs or the pool stops.
     async fn run_jobs(self, worker: usize) {
-        let Self { queue, window, size, stop, results, work } = self;
+        let Self { queue, window, backlog, size, stop, results, work } = self;
         let mut gate = size.gate_for(worker);
-        let next = || next_job(&queue, window.as_ref());
+        let next = || next_job(&queue, window.as_ref(), backlog.as_ref());
         while let Some((number, job, permit)) = stop.run_until_cancelled(gate.run_while_active(next)).await.flatten() {
             let running = Box::pin(work(worker, job)); // boxed, so that idle workers need no memory for this future
             let done = Done { number, worker, result: running.await };
@@ -328,7 +346,14 @@ where
 
 /// Returns the next job, with a permit from the semaphore that limits unread results. Taking the permit before the job avoids a
 /// deadlock: later jobs could otherwise hold all permits, while their results wait for an older job that cannot get one.
-async fn next_job<J>(queue: &Queue<J>, window: Option<&Arc<Semaphore>>) -> Option<(u64, J, Permit)> {
+async fn next_job<J>(
+    queue: &Queue<J>,
+    window: Option<&Arc<Semaphore>>,
+    backlog: Option<&Backlog>,
+) -> Option<(u64, J, Permit)> {
+    if let Some(backlog) = backlog {
+        backlog.room().await;
+    }
     let permit = match window {
         Some(window) => Some(Arc::clone(window).acquire_owned().await.expect("the window is never closed")),
         None => None,

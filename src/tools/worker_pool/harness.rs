@@ -24,6 +24,7 @@ use super::text::TextFormat;
 use crate::command::signals::{Signal, Signals};
 use crate::command::{Failure, Kind, OrFail, Output, closed};
 use crate::defaults::OUTPUT_QUEUE;
+use crate::pool::backlog::Backlog;
 use crate::pool::capture::Spill;
 use crate::pool::functions::Functions;
 use crate::pool::remote::hosts::Hosts;
@@ -116,12 +117,13 @@ impl Harness {
                 (false, false) => OutputMode::Collected,
             },
             open_outlets: results.clone().map(open_outlets),
+            backlog: options.keep_order.then(Backlog::default),
             first: options.first,
             stop: Default::default(),
             state: Default::default(),
         });
-        let Options { queue, keep_order, window, pipe, .. } = *options;
-        let sizing = Sizing { workers, queue, keep_order, window, pipe };
+        let Options { queue, window, pipe, .. } = *options;
+        let sizing = Sizing { workers, queue, window, pipe };
         let printer = Printer {
             output: output.clone(),
             console: Arc::clone(console),

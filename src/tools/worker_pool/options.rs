@@ -67,7 +67,8 @@ pub(super) struct Options {
     /// Print results in the order of the input
     #[arg(long, short = 'k', alias = "keeporder")]
     pub(super) keep_order: bool,
-    /// Maximum number of jobs that can start before an earlier one has been printed [default: 16 per worker]
+    /// Maximum number of jobs that can start before an earlier one has been printed [default: as many as fit into 64 MiB and
+    /// temporary files]
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = parse_capacity, requires = "keep_order")]
     pub(super) window: Option<NonZeroUsize>,
     /// Minimum time between the starts of two commands

@@ -60,3 +60,37 @@ fn new_jobs_wait_if_reorder_window_is_full() {
     let result = run_pool_in(dir.path(), seq(9), &arguments).expect(0);
     assert_eq!(result.stdout.trim(), "3");
 }
+
+/// Starts 2 workers after `ulimit`. Job 1 waits for the named pipe `gate`, and the others append their number to `done` after `work`.
+fn start_behind_slow_job(dir: &Path, ulimit: &str, jobs: u32, work: &str) -> Process {
+    fifo(&dir.join("gate"));
+    fs::write(dir.join("jobs"), seq(jobs)).unwrap();
+    let script = format!("if [ {{}} = 1 ]; then read _ < gate; else {work}; echo {{}} >> done; fi; echo {{}}");
+    let line = format!("set -o pipefail; {ulimit}; \"$0\" -k -j2 -a jobs --shell \"$1\" | tr -d '\\0'");
+    let mut command = Command::new("bash");
+    command.args(["-c", &line, env!("CARGO_BIN_EXE_worker-pool"), &script]).current_dir(dir);
+    Process::start(command)
+}
+
+#[test]
+fn workers_stay_busy_behind_a_slow_job() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut process = start_behind_slow_job(dir.path(), "ulimit -n 80", 200, "true");
+    pids(&dir.path().join("done"), 199);
+    open_gate(&dir.path().join("gate"));
+    assert_eq!(process.wait_for_exit().code(), Some(0));
+    assert_eq!(process.out.text(), seq(200));
+}
+
+#[test]
+fn output_behind_a_slow_job_moves_to_files() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut process = start_behind_slow_job(dir.path(), "true", 100, "echo $PPID > pool; head -c 1000000 /dev/zero");
+    pids(&dir.path().join("done"), 99);
+    let status = fs::read_to_string(format!("/proc/{}/status", pids(&dir.path().join("pool"), 1)[0])).unwrap();
+    let memory = status.split_once("RssAnon:").unwrap().1.split_whitespace().next().unwrap();
+    assert!(memory.parse::<u32>().unwrap() < 64 << 10, "{memory} KiB");
+    open_gate(&dir.path().join("gate"));
+    assert_eq!(process.wait_for_exit().code(), Some(0));
+    assert_eq!(process.out.text(), seq(100));
+}

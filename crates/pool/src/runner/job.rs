@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 use super::ending::{AttemptResult, JobError, LACKS_PROGRAM, MAX_SUSPECTS, Status};
 use super::local::{Call, Local, Start, now};
 use super::workers::WorkersFile;
+use crate::backlog::{Backlog, Claim};
 use crate::capture::{self, Lines, Live, Outlets};
 use crate::functions::Functions;
 use crate::inputs::Input;
@@ -58,6 +59,8 @@ pub struct Work {
     pub delay: Duration,
     pub workers_file: Option<WorkersFile>,
     pub output_mode: OutputMode,
+    /// Set if the results are printed in the order of the input.
+    pub backlog: Option<Backlog>,
     pub open_outlets: Option<OpenOutlets>,
     /// If true, the first successful job cancels all others.
     pub first: bool,
@@ -165,6 +168,7 @@ pub struct Finished {
     pub ended: Instant,
     /// The result of the last attempt.
     pub ending: AttemptResult,
+    _claim: Option<Claim>,
 }
 
 impl Finished {
@@ -227,6 +231,7 @@ impl Work {
             took: Duration::ZERO,
             ended: start_time,
             ending: AttemptResult::new(Status::Failed, None),
+            _claim: None,
         };
         let extras = Extras {
             variables: variables(job.number, worker),
@@ -246,7 +251,9 @@ impl Work {
             return None;
         }
         self.apply_stop_rules(&mut finished.ending);
-        Some(finished)
+        let claim =
+            self.backlog.as_ref().map(|backlog| backlog.claim(&finished.values, finished.ending.output.as_mut()));
+        Some(Finished { _claim: claim, ..finished })
     }
 
     fn command(&self, finished: &mut Finished, job: Job) -> Result<Vec<OsString>, JobError> {

@@ -19,7 +19,6 @@ const HELPERS: usize = 2;
 pub struct Sizing {
     pub workers: NonZeroUsize,
     pub queue: Option<NonZeroUsize>,
-    pub keep_order: bool,
     pub window: Option<NonZeroUsize>,
     /// True if each job reads a block from a pipe.
     pub pipe: bool,
@@ -62,12 +61,10 @@ fn pool(options @ &Sizing { workers, .. }: &Sizing, work: &Work) -> Pool {
     if let Some(queue) = options.queue.or(options.pipe.then_some(NonZeroUsize::MIN)) {
         pool = pool.queue(queue);
     }
-    match (options.window, &work.workers_file) {
-        _ if !options.keep_order => pool,
-        (Some(window), _) => pool.keep_order_within(window),
-        (None, Some(_)) => pool.keep_order_within(workers.max(MIN_WINDOW_WORKERS).saturating_mul(WINDOW)),
-        (None, None) => pool.keep_order(),
+    if let Some(backlog) = &work.backlog {
+        pool = pool.keep_order_with(backlog.clone());
     }
+    if let Some(window) = options.window { pool.open_at_most(window) } else { pool }
 }
 
 /// File descriptors per worker thread: three for its runtime, plus those needed to spawn a command.
@@ -84,7 +81,7 @@ fn fit_to_file_limit(options: &Sizing, work: &Work) -> Result<(Pool, NonZeroUsiz
     let most = usize::try_from(files::left() / (4 * FILES_PER_THREAD)).unwrap_or(usize::MAX);
     let threads = Pool::threads_for(max_workers).min(NonZeroUsize::new(most).unwrap_or(NonZeroUsize::MIN));
     // Without ordered results, reserve files for three jobs per worker: one that is running and two whose results are not yet printed.
-    let window = if options.keep_order { options.window } else { Some(max_workers.saturating_mul(THREE)) };
+    let window = if work.backlog.is_some() { options.window } else { Some(max_workers.saturating_mul(THREE)) };
     let open = window.unwrap_or(max_workers.saturating_mul(WINDOW)).get() as u64;
     // With outlets, each job has two more files, and the reader of the results has one.
     let outlets = u64::from(work.open_outlets.is_some());
@@ -108,12 +105,18 @@ fn fit_to_file_limit(options: &Sizing, work: &Work) -> Result<(Pool, NonZeroUsiz
             "at most {jobs} of {workers} jobs run at the same time, because of the limit of open files (see ulimit -n)"
         ));
     }
-    Ok((if jobs.get() as u64 >= open { pool } else { pool.open_at_most(jobs) }, threads))
+    let is_enough = match &work.backlog {
+        // The finished jobs get the files that the running jobs leave.
+        Some(backlog) if jobs > max_workers => {
+            backlog.limit_files(((jobs.get() - max_workers.get()) as u64).saturating_mul(per_job));
+            true
+        }
+        Some(_) | None => jobs.get() as u64 >= open,
+    };
+    Ok((if is_enough { pool } else { pool.open_at_most(jobs) }, threads))
 }
 
 const TWO: NonZeroUsize = NonZeroUsize::new(2).unwrap();
 const THREE: NonZeroUsize = NonZeroUsize::new(3).unwrap();
-/// With ordered results, the limit on unprinted results depends on the number of workers. With a workers file, the user can add workers
-/// later, so the limit is computed for at least this many workers.
-const MIN_WINDOW_WORKERS: NonZeroUsize = NonZeroUsize::new(64).unwrap();
+/// With ordered results, the limit of open files is raised for this many jobs per worker.
 const WINDOW: NonZeroUsize = NonZeroUsize::new(WINDOW_PER_WORKER).unwrap();
