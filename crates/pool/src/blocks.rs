@@ -1,17 +1,50 @@
-//! Splits a stream into blocks of whole lines, for the stdin of jobs.
+//! Splits a stream into blocks of whole records, for the stdin of jobs.
 
 use std::io::{self, ErrorKind, Read};
 use std::mem;
 use std::num::NonZeroUsize;
 
-use memchr::{memchr_iter, memrchr};
+use memchr::memmem::{self, Finder};
 
 /// A block can exceed the requested size up to this limit, so that it holds whole records.
 const MAX_GROWTH: usize = 256 << 20;
 /// Size of a read while the end of a record is missing.
 const CHUNK: usize = 64 << 10;
 
-#[derive(Clone, Copy, Debug)]
+/// The place between two records: the end of one, directly followed by the start of the next.
+#[derive(Clone, Debug)]
+pub struct Boundary {
+    finder: Finder<'static>,
+    /// Length of the part that belongs to the earlier record.
+    end: usize,
+}
+
+impl Boundary {
+    pub fn new(end: &[u8], start: &[u8]) -> Self {
+        Self { finder: Finder::new(&[end, start].concat()).into_owned(), end: end.len() }
+    }
+
+    pub fn newline() -> Self {
+        Self::new(b"\n", b"")
+    }
+
+    /// Returns the end of the record that starts at `record`. `text[..searched]` is known to hold no further boundary.
+    fn after(&self, text: &[u8], record: usize, searched: usize) -> Option<usize> {
+        let earliest = record + usize::from(self.end == 0); // a record is never empty
+        let from = earliest.max((searched + 1).saturating_sub(self.finder.needle().len()));
+        Some(from + self.finder.find(text.get(from..)?)? + self.end)
+    }
+
+    /// Returns the end of the last whole group of `count` records.
+    fn last(&self, text: &[u8], count: usize) -> Option<usize> {
+        if count == 1 {
+            return memmem::rfind(text, self.finder.needle()).map(|at| at + self.end).filter(|end| *end > 0);
+        }
+        std::iter::successors(Some(0), |record| self.after(text, *record, 0)).step_by(count).skip(1).last()
+    }
+}
+
+#[derive(Clone, Debug)]
 pub struct Cut {
     /// Maximum size of a block, unless one record is larger or `records` is set.
     pub bytes: NonZeroUsize,
@@ -19,6 +52,8 @@ pub struct Cut {
     pub records: Option<NonZeroUsize>,
     /// Number of lines in a record.
     pub lines: NonZeroUsize,
+    /// Replaces the newline as the end of a line, except in the header.
+    pub boundary: Boundary,
     /// Repeats the first line at the start of each block.
     pub has_header: bool,
 }
@@ -41,12 +76,13 @@ impl<R: Read> Blocks<R> {
     /// Returns the next block, which is empty at the end of the stream.
     fn block(&mut self) -> io::Result<Vec<u8>> {
         if self.cut.has_header && self.header.is_none() {
-            let length = self.length_of_lines(1)?;
+            let length = self.length_of_lines(1, &Boundary::newline())?;
             self.header = Some(self.take(length));
         }
+        let boundary = self.cut.boundary.clone();
         let length = match self.cut.records {
-            Some(records) => self.length_of_lines(records.saturating_mul(self.cut.lines).get())?,
-            None => self.length_within_size()?,
+            Some(records) => self.length_of_lines(records.saturating_mul(self.cut.lines).get(), &boundary)?,
+            None => self.length_within_size(&boundary)?,
         };
         let block = self.take(length);
         Ok(match &self.header {
@@ -56,7 +92,7 @@ impl<R: Read> Blocks<R> {
     }
 
     /// Returns the length of the records that fit into a block, or of the first record if none fits.
-    fn length_within_size(&mut self) -> io::Result<usize> {
+    fn length_within_size(&mut self, boundary: &Boundary) -> io::Result<usize> {
         let size = self.cut.bytes.get();
         if let missing @ 1.. = size.saturating_sub(self.unread().len())
             && !self.is_at_end
@@ -67,21 +103,20 @@ impl<R: Read> Blocks<R> {
         }
         let unread = self.unread();
         let Some(block) = unread.get(..size) else { return Ok(unread.len()) };
-        let last = match self.cut.lines.get() {
-            1 => memrchr(b'\n', block),
-            lines => memchr_iter(b'\n', block).skip(lines - 1).step_by(lines).last(),
-        };
-        last.map_or_else(|| self.length_of_lines(self.cut.lines.get()), |last| Ok(last + 1))
+        let lines = self.cut.lines.get();
+        boundary.last(block, lines).map_or_else(|| self.length_of_lines(lines, boundary), Ok)
     }
 
     /// Reads until `lines` lines are available, and returns their length. Does not wait for more, so a slow stream's jobs start at once.
-    fn length_of_lines(&mut self, mut lines: usize) -> io::Result<usize> {
+    fn length_of_lines(&mut self, mut lines: usize, boundary: &Boundary) -> io::Result<usize> {
+        let mut length = 0;
         let mut searched = 0;
         loop {
-            for end in memchr_iter(b'\n', &self.unread()[searched..]) {
+            while let Some(end) = boundary.after(self.unread(), length, searched) {
+                length = end;
                 lines -= 1;
                 if lines == 0 {
-                    return Ok(searched + end + 1);
+                    return Ok(length);
                 }
             }
             searched = self.unread().len();
@@ -90,7 +125,7 @@ impl<R: Read> Blocks<R> {
             }
             let limit = MAX_GROWTH.max(self.cut.bytes.get());
             if searched > limit {
-                let why = format!("the lines of one job have more than {limit} bytes (raise --block)");
+                let why = format!("the records of one job have more than {limit} bytes (raise --block)");
                 return Err(io::Error::new(ErrorKind::InvalidData, why));
             }
             self.compact();
@@ -133,6 +168,7 @@ impl<R: Read> Iterator for Blocks<R> {
 
 #[cfg(test)]
 mod tests {
+    use memchr::memchr_iter;
     use proptest::prelude::*;
     use proptest::test_runner::RngSeed;
 
@@ -140,7 +176,7 @@ mod tests {
 
     fn cut(bytes: usize, records: usize, lines: usize) -> Cut {
         let (bytes, lines) = (NonZeroUsize::new(bytes).unwrap(), NonZeroUsize::new(lines).unwrap());
-        Cut { bytes, records: NonZeroUsize::new(records), lines, has_header: false }
+        Cut { bytes, records: NonZeroUsize::new(records), lines, boundary: Boundary::newline(), has_header: false }
     }
 
     #[test]
@@ -151,6 +187,21 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig { cases: 1000, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn boundary_is_found_across_reads(text in "[ab]{0,40}", end in "[ab]{0,2}", start in "[ab]{0,2}", split in 0_usize..40) {
+            let cut = Cut { boundary: Boundary::new(end.as_bytes(), start.as_bytes()), ..cut(1, 1, 1) };
+            let (first, second) = text.as_bytes().split_at(split.min(text.len()));
+            let blocks: Vec<_> = Blocks::new(first.chain(second), cut).map(|block| String::from_utf8(block.unwrap()).unwrap()).collect();
+            let mut rest = text.as_str();
+            for block in blocks {
+                let is_boundary = |at: &usize| rest[..*at].ends_with(&end) && rest[*at..].starts_with(&start);
+                let length = (1..=rest.len()).find(is_boundary).unwrap_or(rest.len());
+                prop_assert_eq!(&block, &rest[..length]);
+                rest = &rest[length..];
+            }
+            prop_assert_eq!(rest, "");
+        }
 
         #[test]
         fn blocks_are_whole_records_of_the_input(text in "[ab\n]{0,60}", bytes in 1_usize..20, records in 0_usize..3, lines in 1_usize..4) {

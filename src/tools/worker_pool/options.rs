@@ -132,6 +132,12 @@ pub(super) struct Options {
     /// Size of a block of --pipe [default: 1MiB]
     #[arg(long, aliases = ["block-size", "blocksize"], value_name = "SIZE", value_parser = block, requires = "pipe")]
     pub(super) block: Option<NonZeroUsize>,
+    /// With --pipe, cut only before this text, such as '>' for FASTA; \n, \r, \t, \0 and \\ are escapes
+    #[arg(long, value_name = "TEXT", allow_hyphen_values = true, requires = "pipe", conflicts_with = "max_lines")]
+    pub(super) recstart: Option<OsString>,
+    /// With --pipe, cut only after this text [default: \n, unless --recstart is given]
+    #[arg(long, value_name = "TEXT", allow_hyphen_values = true, requires = "pipe", conflicts_with = "max_lines")]
+    pub(super) recend: Option<OsString>,
     /// Split each line at this regular expression into the columns {1}, {2} and so on, without surrounding blanks
     #[arg(long, short = 'C', alias = "col-sep", value_name = "REGEXP")]
     pub(super) colsep: Option<String>,

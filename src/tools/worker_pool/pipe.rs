@@ -1,11 +1,13 @@
 //! Turns the options of `--pipe` into a source of blocks.
 
+use std::ffi::OsStr;
 use std::io::{self, Stdin};
 use std::num::NonZeroUsize;
+use std::os::unix::ffi::OsStrExt;
 
 use crate::command::Failure;
 use crate::command::stdio::Blocking;
-use crate::pool::blocks::{Blocks, Cut};
+use crate::pool::blocks::{Blocks, Boundary, Cut};
 
 use super::options::Options;
 
@@ -20,8 +22,30 @@ impl Options {
             bytes: self.block.unwrap_or(DEFAULT_BLOCK),
             records: self.max_args.and_then(NonZeroUsize::new),
             lines: self.max_lines.and_then(NonZeroUsize::new).unwrap_or(NonZeroUsize::MIN),
+            boundary: match (self.recend.as_deref(), self.recstart.as_deref()) {
+                (None, None) => Boundary::newline(),
+                (end, start) => Boundary::new(&unescape(end.unwrap_or_default()), &unescape(start.unwrap_or_default())),
+            },
             has_header: self.header,
         };
         Ok(Blocks::new(Blocking(io::stdin()), cut))
+    }
+}
+
+/// Replaces the escapes that GNU parallel knows. Other backslashes stay.
+fn unescape(text: &OsStr) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    let mut rest = text.as_bytes();
+    loop {
+        let (byte, after) = match rest {
+            [] => return bytes,
+            [b'\\', b'0', after @ ..] => (0, after),
+            [b'\\', b'n', after @ ..] => (b'\n', after),
+            [b'\\', b'r', after @ ..] => (b'\r', after),
+            [b'\\', b't', after @ ..] => (b'\t', after),
+            [b'\\', byte @ (b'\\' | b'\'' | b'"'), after @ ..] | [byte, after @ ..] => (*byte, after),
+        };
+        bytes.push(byte);
+        rest = after;
     }
 }

@@ -8,7 +8,7 @@ const OTHERS: &str = "D debug sql sqlmaster sqlworker sqlandworker silent nokeep
     template tmpl ctrlc noctrlc rsyncopts compress compressprogram decompressprogram usecompressprogram usedecompressprogram totaljobs \
     total argsep argfilesep trim recordenv session plain profile J rpl memfree memsuspend termseq maxchars s E eof e interactive p \
     limit minversion showlimits exit x semaphore semaphoretimeout st semaphorename id fg bg wait shebang hashbang shebangwrap \
-    roundrobin round recstart recend regexp regex removerecsep rrs blocktimeout bt cat fifo tee shard bin groupby hgrp hostgroup \
+    roundrobin round regexp regex removerecsep rrs blocktimeout bt cat fifo tee shard bin groupby hgrp hostgroup \
     hostgroups embed filter citation bibtex nn nonotice shellcompletion";
 
 pub(super) fn tip(option: &str) -> &'static str {

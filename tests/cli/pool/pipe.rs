@@ -1,7 +1,7 @@
 //! Tests `--pipe`. `gnu` compares the sizes of its blocks with GNU parallel.
 
 use super::*;
-use crate::common::Process;
+use crate::common::{Process, has};
 
 #[test]
 fn blocks_arrive_whole_and_in_order() {
@@ -51,8 +51,51 @@ fn options_that_need_values_are_rejected() {
         (&["--joblog", "/dev/null", "--resume", "cat"], "--resume"),
         (&["--results", "/dev/null/out", "cat"], "out/{#}"),
         (&["-N0", "cat"], "at least 1"),
+        (&["-L4", "--recstart", "@", "cat"], "--recstart"),
         (&["--block", "0", "cat"], "--block"),
     ] {
         run_pool("a\n", &[&["--pipe"], arguments].concat()).expect(2).expect_stderr(&[cause]);
+    }
+}
+
+#[test]
+fn fasta_is_cut_before_its_headers() {
+    let fasta = "; comment\n>a\nAC\nGT\n>b x>y\nTT\n>c\nG";
+    let blocks = |options: &[&str]| {
+        run_pool(fasta, &[&["-k", "--pipe", "--recstart", ">"], options, &["--shell", "cat; printf +"]].concat())
+            .expect(0)
+            .stdout
+    };
+    assert_eq!(blocks(&["-N1"]), "; comment\n+>a\nAC\nGT\n+>b x+>y\nTT\n+>c\nG+");
+    assert_eq!(blocks(&["--block", "1", "--recend", r"\n"]), "; comment\n+>a\nAC\nGT\n+>b x>y\nTT\n+>c\nG+");
+    run_pool("", &["--recstart", ">", "cat"]).expect(2).expect_stderr(&["--pipe"]);
+}
+
+/// Each record fits into a block, because GNU parallel would otherwise raise the size for the rest of the input.
+#[test]
+fn records_are_cut_as_by_gnu_parallel() {
+    if !has(&["parallel"]) {
+        return;
+    }
+    let record = |number: usize| {
+        let lines = "ACGT\n".repeat(number * number % 7);
+        format!(">{number}{}\n{lines}//\n", if number.is_multiple_of(5) { " a>b" } else { "" })
+    };
+    let text: String = (1..=23).map(record).collect();
+    let home = tempfile::tempdir().unwrap();
+    for options in [
+        &["--recstart", ">", "--block", "97"][..],
+        &["--recstart", ">", "--recend", r"\n", "-N", "4"],
+        &["--recend", "//\n", "--block", "128", "--header", ":"],
+        &["--recend", "", "--block", "100"],
+    ] {
+        let arguments = [&["-k", "--pipe"], options, &["cksum"]].concat();
+        let mut gnu = Command::new("parallel");
+        gnu.arg("--will-cite").args(&arguments).env("HOME", home.path()).env_remove("PARALLEL");
+        assert_eq!(
+            run_pool(&*text, &arguments).expect(0).stdout,
+            run_with(gnu, &*text).expect(0).stdout,
+            "{options:?}"
+        );
     }
 }
