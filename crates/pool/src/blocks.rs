@@ -1,6 +1,6 @@
 //! Splits a stream into blocks of whole records, for the stdin of jobs.
 
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, BufRead, ErrorKind, Read};
 use std::mem;
 use std::num::NonZeroUsize;
 
@@ -163,6 +163,37 @@ impl<R: Read> Iterator for Blocks<R> {
 
     fn next(&mut self) -> Option<Self::Item> {
         Some(self.block()).filter(|block| !block.as_ref().is_ok_and(Vec::is_empty))
+    }
+}
+
+/// Reads a stream without its blank lines.
+pub struct WithoutBlankLines<R> {
+    from: R,
+    /// The unread part of the current line, or of a piece of a long line.
+    piece: io::Cursor<Vec<u8>>,
+}
+
+impl<R> WithoutBlankLines<R> {
+    pub fn new(from: R) -> Self {
+        Self { from, piece: io::Cursor::default() }
+    }
+}
+
+impl<R: BufRead> Read for WithoutBlankLines<R> {
+    fn read(&mut self, to: &mut [u8]) -> io::Result<usize> {
+        if self.piece.fill_buf()?.is_empty() {
+            self.piece.set_position(0);
+            let piece = self.piece.get_mut();
+            let starts_line = piece.last().is_none_or(|last| *last == b'\n');
+            loop {
+                piece.clear();
+                (&mut self.from).take(CHUNK as u64).read_until(b'\n', piece)?;
+                if !(starts_line && piece.ends_with(b"\n") && piece.trim_ascii().is_empty()) {
+                    break;
+                }
+            }
+        }
+        self.piece.read(to)
     }
 }
 

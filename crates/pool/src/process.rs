@@ -196,6 +196,8 @@ pub struct Extras {
     /// The command reads these bytes from a pipe, which needs one file descriptor in addition to [`FILES`].
     pub stdin: Option<Bytes>,
     pub outlets: Option<Outlets>,
+    /// If true, the command writes directly to the pool's stdout and stderr.
+    pub inherits_output: bool,
 }
 
 impl Extras {
@@ -252,9 +254,10 @@ fn spawn(
     let failed = |error| Error::Start { program: program.clone(), error };
     // Open the files before spawning, so that running out of file descriptors cannot affect a command that is already running.
     let has_terminal = matches!(streams, Streams::Terminal);
+    let is_inherited = has_terminal || extras.inherits_output;
     let open = || {
-        let (stdout, out) = Stream::open(extras.capture(streams, limits.spill, false), has_terminal)?;
-        let (stderr, err) = Stream::open(extras.capture(streams, limits.spill, true), has_terminal)?;
+        let (stdout, out) = Stream::open(extras.capture(streams, limits.spill, false), is_inherited)?;
+        let (stderr, err) = Stream::open(extras.capture(streams, limits.spill, true), is_inherited)?;
         let (feed, stdin) = match &extras.stdin {
             Some(bytes) => Feed::open(bytes.clone()).map(|(feed, stdin)| (Some(feed), stdin))?,
             None => (None, File::open(if has_terminal { TERMINAL } else { "/dev/null" })?.into()),

@@ -5,6 +5,7 @@
 
 use std::io;
 use std::num::NonZeroUsize;
+use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -78,6 +79,7 @@ pub(super) struct Parts {
     pub(super) hosts: Option<Arc<Hosts>>,
     pub(super) results: Option<ResultFiles>,
     pub(super) spill: Spill,
+    pub(super) tmpdir: Option<PathBuf>,
 }
 
 pub(super) struct Harness {
@@ -89,7 +91,7 @@ pub(super) struct Harness {
 impl Harness {
     pub(super) fn new(
         options: &Options,
-        Parts { template, hosts, results, spill }: Parts,
+        Parts { template, hosts, results, spill, tmpdir }: Parts,
         (workers, workers_file): (NonZeroUsize, Option<WorkersFile>),
         console: &Arc<Console>,
         output: &Output,
@@ -111,11 +113,13 @@ impl Harness {
             halt: options.halt,
             delay: options.delay,
             workers_file,
-            output_mode: match (options.tty, options.line_buffer) {
+            output_mode: match (options.tty, options.line_buffer || options.ungroup) {
                 (true, _) => OutputMode::Terminal,
+                (false, true) if options.ungroup && !options.tag => OutputMode::Direct(live),
                 (false, true) => OutputMode::Live(live),
                 (false, false) => OutputMode::Collected,
             },
+            tmpdir,
             open_outlets: results.clone().map(open_outlets),
             backlog: options.keep_order.then(Backlog::default),
             first: options.first,

@@ -1,7 +1,7 @@
 //! `worker-pool`: runs a command for each line of stdin, N at a time.
 //!
 //! The jobs run in [`crate::pool`]. Here,
-//! - `options` parses the command line, with `hosts`, and `unsupported` has the tips for other options of GNU parallel;
+//! - `options` parses the command line, with `hosts` and `pipe`, and `unsupported` has the tips for other options of GNU parallel;
 //! - `plan` opens the command and the lists, and `rules` checks them;
 //! - `run` and `queue` pass the jobs of a list or of a NATS server to `harness`, which connects the pool, the printer and the signals;
 //! - `report` prints results, using `text`, `result_files` and `bar`, and `console` prints messages;
@@ -48,6 +48,7 @@ mod unsupported;
 #[command(
     name = "worker-pool",
     version,
+    args_override_self = true,
     override_usage = "worker-pool [OPTIONS] [--] CMD [ARG]... < JOBS\n       \
         worker-pool [OPTIONS] CMD [ARG]... ::: JOB...\n       \
         worker-pool submit|work|results|runs|cancel|dead nats://HOST/QUEUE [OPTIONS]\n       \

@@ -103,7 +103,7 @@ pub(super) struct Options {
     #[arg(long, requires = "joblog")]
     resume: bool,
     /// Like --resume, but run failed commands again
-    #[arg(long, alias = "resumefailed", requires = "joblog", conflicts_with = "resume")]
+    #[arg(long, alias = "resumefailed", requires = "joblog")]
     resume_failed: bool,
     /// Read jobs from this file instead of stdin; with several sources, each combination of their lines is a job
     #[arg(long, short = 'a', alias = "argfile", value_name = "FILE")]
@@ -150,6 +150,9 @@ pub(super) struct Options {
     /// Run a job for each blank line and empty row, too; by default, they are skipped as in xargs
     #[arg(long)]
     pub(super) keep_blank: bool,
+    /// Skip blank lines, as is the default for a list; also remove them from the input of --pipe
+    #[arg(long, short = 'r', alias = "norunifempty", overrides_with = "keep_blank")]
+    pub(super) no_run_if_empty: bool,
     /// String that stands for the job in CMD, instead of {}
     #[arg(short = 'I', value_name = "REPLACE", value_parser = replace)]
     pub(super) replace: Option<OsString>,
@@ -172,6 +175,15 @@ pub(super) struct Options {
     /// Print each line immediately, so that the lines of different jobs mix
     #[arg(long, visible_alias = "lb", aliases = ["linebuffer", "line-buffered"], conflicts_with_all = ["json", "keep_order", "first"])]
     pub(super) line_buffer: bool,
+    /// Let jobs write directly to stdout and stderr, so that even parts of lines mix; with --tag or on a host, like --line-buffer
+    #[arg(long, short = 'u', overrides_with = "line_buffer", conflicts_with_all = ["json", "keep_order", "first", "results", "tty"])]
+    pub(super) ungroup: bool,
+    /// Print the output of a job when it ends, as is the default; cancels an earlier --ungroup or --line-buffer
+    #[arg(long, overrides_with_all = ["ungroup", "line_buffer"], conflicts_with = "tty")]
+    group: bool,
+    /// Keep long output in this directory until it is printed, and pass it to local jobs as $TMPDIR [default: $TMPDIR or /tmp]
+    #[arg(long, alias = "tempdir", value_name = "DIR")]
+    tmpdir: Option<PathBuf>,
     /// Let jobs read from and print to the terminal, one job at a time unless you also use --workers
     #[arg(long, conflicts_with_all = ["json", "keep_order", "first", "tag", "line_buffer"])]
     pub(super) tty: bool,
@@ -317,7 +329,7 @@ impl Options {
             None => Concurrency::DEFAULT,
         };
         let workdir = self.workdir.as_deref().map(|dir| path::absolute(dir).map_err(|error| no_workdir(dir, error)));
-        let is_live = self.line_buffer || self.results.is_some();
+        let is_live = self.line_buffer || self.ungroup || self.results.is_some();
         let setup = Setup { timeout: self.timeout, grace: self.grace, is_live, ..Setup::default() };
         self.on_hosts.host_options(jobs, setup, workdir.transpose()?, console).map(Some)
     }
@@ -350,11 +362,20 @@ impl Options {
         dir.map(|dir| open(dir).map_err(|error| no_workdir(dir, error.into()))).transpose()
     }
 
+    /// Makes `--tmpdir` the place of all temporary files, and returns its absolute path.
+    pub(super) fn apply_tmpdir(&self) -> Result<Option<PathBuf>, Failure> {
+        let Some(name) = &self.tmpdir else { return Ok(None) };
+        let usable = path::absolute(name).and_then(|dir| tempfile::tempfile_in(&dir).map(|_| dir));
+        let dir = usable.or_local(|| format!("cannot write to --tmpdir {}", name.display()))?;
+        let _ = tempfile::env::override_temp_dir(&dir); // fails only if it is called twice
+        Ok(Some(dir))
+    }
+
     /// Returns which commands from the job log to skip, or `None` without `--resume` and `--resume-failed`.
     pub(super) const fn skip(&self) -> Option<Skip> {
         match (self.resume, self.resume_failed) {
-            (true, _) => Some(Skip::Finished),
             (_, true) => Some(Skip::Succeeded),
+            (true, false) => Some(Skip::Finished),
             (false, false) => None,
         }
     }

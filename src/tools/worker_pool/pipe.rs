@@ -1,20 +1,20 @@
 //! Turns the options of `--pipe` into a source of blocks.
 
 use std::ffi::OsStr;
-use std::io::{self, Stdin};
+use std::io::{self, BufReader, Read};
 use std::num::NonZeroUsize;
 use std::os::unix::ffi::OsStrExt;
 
 use crate::command::Failure;
 use crate::command::stdio::Blocking;
-use crate::pool::blocks::{Blocks, Boundary, Cut};
+use crate::pool::blocks::{Blocks, Boundary, Cut, WithoutBlankLines};
 
 use super::options::Options;
 
 const DEFAULT_BLOCK: NonZeroUsize = NonZeroUsize::new(1 << 20).unwrap();
 
 impl Options {
-    pub(super) fn blocks(&self) -> Result<Blocks<Blocking<Stdin>>, Failure> {
+    pub(super) fn blocks(&self) -> Result<Blocks<Box<dyn Read + Send>>, Failure> {
         if self.max_args == Some(0) || self.max_lines == Some(0) {
             return Err(Failure::usage("with --pipe, -N and -L must be at least 1"));
         }
@@ -28,7 +28,11 @@ impl Options {
             },
             has_header: self.header,
         };
-        Ok(Blocks::new(Blocking(io::stdin()), cut))
+        let mut stdin: Box<dyn Read + Send> = Box::new(Blocking(io::stdin()));
+        if self.no_run_if_empty {
+            stdin = Box::new(WithoutBlankLines::new(BufReader::new(stdin)));
+        }
+        Ok(Blocks::new(stdin, cut))
     }
 }
 

@@ -55,6 +55,7 @@ pub(super) async fn run(
         File::open(TERMINAL).or_local(|| "--tty: there is no terminal")?;
     }
     let workdir = options.open_workdir()?;
+    let tmpdir = options.apply_tmpdir()?;
     let (mut hosts, mut connections, mut signals) = (None, Connections::default(), None);
     if let Some(host_options) = options.host_options(console)? {
         // The handlers come first. The ssh processes ignore signals, so this process must survive a signal in order to kill them.
@@ -73,10 +74,11 @@ pub(super) async fn run(
     let stops = Stops::install(signals)?; // before this point, a signal terminates the process
 
     let spill = if output.is_json() { Spill::Named } else { Spill::Unnamed };
-    let parts = Parts { template: plan.template.clone(), hosts, results: plan.results.take(), spill };
+    let parts = Parts { template: plan.template.clone(), hosts, results: plan.results.take(), spill, tmpdir };
     let mut harness = Harness::new(options, parts, workers, console, output)?;
     let printer = &mut harness.printer;
-    let shows_bar = io::stderr().is_terminal() && (options.bar || !output.is_json() && !console.quiet) && !options.tty;
+    let is_bar_usual = !(output.is_json() || console.quiet || options.tty || options.ungroup);
+    let shows_bar = io::stderr().is_terminal() && (options.bar || is_bar_usual);
     (printer.joblog, printer.shows_bar) = (joblog, shows_bar);
     printer.has_multiple_values = plan.has_multiple_values;
     let (work, bar) = (Arc::clone(&printer.work), printer.bar.clone());

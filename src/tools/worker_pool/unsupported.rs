@@ -1,7 +1,7 @@
 //! Tips for the options of `xargs` and GNU parallel that `worker-pool` does not have.
 
 /// Options of GNU parallel 20221122 that have no tip of their own, without their leading and inner hyphens.
-const OTHERS: &str = "D debug sql sqlmaster sqlworker sqlandworker silent nokeeporder nok group latestline ll tmux tmuxpane parens plus \
+const OTHERS: &str = "D debug sql sqlmaster sqlworker sqlandworker silent nokeeporder nok latestline ll tmux tmuxpane parens plus \
     extensionreplace er basenamereplace bnr dirnamereplace dnr basenameextensionreplace bner seqreplace slotreplace sshdelay load noswap \
     maxlinelengthallowed numberofcpus numberofsockets numberofcores numberofthreads usesocketsinsteadofthreads usecoresinsteadofthreads \
     usecpusinsteadofcores shellquote nice ctag ctagstring colour colorfailed colourfailed cf filterhosts controlmaster M ssh cleanup \
@@ -18,10 +18,8 @@ pub(super) fn tip(option: &str) -> &'static str {
         "i" | "replace" => {
             "this option is not supported: write {} in CMD for the job, or choose another string with -I REPLACE"
         }
-        "r" | "norunifempty" => "this option is not supported: without jobs, nothing runs anyway",
         "quote" => "this option is not supported: without --shell, each word is passed as it is anyway",
         "o" | "opentty" => "this option is not supported: use --tty to give the terminal to the jobs",
-        "u" | "ungroup" => "this option is not supported: use --line-buffer to print lines immediately",
         "transfer" | "transferfile" | "transferfiles" | "tf" | "trc" | "return" | "basefile" | "bf" => {
             "this option is not supported: use --workdir with a directory that the hosts share"
         }
@@ -32,7 +30,6 @@ pub(super) fn tip(option: &str) -> &'static str {
         "files" | "outputasfiles" => "this option is not supported: use --results DIR",
         "tagstring" => "this option is not supported: --tag prints the whole job",
         "retryfailed" => "this option is not supported: repeat the command line with --resume-failed",
-        "tmpdir" | "tempdir" => "this option is not supported: set TMPDIR",
         "shuf" => "this option is not supported: pipe the jobs through shuf",
         "skipfirstline" => "this option is not supported: use --header",
         "processslotvar" => "this option is not supported: use $PARALLEL_JOBSLOT or {%}",

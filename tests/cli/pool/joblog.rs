@@ -414,6 +414,8 @@ fn resumed_run_repeats_logged_jobs_that_a_stop_signal_has_ended() {
     let resume = || run_pool_in(dir.path(), seq(11), &["-k", "--joblog", "log", "--resume", "echo"]).expect(0);
     assert_eq!(resume().expect_stderr(&["skipped 5 jobs", "4 of them had failed"]).stdout, seq(6));
     assert_eq!(resume().stdout, "");
+    let both = ["-k", "--joblog", "log", "--resume-failed", "--resume", "echo"];
+    assert_eq!(run_pool_in(dir.path(), seq(11), &both).expect(0).stdout, "7\n8\n9\n10\n");
 }
 
 #[test]

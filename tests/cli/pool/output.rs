@@ -164,3 +164,30 @@ fn line_buffering_loses_no_output_if_reader_is_slow() {
     let result = run_with(command, "").expect(0);
     assert_eq!((result.stdout.as_str(), result.stderr.as_str()), ("9000\n", ""));
 }
+
+#[test]
+fn ungrouped_job_writes_to_the_stdout_of_the_pool() {
+    let is_direct = |options: &[&str]| {
+        let script = "[ /proc/$$/fd/1 -ef /proc/$PPID/fd/1 ] && [ /proc/$$/fd/2 -ef /proc/$PPID/fd/2 ] && printf {}";
+        run_pool("a\n", &[options, &["--shell", script]].concat()).stdout == "a"
+    };
+    assert!(is_direct(&["-u"]) && is_direct(&["--group", "--ungroup"]) && is_direct(&["--line-buffer", "-u"]));
+    assert!(!is_direct(&[]) && !is_direct(&["-u", "--group"]) && !is_direct(&["-u", "--line-buffer"]));
+    assert_eq!(run_pool("a\n", &["-u", "--tag", "echo"]).expect(0).stdout, "a\ta\n");
+    assert_eq!(run_pool("a\n", &["--line-buffer", "--group", "-k", "printf"]).expect(0).stdout, "a");
+    run_pool("1000\n", &["-u", "--timeout", "10ms", "sleep"]).expect(1).expect_stderr(&["timed out"]);
+}
+
+#[test]
+fn tmpdir_holds_long_output_and_is_passed_to_jobs() {
+    let dir = tempfile::tempdir().unwrap();
+    let scratch = dir.path().canonicalize().unwrap().join("scratch");
+    let script = "printf %s \"$TMPDIR\" >&2; head -c {} /dev/zero";
+    let go =
+        || run_pool_in(dir.path(), "2000000\n", &["--tmpdir", "scratch", "--wd", "/", "--json", "--shell", script]);
+    go().expect(6).expect_stderr(&["--tmpdir scratch"]);
+    fs::create_dir(&scratch).unwrap();
+    let (jobs, _) = jobs_and_summary(&go().expect(0));
+    assert_eq!(jobs[0]["stderr"].as_str(), scratch.to_str());
+    assert_eq!(Path::new(jobs[0]["stdout_file"].as_str().unwrap()).parent(), Some(&*scratch));
+}

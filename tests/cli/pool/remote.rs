@@ -330,6 +330,17 @@ fn results_of_a_remote_job_arrive_while_it_runs() {
 }
 
 #[test]
+fn ungrouped_output_of_a_remote_job_arrives_while_it_runs() {
+    let dir = tempfile::tempdir().unwrap();
+    fifo(&dir.path().join("gate"));
+    let arguments = ["-S", "web", "-u", "--shell", "echo {}; read _ < gate; printf end", ":::", "x"];
+    let process = Process::start(pool_with_fake_ssh(dir.path(), &arguments));
+    process.out.line_with("x");
+    open_gate(&dir.path().join("gate"));
+    assert_eq!(wait_for_exit(process).expect(0).stdout, "x\nend");
+}
+
+#[test]
 fn tilde_in_workdir_is_the_home_on_the_host() {
     let dir = tempfile::tempdir().unwrap();
     let home = dir.path().canonicalize().unwrap().join("home");

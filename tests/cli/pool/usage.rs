@@ -23,7 +23,13 @@ fn invalid_arguments_are_rejected_with_hint() {
     run_pool("a", &["--halt", "now,success=1", "--", "echo"]).expect(2).expect_stderr(&["--halt", "--first"]);
     run_pool("a", &["--delay", "0.5.1", "--", "echo"]).expect(2).expect_stderr(&["--delay", "500ms"]);
     run_pool("a", &["-n", "x", "--", "echo"]).expect(2).expect_stderr(&["--max-args", "'x' is not a number"]);
-    for text in [["--tag", "--json"], ["--line-buffer", "--json"], ["--line-buffer", "-k"], ["--tty", "--tag"]] {
+    for text in [
+        ["--tag", "--json"],
+        ["--line-buffer", "--json"],
+        ["--line-buffer", "-k"],
+        ["--tty", "--tag"],
+        ["--ungroup", "-k"],
+    ] {
         run_pool("a", &[&text[..], &["echo"]].concat()).expect(2).expect_stderr(&[text[0], "cannot be used with"]);
     }
     run_pool("a", &["--halt", "now", "--first", "--", "echo"]).expect(2).expect_stderr(&["--first", "--halt"]);
@@ -45,8 +51,6 @@ fn error_suggests_alternative_to_unsupported_option() {
         (&["--xargs"][..], "use -m"),
         (&["-i"], "-I REPLACE"),
         (&["-o"], "--tty"),
-        (&["-u"], "--line-buffer"),
-        (&["-r"], "without jobs, nothing runs"),
         (&["--pipe-part"], "--pipe CMD < FILE"),
         (&["--load", "2"], "this option of GNU parallel is not supported"),
         (&["-z"], "options of the command follow its name"),
@@ -83,4 +87,22 @@ fn huge_durations_are_treated_as_unlimited() {
         run_pool("a", &["--grace", age, "--timeout", "200ms", "--", "sh", "-c", "sleep 1000"]).expect(1).stdout,
         ""
     );
+}
+
+#[test]
+fn last_of_repeated_options_applies() {
+    let options =
+        ["-j", "9", "-P1", "-k", "-k", "-n1", "-N2", "-I", "@", "-I", "%", "--halt", "now", "--halt", "never"];
+    assert_eq!(run_pool(seq(3), &[&options[..], &["echo", "@", "%"]].concat()).expect(0).stdout, "@ 1 2\n@ 3\n");
+}
+
+#[test]
+fn no_run_if_empty_skips_blank_lines() {
+    let stdout = |jobs: &str, arguments: &[&str]| run_pool(jobs, &[&["-k"], arguments].concat()).expect(0).stdout;
+    assert_eq!(stdout("", &["-r", "echo", "x"]), "");
+    assert_eq!(stdout("a\n\nb\n", &["--keep-blank", "-r", "echo"]), "a\nb\n");
+    assert_eq!(stdout("a\n\nb\n", &["--no-run-if-empty", "--keep-blank", "echo"]), "a\n\nb\n");
+    assert_eq!(stdout("\na\n \t\n\n b\nc", &["-r", "--pipe", "-N2", "paste", "-sd+"]), "a+ b\nc\n");
+    let long = format!("{}\n", "x".repeat(64 << 10));
+    assert!(stdout(&format!("{long}\n{long}"), &["-r", "--pipe", "cat"]) == long.repeat(2));
 }

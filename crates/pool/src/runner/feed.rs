@@ -1,9 +1,7 @@
 //! Turns a list or the blocks of stdin into jobs: numbers each job, and looks it up in the job log.
 
-use std::io::{self, Stdin};
+use std::io::{self, Read};
 use std::num::NonZeroUsize;
-
-use netbelt_net::stdio::Blocking;
 
 use super::job::Job;
 use crate::blocks::Blocks;
@@ -28,7 +26,7 @@ pub struct Feed {
 
 enum Source {
     List(Box<List>),
-    Blocks(Blocks<Blocking<Stdin>>),
+    Blocks(Box<Blocks<Box<dyn Read + Send>>>),
 }
 
 struct List {
@@ -49,8 +47,8 @@ impl Feed {
         Self { source: Source::List(Box::new(list)), count: 0 }
     }
 
-    pub const fn of_blocks(blocks: Blocks<Blocking<Stdin>>) -> Self {
-        Self { source: Source::Blocks(blocks), count: 0 }
+    pub fn of_blocks(blocks: Blocks<Box<dyn Read + Send>>) -> Self {
+        Self { source: Source::Blocks(Box::new(blocks)), count: 0 }
     }
 
     fn list(&mut self) -> Option<&mut List> {

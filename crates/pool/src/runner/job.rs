@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::ffi::OsString;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
@@ -59,6 +60,8 @@ pub struct Work {
     pub delay: Duration,
     pub workers_file: Option<WorkersFile>,
     pub output_mode: OutputMode,
+    /// The `TMPDIR` of local jobs, unless they inherit it.
+    pub tmpdir: Option<PathBuf>,
     /// Set if the results are printed in the order of the input.
     pub backlog: Option<Backlog>,
     pub open_outlets: Option<OpenOutlets>,
@@ -149,6 +152,8 @@ pub enum OutputMode {
     Collected,
     /// Output is sent to this channel line by line.
     Live(mpsc::Sender<Lines>),
+    /// Local jobs write directly to stdout and stderr. The lines of remote jobs are sent to this channel.
+    Direct(mpsc::Sender<Lines>),
     /// Jobs write directly to the terminal.
     Terminal,
 }
@@ -233,12 +238,10 @@ impl Work {
             ending: AttemptResult::new(Status::Failed, None),
             _claim: None,
         };
-        let extras = Extras {
-            variables: variables(job.number, worker),
-            id: finished.id(),
-            stdin: job.stdin.clone(),
-            outlets: None,
-        };
+        let mut variables = variables(job.number, worker);
+        variables.extend(self.tmpdir.iter().map(|dir| ("TMPDIR".into(), dir.into())));
+        let inherits_output = matches!(self.output_mode, OutputMode::Direct(_));
+        let extras = Extras { variables, id: finished.id(), stdin: job.stdin.clone(), outlets: None, inherits_output };
         match self.command(&mut finished, job) {
             Ok(command) => start_time = self.run_with_retries(&command, &extras, &mut finished).await,
             Err(error) => finished.ending.error = Some(error),
@@ -277,7 +280,9 @@ impl Work {
         let (mut backoff, mut start_time) = (Backoff::new(self.backoff..=MAX_BACKOFF), Instant::now());
         let streams = match &self.output_mode {
             OutputMode::Collected => Streams::Collected,
-            OutputMode::Live(to) => Streams::Live(Live { job: finished.input().into(), to: to.clone() }),
+            OutputMode::Live(to) | OutputMode::Direct(to) => {
+                Streams::Live(Live { job: finished.input().into(), to: to.clone() })
+            }
             OutputMode::Terminal => Streams::Terminal,
         };
         loop {
