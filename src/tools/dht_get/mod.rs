@@ -47,7 +47,9 @@ impl Args {
             SearchTarget::Peers(info_hash) => {
                 let found = client.peers(info_hash, self.trace).await?;
                 let peers: Vec<_> = found.peers.iter().map(ToString::to_string).collect();
-                let result = json!({ "info_hash": info_hash.to_string(), "peers": peers, "hops": found.hops, "ms": client.elapsed_ms() });
+                let result = json!({
+                    "event": "peers", "info_hash": info_hash.to_string(), "peers": peers, "hops": found.hops, "ms": client.elapsed_ms(),
+                });
                 output.result(&result, || peers.join("\n"))
             }
             SearchTarget::Item { target, salt } => {
@@ -73,6 +75,7 @@ impl Args {
             };
         }
         let mut result = json!({
+            "event": "value",
             "target": item.target().to_string(),
             "seq": item.seq(),
             "bytes": bytes.len(),

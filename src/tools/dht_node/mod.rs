@@ -46,22 +46,25 @@ impl Tool for Args {
                 guess_advertised_addr(addr)
             );
         }
-        let totals = async |node: &Node, event| {
+        let totals = async |node: &Node, interrupted| {
             let reporter = Arc::clone(&reporter);
-            node.inspect(move |node, undecodable| reporter.totals(event, node, undecodable)).await;
+            node.inspect(move |node, undecodable| reporter.totals(interrupted, node, undecodable)).await;
         };
-        loop {
+        let interrupted = loop {
             tokio::select! {
                 signal = signals.next() => match signal {
-                    Signal::Interval => totals(&node, "interval").await,
-                    Signal::Stop(_) => break tracing::info!("stopping; a second signal stops at once"),
+                    Signal::Interval => totals(&node, None).await,
+                    Signal::Stop(_) => {
+                        tracing::info!("stopping; a second signal stops at once");
+                        break true;
+                    }
                 },
-                () = node.failed() => break,
+                () = node.failed() => break false,
             }
-        }
+        };
         ready::stopping();
         let ended = node.stop().await;
-        totals(&node, "summary").await;
+        totals(&node, Some(interrupted)).await;
         drop(node); // no event may follow the summary
         reporter.events.finish().await;
         Ok(ended?)

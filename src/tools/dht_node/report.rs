@@ -97,16 +97,21 @@ impl Reporter {
         self.put(json, || format!("stored {target} again on {}", counted(copies as u64, "node")));
     }
 
-    /// Prints a `summary` or `interval` event with the totals since the start. `undecodable` is the number of datagrams that could not be
-    /// decoded.
-    pub(super) fn totals(&self, event: &str, node: &Kademlia, undecodable: u64) {
+    /// Prints the totals since the start: a `summary` event if `interrupted` is set, and otherwise an `interval` event. `undecodable` is the
+    /// number of datagrams that could not be decoded.
+    pub(super) fn totals(&self, interrupted: Option<bool>, node: &Kademlia, undecodable: u64) {
         let (counts, (values, announcements), nodes) = (node.counts(), node.kept(), node.contacts().count());
         let (queries, malformed, rejected) = (counts.queries, counts.malformed + undecodable, counts.rejected);
         let json = || {
-            json!({
-                "event": event, "seconds": self.started.elapsed().as_secs_f64(), "queries": queries, "malformed": malformed,
+            let mut json = json!({
+                "event": "interval", "seconds": self.started.elapsed().as_secs_f64(), "queries": queries, "malformed": malformed,
                 "rejected": rejected, "values": values, "announcements": announcements, "nodes": nodes,
-            })
+            });
+            if let Some(interrupted) = interrupted {
+                json["event"] = json!("summary");
+                json["interrupted"] = json!(interrupted);
+            }
+            json
         };
         self.put(json, || {
             format!(

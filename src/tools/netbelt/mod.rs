@@ -34,6 +34,7 @@ impl Invocation {
             .about("Small networking tools that run alone, print JSON lines and compose in shell scripts")
             .long_about(None)
             .version(env!("CARGO_PKG_VERSION"))
+            .propagate_version(true)
             .after_help(EXAMPLES)
             .subcommand_required(true)
             .arg_required_else_help(true)

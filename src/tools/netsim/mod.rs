@@ -27,6 +27,7 @@ mod sweep;
 #[command(
     name = "netsim",
     version,
+    propagate_version = true,
     after_help = "Examples:\n  \
         netsim play\n  \
         netsim raft --seeds 0..1000\n  \

@@ -184,7 +184,7 @@ impl<S: Experiment> Job<'_, S> {
         let replay =
             format!("netsim {command} --seed {seed} --{named} {nodes} --until {until} --faults {kinds}{chosen}");
         let draws = S::draws(seed, plan);
-        let json = json!({ "violation": violation.what, "seed": seed, "draws": draws, "replay": replay });
+        let json = json!({ "event": "violation", "violation": violation.what, "seed": seed, "draws": draws, "replay": replay });
         let print_result = if results.output.is_json() { results.line(&json.to_string()) } else { Ok(()) };
         let why =
             format!("seed {seed} failed: {violation}\n  settings: {draws}\n  to run it again: {replay} --trace FILE");

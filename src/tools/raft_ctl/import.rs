@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::path::PathBuf;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::restore::progress_bar;
@@ -60,7 +60,12 @@ pub(super) async fn run(client: &Client, options: Options, output: &Output) -> R
         if follow && is_copied(Some(progress)) {
             bar.finish_and_clear();
             // A closed stdout must not end the import. The summary reports it.
-            drop(print("copied", progress, ". Following; stop the clients of etcd, then press Ctrl-C", output));
+            drop(print(
+                &event("copied", progress),
+                progress,
+                ". Following; stop the clients of etcd, then press Ctrl-C",
+                output,
+            ));
         }
     };
     let interrupted = async {
@@ -78,13 +83,21 @@ pub(super) async fn run(client: &Client, options: Options, output: &Output) -> R
         failure = interrupted => Err(failure),
     };
     bar.finish_and_clear();
+    let summary = |progress, interrupted: bool| {
+        let mut summary = event("summary", progress);
+        summary["interrupted"] = json!(interrupted);
+        summary
+    };
+    if matches!(result, Err(Failure { kind: Kind::Interrupted { .. }, .. })) && output.is_json() {
+        output.line(&summary(latest.get().unwrap_or_default(), true).to_string())?;
+    }
     let has = match latest.get() {
         None => return result.map(drop),
         Some(Progress { revision: Some(revision), .. }) => format!("has reached revision {revision}"),
         Some(Progress { keys, total, .. }) => format!("has copied {keys} of {total} keys"),
     };
     let progress = result.map_err(|failure| failure.remedy(format!(". The import {has}; repeat it with --force")))?;
-    print("summary", progress, "", output)
+    print(&summary(progress, switch.is_cancelled()), progress, "", output)
 }
 
 fn with_password(user: String, password: Option<String>) -> Result<(String, String), Failure> {
@@ -93,12 +106,15 @@ fn with_password(user: String, password: Option<String>) -> Result<(String, Stri
     pair.ok_or_else(|| Failure::usage("--user has no password. Set ETCDCTL_PASSWORD"))
 }
 
-fn print(event: &str, progress: Progress, advice: &str, output: &Output) -> Result<(), Failure> {
+fn event(name: &str, Progress { keys, leases, changes, revision, .. }: Progress) -> Value {
+    json!({ "event": name, "keys": keys, "leases": leases, "changes": changes, "revision": revision })
+}
+
+fn print(json: &Value, progress: Progress, advice: &str, output: &Output) -> Result<(), Failure> {
     let Progress { keys, leases, changes, revision, .. } = progress;
-    let json = json!({ "event": event, "keys": keys, "leases": leases, "changes": changes, "revision": revision });
     let (changes, revision) =
         (if changes > 0 { format!(", {changes} changes") } else { String::new() }, revision.unwrap_or(0));
-    output.result(&json, || {
+    output.result(json, || {
         format!("{keys} keys{changes} and {leases} leases imported, up to revision {revision}{advice}")
     })
 }

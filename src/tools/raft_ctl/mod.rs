@@ -1,5 +1,6 @@
 //! `raft-ctl`: the command-line client of a Raft key-value cluster.
 
+use std::ffi::OsString;
 use std::time::Duration;
 
 use clap::{Parser, Subcommand};
@@ -154,6 +155,17 @@ impl Tool for Args {
 
     /// The command of `lock` would inherit a raised limit, so `run` raises it only for the other subcommands.
     const TAKES_ALL_FILES: bool = false;
+
+    /// `--version` of `get` and `list` takes a version of the store. On its own, it prints that of the program, as everywhere else.
+    fn complete(mut arguments: Vec<OsString>) -> Vec<OsString> {
+        if let [_, command, option] = &mut arguments[..]
+            && (command == "get" || command == "list")
+            && option == "--version"
+        {
+            *option = "-V".into();
+        }
+        arguments
+    }
 
     fn common(&self) -> &Common {
         &self.common

@@ -87,8 +87,13 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
     let [written, deleted, kept] = counts.each_ref().map(|count| count.load(Ordering::Relaxed));
     let done = written + deleted + kept;
     let remedy = format!(". {done} of {total} keys are done; run the command again");
+    let interrupted = matches!(result, Err(Failure { kind: Kind::Interrupted { .. }, .. }));
+    let summary =
+        json!({ "event": "summary", "written": written, "deleted": deleted, "kept": kept, "interrupted": interrupted });
+    if interrupted && output.is_json() {
+        output.line(&summary.to_string())?;
+    }
     result.map_err(|failure| if done == 0 { failure } else { failure.remedy(remedy) })?;
-    let summary = json!({ "event": "summary", "written": written, "deleted": deleted, "kept": kept });
     output.result(&summary, || {
         let deleted = if deleted == 0 { String::new() } else { format!(", {deleted} deleted") };
         let kept = if kept == 0 { String::new() } else { format!(", {kept} kept (--force replaces existing keys)") };

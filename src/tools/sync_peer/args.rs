@@ -20,6 +20,7 @@ use crate::sync::{Copies, Keep};
 #[command(
     name = "sync-peer",
     version,
+    propagate_version = true,
     after_help = "Examples:\n  \
         # Keep a directory the same here and on a server, through ssh\n  \
         sync-peer run notes --with server:notes\n  \

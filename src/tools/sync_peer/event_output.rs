@@ -3,6 +3,7 @@
 use netbelt_sync::peer::engine::Event;
 use netbelt_sync::peer::paths::{path_event, put_path};
 use serde_json::{Value, json};
+use tokio_util::sync::CancellationToken;
 
 use crate::command::{Failure, Output};
 use crate::sync::Notice;
@@ -28,12 +29,19 @@ pub(super) struct EventPrinter {
     /// Bytes of the files that peers have changed.
     bytes: u64,
     conflicts: u64,
+    /// Cancelled by a signal.
+    stop: CancellationToken,
 }
 
 impl EventPrinter {
     /// Creates a printer that logs events to stderr, or prints them to stdout with `--json`. If `dir` is set, each JSON event includes it.
     pub(super) fn new(output: &Output, dir: Option<String>) -> Self {
         Self { output: Some(output.clone()), dir, ..Self::default() }
+    }
+
+    /// Makes the summary report an interruption if `stop` is cancelled.
+    pub(super) fn with_stop(self, stop: CancellationToken) -> Self {
+        Self { stop, ..self }
     }
 
     /// Prints a JSON `error` event when this directory fails but the process keeps synchronising other directories.
@@ -64,7 +72,7 @@ impl EventPrinter {
             Event::Stopped(took) => self.print_json(|| {
                 json!({
                     "event": "summary", "sent": self.sent, "received": self.received, "received_bytes": self.bytes,
-                    "conflicts": self.conflicts, "seconds": took.as_secs_f64(),
+                    "conflicts": self.conflicts, "seconds": took.as_secs_f64(), "interrupted": self.stop.is_cancelled(),
                 })
             }),
         }

@@ -127,7 +127,7 @@ async fn synchronise_one(
     run: Run,
     Mode { once, stop, shows_progress }: Mode,
     rates: Arc<[RateLimiter; 2]>,
-    mut printer: EventPrinter,
+    printer: EventPrinter,
     output: &Output,
 ) -> Result<(), Failure> {
     ready::forget(run.ready_file.as_deref());
@@ -164,6 +164,7 @@ async fn synchronise_one(
     }
     add_rules(&home.root, &run.rules.lines(), run.receive_only)?;
     let start = if once.is_some() && partner.is_some() { Worker::start_unwatched } else { Worker::start };
+    let mut printer = printer.with_stop(stop.clone());
     let mut worker = start(&home, config, Box::new(move |event| printer.print(event)))?;
     if !has_peers {
         let dir = run.dir.display();

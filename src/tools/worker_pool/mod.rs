@@ -48,6 +48,7 @@ mod unsupported;
 #[command(
     name = "worker-pool",
     version,
+    propagate_version = true,
     args_override_self = true,
     override_usage = "worker-pool [OPTIONS] [--] CMD [ARG]... < JOBS\n       \
         worker-pool [OPTIONS] CMD [ARG]... ::: JOB...\n       \

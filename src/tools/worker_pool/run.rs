@@ -197,6 +197,7 @@ fn dry_run(mut plan: Plan, warn: &dyn Fn(&str), output: &Output) -> Result<(), F
         jobs += 1;
         output.result(&Planned { event: "plan", job, command: command.clone() }, || command)?;
     }
-    let summary = json!({ "event": "summary", "jobs": jobs, "skipped": skipped, "dry_run": true });
+    let summary =
+        json!({ "event": "summary", "jobs": jobs, "skipped": skipped, "dry_run": true, "interrupted": false });
     if output.is_json() { output.result(&summary, String::new) } else { Ok(()) }
 }

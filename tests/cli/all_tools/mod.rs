@@ -1,5 +1,6 @@
 //! Tests of what several tools share.
 
+mod conventions;
 mod demo;
 mod host_names;
 mod install;

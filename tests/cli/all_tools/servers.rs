@@ -12,7 +12,7 @@ use crate::common::{
 };
 
 /// Returns a command for each server tool, with its data in `dir`.
-fn servers(dir: &Path) -> Vec<Command> {
+pub(super) fn servers(dir: &Path) -> Vec<Command> {
     let mut init = sync_peer();
     init.args(["init", "folder"]).current_dir(dir);
     run(init).expect(0);

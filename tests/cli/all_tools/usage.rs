@@ -22,7 +22,7 @@ fn ctl(arguments: &[&str]) -> ProcessResult {
 }
 
 /// Returns every netbelt tool as a pair of its `Command` and its name.
-fn every_tool() -> Vec<(Command, String)> {
+pub(super) fn every_tool() -> Vec<(Command, String)> {
     let tools = [
         raft_node(),
         raft_ctl(),

@@ -40,7 +40,7 @@ fn dumped_data_can_be_restored_on_another_node() {
     assert_eq!(stdout, "2 keys written, 1 kept (--force replaces existing keys)\n");
     let summary = replica(&[&restore[..], &["--force", "--json"]].concat()).expect(0).stdout;
     let summary: Value = serde_json::from_str(&summary).unwrap();
-    assert_eq!(summary, json!({ "event": "summary", "written": 3, "deleted": 0, "kept": 0 }));
+    assert_eq!(summary, json!({ "event": "summary", "written": 3, "deleted": 0, "kept": 0, "interrupted": false }));
     let own = "{\"key\":\"own\",\"value\":1}\n";
     assert_eq!(replica(&["dump", &addr]).expect(0).stdout, [lines[0], lines[1], own, lines[2]].concat());
 }
