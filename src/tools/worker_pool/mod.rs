@@ -43,7 +43,7 @@ mod unsupported;
 /// Jobs can also follow ::: on the command line, or come from a file (-a). If a job has several values, {1} and {2} are the first
 /// two, and {-1} is the last. $PARALLEL_SEQ and $PARALLEL_JOBSLOT are the same as {#} and {%}.
 ///
-/// CMD runs without a shell unless you use --shell. It can also be a function that bash has exported. The output of a job is printed in one piece when the job ends.
+/// CMD runs in bash if it is one word with blanks, and otherwise without a shell unless you use --shell. It can also be a function that bash has exported. The output of a job is printed in one piece when the job ends.
 #[derive(Debug, Parser)]
 #[command(
     name = "worker-pool",
@@ -69,8 +69,8 @@ mod unsupported;
         worker-pool -j 2 --first --timeout 3s --shell 'sleep {}; echo {}' ::: 2 1\n\n\
         After Ctrl-C, no new jobs start, and the running jobs finish. A second Ctrl-C ends the running jobs. Ctrl-Z pauses the \
         jobs, and fg continues them.\n\n\
-        Most options have the same names as in xargs and GNU parallel. Differences: a line is always one argument, CMD runs \
-        without a shell unless you use --shell, blank lines are skipped, and --retries does not count the \
+        Most options have the same names as in xargs and GNU parallel. Differences: a line is always one argument, a CMD of \
+        several words gets no shell without --shell, blank lines are skipped, and --retries does not count the \
         first attempt, but --tries does. docs/worker-pool.md has the full comparison.\n\n\
         Exit codes: 0 all jobs succeeded, 1 a job failed or was lost, 2 wrong command line, 3 no host can be reached, 5 a host \
         cannot run jobs, 6 problem on this machine, 129, 130, 131 or 143 interrupted"

@@ -150,7 +150,7 @@ pub(super) struct Options {
     /// Run a job for each blank line and empty row, too; by default, they are skipped as in xargs
     #[arg(long)]
     pub(super) keep_blank: bool,
-    /// Skip blank lines, as is the default for a list; also remove them from the input of --pipe
+    /// Skip blank lines, as is the default for a list; also remove them after ::: and from the input of --pipe
     #[arg(long, short = 'r', alias = "norunifempty", overrides_with = "keep_blank")]
     pub(super) no_run_if_empty: bool,
     /// String that stands for the job in CMD, instead of {}
@@ -308,7 +308,7 @@ impl Options {
     /// Returns the program of the command, unless a shell runs the command.
     #[cfg(feature = "nats")]
     pub(super) fn program(&self) -> Option<&std::ffi::OsStr> {
-        self.command.first().filter(|_| self.shell.is_none()).map(OsString::as_os_str)
+        self.command.first().filter(|_| self.shell_of(&self.command).is_none()).map(OsString::as_os_str)
     }
 
     /// Returns the number of attempts after the first one.

@@ -320,6 +320,12 @@ impl Options {
             return Err(Failure::usage(":::+ pairs a list with the one before it, but it comes first: use ::: there"));
         }
         let linked = if self.link { (1..sources.len()).collect() } else { linked };
+        // Linked lists keep their blank words, because the pairs would shift.
+        for source in sources.iter_mut().filter(|_| self.no_run_if_empty && linked.is_empty()) {
+            if let Source::Words(words) = source {
+                words.retain(|word| !word.as_bytes().trim_ascii().is_empty());
+            }
+        }
         Ok((sources, linked))
     }
 

@@ -39,7 +39,7 @@ fn invalid_arguments_are_rejected_with_hint() {
     run_pool("a", &["--shell", "--", "echo '{}'"]).expect(2).expect_stderr(&["single quotes"]);
     run_pool("a", &["--wd", "...", "echo"]).expect(2).expect_stderr(&["--workdir ...", "not supported"]);
     #[cfg(feature = "nats")]
-    run(pool(&["work", "nats://127.0.0.1:25000/q", "echo {}"])).expect(2).expect_stderr(&["use --shell"]);
+    run(pool(&["work", "nats://127.0.0.1:25000/q", "{} --version"])).expect(2).expect_stderr(&["must not choose"]);
     run_pool("a", &["--frob", "--", "echo"]).expect(2).expect_stderr(&["--frob", "--help"]);
     run(pool(&["--keep-order", "demo"])).expect(2).expect_stderr(&["demo --help"]);
     run(pool(&["demo", "--workers", "0"])).expect(2).expect_stderr(&["--workers"]);
@@ -100,6 +100,7 @@ fn last_of_repeated_options_applies() {
 fn no_run_if_empty_skips_blank_lines() {
     let stdout = |jobs: &str, arguments: &[&str]| run_pool(jobs, &[&["-k"], arguments].concat()).expect(0).stdout;
     assert_eq!(stdout("", &["-r", "echo", "x"]), "");
+    assert_eq!(stdout("", &["-r", "echo", ":::", "a", "", " ", "b"]), "a\nb\n");
     assert_eq!(stdout("a\n\nb\n", &["--keep-blank", "-r", "echo"]), "a\nb\n");
     assert_eq!(stdout("a\n\nb\n", &["--no-run-if-empty", "--keep-blank", "echo"]), "a\n\nb\n");
     assert_eq!(stdout("\na\n \t\n\n b\nc", &["-r", "--pipe", "-N2", "paste", "-sd+"]), "a+ b\nc\n");
