@@ -60,7 +60,7 @@ pub struct Entry<C = String> {
 /// Selects which of the logged commands `--resume` skips.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Skip {
-    /// Skips all logged commands, including failed ones, unless SIGHUP, SIGINT or SIGTERM has ended them.
+    /// Skips all logged commands, including failed ones, unless a signal such as SIGTERM or SIGKILL has ended them.
     Finished,
     /// Skips only the commands that succeeded.
     Succeeded,

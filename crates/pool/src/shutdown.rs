@@ -2,10 +2,18 @@
 
 use std::time::Duration;
 
+use rustix::process::Signal;
+
 /// In a shutdown, a job can get its signal this much earlier than its pool.
 pub(crate) const SIGNAL_DELAY: Duration = Duration::from_secs(1);
 
-/// Returns true if SIGHUP, SIGINT or SIGTERM has ended a command. A shell reports them as 128 plus the signal.
-pub(crate) const fn is_signalled(exit: i64, signal: i64) -> bool {
-    matches!(signal, 1 | 2 | 15) || matches!(exit, 129 | 130 | 143)
+/// The signals with which a user or a scheduler ends a job. A job that crashes gets others.
+const SIGNALS: [Signal; 7] =
+    [Signal::HUP, Signal::INT, Signal::KILL, Signal::USR1, Signal::USR2, Signal::TERM, Signal::XCPU];
+
+/// Returns true if one of [`SIGNALS`] has ended a command. A shell reports it as 128 plus the signal.
+///
+/// The time does not count, because a pool that dies of the same signal cannot record it.
+pub(crate) fn is_signalled(exit: i64, signal: i64) -> bool {
+    SIGNALS.iter().map(|known| i64::from(known.as_raw())).any(|known| signal == known || exit == 128 + known)
 }

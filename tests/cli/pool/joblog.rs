@@ -407,15 +407,16 @@ fn failure_just_before_the_signal_is_retracted() {
 #[test]
 fn resumed_run_repeats_logged_jobs_that_a_stop_signal_has_ended() {
     let dir = tempfile::tempdir().unwrap();
-    let endings = [(0, 15), (0, 2), (0, 1), (143, 0), (130, 0), (129, 0), (-1, 15), (0, 9), (0, 11), (1, 0), (0, 0)];
+    let interrupted = [1, 2, 9, 10, 12, 15, 24].into_iter().flat_map(|signal| [(0, signal), (128 + signal, 0)]);
+    let endings = interrupted.chain([(-1, 15), (-1, 9), (0, 6), (0, 11), (139, 0), (1, 0), (0, 0)]);
     let line = |(job, (exit, signal))| format!("{job}\t:\t1.0\t1.0\t0\t0\t{exit}\t{signal}\techo {job}\n");
     let log: String = (1..).zip(endings).map(line).collect();
     fs::write(dir.path().join("log"), format!("{HEADER}\n{log}")).unwrap();
-    let resume = || run_pool_in(dir.path(), seq(11), &["-k", "--joblog", "log", "--resume", "echo"]).expect(0);
-    assert_eq!(resume().expect_stderr(&["skipped 5 jobs", "4 of them had failed"]).stdout, seq(6));
+    let resume = || run_pool_in(dir.path(), seq(21), &["-k", "--joblog", "log", "--resume", "echo"]).expect(0);
+    assert_eq!(resume().expect_stderr(&["skipped 7 jobs", "6 of them had failed"]).stdout, seq(14));
     assert_eq!(resume().stdout, "");
     let both = ["-k", "--joblog", "log", "--resume-failed", "--resume", "echo"];
-    assert_eq!(run_pool_in(dir.path(), seq(11), &both).expect(0).stdout, "7\n8\n9\n10\n");
+    assert_eq!(run_pool_in(dir.path(), seq(21), &both).expect(0).stdout, "15\n16\n17\n18\n19\n20\n");
 }
 
 #[test]
@@ -431,4 +432,15 @@ fn job_log_works_on_a_file_system_without_locks() {
         command.current_dir(&dir);
         assert_eq!(run_with(command, seq(last)).expect(0).stdout, format!("{last}\n"));
     }
+}
+
+#[test]
+fn resumed_run_repeats_killed_jobs_but_not_crashed_ones() {
+    let dir = tempfile::tempdir().unwrap();
+    let script = "ulimit -c 0; [ -e second ] || kill -{} $$; echo {}";
+    let arguments = ["-j1", "--joblog", "log", "--resume", "--shell", script];
+    let go = || run_pool_in(dir.path(), "KILL\nSEGV\nUSR1\nUSR2\nABRT\nXCPU\n", &arguments);
+    go().expect(1);
+    fs::write(dir.path().join("second"), "").unwrap();
+    assert_eq!(go().expect(0).stdout, "KILL\nUSR1\nUSR2\nXCPU\n");
 }
