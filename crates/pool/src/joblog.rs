@@ -8,12 +8,13 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
 use std::os::fd::AsFd;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use netbelt_net::file_lock::LockedFile;
 use netbelt_net::line_reader::{Line, LineReader};
-use rustix::fs::{FlockOperation, flock};
+use rustix::fs::{FlockOperation, OFlags, fcntl_setfl, flock};
 use rustix::io::Errno;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
@@ -194,6 +195,8 @@ impl Joblog {
 }
 
 /// Removes the ascending `ranges` from a file that is open for appending.
+///
+/// One write moves the later lines up and leaves blank lines behind them. The log is therefore complete if a kill prevents the truncation.
 fn remove(mut file: &File, ranges: &[Range<u64>]) -> io::Result<()> {
     let Some(first) = ranges.first() else { return Ok(()) };
     let mut kept = Vec::new();
@@ -201,8 +204,15 @@ fn remove(mut file: &File, ranges: &[Range<u64>]) -> io::Result<()> {
         file.seek(SeekFrom::Start(range.end))?;
         file.take(end.saturating_sub(range.end)).read_to_end(&mut kept)?;
     }
-    file.set_len(first.start.min(file.metadata()?.len()))?;
-    file.write_all(&kept)
+    let old_end = file.metadata()?.len();
+    let start = first.start.min(old_end);
+    let new_end = start + kept.len() as u64;
+    io::repeat(b'\n').take(old_end.saturating_sub(new_end)).read_to_end(&mut kept)?;
+    fcntl_setfl(file, OFlags::empty())?; // with O_APPEND, Linux ignores the offset
+    let written = file.write_all_at(&kept, start);
+    fcntl_setfl(file, OFlags::APPEND)?;
+    written?;
+    file.set_len(new_end)
 }
 
 impl<C: AsRef<[u8]>> Entry<C> {

@@ -444,3 +444,27 @@ fn resumed_run_repeats_killed_jobs_but_not_crashed_ones() {
     fs::write(dir.path().join("second"), "").unwrap();
     assert_eq!(go().expect(0).stdout, "KILL\nUSR1\nUSR2\nXCPU\n");
 }
+
+/// Only if the machine has stalled between the failure and the signal is there no retraction, and so no kill.
+#[test]
+fn kill_during_a_retraction_loses_no_later_line() {
+    if !has(&["strace"]) {
+        return;
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let script = "[ -e second ] || case {} in 1) exit 1;; \
+                  4) until [ $(wc -l < log) = 4 ]; do sleep .01; done; kill $PPID; kill $$;; esac; echo {}";
+    let arguments = ["-j1", "--joblog", "log", "--shell", script];
+    let mut strace = Command::new("strace");
+    strace.args(["-f", "-o", "trace", "-e", "trace=ftruncate", "-e", "inject=ftruncate:signal=KILL"]);
+    let mut command = inside(strace, &pool(&arguments));
+    command.current_dir(&dir);
+    let (mut process, mut stdin) = Process::start_with_stdin(command);
+    stdin.write_all(seq(4).as_bytes()).unwrap();
+    process.wait_for_exit();
+    let has_moved_lines = fs::read_to_string(dir.path().join("log")).unwrap().ends_with("\n\n");
+    assert_eq!(has_moved_lines, fs::read_to_string(dir.path().join("trace")).unwrap().contains("ftruncate("));
+    fs::write(dir.path().join("second"), "").unwrap();
+    let resumed = run_pool_in(dir.path(), seq(4), &[&["--resume-failed"], &arguments[..]].concat());
+    assert_eq!(resumed.expect(0).stdout, "1\n4\n");
+}
