@@ -25,7 +25,7 @@ use crate::command::events::Events;
 use crate::command::output::Stream;
 use crate::command::signals::Signals;
 use crate::command::{Failure, Kind, OrFail, Output};
-use crate::defaults::DRAIN;
+use crate::defaults::{DRAIN, WINDOW_PER_WORKER};
 use crate::pool::capture::Spill;
 use crate::pool::inputs::{Count, Input};
 use crate::pool::process::TERMINAL;
@@ -75,8 +75,13 @@ pub(super) async fn run(
 
     let spill = if output.is_json() { Spill::Named } else { Spill::Unnamed };
     let parts = Parts { template: plan.template.clone(), hosts, results: plan.results.take(), spill, tmpdir };
+    let max_unlogged = workers.0.get() * WINDOW_PER_WORKER;
     let mut harness = Harness::new(options, parts, workers, console, output)?;
     let printer = &mut harness.printer;
+    // A job is logged only after its output is printed, so the jobs that wait run again after a kill.
+    if let (Some(backlog), Some(_), None) = (&printer.work.backlog, &joblog, options.window) {
+        backlog.limit_jobs(max_unlogged);
+    }
     let is_bar_usual = !(output.is_json() || console.quiet || options.tty || options.ungroup);
     let shows_bar = io::stderr().is_terminal() && (options.bar || is_bar_usual);
     (printer.joblog, printer.shows_bar) = (joblog, shows_bar);

@@ -1,9 +1,11 @@
 //! Tests the order in which results are printed, with and without `--keep-order`.
 
 use std::io::Write;
+use std::time::Duration;
 
 use super::*;
-use crate::common::Process;
+use crate::common::mount::Mount;
+use crate::common::{Process, throughout};
 
 #[test]
 fn results_are_printed_in_completion_order_by_default() {
@@ -62,11 +64,11 @@ fn new_jobs_wait_if_reorder_window_is_full() {
 }
 
 /// Starts 2 workers after `ulimit`. Job 1 waits for the named pipe `gate`, and the others append their number to `done` after `work`.
-fn start_behind_slow_job(dir: &Path, ulimit: &str, jobs: u32, work: &str) -> Process {
+fn start_behind_slow_job(dir: &Path, ulimit: &str, options: &str, jobs: u32, work: &str) -> Process {
     fifo(&dir.join("gate"));
     fs::write(dir.join("jobs"), seq(jobs)).unwrap();
     let script = format!("if [ {{}} = 1 ]; then read _ < gate; else {work}; echo {{}} >> done; fi; echo {{}}");
-    let line = format!("set -o pipefail; {ulimit}; \"$0\" -k -j2 -a jobs --shell \"$1\" | tr -d '\\0'");
+    let line = format!("set -o pipefail; {ulimit}; \"$0\" -k -j2 {options} -a jobs --shell \"$1\" | tr -d '\\0'");
     let mut command = Command::new("bash");
     command.args(["-c", &line, env!("CARGO_BIN_EXE_worker-pool"), &script]).current_dir(dir);
     Process::start(command)
@@ -75,7 +77,7 @@ fn start_behind_slow_job(dir: &Path, ulimit: &str, jobs: u32, work: &str) -> Pro
 #[test]
 fn workers_stay_busy_behind_a_slow_job() {
     let dir = tempfile::tempdir().unwrap();
-    let mut process = start_behind_slow_job(dir.path(), "ulimit -n 80", 200, "true");
+    let mut process = start_behind_slow_job(dir.path(), "ulimit -n 80", "", 200, "true");
     pids(&dir.path().join("done"), 199);
     open_gate(&dir.path().join("gate"));
     assert_eq!(process.wait_for_exit().code(), Some(0));
@@ -85,7 +87,8 @@ fn workers_stay_busy_behind_a_slow_job() {
 #[test]
 fn output_behind_a_slow_job_moves_to_files() {
     let dir = tempfile::tempdir().unwrap();
-    let mut process = start_behind_slow_job(dir.path(), "true", 100, "echo $PPID > pool; head -c 1000000 /dev/zero");
+    let mut process =
+        start_behind_slow_job(dir.path(), "true", "", 100, "echo $PPID > pool; head -c 1000000 /dev/zero");
     pids(&dir.path().join("done"), 99);
     let status = fs::read_to_string(format!("/proc/{}/status", pids(&dir.path().join("pool"), 1)[0])).unwrap();
     let memory = status.split_once("RssAnon:").unwrap().1.split_whitespace().next().unwrap();
@@ -93,4 +96,29 @@ fn output_behind_a_slow_job_moves_to_files() {
     open_gate(&dir.path().join("gate"));
     assert_eq!(process.wait_for_exit().code(), Some(0));
     assert_eq!(process.out.text(), seq(100));
+}
+
+/// Asserts that `waiting` of 60 jobs finish behind the slow one, and that all output is printed in the end.
+fn assert_waiting_jobs(dir: &Path, options: &str, work: &str, waiting: usize) {
+    let mut process = start_behind_slow_job(dir, "true", options, 60, work);
+    let done = || pids(&dir.join("done"), waiting).len();
+    done();
+    throughout(Duration::from_millis(200), || assert_eq!(done(), waiting));
+    open_gate(&dir.join("gate"));
+    assert_eq!(process.wait_for_exit().code(), Some(0));
+    assert_eq!(process.out.text(), seq(60));
+}
+
+#[test]
+fn output_behind_a_slow_job_fills_only_a_quarter_of_the_disk() {
+    let dir = tempfile::tempdir().unwrap();
+    let Some(_mount) = Mount::tmpfs(&dir.path().join("small"), "20m") else { return };
+    assert_waiting_jobs(dir.path(), "--tmpdir small", "head -c 1100000 /dev/zero", 5);
+}
+
+#[test]
+fn few_jobs_wait_for_their_line_in_the_job_log() {
+    for (options, waiting) in [("--joblog log", 32), ("--joblog log --window 50", 49)] {
+        assert_waiting_jobs(tempfile::tempdir().unwrap().path(), options, "true", waiting);
+    }
 }
