@@ -3,7 +3,7 @@
 //! A command is identified by a hash of its words, regardless of quoting and job number. Resuming therefore works even if the input was
 //! edited or reordered. If a command occurs twice in the input, it must be logged twice for both jobs to be skipped.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
@@ -20,7 +20,7 @@ use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
 use super::quote;
-use super::shutdown::{SIGNAL_DELAY, is_signalled};
+use super::shutdown::{Retractable, is_signalled};
 
 /// Maximum length of a line in a job log. This is enough for the longest command that Linux accepts, once quoted, plus the other columns.
 const MAX_JOBLOG_LINE: usize = 16 << 20;
@@ -36,8 +36,8 @@ pub struct Joblog {
     /// A second descriptor of `file`. Stdout has none, because its lock would be that of another program.
     lock: Option<LockedFile>,
     path: PathBuf,
-    /// The failures that a signal can still retract: the end of each job, and the place of its line in the file.
-    failures: VecDeque<(Instant, Range<u64>)>,
+    /// The places of the lines of recent failures.
+    failures: Retractable<Range<u64>>,
 }
 
 /// One line of the job log.
@@ -139,7 +139,7 @@ impl Joblog {
         let path = PathBuf::from("-");
         let file =
             io::stdout().as_fd().try_clone_to_owned().map_err(|error| Error::Io { path: path.clone(), error })?;
-        let mut log = Self { file: file.into(), lock: None, path, failures: VecDeque::new() };
+        let mut log = Self { file: file.into(), lock: None, path, failures: Retractable::default() };
         log.write(HEADER.as_bytes())?;
         Ok(log)
     }
@@ -155,7 +155,7 @@ impl Joblog {
             return Err(Error::InUse { path: path.to_owned() });
         }
         let lock = (!is_special).then(|| file.try_clone()).transpose().map_err(failed)?;
-        Ok(Self { file, lock: lock.map(LockedFile), path: path.to_owned(), failures: VecDeque::new() })
+        Ok(Self { file, lock: lock.map(LockedFile), path: path.to_owned(), failures: Retractable::default() })
     }
 
     /// Appends a line for a local job. Uses a single write, so that killing this process does not leave half a line.
@@ -172,10 +172,9 @@ impl Joblog {
     pub fn append_failure(&mut self, host: &str, entry: &Entry<Vec<u8>>, ended: Instant) -> Result<(), Error> {
         let line = entry.to_line(host);
         self.write(&line)?;
-        while self.failures.pop_front_if(|(earlier, _)| *earlier + SIGNAL_DELAY < ended).is_some() {}
         if self.lock.is_some() {
             let end = self.file.stream_position().map_err(|error| Error::Io { path: self.path.clone(), error })?;
-            self.failures.push_back((ended, end.saturating_sub(line.len() as u64)..end));
+            self.failures.push(ended, end.saturating_sub(line.len() as u64)..end);
         }
         Ok(())
     }
@@ -184,8 +183,7 @@ impl Joblog {
     ///
     /// Delaying these lines instead would reorder the log, or lose the later lines in a crash.
     pub fn retract(&mut self, signalled: Instant) -> Result<(), Error> {
-        let recent = self.failures.drain(..).filter(|(ended, _)| *ended + SIGNAL_DELAY >= signalled);
-        let lines: Vec<_> = recent.map(|(_, line)| line).collect();
+        let lines = self.failures.take(signalled);
         remove(&self.file, &lines).map_err(|error| Error::Io { path: self.path.clone(), error })
     }
 

@@ -105,7 +105,8 @@ pub mod runner;
 mod script;
 #[doc(hidden)]
 pub mod shell;
-mod shutdown;
+#[doc(hidden)]
+pub mod shutdown;
 #[doc(hidden)]
 pub mod size;
 mod substitution;

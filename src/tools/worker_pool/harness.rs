@@ -99,8 +99,7 @@ impl Harness {
         let pause = PauseSignals::new().or_local(|| "cannot handle signals")?;
         let (live, lines) = mpsc::channel(OUTPUT_QUEUE);
         let results = results.map(Arc::new);
-        let open_outlets =
-            |files: Arc<ResultFiles>| -> OpenOutlets { Box::new(move |job, command| files.open(job, command)) };
+        let open_outlets = |files: Arc<ResultFiles>| -> OpenOutlets { Box::new(move |job| files.open(job)) };
         let work = Arc::new(Work {
             template,
             functions: Functions::exported(),
@@ -137,6 +136,7 @@ impl Harness {
             joblog: None,
             exit_at: Instant::now(),
             results,
+            seq_files: Default::default(),
             bar: hidden_bar(&work),
             shows_bar: false,
             signal: None,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, IsTerminal, Write};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, UNIX_EPOCH};
@@ -13,7 +14,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, interval_at, timeout_at};
 
 use super::console::Console;
-use super::result_files::ResultFiles;
+use super::result_files::{ResultFiles, remove_seq};
 use super::text::{TextFormat, shorten};
 use crate::command::escape::harmless;
 use crate::command::measure::rounded_seconds;
@@ -24,6 +25,7 @@ use crate::pool::runner::ending::{JobError, Status, Tally};
 use crate::pool::runner::event::JobEvent;
 use crate::pool::runner::job::{Finished, Work, describe};
 use crate::pool::runner::local::START_TIMEOUT;
+use crate::pool::shutdown::Retractable;
 use crate::pool::{Done, Results, quote};
 use crate::threads;
 use crate::tools::counted;
@@ -54,6 +56,8 @@ pub(super) struct Printer {
     pub(super) exit_at: Instant,
     /// The files that get the output of jobs, with `--results`.
     pub(super) results: Option<Arc<ResultFiles>>,
+    /// The `seq` files of recent failures.
+    pub(super) seq_files: Retractable<PathBuf>,
     pub(super) bar: ProgressBar,
     pub(super) shows_bar: bool,
     /// Number of the signal that stopped the pool.
@@ -116,12 +120,12 @@ impl Printer {
         (self, outcome)
     }
 
-    /// After a signal, removes the failures that it may have caused from the job log.
+    /// After a signal, removes the `seq` files and the log lines of the failures that it may have caused.
     fn retract_failures(&mut self) -> Result<(), Failure> {
-        let (Some(log), Some(signalled)) = (&mut self.joblog, self.work.state.signalled_at.get()) else {
-            return Ok(());
-        };
-        log.retract(*signalled).map_err(super::options::joblog_failure)
+        let Some(&signalled) = self.work.state.signalled_at.get() else { return Ok(()) };
+        let removed = self.seq_files.take(signalled).iter().try_for_each(|path| remove_seq(path));
+        let retracted = self.joblog.as_mut().map_or(Ok(()), |log| log.retract(signalled));
+        removed.and(retracted.map_err(super::options::joblog_failure))
     }
 
     fn is_stdout_open(&self) -> bool {
@@ -156,12 +160,15 @@ impl Printer {
             self.lost.insert(job.number);
         }
         let entry = self.joblog.is_some().then(|| self.entry(&job)).flatten();
-        if let Some(files) = &self.results
-            && job.attempts > 0
-            && !matches!(job.ending.error, Some(JobError::Output(_)))
-            && !self.work.state.is_unfinished(&job)
-        {
-            files.finish(&job)?;
+        if job.may_be_interrupted() && (entry.is_some() || self.results.is_some()) {
+            self.exit_at = self.exit_at.max(job.ended + job.took.min(MAX_LINGER));
+        }
+        if let Some(files) = &self.results {
+            let has_output = job.attempts > 0 && !matches!(job.ending.error, Some(JobError::Output(_)));
+            let is_complete = has_output && !job.is_signalled() && !self.work.state.is_unfinished(&job);
+            if let Some(seq) = files.finish(&job, is_complete)?.filter(|_| job.may_be_interrupted()) {
+                self.seq_files.push(job.ended, seq);
+            }
         }
         // While the progress bar is visible, each job's output must end with a newline, or the bar overwrites its last line. Decide this
         // before calling `bar.suspend`, because `bar.is_hidden` would deadlock inside that call.
@@ -174,7 +181,6 @@ impl Printer {
         if let (Some(log), Some(entry)) = (&mut self.joblog, entry) {
             let host = job.host.as_deref().unwrap_or(LOCAL_HOST);
             let logged = if job.may_be_interrupted() {
-                self.exit_at = self.exit_at.max(job.ended + job.took.min(MAX_LINGER));
                 bar.suspend(|| log.append_failure(host, &entry, job.ended))
             } else {
                 bar.suspend(|| log.append_for(host, &entry))

@@ -1,11 +1,12 @@
 //! Implements `--results`, which stores the output of each job in files with the names that GNU parallel uses.
 
+use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
-use std::os::unix::fs::MetadataExt;
 use std::path::{self, Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context, bail};
 
@@ -26,6 +27,8 @@ pub(super) struct ResultFiles {
     /// An absolute path, because `--workdir` changes the current directory later.
     base: PathBuf,
     naming: Naming,
+    /// The stdout files that are written in place, each with the number of its job. Jobs with equal values have the same files.
+    writers: Mutex<BTreeMap<PathBuf, u64>>,
 }
 
 enum Naming {
@@ -48,14 +51,19 @@ impl ResultFiles {
         if syntax.has_placeholder(name.as_bytes())? {
             let passing = if passing == Passing::Nothing { passing } else { Passing::List };
             let template = Template::new(&[name.to_owned()], None, syntax, passing);
-            return Ok(Self { base: path::absolute(".")?, naming: Naming::Template(template?) });
+            return Ok(Self {
+                base: path::absolute(".")?,
+                naming: Naming::Template(template?),
+                writers: Mutex::default(),
+            });
         }
         if name == "-" || [".csv", ".tsv", ".json"].iter().any(|end| name.as_bytes().ends_with(end.as_bytes())) {
             bail!("a table of results is not supported: use --json, or name a directory");
         }
         let row_width =
             row_width.context("with --pipe, -X and -m, the name needs the number of the job, as in out/{#}")?;
-        Ok(Self { base: path::absolute(name)?, naming: Naming::Tree { names: syntax.names.clone(), row_width } })
+        let naming = Naming::Tree { names: syntax.names.clone(), row_width };
+        Ok(Self { base: path::absolute(name)?, naming, writers: Mutex::default() })
     }
 
     pub(super) const fn template(&self) -> Option<&Template> {
@@ -67,36 +75,51 @@ impl ResultFiles {
         fs::create_dir_all(&self.base).or_local(|| cannot_write(&self.base))
     }
 
-    /// Removes the number of an earlier run, and creates the files for the output. Returns `None` if `command` names one of them, so that
-    /// the job can read it before [`Self::finish`] replaces it.
-    pub(super) fn open(&self, job: &Finished, command: &[OsString]) -> Result<Option<Outlets>, Error> {
-        let failed = |path: &Path, error| Error::Spill { dir: path.to_owned(), error };
-        let [stdout, stderr, seq] = self.paths(job).map_err(|why| failed(&self.base, io::Error::other(why)))?;
-        let inode = |path: &Path| fs::metadata(path).ok().map(|file| (file.dev(), file.ino()));
-        let is_named = |file| command.iter().any(|word| inode(word.as_ref()) == Some(file));
-        if [&stdout, &stderr, &seq].iter().any(|path| inode(path).is_some_and(is_named)) {
-            return Ok(None);
+    /// Creates the files for the output of an attempt. Returns `None` if one of the job's files existed before its first attempt: the job
+    /// may read that file, so only [`Self::finish`] replaces it.
+    pub(super) fn open(&self, job: &Finished) -> Result<Option<Outlets>, Error> {
+        let failed = |why| Error::Spill { dir: self.base.clone(), error: io::Error::other(why) };
+        let [stdout, stderr, seq] = self.paths(job).map_err(failed)?;
+        if ![&stdout, &stderr, &seq].iter().any(|path| path.is_file()) {
+            self.writers().entry(stdout.clone()).or_insert(job.number);
         }
-        if seq.exists() {
-            fs::remove_file(&seq).map_err(|error| failed(&seq, error))?;
+        if self.writers().get(&stdout) != Some(&job.number) {
+            return Ok(None);
         }
         Ok(Some([Outlet::create(stdout)?, Outlet::create(stderr)?]))
     }
 
-    /// Writes the output that had no outlet, and then the number of the job.
-    pub(super) fn finish(&self, job: &Finished) -> Result<(), Failure> {
-        let [stdout, stderr, seq] = self.paths(job).or_local(|| "--results")?;
+    /// Releases the files of a job that has ended. If it `is_complete`, writes the output that had no outlet and then the number of the
+    /// job, and returns the file with that number. A job with the same files that still writes them in place has precedence.
+    pub(super) fn finish(&self, job: &Finished, is_complete: bool) -> Result<Option<PathBuf>, Failure> {
+        let [stdout, stderr, seq] = match self.paths(job) {
+            Err(_) if !is_complete => return Ok(None),
+            paths => paths.or_local(|| "--results")?,
+        };
+        if self.writers().get(&stdout).is_some_and(|writer| *writer != job.number) {
+            return Ok(None);
+        }
+        self.writers().remove(&stdout);
+        if !is_complete {
+            return Ok(None);
+        }
         let write = |path: &Path, fill: &dyn Fn(&mut File) -> io::Result<()>| {
             path.parent().map_or(Ok(()), fs::create_dir_all)?;
             fill(&mut files::opening(|| File::create(path))?)
         };
         let plain = TextFormat { tag: false, finish_lines: false };
         if let Some(output) = job.ending.output.as_ref().filter(|output| !output.0.has_outlet()) {
+            remove_seq(&seq)?;
             for (path, capture) in [(stdout, &output.0), (stderr, &output.1)] {
                 write(&path, &|file| plain.copy(b"", capture, file)).or_local(|| cannot_write(&path))?;
             }
         }
-        write(&seq, &|file| write!(file, "{}", job.number)).or_local(|| cannot_write(&seq))
+        write(&seq, &|file| write!(file, "{}", job.number)).or_local(|| cannot_write(&seq))?;
+        Ok(Some(seq))
+    }
+
+    fn writers(&self) -> MutexGuard<'_, BTreeMap<PathBuf, u64>> {
+        self.writers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the files for stdout, stderr and the number of the job.
@@ -130,6 +153,11 @@ impl ResultFiles {
         };
         Ok(["stdout", "stderr", "seq"].map(|name| dir.join(name)))
     }
+}
+
+/// Removes the file that marks the output of a job as complete.
+pub(super) fn remove_seq(path: &Path) -> Result<(), Failure> {
+    if path.is_file() { fs::remove_file(path).or_local(|| cannot_write(path)) } else { Ok(()) }
 }
 
 /// Encodes a value as one component of a path. Different values give different names.

@@ -55,7 +55,6 @@ fn output_is_visible_while_the_job_runs_and_seq_marks_its_end() {
     let dir = tempfile::tempdir().unwrap();
     let read = |name| fs::read_to_string(dir.path().join(name)).ok();
     fifo(&dir.path().join("gate"));
-    fs::write(dir.path().join("out.a.seq"), "7").unwrap();
     let script = "printf {}; printf e >&2; [ -e second ] || read _ < gate; echo end";
     let arguments = ["--results", "out.{}", "--joblog", "log", "--resume", "--shell", script, ":::", "a"];
     let mut command = pool(&arguments);
@@ -96,10 +95,56 @@ fn json_event_has_the_output_too() {
 
 #[test]
 fn job_can_read_the_file_that_its_output_replaces() {
+    for (name, command) in [
+        ("./{}", &["sort"][..]),
+        ("{.}.txt", &["--shell", "sort {.}.txt"]),
+        ("{}", &["sh", "-c", "sort < {}"]),
+        ("{}", &["--tries", "2", "--backoff", "0", "--shell", "mkdir tried && exit 1; sort {}"]),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("list.txt"), "b\na\n").unwrap();
+        run_pool_in(dir.path(), "list.txt\n", &[&["--results", name], command].concat()).expect(0);
+        assert_eq!(fs::read(dir.path().join("list.txt")).unwrap(), b"a\nb\n", "{command:?}");
+    }
+    for input in ["x.err", "x.seq"] {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join(input), "data").unwrap();
+        run_pool_in(dir.path(), input, &["--results", "{.}", "dd", "if={}"]).expect(0);
+        assert_eq!(fs::read(dir.path().join("x")).unwrap(), b"data");
+    }
+}
+
+#[test]
+fn killed_job_replaces_no_file_and_gets_no_seq() {
     let dir = tempfile::tempdir().unwrap();
-    fs::write(dir.path().join("list"), "b\na\n").unwrap();
-    run_pool_in(dir.path(), "list\n", &["--results", "./{}", "sort"]).expect(0);
-    assert_eq!(fs::read(dir.path().join("list")).unwrap(), b"a\nb\n");
+    fs::write(dir.path().join("old"), "data").unwrap();
+    run_pool_in(dir.path(), "old\nnew\n", &["--results", "{}", "--shell", "printf part; : {}; kill -9 $$"]).expect(1);
+    let files = ["old", "old.seq", "new", "new.seq"].map(|name| fs::read_to_string(dir.path().join(name)).ok());
+    assert_eq!(files.each_ref().map(Option::as_deref), [Some("data"), None, Some("part"), None]);
+}
+
+#[test]
+fn jobs_with_equal_values_do_not_mix_their_output() {
+    let dir = tempfile::tempdir().unwrap();
+    // The first of the two jobs to write in place outlives the other.
+    let script = "printf {#}; until [ -s res/1/a/stdout ]; do sleep .01; done; \
+                  [ $(cat res/1/a/stdout) = {#} ] || { echo other; exit; }; \
+                  until [ $(wc -l < log) = 2 ]; do sleep .01; done; printf %s {}";
+    run_pool_in(dir.path(), "a\na\n", &["-j2", "--results", "res", "--joblog", "log", "--shell", script]).expect(0);
+    let read = |name| fs::read_to_string(dir.path().join("res/1/a").join(name)).unwrap();
+    assert_eq!(read("stdout"), read("seq") + "a");
+}
+
+/// The failure stays only if the machine has stalled before the signal.
+#[test]
+fn seq_is_retracted_with_the_line_in_the_job_log() {
+    let dir = tempfile::tempdir().unwrap();
+    fifo(&dir.path().join("gate"));
+    let script =
+        "[ {} = 1 ] && exit 1; until [ $(wc -l < log) = 2 ]; do sleep .01; done; kill -HUP $PPID; read _ < gate";
+    run_pool_in(dir.path(), seq(2), &["-j1", "--results", "o.{}", "--joblog", "log", "--shell", script]).expect(129);
+    let is_logged = fs::read_to_string(dir.path().join("log")).unwrap().lines().count() > 1;
+    assert_eq!(dir.path().join("o.1.seq").exists(), is_logged);
 }
 
 #[test]

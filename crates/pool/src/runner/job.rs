@@ -23,7 +23,7 @@ use crate::inputs::Input;
 use crate::process::{self, Extras, Limits, Streams};
 use crate::remote::hosts::{Hosts, Slot};
 use crate::remote::link::Link;
-use crate::shutdown::SIGNAL_DELAY;
+use crate::shutdown::{SIGNAL_DELAY, is_signalled};
 use crate::template::Template;
 
 /// Maximum delay before a job is retried. The limit ensures that a job resumes soon after a service that it needs has recovered.
@@ -40,8 +40,8 @@ pub struct Job {
     pub stdin: Option<Bytes>,
 }
 
-/// Creates the files for the output of one attempt of a job with the given command. `None` means that the output is collected as usual.
-pub type OpenOutlets = Box<dyn Fn(&Finished, &[OsString]) -> Result<Option<Outlets>, capture::Error> + Send + Sync>;
+/// Creates the files for the output of one attempt of a job. `None` means that the output is collected as usual.
+pub type OpenOutlets = Box<dyn Fn(&Finished) -> Result<Option<Outlets>, capture::Error> + Send + Sync>;
 
 /// Settings and state that all jobs of the pool share.
 pub struct Work {
@@ -185,6 +185,12 @@ impl Finished {
     /// Returns true if a signal could explain the result. A queue decides this itself, and cancels such a job.
     pub const fn may_be_interrupted(&self) -> bool {
         self.run.is_none() && matches!(self.ending.status, Status::Failed | Status::Lost)
+    }
+
+    /// Returns true if a user or a scheduler has ended the job with a signal, even if the pool has received none.
+    pub fn is_signalled(&self) -> bool {
+        let AttemptResult { status, exit, signal, .. } = self.ending;
+        status == Status::Failed && is_signalled(exit.unwrap_or(0).into(), signal.unwrap_or(0).into())
     }
 
     /// Returns the job's values, joined with spaces and not quoted.
@@ -349,7 +355,7 @@ impl Work {
 
     async fn attempt_on(&self, link: Option<&Link>, call: Call<'_>, job: &Finished) -> Option<(Start, AttemptResult)> {
         let (command, extras, streams) = call;
-        let extras = match self.open_outlets.as_ref().map(|open| open(job, command)) {
+        let extras = match self.open_outlets.as_ref().map(|open| open(job)) {
             None => extras,
             Some(Ok(outlets)) => &Extras { outlets, ..extras.clone() },
             Some(Err(error)) => return Some((now(), AttemptResult::new(Status::Failed, Some(error.into())))),
