@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::command::signals::interruptible;
 use crate::command::{COMMON_OPTIONS, Common, Failure, Output, Tool, args, raise_file_limit};
@@ -158,9 +158,11 @@ impl Tool for Args {
 
     /// `--version` of `get` and `list` takes a version of the store. On its own, it prints that of the program, as everywhere else.
     fn complete(mut arguments: Vec<OsString>) -> Vec<OsString> {
-        if let [_, command, option] = &mut arguments[..]
+        if let [before @ .., command, option] = &mut arguments[..]
             && (command == "get" || command == "list")
             && option == "--version"
+            // After another subcommand, these words are its values, or the command of `lock`.
+            && !Self::command().ignore_errors(true).try_get_matches_from(&*before).is_ok_and(|found| found.subcommand().is_some())
         {
             *option = "-V".into();
         }

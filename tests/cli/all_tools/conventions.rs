@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::servers::servers;
 use super::usage::every_tool;
-use crate::common::{Server, dht_node, netbelt, run};
+use crate::common::{Server, dht_node, netbelt, raft_ctl, run};
 
 /// Checks the version after `words`, and after each subcommand that the help lists there. Returns the number of commands.
 fn check_version(program: &OsStr, words: &[&str]) -> usize {
@@ -30,6 +30,19 @@ fn check_version(program: &OsStr, words: &[&str]) -> usize {
 fn every_subcommand_prints_the_version() {
     let in_tools: usize = every_tool().iter().map(|(tool, _)| check_version(tool.get_program(), &[])).sum();
     assert!(in_tools > 70 && check_version(netbelt().get_program(), &["cluster"]) > 5, "{in_tools}");
+}
+
+#[test]
+fn version_of_get_and_list_may_follow_common_options() {
+    let ctl = |line: &str| {
+        let mut command = raft_ctl();
+        command.args(line.split(' '));
+        run(command)
+    };
+    for line in ["--json get --version", "--timeout 1s list --version"] {
+        assert!(ctl(line).expect(0).stdout.ends_with(concat!(" ", env!("CARGO_PKG_VERSION"), "\n")), "{line}");
+    }
+    ctl("get list --version").expect(2).expect_stderr(&["a value is required"]);
 }
 
 /// Asserts that each line has `event`, and that only the last can be a summary. Returns the last line.
