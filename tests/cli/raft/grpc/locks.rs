@@ -62,8 +62,9 @@ async fn import_keeps_the_order_of_the_queue() {
     assert_eq!([2, 1].map(|lease| take(&source, lease)), [423, 423]);
     let mut import = raft_ctl();
     import.env("XDG_STATE_HOME", dirs[1].path());
-    import.args(["--nodes", &target.addr.to_string(), "import", &source.addr.to_string()]);
-    run(import).expect(0);
+    import.args(["--nodes", &target.addr.to_string(), "import", "--json", &source.addr.to_string()]);
+    let summary = run(import).expect(0).json();
+    assert!(summary["event"] == "summary" && summary["interrupted"] == false && summary["keys"] == 4, "{summary}");
     assert_eq!([1, 2, 3].map(|lease| take(&target, lease)), [423, 423, 200]);
     target.request("DELETE", "/kv/a/3", "").expect(200);
     assert_eq!([1, 2].map(|lease| take(&target, lease)), [423, 200]);
