@@ -29,8 +29,8 @@ pub struct Syntax {
     pub is_plain_line: bool,
     /// False with `-I`: braces that are no placeholder are text, whatever they look like.
     pub is_strict: bool,
-    /// If false, a placeholder in the single quotes of a script is an error.
-    pub replaces_in_single_quotes: bool,
+    /// True without `--shell`. A script is then read as GNU parallel reads it, so a placeholder can be in single quotes.
+    pub has_implicit_shell: bool,
     /// The names of the columns, if the list has a header.
     pub names: Vec<Vec<u8>>,
 }
@@ -38,8 +38,9 @@ pub struct Syntax {
 /// State for parsing all words of a command.
 struct Parser<'a> {
     syntax: &'a Syntax,
+    /// True if the current word is certainly a script for a shell.
     is_script: bool,
-    /// True if the command starts a program that expands `${1}` itself.
+    /// True if the command starts a program that may expand `${1}` itself.
     has_shell: bool,
     /// True if the command has `{0}`, as a format string of Python has.
     has_format_string: bool,
@@ -73,7 +74,7 @@ impl Syntax {
             values,
             is_plain_line: false,
             is_strict: false,
-            replaces_in_single_quotes: false,
+            has_implicit_shell: false,
             names: Vec::new(),
         }
     }
@@ -92,10 +93,11 @@ impl Syntax {
         let names: Vec<_> = line.split(|byte| b" \t\n|;&(/'\"`".contains(byte)).collect();
         let has = |tools: &str| names.iter().any(|name| tools.split(' ').any(|tool| tool.as_bytes() == *name));
         let has_awk = names.iter().any(|name| name.ends_with(b"awk"));
+        let names_shell = names.iter().any(|name| is_shell(name));
         let mut parser = Parser {
             syntax: self,
             is_script,
-            has_shell: names.iter().any(|name| is_shell(name)) || has("ssh su perl -c --command"),
+            has_shell: names_shell || has("ssh su perl -c --command"),
             has_format_string: line.windows(3).any(|three| three == b"{0}"),
             has_regex_tool: has_awk || names.iter().any(|name| name.ends_with(b"grep")) || has("sed perl rg -regex =~"),
             has_interpreter: has_awk || has("sed perl jq yq python python3 ruby node"),
@@ -105,7 +107,12 @@ impl Syntax {
             replaced: None,
             unknown: perl.map(Refusal::Perl),
         };
-        let words = words.iter().map(|word| parser.pieces(word)).collect::<Result<Vec<_>, _>>()?;
+        let split = |(nth, word): (usize, &&[u8])| {
+            let follows_c = matches!(words[..nth], [.., [b'-', flags @ ..]] if flags.contains(&b'c'));
+            parser.is_script = is_script || names_shell && follows_c;
+            parser.pieces(word)
+        };
+        let words = words.iter().enumerate().map(split).collect::<Result<Vec<_>, _>>()?;
         let has_piece = |wanted: fn(&Piece) -> bool| words.iter().flatten().any(wanted);
         // Even with `-I`, the job is not appended to a command whose only placeholder is wrong.
         let appends = !has_piece(|piece| !matches!(piece, Piece::Text(_)));
@@ -153,6 +160,11 @@ impl Parser<'_> {
         let may_be_parameter = dollars > 0 && !inside.ends_with(b".");
         let is_parameter = may_be_parameter && (dollars - usize::from(is_escaped)) % 2 == 1;
         if is_parameter && (self.is_script || self.has_shell) {
+            let Syntax { values, is_plain_line, ref names, .. } = *self.syntax;
+            let is_value = |(number, _): (isize, Part)| !is_plain_line && (1..=values).contains(&number.unsigned_abs());
+            if !self.is_script && (column(inside, names).is_some() || numbered(inside).is_some_and(is_value)) {
+                self.unsure.get_or_insert_with(|| format!("${{{}}}", lossy(inside)));
+            }
             return Ok(None);
         }
         let piece = match (column(inside, &self.syntax.names), inside) {

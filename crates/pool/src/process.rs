@@ -121,7 +121,7 @@ pub enum Error {
 
 fn reason(program: &OsStr, error: &io::Error) -> String {
     match error.kind() {
-        io::ErrorKind::NotFound if program.as_bytes().contains(&b' ') => {
+        io::ErrorKind::NotFound if program.as_bytes().iter().any(|byte| b" <>|;&$".contains(byte)) => {
             "command not found (use --shell to run a shell command line)".to_owned()
         }
         io::ErrorKind::NotFound => "command not found".to_owned(),

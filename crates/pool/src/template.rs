@@ -101,7 +101,7 @@ impl Template {
     /// Creates a template that runs in `shell`, or without a shell.
     pub fn new(words: &[OsString], shell: Option<&OsStr>, syntax: &Syntax, passing: Passing) -> Result<Self, Refusal> {
         let words: Vec<_> = words.iter().map(|word| word.as_bytes()).collect();
-        let parsed = match shell {
+        let mut parsed = match shell {
             Some(_) => syntax.parse(&[&words.join(&b' ')], true)?,
             None => syntax.parse(&words, false)?,
         };
@@ -124,11 +124,17 @@ impl Template {
                         Err(refusal) => return Err(refusal),
                     }
                 }
-                let script = Script::new(pieces, passing == Passing::RepeatedWord, syntax.replaces_in_single_quotes)?;
+                let script = Script::new(pieces, passing == Passing::RepeatedWord, syntax.has_implicit_shell)?;
+                if script.exposes_parameters {
+                    let warning = "the script and the files that it sources get the job as $1, which is empty in GNU parallel: \
+                        write {} for the job, or add --shell=bash if $1 is meant";
+                    parsed.warnings.push(warning.to_owned());
+                }
                 Form::Script(shell.to_owned(), script)
             }
             None => {
                 let mut words = parsed.words;
+                unescape_for_find(&mut words);
                 words.extend(appends.then(|| vec![Piece::Each(Part::Whole)]));
                 Form::Words(words)
             }
@@ -155,7 +161,7 @@ impl Template {
         self.allows_short_jobs = true;
     }
 
-    /// Returns the warnings about braces that can be a placeholder or text.
+    /// Returns the warnings about parts of the command that have two readings.
     pub fn warnings(&self) -> &[String] {
         &self.warnings
     }
@@ -327,6 +333,23 @@ impl Template {
             }
             Form::Jobs(shell) => vec![shell.clone(), "-c".into(), OsString::from_vec(job.join(&b' '))],
         })
+    }
+}
+
+/// Removes the backslashes of `\{\}` and `\;` in a command of `find`, as the shell of GNU parallel does.
+fn unescape_for_find(words: &mut [Vec<Piece>]) {
+    if !matches!(&words[0][..], [Piece::Text(program)] if program == b"find" || program.ends_with(b"/find")) {
+        return;
+    }
+    let actions = words.iter_mut().flatten().skip_while(
+        |piece| !matches!(piece, Piece::Text(text) if text.starts_with(b"-exec") || text.starts_with(b"-ok")),
+    );
+    for piece in actions {
+        if let Piece::Text(text) = piece
+            && matches!(&text[..], br"\{\}" | br"\;")
+        {
+            text.retain(|byte| *byte != b'\\');
+        }
     }
 }
 

@@ -103,6 +103,9 @@ impl Options {
                 && template.script_text().is_some_and(|script| echoes_value(&script)),
             warns_of_missing_value: true,
             warns_of_empty_value: true,
+            as_program: (self.shell.is_none() && template.is_script())
+                .then(|| Template::new(command, None, &syntax, self.passing()).ok())
+                .flatten(),
         };
         rules.preview(&inputs, warn)?;
         Ok(Plan {
@@ -225,7 +228,7 @@ impl Options {
         Syntax {
             is_plain_line,
             is_strict: self.replace.is_none(),
-            replaces_in_single_quotes: self.shell.is_none(),
+            has_implicit_shell: self.shell.is_none(),
             ..Syntax::plain(job, values)
         }
     }

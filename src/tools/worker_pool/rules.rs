@@ -38,6 +38,8 @@ pub(super) struct Rules {
     pub(super) warns_of_backslashes: bool,
     pub(super) warns_of_missing_value: bool,
     pub(super) warns_of_empty_value: bool,
+    /// The other reading of a script that is one word: the path of a program. Removed after the first warning.
+    pub(super) as_program: Option<Template>,
 }
 
 impl Rules {
@@ -93,6 +95,15 @@ impl Rules {
             && mem::take(&mut self.warns_of_missing_value)
         {
             warn(&format!("job {number} has no value for {{{missing}}}, so this argument is left out"));
+        }
+        if let Some(Ok(words)) = self.as_program.as_ref().map(|template| template.identity(values, number))
+            && let Some(program) = words.first().filter(|program| Path::new(program).is_file())
+        {
+            self.as_program = None;
+            warn(&format!(
+                "job {number} runs as a script, although {} is a file: to run this file, put env before the command",
+                shorten(program.as_bytes())
+            ));
         }
         if self.warns_of_backslashes && values.iter().any(|value| value.contains(&b'\\')) {
             self.warns_of_backslashes = false;
@@ -196,7 +207,7 @@ pub(super) fn warn_of_shell_syntax(command: &[OsString], warn: &dyn Fn(&str)) {
         let word = words[*nth];
         let before = &names[..*nth];
         // These are the arguments of `find -exec`, `tr`, `expr`, `cut -d` and `awk -F`.
-        let is_operand = word == b";" && before.contains(&&b"find"[..])
+        let is_operand = matches!(word, b";" | br"\;") && before.contains(&&b"find"[..])
             || before.iter().rev().take(2).any(|name| matches!(*name, b"tr" | b"expr"))
             || matches!(before, [.., b"-d" | b"-F"]);
         let is_variable = matches!(word, [b'$', b'(' | b'A'..=b'Z', ..]) || memmem::find(word, b"$PARALLEL_").is_some();

@@ -134,9 +134,9 @@ fn sourced_file_does_not_get_the_values() {
 
 #[test]
 fn logged_script_that_kept_its_parameters_is_skipped() {
-    let line = r#"worker-pool --joblog log true ::: x
-        printf '2\t:\t1.0\t0.1\t0\t0\t0\t0\t%s\n' "sh -c '_wp1=\${1}; . /dev/null; echo \"\${_wp1?}\"' sh a" >> log
-        worker-pool --joblog log --resume --shell '. /dev/null; echo {}' ::: a b"#;
+    let line = r#"touch activate; worker-pool --joblog log true ::: x
+        printf '2\t:\t1.0\t0.1\t0\t0\t0\t0\t%s\n' "sh -c '_wp1=\${1}; . ./activate; echo \"\${_wp1?}\"' sh a" >> log
+        worker-pool --joblog log --resume --shell '. ./activate; echo {}' ::: a b"#;
     assert_eq!(run_line(tempfile::tempdir().unwrap().path(), line).expect(0).stdout, "b\n");
 }
 
@@ -166,4 +166,32 @@ fn text_that_gnu_parallel_would_interpret_gets_a_warning() {
     }
     assert!(stderr("echo,:::,a\nb").contains("GNU parallel would split"));
     assert_eq!(stderr("-0,echo,:::,a\nb"), "");
+}
+
+#[test]
+fn parameter_in_one_word_gets_a_warning() {
+    for (script, wanted) in [("echo {} $1 $#", "a a 1\n"), ("source /dev/null; f() { echo $1; }; f {}", "a\n")] {
+        assert_eq!(run_pool("a", &[script]).expect(0).expect_stderr(&["empty in GNU parallel"]).stdout, wanted);
+        assert_eq!(run_pool("a", &["--shell=bash", script]).expect(0).stderr, "");
+    }
+    for script in ["f() { echo $1; }; f {}", "echo {} | awk '{print $1}'", "trap 'echo $PWD' EXIT; echo {}"] {
+        assert_eq!(run_pool("a", &[script]).expect(0).stderr, "", "{script}");
+    }
+}
+
+#[test]
+fn value_in_single_quotes_of_eval_is_not_code() {
+    let script = r#"eval 'echo "{}"'"#;
+    assert_eq!(run_pool("a", &[script]).expect(0).stdout, "a\n");
+    assert_eq!(run_pool("$(echo b)", &[script]).expect(6).expect_stderr(&["cannot be quoted"]).stdout, "");
+}
+
+#[test]
+fn escaped_braces_reach_find_without_a_shell() {
+    for end in ["+", r"'\;'"] {
+        let (result, _) =
+            beside_build(&format!(r"worker-pool find {{}} -name old -exec echo '\{{\}}' {end} ::: build"));
+        assert_eq!((&*result.stdout, &*result.stderr), ("build/old\n", ""));
+    }
+    assert_eq!(run_pool("a", &["echo", "-exec", r"\{\}"]).expect(0).stdout, "-exec \\{\\} a\n");
 }

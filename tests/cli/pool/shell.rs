@@ -25,6 +25,9 @@ fn input_lines_can_be_run_as_shell_commands() {
 #[test]
 fn pool_prints_hint_if_command_needs_shell() {
     run_pool("a\n", &["echo -n", "{}"]).expect(1).expect_stderr(&["cannot run echo -n", "use --shell"]);
+    for word in ["cat<{}", "pwd;hostname"] {
+        run_pool("a\n", &[word]).expect(1).expect_stderr(&["command not found", "use --shell"]);
+    }
     assert!(!run_pool("a\n", &["no-such-command"]).expect(1).stderr.contains("--shell"));
 }
 

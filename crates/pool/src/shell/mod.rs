@@ -90,18 +90,18 @@ pub struct Analysis {
     pub usages: Vec<Usage>,
     /// True if `$1` can change while the script runs.
     pub changes_parameters: bool,
-    /// True if the script has `source` or `.`, and does not use its parameters itself.
-    pub leaks_parameters: bool,
+    pub uses_parameters: bool,
+    /// The names of the files that the script reads with `source` or `.`, without their directories.
+    pub sourced: Vec<Vec<u8>>,
 }
 
 /// Returns `None` if the script is nested too deeply.
 pub fn analyse(text: &[u8]) -> Option<Analysis> {
     let script = scan(text);
     let commands = || script.commands.iter().filter_map(|command| unwrapped(&command.words).split_first());
-    let runs = |names: &[&str]| commands().any(|(program, _)| is_in(names, program.name()));
+    let changers = ["set", "shift", ".", "source", "eval", "alias", "trap"];
     let changes_parameters = !script.functions.is_empty()
-        || commands().any(|(program, _)| program.is_dynamic())
-        || runs(&["set", "shift", ".", "source", "eval", "alias", "trap"]);
+        || commands().any(|(program, _)| program.is_dynamic() || is_in(&changers, program.name()));
     let uses_parameters =
         commands().any(|(program, arguments)| match program.name() {
             b"eval" | b"alias" | b"trap" => arguments.iter().any(|word| word.text.contains(&b'$')),
@@ -109,10 +109,10 @@ pub fn analyse(text: &[u8]) -> Option<Analysis> {
             b"." => arguments.iter().skip(1).any(|word| !word.places.is_empty()),
             name => matches!(name, b"shift" | b"getopts") || name == b"for" && arguments.len() == 1,
         }) || script.variables.iter().any(|name| matches!(name[..], [b'@' | b'*' | b'#' | b'1'..=b'9']));
-    let leaks_parameters = runs(&[".", "source"]) && !uses_parameters;
-    let usages = script.places.iter().zip(guards(&script, 0));
-    let mut usages: Vec<_> =
-        usages.map(|(place, guards)| Usage { context: place.context, guards, word: None }).collect();
+    let sources = commands().filter(|(program, _)| is_in(&[".", "source"], program.name()));
+    let sourced = sources.filter_map(|(_, arguments)| Some(arguments.first()?.name().to_vec())).collect();
+    let usage = |(place, guards): (&Place, _)| Usage { context: place.context, guards, word: None };
+    let mut usages: Vec<_> = script.places.iter().zip(guards(&script, 0)).map(usage).collect();
     for command in &script.commands {
         for (nth, word) in command.words.iter().enumerate() {
             if let ([PLACEHOLDER], [at]) = (&word.text[..], &word.direct[..]) {
@@ -120,7 +120,7 @@ pub fn analyse(text: &[u8]) -> Option<Analysis> {
             }
         }
     }
-    (!script.is_too_deep).then_some(Analysis { usages, changes_parameters, leaks_parameters })
+    (!script.is_too_deep).then_some(Analysis { usages, changes_parameters, uses_parameters, sourced })
 }
 
 /// Returns true if a placeholder in this context is quoted again if its word is code. An unquoted one stays code, as in GNU parallel.
@@ -141,18 +141,17 @@ fn guards(script: &Script, level: usize) -> Vec<Vec<Guard>> {
             }
         }
         let program = unwrapped(&command.words).first().map(Word::name);
-        if let Code::Words(words) = code(&command.words)
-            && program != Some(b"eval")
-        {
+        if program == Some(b"eval") {
+            let is_literal = |at: &&usize| level == 0 && script.places[**at].context == Context::SingleQuotes;
+            let places = command.words.iter().flat_map(|word| &word.direct);
+            places.filter(is_literal).for_each(|at| guards[*at].push(Guard::Plain));
+        } else if let Code::Words(words) = code(&command.words) {
             guard_code(script, words, level, &mut guards);
         }
         let is_comparison = |word: &Word| matches!(&word.text[..], b"-eq" | b"-ne" | b"-lt" | b"-le" | b"-gt" | b"-ge");
         let numbers: Vec<_> = match program {
             Some(b"let") => command.words.iter().collect(),
-            Some(b"[[") => {
-                let comparisons = command.words.windows(3).filter(|three| is_comparison(&three[1]));
-                comparisons.flatten().collect()
-            }
+            Some(b"[[") => command.words.windows(3).filter(|three| is_comparison(&three[1])).flatten().collect(),
             _ => Vec::new(),
         };
         numbers.iter().flat_map(|word| &word.direct).for_each(|at| guards[*at].insert(0, Guard::Number));
