@@ -24,7 +24,13 @@ impl Functions {
 
     /// Returns true if `script` names one of the functions, and therefore runs in bash.
     pub fn occur_in(&self, script: &[u8]) -> bool {
-        script.split(|byte| b" \t\n;&|()<>`\"'".contains(byte)).any(|word| self.contains(word))
+        self.named_in(script).next().is_some()
+    }
+
+    /// Returns the definitions of the functions that `script` names.
+    pub fn named_in(&self, script: &[u8]) -> impl Iterator<Item = &[u8]> {
+        let words = move || script.split(|byte| b" \t\n;&|()<>`\"'".contains(byte));
+        self.0.iter().filter(move |(name, _)| words().any(|word| word == name)).map(|(_, variable)| variable.as_bytes())
     }
 
     /// Rewrites `command` to run in bash if it calls an exported function. `is_script` means that `command` is `sh -c SCRIPT`.

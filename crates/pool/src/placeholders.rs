@@ -31,6 +31,8 @@ pub struct Syntax {
     pub is_strict: bool,
     /// True without `--shell`. A script is then read as GNU parallel reads it, so a placeholder can be in single quotes.
     pub has_implicit_shell: bool,
+    /// If false, an empty value is an error where a path needs a name.
+    pub allows_empty: bool,
     /// The names of the columns, if the list has a header.
     pub names: Vec<Vec<u8>>,
 }
@@ -75,6 +77,7 @@ impl Syntax {
             is_plain_line: false,
             is_strict: false,
             has_implicit_shell: false,
+            allows_empty: false,
             names: Vec::new(),
         }
     }

@@ -68,9 +68,9 @@ pub enum Refusal {
     #[error("the command uses {{{number}}}, but the job has {}", count(*values))]
     Missing { number: isize, values: usize },
     #[error(
-        "{0} gives an empty name, so a path in the command would mean another directory: correct or remove this job"
+        "{placeholder} gives an empty name, so a path in the command could mean another directory: {cure}, or add --allow-empty"
     )]
-    EmptyName(String),
+    EmptyName { placeholder: String, cure: &'static str },
     #[error(
         "the value has special characters, which cannot be quoted safely here. Pass it to another shell as an argument (sh FILE {{}}) or in \
          a here-document (sh <<END), and keep the placeholder out of $(..) and ${{..}}"

@@ -2,6 +2,8 @@
 
 use super::parts::Part;
 use super::placeholders::Piece;
+use super::refusal::Refusal;
+use super::shell::PLACEHOLDER;
 
 /// Returns the index of the value for `{number}` in a job with `values` values.
 pub(super) fn index(number: isize, values: usize) -> Option<usize> {
@@ -62,6 +64,55 @@ pub(super) fn spelling(piece: &Piece) -> String {
     }
 }
 
+/// Returns the reason to refuse a job for which `piece` is empty.
+pub(super) fn refusal(piece: &Piece, job: &[Vec<u8>]) -> Refusal {
+    let has_slash =
+        |each: &Vec<u8>| matches!(source(piece, job, each), Some((Part::Name | Part::NameStem, [.., b'/'])));
+    let cure = match job.iter().any(has_slash) {
+        true => "remove the slash at the end of the value",
+        false => "correct or remove this job",
+    };
+    Refusal::EmptyName { placeholder: spelling(piece), cure }
+}
+
+/// Returns a `{//}` that follows a slash, and is `.` for this job.
+pub(super) fn dot_name<'a>(line: &'a [Piece], job: &[Vec<u8>]) -> Option<&'a Piece> {
+    line.windows(2).find_map(|pair| {
+        let [Piece::Text(text), piece] = pair else { return None };
+        let is_dot = |each: &Vec<u8>| matches!(source(piece, job, each), Some((part @ Part::Directory, value)) if part.of(value) == b".");
+        (text.iter().rfind(|byte| !is_quote(**byte)) == Some(&b'/') && job.iter().any(is_dot)).then_some(piece)
+    })
+}
+
+const fn is_quote(byte: u8) -> bool {
+    matches!(byte, b'\'' | b'"' | b'\\')
+}
+
+/// Returns true if a path in `code` takes a name from `$1` or the like, or from a variable that is set to `$1` or to a placeholder.
+pub(super) fn has_parameter_as_name(code: &[u8]) -> bool {
+    let text: Vec<_> = code.iter().copied().filter(|byte| !is_quote(*byte)).collect();
+    let is_copy = |name: &[u8]| {
+        let assignment = [name, b"="].concat();
+        memchr::memmem::find_iter(&text, &assignment).any(|at| {
+            matches!(
+                text[at + assignment.len()..],
+                [PLACEHOLDER, ..] | [b'$', b'0'..=b'9', ..] | [b'$', b'{', b'0'..=b'9', ..]
+            )
+        })
+    };
+    memchr::memchr_iter(b'$', &text).any(|at| {
+        let braced = text[at + 1..].strip_prefix(b"{");
+        let rest = braced.unwrap_or(&text[at + 1..]);
+        let is_parameter = matches!(rest, [b'0'..=b'9' | b'@' | b'*', ..]);
+        let letters = rest.iter().take_while(|byte| byte.is_ascii_alphanumeric() || **byte == b'_').count();
+        let (name, tail) = rest.split_at(if is_parameter { 1 } else { letters });
+        let end = braced.and_then(|_| memchr::memchr(b'}', tail)).map_or(0, |brace| brace + 1);
+        // `${1:?}` and `${1:-name}` are never empty.
+        let is_checked = braced.is_some() && tail.starts_with(b":");
+        (is_parameter || letters > 0 && is_copy(name)) && !is_checked && lacks_name(&text[..at], &tail[end..])
+    })
+}
+
 /// Returns an empty placeholder that was to be a name in a path. `line` is the whole command, with blanks between its words.
 pub(super) fn empty_name<'a>(line: &'a [Piece], job: &[Vec<u8>], each: &[u8]) -> Option<&'a Piece> {
     if !line.iter().any(|piece| is_empty(piece, job, each)) {
@@ -71,7 +122,7 @@ pub(super) fn empty_name<'a>(line: &'a [Piece], job: &[Vec<u8>], each: &[u8]) ->
     let mut gaps = Vec::new();
     for piece in line {
         match (piece, source(piece, job, each)) {
-            (Piece::Text(literal), _) => text.extend(literal.iter().filter(|byte| !b"'\"\\".contains(byte))),
+            (Piece::Text(literal), _) => text.extend(literal.iter().filter(|byte| !is_quote(**byte))),
             // Only the slashes and dots of a value have a meaning.
             (_, Some((part, value))) => {
                 text.extend(part.of(value).iter().map(|byte| if b"/.".contains(byte) { *byte } else { b'x' }));
@@ -94,13 +145,12 @@ fn lacks_name(before: &[u8], after: &[u8]) -> bool {
     let is_pattern = left_filler.contains(&b'*') || right_filler.contains(&b'*');
     let mut words = head.rsplit(|byte| is_boundary(*byte)).filter(|word| !word.is_empty() && *word != b"--");
     let follows_cd = left == b' ' && matches!(words.next(), Some(b"cd" | b"pushd"));
-    // The replacement in `sed s/old//` may be empty.
+    // The replacement in `sed 1,3s/old//` may be empty.
+    let command =
+        head.rsplit(|byte| *byte == b'/').nth(2).and_then(|start| start.strip_suffix(b"s")).unwrap_or_default();
     let is_replacement = right == b'/'
-        && head
-            .rsplit(|byte| *byte == b'/')
-            .nth(2)
-            .is_some_and(|start| start.ends_with(b" s") || start.ends_with(b";s"))
-        && memchr::memmem::find(head, b"sed ").is_some();
+        && matches!(command.iter().rfind(|byte| !b"0123456789,$".contains(byte)), Some(b' ' | b';'))
+        && [&b"sed "[..], b"perl "].iter().any(|tool| memchr::memmem::find(head, tool).is_some());
     is_boundary(left)
         && (is_boundary(right) || after.starts_with(b"*"))
         && (left == b'/' || right == b'/' || is_pattern || follows_cd)

@@ -3,13 +3,16 @@
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
+use super::functions::Functions;
 use super::parts::Part;
 use super::placeholders::{self, Piece, Syntax};
 pub use super::refusal::Error;
 use super::refusal::Refusal;
 use super::script::{Script, Style, marked};
 use super::shell::{self, Context, Usage, choice};
-use super::substitution::{Substitution, empty_name, index, is_empty, spelling};
+use super::substitution::{
+    Substitution, dot_name, empty_name, has_parameter_as_name, index, is_empty, refusal, spelling,
+};
 
 /// Space for the text that is repeated with each value. Linux allows 2 MiB for all arguments and the environment.
 const MAX_REPEATED_BYTES: usize = 1 << 20;
@@ -24,12 +27,20 @@ pub struct Template {
     warnings: Vec<String>,
     /// True if a shell gets the values, and can build a path from them.
     has_shell: bool,
-    /// The whole command, in which no empty value may be a name in a path. It is empty for a program that only prints.
+    /// The whole command, in which no empty value may be a name in a path. It is empty if the command is exempt.
     line: Vec<Piece>,
-    /// True if `line` has such a place.
-    has_paths: bool,
+    paths: Paths,
     /// True if a job can lack the value for a placeholder that is a whole argument.
     allows_short_jobs: bool,
+}
+
+/// The way in which a value can become a name in a path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Paths {
+    None,
+    Placeholders,
+    /// Also through a parameter of a shell. Any value counts, because `shift` and functions renumber the parameters.
+    Parameters,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -108,9 +119,15 @@ impl Template {
         let appends =
             passing != Passing::Nothing && parsed.words.iter().flatten().all(|piece| matches!(piece, Piece::Text(_)));
         let blank = Piece::Text(b" ".to_vec());
-        let only_prints = shell.is_none() && matches!(words[..], [b"echo" | b"printf", ..]);
-        let line = if only_prints { Vec::new() } else { parsed.words.join(&blank) };
-        let has_paths = empty_name(&line, &[], b"").or_else(|| empty_name(&line, &[], b"dir/.name")).is_some();
+        let is_exempt = syntax.allows_empty || only_prints(&words, shell.is_some());
+        let line = if is_exempt { Vec::new() } else { parsed.words.join(&blank) };
+        let paths = if parsed.has_shell && has_parameter_as_name(&marked(&line)) {
+            Paths::Parameters
+        } else if empty_name(&line, &[], b"").or_else(|| empty_name(&line, &[], b"dir/.name")).is_some() {
+            Paths::Placeholders
+        } else {
+            Paths::None
+        };
         let form = match shell {
             Some(shell) if words.is_empty() && passing != Passing::Nothing => Form::Jobs(shell.to_owned()),
             _ if words.is_empty() => return Err(Error::NoCommand.into()),
@@ -145,7 +162,7 @@ impl Template {
             warnings: parsed.warnings,
             has_shell: parsed.has_shell,
             line,
-            has_paths,
+            paths,
             allows_short_jobs: false,
         };
         if passing == Passing::Nothing
@@ -159,6 +176,14 @@ impl Template {
     /// Accepts a job with too few values, such as the last batch of `-n`, if only whole arguments vanish.
     pub const fn allow_short_jobs(&mut self) {
         self.allows_short_jobs = true;
+    }
+
+    /// Extends the check for empty names to the functions that the command names.
+    pub fn check_paths_in(&mut self, functions: &Functions) {
+        if functions.named_in(&marked(&self.line)).any(has_parameter_as_name) {
+            self.has_shell = true;
+            self.paths = Paths::Parameters;
+        }
     }
 
     /// Returns the warnings about parts of the command that have two readings.
@@ -234,7 +259,7 @@ impl Template {
 
     /// Returns true if [`Template::check`] can fail.
     pub fn can_refuse(&self) -> bool {
-        self.has_paths
+        self.paths != Paths::None
             || self.numbers().next().is_some()
             || matches!(&self.form, Form::Script(_, script) if script.has_guards())
     }
@@ -249,6 +274,15 @@ impl Template {
 
     /// Returns a placeholder that is empty for this job. A `{}` that is a whole argument counts only if a shell gets it.
     pub fn empty_value(&self, job: &[Vec<u8>]) -> Option<String> {
+        self.empty_piece(job).map(spelling)
+    }
+
+    /// Returns a placeholder that is `.` for this job, although it was to name a directory within a path.
+    pub fn dot_name(&self, job: &[Vec<u8>]) -> Option<String> {
+        dot_name(&self.line, job).map(spelling)
+    }
+
+    fn empty_piece(&self, job: &[Vec<u8>]) -> Option<&Piece> {
         let is_alone = |piece: &Piece| match &self.form {
             Form::Words(words) => words.iter().all(|word| word.len() == 1 || !word.contains(piece)),
             Form::Script(..) | Form::Jobs(_) => false,
@@ -259,14 +293,23 @@ impl Template {
             Piece::Nth(number, _) => index(*number, job.len()).is_some() && is_empty(piece, job, b""),
             Piece::Text(_) | Piece::Number | Piece::Worker => false,
         };
-        self.pieces().find(counts).map(spelling)
+        self.pieces().find(counts)
     }
 
     /// Returns a placeholder that is empty for this job, although a path needs it as a name.
-    fn empty_name(&self, job: &[Vec<u8>]) -> Option<&Piece> {
+    fn empty_name(&self, job: &[Vec<u8>]) -> Option<Piece> {
+        if self.paths == Paths::Parameters {
+            // A script gets all values as parameters, even those without a placeholder.
+            let unused = (1..=isize::MAX).zip(job).find(|(_, value)| value.is_empty() && self.is_script());
+            let piece =
+                self.empty_piece(job).cloned().or_else(|| unused.map(|(number, _)| Piece::Nth(number, Part::Whole)));
+            if piece.is_some() {
+                return piece;
+            }
+        }
         // Without values, a word with `{}` vanishes, but the text around it stays in a script.
         let none = (job.is_empty() && self.is_script()).then_some(&[][..]);
-        job.iter().map(Vec::as_slice).chain(none).find_map(|each| empty_name(&self.line, job, each))
+        job.iter().map(Vec::as_slice).chain(none).find_map(|each| empty_name(&self.line, job, each)).cloned()
     }
 
     /// Returns a job's script in GNU parallel's log format, in which values replace the placeholders. Returns `None` without a shell.
@@ -300,7 +343,7 @@ impl Template {
         };
         match (missing, self.empty_name(job)) {
             (Some(number), _) => Err(Refusal::Missing { number, values: job.len() }),
-            (None, Some(piece)) => Err(Refusal::EmptyName(spelling(piece))),
+            (None, Some(piece)) => Err(refusal(&piece, job)),
             (None, None) => self.fill(job, number, worker.to_string().as_bytes(), Style::Current),
         }
     }
@@ -334,6 +377,14 @@ impl Template {
             Form::Jobs(shell) => vec![shell.clone(), "-c".into(), OsString::from_vec(job.join(&b' '))],
         })
     }
+}
+
+/// Returns true if the command is a single `echo` or `printf`.
+fn only_prints(words: &[&[u8]], is_script: bool) -> bool {
+    let first = words.first().copied().unwrap_or_default();
+    let program = first.split(|byte| is_script && *byte == b' ').next().unwrap_or_default();
+    let has_more = is_script && words.concat().iter().any(|byte| b"\n;&|<>(`$".contains(byte));
+    matches!(program, b"echo" | b"printf") && !has_more
 }
 
 /// Removes the backslashes of `\{\}` and `\;` in a command of `find`, as the shell of GNU parallel does.

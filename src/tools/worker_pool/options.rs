@@ -150,6 +150,9 @@ pub(super) struct Options {
     /// Run a job for each blank line and empty row, too; by default, they are skipped as in xargs
     #[arg(long)]
     pub(super) keep_blank: bool,
+    /// Run a job even if an empty value can turn a path such as build/{} into its parent
+    #[arg(long)]
+    pub(super) allow_empty: bool,
     /// Skip blank lines, as is the default for a list; also remove them after ::: and from the input of --pipe
     #[arg(long, short = 'r', alias = "norunifempty", overrides_with = "keep_blank")]
     pub(super) no_run_if_empty: bool,

@@ -10,6 +10,7 @@ use regex::bytes::RegexBuilder;
 use rustix::fs::{AtFlags, CWD, statat};
 
 use crate::command::{Failure, Kind, OrFail};
+use crate::pool::functions::Functions;
 use crate::pool::inputs::{Error as InputError, Input, Inputs, Layout, Source};
 use crate::pool::list::{Dialect, Format};
 use crate::pool::placeholders::Syntax;
@@ -102,7 +103,8 @@ impl Options {
             warns_of_backslashes: self.has_default_sh(command)
                 && template.script_text().is_some_and(|script| echoes_value(&script)),
             warns_of_missing_value: true,
-            warns_of_empty_value: true,
+            warns_of_empty_value: !self.allow_empty,
+            warns_of_dot: true,
             as_program: (self.shell.is_none() && template.is_script())
                 .then(|| Template::new(command, None, &syntax, self.passing()).ok())
                 .flatten(),
@@ -229,6 +231,7 @@ impl Options {
             is_plain_line,
             is_strict: self.replace.is_none(),
             has_implicit_shell: self.shell.is_none(),
+            allows_empty: self.allow_empty,
             ..Syntax::plain(job, values)
         }
     }
@@ -268,13 +271,16 @@ impl Options {
     }
 
     fn template(&self, command: &[OsString], syntax: &Syntax) -> Result<Template, Failure> {
-        Template::new(command, self.shell_of(command).map(OsStr::new), syntax, self.passing()).map_err(|refusal| match refusal {
+        let template = Template::new(command, self.shell_of(command).map(OsStr::new), syntax, self.passing());
+        let mut template = template.map_err(|refusal| match refusal {
             Refusal::Basic(Error::NoCommand) if !self.pipe => Failure::usage(
                 "there is no command: add one, as in ls | worker-pool -- wc -l, or use --shell to run each line as a \
                  command",
             ),
             refusal => Failure::of(Kind::Usage, refusal),
-        })
+        })?;
+        template.check_paths_in(&Functions::exported());
+        Ok(template)
     }
 
     /// Warns of likely mistakes in the command, and checks a script for `sh` for syntax of bash. Returns the checker for further scripts.

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::bail;
 use memchr::memmem;
 
-use super::text::shorten;
+use super::text::{shorten, shorten_values};
 use crate::command::{Failure, Kind, OrFail};
 use crate::pool::files;
 use crate::pool::functions::Functions;
@@ -38,6 +38,7 @@ pub(super) struct Rules {
     pub(super) warns_of_backslashes: bool,
     pub(super) warns_of_missing_value: bool,
     pub(super) warns_of_empty_value: bool,
+    pub(super) warns_of_dot: bool,
     /// The other reading of a script that is one word: the path of a program. Removed after the first warning.
     pub(super) as_program: Option<Template>,
 }
@@ -61,7 +62,7 @@ impl Rules {
     }
 
     pub(super) fn check(&mut self, values: &[Vec<u8>], number: u64, warn: &dyn Fn(&str)) -> Result<(), Failure> {
-        self.apply(values, number, warn).or_local(|| format!("job {number} ({})", shorten(&values.join(&b' '))))
+        self.apply(values, number, warn).or_local(|| format!("job {number} ({})", shorten_values(values)))
     }
 
     fn apply(&mut self, values: &[Vec<u8>], number: u64, warn: &dyn Fn(&str)) -> anyhow::Result<()> {
@@ -124,7 +125,16 @@ impl Rules {
             && let Some(placeholder) = self.template.empty_value(values)
         {
             self.warns_of_empty_value = false;
-            warn(&format!("job {number} ({}) has an empty value for {placeholder}", shorten(&values.join(&b' '))));
+            warn(&format!("job {number} ({}) has an empty value for {placeholder}", shorten_values(values)));
+        }
+        if self.warns_of_dot
+            && let Some(placeholder) = self.template.dot_name(values)
+        {
+            self.warns_of_dot = false;
+            warn(&format!(
+                "job {number} ({}) has no directory, so DIR/{placeholder} means DIR itself (--allow-empty accepts this)",
+                shorten_values(values)
+            ));
         }
     }
 }

@@ -51,9 +51,15 @@ impl TextFormat {
 
 /// Quotes a job's input for a message, and truncates it to 60 characters.
 pub(super) fn shorten(input: &[u8]) -> String {
-    let quoted = quote::quote(&input[..input.len().min(100)]);
+    shorten_values(&[input])
+}
+
+/// Like [`shorten`], but quotes each value by itself, so that an empty one is visible.
+pub(super) fn shorten_values(values: &[impl AsRef<[u8]>]) -> String {
+    let values = values.iter().take(60).map(AsRef::as_ref);
+    let quoted = values.map(|value| quote::quote(&value[..value.len().min(100)])).collect::<Vec<_>>().join(" ");
     match quoted.char_indices().nth(60) {
         Some((end, _)) => format!("{}..", &quoted[..end]),
-        None => quoted.into_owned(),
+        None => quoted,
     }
 }

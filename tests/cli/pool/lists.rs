@@ -132,7 +132,7 @@ fn doubtful_row_runs_with_one_warning() {
         ("\"a\",b\n\"c\",d\n", &["-C,", "true"], "line 1 has a column in quotes"),
         ("Report,\na,b\n", &["--csv", "true"], "line 1 looks like a title"),
         ("a,b\nc, d\ne, f\n", &["--csv", "true"], "line 2 has blanks around a value"),
-        ("a,b\nc,\nd,\n", &["--csv", "true", "{2}"], "job 2 ('c ') has an empty value for {2}"),
+        ("a,b\nc,\nd,\n", &["--csv", "true", "{2}"], "job 2 (c '') has an empty value for {2}"),
     ] {
         assert_eq!(run_pool(list, arguments).expect(0).expect_stderr(&[warning]).stderr.lines().count(), 1, "{list}");
     }

@@ -51,13 +51,22 @@ fn empty_name_in_a_path_is_refused_before_the_first_job() {
         "'cd build && cd {/} && rm -rf ./*' ::: old src/a/",
         "-N0 --shell 'rm -rf ./build/{}' ::: old",
         "'rm -rf ./build/{/}*p' ::: old src/a/",
+        r#"-q bash -c 'rm -rf "./build/${1}"' _ {/} ::: old src/a/"#,
+        r#"-n1 -I{} bash -c 'rm -rf "./build/${1}"' _ {} ::: old ''"#,
+        r#"-0 -n1 bash -c 'rm -rf "./build/$1"' _ ::: old ''"#,
+        r#"sh -c 'dir="$1"; cd build; rm -rf ./"${dir}"/*' _ ::: old ''"#,
+        "--csv --shell 'rm -rf ./build/$2 {1}' ::: x,old y,",
+        "-C, 'd={2}; rm -rf ./build/$d' ::: x,old y,",
+        "clean ::: x ::: old ''",
+        "'echo ./build/{} | xargs rm -rf' ::: old ''",
         "ls {}/tmp ::: ''",
         "ls ./build/.{} ::: ''",
         "--results out/{/} echo ::: old a/",
     ] {
-        let (result, left) = beside_build(&format!("worker-pool {arguments}"));
+        let function = "clean() { rm -rf ./build/$2; }; export -f clean";
+        let (result, left) = beside_build(&format!("{function}; worker-pool {arguments}"));
         assert_eq!((result.code, &*left), (Some(6), "keep old"), "{arguments}: {}", result.stderr);
-        result.expect_stderr(&["gives an empty name"]);
+        result.expect_stderr(&["gives an empty name", "--allow-empty"]);
     }
 }
 
@@ -67,8 +76,9 @@ fn other_empty_value_runs_with_a_warning() {
         (&["env", "echo", "out/{/.}.txt", ":::", ".git"][..], "out/.txt\n"),
         (&["env", "echo", "out{}/x", ":::", ""], "out/x\n"),
         (&["echo", "out/{}", ":::", ""], "out/\n"),
-        (&["name={/}; echo out/$name", ":::", "a/"], "out/\n"),
-        (&["sh", "-c", "echo out/$1", "sh", ":::", ""], "out/\n"),
+        (&["echo https://h.example/{}", ":::", ""], "https://h.example/\n"),
+        (&["dir=out; echo $dir/x{}", ":::", ""], "out/x\n"),
+        (&["sh", "-c", "echo out/${1:-x} out/$1.log", "sh", ":::", ""], "out/x out/.log\n"),
     ] {
         assert_eq!(run_pool("", arguments).expect(0).expect_stderr(&["has an empty value for {"]).stdout, wanted);
     }
@@ -194,4 +204,24 @@ fn escaped_braces_reach_find_without_a_shell() {
         assert_eq!((&*result.stdout, &*result.stderr), ("build/old\n", ""));
     }
     assert_eq!(run_pool("a", &["echo", "-exec", r"\{\}"]).expect(0).stdout, "-exec \\{\\} a\n");
+}
+
+#[test]
+fn empty_name_is_explained_and_can_be_allowed() {
+    for (arguments, message, wanted) in [
+        (&["env", "echo", "out/{/}", ":::", "a/"][..], "remove the slash at the end", "out/\n"),
+        (&["-C,", "sh", "-c", "echo out/$2", "sh", ":::", "y,"], "job 1 (y ''): {} gives", "out/\n"),
+    ] {
+        run_pool("", arguments).expect(6).expect_stderr(&[message]);
+        let allowed = run_pool("", &[&["--allow-empty"], arguments].concat()).expect(0);
+        assert_eq!((&*allowed.stdout, &*allowed.stderr), (wanted, ""));
+    }
+}
+
+#[test]
+fn directory_of_a_bare_name_within_a_path_gets_one_warning() {
+    let result = run_pool("a/x\ny\nz", &["-k", "env", "echo", "out/{//}/*"]).expect(0);
+    assert_eq!(result.stdout, "out/a/*\nout/./*\nout/./*\n");
+    assert_eq!(result.expect_stderr(&["job 2 (y) has no directory"]).stderr.lines().count(), 1);
+    assert_eq!(run_pool("y", &["env", "echo", "{//}/out"]).expect(0).stderr, "");
 }

@@ -17,9 +17,21 @@ const REPLICAS_HELP: &str =
 /// The options of worker-pool that apply to `submit`.
 const SUBMIT_OPTIONS: [&str; 4] = ["arg_file", "null", "delimiter", "keep_blank"];
 /// The options of worker-pool that apply to `work`.
-const WORK_OPTIONS: [&str; 13] = [
-    "workers", "delay", "timeout", "grace", "retries", "tries", "backoff", "joblog", "colsep", "replace", "tag",
-    "shell", "workdir",
+const WORK_OPTIONS: [&str; 14] = [
+    "workers",
+    "delay",
+    "timeout",
+    "grace",
+    "retries",
+    "tries",
+    "backoff",
+    "joblog",
+    "colsep",
+    "replace",
+    "tag",
+    "shell",
+    "workdir",
+    "allow_empty",
 ];
 
 #[derive(Debug, clap::Subcommand)]
