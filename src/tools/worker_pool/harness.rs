@@ -76,6 +76,7 @@ impl Stops {
 /// The settings of a pool that do not follow from the options alone.
 pub(super) struct Parts {
     pub(super) template: Template,
+    pub(super) tag: Option<Template>,
     pub(super) hosts: Option<Arc<Hosts>>,
     pub(super) results: Option<ResultFiles>,
     pub(super) spill: Spill,
@@ -91,7 +92,7 @@ pub(super) struct Harness {
 impl Harness {
     pub(super) fn new(
         options: &Options,
-        Parts { template, hosts, results, spill, tmpdir }: Parts,
+        Parts { template, tag, hosts, results, spill, tmpdir }: Parts,
         (workers, workers_file): (NonZeroUsize, Option<WorkersFile>),
         console: &Arc<Console>,
         output: &Output,
@@ -102,6 +103,7 @@ impl Harness {
         let open_outlets = |files: Arc<ResultFiles>| -> OpenOutlets { Box::new(move |job| files.open(job)) };
         let work = Arc::new(Work {
             template,
+            tag,
             functions: Functions::exported(),
             local: Arc::new(Local::new(entropy()?)),
             hosts,

@@ -8,6 +8,7 @@
 //! - `demo` runs the same pool with jobs that double numbers.
 
 use std::ffi::OsString;
+use std::os::unix::ffi::OsStrExt;
 use std::sync::Arc;
 
 use clap::{CommandFactory, Parser};
@@ -103,6 +104,7 @@ impl Tool for Args {
     /// Accepts GNU parallel's spelling `--header :` by removing the colon, which would otherwise be parsed as the command. Also
     /// keeps a command from being mistaken for a subcommand of the same name.
     fn complete(mut arguments: Vec<OsString>) -> Vec<OsString> {
+        complete_replace(&mut arguments);
         if let Some(at) = arguments.windows(2).position(|pair| pair == ["--header", ":"]) {
             let before = Self::command().ignore_errors(true).try_get_matches_from(&arguments[..=at]);
             if before.is_ok_and(|before| before.get_one("header") == Some(&true)) {
@@ -135,5 +137,30 @@ impl Tool for Args {
             }
             None => run::run(&self.options, self.common.verbose > 0, &console, output).await,
         }
+    }
+}
+
+/// Inserts `{}` after `-i` or `--replace` without a value. clap has no optional values in the form `-iVALUE`.
+fn complete_replace(arguments: &mut Vec<OsString>) {
+    let probe = OsString::from("\0");
+    let lacks_value = |at: &usize| {
+        let takes_probe = |found: clap::ArgMatches| {
+            let options = found.subcommand().map_or(&found, |(_, options)| options);
+            options.try_get_one::<OsString>("replace").is_ok_and(|value| value == Some(&probe))
+        };
+        matches!(arguments[*at].as_bytes(), b"--replace" | [b'-', .., b'i'])
+            && Args::command()
+                .ignore_errors(true)
+                .try_get_matches_from(arguments[..=*at].iter().chain([&probe]))
+                .is_ok_and(takes_probe)
+    };
+    let Some(at) = (1..arguments.len()).find(lacks_value) else { return };
+    // As in GNU parallel's `-i @ echo @`, punctuation that occurs again is the value, and not the program.
+    let has_value = arguments[at + 1..].split_first().is_some_and(|(next, rest)| {
+        next.as_bytes().iter().all(|byte| byte.is_ascii_punctuation() && !b"-[".contains(byte))
+            && rest.iter().any(|word| memchr::memmem::find(word.as_bytes(), next.as_bytes()).is_some())
+    });
+    if !has_value {
+        arguments.insert(at + 1, "{}".into());
     }
 }

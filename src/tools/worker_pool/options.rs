@@ -9,6 +9,7 @@ use std::path::{self, Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use clap::builder::ArgPredicate;
 use rustix::fs::{Mode, OFlags};
 
 use crate::command::args::{duration, duration_or_zero, size};
@@ -156,8 +157,8 @@ pub(super) struct Options {
     /// Skip blank lines, as is the default for a list; also remove them after ::: and from the input of --pipe
     #[arg(long, short = 'r', alias = "norunifempty", overrides_with = "keep_blank")]
     pub(super) no_run_if_empty: bool,
-    /// String that stands for the job in CMD, instead of {}
-    #[arg(short = 'I', value_name = "REPLACE", value_parser = replace)]
+    /// String that stands for the job in CMD, instead of {}. For -i[REPLACE] and --replace[=REPLACE], the default is {}
+    #[arg(long, short = 'I', visible_short_alias = 'i', value_name = "REPLACE", value_parser = replace)]
     pub(super) replace: Option<OsString>,
     /// Write the output of each job to the files stdout, stderr and seq in DIR/1/VALUE/2/VALUE/.. while it runs, and do not print
     /// it. With a placeholder, write to NAME, NAME.err and NAME.seq, or into NAME/ if it ends with a slash
@@ -173,8 +174,12 @@ pub(super) struct Options {
     #[arg(long, aliases = ["willcite", "no-notice", "gnu"], hide = true)]
     will_cite: bool,
     /// Print the job and a tab before each line of its output
-    #[arg(long, conflicts_with = "json")]
+    #[arg(long, conflicts_with = "json", default_value_if("tagstring", ArgPredicate::IsPresent, "true"))]
     pub(super) tag: bool,
+    /// Like --tag, but print this text, which can have placeholders and the escapes \t, \n, \r and \033
+    #[arg(long, alias = "tag-string", value_name = "TEXT", allow_hyphen_values = true)]
+    #[arg(conflicts_with_all = ["json", "results", "tty"])]
+    pub(super) tagstring: Option<OsString>,
     /// Print each line immediately, so that the lines of different jobs mix
     #[arg(long, visible_alias = "lb", aliases = ["linebuffer", "line-buffered"], conflicts_with_all = ["json", "keep_order", "first"])]
     pub(super) line_buffer: bool,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::os::fd::AsFd;
-use std::os::unix::ffi::OsStrExt;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use regex::bytes::RegexBuilder;
 use rustix::fs::{AtFlags, CWD, statat};
@@ -22,6 +22,7 @@ use crate::pool::template::{Error, Passing, Template};
 use super::options::Options;
 use super::result_files::ResultFiles;
 use super::rules::{Rules, ShellCheck, echoes_value, warn_of_lines_in_words, warn_of_shell_name, warn_of_shell_syntax};
+use super::text::unescape_tag;
 
 /// The command template, and the source of the jobs.
 pub(super) struct Plan {
@@ -30,6 +31,7 @@ pub(super) struct Plan {
     /// `None` with `--pipe`.
     rules: Option<Rules>,
     pub(super) results: Option<ResultFiles>,
+    pub(super) tag: Option<Template>,
     pub(super) reads_stdin: bool,
     /// True if a job can have several input values, such as the columns of a line.
     pub(super) has_multiple_values: bool,
@@ -105,6 +107,7 @@ impl Options {
             warns_of_missing_value: true,
             warns_of_empty_value: !self.allow_empty,
             warns_of_dot: true,
+            warns_of_blanks: sources.is_empty() && !has_columns && lines > 0 && self.is_written_for_xargs(&syntax),
             as_program: (self.shell.is_none() && template.is_script())
                 .then(|| Template::new(command, None, &syntax, self.passing()).ok())
                 .flatten(),
@@ -115,6 +118,7 @@ impl Options {
             rules: Some(rules),
             template,
             results,
+            tag: self.tag_template(&syntax, warn)?,
             reads_stdin: sources.is_empty() || sources.iter().any(Source::is_stdin),
             has_multiple_values: sources.len() > 1 || lines != 1 || has_columns,
             no_jobs_hint: no_jobs_hint(behind_dashes && separator.is_some(), &sources),
@@ -134,6 +138,7 @@ impl Options {
             rules: None,
             template,
             results: self.result_files(&syntax, None)?,
+            tag: self.tag_template(&syntax, warn)?,
             reads_stdin: true,
             has_multiple_values: false,
             no_jobs_hint: None,
@@ -299,6 +304,36 @@ impl Options {
             checker.check(&script, warn).or_fail(Kind::Usage)?;
         }
         Ok(checker)
+    }
+
+    fn tag_template(&self, syntax: &Syntax, warn: &dyn Fn(&str)) -> Result<Option<Template>, Failure> {
+        let Some(text) = &self.tagstring else { return Ok(None) };
+        let text = unescape_tag(text.as_bytes());
+        let template = syntax.has_placeholder(&text).and_then(|has_placeholder| {
+            let passing = match self.passing() {
+                _ if !has_placeholder => Passing::Nothing,
+                Passing::Usual | Passing::Dropped => Passing::List,
+                passing @ (Passing::RepeatedWord | Passing::List | Passing::Nothing) => passing,
+            };
+            Template::new(&[OsString::from_vec(text)], None, syntax, passing)
+        });
+        let template = template.map_err(|why| Failure::of(Kind::Usage, why).context("--tagstring"))?;
+        template.warnings().iter().for_each(|warning| warn(warning));
+        Ok(Some(template))
+    }
+
+    /// Returns true if the command line has the habits of `xargs`, and would make it split lines at blanks.
+    fn is_written_for_xargs(&self, syntax: &Syntax) -> bool {
+        let mut options = crate::command::arguments().rev().skip(self.command.len());
+        let is_max_procs =
+            |word: OsString| word.as_bytes().starts_with(b"-P") || word.as_bytes().starts_with(b"--max-procs");
+        self.max_args.or(self.max_lines).is_some()
+            && !self.null
+            && self.delimiter.is_none()
+            && self.replace.is_none()
+            && self.shell_of(&self.command).is_none()
+            && (self.no_run_if_empty || options.any(is_max_procs))
+            && syntax.has_placeholder(self.command.join(" ".as_ref()).as_bytes()) == Ok(false)
     }
 
     fn result_files(&self, syntax: &Syntax, row_width: Option<usize>) -> Result<Option<ResultFiles>, Failure> {

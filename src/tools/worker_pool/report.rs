@@ -203,11 +203,12 @@ impl Printer {
     fn print_text(&self, job: &Finished, finish_lines: bool) -> Result<(), Failure> {
         let (form, input) = (TextFormat { finish_lines, ..self.format }, job.input());
         if let Some((stdout, stderr)) = job.ending.output.as_ref().filter(|_| self.results.is_none()) {
+            let tag = self.work.tag_of(job);
             // With `--first`, the stdout of unsuccessful jobs is not printed.
             if stdout.bytes() > 0 && (!self.work.first || job.ending.status == Status::Ok) {
-                self.output.write_with(|to| form.copy(&input, stdout, to))?;
+                self.output.write_with(|to| form.copy(&tag, stdout, to))?;
             }
-            let _ = form.copy(&input, stderr, &mut stdio::stderr()); // a failure of stderr cannot be reported
+            let _ = form.copy(&tag, stderr, &mut stdio::stderr()); // a failure of stderr cannot be reported
         }
         let has_winner = self.work.state.has_winner.load(Ordering::Relaxed);
         for what in describe(job, self.work.limits.timeout, has_winner).iter().filter(|_| !self.console.quiet) {

@@ -39,6 +39,7 @@ pub(super) struct Rules {
     pub(super) warns_of_missing_value: bool,
     pub(super) warns_of_empty_value: bool,
     pub(super) warns_of_dot: bool,
+    pub(super) warns_of_blanks: bool,
     /// The other reading of a script that is one word: the path of a program. Removed after the first warning.
     pub(super) as_program: Option<Template>,
 }
@@ -114,6 +115,15 @@ impl Rules {
                     r"job {number} has a backslash, which the echo of sh interprets: use printf '%s\n', or --shell=bash"
                 ));
             }
+        }
+        if self.warns_of_blanks
+            && let Some(line) = values.iter().find(|value| value.iter().any(|byte| b" \t".contains(byte)))
+        {
+            self.warns_of_blanks = false;
+            warn(&format!(
+                r"{} is one argument, which xargs would split at blanks: split it with tr -s ' \t' '\n', or add -d '\n' to keep it",
+                shorten(line)
+            ));
         }
         if self.warns_of_returns && values.iter().any(|value| value.ends_with(b"\r")) {
             self.warns_of_returns = false;

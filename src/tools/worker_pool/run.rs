@@ -74,7 +74,14 @@ pub(super) async fn run(
     let stops = Stops::install(signals)?; // before this point, a signal terminates the process
 
     let spill = if output.is_json() { Spill::Named } else { Spill::Unnamed };
-    let parts = Parts { template: plan.template.clone(), hosts, results: plan.results.take(), spill, tmpdir };
+    let parts = Parts {
+        template: plan.template.clone(),
+        tag: plan.tag.take(),
+        hosts,
+        results: plan.results.take(),
+        spill,
+        tmpdir,
+    };
     let max_unlogged = workers.0.get() * WINDOW_PER_WORKER;
     let mut harness = Harness::new(options, parts, workers, console, output)?;
     let printer = &mut harness.printer;

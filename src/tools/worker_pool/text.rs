@@ -7,7 +7,7 @@ use crate::pool::quote;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TextFormat {
-    /// Prefixes each line with the job's input and a tab.
+    /// Prefixes each line with the job's tag and a tab.
     pub(super) tag: bool,
     /// Adds a newline to an unterminated last line.
     pub(super) finish_lines: bool,
@@ -46,6 +46,25 @@ impl TextFormat {
             }
         }
         if at_start || !self.finish_lines { Ok(()) } else { to.write_all(b"\n") }
+    }
+}
+
+/// Replaces the escapes of `--tagstring`: `\t`, `\n`, `\r` and three octal digits.
+pub(super) fn unescape_tag(mut text: &[u8]) -> Vec<u8> {
+    let mut plain = Vec::new();
+    loop {
+        let (byte, rest) = match text {
+            [] => return plain,
+            [b'\\', b't', rest @ ..] => (b'\t', rest),
+            [b'\\', b'n', rest @ ..] => (b'\n', rest),
+            [b'\\', b'r', rest @ ..] => (b'\r', rest),
+            [b'\\', high @ b'0'..=b'3', middle @ b'0'..=b'7', low @ b'0'..=b'7', rest @ ..] => {
+                ((high - b'0') * 64 + (middle - b'0') * 8 + (low - b'0'), rest)
+            }
+            [byte, rest @ ..] => (*byte, rest),
+        };
+        plain.push(byte);
+        text = rest;
     }
 }
 

@@ -15,9 +15,6 @@ pub(super) fn tip(option: &str) -> &'static str {
     match option.replace('-', "").as_str() {
         "l" => "this option is not supported: use -n N to pass up to N lines to each command",
         "xargs" => "this option is not supported: use -m",
-        "i" | "replace" => {
-            "this option is not supported: write {} in CMD for the job, or choose another string with -I REPLACE"
-        }
         "quote" => "this option is not supported: without --shell, each word is passed as it is anyway",
         "o" | "opentty" => "this option is not supported: use --tty to give the terminal to the jobs",
         "transfer" | "transferfile" | "transferfiles" | "tf" | "trc" | "return" | "basefile" | "bf" => {
@@ -28,7 +25,6 @@ pub(super) fn tip(option: &str) -> &'static str {
         }
         "pipepart" => "this option is not supported: use --pipe CMD < FILE",
         "files" | "outputasfiles" => "this option is not supported: use --results DIR",
-        "tagstring" => "this option is not supported: --tag prints the whole job",
         "retryfailed" => "this option is not supported: repeat the command line with --resume-failed",
         "shuf" => "this option is not supported: pipe the jobs through shuf",
         "skipfirstline" => "this option is not supported: use --header",

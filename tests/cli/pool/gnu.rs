@@ -101,7 +101,7 @@ fn command_line_of_gnu_parallel_gives_same_result_or_clear_refusal() {
 #[ignore = "slow"]
 fn most_lines_of_public_scripts_work_as_typed() {
     let list = include_str!("public.txt");
-    assert!(list.lines().filter(|line| line.starts_with("same")).count() >= 32);
+    assert!(list.lines().filter(|line| line.starts_with("same")).count() >= 34);
     compare_list(list);
 }
 

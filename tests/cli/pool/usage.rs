@@ -49,7 +49,6 @@ fn invalid_arguments_are_rejected_with_hint() {
 fn error_suggests_alternative_to_unsupported_option() {
     for (options, hint) in [
         (&["--xargs"][..], "use -m"),
-        (&["-i"], "-I REPLACE"),
         (&["-o"], "--tty"),
         (&["--pipe-part"], "--pipe CMD < FILE"),
         (&["--load", "2"], "this option of GNU parallel is not supported"),
@@ -106,4 +105,57 @@ fn no_run_if_empty_skips_blank_lines() {
     assert_eq!(stdout("\na\n \t\n\n b\nc", &["-r", "--pipe", "-N2", "paste", "-sd+"]), "a+ b\nc\n");
     let long = format!("{}\n", "x".repeat(64 << 10));
     assert!(stdout(&format!("{long}\n{long}"), &["-r", "--pipe", "cat"]) == long.repeat(2));
+}
+
+#[test]
+fn value_of_lower_case_i_is_optional() {
+    for (options, wanted) in [
+        (&["-i"][..], "-i a @\n"),
+        (&["-ri", "-P2", "--"], "-i a @\n"),
+        (&["--replace"], "-i a @\n"),
+        (&["-i", "{}"], "-i a @\n"),
+        (&["-i@"], "-i {} a\n"),
+        (&["-i", "@"], "-i {} a\n"),
+        (&["--replace=@"], "-i {} a\n"),
+        (&["-Ii"], "-a {} @\n"),
+        (&[], "-i a @\n"),
+    ] {
+        assert_eq!(
+            run_pool("a", &[options, &["echo", "-i", "{}", "@"]].concat()).expect(0).stdout,
+            wanted,
+            "{options:?}"
+        );
+    }
+}
+
+#[test]
+fn tagstring_precedes_each_line() {
+    for (arguments, wanted) in [
+        (&["{/.}:{#}", "echo"][..], "a:1\tin/a.txt\n"),
+        (&["{/.}", "--line-buffer", "echo"], "a\tin/a.txt\n"),
+        (&["{/.}", "-u", "echo"], "a\tin/a.txt\n"),
+        (&[r"\033[1m\tx", "--tag", "echo"], "\x1b[1m\tx\tin/a.txt\n"),
+        (&["{b} <{}>", "--header", "echo", ":::", "a", "1", ":::", "b", "2"], "2 <1 2>\t1 2\n"),
+        (&["{#}", "--pipe", "cat"], "1\tin/a.txt\n"),
+    ] {
+        assert_eq!(run_pool("in/a.txt\n", &[&["--tagstring"], arguments].concat()).expect(0).stdout, wanted);
+    }
+    assert_eq!(run_pool("a", &["--tagstring", "x{}", "echo {} >&2"]).expect(0).stderr, "xa\ta\n");
+    run_pool("a", &["--tagstring", "{2}", "echo"]).expect(2).expect_stderr(&["--tagstring", "{2}"]);
+}
+
+#[test]
+fn line_that_xargs_would_split_gets_one_warning() {
+    let warnings = |line: &str| {
+        let arguments: Vec<_> = line.split(' ').collect();
+        run_pool("a b\nc\td\n", &arguments).expect(0).stderr.matches("xargs would split").count()
+    };
+    for line in ["-n1 -P2 echo", "-L 1 --max-procs=2 echo", "-r -n2 echo"] {
+        assert_eq!(warnings(line), 1, "{line}");
+    }
+    for line in
+        ["-n1 -j2 echo -P", "-P2 echo", "-n1 -P2 echo {}", "-n1 -P2 -0 echo", r"-n1 -P2 -d \n echo", "-n1 -P2 -I@ echo"]
+    {
+        assert_eq!(warnings(line), 0, "{line}");
+    }
 }

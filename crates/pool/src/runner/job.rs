@@ -46,6 +46,8 @@ pub type OpenOutlets = Box<dyn Fn(&Finished) -> Result<Option<Outlets>, capture:
 /// Settings and state that all jobs of the pool share.
 pub struct Work {
     pub template: Template,
+    /// The prefix of a job's lines of output, if it is not the job's input.
+    pub tag: Option<Template>,
     pub functions: Functions,
     pub local: Arc<Local>,
     /// The machines that run the jobs, unless this one runs all.
@@ -265,6 +267,12 @@ impl Work {
         Some(Finished { _claim: claim, ..finished })
     }
 
+    /// Returns the prefix for the job's lines of output.
+    pub fn tag_of<'a>(&self, job: &'a Finished) -> Cow<'a, [u8]> {
+        let words = self.tag.as_ref().and_then(|tag| tag.command(&job.values, job.number, job.worker).ok());
+        words.map_or_else(|| job.input(), |words| words.join(" ".as_ref()).into_encoded_bytes().into())
+    }
+
     fn command(&self, finished: &mut Finished, job: Job) -> Result<Vec<OsString>, JobError> {
         match job.input {
             Input::Values(values) => {
@@ -287,7 +295,7 @@ impl Work {
         let streams = match &self.output_mode {
             OutputMode::Collected => Streams::Collected,
             OutputMode::Live(to) | OutputMode::Direct(to) => {
-                Streams::Live(Live { job: finished.input().into(), to: to.clone() })
+                Streams::Live(Live { job: self.tag_of(finished).into(), to: to.clone() })
             }
             OutputMode::Terminal => Streams::Terminal,
         };

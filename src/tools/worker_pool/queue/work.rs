@@ -46,7 +46,7 @@ pub(super) async fn run(
     }
 
     // A result names the file of a long output.
-    let parts = Parts { template, hosts: None, results: None, spill: Spill::Named, tmpdir: None };
+    let parts = Parts { template, tag: None, hosts: None, results: None, spill: Spill::Named, tmpdir: None };
     let mut harness = Harness::new(options, parts, workers, console, output)?;
     (harness.printer.joblog, harness.printer.has_multiple_values) = (joblog, columns.is_some());
     let work = Arc::clone(&harness.printer.work);
