@@ -186,7 +186,7 @@ fn custom_placeholder_can_be_used_instead_of_braces() {
     }
     let result = run_pool("a b\n", &["-I", "FILE", "--shell", "echo FILE {} | rev"]).expect(0);
     assert_eq!(result.stdout, "}{ b a\n");
-    run_pool("a\n", &["-I", "", "echo"]).expect(2).expect_stderr(&["-I", "empty"]);
+    run_pool("a\n", &["-I", "", "echo"]).expect(2).expect_stderr(&["--replace", "empty"]);
 }
 
 #[test]
