@@ -69,7 +69,7 @@ pub(super) struct Options {
     #[arg(long, short = 'k', alias = "keeporder")]
     pub(super) keep_order: bool,
     /// Maximum number of jobs that can start before an earlier one has been printed [default: as many as fit into 64 MiB and
-    /// temporary files]
+    /// temporary files; with --joblog, about 16 per worker]
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = parse_capacity, requires = "keep_order")]
     pub(super) window: Option<NonZeroUsize>,
     /// Minimum time between the starts of two commands
@@ -101,10 +101,10 @@ pub(super) struct Options {
     #[arg(long, alias = "jl", value_name = "FILE")]
     joblog: Option<PathBuf>,
     /// Skip the commands that the job log already contains, and continue the log
-    #[arg(long, requires = "joblog")]
+    #[arg(long)]
     resume: bool,
     /// Like --resume, but run failed commands again
-    #[arg(long, alias = "resumefailed", requires = "joblog")]
+    #[arg(long, alias = "resumefailed")]
     resume_failed: bool,
     /// Read jobs from this file instead of stdin; with several sources, each combination of their lines is a job
     #[arg(long, short = 'a', alias = "argfile", value_name = "FILE")]
@@ -133,7 +133,8 @@ pub(super) struct Options {
     /// Size of a block of --pipe [default: 1MiB]
     #[arg(long, aliases = ["block-size", "blocksize"], value_name = "SIZE", value_parser = block, requires = "pipe")]
     pub(super) block: Option<NonZeroUsize>,
-    /// With --pipe, cut only before this text, such as '>' for FASTA; \n, \r, \t, \0 and \\ are escapes
+    /// With --pipe, cut only before this text, even within a line. For FASTA, use --recstart '>' --recend '\n'. The escapes are
+    /// \n, \r, \t, \0 and \\
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true, requires = "pipe", conflicts_with = "max_lines")]
     pub(super) recstart: Option<OsString>,
     /// With --pipe, cut only after this text [default: \n, unless --recstart is given]
@@ -389,21 +390,24 @@ impl Options {
     }
 
     /// Returns the path of the job log, and whether it was given as `+FILE`. An existing file with such a name is used as it is.
-    fn joblog_path(&self) -> Option<(&Path, bool)> {
-        let path = self.joblog.as_deref()?;
+    fn joblog_path(&self) -> Result<Option<(&Path, bool)>, Failure> {
+        let Some(path) = self.joblog.as_deref() else {
+            let why = "resuming requires --joblog FILE; unlike in GNU parallel, the files of --results do not count";
+            return if self.skip().is_some() { Err(Failure::usage(why)) } else { Ok(None) };
+        };
         let appended = path.as_os_str().as_bytes().strip_prefix(b"+").filter(|_| !path.exists());
-        Some(appended.map_or((path, false), |name| (Path::new(std::ffi::OsStr::from_bytes(name)), true)))
+        Ok(Some(appended.map_or((path, false), |name| (Path::new(std::ffi::OsStr::from_bytes(name)), true))))
     }
 
     /// Reads the commands to skip, without changing the log.
     pub(super) fn read_joblog(&self) -> Result<Option<Seen>, Failure> {
-        let seen = self.joblog_path().zip(self.skip()).map(|((path, _), skip)| Seen::read(path, skip));
+        let seen = self.joblog_path()?.zip(self.skip()).map(|((path, _), skip)| Seen::read(path, skip));
         seen.transpose().or_fail(Kind::Local)
     }
 
     /// Opens the job log. With `appends`, an existing log is continued as with `+FILE`.
     pub(super) fn open_joblog(&self, appends: bool, is_json: bool) -> Result<(Option<Joblog>, Option<Seen>), Failure> {
-        let Some((path, has_plus)) = self.joblog_path() else { return Ok((None, None)) };
+        let Some((path, has_plus)) = self.joblog_path()? else { return Ok((None, None)) };
         let opened = match self.skip() {
             skip if path == Path::new("-") && (is_json || skip.is_some()) => {
                 return Err(Failure::usage("--joblog - cannot be used with --json or --resume: name a file"));

@@ -34,7 +34,8 @@ fn invalid_arguments_are_rejected_with_hint() {
     }
     run_pool("a", &["--halt", "now", "--first", "--", "echo"]).expect(2).expect_stderr(&["--first", "--halt"]);
     run_pool("a", &["--window", "4", "--", "echo"]).expect(2).expect_stderr(&["--keep-order"]);
-    run_pool("a", &["--resume", "--", "echo"]).expect(2).expect_stderr(&["--joblog"]);
+    run_pool("a", &["--resume", "--", "echo"]).expect(2).expect_stderr(&["--joblog", "--results do not count"]);
+    run_pool("a", &["--resume", "--dry-run", "echo"]).expect(2).expect_stderr(&["--joblog"]);
     run_pool("a", &["--resume-failed", "--", "echo"]).expect(2).expect_stderr(&["--joblog"]);
     run_pool("a", &["--shell", "--", "echo '{}'"]).expect(2).expect_stderr(&["single quotes"]);
     run_pool("a", &["--wd", "...", "echo"]).expect(2).expect_stderr(&["--workdir ...", "not supported"]);
