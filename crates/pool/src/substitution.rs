@@ -88,8 +88,12 @@ const fn is_quote(byte: u8) -> bool {
     matches!(byte, b'\'' | b'"' | b'\\')
 }
 
-/// Returns true if a path in `code` takes a name from `$1` or the like, or from a variable that is set to `$1` or to a placeholder.
+/// Returns true if `code` deletes files, and a path in it takes a name from `$1` or the like, or from a variable that is set to `$1` or
+/// to a placeholder. The value behind a parameter is unknown, so other code must not be refused for an empty one.
 pub(super) fn has_parameter_as_name(code: &[u8]) -> bool {
+    if !code.split(|byte| !byte.is_ascii_alphanumeric()).any(|word| matches!(word, b"rm" | b"delete")) {
+        return false;
+    }
     let text: Vec<_> = code.iter().copied().filter(|byte| !is_quote(*byte)).collect();
     let is_copy = |name: &[u8]| {
         let assignment = [name, b"="].concat();

@@ -76,6 +76,7 @@ fn other_empty_value_runs_with_a_warning() {
         (&["env", "echo", "out/{/.}.txt", ":::", ".git"][..], "out/.txt\n"),
         (&["env", "echo", "out{}/x", ":::", ""], "out/x\n"),
         (&["echo", "out/{}", ":::", ""], "out/\n"),
+        (&["-C,", "sh", "-c", "env echo out/$1 $2", "_", "{1}", "{2}", ":::", "a,"], "out/a\n"),
         (&["echo https://h.example/{}", ":::", ""], "https://h.example/\n"),
         (&["dir=out; echo $dir/x{}", ":::", ""], "out/x\n"),
         (&["sh", "-c", "echo out/${1:-x} out/$1.log", "sh", ":::", ""], "out/x out/.log\n"),
