@@ -3,9 +3,12 @@
 use std::cell::Cell;
 use std::convert::Infallible;
 use std::io;
+use std::net::Shutdown;
+use std::pin::pin;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use socket2::SockRef;
 use thiserror::Error;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -13,11 +16,15 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::error::Elapsed;
 
+use super::delivery;
 use crate::codec::{self, FrameCodec, FrameError, Framing};
 use crate::defaults::ECHO_READ;
 
 /// Maximum time to wait for a connection to end cleanly before it is dropped.
 pub(super) const LINGER: Duration = Duration::from_secs(1);
+
+/// A silent server is noticed up to one check late.
+const CHECKS_PER_TIMEOUT: u32 = 8;
 
 /// The reason why the server did not echo all data.
 #[derive(Debug, Error)]
@@ -44,6 +51,23 @@ pub enum EchoError {
     /// The reply is not a valid frame.
     #[error("invalid reply: {0}")]
     Frame(#[from] FrameError),
+}
+
+/// The reason why data did not reach a server that does not echo.
+#[derive(Debug, Error)]
+pub(crate) enum DeliveryError {
+    #[error("the connection failed: {0}")]
+    Broken(#[from] codec::Error),
+    #[error("the server read nothing for {}", humantime::format_duration(*.0))]
+    TimedOut(Duration),
+}
+
+/// The state of the sending side in [`Client::deliver`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    WaitingForInput,
+    Sending,
+    Delivered,
 }
 
 fn format_cause(source: Option<&io::Error>) -> String {
@@ -220,6 +244,76 @@ impl Client {
         tokio::select! {
             result = read => result,
             never = write => match never {},
+        }
+    }
+
+    /// Like [`Client::stream`], for a server that does not echo. Succeeds when the server has acknowledged all data, and has then closed the
+    /// connection or stayed silent for the timeout.
+    pub(crate) async fn deliver<E: From<DeliveryError>>(
+        &mut self,
+        mut messages: mpsc::Receiver<Bytes>,
+        mut reply: impl FnMut(Bytes) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let Self { timeout, input, output, sent, .. } = self;
+        let stream: &TcpStream = output.as_ref();
+        let phase = Cell::new(Phase::WaitingForInput);
+        let steps = Cell::new(0u64); // counts the reads and writes
+        let write = async {
+            while let Some(bytes) = messages.recv().await {
+                phase.set(Phase::Sending);
+                sent.get_mut().add(&bytes);
+                let mut rest = &bytes[..];
+                while !rest.is_empty() {
+                    steps.update(|steps| steps + 1);
+                    stream.writable().await?;
+                    match stream.try_write(rest) {
+                        Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                        written => rest = &rest[written?..],
+                    }
+                }
+                phase.set(Phase::WaitingForInput);
+            }
+            phase.set(Phase::Sending);
+            steps.update(|steps| steps + 1);
+            let _ = SockRef::from(stream).shutdown(Shutdown::Write); // `complete` has the better error
+            delivery::complete(stream).await?;
+            phase.set(Phase::Delivered);
+            io::Result::Ok(())
+        };
+        let read = async {
+            while let Some(payload) = input.next().await.map_err(DeliveryError::Broken)? {
+                steps.update(|steps| steps + 1);
+                reply(payload)?;
+            }
+            Ok::<(), E>(())
+        };
+        let exchange = async {
+            let mut read = pin!(read);
+            let mut write = pin!(write);
+            let written = tokio::select! {
+                result = &mut read => result.map(|()| None)?,
+                written = &mut write => Some(written),
+            };
+            let written = match written {
+                Some(written) => read.await.map(|()| written)?, // also after a failed write, because the reply may have the reason
+                None => write.await,
+            };
+            written.map_err(|error| E::from(DeliveryError::Broken(error.into())))
+        };
+        let silence = async {
+            let progress = || (steps.get(), delivery::acknowledged(stream));
+            let mut silent_checks = 0;
+            while silent_checks < CHECKS_PER_TIMEOUT {
+                let before = progress();
+                tokio::time::sleep(*timeout / CHECKS_PER_TIMEOUT).await;
+                let is_silent = progress() == before && phase.get() != Phase::WaitingForInput;
+                silent_checks = if is_silent { silent_checks + 1 } else { 0 };
+            }
+        };
+        tokio::select! {
+            biased;
+            result = exchange => result,
+            () = silence => if phase.get() == Phase::Delivered { Ok(()) } else { Err(DeliveryError::TimedOut(*timeout).into()) },
         }
     }
 }

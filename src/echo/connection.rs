@@ -12,6 +12,7 @@ use bytes::{Buf, BytesMut};
 use rustix::io::ioctl_fionread;
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
+use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
 
 use super::client::LINGER;
@@ -57,6 +58,11 @@ pub(super) struct Share<'a> {
 impl<'a> Share<'a> {
     pub(super) const fn of(total: &'a BufferedBytes) -> Self {
         Self { total, bytes: 0 }
+    }
+
+    /// Returns the number of bytes that all connections buffer.
+    pub(super) fn total(&self) -> usize {
+        self.total.0.load(Ordering::Relaxed)
     }
 
     /// Sets the number of bytes that this connection buffers. Fails if an increase takes the server's total above `MAX_HELD`.
@@ -225,18 +231,18 @@ pub(super) async fn discard(input: &mut OwnedReadHalf, watched: &Watched) -> io:
     read.await.inspect(|read| watched.count_read(*read))
 }
 
-/// Writes as much as the socket accepts without blocking. Returns the number of bytes written.
 fn write(watched: &Watched, bytes: &[u8]) -> io::Result<usize> {
+    try_write(watched.stream(), bytes).inspect(|sent| watched.count_written(*sent))
+}
+
+/// Writes as much as the socket accepts without blocking. Returns the number of bytes written.
+pub(super) fn try_write(stream: &TcpStream, bytes: &[u8]) -> io::Result<usize> {
     if bytes.is_empty() {
         return Ok(0);
     }
-    match watched.stream().try_write(bytes) {
-        Ok(sent) => {
-            watched.count_written(sent);
-            Ok(sent)
-        }
+    match stream.try_write(bytes) {
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(0),
-        Err(error) => Err(error),
+        result => result,
     }
 }
 

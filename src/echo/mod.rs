@@ -1,28 +1,40 @@
-//! A TCP echo server, its client and a load generator, written as plain async code. The modules are:
+//! A TCP echo server and relay, its client and a load generator, written as plain async code. The modules are:
 //!
 //! - [`server`]: accepts connections, distributes them to the workers, and drains them at shutdown;
 //! - `connection`: echoes complete frames on one connection, and stops reading while the client does not read;
-//! - [`faulty`]: a connection with injected delays, drops and resets;
+//! - `pump`: one direction of a connection that is relayed, stored or given faults;
+//! - [`faulty`]: drops, resets and the limit of bandwidth;
+//! - `relay`: two pumps between a client and a target;
+//! - `splice`: moves data between sockets without a copy;
+//! - `capture`: stores what clients send;
 //! - `one_way`: a connection whose data is discarded, or that sends data to a benchmark client;
 //! - [`registry`]: tracks the open connections, and closes idle ones;
 //! - [`route`]: the choice between TCP and Unix sockets;
+//! - `delivery`: how much of the written data has reached the peer;
 //! - [`workers`]: one single-threaded runtime per core;
 //! - [`client`]: sends messages and returns the replies;
+//! - `probe`: only connects;
 //! - [`mod@bench`]: the load generator.
 //!
-//! A connection has no timer, and has a buffer only while data is pending, so even ten thousand idle connections are cheap. Each message
+//! A plain connection has no timer, and has a buffer only while data is pending, so even ten thousand idle connections are cheap. Each message
 //! costs one read and one write.
 
 /// Prefix of the error messages that the server sends instead of an echo.
 pub const NOTICE: &str = "tcp-echo: ";
 
 pub mod bench;
+pub(crate) mod capture;
 pub mod client;
 mod connection;
+mod delivery;
 pub mod faulty;
 pub(crate) mod input;
 mod one_way;
+pub(crate) mod probe;
+mod pump;
 pub mod registry;
+pub(crate) mod relay;
 pub mod route;
 pub mod server;
+mod splice;
 pub mod workers;

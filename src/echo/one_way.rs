@@ -26,16 +26,8 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(5);
 /// Serves one connection until the client closes it or the server stops.
 pub(super) async fn serve(input: &mut OwnedReadHalf, watched: &Watched) -> Result<Done, ConnectionError> {
     let work = async {
-        let request = read_request(input, watched).await?;
-        let result = match &request[..] {
-            SEND => send(watched).await,
-            COUNT => count(input, watched).await,
-            _ => {
-                while connection::discard(input, watched).await? > 0 {}
-                return Ok(());
-            }
-        };
-        // A reset is not an error, because the client ends a measurement by closing its socket with unread data.
+        let result = exchange(input, watched).await;
+        // A reset is not an error, because the client ends a measurement with one, which discards the data in flight.
         let is_reset = |error: &io::Error| matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::BrokenPipe);
         result.or_else(|error| if is_reset(&error) { Ok(()) } else { Err(error) })
     };
@@ -43,6 +35,17 @@ pub(super) async fn serve(input: &mut OwnedReadHalf, watched: &Watched) -> Resul
         biased;
         result = work => Ok(result.map(|()| Done::Closed)?),
         () = watched.stopping() => Ok(Done::Stopped),
+    }
+}
+
+async fn exchange(input: &mut OwnedReadHalf, watched: &Watched) -> io::Result<()> {
+    match &read_request(input, watched).await?[..] {
+        SEND => send(watched).await,
+        COUNT => count(input, watched).await,
+        _ => {
+            while connection::discard(input, watched).await? > 0 {}
+            Ok(())
+        }
     }
 }
 

@@ -22,9 +22,11 @@ pub struct Watched {
     writer: OwnedWriteHalf,
     read: AtomicU64,
     written: AtomicU64,
+    has_sent_last: AtomicBool,
     is_waiting: AtomicBool,
     stopping: AtomicBool,
     stop: Notify,
+    shut_down: Notify,
     idle: Mutex<IdleState>,
 }
 
@@ -48,9 +50,11 @@ impl Watched {
             writer,
             read: AtomicU64::new(0),
             written: AtomicU64::new(0),
+            has_sent_last: AtomicBool::new(false),
             is_waiting: AtomicBool::new(true),
             stopping: AtomicBool::new(false),
             stop: Notify::new(),
+            shut_down: Notify::new(),
             idle: Mutex::new(IdleState { total_bytes: 0, since: Instant::now(), has_timed_out: false }),
         }
     }
@@ -66,11 +70,22 @@ impl Watched {
     }
 
     pub fn count_read(&self, bytes: usize) {
-        add(&self.read, bytes);
+        if bytes > 0 {
+            add(&self.read, bytes);
+            self.has_sent_last.store(true, Ordering::Relaxed);
+        }
     }
 
     pub fn count_written(&self, bytes: usize) {
-        add(&self.written, bytes);
+        if bytes > 0 {
+            add(&self.written, bytes);
+            self.has_sent_last.store(false, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns true if nothing was written to the peer since its last data.
+    pub(super) fn has_sent_last(&self) -> bool {
+        self.has_sent_last.load(Ordering::Relaxed)
     }
 
     pub fn written(&self) -> u64 {
@@ -111,13 +126,19 @@ impl Watched {
         lock(&self.idle).has_timed_out
     }
 
-    fn total_bytes(&self) -> u64 {
+    pub(super) fn total_bytes(&self) -> u64 {
         self.read() + self.written()
     }
 
-    fn shut(&self, how: Shutdown) {
+    /// Waits until the registry shuts the socket down. Only a task that may be waiting for something other than this socket needs that.
+    pub(super) async fn shut_down(&self) {
+        self.shut_down.notified().await;
+    }
+
+    fn shut(&self) {
+        self.shut_down.notify_one();
         // An error is harmless, because it means that the connection is already closed.
-        let _ = SockRef::from(self.stream()).shutdown(how);
+        let _ = SockRef::from(self.stream()).shutdown(Shutdown::Both);
     }
 }
 
@@ -168,18 +189,24 @@ impl Registry {
 
     /// Periodically closes the connections that have been idle for `limit`. Closing can be up to `limit / 8` late. Never returns.
     pub async fn sweep(&self, limit: Duration) {
+        self.sweep_with(limit, || 0).await;
+    }
+
+    /// Like [`Registry::sweep`], but no connection is idle while the counter `shared_traffic` grows.
+    pub(super) async fn sweep_with(&self, limit: Duration, shared_traffic: impl Fn() -> u64) {
         let pause = (limit / 8).clamp(Duration::from_millis(5), Duration::from_secs(1));
         loop {
             tokio::time::sleep(pause).await;
             let now = Instant::now();
+            let shared_bytes = shared_traffic();
             for watched in self.open() {
-                let total_bytes = watched.total_bytes();
+                let total_bytes = watched.total_bytes() + shared_bytes;
                 let mut idle = lock(&watched.idle);
                 if total_bytes != idle.total_bytes || !watched.is_waiting.load(Ordering::Relaxed) {
                     *idle = IdleState { total_bytes, since: now, has_timed_out: false };
                 } else if now.duration_since(idle.since) >= limit {
                     idle.has_timed_out = true;
-                    watched.shut(Shutdown::Both);
+                    watched.shut();
                 }
             }
         }
@@ -194,7 +221,12 @@ impl Registry {
     /// Shuts down all connections, even if data is still in flight.
     pub fn close_all(&self) {
         self.is_cut.store(true, Ordering::SeqCst);
-        lock(&self.open).values().for_each(|watched| watched.shut(Shutdown::Both));
+        lock(&self.open).values().for_each(|watched| watched.shut());
+    }
+
+    pub(super) fn reset_all(&self) {
+        self.is_cut.store(true, Ordering::SeqCst);
+        lock(&self.open).values().for_each(|watched| watched.reset());
     }
 
     /// Returns true if [`Registry::close_all`] has been called.

@@ -2,22 +2,27 @@
 
 use std::fmt;
 use std::io;
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::net::TcpStream;
+use tokio::net::tcp::OwnedReadHalf;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::NOTICE;
+use super::capture::Capture;
 use super::client::LINGER;
 use super::connection::{self, BufferedBytes, ConnectionError, Done, Echo, Share};
-use super::faulty::{Faults, Faulty};
+use super::faulty::{Faults, Filter, Pace};
 use super::one_way;
+use super::pump::{Direction, Pump, Stages};
 use super::registry::{Registry, Watched};
+use super::relay::{Relay, Target};
 use super::route::{Listener, Peer};
 use super::workers::Workers;
 use crate::defaults::{BACKLOG, DRAIN};
@@ -44,6 +49,23 @@ pub struct Options {
     /// Whether to close each connection after the greeting instead of echoing.
     pub hang_up: bool,
     pub answers: Answers,
+}
+
+/// The options that [`Options`] cannot take, because users construct it.
+#[derive(Debug, Default)]
+pub(crate) struct Extras {
+    /// The service that answers in place of the echo.
+    pub(crate) target: Option<Target>,
+    pub(crate) capture: Option<Capture>,
+    /// Bytes per second for each connection and direction.
+    pub(crate) bandwidth: Option<NonZeroU64>,
+}
+
+impl Extras {
+    /// Returns true if a client could take a normal close as a sign that its data has been handled completely.
+    const fn resets_on_failure(&self) -> bool {
+        self.target.is_some() || self.capture.is_some()
+    }
 }
 
 /// How the server responds to the data of a client.
@@ -149,6 +171,7 @@ pub struct Totals {
 
 pub struct Server {
     options: Options,
+    extras: Extras,
     on_event: Box<dyn Fn(Event) + Send + Sync>,
     registry: Registry,
     buffered: BufferedBytes,
@@ -168,8 +191,17 @@ impl fmt::Debug for Server {
 impl Server {
     /// Creates a server that reports events to `on_event`. Any worker thread can call `on_event`.
     pub fn new(options: Options, on_event: impl Fn(Event) + Send + Sync + 'static) -> Arc<Self> {
+        Self::with_extras(options, Extras::default(), on_event)
+    }
+
+    pub(crate) fn with_extras(
+        options: Options,
+        extras: Extras,
+        on_event: impl Fn(Event) + Send + Sync + 'static,
+    ) -> Arc<Self> {
         Arc::new(Self {
             options,
+            extras,
             on_event: Box::new(on_event),
             registry: Registry::default(),
             buffered: BufferedBytes::default(),
@@ -225,6 +257,9 @@ impl Server {
         let accepted = self.connections.load(Ordering::Relaxed);
         let _ = tokio::time::timeout(DRAIN, self.registry.wait_ended(accepted)).await; // connections that outlast the timeout are closed below
         let cut = self.registry.len();
+        if self.extras.resets_on_failure() {
+            self.registry.reset_all();
+        }
         self.registry.close_all();
         let _ = tokio::time::timeout(LINGER, self.registry.wait_ended(accepted)).await; // lets each task report `Disconnected`
         workers.end();
@@ -278,20 +313,20 @@ impl Server {
                 return Ok(Done::Stopped);
             }
             let Options { framing, max_frame, .. } = self.options;
+            let Extras { target, capture, bandwidth } = &self.extras;
+            let is_plain = target.is_none() && capture.is_none() && bandwidth.is_none();
+            // Boxing keeps the future of every connection small.
             match self.options.answers {
-                Answers::Echo => {
+                Answers::Echo if is_plain => {
                     let mut echo = Echo::new(&mut input, &watched, framing, max_frame, &self.buffered);
                     let result = echo.run().await;
                     frames = echo.frames;
                     result
                 }
-                Answers::Faulty(faults) => {
-                    let mut faulty = Faulty::new(&watched, framing, max_frame, faults, Share::of(&self.buffered));
-                    let result = Box::pin(faulty.run(&mut input)).await; // boxing keeps the future of every connection small
-                    frames = faulty.frames;
-                    result
+                Answers::Nothing if is_plain => Box::pin(one_way::serve(&mut input, &watched)).await,
+                Answers::Echo | Answers::Faulty(_) | Answers::Nothing => {
+                    Box::pin(self.pump(&mut input, &watched, &mut frames)).await
                 }
-                Answers::Nothing => Box::pin(one_way::serve(&mut input, &watched)).await,
             }
         };
         let why = match result.await {
@@ -306,9 +341,17 @@ impl Server {
                 End::Reset
             }
             Err(ConnectionError::Io(_)) if self.registry.is_cut() => End::Cut,
-            Err(ConnectionError::Io(error)) => End::Broken(error),
+            Err(ConnectionError::Io(error)) => {
+                if self.extras.resets_on_failure() {
+                    watched.reset();
+                }
+                End::Broken(error)
+            }
             Err(broken @ (ConnectionError::Frame(_) | ConnectionError::HalfFrame(_) | ConnectionError::Full)) => {
-                connection::close_gracefully(&mut input, &watched, &self.notice(&broken)).await;
+                match self.extras.target {
+                    Some(_) => watched.reset(), // a notice would look like data of the target
+                    None => connection::close_gracefully(&mut input, &watched, &self.notice(&broken)).await,
+                }
                 End::Protocol(broken.to_string())
             }
         };
@@ -317,6 +360,34 @@ impl Server {
         self.received.fetch_add(received, Ordering::Relaxed);
         (self.on_event)(Event::Disconnected { connection, peer, bytes, received, frames, open: opened.elapsed(), why });
         self.registry.remove(&watched);
+    }
+
+    /// Serves a connection that is relayed, stored or given faults. Drops and resets affect the client's messages, and the delay affects
+    /// the replies, with or without a target.
+    async fn pump(
+        &self,
+        input: &mut OwnedReadHalf,
+        client: &Watched,
+        frames: &mut u64,
+    ) -> Result<Done, ConnectionError> {
+        let Options { framing, max_frame, answers, .. } = self.options;
+        let (framing, faults) = match answers {
+            Answers::Echo => (framing, Faults::NONE),
+            Answers::Faulty(faults) => (framing, faults),
+            Answers::Nothing => (Framing::Raw, Faults { drop: 1.0, ..Faults::NONE }),
+        };
+        let pace = || self.extras.bandwidth.map(Pace::new);
+        let filter = Filter::new(framing, max_frame, faults, client.number());
+        let requests = Stages { pace: pace(), capture: self.extras.capture.as_ref(), filter, delay: Duration::ZERO };
+        if let Some(target) = &self.extras.target {
+            let replies = Stages { pace: pace(), delay: faults.delay, ..Stages::default() };
+            return Relay { target, client, buffered: &self.buffered, requests, replies }.run(input, frames).await;
+        }
+        let stages = Stages { delay: faults.delay, ..requests };
+        let mut pump = Pump::new(input, Direction::ClientToClient, client, stages, Share::of(&self.buffered));
+        let result = pump.run(client.stopping()).await;
+        *frames = pump.frames;
+        Ok(result?)
     }
 
     /// Sends a "too many connections" message to the client and closes the connection.

@@ -12,14 +12,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use netbelt_net::helpers::nanoseconds;
+use socket2::SockRef;
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
-use tokio::sync::Semaphore;
+use tokio::sync::{Barrier, Semaphore};
 use tokio::time::Instant;
 
 use super::load::{Exchange, Load, Tally};
+use super::meter::{Meter, Reading};
 use super::schedule::Schedule;
 use crate::echo::registry::{Registry, Watched, lock};
 use crate::echo::route::Route;
@@ -49,6 +51,15 @@ pub(super) struct Shared {
     pub(super) reported_bytes: AtomicU64,
     pub(super) registry: Registry,
     pub(super) connecting: Semaphore,
+    /// One-way traffic starts after the first connection attempt of every client. On a slow link, it would delay the other handshakes.
+    pub(super) connected: Barrier,
+    pub(super) meter: Mutex<Meter>,
+}
+
+impl Shared {
+    pub(super) fn read_meter(&self) -> Reading {
+        lock(&self.meter).read(self.measuring.load(Ordering::Relaxed))
+    }
 }
 
 #[derive(Debug, Error)]
@@ -92,14 +103,20 @@ impl Client {
         let schedule = self.shared.load.rate.map(|rate| Schedule::new(rate, self.shared.load.connections, self.number));
         let mut schedule = match schedule.transpose() {
             Ok(schedule) => schedule,
-            Err(error) => return self.record_error(&error.into()),
+            Err(error) => {
+                self.record_error(&error.into());
+                self.shared.connected.wait().await;
+                return;
+            }
         };
+        let mut barrier = Some(&self.shared.connected);
         loop {
             let result = match self.shared.load.exchange {
                 Exchange::Echo => self.run_echo(schedule.as_mut()).await,
                 Exchange::Reconnect => self.echo_on_new_connection(schedule.as_mut()).await,
-                Exchange::OneWay | Exchange::Counted => Box::pin(self.send_only(schedule.as_mut())).await,
-                Exchange::Reverse => Box::pin(self.receive_only()).await,
+                Exchange::OneWay | Exchange::Counted | Exchange::Reverse => {
+                    Box::pin(self.run_one_way(schedule.as_mut(), barrier.take())).await
+                }
             };
             if let Err(failure) = result {
                 self.record_error(&failure);
@@ -154,45 +171,47 @@ impl Client {
         self.shared.registry.remove(watched);
     }
 
-    /// Connects, sends `request`, and waits until the server confirms it.
-    async fn connect_with(&self, request: &[u8]) -> Result<TcpStream, ClientError> {
+    /// Connects, and requests reports of the bytes that the server has read.
+    async fn connect_counted(&self) -> Result<TcpStream, ClientError> {
         let mut stream = self.connect().await?;
-        stream.write_all(request).await?;
-        let mut reply = [0; one_way::ACCEPTED.len()];
-        match tokio::time::timeout(self.shared.load.timeout, stream.read_exact(&mut reply)).await {
-            Ok(Ok(_)) if reply == one_way::ACCEPTED => Ok(stream),
-            Ok(Err(error)) => Err(error.into()),
-            Ok(Ok(_)) | Err(_) => Err(ClientError::Unsupported),
-        }
+        stream.write_all(one_way::COUNT).await?;
+        let confirmed = tokio::time::timeout(self.shared.load.timeout, read_confirmation(&mut stream)).await;
+        confirmed.unwrap_or(Err(ClientError::Unsupported)).map(|()| stream)
     }
 
-    /// Counts one-way messages, which get no reply. Does nothing outside the measurement period.
-    fn count(&self, messages: u64) {
-        if self.shared.measuring.load(Ordering::Relaxed) {
-            let mut tally = self.tally();
-            tally.sent += messages;
-            tally.last = Some(Instant::now());
+    /// Opens a connection and transfers data in one direction, until the connection fails.
+    async fn run_one_way(&self, schedule: Option<&mut Schedule>, barrier: Option<&Barrier>) -> Result<(), ClientError> {
+        let Shared { load, registry, meter, measuring, .. } = &*self.shared;
+        let stream =
+            if load.exchange == Exchange::Counted { self.connect_counted().await } else { self.connect().await };
+        if let Some(barrier) = barrier {
+            barrier.wait().await;
         }
-    }
-
-    /// Opens a connection and receives data until the connection fails.
-    async fn receive_only(&self) -> Result<(), ClientError> {
-        let Shared { load, registry, .. } = &*self.shared;
-        let (mut input, output) = self.connect_with(one_way::SEND).await?.into_split();
+        let (mut input, output) = stream?.into_split();
         let watched = registry.add(output);
-        let mut rest = 0;
-        let failure = loop {
-            match connection::discard(&mut input, &watched).await {
-                Ok(0) => break ClientError::Closed,
-                Ok(read) => {
-                    self.count(((rest + read) / load.size) as u64);
-                    rest = (rest + read) % load.size;
-                }
-                Err(error) => break error.into(),
-            }
+        let result = if load.exchange == Exchange::Reverse {
+            self.receive_only(&mut input, &watched).await
+        } else {
+            self.send_only(&mut input, &watched, schedule).await
         };
+        lock(meter).remove(&watched, measuring.load(Ordering::Relaxed));
         self.unregister(&watched);
-        Err(if watched.timed_out() { ClientError::ReadTimedOut(load.timeout) } else { failure })
+        match result {
+            Err(ClientError::Unsupported) => result,
+            _ if !watched.timed_out() => result,
+            _ if load.exchange == Exchange::Reverse => Err(ClientError::ReadTimedOut(load.timeout)),
+            _ => Err(ClientError::WriteTimedOut(load.timeout)),
+        }
+    }
+
+    async fn receive_only(&self, input: &mut OwnedReadHalf, watched: &Arc<Watched>) -> Result<(), ClientError> {
+        connection::send(watched, one_way::SEND).await?;
+        // The idle timeout limits this wait, because the confirmation queues behind the data of the other connections.
+        let confirmed = read_confirmation(input).await;
+        if watched.timed_out() { Err(ClientError::Unsupported) } else { confirmed }?;
+        lock(&self.shared.meter).add(watched, 0);
+        while connection::discard(input, watched).await? > 0 {}
+        Err(ClientError::Closed)
     }
 
     /// Adds up the server's reports of how many bytes it has read, until the connection fails.
@@ -210,13 +229,17 @@ impl Client {
         }
     }
 
-    /// Opens a connection and sends messages, without expecting replies, until the connection fails.
-    async fn send_only(&self, mut schedule: Option<&mut Schedule>) -> Result<(), ClientError> {
-        let Shared { load, message, registry, .. } = &*self.shared;
+    async fn send_only(
+        &self,
+        input: &mut OwnedReadHalf,
+        watched: &Arc<Watched>,
+        mut schedule: Option<&mut Schedule>,
+    ) -> Result<(), ClientError> {
+        let Shared { load, message, meter, .. } = &*self.shared;
         let is_counted = load.exchange == Exchange::Counted;
-        let stream = if is_counted { self.connect_with(one_way::COUNT).await? } else { self.connect().await? };
-        let (mut input, output) = stream.into_split();
-        let watched = registry.add(output);
+        // After a normal close, the rest of the send buffer would keep a slow link busy, and distort the next run.
+        SockRef::from(watched.stream()).set_linger(Some(Duration::ZERO))?;
+        lock(meter).add(watched, if is_counted { one_way::COUNT.len() } else { 0 });
         let write = async {
             loop {
                 if let Some(schedule) = &mut schedule {
@@ -224,27 +247,24 @@ impl Client {
                     schedule.next().await?;
                     watched.set_waiting(true);
                 }
-                connection::send(&watched, message).await?;
-                self.count(1);
+                connection::send(watched, message).await?;
                 tokio::task::coop::consume_budget().await; // yields, so that this loop cannot starve other clients
             }
         };
         let read = async {
             if is_counted {
-                return Err(self.read_reports(&mut input).await);
+                return Err(self.read_reports(input).await);
             }
             match input.read(&mut [0]).await? {
                 0 => Err(ClientError::Closed),
                 _ => Err(ClientError::UnexpectedReply),
             }
         };
-        let result = tokio::select! {
+        tokio::select! {
             biased; // if both fail, prefer the read error, which is more informative
             result = read => result,
             result = write => result,
-        };
-        self.unregister(&watched);
-        if watched.timed_out() { Err(ClientError::WriteTimedOut(load.timeout)) } else { result }
+        }
     }
 
     /// Sends messages and checks their echoes on one connection, until the connection fails.
@@ -304,6 +324,13 @@ impl Client {
             _ => route.connect().await,
         }
     }
+}
+
+/// Waits until the server confirms a request of [`one_way`].
+async fn read_confirmation(input: &mut (impl AsyncRead + Unpin)) -> Result<(), ClientError> {
+    let mut reply = [0; one_way::ACCEPTED.len()];
+    input.read_exact(&mut reply).await?;
+    if reply == one_way::ACCEPTED { Ok(()) } else { Err(ClientError::Unsupported) }
 }
 
 fn different(reply: &[u8]) -> ClientError {

@@ -47,7 +47,7 @@ pub enum Exchange {
 pub struct Tally {
     /// Latencies in nanoseconds.
     pub latency: Histogram<u64>,
-    /// Number of one-way messages, which have no reply and no latency.
+    /// Number of one-way messages that have arrived. They have no reply and no latency.
     pub sent: u64,
     /// Number of errors during the measurement.
     pub errors: u64,

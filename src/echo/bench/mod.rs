@@ -8,11 +8,13 @@
 //!
 //! - `load`: the parameters and the results of a benchmark;
 //! - `client`: the clients, each with one connection;
+//! - `meter`: the bytes of one-way connections that have arrived;
 //! - `schedule`: the times when messages are due.
 
 mod client;
 pub(crate) mod histogram_log;
 mod load;
+mod meter;
 mod schedule;
 
 use std::io;
@@ -21,13 +23,14 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use netbelt_net::helpers::nanoseconds;
-use tokio::sync::Semaphore;
+use tokio::sync::{Barrier, Semaphore};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use self::client::{Client, Shared};
 pub use self::load::{Exchange, Load, Tally};
 pub(crate) use self::load::{RateCheck, Stall};
+use self::meter::Meter;
 use super::registry::{Registry, lock};
 use super::workers::Workers;
 use crate::net::tcp_info::TcpInfo;
@@ -61,6 +64,8 @@ impl Bench {
             reported_bytes: AtomicU64::new(0),
             registry: Registry::default(),
             connecting: Semaphore::new(BENCH_CONNECTING),
+            connected: Barrier::new(load.connections),
+            meter: Mutex::new(Meter::new(load.exchange == Exchange::Reverse)),
             load,
         });
         let workers = Workers::start("bench", shared.load.workers)?;
@@ -76,19 +81,44 @@ impl Bench {
         let (watched, stopped) = (Arc::clone(&shared), stop.clone());
         tokio::spawn(async move {
             let timeout = watched.load.timeout;
-            stopped.run_until_cancelled(watched.registry.sweep(timeout)).await;
+            // On a full link, TCP can starve single connections for a long time. That is no error while data arrives on others.
+            let sweep = watched.registry.sweep_with(timeout, || watched.read_meter().total);
+            stopped.run_until_cancelled(sweep).await;
         });
         Ok(Self { shared, workers, stop })
     }
 
     /// Starts or stops recording results.
     pub fn measure(&self, measuring: bool) {
+        self.shared.read_meter(); // assigns the bytes so far to the period that ends
         self.shared.measuring.store(measuring, Ordering::Relaxed);
     }
 
     /// Returns the number of messages measured so far.
     pub fn messages(&self) -> u64 {
-        self.shared.tallies.iter().map(|tally| lock(tally).messages()).sum()
+        self.shared.tallies.iter().map(|tally| lock(tally).messages()).sum::<u64>()
+            + self.shared.read_meter().measured / self.message_len()
+    }
+
+    fn message_len(&self) -> u64 {
+        self.shared.message.len().max(1) as u64
+    }
+
+    /// Returns the results so far, and the payload bytes that have arrived. Those include parts of one-way messages.
+    pub(crate) fn tally_and_bytes(&self) -> (Tally, f64) {
+        let reading = self.shared.read_meter();
+        let mut all = Tally { sent: reading.measured / self.message_len(), last: reading.last, ..Tally::new() };
+        for tally in &self.shared.tallies {
+            let tally = lock(tally);
+            all.latency.add(&tally.latency).expect("they have the same bounds");
+            all.errors += tally.errors;
+            all.last = all.last.max(tally.last);
+            if all.first_error.is_none() {
+                all.first_error.clone_from(&tally.first_error);
+            }
+        }
+        let messages = all.latency.len() as f64 + reading.measured as f64 / self.message_len() as f64;
+        (all, messages * self.shared.load.size as f64)
     }
 
     /// Returns the number of bytes that the server has reported as read during the measurement. Requires [`Exchange::Counted`].
@@ -103,18 +133,7 @@ impl Bench {
 
     /// Returns the combined results of all workers so far.
     pub fn tally(&self) -> Tally {
-        let mut all = Tally::new();
-        for tally in &self.shared.tallies {
-            let tally = lock(tally);
-            all.latency.add(&tally.latency).expect("they have the same bounds");
-            all.sent += tally.sent;
-            all.errors += tally.errors;
-            all.last = all.last.max(tally.last);
-            if all.first_error.is_none() {
-                all.first_error.clone_from(&tally.first_error);
-            }
-        }
-        all
+        self.tally_and_bytes().0
     }
 
     /// Returns TCP statistics: the retransmits of all connections, including closed ones, and the mean RTT and mean congestion window of

@@ -132,7 +132,8 @@ pub(super) async fn run(mut options: Options, output: &Output) -> Result<(), Fai
         workers: options.workers.unwrap_or_else(cores).min(options.conns),
     };
     let threads = load.workers;
-    let mut rows = Rows::new(output, options.interval.is_some(), options.size, options.export.clone(), options.append)?;
+    let mut rows =
+        Rows::new(output, options.interval.is_some(), options.one_way, options.export.clone(), options.append)?;
     let bench = Bench::start(load).map_err(too_many_threads(threads))?;
     let mut began = Instant::now();
     let resent_before = Cell::new(0);
@@ -146,15 +147,17 @@ pub(super) async fn run(mut options: Options, output: &Output) -> Result<(), Fai
         Some(TcpInfo { retransmits: info.retransmits.saturating_sub(resent_before.get()), ..info })
     };
     let every = options.interval.or(options.export.as_ref().map(|_| Duration::from_secs(1)));
-    let row = |seconds| rows.add(seconds, bench.tally(), fares());
+    let row = |seconds| rows.add(seconds, bench.tally_and_bytes(), fares());
     let measured = options.period.run("messages", output, begin, || bench.messages(), every, row).await?;
     let tcp_info = fares();
     let reported = options.server_result.then(|| bench.reported());
+    bench.measure(false);
+    let (_, bytes) = bench.tally_and_bytes();
     let tally = bench.stop();
     if every.is_some() && measured.seconds > 0.0 {
-        rows.add(measured.seconds, tally.clone(), tcp_info)?; // the last, possibly shorter interval
+        rows.add(measured.seconds, (tally.clone(), bytes), tcp_info)?; // the last, possibly shorter interval
     }
-    let report = Report { reported, ..Report::of(options, tally, tcp_info, measured, began) };
+    let report = Report { reported, ..Report::of(options, tally, bytes, tcp_info, measured, began) };
     output.result(&report.summary(), || report.text())?;
     report.conclude()
 }
@@ -214,12 +217,19 @@ struct Report {
 }
 
 impl Report {
-    fn of(options: Options, tally: Tally, tcp_info: Option<TcpInfo>, measured: Measured, began: Instant) -> Self {
+    fn of(
+        options: Options,
+        tally: Tally,
+        bytes: f64,
+        tcp_info: Option<TcpInfo>,
+        measured: Measured,
+        began: Instant,
+    ) -> Self {
         let answered = tally.messages();
         let messages_per_s = measure::per_second(answered as f64, measured.seconds);
         Self {
             messages_per_s,
-            megabytes_per_s: messages_per_s.map(|per_s| per_s * options.size as f64 / 1e6),
+            megabytes_per_s: measure::per_second(bytes / 1e6, measured.seconds),
             schedule: options.rate.map(|rate| RateCheck::of(rate, measured.seconds, answered)),
             stall: Stall::detect(&tally, began, measured.seconds, options.rate),
             reported: None,
@@ -247,6 +257,7 @@ impl Report {
             "messages": tally.messages(),
             "msgs_per_s": self.messages_per_s.map(f64::round),
             "mb_per_s": self.megabytes_per_s.map(hundredths),
+            "mbit_per_s": self.megabytes_per_s.map(|megabytes| hundredths(megabytes * 8.0)),
             "errors": tally.errors,
             "interrupted": measured.signal.is_some(),
         });
@@ -298,12 +309,17 @@ impl Report {
             ),
             match (self.messages_per_s, self.megabytes_per_s) {
                 (Some(messages), Some(megabytes)) => {
-                    format!("{messages:.0} messages/s  {megabytes:.1} MB/s {ways}  {} errors", tally.errors)
+                    let megabits =
+                        if options.one_way { format!("{:.2} Mbit/s  ", megabytes * 8.0) } else { String::new() };
+                    format!("{messages:.0} messages/s  {megabits}{megabytes:.1} MB/s {ways}  {} errors", tally.errors)
                 }
                 _ => "nothing was measured, because the run ended during the warm-up (see --warm-up)".to_owned(),
             },
         ];
-        lines.extend(self.server_megabytes_per_s().map(|per_s| format!("{per_s:.1} MB/s received by the server")));
+        lines.extend(
+            self.server_megabytes_per_s()
+                .map(|per_s| format!("{:.2} Mbit/s  {per_s:.1} MB/s received by the server", per_s * 8.0)),
+        );
         if measured.seconds > 0.0 && !options.one_way {
             lines.push(measure::quantiles_text(latency));
         }
@@ -331,13 +347,13 @@ impl Report {
         lines.join("\n")
     }
 
-    /// Returns a failure if the benchmark was interrupted, transferred no message or had errors.
+    /// Returns a failure if the benchmark was interrupted, transferred no data or had errors.
     fn conclude(&self) -> Result<(), Failure> {
         let Self { tally, .. } = self;
         let why = tally.first_error.as_deref();
         match self.measured.signal {
             Some(signal) => Err(interrupted(signal)),
-            None if tally.messages() == 0 => {
+            None if self.megabytes_per_s.is_none_or(|megabytes| megabytes == 0.0) => {
                 let (did, nothing) = if self.options.reverse {
                     ("sent", "no data arrived in the measured time (is it a current tcp-echo serve --discard?)")
                 } else if self.options.server_result {

@@ -1,14 +1,16 @@
-//! Options and helpers that `serve`, `send` and `bench` share.
+//! Options and helpers that the subcommands share.
 
-use std::io::ErrorKind;
+use std::borrow::Cow;
+use std::io::{ErrorKind, IsTerminal};
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use clap::ValueEnum;
 use tokio::net::TcpStream;
 
-use crate::command::{Failure, Kind, args};
+use crate::command::{Failure, Kind, args, escape};
 use crate::defaults::MAX_HELD;
 use crate::echo::route::Route;
 use crate::net::address::{ResolveError, resolve};
@@ -16,6 +18,7 @@ use crate::net::tcp::{self, ConnectError};
 use crate::net::unix;
 use crate::tools::resolve_kind;
 use crate::wire::frame::Framing;
+use crate::wire::hex;
 
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct Remote {
@@ -31,6 +34,10 @@ pub(super) struct Remote {
 }
 
 impl Remote {
+    pub(super) fn at(addr: &str) -> Self {
+        Self { addr: addr.to_owned(), bind: None, keepalive_time: None }
+    }
+
     /// Rejects TCP options in combination with a Unix socket.
     pub(super) fn check(&self) -> Result<(), Failure> {
         if unix_path(&self.addr).is_some() && (self.bind.is_some() || self.keepalive_time.is_some()) {
@@ -124,17 +131,44 @@ pub(super) fn max_frame(text: &str) -> Result<usize, String> {
 /// Converts a connection error into a failure with a hint for the user. `time_limit` is the name of the option for the connect timeout.
 pub(super) fn unreachable(error: ConnectError, time_limit: &str) -> Failure {
     let wait_longer = format!(" (check the address, or increase {time_limit})");
-    let (kind, hint) = match &error {
-        ConnectError::Resolve(error) => (resolve_kind(error), ""),
-        ConnectError::Refused { .. } => (Kind::Refused, " (is the server running? see tcp-echo serve --help)"),
-        ConnectError::TimedOut { .. } => (Kind::Deadline, wait_longer.as_str()),
-        ConnectError::Local { .. } => (Kind::Local, ""),
+    let hint = match &error {
+        ConnectError::Refused { .. } => " (is the server running? see tcp-echo serve --help)",
+        ConnectError::TimedOut { .. } => wait_longer.as_str(),
         ConnectError::Unreachable { source, .. } if source.kind() == ErrorKind::NotFound => {
-            (Kind::Unreachable, " (is the server running? see tcp-echo serve --help)")
+            " (is the server running? see tcp-echo serve --help)"
         }
-        ConnectError::Unreachable { .. } => (Kind::Unreachable, ""),
+        ConnectError::Resolve(_) | ConnectError::Local { .. } | ConnectError::Unreachable { .. } => "",
     };
-    Failure::of(kind, error).remedy(hint)
+    Failure::of(connect_kind(&error), error).remedy(hint)
+}
+
+pub(super) fn connect_kind(error: &ConnectError) -> Kind {
+    match error {
+        ConnectError::Resolve(error) => resolve_kind(error),
+        ConnectError::Refused { .. } => Kind::Refused,
+        ConnectError::TimedOut { .. } => Kind::Deadline,
+        ConnectError::Local { .. } => Kind::Local,
+        ConnectError::Unreachable { .. } => Kind::Unreachable,
+    }
+}
+
+/// Returns the data of a peer unchanged, or with its control characters escaped if stdout is a terminal.
+pub(super) fn for_stdout(bytes: &[u8]) -> Cow<'_, [u8]> {
+    static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| std::io::stdout().is_terminal());
+    if !*IS_TERMINAL {
+        return bytes.into();
+    }
+    let lines = bytes.split_inclusive(|byte| *byte == b'\n');
+    let shown = lines.map(|line| match line.strip_suffix(b"\r\n") {
+        Some(text) => escape::harmless_bytes(text) + "\n",
+        None => escape::harmless_bytes(line),
+    });
+    shown.collect::<String>().into_bytes().into()
+}
+
+/// Returns the JSON field for the data of a peer.
+pub(super) fn text_or_hex(bytes: &[u8]) -> (&'static str, String) {
+    str::from_utf8(bytes).map_or_else(|_| ("hex", hex::of(bytes)), |text| ("text", text.to_owned()))
 }
 
 /// Returns the number of cores, which is the default number of worker threads.

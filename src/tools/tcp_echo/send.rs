@@ -9,23 +9,25 @@ use serde_json::json;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use super::common::{Frame, Remote, max_frame, unreachable};
+use super::common::{Frame, Remote, for_stdout, max_frame, text_or_hex, unreachable};
+use crate::codec;
 use crate::command::measure::microseconds;
 use crate::command::signals::Signals;
 use crate::command::{Failure, Kind, OrFail, Output, args};
 use crate::defaults::RECONNECT;
 use crate::echo::NOTICE;
-use crate::echo::client::{Client, EchoError};
+use crate::echo::client::{Client, DeliveryError, EchoError};
 use crate::echo::input::{self, InputError};
-use crate::net::tcp::ConnectError;
+use crate::echo::probe::may_pass;
 use crate::tools::interrupted;
 use crate::wire::frame::Framing;
-use crate::wire::hex;
 
 /// Send a message or stdin, and print the replies
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
         tcp-echo send 127.0.0.1:7000 hello\n  \
+        tcp-echo send localhost:6379 PING --frame lines --no-echo\n  \
+        tcp-echo send backup:9000 --no-echo <photos.tar\n  \
         tcp-echo send localhost:7000 ping --frame lines --count 3 --json\n  \
         tcp-echo send 127.0.0.1:7000 --check <picture.png >/dev/null\n  \
         tcp-echo send unix:/run/echo.sock hello\n\n\
@@ -51,12 +53,15 @@ pub(super) struct Options {
     /// Maximum time without data while a reply is expected
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = args::duration)]
     timeout: Duration,
-    /// Number of retries if the connection fails
+    /// Number of retries if the connection fails or the name does not exist yet
     #[arg(long, value_name = "N", default_value_t = 0)]
     retries: u32,
     /// Exit with code 1 if the replies differ from the data that was sent
     #[arg(long)]
     check: bool,
+    /// Accept any reply or none, for a server that does not echo
+    #[arg(long, conflicts_with_all = ["check", "count"])]
+    no_echo: bool,
 }
 
 pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure> {
@@ -73,6 +78,7 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
     let mut printer = Printer { output, framing, replies: 0, in_line: false, notice: None };
     let exchange = async {
         match &message {
+            Some(message) if options.no_echo => deliver_message(&options, message, &mut client, &mut printer).await,
             Some(message) => send_message(&options, message, &mut client, &mut printer).await,
             None => pipe(&options, &mut client, &mut printer).await,
         }
@@ -151,11 +157,27 @@ async fn send_message(
     rest.map_err(|error| error.into_failure(&options.remote.addr))
 }
 
+/// Sends `message` to a server that does not echo, and prints what arrives.
+async fn deliver_message(
+    options: &Options,
+    message: &str,
+    client: &mut Client,
+    printer: &mut Printer<'_>,
+) -> Result<(), Failure> {
+    let (messages, queue) = mpsc::channel(1);
+    messages.try_send(options.frame.framing().frame(message.as_bytes())).expect("the queue is empty");
+    drop(messages);
+    let delivered = client.deliver(queue, |payload| printer.part(&payload).map_err(StreamError::Output)).await;
+    printer.end_line()?;
+    delivered.map_err(|error| error.into_failure(&options.remote.addr))
+}
+
 /// Sends stdin and prints the replies.
 async fn pipe(options: &Options, client: &mut Client, printer: &mut Printer<'_>) -> Result<(), Failure> {
     let max = options.max_frame;
     let (queue, mut failed) = input::start(options.frame.framing(), max).or_fail(Kind::Local)?;
-    let streamed = client.stream(queue, |payload| printer.part(&payload).map_err(StreamError::Output)).await;
+    let print = |payload| printer.part(&payload).map_err(StreamError::Output);
+    let streamed = if options.no_echo { client.deliver(queue, print).await } else { client.stream(queue, print).await };
     printer.end_line()?;
     match failed.try_recv() {
         Ok(InputError::TooLong(line)) => {
@@ -167,13 +189,10 @@ async fn pipe(options: &Options, client: &mut Client, printer: &mut Printer<'_>)
 }
 
 async fn connect(options: &Options) -> Result<tokio::net::TcpStream, Failure> {
-    use ConnectError::{Refused, TimedOut, Unreachable};
     let (mut backoff, mut left) = (Backoff::new(*RECONNECT.start()..=Duration::from_secs(1)), options.retries);
     loop {
         match options.remote.connect(options.connect_timeout).await {
-            Err(error @ (Refused { .. } | TimedOut { .. } | Unreachable { .. })) if left > 0 => {
-                tracing::info!("{error}; retrying");
-            }
+            Err(error) if left > 0 && may_pass(&error) => tracing::info!("{error}; retrying"),
             result => return result.map_err(|error| unreachable(error, "--connect-timeout")),
         }
         backoff.wait().await;
@@ -184,6 +203,7 @@ async fn connect(options: &Options) -> Result<tokio::net::TcpStream, Failure> {
 /// An error that ends the data transfer early.
 enum StreamError {
     Echo(EchoError),
+    Delivery(DeliveryError),
     Output(Failure),
 }
 
@@ -193,10 +213,26 @@ impl From<EchoError> for StreamError {
     }
 }
 
+impl From<DeliveryError> for StreamError {
+    fn from(error: DeliveryError) -> Self {
+        Self::Delivery(error)
+    }
+}
+
 impl StreamError {
     fn into_failure(self, addr: &str) -> Failure {
         match self {
             Self::Echo(error) => explain(addr, error),
+            Self::Delivery(error) => {
+                let (kind, hint) = match error {
+                    DeliveryError::Broken(codec::Error::Frame(_)) => {
+                        (Kind::Peer, " (does the server use the same --frame?)")
+                    }
+                    DeliveryError::Broken(_) => (Kind::Closed, ""),
+                    DeliveryError::TimedOut(_) => (Kind::Deadline, " (increase --timeout if the server is slow)"),
+                };
+                Failure::of(kind, error).context(addr).remedy(hint)
+            }
             Self::Output(failure) => failure,
         }
     }
@@ -204,8 +240,11 @@ impl StreamError {
 
 fn explain(addr: &str, error: EchoError) -> Failure {
     let (kind, hint) = match error {
+        EchoError::Closed { source: None, .. } => (Kind::Closed, " (pass --no-echo if it is not an echo server)"),
         EchoError::Closed { .. } => (Kind::Closed, ""),
-        EchoError::TimedOut { .. } => (Kind::Deadline, " (increase --timeout if the server is slow)"),
+        EchoError::TimedOut { .. } => {
+            (Kind::Deadline, " (increase --timeout if the server is slow, or pass --no-echo)")
+        }
         EchoError::Frame(_) => (Kind::Peer, " (does the server use the same --frame?)"),
     };
     Failure::of(kind, error).context(addr).remedy(hint)
@@ -237,10 +276,9 @@ impl Printer<'_> {
         self.replies += 1;
         if !self.output.is_json() {
             let end: &[u8] = if payload.ends_with(b"\n") { b"" } else { b"\n" };
-            return self.output.bytes(&[payload, end].concat());
+            return self.output.bytes(&for_stdout(&[payload, end].concat()));
         }
-        let (key, value) =
-            str::from_utf8(payload).map_or_else(|_| ("hex", hex::of(payload)), |text| ("text", text.to_owned()));
+        let (key, value) = text_or_hex(payload);
         let mut event = json!({ "event": "reply", "reply": self.replies, "bytes": payload.len(), key: value });
         if let Some(round_trip) = round_trip {
             event["rtt_us"] = json!(microseconds(round_trip.as_nanos() as u64));
@@ -255,7 +293,7 @@ impl Printer<'_> {
             Framing::Raw if !self.output.is_json() => {
                 self.replies += 1;
                 self.in_line = !payload.ends_with(b"\n");
-                self.output.bytes(payload)
+                self.output.bytes(&for_stdout(payload))
             }
             Framing::Raw | Framing::Lines | Framing::Length => self.reply(payload, None),
         }

@@ -1,0 +1,80 @@
+//! Counts the bytes that arrive at the other end of one-way connections.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use tokio::time::Instant;
+
+use crate::echo::delivery;
+use crate::echo::registry::Watched;
+
+#[derive(Debug, Default)]
+pub(super) struct Meter {
+    /// Whether this side receives the data.
+    is_reverse: bool,
+    open: BTreeMap<u64, Gauge>,
+    reading: Reading,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Reading {
+    /// Bytes since the start of the warm-up.
+    pub(super) total: u64,
+    /// Bytes during the measurement.
+    pub(super) measured: u64,
+    /// The time when `measured` was last seen to grow.
+    pub(super) last: Option<Instant>,
+}
+
+#[derive(Debug)]
+struct Gauge {
+    watched: Arc<Watched>,
+    /// The bytes of this connection that need no more counting.
+    counted: u64,
+}
+
+impl Gauge {
+    /// Returns the bytes that have arrived since the previous call.
+    fn advance(&mut self, is_reverse: bool) -> u64 {
+        let arrived = if is_reverse {
+            self.watched.read()
+        } else {
+            delivery::acknowledged(self.watched.stream()).unwrap_or_else(|| self.watched.written())
+        };
+        let new = arrived.saturating_sub(self.counted);
+        self.counted += new;
+        new
+    }
+}
+
+impl Meter {
+    pub(super) fn new(is_reverse: bool) -> Self {
+        Self { is_reverse, ..Self::default() }
+    }
+
+    /// Adds a connection. Its first `skipped` bytes are not counted.
+    pub(super) fn add(&mut self, watched: &Arc<Watched>, skipped: usize) {
+        self.open.insert(watched.number(), Gauge { watched: Arc::clone(watched), counted: skipped as u64 });
+    }
+
+    pub(super) fn remove(&mut self, watched: &Watched, is_measuring: bool) {
+        if let Some(mut gauge) = self.open.remove(&watched.number()) {
+            self.count(gauge.advance(self.is_reverse), is_measuring);
+        }
+    }
+
+    /// Reads all connections. `is_measuring` applies to the time since the previous call.
+    pub(super) fn read(&mut self, is_measuring: bool) -> Reading {
+        let new = self.open.values_mut().map(|gauge| gauge.advance(self.is_reverse)).sum();
+        self.count(new, is_measuring);
+        self.reading
+    }
+
+    fn count(&mut self, bytes: u64, is_measuring: bool) {
+        self.reading.total += bytes;
+        if is_measuring && bytes > 0 {
+            self.reading.measured += bytes;
+            self.reading.last = Some(Instant::now());
+        }
+    }
+}
