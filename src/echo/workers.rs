@@ -32,7 +32,7 @@ struct WorkerThread {
 impl Workers {
     /// Returns how many of the `wanted` connections the limit of open files allows beside `count` workers.
     pub(crate) fn most_connections(count: usize, wanted: usize) -> usize {
-        let files = count * 6; // a worker uses descriptors for epoll, its waker, signal handling and a pipe
+        let files = count * 4; // a runtime uses descriptors for epoll, its waker and signal handling
         crate::net::tcp::most_connections(wanted.saturating_add(files)).saturating_sub(files).max(1)
     }
 

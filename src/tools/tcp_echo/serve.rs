@@ -318,9 +318,13 @@ async fn listen(place: &str) -> Result<(Listener, String), Failure> {
 
 fn server_options(options: &Options, workers: usize) -> Result<server::Options, Failure> {
     let framing = options.frame.framing();
-    let sockets = if options.forward.is_some() { 2 } else { 1 };
-    let max_connections =
-        (Workers::most_connections(workers, options.max_conns.saturating_mul(sockets)) / sockets).max(1);
+    let max_connections = if options.forward.is_some() {
+        // Each connection has two sockets, and each worker has both ends of a pipe.
+        let files = Workers::most_connections(workers, options.max_conns.saturating_add(workers).saturating_mul(2));
+        (files / 2).saturating_sub(workers).max(1)
+    } else {
+        Workers::most_connections(workers, options.max_conns)
+    };
     if max_connections < options.max_conns {
         tracing::warn!(
             "the limit of open files allows only {max_connections} connections, not {}: raise it with ulimit -n",

@@ -13,11 +13,15 @@ use crate::common::{Process, ProcessResult, Server, WAIT_TIMEOUT, run, tcp_echo}
 mod bench;
 mod faults;
 mod hostile;
+mod probe;
+mod relay;
 mod rows;
 mod running_bench;
 mod send;
 mod serve;
+mod slow_link;
 mod socket_options;
+mod transfer;
 mod unix;
 
 /// Options for a benchmark that ends by itself. It costs little, and is long enough for a reply on a busy machine.

@@ -1,0 +1,36 @@
+//! Tests `tcp-echo bench --one-way` and `--reverse` on a link that is much slower than the send buffers are large.
+
+use std::net::TcpListener;
+use std::process::Command;
+
+use super::echo;
+use crate::common::net::Net;
+use crate::common::{Server, run, tcp_echo};
+
+#[test]
+#[ignore = "slow"]
+fn benchmark_reports_no_more_than_link_carries_and_no_errors() {
+    let Some(net) = Net::of(2, &[]) else { return };
+    let on = |host, arguments: &str| net.on(host, tcp_echo().args(arguments.split(' ')));
+    let _server = Server::start(on(2, "serve --json --discard --listen 10.99.0.2:7000"));
+    for (sender, direction) in [(1, "--one-way"), (2, "--reverse")] {
+        let limit = "qdisc add dev eth0 root tbf rate 1mbit burst 8k limit 2m";
+        run(net.on(sender, Command::new("tc").args(limit.split(' ')))).expect(0);
+        let bench = format!("bench 10.99.0.2:7000 --json --warm-up 0s --duration 7s {direction}");
+        let summary = run(on(1, &bench)).expect(0).json();
+        let megabits = summary["mbit_per_s"].as_f64().unwrap();
+        assert!(summary["errors"] == 0 && megabits > 0.0 && megabits < 1.1, "{summary}");
+        run(net.on(sender, Command::new("tc").args(["qdisc", "del", "dev", "eth0", "root"]))).expect(0);
+    }
+}
+
+#[test]
+fn data_in_send_buffer_is_not_counted() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    socket2::SockRef::from(&listener).set_recv_buffer_size(8192).unwrap();
+    let addr = listener.local_addr().unwrap().to_string();
+    let options = "--one-way --json --conns 1 --size 1000 --warm-up 0s --duration 300ms --timeout 1h";
+    let result = echo(&["bench", &addr].into_iter().chain(options.split(' ')).collect::<Vec<_>>());
+    let summary: serde_json::Value = serde_json::from_str(result.stdout.lines().next().unwrap()).unwrap();
+    assert!(summary["messages"].as_u64().unwrap() <= 16, "{summary}");
+}
