@@ -27,7 +27,7 @@ fn tcp_echo_manual_matches_real_output() {
     let varies = &[
         r"([0-9.]+ [mun]?s) - ([0-9.]+ [mun]?s) ([0-9.]+) %",
         r"([0-9]+) retransmits|cwnd ([0-9]+)",
-        r"^52 connections \(0 open\), ([0-9]+) bytes",
+        r"(?:in|min|mean) ([0-9.]+ [mun]?s)\b|([0-9.]+) Mbit/s",
     ];
     let before = "ip route add default dev eth0\n";
     runs_as_written(&Page { path: "docs/tcp-echo.md", varies, before, ..Page::default() });
