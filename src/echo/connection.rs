@@ -17,6 +17,7 @@ use tokio::net::tcp::OwnedReadHalf;
 
 use super::client::LINGER;
 use super::registry::Watched;
+use super::splice::{self, Lost, Passed};
 use crate::defaults::{ECHO_READ, MAX_HELD};
 use crate::wire::frame::{FrameError, Framing, Scanner};
 
@@ -100,6 +101,8 @@ pub(super) struct Echo<'a> {
     /// Number of bytes at the start of `pending` that belong to complete frames.
     sendable: usize,
     share: Share<'a>,
+    /// Whether the stream is raw and its last read was large.
+    is_bulk: bool,
     /// Number of frames echoed.
     pub(super) frames: u64,
 }
@@ -120,6 +123,7 @@ impl<'a> Echo<'a> {
             pending: BytesMut::new(),
             sendable: 0,
             share: Share::of(held),
+            is_bulk: false,
             frames: 0,
         }
     }
@@ -137,6 +141,9 @@ impl<'a> Echo<'a> {
             let read = turn.await?;
             if read == Some(0) {
                 return self.finish().await.map(|()| Done::Closed);
+            }
+            if let Some(read) = read {
+                self.is_bulk = self.framing == Framing::Raw && read >= splice::BULK;
             }
             // Backpressure: read no more until the client has accepted the pending replies.
             self.flush().await?;
@@ -167,6 +174,21 @@ impl<'a> Echo<'a> {
 
     /// Reads the available data and echoes as much as the socket accepts without blocking. Returns the number of bytes read.
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ConnectionError>> {
+        if self.is_bulk {
+            let stream = self.watched.stream();
+            ready!(stream.poll_read_ready(cx))?;
+            let passed = splice::pass(stream, stream, ECHO_READ);
+            if let Some(Passed { read, rest }) =
+                passed.map_err(|(Lost::Source(error) | Lost::Destination(error))| error)?
+            {
+                self.watched.count_read(read);
+                self.watched.count_written(read - rest.len());
+                self.frames += 1;
+                self.pending.extend_from_slice(&rest);
+                self.sendable = rest.len();
+                return Poll::Ready(self.update_share().map(|()| read));
+            }
+        }
         SCRATCH.with_borrow_mut(|scratch| {
             let mut buffer = ReadBuf::new(scratch);
             ready!(Pin::new(&mut *self.input).poll_read(cx, &mut buffer))?;

@@ -27,8 +27,6 @@ const MIN_READ: usize = 4 << 10;
 const MAX_READ: usize = 512 << 10;
 /// Reads shrink to `MIN_READ` as the data that waits for slow receivers approaches this total.
 const MAX_UNSENT: usize = 32 << 20;
-/// After a read of this size, the next one tries splice. Copying is faster for less.
-const BULK: usize = 16 << 10;
 
 /// What a pump does to the data. The default passes it unchanged.
 #[derive(Default)]
@@ -214,7 +212,7 @@ impl<'a> Pump<'a> {
         let read = match input {
             Input::Passed(Passed { read, rest }) => {
                 self.count(read, read - rest.len());
-                self.is_bulk = read >= BULK;
+                self.is_bulk = read >= splice::BULK;
                 self.frames += 1;
                 self.push(rest.into(), 0);
                 read

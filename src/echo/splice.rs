@@ -3,6 +3,9 @@
 #[cfg(target_os = "linux")]
 pub(super) use linux::pass;
 
+/// After a read of this size, the next one should try [`pass`]. Copying is faster for less.
+pub(super) const BULK: usize = 16 << 10;
+
 /// The result of [`pass`].
 pub(super) struct Passed {
     /// Number of bytes taken from the source.

@@ -208,7 +208,7 @@ impl Client {
         connection::send(watched, one_way::SEND).await?;
         // The idle timeout limits this wait, because the confirmation queues behind the data of the other connections.
         let confirmed = read_confirmation(input).await;
-        if watched.timed_out() { Err(ClientError::Unsupported) } else { confirmed }?;
+        confirmed.map_err(|error| if watched.timed_out() { ClientError::Unsupported } else { error })?;
         lock(&self.shared.meter).add(watched, 0);
         while connection::discard(input, watched).await? > 0 {}
         Err(ClientError::Closed)

@@ -39,6 +39,19 @@ fn count_prints_summary_for_each_address() {
 }
 
 #[test]
+fn count_with_some_failed_attempts_exits_with_1() {
+    let addr = format!("127.0.0.1:{}", reserve_port());
+    let mut probe = start(&[&addr, "--count", "2", "--interval", "500ms", "--timeout", "1h"]);
+    probe.out.line_with("connection refused");
+    probe.signal("STOP");
+    let _server = serving_at(&addr, &[]);
+    probe.signal("CONT");
+    let code = probe.wait_for_exit().code();
+    // On a stalled machine, both attempts can precede the stop.
+    assert_eq!(code, Some(if probe.out.text().contains("1 of 2 connected") { 1 } else { 3 }));
+}
+
+#[test]
 fn signal_ends_count_and_wait_with_one_summary() {
     for options in [["--count", "1000000"], ["--wait", "1h"]] {
         let server = serving(&[]);

@@ -123,6 +123,7 @@ fn reply_of_target_that_rejects_upload_arrives() {
     let relay = Relay::start(&["--delay", "100ms"]);
     let (client, mut target) = relay.connect();
     write_until_stuck(&client, &mut std::iter::repeat_n(vec![0; 1 << 20], 1000));
+    target.peek(&mut [0]).unwrap();
     target.write_all(b"413").unwrap();
     drop(target); // resets, because of the unread data
     assert_eq!(read_bytes(&client, 3), b"413");

@@ -1,5 +1,6 @@
 //! Tests the two halves of a transfer without an echo: `send --no-echo` and `serve --out`.
 
+use std::fmt::Display;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener};
@@ -8,7 +9,7 @@ use std::process::Command;
 use super::{assert_echoes, dial, echo, random_bytes, read_bytes, read_until_closed, reset, serving};
 use crate::common::{Process, ProcessResult, Server, run_with, tcp_echo};
 
-fn send(addr: impl ToString, arguments: &[&str]) -> Command {
+fn send(addr: impl Display, arguments: &[&str]) -> Command {
     let mut command = tcp_echo();
     command.args(["send", &addr.to_string(), "--no-echo"]).args(arguments);
     command
