@@ -11,9 +11,12 @@ use crate::net::tcp_info::Prefix;
 /// The kernel has no notification for acknowledgements.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Returns the number of bytes that the server has acknowledged to a client's `stream`, or `None` for a Unix socket.
+/// Returns the number of bytes that the server has acknowledged to a client's `stream`, or `None` for a Unix socket. Segments behind a lost
+/// one count as full, so the result can be too large.
 pub(super) fn acknowledged(stream: &TcpStream) -> Option<u64> {
-    Prefix::of(stream).map(|info| info.bytes_acked.saturating_sub(1)) // the SYN counts as a byte
+    let info = Prefix::of(stream)?;
+    let in_order = info.bytes_acked.saturating_sub(1); // the SYN counts as a byte
+    Some(in_order + u64::from(info.sacked) * u64::from(info.snd_mss))
 }
 
 /// Waits until the peer has acknowledged all data. Fails if the connection breaks first.

@@ -29,7 +29,7 @@ pub(super) struct Reading {
 #[derive(Debug)]
 struct Gauge {
     watched: Arc<Watched>,
-    /// The bytes of this connection that need no more counting.
+    skipped: u64,
     counted: u64,
 }
 
@@ -39,7 +39,8 @@ impl Gauge {
         let arrived = if is_reverse {
             self.watched.read()
         } else {
-            delivery::acknowledged(self.watched.stream()).unwrap_or_else(|| self.watched.written())
+            let acknowledged = delivery::acknowledged(self.watched.stream());
+            acknowledged.map_or(u64::MAX, |bytes| bytes.saturating_sub(self.skipped)).min(self.watched.written())
         };
         let new = arrived.saturating_sub(self.counted);
         self.counted += new;
@@ -52,9 +53,9 @@ impl Meter {
         Self { is_reverse, ..Self::default() }
     }
 
-    /// Adds a connection. Its first `skipped` bytes are not counted.
+    /// Adds a connection. `skipped` bytes were sent before `watched` began to count.
     pub(super) fn add(&mut self, watched: &Arc<Watched>, skipped: usize) {
-        self.open.insert(watched.number(), Gauge { watched: Arc::clone(watched), counted: skipped as u64 });
+        self.open.insert(watched.number(), Gauge { watched: Arc::clone(watched), skipped: skipped as u64, counted: 0 });
     }
 
     pub(super) fn remove(&mut self, watched: &Watched, is_measuring: bool) {

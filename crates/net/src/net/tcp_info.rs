@@ -20,10 +20,14 @@ sockopt_impl!(
 #[derive(Clone, Copy, Debug)]
 #[repr(C)]
 pub struct Prefix {
-    _before_unacked: [u32; 6],
+    _before_snd_mss: [u32; 4],
+    pub snd_mss: u32,
+    _rcv_mss: u32,
     /// Number of segments in flight.
     pub unacked: u32,
-    _before_rtt: [u32; 10],
+    /// Number of those segments that the peer has acknowledged selectively.
+    pub sacked: u32,
+    _before_rtt: [u32; 9],
     rtt: u32,
     _before_snd_cwnd: [u32; 2],
     snd_cwnd: u32,
@@ -83,6 +87,8 @@ mod tests {
     #[test]
     fn prefix_has_layout_of_linux_4_6() {
         assert_eq!(offset_of!(Prefix, unacked), offset_of!(libc::tcp_info, tcpi_unacked));
+        assert_eq!(offset_of!(Prefix, sacked), offset_of!(libc::tcp_info, tcpi_sacked));
+        assert_eq!(offset_of!(Prefix, snd_mss), offset_of!(libc::tcp_info, tcpi_snd_mss));
         assert_eq!(offset_of!(Prefix, rtt), offset_of!(libc::tcp_info, tcpi_rtt));
         assert_eq!(offset_of!(Prefix, snd_cwnd), offset_of!(libc::tcp_info, tcpi_snd_cwnd));
         assert_eq!(offset_of!(Prefix, total_retrans), offset_of!(libc::tcp_info, tcpi_total_retrans));
