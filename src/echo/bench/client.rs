@@ -118,11 +118,21 @@ impl Client {
                     Box::pin(self.run_one_way(schedule.as_mut(), barrier.take())).await
                 }
             };
-            if let Err(failure) = result {
+            if let Err(failure) = result
+                && !self.is_starved(&failure)
+            {
                 self.record_error(&failure);
                 tokio::time::sleep(BENCH_PAUSE).await;
             }
         }
+    }
+
+    /// Returns true if a one-way connection has timed out while others transfer data. The kernel gives up on a connection whose packets
+    /// find the queue of a slow link full for some seconds.
+    fn is_starved(&self, error: &ClientError) -> bool {
+        let is_timeout = matches!(error, ClientError::TimedOut(_))
+            || matches!(error, ClientError::Io(error) | ClientError::Connect(error) if error.kind() == io::ErrorKind::TimedOut);
+        is_timeout && self.shared.read_meter().last.is_some_and(|last| last.elapsed() < self.shared.load.timeout)
     }
 
     fn tally(&self) -> MutexGuard<'_, Tally> {
@@ -176,7 +186,11 @@ impl Client {
         let mut stream = self.connect().await?;
         stream.write_all(one_way::COUNT).await?;
         let confirmed = tokio::time::timeout(self.shared.load.timeout, read_confirmation(&mut stream)).await;
-        confirmed.unwrap_or(Err(ClientError::Unsupported)).map(|()| stream)
+        match confirmed {
+            Ok(confirmed) => confirmed.map(|()| stream),
+            Err(_) if self.shared.read_meter().total > 0 => Err(ClientError::TimedOut(self.shared.load.timeout)),
+            Err(_) => Err(ClientError::Unsupported),
+        }
     }
 
     /// Opens a connection and transfers data in one direction, until the connection fails.

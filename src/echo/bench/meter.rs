@@ -22,7 +22,7 @@ pub(super) struct Reading {
     pub(super) total: u64,
     /// Bytes during the measurement.
     pub(super) measured: u64,
-    /// The time when `measured` was last seen to grow.
+    /// The time when `total` was last seen to grow.
     pub(super) last: Option<Instant>,
 }
 
@@ -73,8 +73,8 @@ impl Meter {
 
     fn count(&mut self, bytes: u64, is_measuring: bool) {
         self.reading.total += bytes;
-        if is_measuring && bytes > 0 {
-            self.reading.measured += bytes;
+        self.reading.measured += if is_measuring { bytes } else { 0 };
+        if bytes > 0 {
             self.reading.last = Some(Instant::now());
         }
     }

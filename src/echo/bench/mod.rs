@@ -107,7 +107,8 @@ impl Bench {
     /// Returns the results so far, and the payload bytes that have arrived. Those include parts of one-way messages.
     pub(crate) fn tally_and_bytes(&self) -> (Tally, f64) {
         let reading = self.shared.read_meter();
-        let mut all = Tally { sent: reading.measured / self.message_len(), last: reading.last, ..Tally::new() };
+        let last = reading.last.filter(|_| reading.measured > 0);
+        let mut all = Tally { sent: reading.measured / self.message_len(), last, ..Tally::new() };
         for tally in &self.shared.tallies {
             let tally = lock(tally);
             all.latency.add(&tally.latency).expect("they have the same bounds");

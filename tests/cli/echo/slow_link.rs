@@ -13,8 +13,10 @@ fn benchmark_reports_no_more_than_link_carries_and_no_errors() {
     let Some(net) = Net::of(2, &[]) else { return };
     let on = |host, arguments: &str| net.on(host, tcp_echo().args(arguments.split(' ')));
     let _server = Server::start(on(2, "serve --json --discard --listen 10.99.0.2:7000"));
-    for (sender, direction) in [(1, "--one-way"), (2, "--reverse")] {
-        let limit = "qdisc add dev eth0 root tbf rate 1mbit burst 8k limit 2m";
+    // With few retries and a short queue, the kernel gives up on starved connections.
+    run(net.on(1, Command::new("sh").args(["-c", "echo 3 >/proc/sys/net/ipv4/tcp_retries2"]))).expect(0);
+    for (sender, direction, queue) in [(1, "--one-way", "16k"), (2, "--reverse", "2m")] {
+        let limit = format!("qdisc add dev eth0 root tbf rate 1mbit burst 8k limit {queue}");
         run(net.on(sender, Command::new("tc").args(limit.split(' ')))).expect(0);
         let bench = format!("bench 10.99.0.2:7000 --json --warm-up 0s --duration 7s {direction}");
         let summary = run(on(1, &bench)).expect(0).json();
