@@ -7,6 +7,7 @@ use std::net::Shutdown;
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
 use rustix::io::ioctl_fionread;
@@ -274,6 +275,11 @@ pub(super) async fn send(watched: &Watched, mut bytes: &[u8]) -> io::Result<()> 
         bytes = &bytes[write(watched, bytes)?..];
     }
     Ok(())
+}
+
+/// Sets whether closing `stream` resets the connection. That also applies if the process is killed.
+pub(super) fn reset_on_close(stream: &TcpStream, resets: bool) {
+    let _ = SockRef::from(stream).set_linger(resets.then_some(Duration::ZERO)); // the peer may have disconnected already
 }
 
 /// Sends the final message `last`, shuts down the write half, and discards input until the client closes. Closing a socket with unread

@@ -19,10 +19,15 @@ pub(super) fn acknowledged(stream: &TcpStream) -> Option<u64> {
     Some(in_order + u64::from(info.sacked) * u64::from(info.snd_mss))
 }
 
+/// Returns true if the peer has not acknowledged all data.
+pub(super) fn is_pending(stream: &TcpStream) -> bool {
+    Prefix::of(stream).is_some_and(|info| info.unacked > 0 || info.notsent_bytes > 0)
+}
+
 /// Waits until the peer has acknowledged all data. Fails if the connection breaks first.
 pub(super) async fn complete(stream: &TcpStream) -> io::Result<()> {
     loop {
-        let is_pending = Prefix::of(stream).is_some_and(|info| info.unacked > 0 || info.notsent_bytes > 0);
+        let is_pending = is_pending(stream);
         match stream.take_error()? {
             Some(error) => return Err(error),
             None if is_pending => tokio::time::sleep(POLL_INTERVAL).await,

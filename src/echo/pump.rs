@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::future::{pending, poll_fn};
 use std::io;
 use std::pin::{Pin, pin};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -104,13 +105,19 @@ impl<'a> Pump<'a> {
         Self { input, direction, client, stages, queue, queued_bytes: 0, share, is_bulk: false, frames: 0 }
     }
 
-    /// Runs until the source ends, and then sends the queue. After `stop`, only the data that has already arrived is read.
-    pub(super) async fn run(&mut self, stop: impl Future<Output = ()>) -> Result<Done, PumpError> {
+    /// Runs until the source ends, and then sends the queue. After `stop`, only the data that has already arrived is read. Keeps
+    /// `has_data` true while the pump holds data.
+    pub(super) async fn run(
+        &mut self,
+        stop: impl Future<Output = ()>,
+        has_data: &AtomicBool,
+    ) -> Result<Done, PumpError> {
         let mut stop = pin!(stop);
         let mut left = None::<usize>; // bytes that remain to be read after `stop`
         let mut end = None;
         loop {
             let due_in = self.write_due().map_err(PumpError::Write)?;
+            has_data.store(due_in.is_some() || self.partial_bytes() > 0, Ordering::Relaxed);
             if left == Some(0) {
                 end.get_or_insert(Ok(Done::Stopped));
             }

@@ -135,8 +135,11 @@ impl Watched {
         self.shut_down.notified().await;
     }
 
-    fn shut(&self) {
+    fn shut(&self, resets: bool) {
         self.shut_down.notify_one();
+        if resets {
+            self.reset();
+        }
         // An error is harmless, because it means that the connection is already closed.
         let _ = SockRef::from(self.stream()).shutdown(Shutdown::Both);
     }
@@ -150,9 +153,15 @@ pub struct Registry {
     closing: AtomicBool,
     is_cut: AtomicBool,
     emptied: Notify,
+    /// Whether a connection that is closed by force gets a reset.
+    resets: bool,
 }
 
 impl Registry {
+    pub(super) fn with_resets(resets: bool) -> Self {
+        Self { resets, ..Self::default() }
+    }
+
     /// Registers a connection and assigns its number.
     pub fn add(&self, writer: OwnedWriteHalf) -> Arc<Watched> {
         let mut open = lock(&self.open);
@@ -206,7 +215,7 @@ impl Registry {
                     *idle = IdleState { total_bytes, since: now, has_timed_out: false };
                 } else if now.duration_since(idle.since) >= limit {
                     idle.has_timed_out = true;
-                    watched.shut();
+                    watched.shut(self.resets);
                 }
             }
         }
@@ -221,12 +230,7 @@ impl Registry {
     /// Shuts down all connections, even if data is still in flight.
     pub fn close_all(&self) {
         self.is_cut.store(true, Ordering::SeqCst);
-        lock(&self.open).values().for_each(|watched| watched.shut());
-    }
-
-    pub(super) fn reset_all(&self) {
-        self.is_cut.store(true, Ordering::SeqCst);
-        lock(&self.open).values().for_each(|watched| watched.reset());
+        lock(&self.open).values().for_each(|watched| watched.shut(self.resets));
     }
 
     /// Returns true if [`Registry::close_all`] has been called.

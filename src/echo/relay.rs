@@ -1,7 +1,7 @@
 //! Connects a client to the target of a relay.
 //!
-//! Each side sees the connection end as the other side ended it: a half-close stays a half-close, and every failure becomes a reset. So a
-//! stream that was cut never looks complete.
+//! Each side sees the connection end as the other side ended it: a half-close stays a half-close, and every other end becomes a reset. So
+//! a stream that was cut never looks complete.
 
 use std::future::pending;
 use std::io::{self, ErrorKind};
@@ -11,18 +11,23 @@ use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use rustix::io::ioctl_fionread;
 use socket2::SockRef;
+use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
 
 use super::client::LINGER;
-use super::connection::{BufferedBytes, ConnectionError, Done, Share};
+use super::connection::{BufferedBytes, ConnectionError, Done, Share, reset_on_close};
 use super::delivery;
 use super::pump::{Direction, Pump, PumpError, Stages};
 use super::registry::Watched;
 use super::route::Route;
 use crate::net::address::resolve;
 use crate::net::tcp::{self, ConnectError};
+
+/// After one side has failed, its remaining data is dropped if the other side takes none for this time.
+const STALL: Duration = Duration::from_secs(5);
 
 /// The service behind a relay.
 #[derive(Clone, Debug)]
@@ -77,8 +82,8 @@ pub(super) struct Relay<'a> {
 }
 
 impl Relay<'_> {
-    /// Relays until both sides have closed. Sets `frames` to the number of messages that were forwarded. After an error, the caller must
-    /// reset the client. If the target is unreachable, the I/O error contains a [`ConnectError`].
+    /// Relays until both sides have closed. Sets `frames` to the number of messages that were forwarded. Unless the result is
+    /// [`Done::Closed`], the caller must reset the client. If the target is unreachable, the I/O error contains a [`ConnectError`].
     pub(super) async fn run(self, input: &mut OwnedReadHalf, frames: &mut u64) -> Result<Done, ConnectionError> {
         let Self { target, client, buffered, requests, replies } = self;
         // Two relays that forward to each other would otherwise connect for ever, one step ahead of the reset.
@@ -93,18 +98,26 @@ impl Relay<'_> {
         client.set_waiting(true);
         let (mut target_input, target_output) = stream.into_split();
         let stream = target_output.as_ref();
-        let link = Link { client, patience: LINGER.saturating_add(replies.delay), is_broken: AtomicBool::new(false) };
+        reset_on_close(stream, true);
+        let link = Link {
+            client,
+            target: stream,
+            delay: replies.delay,
+            has_data: Default::default(),
+            is_broken: AtomicBool::new(false),
+        };
+        let [has_requests, has_replies] = &link.has_data;
         let mut up = Pump::new(input, Direction::ClientToTarget(stream), client, requests, Share::of(buffered));
         let mut down = Pump::new(&mut target_input, Direction::TargetToClient, client, replies, Share::of(buffered));
         let name_target = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", target.addr));
         let up_result = async {
-            link.carry(&mut up, stream).await.map_err(|error| match error {
+            link.carry(&mut up, has_requests, stream).await.map_err(|error| match error {
                 PumpError::Write(error) => PumpError::Write(name_target(error)),
                 PumpError::Read(_) | PumpError::Stage(_) => error,
             })
         };
         let down_result = async {
-            link.carry(&mut down, client.stream()).await.map_err(|error| match error {
+            link.carry(&mut down, has_replies, client.stream()).await.map_err(|error| match error {
                 PumpError::Read(error) => PumpError::Read(name_target(error)),
                 PumpError::Write(_) | PumpError::Stage(_) => error,
             })
@@ -113,12 +126,15 @@ impl Relay<'_> {
             biased; // after a shutdown, the pump would take the end of its input for the client's half-close
             () = client.shut_down() => Err(aborted()),
             result = link.join(up_result, down_result) => result.map(|()| Done::Closed),
+            error = link.stalled_after_reset(client.stream()) => Err(error.into()),
+            error = link.stalled_after_reset(stream) => Err(name_target(error).into()),
             () = link.finished_after_stop() => Ok(Done::Stopped),
         };
         *frames = up.frames;
         drop(up);
-        if result.is_err() {
-            let _ = SockRef::from(stream).set_linger(Some(Duration::ZERO)); // the target may have disconnected already
+        if matches!(result, Ok(Done::Closed)) {
+            reset_on_close(stream, false);
+        } else {
             target_output.forget(); // dropping it would send a FIN before the reset
         }
         result
@@ -132,16 +148,18 @@ fn aborted() -> ConnectionError {
 /// The state that both directions share.
 struct Link<'a> {
     client: &'a Watched,
-    /// After a failure or a stop, the connection ends if the client has no traffic for this time.
-    patience: Duration,
+    target: &'a TcpStream,
+    delay: Duration,
+    /// Whether each pump holds data.
+    has_data: [AtomicBool; 2],
     /// A socket reports a reset only once. If a write has taken the error, the next read looks like a half-close.
     is_broken: AtomicBool,
 }
 
 impl Link<'_> {
     /// Runs one direction to its end, and passes a half-close on to `output`.
-    async fn carry(&self, pump: &mut Pump<'_>, output: &TcpStream) -> Result<(), PumpError> {
-        let result = match pump.run(pending()).await {
+    async fn carry(&self, pump: &mut Pump<'_>, has_data: &AtomicBool, output: &TcpStream) -> Result<(), PumpError> {
+        let result = match pump.run(pending(), has_data).await {
             Ok(_) if !self.is_broken.load(Ordering::Relaxed) => {
                 let _ = SockRef::from(output).shutdown(Shutdown::Write); // the other direction reports a broken socket
                 return Ok(());
@@ -151,7 +169,10 @@ impl Link<'_> {
         self.is_broken.store(true, Ordering::Relaxed);
         if let Ok(()) | Err(PumpError::Read(_)) = result {
             // The reset that follows would discard the send buffer.
-            let _ = Box::pin(tokio::time::timeout(LINGER, delivery::complete(output))).await;
+            tokio::select! {
+                _ = Box::pin(delivery::complete(output)) => {}
+                () = self.quiet(STALL) => {}
+            }
         }
         result
     }
@@ -181,7 +202,7 @@ impl Link<'_> {
             Err(PumpError::Write(error)) => {
                 tokio::select! {
                     _ = other => {}
-                    () = self.quiet() => {}
+                    () = self.quiet(STALL) => {}
                 }
                 Err(error.into())
             }
@@ -189,20 +210,41 @@ impl Link<'_> {
         }
     }
 
-    /// Waits until the server stops and the connection has no work: it is quiet, and the client is not waiting for a reply.
+    /// Waits until `side` has failed and no data moves. A pump that waits for its destination does not read, so it cannot notice that.
+    async fn stalled_after_reset(&self, side: &TcpStream) -> io::Error {
+        let _ = side.ready(Interest::ERROR).await; // fails only if the runtime ends
+        self.quiet(STALL).await;
+        side.take_error().ok().flatten().unwrap_or_else(|| ErrorKind::ConnectionReset.into())
+    }
+
+    /// Waits until the server stops and the connection has no work.
     async fn finished_after_stop(&self) {
         self.client.stopping().await;
-        self.quiet().await;
-        while self.client.has_sent_last() {
-            self.quiet().await;
+        self.quiet(LINGER).await;
+        while self.has_work() {
+            self.quiet(LINGER).await;
         }
     }
 
-    async fn quiet(&self) {
+    /// Returns true if the client waits for a reply, or if a pump or a socket holds data.
+    fn has_work(&self) -> bool {
+        let holds_data = |side| delivery::is_pending(side) || ioctl_fionread(side).is_ok_and(|unread| unread > 0);
+        self.client.has_sent_last()
+            || self.has_data.iter().any(|has_data| has_data.load(Ordering::Relaxed))
+            || self.sides().into_iter().any(holds_data)
+    }
+
+    fn sides(&self) -> [&TcpStream; 2] {
+        [self.client.stream(), self.target]
+    }
+
+    /// Waits until no data has moved for `time` plus the delay.
+    async fn quiet(&self, time: Duration) {
+        let progress = || (self.client.total_bytes(), self.sides().map(delivery::acknowledged));
         loop {
-            let before = self.client.total_bytes();
-            Box::pin(tokio::time::sleep(self.patience)).await;
-            if self.client.total_bytes() == before {
+            let before = progress();
+            Box::pin(tokio::time::sleep(time.saturating_add(self.delay))).await;
+            if progress() == before {
                 return;
             }
         }

@@ -1,10 +1,11 @@
 //! The echo server. It accepts connections, distributes them to one runtime per core, and drains them at shutdown.
 
 use std::fmt;
+use std::future::pending;
 use std::io;
 use std::num::NonZeroU64;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,17 +15,16 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::NOTICE;
 use super::capture::Capture;
 use super::client::LINGER;
 use super::connection::{self, BufferedBytes, ConnectionError, Done, Echo, Share};
 use super::faulty::{Faults, Filter, Pace};
-use super::one_way;
 use super::pump::{Direction, Pump, Stages};
 use super::registry::{Registry, Watched};
 use super::relay::{Relay, Target};
 use super::route::{Listener, Peer};
 use super::workers::Workers;
+use super::{NOTICE, delivery, one_way};
 use crate::defaults::{BACKLOG, DRAIN};
 use crate::net::tcp::{self, Acceptor};
 use crate::wire::frame::Framing;
@@ -200,10 +200,10 @@ impl Server {
         on_event: impl Fn(Event) + Send + Sync + 'static,
     ) -> Arc<Self> {
         Arc::new(Self {
+            registry: Registry::with_resets(extras.resets_on_failure()),
             options,
             extras,
             on_event: Box::new(on_event),
-            registry: Registry::default(),
             buffered: BufferedBytes::default(),
             rejection_slots: Semaphore::new(MAX_REJECTIONS),
             connections: AtomicU64::new(0),
@@ -257,9 +257,6 @@ impl Server {
         let accepted = self.connections.load(Ordering::Relaxed);
         let _ = tokio::time::timeout(DRAIN, self.registry.wait_ended(accepted)).await; // connections that outlast the timeout are closed below
         let cut = self.registry.len();
-        if self.extras.resets_on_failure() {
-            self.registry.reset_all();
-        }
         self.registry.close_all();
         let _ = tokio::time::timeout(LINGER, self.registry.wait_ended(accepted)).await; // lets each task report `Disconnected`
         workers.end();
@@ -268,6 +265,9 @@ impl Server {
 
     /// Passes a connection to the least loaded worker, or rejects it if the connection limit is reached.
     fn dispatch(self: &Arc<Self>, workers: &Workers, stream: TcpStream, peer: Peer) {
+        if self.extras.resets_on_failure() {
+            connection::reset_on_close(&stream, true);
+        }
         let max_connections = self.options.max_connections;
         if workers.load() >= max_connections {
             self.rejected.fetch_add(1, Ordering::Relaxed);
@@ -331,9 +331,14 @@ impl Server {
         };
         let why = match result.await {
             _ if watched.timed_out() => End::Idle,
-            Ok(Done::Closed) => End::Closed,
+            Ok(Done::Closed) => {
+                if self.extras.resets_on_failure() {
+                    connection::reset_on_close(watched.stream(), false);
+                }
+                End::Closed
+            }
             Ok(Done::Stopped) => {
-                connection::close_gracefully(&mut input, &watched, b"").await;
+                self.close_early(&mut input, &watched, b"").await;
                 if self.options.hang_up { End::HungUp } else { End::Stopped }
             }
             Err(ConnectionError::Reset) => {
@@ -348,10 +353,7 @@ impl Server {
                 End::Broken(error)
             }
             Err(broken @ (ConnectionError::Frame(_) | ConnectionError::HalfFrame(_) | ConnectionError::Full)) => {
-                match self.extras.target {
-                    Some(_) => watched.reset(), // a notice would look like data of the target
-                    None => connection::close_gracefully(&mut input, &watched, &self.notice(&broken)).await,
-                }
+                self.close_early(&mut input, &watched, &self.notice(&broken)).await;
                 End::Protocol(broken.to_string())
             }
         };
@@ -385,7 +387,9 @@ impl Server {
         }
         let stages = Stages { delay: faults.delay, ..requests };
         let mut pump = Pump::new(input, Direction::ClientToClient, client, stages, Share::of(&self.buffered));
-        let result = pump.run(client.stopping()).await;
+        // Only the client can end an upload. It has until the end of the drain.
+        let stop = async { if self.extras.capture.is_some() { pending().await } else { client.stopping().await } };
+        let result = pump.run(stop, &AtomicBool::new(false)).await;
         *frames = pump.frames;
         Ok(result?)
     }
@@ -397,8 +401,23 @@ impl Server {
             let watched = Watched::alone(output);
             let max = self.options.max_connections;
             let notice = self.notice(&format_args!("too many connections (limit {max}): try again later"));
-            connection::close_gracefully(&mut input, &watched, &notice).await;
+            self.close_early(&mut input, &watched, &notice).await;
         }
+    }
+
+    /// Ends a connection that the client has not ended. A relay omits `notice`, which would look like data of the target.
+    async fn close_early(&self, input: &mut OwnedReadHalf, client: &Watched, notice: &[u8]) {
+        if !self.extras.resets_on_failure() {
+            return connection::close_gracefully(input, client, notice).await;
+        }
+        if self.extras.target.is_none() {
+            let deliver = async {
+                connection::send(client, notice).await?;
+                delivery::complete(client.stream()).await
+            };
+            let _ = Box::pin(tokio::time::timeout(LINGER, deliver)).await; // the reset follows in any case
+        }
+        client.reset();
     }
 
     fn notice(&self, why: &dyn fmt::Display) -> Bytes {

@@ -4,12 +4,18 @@ use std::io::Write;
 use std::path::Path;
 
 use serde_json::json;
+use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 use super::common::{for_stdout, text_or_hex};
+use crate::command::events::Events;
 use crate::command::{Failure, OrFail, Output};
+use crate::defaults::DRAIN;
 use crate::echo::capture::Capture;
 use crate::tools::append;
+
+/// Number of connections for which the thread remembers that their `connect` event is printed.
+const ANNOUNCED: usize = 1024;
 
 pub(super) fn is_stdout(out: &Path) -> bool {
     out == Path::new("-")
@@ -20,15 +26,23 @@ pub(super) fn start(
     out: &Path,
     append: bool,
     output: &Output,
+    events: &Events,
 ) -> Result<(Capture, oneshot::Receiver<Failure>), Failure> {
     let started = if is_stdout(out) {
         if append {
             return Err(Failure::usage("--append has no effect with --out -: remove it"));
         }
         let output = output.clone();
+        let events = events.clone();
+        let runtime = Handle::current();
+        let mut announced = vec![0; ANNOUNCED];
         Capture::start(move |connection, bytes| {
             if !output.is_json() {
                 return output.bytes(&for_stdout(bytes));
+            }
+            // Another thread prints the `connect` event, which must come first.
+            if std::mem::replace(&mut announced[connection as usize % ANNOUNCED], connection) != connection {
+                runtime.block_on(events.written_within(DRAIN));
             }
             let (key, value) = text_or_hex(bytes);
             output.line(

@@ -67,7 +67,7 @@ pub(super) struct Options {
     /// How messages are separated; the server passes only whole messages
     #[arg(long, value_enum, default_value_t = Frame::Raw, value_name = "FRAME")]
     frame: Frame,
-    /// Maximum size of a message with --frame lines or length
+    /// Maximum size of a message with --frame lines or length; --discard ignores both options
     #[arg(long, value_name = "SIZE", default_value = "1MiB", value_parser = max_frame)]
     max_frame: usize,
     /// Maximum number of open connections; further clients get an error and are disconnected; the default with --forward is 5000
@@ -165,8 +165,8 @@ fn bandwidth(text: &str) -> Result<NonZeroU64, String> {
         None if amount.ends_with('b') => None, // could be either unit
         None => args::size(amount).ok(),
     };
-    let bytes = bytes.and_then(|bytes| NonZeroU64::new(bytes as u64));
-    bytes.ok_or_else(|| "it must be at least one byte per second, such as 10Mbit, 500kbit or 1MiB".to_owned())
+    let bytes = bytes.ok_or("it must be a number with a unit such as kbit, Mbit, kB or MiB")?;
+    NonZeroU64::new(bytes as u64).ok_or_else(|| "it must be at least one byte per second".to_owned())
 }
 
 /// Runs the server until a stop signal arrives or the reader of stdout closes the pipe.
@@ -181,8 +181,11 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
     let how = server_options(&options, workers)?;
     let (listener, addr) = listen(&options.listen).await?;
     let target = target(&options, &listener).await?;
+    let stop = CancellationToken::new();
+    let events = Events::start(stop.clone()).or_local(|| "cannot start the thread that prints events")?;
     let out = options.out.as_deref();
-    let (capture, capture_failed) = out.map(|out| capture::start(out, options.append, output)).transpose()?.unzip();
+    let (capture, capture_failed) =
+        out.map(|out| capture::start(out, options.append, output, &events)).transpose()?.unzip();
     let capture_failed = async {
         match capture_failed {
             Some(failed) => failed.await.unwrap_or_else(|_| Failure::local("the thread of --out has ended")),
@@ -194,8 +197,6 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
     let output = &if has_data { output.beside(false) } else { output.clone() };
 
     let threads = Workers::start("echo", workers).map_err(too_many_threads(workers))?;
-    let stop = CancellationToken::new();
-    let events = Events::start(stop.clone()).or_local(|| "cannot start the thread that prints events")?;
     let on_event = {
         let (json, events) = (output.is_json(), events.clone());
         move |event: Event| {

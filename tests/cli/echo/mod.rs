@@ -14,6 +14,7 @@ mod bench;
 mod faults;
 mod hostile;
 mod probe;
+mod real_clients;
 mod relay;
 mod rows;
 mod running_bench;

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::common::cluster::reserve_port;
 use crate::common::net::Net;
-use crate::common::{Process, Server, WAIT_TIMEOUT, eventually, run, tcp_echo};
+use crate::common::{Process, Server, WAIT_TIMEOUT, eventually, run, tcp_echo, throughout};
 
 /// Options that make the relay splice, queue, and split into frames.
 const PATHS: [&[&str]; 3] = [&[], &["--delay", "20ms"], &["--frame", "lines"]];
@@ -219,26 +219,106 @@ fn unreachable_target_is_reported_and_relay_goes_on() {
 }
 
 #[test]
-fn idle_timeout_ends_connection_to_silent_target() {
+fn idle_timeout_resets_connection_to_silent_target() {
     let relay = Relay::start(&["--idle-timeout", "100ms"]);
-    let (client, _target) = relay.connect();
-    let _ = client.shutdown(Shutdown::Write);
+    // The reset can arrive before `connect` returns.
+    let cut = TcpStream::connect(relay.server.addr).and_then(|client| read_until_closed(&client));
+    assert_eq!(cut.unwrap_err().kind(), ErrorKind::ConnectionReset);
     assert_eq!(relay.server.process.out.event("disconnect")["reason"], "idle");
 }
 
 #[test]
-fn stop_lets_request_finish_and_closes_quiet_connection() {
+fn stop_lets_request_finish() {
     let mut relay = Relay::start(&[]);
-    let (quiet, _quiet_target) = relay.connect();
     let (mut client, mut target) = relay.connect();
     client.write_all(b"?").unwrap();
     read_bytes(&target, 1);
     relay.server.process.signal("TERM");
-    assert_eq!(read_until_closed(&quiet).unwrap(), b"");
     target.write_all(b"!").unwrap();
-    assert_eq!(read_bytes(&client, 1), b"!");
-    drop((quiet, client, target));
+    drop(target);
+    assert_eq!(read_until_closed(&client).unwrap(), b"!");
+    drop(client);
     assert_eq!(relay.server.process.wait_for_exit().code(), Some(0));
+}
+
+#[test]
+fn stop_or_kill_resets_download_whose_target_pauses() {
+    for signal in ["TERM", "KILL"] {
+        let relay = Relay::start(&[]);
+        let (client, mut target) = relay.connect();
+        target.write_all(b"half").unwrap();
+        read_bytes(&client, 4);
+        relay.server.process.signal(signal);
+        assert_reset(&client);
+        assert_reset(&target);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn stop_reports_download_whose_client_pauses_as_cut() {
+    let mut relay = Relay::start(&[]);
+    let (client, target) = relay.connect();
+    write_until_stuck(&target, &mut std::iter::repeat_n(vec![0; 1 << 20], 1000));
+    assert_eq!(relay.server.stop().code(), Some(0));
+    assert_eq!(relay.server.process.out.event("disconnect")["reason"], "cut");
+    assert_reset(&client);
+}
+
+#[test]
+fn client_beyond_limit_gets_reset_and_no_notice() {
+    let relay = Relay::start(&["--max-conns", "1"]);
+    let _first = relay.connect();
+    let rejected = TcpStream::connect(relay.server.addr).and_then(|mut client| client.read(&mut [0]));
+    assert_eq!(rejected.unwrap_err().kind(), ErrorKind::ConnectionReset);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_client_gets_all_data_that_preceded_reset() {
+    let relay = Relay::start(&[]);
+    let (client, mut target) = relay.connect();
+    SockRef::from(&client).set_recv_buffer_size(64 << 10).unwrap();
+    let data = random_bytes(8, 600_000);
+    target.write_all(&data).unwrap();
+    eventually("the acknowledgement of all data", || match unacknowledged(&target) {
+        0 => Ok(()),
+        bytes => Err(bytes),
+    });
+    reset(target);
+    for part in data.chunks(100_000) {
+        throughout(Duration::from_millis(400), || {}); // the client is slow
+        assert!(read_bytes(&client, part.len()) == part);
+    }
+    assert_eq!(relay.server.process.out.event("disconnect")["reason"], "broken");
+    assert_reset(&client);
+}
+
+/// Returns the number of bytes in the send queue of `stream`.
+fn unacknowledged(stream: &TcpStream) -> u64 {
+    let ports = [stream.local_addr(), stream.peer_addr()].map(|addr| format!(":{:04X}", addr.unwrap().port()));
+    let table = std::fs::read_to_string("/proc/net/tcp").unwrap();
+    let mut rows = table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
+    let row = rows.find(|row| row[1].ends_with(&ports[0]) && row[2].ends_with(&ports[1]));
+    row.map_or(u64::MAX, |row| u64::from_str_radix(&row[4][..8], 16).unwrap()) // a table that changes can omit rows
+}
+
+#[test]
+#[ignore = "slow"]
+fn reset_ends_connection_whose_other_side_does_not_read() {
+    let relays = [true, false].map(|is_client_first| {
+        let relay = Relay::start(&[]);
+        let (client, target) = relay.connect();
+        let (first, second) = if is_client_first { (client, target) } else { (target, client) };
+        write_until_stuck(&first, &mut std::iter::repeat_n(vec![0; 1 << 20], 1000));
+        second.peek(&mut [0]).unwrap();
+        reset(first);
+        (relay, second)
+    });
+    for (relay, second) in relays {
+        assert_eq!(relay.server.process.out.event("disconnect")["reason"], "broken");
+        assert_reset(&second);
+    }
 }
 
 #[test]
@@ -249,6 +329,7 @@ fn stop_resets_request_that_does_not_finish() {
     client.write_all(b"?").unwrap();
     read_bytes(&target, 1);
     assert_eq!(relay.server.stop().code(), Some(0));
+    assert_eq!(relay.server.process.out.event("disconnect")["reason"], "cut");
     assert_reset(&client);
     assert_reset(&target);
 }
@@ -296,7 +377,7 @@ fn circle_of_relays_ends_at_connection_limit() {
     let addr = SocketAddr::from(([127, 0, 0, 1], reserve_port()));
     let second = relay_to(addr, &[]);
     let first = serving_at(&addr.to_string(), &["--forward", &second.addr.to_string(), "--max-conns", "5"]);
-    echo(&["send", &addr.to_string(), "hello", "--timeout", "1h"]).expect(5);
+    assert_ne!(echo(&["send", &addr.to_string(), "hello", "--timeout", "1h"]).code, Some(0));
     eventually("the end of all connections", || {
         let ended = first.process.out.events().iter().filter(|event| event["event"] == "disconnect").count();
         if ended == 5 { Ok(()) } else { Err(ended) }
@@ -320,4 +401,9 @@ fn options_without_effect_or_unit_are_rejected() {
     ] {
         echo(&["serve", "--listen", "127.0.0.1:0"].into_iter().chain(options.split(' ')).collect::<Vec<_>>()).expect(2);
     }
+}
+
+#[test]
+fn unknown_unit_of_bandwidth_is_named() {
+    echo(&["serve", "--listen", "127.0.0.1:0", "--bandwidth", "10Mbps"]).expect(2).expect_stderr(&["with a unit"]);
 }
