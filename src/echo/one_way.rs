@@ -26,7 +26,13 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(5);
 /// Serves one connection until the client closes it or the server stops.
 pub(super) async fn serve(input: &mut OwnedReadHalf, watched: &Watched) -> Result<Done, ConnectionError> {
     let work = async {
-        let result = exchange(input, watched).await;
+        let start = read_request(input, watched).await?;
+        let result = match &start[..] {
+            SEND => send(watched).await,
+            COUNT => count(input, watched).await,
+            _ if is_bench_data(&start) => discard_all(input, watched).await,
+            _ => return discard_all(input, watched).await,
+        };
         // A reset is not an error, because the client ends a measurement with one, which discards the data in flight.
         let is_reset = |error: &io::Error| matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::BrokenPipe);
         result.or_else(|error| if is_reset(&error) { Ok(()) } else { Err(error) })
@@ -38,15 +44,14 @@ pub(super) async fn serve(input: &mut OwnedReadHalf, watched: &Watched) -> Resul
     }
 }
 
-async fn exchange(input: &mut OwnedReadHalf, watched: &Watched) -> io::Result<()> {
-    match &read_request(input, watched).await?[..] {
-        SEND => send(watched).await,
-        COUNT => count(input, watched).await,
-        _ => {
-            while connection::discard(input, watched).await? > 0 {}
-            Ok(())
-        }
-    }
+/// Returns true if a stream begins like the messages of `tcp-echo bench`, with or without a length prefix.
+pub(super) fn is_bench_data(start: &[u8]) -> bool {
+    [0, 4].into_iter().any(|prefix| start.get(prefix..).is_some_and(|data| data.starts_with(b"abcdefghijklmnopq")))
+}
+
+async fn discard_all(input: &mut OwnedReadHalf, watched: &Watched) -> io::Result<()> {
+    while connection::discard(input, watched).await? > 0 {}
+    Ok(())
 }
 
 /// Reads the first bytes of the connection, until it is clear whether they are `SEND`, `COUNT` or ordinary data.

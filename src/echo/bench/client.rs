@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use netbelt_net::helpers::nanoseconds;
-use socket2::SockRef;
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
@@ -78,7 +77,9 @@ enum ClientError {
         "the server sent a reply, but --one-way requires a server that sends none, such as tcp-echo serve --discard"
     )]
     UnexpectedReply,
-    #[error("the server does not support --reverse and --server-result, which require tcp-echo serve --discard")]
+    #[error(
+        "the server does not support --reverse and --server-result, which require tcp-echo serve --discard without --out"
+    )]
     Unsupported,
     #[error("the server sent nothing for {}", humantime::format_duration(*.0))]
     ReadTimedOut(Duration),
@@ -251,8 +252,9 @@ impl Client {
     ) -> Result<(), ClientError> {
         let Shared { load, message, meter, .. } = &*self.shared;
         let is_counted = load.exchange == Exchange::Counted;
-        // After a normal close, the rest of the send buffer would keep a slow link busy, and distort the next run.
-        SockRef::from(watched.stream()).set_linger(Some(Duration::ZERO))?;
+        // After a normal close, the rest of the send buffer would keep a slow link busy, and distort the next run. The server
+        // reports a reset as an error unless it recognizes the benchmark.
+        connection::reset_on_close(watched.stream(), is_counted || one_way::is_bench_data(message));
         lock(meter).add(watched, if is_counted { one_way::COUNT.len() } else { 0 });
         let write = async {
             loop {

@@ -124,7 +124,8 @@ impl Bench {
 
     /// Returns the number of bytes that the server has reported as read during the measurement. Requires [`Exchange::Counted`].
     pub fn reported(&self) -> u64 {
-        self.shared.reported_bytes.load(Ordering::Relaxed)
+        // Data of the warm-up that waited behind a lost segment is read late, and must not count.
+        self.shared.reported_bytes.load(Ordering::Relaxed).min(self.shared.read_meter().measured)
     }
 
     /// Returns the number of open connections.

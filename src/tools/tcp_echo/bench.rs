@@ -304,14 +304,19 @@ impl Report {
         };
         let mut lines = vec![
             format!(
-                "{} connections, messages of {} bytes, {due}, {:.1} s",
-                options.conns, options.size, measured.seconds
+                "{}, messages of {} bytes, {due}, {:.1} s",
+                counted(options.conns as u64, "connection"),
+                options.size,
+                measured.seconds
             ),
             match (self.messages_per_s, self.megabytes_per_s) {
                 (Some(messages), Some(megabytes)) => {
                     let megabits =
                         if options.one_way { format!("{:.2} Mbit/s  ", megabytes * 8.0) } else { String::new() };
-                    format!("{messages:.0} messages/s  {megabits}{megabytes:.1} MB/s {ways}  {} errors", tally.errors)
+                    format!(
+                        "{messages:.0} messages/s  {megabits}{megabytes:.1} MB/s {ways}  {}",
+                        counted(tally.errors, "error")
+                    )
                 }
                 _ => "nothing was measured, because the run ended during the warm-up (see --warm-up)".to_owned(),
             },
@@ -335,9 +340,12 @@ impl Report {
             ));
         }
         if let Some(Stall { after, per_s }) = self.stall {
-            lines.push(format!(
-                "the last reply arrived after {after:.1} s; the rate until then was {per_s:.0} messages/s"
-            ));
+            lines.push(if options.one_way {
+                let megabits = self.megabytes_per_s.unwrap_or_default() * 8.0 * measured.seconds / after;
+                format!("no data arrived after {after:.1} s; the rate until then was {megabits:.2} Mbit/s")
+            } else {
+                format!("the last reply arrived after {after:.1} s; the rate until then was {per_s:.0} messages/s")
+            });
         }
         if measured.seconds > 0.0 && tally.unanswered > Duration::from_nanos(latency.max()) {
             let wait = tally.unanswered.as_secs_f64();
@@ -355,9 +363,15 @@ impl Report {
             Some(signal) => Err(interrupted(signal)),
             None if self.megabytes_per_s.is_none_or(|megabytes| megabytes == 0.0) => {
                 let (did, nothing) = if self.options.reverse {
-                    ("sent", "no data arrived in the measured time (is it a current tcp-echo serve --discard?)")
+                    (
+                        "sent",
+                        "no data arrived in the measured time (is it a current tcp-echo serve --discard without --out?)",
+                    )
                 } else if self.options.server_result {
-                    ("received", "it read no data in the measured time (is it a current tcp-echo serve --discard?)")
+                    (
+                        "received",
+                        "it read no data in the measured time (is it a current tcp-echo serve --discard without --out?)",
+                    )
                 } else if self.options.one_way {
                     ("received", "it read no data in the measured time")
                 } else {
