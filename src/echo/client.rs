@@ -60,6 +60,15 @@ pub(crate) enum DeliveryError {
     Broken(#[from] codec::Error),
     #[error("the server read nothing for {}", humantime::format_duration(*.0))]
     TimedOut(Duration),
+    #[error("the reply ends in the middle of a frame")]
+    HalfFrame,
+}
+
+/// How [`Client::deliver`] ended, after the server had acknowledged all data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Delivered {
+    Closed,
+    Silent,
 }
 
 /// The state of the sending side in [`Client::deliver`].
@@ -90,6 +99,8 @@ struct Input {
     codec: FrameCodec,
     buffer: BytesMut,
     received: Sum,
+    /// Whether the server closed the connection in the middle of a frame.
+    is_cut: bool,
 }
 
 /// Size and checksum of the data in one direction of a connection.
@@ -124,18 +135,28 @@ impl Input {
     async fn next(&mut self) -> Result<Option<Bytes>, codec::Error> {
         let mut is_end = false;
         loop {
-            // `Decoder::decode` would omit the prefix or newline, which the checksum covers.
-            if let Some(frame) = self.codec.split_frame(&mut self.buffer, is_end)? {
-                self.received.add(&frame);
-                self.received.frames += u64::from(!is_end);
-                return Ok(Some(self.codec.payload(frame)));
-            } else if is_end {
-                self.received.add(&self.buffer.split());
-                return Ok(None);
+            let payload = self.take(is_end)?;
+            if payload.is_some() || is_end {
+                return Ok(payload);
             }
             self.buffer.reserve(ECHO_READ);
             is_end = self.stream.read_buf(&mut self.buffer).await? == 0;
         }
+    }
+
+    /// Removes the next frame from the buffer, and returns its payload.
+    fn take(&mut self, is_end: bool) -> Result<Option<Bytes>, codec::Error> {
+        // `Decoder::decode` would omit the prefix or newline, which the checksum covers.
+        if let Some(frame) = self.codec.split_frame(&mut self.buffer, is_end)? {
+            self.received.add(&frame);
+            self.received.frames += u64::from(!is_end);
+            return Ok(Some(self.codec.payload(frame)));
+        }
+        if is_end {
+            self.is_cut |= !self.buffer.is_empty();
+            self.received.add(&self.buffer.split());
+        }
+        Ok(None)
     }
 }
 
@@ -144,7 +165,7 @@ impl Client {
     pub fn new(stream: TcpStream, framing: Framing, max_frame: usize, timeout: Duration) -> Self {
         let (input, output) = stream.into_split();
         let codec = FrameCodec::new(framing, max_frame);
-        let input = Input { stream: input, codec, buffer: BytesMut::new(), received: Sum::default() };
+        let input = Input { stream: input, codec, buffer: BytesMut::new(), received: Sum::default(), is_cut: false };
         Self { framing, timeout, input, output, sent: Cell::default() }
     }
 
@@ -253,7 +274,7 @@ impl Client {
         &mut self,
         mut messages: mpsc::Receiver<Bytes>,
         mut reply: impl FnMut(Bytes) -> Result<(), E>,
-    ) -> Result<(), E> {
+    ) -> Result<Delivered, E> {
         let Self { timeout, input, output, sent, .. } = self;
         let stream: &TcpStream = output.as_ref();
         let phase = Cell::new(Phase::WaitingForInput);
@@ -310,10 +331,18 @@ impl Client {
                 silent_checks = if is_silent { silent_checks + 1 } else { 0 };
             }
         };
-        tokio::select! {
+        let end = tokio::select! {
             biased;
-            result = exchange => result,
-            () = silence => if phase.get() == Phase::Delivered { Ok(()) } else { Err(DeliveryError::TimedOut(*timeout).into()) },
+            result = exchange => result.map(|()| Delivered::Closed)?,
+            () = silence => Delivered::Silent,
+        };
+        if let Some(last_line) = input.take(true).map_err(DeliveryError::Broken)? {
+            reply(last_line)?;
+        }
+        match phase.get() {
+            Phase::Delivered if input.is_cut => Err(DeliveryError::HalfFrame.into()),
+            Phase::Delivered => Ok(end),
+            Phase::WaitingForInput | Phase::Sending => Err(DeliveryError::TimedOut(*timeout).into()),
         }
     }
 }

@@ -83,6 +83,9 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
         summary["interrupted"] = json!(signal.is_some());
         ignore_closed_pipe(output.result(&summary, || text(&scores)))?;
     }
+    for score in scores.iter().filter(|score| score.attempts == 0) {
+        tracing::warn!("still waiting for {}", escape::escaped(score.addr));
+    }
     signal.map_or_else(|| conclude(&options, &scores), |signal| Err(interrupted(signal)))
 }
 

@@ -16,7 +16,7 @@ use crate::command::signals::Signals;
 use crate::command::{Failure, Kind, OrFail, Output, args};
 use crate::defaults::RECONNECT;
 use crate::echo::NOTICE;
-use crate::echo::client::{Client, DeliveryError, EchoError};
+use crate::echo::client::{Client, Delivered, DeliveryError, EchoError};
 use crate::echo::input::{self, InputError};
 use crate::echo::probe::may_pass;
 use crate::tools::interrupted;
@@ -75,7 +75,7 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
     let started = Instant::now();
     let framing = options.frame.framing();
     let mut client = Client::new(stream, framing, options.max_frame, options.timeout);
-    let mut printer = Printer { output, framing, replies: 0, in_line: false, notice: None };
+    let mut printer = Printer { output, framing, replies: 0, in_line: false, notice: None, has_timed_out: false };
     let exchange = async {
         match &message {
             Some(message) if options.no_echo => deliver_message(&options, message, &mut client, &mut printer).await,
@@ -91,10 +91,13 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
     let (sent, received) = (client.sent(), client.received());
     if output.is_json() {
         let seconds = (started.elapsed().as_secs_f64() * 1e6).round() / 1e6;
-        let summary = json!({
+        let mut summary = json!({
             "event": "summary", "addr": options.remote.addr, "sent_bytes": sent.bytes, "received_bytes": received.bytes,
             "replies": printer.replies, "seconds": seconds, "interrupted": signal.is_some(),
         });
+        if options.no_echo {
+            summary["timed_out"] = json!(printer.has_timed_out);
+        }
         output.line(&summary.to_string())?;
     }
     if let Some(signal) = signal {
@@ -169,7 +172,11 @@ async fn deliver_message(
     drop(messages);
     let delivered = client.deliver(queue, |payload| printer.part(&payload).map_err(StreamError::Output)).await;
     printer.end_line()?;
-    delivered.map_err(|error| error.into_failure(&options.remote.addr))
+    printer.note_end(options, delivered.map_err(|error| error.into_failure(&options.remote.addr))?);
+    if printer.replies == 0 && printer.framing == Framing::Raw && !message.ends_with('\n') {
+        tracing::info!("no reply: pass --frame lines if the server waits for a newline");
+    }
+    Ok(())
 }
 
 /// Sends stdin and prints the replies.
@@ -177,7 +184,11 @@ async fn pipe(options: &Options, client: &mut Client, printer: &mut Printer<'_>)
     let max = options.max_frame;
     let (queue, mut failed) = input::start(options.frame.framing(), max).or_fail(Kind::Local)?;
     let print = |payload| printer.part(&payload).map_err(StreamError::Output);
-    let streamed = if options.no_echo { client.deliver(queue, print).await } else { client.stream(queue, print).await };
+    let streamed = if options.no_echo {
+        client.deliver(queue, print).await.map(|end| printer.note_end(options, end))
+    } else {
+        client.stream(queue, print).await
+    };
     printer.end_line()?;
     match failed.try_recv() {
         Ok(InputError::TooLong(line)) => {
@@ -225,7 +236,7 @@ impl StreamError {
             Self::Echo(error) => explain(addr, error),
             Self::Delivery(error) => {
                 let (kind, hint) = match error {
-                    DeliveryError::Broken(codec::Error::Frame(_)) => {
+                    DeliveryError::Broken(codec::Error::Frame(_)) | DeliveryError::HalfFrame => {
                         (Kind::Peer, " (does the server use the same --frame?)")
                     }
                     DeliveryError::Broken(_) => (Kind::Closed, ""),
@@ -268,9 +279,22 @@ struct Printer<'a> {
     in_line: bool,
     /// The last payload, if it looks like an error message from the server.
     notice: Option<Bytes>,
+    /// Whether `--timeout` ended the reply of `--no-echo`.
+    has_timed_out: bool,
 }
 
 impl Printer<'_> {
+    fn note_end(&mut self, options: &Options, end: Delivered) {
+        self.has_timed_out = end == Delivered::Silent;
+        if self.has_timed_out {
+            let timeout = humantime::format_duration(options.timeout);
+            tracing::warn!(
+                "{} was silent for {timeout} and did not close: increase --timeout if a reply is missing",
+                options.remote.addr
+            );
+        }
+    }
+
     /// Prints a reply on its own line, as text or as JSON.
     fn reply(&mut self, payload: &Bytes, round_trip: Option<Duration>) -> Result<(), Failure> {
         self.replies += 1;

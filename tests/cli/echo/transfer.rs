@@ -2,12 +2,12 @@
 
 use std::fmt::Display;
 use std::fs;
-use std::io::{Read, Write};
-use std::net::{Shutdown, TcpListener};
+use std::io::{ErrorKind, Read, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::Command;
 
 use super::{assert_echoes, dial, echo, random_bytes, read_bytes, read_until_closed, reset, serving};
-use crate::common::{Process, ProcessResult, Server, run_with, tcp_echo};
+use crate::common::{Process, ProcessResult, Server, eventually, run_with, tcp_echo};
 
 fn send(addr: impl Display, arguments: &[&str]) -> Command {
     let mut command = tcp_echo();
@@ -48,6 +48,7 @@ fn stdout_has_only_data_or_data_events() {
     assert_echoes(&dial(relay.addr), b"\xff");
     let event = relay.process.out.event("data");
     assert!(event["connection"] == 1 && event["bytes"] == 1 && event["hex"] == "ff", "{event}");
+    assert_eq!(relay.process.out.events()[1]["event"], "connect");
 }
 
 #[test]
@@ -112,4 +113,66 @@ fn input_is_still_sent_after_half_close_of_server() {
     assert_eq!(read_bytes(&server, 4), b"late");
     drop(stdin);
     assert_eq!(client.wait_for_exit().code(), Some(0));
+}
+
+#[test]
+fn upload_that_continues_after_stop_is_saved() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("copy");
+    let mut server = serving(&["--discard", "--out", path.to_str().unwrap()]);
+    let (mut client, mut stdin) = Process::start_with_stdin(send(server.addr, &["--timeout", "1h"]));
+    stdin.write_all(b"first\n").unwrap();
+    server.process.out.event("connect");
+    server.process.signal("TERM");
+    eventually("the end of the listener", || TcpStream::connect(server.addr).err().ok_or("it accepts"));
+    stdin.write_all(b"second\n").unwrap();
+    drop(stdin);
+    assert_eq!(client.wait_for_exit().code(), Some(0));
+    assert_eq!(fs::read_to_string(&path).unwrap(), "first\nsecond\n");
+    assert_eq!(server.process.wait_for_exit().code(), Some(0));
+}
+
+#[test]
+fn upload_that_is_not_saved_ends_with_reset() {
+    let server = serving(&["--out", "-", "--frame", "lines", "--max-frame", "3", "--max-conns", "1"]);
+    let mut first = dial(server.addr);
+    assert_echoes(&first, b"a\n");
+    let rejected = TcpStream::connect(server.addr).and_then(|client| read_until_closed(&client));
+    assert_eq!(rejected.unwrap_err().kind(), ErrorKind::ConnectionReset);
+    first.write_all(b"too long\n").unwrap();
+    assert_eq!(read_bytes(&first, 10), b"tcp-echo: ");
+    assert_eq!(read_until_closed(&first).unwrap_err().kind(), ErrorKind::ConnectionReset);
+}
+
+#[test]
+fn timeout_prints_unfinished_line_and_is_reported() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let arguments = ["--frame", "lines", "--timeout", "200ms", "--json"];
+    let (mut client, stdin) = Process::start_with_stdin(send(listener.local_addr().unwrap(), &arguments));
+    let (mut server, _) = listener.accept().unwrap();
+    server.write_all(b"hi\nlogin: ").unwrap();
+    client.out.event("reply");
+    drop(stdin);
+    assert_eq!(client.wait_for_exit().code(), Some(0));
+    let summary = client.out.event("summary");
+    assert!(summary["timed_out"] == true && summary["received_bytes"] == 10, "{summary}");
+    assert_eq!(client.out.events()[1]["text"], "login: ");
+    client.err.line_with("did not close");
+}
+
+#[test]
+fn half_frame_fails_and_missing_reply_gets_hint() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    for (frame, reply, code, message) in
+        [("length", "\0\0\0\x09half", 5, "middle of a frame"), ("raw", "", 0, "--frame lines")]
+    {
+        let arguments = ["PING", "--frame", frame, "--timeout", "1h"];
+        let mut client = Process::start(send(listener.local_addr().unwrap(), &arguments));
+        let (mut server, _) = listener.accept().unwrap();
+        read_until_closed(&server).unwrap();
+        server.write_all(reply.as_bytes()).unwrap();
+        drop(server);
+        assert_eq!(client.wait_for_exit().code(), Some(code));
+        client.err.line_with(message);
+    }
 }
