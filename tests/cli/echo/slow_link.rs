@@ -1,6 +1,6 @@
 //! Tests `tcp-echo bench --one-way` and `--reverse` on a link that is much slower than the send buffers are large.
 
-use std::io::{Read, Write};
+use std::io::Write;
 use std::net::TcpListener;
 use std::process::Command;
 
@@ -44,17 +44,19 @@ fn server_result_is_at_most_what_arrived_in_measurement() {
     let mut command = tcp_echo();
     command.args(["bench", &listener.local_addr().unwrap().to_string()]);
     command.args(
-        "--one-way --server-result --json --conns 1 --size 1000 --rate 100 --warm-up 0s --duration 1s".split(' '),
+        "--one-way --server-result --json --conns 1 --size 1000 --rate 100 --warm-up 0s -d 1h -i 50ms".split(' '),
     );
     let bench = Process::start(command);
     drop(listener.accept().unwrap()); // the check that the server is reachable
     let (mut server, _) = listener.accept().unwrap();
     read_bytes(&server, 21);
     server.write_all(b"ok\n").unwrap();
-    let mut total = 0u64;
-    while server.read(&mut [0; 4096]).is_ok_and(|read| read > 0) && server.write_all(&total.to_be_bytes()).is_ok() {
-        total += 1 << 20;
+    bench.out.event("interval");
+    for mebibytes in 1..20u64 {
+        read_bytes(&server, 1000);
+        server.write_all(&(mebibytes << 20).to_be_bytes()).unwrap();
     }
+    bench.signal("INT");
     let summary = bench.out.event("summary");
     assert!(
         summary["server_bytes"].as_u64().unwrap() < (summary["messages"].as_u64().unwrap() + 1) * 1000,

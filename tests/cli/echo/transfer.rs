@@ -147,7 +147,7 @@ fn upload_that_is_not_saved_ends_with_reset() {
 #[test]
 fn timeout_prints_unfinished_line_and_is_reported() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let arguments = ["--frame", "lines", "--timeout", "200ms", "--json"];
+    let arguments = ["--frame", "lines", "--timeout", "500ms", "--json"];
     let (mut client, stdin) = Process::start_with_stdin(send(listener.local_addr().unwrap(), &arguments));
     let (mut server, _) = listener.accept().unwrap();
     server.write_all(b"hi\nlogin: ").unwrap();
