@@ -83,9 +83,9 @@ fn command_succeeds_with_any_reply_and_fails_on_reset() {
         assert_eq!(read_until_closed(&server).unwrap(), b"PING\n");
         server.write_all(b"+OK\n").unwrap();
         if is_reset {
-            reset(server)
+            reset(server);
         } else {
-            drop(server)
+            drop(server);
         }
         assert_eq!(client.wait_for_exit().code(), Some(code));
         assert_eq!(client.out.text(), "+OK\n");
