@@ -211,7 +211,7 @@ fn escaped_braces_reach_find_without_a_shell() {
 fn empty_name_is_explained_and_can_be_allowed() {
     for (arguments, message, wanted) in [
         (&["env", "echo", "out/{/}", ":::", "a/"][..], "remove the slash at the end", "out/\n"),
-        (&["-C,", "sh", "-c", "echo out/$2", "sh", ":::", "y,"], "job 1 (y ''): {} gives", "out/\n"),
+        (&["-C,", "sh", "-c", "echo rm out/$2", "sh", ":::", "y,"], "job 1 (y ''): {} gives", "rm out/\n"),
     ] {
         run_pool("", arguments).expect(6).expect_stderr(&[message]);
         let allowed = run_pool("", &[&["--allow-empty"], arguments].concat()).expect(0);
