@@ -338,6 +338,7 @@ pub(super) fn run(
                     }
                     // A peer can end the run after the last message, before the engine has reported its status.
                     on_status(current_status(engine, outboxes.keys(), has_watcher, &mut left, WAITING_IN_UPDATE));
+                    netbelt_heap::trim(); // the last compaction must not add to the peak of a transfer
                     return engine.shut_down();
                 }
             }

@@ -19,6 +19,7 @@ use crate::sync::{Message, Packet};
 pub(super) const MAX_BYTES: usize = 10 << 20;
 /// The engine has room for this many contents whenever it takes a group.
 const MAX_GROUP: usize = 2000;
+const MAX_GROUP_BYTES: usize = MAX_BYTES / 10 * 9;
 const PATIENCE: Duration = Duration::from_millis(100);
 
 pub(super) struct Inbox {
@@ -38,7 +39,10 @@ impl Inbox {
     }
 
     pub(super) async fn push(&mut self, packet: Packet) -> io::Result<()> {
-        let size = packet.size().min(MAX_BYTES) as u32;
+        let is_small =
+            matches!(packet, Packet::Plain(Message::Batch { contents_follow: true, .. } | Message::Content(_)));
+        // Contents count twice, because the engine holds the previous group until it has written it.
+        let size = (packet.size() * if is_small { 2 } else { 1 }).min(MAX_BYTES) as u32;
         let permit = self.wait(Arc::clone(&self.memory).acquire_many_owned(size)).await?.map_err(io::Error::other)?;
         match &mut self.permit {
             Some(all) => all.merge(permit),
@@ -47,11 +51,9 @@ impl Inbox {
         if matches!(packet, Packet::Plain(Message::Batch { contents_follow: true, .. })) {
             self.until.get_or_insert(Instant::now() + PATIENCE);
         }
-        let is_small =
-            matches!(packet, Packet::Plain(Message::Batch { contents_follow: true, .. } | Message::Content(_)));
         self.packets.push(packet);
-        let has_room =
-            self.packets.len() < MAX_GROUP && self.permit.as_ref().is_some_and(|all| all.num_permits() < MAX_BYTES / 2);
+        let has_room = self.packets.len() < MAX_GROUP
+            && self.permit.as_ref().is_some_and(|all| all.num_permits() < MAX_GROUP_BYTES);
         if is_small && has_room { Ok(()) } else { self.flush() }
     }
 

@@ -44,6 +44,7 @@ impl<F: FileSystem> Shared<F> {
             && self.disk.names(&RelPath::root()).is_ok_and(|names| names.iter().all(|name| **name == *PRIVATE))
         {
             self.rules.check_first_peer(self.clock.now, true, true);
+            self.index.indexed_events.get_or_insert(0); // otherwise the recovery would note each path that arrives
         }
     }
 
