@@ -158,7 +158,7 @@ pub(super) struct Options {
     /// Skip blank lines, as is the default for a list; also remove them after ::: and from the input of --pipe
     #[arg(long, short = 'r', alias = "norunifempty", overrides_with = "keep_blank")]
     pub(super) no_run_if_empty: bool,
-    /// String that stands for the job in CMD, instead of {}. For -i[REPLACE] and --replace[=REPLACE], the default is {}
+    /// String that stands for the job in CMD, instead of {}. With -i and --replace, the string is optional, and the default is {}
     #[arg(long, short = 'I', visible_short_alias = 'i', value_name = "REPLACE", value_parser = replace)]
     pub(super) replace: Option<OsString>,
     /// Write the output of each job to the files stdout, stderr and seq in DIR/1/VALUE/2/VALUE/.. while it runs, and do not print
