@@ -22,8 +22,8 @@ pub(super) fn write(command: Command, dir: &Path) -> io::Result<()> {
 }
 
 fn write_pages(command: &Command, dir: &Path) -> io::Result<()> {
-    // The tools inside `netbelt` have a version, unlike `netbelt cluster`. They write their own pages.
-    let is_tool = |subcommand: &Command| command.get_name() == "netbelt" && subcommand.get_version().is_some();
+    // The tools inside `netbelt` write their own pages.
+    let is_tool = |subcommand: &Command| command.get_name() == "netbelt" && subcommand.get_name() != "cluster";
     for subcommand in command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set() && !is_tool(subcommand)) {
         write_pages(subcommand, dir)?;
     }

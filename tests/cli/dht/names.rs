@@ -28,7 +28,7 @@ fn results_can_be_printed_as_json() {
     assert_eq!(keys(&put), ["address", "target", "seq", "copies", "outcomes", "hops", "ms"]);
     assert_eq!((&put["copies"], put["outcomes"].to_string()), (&3.into(), r#"{"stored":3}"#.to_owned()));
     let got = network.get(&["greeting", "--json"]).expect(0).json();
-    assert_eq!(keys(&got), ["target", "seq", "bytes", "copies", "hops", "ms", "value", "silent"]);
+    assert_eq!(keys(&got), ["event", "target", "seq", "bytes", "copies", "hops", "ms", "value", "silent"]);
     assert_eq!((&got["value"], &got["target"], &got["seq"]), (&"hello".into(), &put["target"], &put["seq"]));
     assert_eq!(got["copies"], 3);
     network.put(&["bytes", "--json"]).expect(2); // fails because no value is given
