@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
-pub use netbelt_net::stdio;
+pub use netbelt_base::stdio;
 use serde::Serialize;
 
 use crate::command;

@@ -50,9 +50,9 @@ pub use netbelt_sync::{folder, merge, sync};
 /// and sends its messages over [`Udp`](protocol::Udp). `examples/gossip` is a whole program.
 pub mod protocol {
     #[doc(inline)]
-    pub use netbelt_net::net::driver::{Driver, Handle, Stopped};
+    pub use netbelt_node::net::driver::{Driver, Handle, Stopped};
     #[doc(inline)]
-    pub use netbelt_net::net::{udp::Udp, writer::NoJournal};
+    pub use netbelt_node::net::{udp::Udp, writer::NoJournal};
     pub use netbelt_protocols::protocol::*;
     #[doc(inline)]
     pub use netbelt_protocols::wire::{Wire, WireError, at_end};

@@ -12,7 +12,7 @@ pub use super::address::{address, node_address};
 pub fn duration_range(text: &str) -> Result<RangeInclusive<Duration>, String> {
     let explain = || format!("'{text}' is not a range of durations such as 150ms..300ms");
     let (from, to) = text.split_once("..").ok_or_else(explain)?;
-    let parse = |text| netbelt_net::duration::parse(text).ok_or_else(explain);
+    let parse = |text| netbelt_base::duration::parse(text).ok_or_else(explain);
     let (from, to) = (parse(from)?, parse(to)?);
     if from <= to { Ok(from..=to) } else { Err(format!("'{text}' is not a range: the shorter duration comes first")) }
 }
@@ -25,7 +25,7 @@ pub fn duration(text: &str) -> Result<Duration, String> {
 
 /// Parses a duration, such as `0s`, `500ms`, `5s` or `2m`.
 pub fn duration_or_zero(text: &str) -> Result<Duration, String> {
-    netbelt_net::duration::parse(text).ok_or_else(|| format!("'{text}' is not a duration such as 500ms, 5s or 2m"))
+    netbelt_base::duration::parse(text).ok_or_else(|| format!("'{text}' is not a duration such as 500ms, 5s or 2m"))
 }
 
 /// Parses a number of bytes, such as `64`, `64KiB`, `1MiB` or `1.5MB`.

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::output::Stream;
 use super::stdio;
-use crate::threads;
+use netbelt_base::threads;
 
 /// Maximum number of events that are queued for a slow reader.
 const QUEUE: usize = 64 << 10;

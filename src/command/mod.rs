@@ -43,11 +43,11 @@ mod subcommand;
 
 pub(crate) use command_line::{arguments, shift_arguments};
 pub(crate) use failure::{Failure, Kind, OrFail};
-pub use netbelt_net::escape;
-pub(crate) use netbelt_net::stdio;
+pub use netbelt_base::escape;
+pub(crate) use netbelt_base::stdio;
 pub(crate) use output::Output;
 
-use crate::threads;
+use netbelt_base::threads;
 
 /// Heading of the `--help` section that lists the options common to all commands.
 pub const COMMON_OPTIONS: &str = "Common options";

@@ -12,7 +12,7 @@ use std::os::unix::net::{self, UnixDatagram};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use netbelt_net::atomic_file::AtomicFile;
+use netbelt_base::atomic_file::AtomicFile;
 use rustix::fs::OFlags;
 use serde::Serialize;
 

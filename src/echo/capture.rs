@@ -5,7 +5,7 @@ use std::io;
 use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::threads;
+use netbelt_base::threads;
 
 /// Number of reads that may wait for the thread.
 const QUEUE: usize = 16;

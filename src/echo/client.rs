@@ -17,8 +17,8 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::error::Elapsed;
 
 use super::delivery;
-use crate::codec::{self, FrameCodec, FrameError, Framing};
 use crate::defaults::ECHO_READ;
+use netbelt_base::codec::{self, FrameCodec, FrameError, Framing};
 
 /// Maximum time to wait for a connection to end cleanly before it is dropped.
 pub(super) const LINGER: Duration = Duration::from_secs(1);

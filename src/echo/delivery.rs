@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::net::TcpStream;
 
-use crate::net::tcp_info::Prefix;
+use netbelt_base::tcp_info::Prefix;
 
 /// The kernel has no notification for acknowledgements.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);

@@ -9,7 +9,7 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use tokio::time::Instant;
 
 use super::connection::ConnectionError;
-use crate::codec::{FrameCodec, Framing};
+use netbelt_base::codec::{FrameCodec, Framing};
 
 /// With a limit of bandwidth, one read takes the data of this time.
 const PACE_STEP: Duration = Duration::from_millis(10);

@@ -3,13 +3,13 @@
 use std::io::{self, Read};
 
 use bytes::{Bytes, BytesMut};
-use netbelt_net::line_reader::{Line, LineReader};
-use netbelt_net::stdio;
+use netbelt_base::line_reader::{Line, LineReader};
+use netbelt_base::stdio;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::defaults::ECHO_READ;
-use crate::threads;
 use crate::wire::frame::Framing;
+use netbelt_base::threads;
 
 /// Number of chunks that are read ahead of the network.
 const STDIN_QUEUE: usize = 4;

@@ -7,8 +7,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::route::Route;
-use crate::net::address::ResolveError;
-use crate::net::tcp::{self, ConnectError};
+use netbelt_base::address::ResolveError;
+use netbelt_base::tcp::{self, ConnectError};
 
 #[derive(Debug)]
 pub(crate) struct Opened {

@@ -23,8 +23,8 @@ use super::delivery;
 use super::pump::{Direction, Pump, PumpError, Stages};
 use super::registry::Watched;
 use super::route::Route;
-use crate::net::address::resolve;
-use crate::net::tcp::{self, ConnectError};
+use netbelt_base::address::resolve;
+use netbelt_base::tcp::{self, ConnectError};
 
 /// After one side has failed, its remaining data is dropped if the other side takes none for this time.
 const STALL: Duration = Duration::from_secs(5);

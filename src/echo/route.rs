@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::net::tcp::{self, Listen};
-use crate::net::unix;
+use netbelt_base::tcp::{self, Listen};
+use netbelt_base::unix;
 
 /// The address and socket options with which a client connects to its server.
 #[derive(Clone, Debug)]

@@ -26,8 +26,8 @@ use super::route::{Listener, Peer};
 use super::workers::Workers;
 use super::{NOTICE, delivery, one_way};
 use crate::defaults::{BACKLOG, DRAIN};
-use crate::net::tcp::{self, Acceptor};
 use crate::wire::frame::Framing;
+use netbelt_base::tcp::{self, Acceptor};
 
 /// Maximum number of concurrent "too many connections" replies. Beyond this limit, clients are disconnected without a message.
 const MAX_REJECTIONS: usize = 64;

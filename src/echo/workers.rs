@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 use tokio::runtime::{Handle, Runtime};
 use tokio_util::sync::CancellationToken;
 
-use crate::threads;
+use netbelt_base::threads;
 
 /// A set of worker threads with one runtime each. The thread that creates the set is the first worker.
 #[derive(Debug)]
@@ -33,7 +33,7 @@ impl Workers {
     /// Returns how many of the `wanted` connections the limit of open files allows beside `count` workers.
     pub(crate) fn most_connections(count: usize, wanted: usize) -> usize {
         let files = count * 4; // a runtime uses descriptors for epoll, its waker and signal handling
-        crate::net::tcp::most_connections(wanted.saturating_add(files)).saturating_sub(files).max(1)
+        netbelt_base::tcp::most_connections(wanted.saturating_add(files)).saturating_sub(files).max(1)
     }
 
     /// Creates `count` workers. The first worker uses the current runtime, and the others get new threads named after `name`.

@@ -16,7 +16,7 @@ use std::{fs, io};
 use clap::ValueEnum;
 
 use super::error::{Error, cannot};
-use crate::net::tls::Keyring;
+use netbelt_client::tls::Keyring;
 
 pub(crate) const CLUSTER: &str = "cluster";
 pub(crate) const OPTIONS: &str = "options";

@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::client;
+use netbelt_client as client;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {

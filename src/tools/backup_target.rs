@@ -4,11 +4,11 @@ use std::fs::File;
 use std::io::{self, IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
 
-use netbelt_net::atomic_file::AtomicFile;
+use netbelt_base::atomic_file::AtomicFile;
 
-use crate::client::backup::Backup;
 use crate::command::{Failure, Kind, OrFail, Output};
 use crate::kv::backup::MAGIC;
+use netbelt_node::admin::backup::Backup;
 
 /// The open destination of a backup.
 pub(super) struct BackupTarget<'a> {

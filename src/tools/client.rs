@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::key_options::KeyFiles;
-use crate::client::{Client, Error};
 use crate::command::{Failure, Kind};
-use crate::net::address::{LOOK_UP_TIMEOUT, look_up_ahead};
+use netbelt_base::address::{LOOK_UP_TIMEOUT, look_up_ahead};
+use netbelt_client::{Client, Error};
 
 /// Returns a client of `nodes`, which run the program `server`.
 pub(super) fn new(nodes: &[String], server: &'static str, keys: &KeyFiles) -> Result<Client, Failure> {

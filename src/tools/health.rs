@@ -2,11 +2,11 @@
 
 use serde_json::json;
 
-use crate::client::Error;
 use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind, Output, args, escape};
 use crate::tools::client;
 use crate::tools::key_options::KeyFiles;
+use netbelt_client::Error;
 
 /// Print whether a node is healthy: exit 0 if it is, 1 if it is not, 3 if it cannot be reached, 5 if the key is wrong
 #[derive(Clone, Debug, clap::Args)]

@@ -5,11 +5,11 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use netbelt_net::node::Site;
+use netbelt_node::node::Site;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::command::{Failure, Kind, OrFail, args, origin};
-use crate::net::tls::{Key, KeyFileError, Keyring, server_addr};
+use netbelt_client::tls::{Key, KeyFileError, Keyring, server_addr};
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(about = None, long_about = None)]

@@ -10,7 +10,7 @@ use rustix::fs::{FileType, Mode, fchmod, fstat};
 
 use super::key_options::read_keys;
 use crate::command::{Failure, Kind, OrFail, Output};
-use crate::net::tls::{ClientFiles, Key};
+use netbelt_client::tls::{ClientFiles, Key};
 
 /// Print a new key file, which encrypts a cluster and admits only holders of the key
 #[derive(Clone, Debug, clap::Args)]

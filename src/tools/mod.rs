@@ -35,14 +35,14 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use hdrhistogram::Histogram;
-use netbelt_net::helpers::{at, counted};
+use netbelt_base::helpers::{at, counted};
 use serde::Serialize;
 
 use crate::command::{Failure, Kind, OrFail, Output, measure};
-use crate::datagram;
-use crate::net::address::{self, ResolveError};
-use crate::net::bind::BindError;
-use crate::threads;
+use netbelt_base::address::{self, ResolveError};
+use netbelt_base::bind::BindError;
+use netbelt_base::threads;
+use netbelt_udp as datagram;
 
 /// Converts a bind error to a `Failure` with an exit code and a remedy.
 fn bind_failure(error: BindError) -> Failure {

@@ -4,15 +4,15 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use netbelt_net::node::{Error, SettingNames, Site};
+use netbelt_node::node::{Error, SettingNames, Site};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use super::{bind_failure, resolve};
 use crate::command::{Failure, Kind, OrFail, args, origin, ready};
-use crate::net::identity::data_dir::DataDirError;
-use crate::net::tcp;
 use crate::node_id::NodeId;
+use netbelt_base::tcp;
+use netbelt_node::net::identity::data_dir::DataDirError;
 
 /// The options that determine a node's listen address.
 pub(super) struct Listen<'a> {

@@ -11,7 +11,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use crate::command::stdio;
-use crate::threads;
+use netbelt_base::threads;
 
 /// Switches to the terminal's alternate screen and hides the cursor.
 const ENTER: &str = "\x1b[?1049h\x1b[?25l";

@@ -5,11 +5,11 @@ use std::fmt::Display;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use crate::client::{Error, Status};
 use crate::command::escape::escaped;
 use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind, Output, args};
 use crate::tools::key_options::KeyFiles;
+use netbelt_client::{Error, Status};
 
 /// Print the state of each node as a table
 #[derive(Clone, Debug, clap::Args)]

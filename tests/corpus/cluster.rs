@@ -8,8 +8,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::{Bytes, BytesMut};
 use crc32c::{crc32c, crc32c_append};
-use netbelt_net::net::disk::Log;
-use netbelt_net::net::tls::{Key, Keyring};
+use netbelt_client::tls::{Key, Keyring};
+use netbelt_node::net::disk::Log;
 use netbelt_protocols::kv::backup::{BackupError, Header, Part, Reader, Writer};
 use netbelt_protocols::kv::entry::Entry;
 use netbelt_protocols::kv::request::Request;
@@ -213,11 +213,11 @@ pub(crate) fn http_request(bytes: &[u8]) {
     static KEYRING: LazyLock<Keyring> = LazyLock::new(|| {
         Keyring::new(Key::parse_all(include_bytes!("../data/key-file/cluster.key")).unwrap(), None).unwrap()
     });
-    netbelt_net::http::kv::fuzzing::check_request(bytes, &KEYRING);
+    netbelt_node::http::kv::fuzzing::check_request(bytes, &KEYRING);
 }
 
 pub(crate) fn etcd_message(bytes: &[u8]) {
-    netbelt_net::http::check_etcd_message(bytes);
+    netbelt_node::http::check_etcd_message(bytes);
 }
 
 /// Applies the pieces of `bytes` as entries of raft-node. The state must not depend on whether a node builds the replies.

@@ -15,7 +15,18 @@ use cycles::{Crate, Cycle};
 use source::{File, load_module_tree};
 
 /// The directories of the crates, relative to the repository's root.
-const CRATES: &[&str] = &["", "crates/net", "crates/pool", "crates/protocols", "crates/sim", "crates/sync"];
+const CRATES: &[&str] = &[
+    "",
+    "crates/base",
+    "crates/client",
+    "crates/node",
+    "crates/pool",
+    "crates/protocols",
+    "crates/sim",
+    "crates/sync",
+    "crates/udp",
+    "crates/wire",
+];
 
 /// Source paths, each with a flag that is true if the code there must be pure. Pure code uses no I/O, clocks, system randomness or
 /// unordered maps. If several paths match a file, the longest path applies.
@@ -25,6 +36,7 @@ const PURE: &[(&str, bool)] = &[
     ("crates/sim/src/kademlia/witness", true),
     ("crates/sim/src/store/node.rs", true),
     ("crates/sync/src/merge", true),
+    ("crates/wire/src", true),
 ];
 
 /// Identifiers and paths that are forbidden in I/O-free code. `std::net` is allowed for addresses, but not for sockets or name lookups.
@@ -159,7 +171,7 @@ fn only_stdio_module_accesses_standard_streams() {
                 .map(|found| format!("{path:?}: {}", &found[0])),
         );
     }
-    assert!(wrong.is_empty(), "these fail on a non-blocking stream; use netbelt_net::stdio: {wrong:#?}");
+    assert!(wrong.is_empty(), "these fail on a non-blocking stream; use netbelt_base::stdio: {wrong:#?}");
 }
 
 #[test]

@@ -70,8 +70,8 @@ failures:
 test result: FAILED. 5 passed; 2 failed; 0 ignored
 error: test failed, to rerun pass `--test cli`
 == cargo test --locked --config fast.toml --lib --
-     Running unittests src/lib.rs (target/debug/deps/netbelt_net-0123abcd)
-error: test failed, to rerun pass `-p netbelt-net --lib`
+     Running unittests src/lib.rs (target/debug/deps/netbelt_node-0123abcd)
+error: test failed, to rerun pass `-p netbelt-node --lib`
 ";
     let report = "\
 == Failed tests, and the commands that repeat them
@@ -79,7 +79,7 @@ raft::one
     cargo test --features nats --test cli -- --include-ignored --exact raft::one
 raft::torn
     cargo test --features nats --test cli -- --include-ignored --exact raft::torn
-netbelt_net, which ended without a result
+netbelt_node, which ended without a result
     cargo test --config fast.toml --lib
 
 FAIL: 5 passed, 2 failed, 0 skipped.

@@ -1,39 +1,37 @@
-//! The driver that runs protocols with real I/O: sockets, the log on disk, and HTTP.
-//!
-//! 1. [`threads`]: starts threads without panicking at system limits;
-//! 2. [`net`]: the task that owns a protocol machine, with its sockets and its log on disk;
-//! 3. [`http`]: client requests, and peer connections on the same port;
-//! 4. [`node`], [`service`]: the runtime of a cluster node, and a user's state machine on it;
-//! 5. [`client`]: the clients of the store and of the DHT;
-//! 6. [`datagram`], [`codec`]: UDP and framing as plain asynchronous code.
+//! The released paths of the items in netbelt-base, netbelt-client, netbelt-node and netbelt-udp.
 
-#[doc(hidden)]
-pub mod atomic_file;
-#[doc(hidden)]
-pub mod backoff;
-pub mod client;
-pub mod codec;
-pub mod datagram;
-#[doc(hidden)]
-pub mod duration;
-#[doc(hidden)]
-pub mod escape;
-#[doc(hidden)]
-pub mod file_lock;
-#[doc(hidden)]
-pub mod files;
-#[doc(hidden)]
-pub mod helpers;
-pub mod http;
-#[doc(hidden)]
-pub mod line_reader;
-pub mod net;
-#[doc(hidden)]
-pub mod node;
-#[warn(missing_docs)]
-pub mod service;
-#[doc(hidden)]
-pub mod ssh;
-#[doc(hidden)]
-pub mod stdio;
-pub mod threads;
+pub use netbelt_base::{codec, threads};
+pub use netbelt_node::service;
+pub use netbelt_udp as datagram;
+
+/// Clients of a running cluster. [`Client`](client::Client) reads, writes and watches the store of `raft-node`, and [`dht`](client::dht)
+/// stores signed values in a DHT.
+pub mod client {
+    pub use netbelt_client::*;
+    pub use netbelt_node::dht;
+}
+
+/// The HTTP and JSON layer.
+pub mod http {
+    pub use netbelt_client::http::connection as client;
+    pub use netbelt_node::http::*;
+}
+
+/// Runs a protocol state machine with real sockets, a real disk and a real clock.
+pub mod net {
+    pub use netbelt_base::{address, bind, tcp, tcp_info, unix};
+    pub use netbelt_client::tls;
+    pub use netbelt_node::net::*;
+    pub use netbelt_sync::peer::{beacon, noise, pairing};
+    pub use netbelt_udp::receiver;
+
+    #[deprecated = "renamed to `advertise`"]
+    pub mod place {
+        pub use super::advertise::*;
+    }
+
+    #[deprecated = "renamed to `fault_injection`"]
+    pub mod trouble {
+        pub use super::fault_injection::*;
+    }
+}

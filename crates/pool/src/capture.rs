@@ -13,7 +13,7 @@ use tokio::net::unix::pipe;
 use tokio::sync::mpsc;
 
 use super::files;
-use netbelt_protocols::defaults::MAX_OUTPUT_MEMORY;
+use netbelt_wire::defaults::MAX_OUTPUT_MEMORY;
 
 /// Kind of temporary file for output that exceeds the memory limit. The file is in `$TMPDIR` and holds the whole stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

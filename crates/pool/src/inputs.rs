@@ -16,8 +16,8 @@ use regex::bytes::Regex;
 use super::lines::{Line, Separator};
 pub use super::list::Input;
 use super::list::{Dialect, Format, Row, Rows};
-use netbelt_net::stdio::Blocking;
-use netbelt_protocols::defaults::MAX_JOB_BYTES;
+use netbelt_base::stdio::Blocking;
+use netbelt_wire::defaults::MAX_JOB_BYTES;
 
 /// Maximum total size of the input lines passed to one command, including a few bytes of overhead per line. This matches the `xargs` limit
 /// for one command, and the Linux limit for one argument.

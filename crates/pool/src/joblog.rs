@@ -12,8 +12,8 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use netbelt_net::file_lock::LockedFile;
-use netbelt_net::line_reader::{Line, LineReader};
+use netbelt_base::file_lock::LockedFile;
+use netbelt_base::line_reader::{Line, LineReader};
 use rustix::fs::{FlockOperation, OFlags, fcntl_setfl, flock};
 use rustix::io::Errno;
 use sha2::{Digest, Sha256};

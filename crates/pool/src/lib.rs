@@ -43,8 +43,8 @@ use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::{JoinError, JoinSet};
 use tokio_util::sync::CancellationToken;
 
-use netbelt_net::threads;
-use netbelt_protocols::defaults::WINDOW_PER_WORKER;
+use netbelt_base::threads;
+use netbelt_wire::defaults::WINDOW_PER_WORKER;
 
 use backlog::Backlog;
 use reorder::Reorder;
@@ -64,7 +64,7 @@ pub mod exit;
 #[doc(hidden)]
 pub mod family;
 #[doc(hidden)]
-pub use netbelt_net::files;
+pub use netbelt_base::files;
 #[doc(hidden)]
 pub mod functions;
 #[doc(hidden)]

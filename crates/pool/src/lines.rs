@@ -2,8 +2,8 @@
 
 use std::io::{self, BufRead};
 
-use netbelt_net::line_reader::{self, LineReader};
-use netbelt_protocols::defaults::MAX_JOB_BYTES;
+use netbelt_base::line_reader::{self, LineReader};
+use netbelt_wire::defaults::MAX_JOB_BYTES;
 
 /// The byte that terminates each job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

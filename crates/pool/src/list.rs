@@ -6,7 +6,7 @@ use regex::bytes::Regex;
 
 use super::csv::{self, Csv};
 use super::lines::{Line, Lines};
-use netbelt_protocols::defaults::MAX_JOB_BYTES;
+use netbelt_wire::defaults::MAX_JOB_BYTES;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Format {

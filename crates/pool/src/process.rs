@@ -37,9 +37,9 @@ use super::exit::ExitWatch;
 use super::groups::{Groups, Pause};
 use super::termination::Family;
 use super::{family, files};
-use netbelt_net::backoff::Backoff;
-use netbelt_net::helpers::or_never;
-use netbelt_protocols::defaults::GROUP_PAUSE;
+use netbelt_base::backoff::Backoff;
+use netbelt_base::helpers::or_never;
+use netbelt_wire::defaults::GROUP_PAUSE;
 
 /// The pool polls for the exit of a process group at growing intervals, because each poll reads all of `/proc`. This is the maximum.
 const MAX_GROUP_PAUSE: Duration = Duration::from_millis(160);

@@ -6,8 +6,8 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use netbelt_net::backoff::Backoff;
-use netbelt_protocols::defaults::GROUP_PAUSE;
+use netbelt_base::backoff::Backoff;
+use netbelt_wire::defaults::GROUP_PAUSE;
 use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group, test_kill_process_group};
 use tokio::time::Instant;
 

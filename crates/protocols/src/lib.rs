@@ -14,7 +14,6 @@
 
 pub mod bully;
 pub mod deadlines;
-pub mod defaults;
 pub mod dht;
 pub mod founding;
 pub mod host;
@@ -23,14 +22,11 @@ pub mod kv;
 #[doc(hidden)]
 pub mod memory;
 pub mod mutants;
-pub mod node_id;
 #[doc(hidden)]
 pub mod one_way;
 #[warn(missing_docs)]
 pub mod protocol;
-pub mod quorum;
 pub mod raft;
-mod renamed;
 pub mod replica;
 pub mod replicated;
 #[warn(missing_docs)]
@@ -38,5 +34,8 @@ pub mod state_machine;
 mod term;
 pub mod wire;
 
+#[doc(hidden)]
+pub use netbelt_wire::renamed;
+pub use netbelt_wire::{defaults, node_id, quorum};
 #[doc(hidden)]
 pub use replicated as raft_kv;

@@ -11,7 +11,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use netbelt_net::helpers::nanoseconds;
+use netbelt_base::helpers::nanoseconds;
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
@@ -25,8 +25,8 @@ use super::schedule::Schedule;
 use crate::echo::registry::{Registry, Watched, lock};
 use crate::echo::route::Route;
 use crate::echo::{connection, one_way};
-use crate::net::tcp;
-use crate::net::tcp_info::TcpInfo;
+use netbelt_base::tcp;
+use netbelt_base::tcp_info::TcpInfo;
 
 /// Delay after an error. Without it, the benchmark would measure how fast requests fail.
 const BENCH_PAUSE: Duration = Duration::from_millis(20);

@@ -7,7 +7,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use hdrhistogram::Histogram;
-use netbelt_net::helpers::unix_time;
+use netbelt_base::helpers::unix_time;
 
 /// Magic number of a histogram in the V2 encoding, which has variable-length counts.
 const COOKIE: u32 = 0x1c84_9313;

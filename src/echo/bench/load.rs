@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
-use netbelt_net::helpers::latency_histogram;
+use netbelt_base::latency::latency_histogram;
 use tokio::time::Instant;
 
 use crate::echo::route::Route;

@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use netbelt_net::helpers::nanoseconds;
+use netbelt_base::helpers::nanoseconds;
 use tokio::sync::{Barrier, Semaphore};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -33,7 +33,7 @@ pub(crate) use self::load::{RateCheck, Stall};
 use self::meter::Meter;
 use super::registry::{Registry, lock};
 use super::workers::Workers;
-use crate::net::tcp_info::TcpInfo;
+use netbelt_base::tcp_info::TcpInfo;
 
 /// Maximum number of concurrent connection attempts in a benchmark. It is small enough that they all fit into a server's listen backlog.
 const BENCH_CONNECTING: usize = 128;

@@ -5,10 +5,10 @@ use std::io::{self, IsTerminal};
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::client::view::{Frame, Health, Watcher};
 use crate::command::signals::{self, Signal, Signals};
 use crate::command::{Common, Failure, Kind, OrFail, Output, Tool, closed};
 use crate::local_cluster::directory::NodeKind;
+use netbelt_client::view::{Frame, Health, Watcher};
 
 mod args;
 pub(super) mod document;

@@ -7,9 +7,9 @@ use console::{Alignment, Style, measure_text_width, pad_str};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::client::view::{Frame, Health, Row, Watcher};
 use crate::tools::at;
 use crate::tools::screen::Screen;
+use netbelt_client::view::{Frame, Health, Row, Watcher};
 
 /// Maximum number of events that the full-screen view keeps. No terminal has more rows.
 const MAX_EVENTS: usize = 200;

@@ -8,12 +8,12 @@ use tokio::sync::watch;
 
 use super::args::Args;
 use super::document::{assemble, content_security_policy};
-use crate::client::view::{Frame, POLL_INTERVAL, Watcher};
 use crate::command::{Failure, Output, ready, signals};
-use crate::http::feed::Feed;
-use crate::http::page::Page;
 use crate::tools::at;
 use crate::tools::node::Listen;
+use netbelt_client::view::{Frame, POLL_INTERVAL, Watcher};
+use netbelt_node::http::feed::Feed;
+use netbelt_node::http::page::Page;
 
 const NAME: &str = "belt-view";
 const PAGE: &str = include_str!("page.html");

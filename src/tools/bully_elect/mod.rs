@@ -6,5 +6,6 @@ mod invocation;
 mod report;
 mod serve;
 mod status;
+mod supervisor;
 
 pub use invocation::Invocation;

@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
+use super::supervisor::{EndedBy, Report};
 use crate::bully::{Event, Id, Rule};
 use crate::command::events::Events;
 use crate::command::{Failure, Output};
 use crate::pool::guard::protocol::CommandExit;
-use crate::pool::guard::supervisor::{EndedBy, Report};
 
 /// Prints events without blocking on a slow reader. Cheap to clone.
 #[derive(Clone, Debug)]

@@ -1,19 +1,19 @@
 //! Runs a `bully-elect` node and its command.
 
-use netbelt_net::node::bully::{self, Config};
-use netbelt_net::node::{Error, Site};
+use netbelt_node::node::bully::{self, Config};
+use netbelt_node::node::{Error, Site};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::args::{Args, NAME};
 use super::guard::command_spec;
 use super::report::Reporter;
+use super::supervisor::{Supervisor, SupervisorContext};
 use crate::bully::{Event, Term};
 use crate::command::{Failure, Kind, Output, origin, ready, signals};
 use crate::defaults::DRAIN;
-use crate::http::bully::name_of;
-use crate::pool::guard::supervisor::{Supervisor, SupervisorContext};
 use crate::tools::guard::check_program;
 use crate::tools::node::{Listen, node_failure};
+use netbelt_node::http::bully::name_of;
 
 /// Runs a node until it receives a stop signal or its command exits.
 pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {

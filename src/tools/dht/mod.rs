@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
-use crate::client::dht::{self, Client, Config, Error, Notice};
 use crate::command::{Common, Failure, Kind, OrFail, Output, args, signals};
 use crate::kademlia::{Event, Item};
 use crate::tools::{bind_failure, user_dir};
+use netbelt_node::dht::{self, Client, Config, Error, Notice};
 
 mod trace;
 

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use netbelt_net::helpers::nanoseconds;
+use netbelt_base::helpers::nanoseconds;
 use serde_json::json;
 
 use crate::command::Output;

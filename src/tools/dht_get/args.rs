@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use clap::Parser;
 
-use crate::client::dht::owner;
 use crate::command::{Common, Failure, Kind, OrFail};
 use crate::dht::link::{self, Link};
 use crate::dht::name::{self, Address, Wanted};
 use crate::kademlia::{Id, mutable_target};
 use crate::tools::dht::{NetworkOptions, key_path};
+use netbelt_node::dht::owner;
 
 /// Find a value in a distributed hash table (DHT), verify it, and print it
 ///

@@ -5,15 +5,15 @@ use std::io::{self, IsTerminal, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use netbelt_net::atomic_file::AtomicFile;
+use netbelt_base::atomic_file::AtomicFile;
 use serde_json::json;
 
-use crate::client::dht::{Client, Got};
 use crate::command::escape::harmless;
 use crate::command::{Common, Failure, Kind, OrFail, Output, Tool};
 use crate::dht;
 use crate::tools::dht::{progress, save};
 use crate::wire::hex;
+use netbelt_node::dht::{Client, Got};
 
 mod args;
 

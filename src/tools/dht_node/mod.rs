@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::client::dht::{Error, Node, NodeConfig, Notice};
 use crate::command::signals::{Signal, Signals};
 use crate::command::{Common, Failure, Kind, Output, Tool, ready};
-use netbelt_net::node::reach::guess_advertised_addr;
+use netbelt_node::dht::{Error, Node, NodeConfig, Notice};
+use netbelt_node::node::reach::guess_advertised_addr;
 
 mod args;
 mod report;

@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use clap::Parser;
 
-use crate::client::dht::{Error, SigningKey, owner};
 use crate::command::stdio;
 use crate::command::{Common, Failure, Kind, OrFail, args};
 use crate::dht::large::MAX_VALUE;
@@ -15,6 +14,7 @@ use crate::dht::name::{self, Address, Name, Wanted};
 use crate::kademlia::Id;
 use crate::tools::dht::{NetworkOptions, key_path};
 use crate::wire::hex;
+use netbelt_node::dht::{Error, SigningKey, owner};
 
 /// Largest value that can be stored in the public Mainline DHT without `--force`. Each kilobyte costs other people's nodes about 50
 /// datagrams.

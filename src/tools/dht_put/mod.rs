@@ -4,10 +4,10 @@ use std::io::Write;
 
 use serde_json::{Map, Value, json};
 
-use crate::client::dht::{Client, Put, outcome};
 use crate::command::{Common, Failure, Output, Tool, stdio};
 use crate::kademlia::{Id, Stored};
 use crate::tools::dht::{progress, save};
+use netbelt_node::dht::{Client, Put, outcome};
 
 mod args;
 

@@ -18,7 +18,7 @@ use crate::sim::kademlia::large::{Network, Setup};
 use crate::sim::kademlia::nodes::Nodes;
 use crate::sim::kademlia::script::DhtScript;
 use crate::sim::summary::merge_fields;
-use crate::threads;
+use netbelt_base::threads;
 
 const MAX_NODES_WITH_FAULTS: usize = 99;
 /// Upper limit of `--lookups`, because a simulated attacker needs one UDP port per lookup. More lookups would give the same results.

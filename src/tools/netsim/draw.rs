@@ -118,6 +118,6 @@ fn when(text: &str) -> Result<When, String> {
     if let Ok(line) = text.parse() {
         return Ok(When::Line(line));
     }
-    let time = netbelt_net::duration::parse(text).map(When::Time);
+    let time = netbelt_base::duration::parse(text).map(When::Time);
     time.ok_or_else(|| format!("'{text}' is neither a time such as 12500ms nor a line of a script such as 18"))
 }

@@ -1,6 +1,6 @@
 //! `netsim PROTOCOL --script`: runs a script and prints the responses as JSON lines.
 
-use netbelt_net::line_reader::{Line, LineReader};
+use netbelt_base::line_reader::{Line, LineReader};
 use serde_json::{Value, json};
 
 use super::results::{Results, open};

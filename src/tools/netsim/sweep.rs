@@ -21,7 +21,7 @@ use crate::sim::scenario::{Experiment, Plan, Violation};
 use crate::sim::summary::{Total, describe, seed_line};
 use crate::sim::sweep::sweep;
 use crate::sim::trace::Keep;
-use crate::threads;
+use netbelt_base::threads;
 
 #[derive(clap::Args)]
 pub(super) struct SeedOptions<S: Experiment> {

@@ -4,11 +4,11 @@ use std::path::PathBuf;
 
 use serde_json::json;
 
-use crate::client::Client;
-use crate::client::backup::Download;
 use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind, Output};
 use crate::tools::backup_target::{BackupTarget, is_stdout};
+use netbelt_client::Client;
+use netbelt_node::admin::backup::Download;
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \

@@ -6,12 +6,12 @@ use std::rc::Rc;
 use serde_json::{Value, json};
 
 use super::status;
-use crate::client::Client;
-use crate::client::bench::{Load, ResponseStats, Tally};
 use crate::command::escape::escaped;
 use crate::command::measure::{self, Measured, Period};
 use crate::command::{Failure, Kind, Output};
 use crate::defaults::MAX_VALUE_BYTES;
+use netbelt_client::Client;
+use netbelt_node::admin::bench::{Load, ResponseStats, Tally};
 
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct Options {

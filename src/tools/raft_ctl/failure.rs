@@ -1,9 +1,9 @@
 //! Gives the errors of the client their exit codes and remedies. These name raft-ctl, so other tools must not convert with `?`.
 
-use crate::client::Error;
-use crate::client::backup::BackupError;
 use crate::command::{Failure, Kind};
-use crate::http::client::ClientError::{Connect, Lost, Protocol, TimedOut};
+use netbelt_client::Error;
+use netbelt_client::http::connection::ClientError::{Connect, Lost, Protocol, TimedOut};
+use netbelt_node::admin::backup::BackupError;
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {

@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::restore::progress_bar;
-use crate::client::Client;
-use crate::client::import::{self, Access, Endpoint, ImportError, Progress};
 use crate::command::signals::Signals;
 use crate::command::{Failure, Kind, Output};
+use netbelt_client::Client;
+use netbelt_node::admin::import::{self, Access, Endpoint, ImportError, Progress};
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \

@@ -9,7 +9,7 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 
 use crate::command::{Failure, Kind, OrFail, stdio};
 use crate::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
-use crate::threads;
+use netbelt_base::threads;
 
 /// The error for an oversized input reports its size. At most this many extra bytes are read to measure that size.
 const MAX_COUNTED: u64 = 1 << 30;

@@ -10,11 +10,11 @@ use serde_json::{Value, json};
 
 use super::failure::of_write;
 use super::input::{self, key};
-use crate::client::binary::with_bytes;
-use crate::client::{Client, Condition, Error, Item, LeaseId, Lifetime};
 use crate::command::escape::{escaped_bytes, harmless_bytes};
 use crate::command::{Failure, Kind, Output, args};
 use crate::defaults::{LIST_LIMIT, MAX_LIST_LIMIT};
+use netbelt_client::binary::with_bytes;
+use netbelt_client::{Client, Condition, Error, Item, LeaseId, Lifetime};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Set {

@@ -7,11 +7,11 @@ use humantime::format_duration;
 use serde_json::{Value, json};
 
 use super::failure::of_write;
-use crate::client::binary::with_bytes;
-use crate::client::{Client, Lease, LeaseId};
 use crate::command::escape::escaped_bytes;
 use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind, Output, args};
+use netbelt_client::binary::with_bytes;
+use netbelt_client::{Client, Lease, LeaseId};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \

@@ -6,8 +6,6 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::client::binary::with_bytes;
-use crate::client::{Client, Contender, Lock, LockOptions};
 use crate::command::escape::{escaped, escaped_bytes};
 use crate::command::events::Events;
 use crate::command::signals::interruptible;
@@ -17,6 +15,8 @@ use crate::pool::guard::once::{self, Outcome, Signals};
 use crate::pool::guard::protocol::CommandExit;
 use crate::pool::guard::watchdog::Error;
 use crate::tools::guard::check_program;
+use netbelt_client::binary::with_bytes;
+use netbelt_client::{Client, Contender, Lock, LockOptions};
 use netbelt_protocols::kv::lock::MAX_NAME_BYTES;
 
 /// SIGKILL comes this part of the time to live before the lease can end, because killing takes time and clocks drift.

@@ -3,10 +3,10 @@
 use clap::Subcommand;
 
 use super::failure::of_members;
-use crate::client::{Client, Error, Request};
 use crate::command::{Failure, Kind, Output, args};
 use crate::node_id::NodeId;
 use crate::tools::status_table::cell;
+use netbelt_client::{Client, Error, Request};
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(

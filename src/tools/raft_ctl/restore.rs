@@ -9,12 +9,12 @@ use std::sync::Arc;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde_json::json;
 
-use crate::client::Client;
-use crate::client::backup::Backup;
-use crate::client::restore::{self, Done, OnDone};
 use crate::command::signals::Signals;
 use crate::command::{Failure, Kind, OrFail, Output, stdio};
-use crate::threads;
+use netbelt_base::threads;
+use netbelt_client::Client;
+use netbelt_node::admin::backup::Backup;
+use netbelt_node::admin::restore::{self, Done, OnDone};
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \

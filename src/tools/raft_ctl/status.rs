@@ -6,12 +6,12 @@ use std::time::{Duration, SystemTime};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::client::{Client, Error, Status, Statuses};
 use crate::command::escape::escaped;
 use crate::command::signals::{self, Signals};
 use crate::command::{Failure, Kind, Output, args};
 use crate::defaults::STATUS_TIMEOUT;
 use crate::tools::status_table::cell;
+use netbelt_client::{Client, Error, Status, Statuses};
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \

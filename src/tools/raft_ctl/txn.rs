@@ -8,8 +8,8 @@ use serde_json::Value;
 use super::failure::of_write;
 use super::input;
 use super::keys::{deleted_keys, row};
-use crate::client::{Client, OpResult};
 use crate::command::{Failure, Kind, OrFail, Output};
+use netbelt_client::{Client, OpResult};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = r#"A transaction is {"if":[COMPARE], "then":[OP], "else":[OP]}. Each part is optional.

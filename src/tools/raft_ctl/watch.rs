@@ -5,11 +5,11 @@ use std::os::unix::ffi::OsStrExt;
 
 use serde_json::json;
 
-use crate::client::binary::with_bytes;
-use crate::client::{Change, Client};
 use crate::command::escape::escaped_bytes;
 use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind, Output, closed};
+use netbelt_client::binary::with_bytes;
+use netbelt_client::{Change, Client};
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \

@@ -125,7 +125,7 @@ impl Args {
     }
 
     pub(super) fn timing(&self) -> Config {
-        netbelt_net::node::raft::timing(self.id, self.heartbeat, self.election_timeout.clone())
+        netbelt_node::node::raft::timing(self.id, self.heartbeat, self.election_timeout.clone())
     }
 
     /// Validates the options before the node opens any file or socket.

@@ -2,18 +2,18 @@
 
 use std::path::PathBuf;
 
-use netbelt_net::node::raft::{self, LogContents};
+use netbelt_node::node::raft::{self, LogContents};
 use serde_json::json;
 
 use super::args::Args;
 use crate::command::{Failure, Kind, OrFail, Output, Tool, signals};
 use crate::kv::State;
 use crate::kv::backup::{Header, Writer};
-use crate::net::identity::data_dir::{DataDirError, Remains};
-use crate::net::identity::random_id::RandomId;
 use crate::raft::Index;
 use crate::tools::backup_target::{BackupTarget, is_stdout};
 use crate::tools::node::{data_dir_failure, node_failure};
+use netbelt_node::net::identity::data_dir::{DataDirError, Remains};
+use netbelt_node::net::identity::random_id::RandomId;
 
 /// Back up the data directory of a stopped node
 #[derive(Clone, Debug, clap::Args)]

@@ -5,23 +5,23 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use netbelt_net::helpers::unix_time;
-use netbelt_net::node::raft::{self, LogContents};
+use netbelt_base::helpers::unix_time;
+use netbelt_node::node::raft::{self, LogContents};
 use netbelt_protocols::kv::versions::skip_target;
 use serde_json::json;
 
 use super::args::Args;
 use super::dump;
-use crate::client::Client;
 use crate::command::{Failure, Kind, OrFail, Output, Tool};
-use crate::net::identity::data_dir::Remains;
-use crate::net::identity::random_id::{MemberAddr, RandomId};
-use crate::net::tls::Keyring;
 use crate::node_id::NodeId;
 use crate::raft::{Checkpoint, HardState, Member, Position};
 use crate::replicated::PROTOCOL;
 use crate::tools::entropy;
 use crate::tools::node::{data_dir_failure, node_failure};
+use netbelt_client::Client;
+use netbelt_client::tls::Keyring;
+use netbelt_node::net::identity::data_dir::Remains;
+use netbelt_node::net::identity::random_id::{MemberAddr, RandomId};
 
 /// Timeout of the status request to each of the other members.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);

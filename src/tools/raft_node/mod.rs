@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use netbelt_net::node::Error;
-use netbelt_net::node::raft::{self, Config, Notice};
+use netbelt_node::node::Error;
+use netbelt_node::node::raft::{self, Config, Notice};
 use serde_json::json;
 
 use crate::command::{Common, Failure, Output, Tool, ready, signals};

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Parser;
-use netbelt_net::node::replica::default_backlog;
+use netbelt_node::node::replica::default_backlog;
 
 use super::peer::{self, Peer};
 use crate::command::{Common, Failure, Kind, args, origin};

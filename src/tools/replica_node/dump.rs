@@ -1,13 +1,13 @@
 //! `replica-node dump`: prints all keys and their values.
 
 use super::args::NAME;
-use crate::client::Error;
 use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind, Output, args};
 use crate::defaults::CLIENT_STALL;
-use crate::http::client::ClientError;
 use crate::tools::client::{self, status_failure};
 use crate::tools::key_options::KeyFiles;
+use netbelt_client::Error;
+use netbelt_client::http::connection::ClientError;
 
 /// Print all keys and values as JSON lines, for example as a backup
 #[derive(Clone, Debug, clap::Args)]

@@ -8,9 +8,9 @@ use serde_json::Value;
 
 use super::args::NAME;
 use crate::command::{Failure, OrFail, Output, escape};
-use crate::http::replica::rejected::RejectedFiles;
-use crate::net::identity::data_dir;
 use crate::tools::node::data_dir_failure;
+use netbelt_node::http::replica::rejected::RejectedFiles;
+use netbelt_node::net::identity::data_dir;
 
 /// Print the writes that a node rolled back because its leader did not have them
 #[derive(Clone, Debug, clap::Args)]

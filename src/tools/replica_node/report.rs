@@ -1,6 +1,6 @@
 //! The events of a node as text.
 
-use netbelt_net::node::replica::Report;
+use netbelt_node::node::replica::Report;
 
 use crate::node_id::NodeId;
 use crate::replica::{Event, RoleName};

@@ -12,12 +12,12 @@ use serde_json::json;
 use serde_json::value::RawValue;
 
 use super::args::NAME;
-use crate::client::Error;
-use crate::client::restore::{self, OnDone};
 use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind, OrFail, Output, args, stdio};
 use crate::tools::key_options::KeyFiles;
 use crate::tools::{client, counted};
+use netbelt_client::Error;
+use netbelt_node::admin::restore::{self, OnDone};
 
 /// Write the keys of a dump, or writes that were rolled back, to the leader
 #[derive(Clone, Debug, clap::Args)]

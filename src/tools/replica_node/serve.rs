@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use netbelt_net::node::replica::{self, Config, Print};
-use netbelt_net::node::{Error, Site};
+use netbelt_node::node::replica::{self, Config, Print};
+use netbelt_node::node::{Error, Site};
 
 use super::args::{Args, NAME, config_failure, peers_option_name};
 use super::report;
 use crate::command::events::Events;
 use crate::command::{Failure, Output, ready, signals};
-use crate::http::replica::SEMI_SYNC_WITHOUT_VOTE;
 use crate::replica::{Replication, Rule, Scaling};
 use crate::tools::node::{Listen, node_failure};
+use netbelt_node::http::replica::SEMI_SYNC_WITHOUT_VOTE;
 
 /// Runs a node until it receives a stop signal.
 pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {

@@ -13,9 +13,9 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::args::Pair;
 use super::synchronise::listen;
 use crate::command::{Failure, Kind, OrFail, Output, stdio};
-use crate::net::noise::HandshakeError;
-use crate::net::pairing::PairingMessage;
-use crate::threads;
+use netbelt_base::threads;
+use netbelt_sync::peer::noise::HandshakeError;
+use netbelt_sync::peer::pairing::PairingMessage;
 
 pub(super) async fn pair(home: &Home, options: Pair, output: &Output) -> Result<(), Failure> {
     let late = |what: &str| {

@@ -26,10 +26,10 @@ use super::errors::{blocked_error, deadline_error, fail_if_skipped};
 use super::event_output::{EventPrinter, describe};
 use super::with;
 use crate::command::{Failure, Kind, OrFail, Output, bar, ready};
-use crate::net::tcp;
 use crate::sync::{Copies, Keep};
-use crate::threads;
 use crate::tools::{bind_failure, counted, resolve};
+use netbelt_base::tcp;
+use netbelt_base::threads;
 
 const LATE: &str = "timed out before everything was synchronised: raise --timeout";
 /// If no peer has connected after this time, a hint is logged.

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use netbelt_net::ssh::{self, Binary};
+use netbelt_base::ssh::{self, Binary};
 use netbelt_sync::peer::engine::{Config, Event};
 use netbelt_sync::peer::home::Home;
 use netbelt_sync::peer::with::{AGENT, Mismatch, Partner, PartnerError, Settings, Target, agent};

@@ -13,9 +13,9 @@ use super::rows::{Rows, add_tcp_info, hundredths, tcp_info_text};
 use crate::command::measure::{self, Measured, Period};
 use crate::command::{Failure, Kind, Output, args};
 use crate::echo::bench::{Bench, Exchange, Load, RateCheck, Stall, Tally};
-use crate::net::tcp;
-use crate::net::tcp_info::TcpInfo;
 use crate::tools::{counted, interrupted};
+use netbelt_base::tcp;
+use netbelt_base::tcp_info::TcpInfo;
 
 /// Measure the throughput and latency of an echo server
 #[derive(Clone, Debug, clap::Args)]

@@ -13,12 +13,12 @@ use tokio::net::TcpStream;
 use crate::command::{Failure, Kind, args, escape};
 use crate::defaults::MAX_HELD;
 use crate::echo::route::Route;
-use crate::net::address::{ResolveError, resolve};
-use crate::net::tcp::{self, ConnectError};
-use crate::net::unix;
 use crate::tools::resolve_kind;
 use crate::wire::frame::Framing;
 use crate::wire::hex;
+use netbelt_base::address::{ResolveError, resolve};
+use netbelt_base::tcp::{self, ConnectError};
+use netbelt_base::unix;
 
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct Remote {

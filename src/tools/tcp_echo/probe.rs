@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use netbelt_net::backoff::Backoff;
-use netbelt_net::helpers::nanoseconds;
+use netbelt_base::backoff::Backoff;
+use netbelt_base::helpers::nanoseconds;
 use serde_json::{Value, json};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
@@ -15,8 +15,8 @@ use crate::command::measure::{self, microseconds, rounded_seconds};
 use crate::command::signals::{Signal, Signals};
 use crate::command::{Failure, Kind, Output, args, closed, escape};
 use crate::echo::probe::{self, Opened, may_pass};
-use crate::net::tcp::{self, ConnectError};
 use crate::tools::{counted, interrupted};
+use netbelt_base::tcp::{self, ConnectError};
 
 /// Maximum number of concurrent attempts.
 const MAX_ATTEMPTS: usize = 256;

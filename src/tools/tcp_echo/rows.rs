@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use crate::command::measure::{self, microseconds, rounded_seconds};
 use crate::command::{Failure, OrFail, Output};
 use crate::echo::bench::{Tally, histogram_log};
-use crate::net::tcp_info::TcpInfo;
 use crate::tools::append;
+use netbelt_base::tcp_info::TcpInfo;
 
 /// Turns the cumulative results of a benchmark into one output row per time interval.
 pub(super) struct Rows<'a> {

@@ -4,13 +4,12 @@ use std::io::IsTerminal;
 use std::time::Duration;
 
 use bytes::Bytes;
-use netbelt_net::backoff::Backoff;
+use netbelt_base::backoff::Backoff;
 use serde_json::json;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::common::{Frame, Remote, for_stdout, max_frame, text_or_hex, unreachable};
-use crate::codec;
 use crate::command::measure::microseconds;
 use crate::command::signals::Signals;
 use crate::command::{Failure, Kind, OrFail, Output, args};
@@ -21,6 +20,7 @@ use crate::echo::input::{self, InputError};
 use crate::echo::probe::may_pass;
 use crate::tools::interrupted;
 use crate::wire::frame::Framing;
+use netbelt_base::codec;
 
 /// Send a message or stdin, and print the replies
 #[derive(Clone, Debug, clap::Args)]

@@ -24,9 +24,9 @@ use crate::echo::relay::{self, Target};
 use crate::echo::route::Listener;
 use crate::echo::server::{self, Answers, End, Event, Extras, Server};
 use crate::echo::workers::Workers;
-use crate::net::tcp::{self, ConnectError};
-use crate::net::{address, unix};
 use crate::tools::{bind_failure, counted, entropy, resolve};
+use netbelt_base::tcp::{self, ConnectError};
+use netbelt_base::{address, unix};
 
 /// Time for writing the last data of `--out` after the connections have ended.
 const LAST_WRITE: Duration = Duration::from_secs(2);

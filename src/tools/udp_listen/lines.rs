@@ -8,10 +8,10 @@ use std::time::{Duration, UNIX_EPOCH};
 use serde::Serialize;
 
 use crate::command::escape::push_escaped;
-use crate::datagram::stamp::Stamp;
-use crate::net::receiver::Datagram;
-use crate::net::udp::canonical;
 use crate::wire::hex;
+use netbelt_base::address::canonical;
+use netbelt_udp::receiver::Datagram;
+use netbelt_udp::stamp::Stamp;
 
 /// The prefixes of a datagram's output line: one for text mode and one for JSON mode.
 pub(super) const LINE_STARTS: [&str; 2] = ["Received ", r#"{"event":"packet""#];
@@ -155,7 +155,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::net::receiver::Destination;
+    use netbelt_udp::receiver::Destination;
 
     fn datagram(bytes: &[u8]) -> Datagram<'_> {
         let ip = [127, 0, 0, 1].into();

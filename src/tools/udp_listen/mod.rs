@@ -6,20 +6,20 @@ use std::path::Path;
 use std::pin::pin;
 use std::time::Duration;
 
-use netbelt_net::helpers::unix_time;
+use netbelt_base::helpers::unix_time;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::command::measure::rounded_seconds;
 use crate::command::signals::{self, Signal, Signals};
 use crate::command::{Common, Failure, Kind, OrFail, Output, Tool, closed, ready};
-use crate::datagram::listener::{Listener, Replier, Sink, Sources, Totals, Writers};
-use crate::datagram::runs::Runs;
-use crate::datagram::socket;
-use crate::datagram::stamp::Stamp;
-use crate::datagram::table::dropped;
 use crate::defaults::{DRAIN, UDP_RECEIVE_BATCH};
-use crate::net::receiver::{Datagram, Receiver};
 use crate::tools::{at, counted, entropy, print_interval, udp_failure};
+use netbelt_udp::listener::{Listener, Replier, Sink, Sources, Totals, Writers};
+use netbelt_udp::receiver::{Datagram, Receiver};
+use netbelt_udp::runs::Runs;
+use netbelt_udp::socket;
+use netbelt_udp::stamp::Stamp;
+use netbelt_udp::table::dropped;
 
 mod lines;
 mod options;

@@ -12,16 +12,16 @@ use tokio::net::UdpSocket;
 use super::lines::LINE_STARTS;
 use crate::command::stdio;
 use crate::command::{Common, Failure, OrFail, args};
-use crate::datagram;
-use crate::datagram::capture;
-use crate::datagram::group::Group;
-use crate::datagram::listener::Writer;
-use crate::datagram::socket::{self, Listen};
-use crate::datagram::stamp::STAMP_BYTES;
 use crate::defaults::{UDP_MAX_DATAGRAM, UDP_RCVBUF, UDP_REPLY_RATE};
-use crate::net::bind::may_try_next_address;
-use crate::net::receiver::Details;
 use crate::tools::{append, resolve, udp_failure};
+use netbelt_base::bind::may_try_next_address;
+use netbelt_udp as datagram;
+use netbelt_udp::capture;
+use netbelt_udp::group::Group;
+use netbelt_udp::listener::Writer;
+use netbelt_udp::receiver::Details;
+use netbelt_udp::socket::{self, Listen};
+use netbelt_udp::stamp::STAMP_BYTES;
 
 /// Largest receive buffer that a user may request. The kernel doubles the value and stores it in a signed 32-bit integer.
 const UDP_MAX_RCVBUF: usize = 1 << 30;

@@ -6,10 +6,10 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::command::measure::{microseconds, quantiles_text, time};
-use crate::datagram::listener::Table;
-use crate::datagram::runs::Run;
-use crate::net::udp::canonical;
 use crate::tools::{counted, with_quantiles};
+use netbelt_base::address::canonical;
+use netbelt_udp::listener::Table;
+use netbelt_udp::runs::Run;
 
 /// The statistics for a periodic report or for the final summary. In text form, the last line shows the totals.
 #[derive(Debug, Serialize)]

@@ -4,10 +4,10 @@ use std::io::ErrorKind;
 
 use crate::command::signals::{Signal, Signals};
 use crate::command::{Common, Failure, Kind, Output, Tool};
-use crate::datagram::payloads::InputError;
-use crate::datagram::send_loop::{Plan, SendError, SendLoop, Step};
-use crate::datagram::sender::longest;
 use crate::tools::{entropy, interrupted, print_interval, resolve};
+use netbelt_udp::payloads::InputError;
+use netbelt_udp::send_loop::{Plan, SendError, SendLoop, Step};
+use netbelt_udp::sender::longest;
 
 mod options;
 mod report;

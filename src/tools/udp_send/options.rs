@@ -9,11 +9,11 @@ use clap::Parser;
 
 use super::values::{self, Rate};
 use crate::command::{Common, Failure, Kind, OrFail, args};
-use crate::datagram::payloads::{self, Feeder, Payloads};
-use crate::datagram::sender::{Options, Pace, Sender};
-use crate::datagram::stamp::STAMP_BYTES;
 use crate::defaults::{UDP_MAX_DATAGRAM, UDP_SEND_BATCH};
 use crate::tools::udp_failure;
+use netbelt_udp::payloads::{self, Feeder, Payloads};
+use netbelt_udp::sender::{Options, Pace, Sender};
+use netbelt_udp::stamp::STAMP_BYTES;
 
 /// Default size of a datagram with `--stamp`.
 const UDP_STAMPED_BYTES: usize = 64;

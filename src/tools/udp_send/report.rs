@@ -9,10 +9,10 @@ use serde_json::Value;
 
 use super::options::Args;
 use crate::command::measure::quantiles_text;
-use crate::datagram::send_loop::SendLoop;
-use crate::net::receiver::Datagram;
 use crate::tools::{counted, with_quantiles};
 use crate::wire::hex;
+use netbelt_udp::receiver::Datagram;
+use netbelt_udp::send_loop::SendLoop;
 
 #[derive(Serialize)]
 struct Reply<'a> {

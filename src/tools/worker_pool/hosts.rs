@@ -9,7 +9,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use netbelt_net::ssh::{Binary, Error};
+use netbelt_base::ssh::{Binary, Error};
 
 use super::console::Console;
 use crate::command::escape::harmless;

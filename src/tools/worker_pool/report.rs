@@ -27,8 +27,8 @@ use crate::pool::runner::job::{Finished, Work, describe};
 use crate::pool::runner::local::START_TIMEOUT;
 use crate::pool::shutdown::Retractable;
 use crate::pool::{Done, Results, quote};
-use crate::threads;
 use crate::tools::counted;
+use netbelt_base::threads;
 
 /// Delay before the progress bar appears, so that short runs show no bar.
 const BAR_AFTER: Duration = Duration::from_millis(500);

@@ -32,7 +32,7 @@ use crate::pool::process::TERMINAL;
 use crate::pool::remote::hosts::{self, Connections};
 use crate::pool::runner::job::{Failures, Halt, Job, Work};
 use crate::pool::{Jobs, quote};
-use crate::threads;
+use netbelt_base::threads;
 
 pub(super) async fn run(
     options: &Options,

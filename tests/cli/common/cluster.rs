@@ -244,7 +244,7 @@ pub(crate) fn wait_for_health(cluster: &Cluster, number: usize, texts: &[&str]) 
 #[track_caller]
 pub(crate) fn assert_no_leader(cluster: &Cluster, numbers: &[usize]) {
     let (_, longest) = cluster.election_timeout.split_once("..").expect("a range");
-    throughout(2 * netbelt_net::duration::parse(longest).expect("a duration"), || {
+    throughout(2 * netbelt_base::duration::parse(longest).expect("a duration"), || {
         for number in numbers {
             let status = status(cluster.addr(*number)).expect("it runs");
             assert!(status["leaderId"].is_null(), "{status}");

@@ -19,7 +19,7 @@ use super::watchdog::{GUARD, this_program};
 use crate::exit::ExitWatch;
 use crate::family;
 use crate::termination::Family;
-use netbelt_net::helpers::or_never;
+use netbelt_base::helpers::or_never;
 
 /// How long the guard process may take to start. The value is generous, because the computer may be heavily loaded.
 const GUARD_START: Duration = Duration::from_secs(5);
@@ -47,12 +47,12 @@ pub struct CommandSpec {
 
 /// Makes this process adopt orphaned descendants, unless it already has children, as after `exec` from a shell. Returns true if every
 /// child other than the guard is from now on a process of the command.
-pub(super) fn adopt_orphans() -> bool {
+pub fn adopt_orphans() -> bool {
     let Some(all) = family::processes(Instant::now()) else { return false };
     family::descendants(&all, getpid()).is_empty() && set_child_subreaper(Some(getpid())).is_ok()
 }
 
-pub(super) struct GuardedCommand {
+pub struct GuardedCommand {
     spec: CommandSpec,
     guard: Child,
     guard_exit: ExitWatch,
@@ -68,7 +68,7 @@ pub(super) struct GuardedCommand {
 
 /// The reason why a command does not run any longer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum End {
+pub enum End {
     /// The command has exited by itself.
     Exited(CommandExit),
     /// The guard is terminating the command, because the lease was not renewed in time.
@@ -81,7 +81,7 @@ pub(super) enum End {
 
 impl GuardedCommand {
     /// Starts the guard. The guard starts the command unless `until` has already passed.
-    pub(super) fn start(spec: CommandSpec, until: Moment, adopts: bool) -> io::Result<Self> {
+    pub fn start(spec: CommandSpec, until: Moment, adopts: bool) -> io::Result<Self> {
         let mark = format!("{}-{:016x}", spec.tool, getrandom::u64().map_err(io::Error::other)?);
         let (mut ours, theirs) = net::UnixStream::pair()?;
         if spec.reads_stdin {
@@ -116,7 +116,7 @@ impl GuardedCommand {
     }
 
     /// Sends the lease's new end time to the guard process, if that time has changed.
-    pub(super) fn renew_lease(&mut self, until: Moment) {
+    pub fn renew_lease(&mut self, until: Moment) {
         if until == self.lease_end {
             return;
         }
@@ -132,7 +132,7 @@ impl GuardedCommand {
     }
 
     /// Returns the process ID when the command starts, and afterwards its end. Cancel safe.
-    pub(super) async fn next(&mut self) -> Result<i32, End> {
+    pub async fn next(&mut self) -> Result<i32, End> {
         loop {
             // Allow more time while the guard starts. This is safe, because no command is running yet that could outlive the lease.
             let ack_timeout =
@@ -190,7 +190,7 @@ impl GuardedCommand {
     }
 
     /// Terminates the command, its descendants and then the guard. Returns the command's exit status, if the guard reported it.
-    pub(super) async fn terminate(mut self) -> Option<CommandExit> {
+    pub async fn terminate(mut self) -> Option<CommandExit> {
         let kill_at = Moment::min(self.lease_end, Moment::now()) + self.spec.kill_after;
         let kill_at = kill_at.instant().unwrap_or_else(Instant::now);
         self.family.terminate(kill_at).await;

@@ -5,10 +5,9 @@
 //! ```
 //!
 //! `command` is the elector's side, and `protocol` has the messages. The tool must pass its hidden subcommands `guard` and `launch` to
-//! `watchdog`. `supervisor` runs a command under the bully election, and `once` under a lock.
+//! `watchdog`. `once` runs a command under a lock, and bully-elect has its own supervisor.
 
 pub mod command;
 pub mod once;
 pub mod protocol;
-pub mod supervisor;
 pub mod watchdog;

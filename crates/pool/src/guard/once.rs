@@ -5,7 +5,7 @@ use std::future::poll_fn;
 use std::io;
 use std::task::Poll;
 
-use netbelt_protocols::defaults::GROUP_PAUSE;
+use netbelt_wire::defaults::GROUP_PAUSE;
 use rustix::process::{Signal, getpid};
 use tokio::signal::unix::Signal as Listener;
 use tokio::time::{Instant, sleep, sleep_until};

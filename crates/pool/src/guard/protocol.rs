@@ -6,7 +6,7 @@ use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, OwnedFd};
 use std::time::Duration;
 
-use netbelt_net::line_reader::{Line, LineReader};
+use netbelt_base::line_reader::{Line, LineReader};
 use rustix::io::retry_on_intr;
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage, SendFlags,
@@ -66,19 +66,19 @@ pub enum CommandExit {
 
 /// A point in time in nanoseconds of `CLOCK_MONOTONIC`, which all processes on a computer share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Moment(u64);
+pub struct Moment(u64);
 
 impl Moment {
-    pub(super) const NEVER: Self = Self(u64::MAX);
+    pub const NEVER: Self = Self(u64::MAX);
 
-    pub(super) fn now() -> Self {
+    pub fn now() -> Self {
         let now = clock_gettime(ClockId::Monotonic);
         let (seconds, nanos) = (u64::try_from(now.tv_sec), u64::try_from(now.tv_nsec));
         Self(seconds.unwrap_or_default() * 1_000_000_000 + nanos.unwrap_or_default())
     }
 
     /// Converts an `Instant` to a `Moment`. If `at` is in the future, the result may be slightly too early, but never too late.
-    pub(super) fn of(at: Instant) -> Self {
+    pub fn of(at: Instant) -> Self {
         let now = Self::now();
         now + at.saturating_duration_since(Instant::now())
     }

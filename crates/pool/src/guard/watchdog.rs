@@ -18,7 +18,7 @@ use std::pin::pin;
 use std::process::{Child, Command};
 use std::time::Duration;
 
-use netbelt_protocols::defaults::GROUP_PAUSE;
+use netbelt_wire::defaults::GROUP_PAUSE;
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use nix::unistd;
 use rustix::fs::{Access, access};
@@ -35,7 +35,7 @@ use crate::family;
 use crate::process::{NOT_EXECUTABLE, locations};
 use crate::runner::signals::listen_unless_ignored;
 use crate::termination::Family;
-use netbelt_net::helpers::or_never;
+use netbelt_base::helpers::or_never;
 
 /// Name of the hidden subcommand that runs the guard.
 pub const GUARD: &str = "guard";
@@ -257,7 +257,7 @@ pub fn check_program(program: &OsStr) -> Result<(), ExecError> {
 /// A program that cannot be run, and the error of `exec`.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot run {}: {}", .0.display(), self.describe().1)]
-pub struct ExecError(pub(super) OsString, pub(super) io::Error);
+pub struct ExecError(pub OsString, pub io::Error);
 
 impl ExecError {
     /// Returns the shell's exit code and the reason.

@@ -8,7 +8,7 @@ use async_nats::header::NATS_EXPECTED_LAST_MESSAGE_ID;
 use async_nats::{HeaderMap, HeaderValue};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
-use netbelt_net::helpers::unix_time;
+use netbelt_base::helpers::unix_time;
 
 use super::error::Error;
 use super::records::{MAX_LINE_BYTES, QueuedJob, RESULT, Run, unique_id};

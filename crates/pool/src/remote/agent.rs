@@ -11,10 +11,10 @@ use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::sync::Arc;
 
-use netbelt_net::line_reader::{Line, LineReader};
-use netbelt_net::ssh::MAX_LINE;
-use netbelt_net::{stdio, threads};
-use netbelt_protocols::defaults::{MAX_OUTPUT_MEMORY, OUTPUT_QUEUE};
+use netbelt_base::line_reader::{Line, LineReader};
+use netbelt_base::ssh::MAX_LINE;
+use netbelt_base::{stdio, threads};
+use netbelt_wire::defaults::{MAX_OUTPUT_MEMORY, OUTPUT_QUEUE};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval};

@@ -10,7 +10,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::messages::{self, Event, Request, Setup, VERSION};
-use netbelt_net::ssh::{Agent, Binary, Error, LOGIN_TIMEOUT, Login, ReadError, Ssh, first_message};
+use netbelt_base::ssh::{Agent, Binary, Error, LOGIN_TIMEOUT, Login, ReadError, Ssh, first_message};
 
 const AGENT: Agent = Agent { name: "worker-pool", argument: "--remote", feature: "--remote", version: VERSION };
 /// Maximum number of concurrent logins at one sshd. By default, sshd starts to drop connections at 10 (`MaxStartups`).

@@ -21,7 +21,7 @@ use crate::process::TERMINAL;
 use crate::runner::ending::MAX_SUSPECTS;
 use crate::runner::local::Local;
 use crate::runner::workers::{Concurrency, processors};
-use netbelt_net::ssh::{Binary, Error, ReadError, Ssh};
+use netbelt_base::ssh::{Binary, Error, ReadError, Ssh};
 
 /// Delays in seconds before each reconnection attempt. The last delay repeats.
 const RECONNECT_DELAYS: [u64; 6] = [1, 1, 2, 5, 10, 30];

@@ -14,7 +14,7 @@ use super::messages::{self, Base64, Event, HEARTBEAT, Order, Request};
 use crate::capture::Capture;
 use crate::runner::ending::{AttemptResult, JobError, Status};
 use crate::runner::local::Local;
-use netbelt_net::ssh::{MAX_LINE, Output, ReadError, Ssh};
+use netbelt_base::ssh::{MAX_LINE, Output, ReadError, Ssh};
 
 /// Handle that workers use to run jobs on a connection.
 #[derive(Clone, Debug)]

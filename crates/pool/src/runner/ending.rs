@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::capture::{self, Capture};
 use crate::process::{self, End, Outcome};
 use crate::refusal::Refusal;
-use netbelt_protocols::defaults::MAX_JOB_BYTES;
+use netbelt_wire::defaults::MAX_JOB_BYTES;
 
 /// Number of consecutive jobs with the exit code 126 or 127 after which a machine counts as unable to run the command.
 pub(crate) const MAX_SUSPECTS: u32 = 3;

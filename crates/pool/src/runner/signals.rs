@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 use crate::family::Process;
 use crate::files;
 use crate::groups::Groups;
-use netbelt_net::helpers::or_never;
+use netbelt_base::helpers::or_never;
 
 /// Installs a handler, unless this process has inherited the setting to ignore the signal.
 pub fn listen_unless_ignored(kind: Signal) -> io::Result<Option<Listener>> {

@@ -4,7 +4,7 @@ use std::num::NonZeroUsize;
 
 use crate::process_limit::Share;
 use crate::{Pool, files, process};
-use netbelt_protocols::defaults::WINDOW_PER_WORKER;
+use netbelt_wire::defaults::WINDOW_PER_WORKER;
 
 use super::job::Work;
 

@@ -9,7 +9,7 @@ use std::thread::available_parallelism;
 
 use crate::files;
 use crate::size::Size;
-use netbelt_protocols::defaults::MAX_WORKERS;
+use netbelt_wire::defaults::MAX_WORKERS;
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("it must be a number from 1 to {MAX_WORKERS}, or a percentage of the processors such as 200%")]

@@ -43,12 +43,12 @@ pub mod store;
 mod tests;
 #[doc(hidden)]
 pub mod txn;
-#[doc(hidden)]
-pub mod versions;
 pub mod view;
 
 pub use changes::{Change, Changes, Gone};
 pub use command::{Condition, EncodedRequest, Operation, Outcome, SessionId, SessionRequest, Versioned};
+#[doc(hidden)]
+pub use netbelt_wire::versions;
 pub use restore::Restorer;
 pub use snapshot::SnapshotError;
 pub use state::State;

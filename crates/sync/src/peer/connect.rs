@@ -28,10 +28,10 @@ use super::inbox::{self, Inbox};
 use super::rate::RateLimiter;
 use super::roaming::{Network, NetworkChange};
 use crate::merge::DeviceId;
+use crate::peer::noise::{CompletedHandshake, End, HandshakeError, Introduction, shake_hands};
 use crate::sync::{Bundle, Packet};
-use netbelt_net::backoff::Backoff;
-use netbelt_net::net::noise::{CompletedHandshake, End, HandshakeError, Introduction, shake_hands};
-use netbelt_net::net::tcp;
+use netbelt_base::backoff::Backoff;
+use netbelt_base::tcp;
 
 /// The greeting that both sides send at the start of a connection.
 const PROTOCOL: &str = "netbelt sync-peer 1\n";

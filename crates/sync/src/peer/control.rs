@@ -27,9 +27,9 @@ use super::error::{Error, Obstacle};
 use super::home::{self, Home};
 use super::request::{Request, Response};
 use super::status::SyncStatus;
-use netbelt_net::line_reader::{Line, LineReader};
-use netbelt_net::net::noise::End;
-use netbelt_net::net::tcp::{self, Acceptor, Listen};
+use crate::peer::noise::End;
+use netbelt_base::line_reader::{Line, LineReader};
+use netbelt_base::tcp::{self, Acceptor, Listen};
 use netbelt_protocols::defaults::BACKLOG;
 
 /// Maximum size of a request. A path has up to 32 KiB, and hexadecimal encoding doubles its size.
@@ -107,7 +107,7 @@ impl Listener {
     }
 }
 
-/// Returns only connections that may send requests. They have the type `TcpStream`, as in [`netbelt_net::net::unix`].
+/// Returns only connections that may send requests. They have the type `TcpStream`, as in [`netbelt_base::unix`].
 impl Listen for Listener {
     type Peer = ();
 

@@ -14,10 +14,10 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::connect::Connections;
 use super::error::Error;
 use crate::merge::DeviceId;
-use netbelt_net::backoff::Backoff;
-use netbelt_net::datagram::socket::{own_addresses, own_interfaces};
-use netbelt_net::helpers::or_never;
-use netbelt_net::net::beacon::Beacon;
+use crate::peer::beacon::Beacon;
+use netbelt_base::backoff::Backoff;
+use netbelt_base::helpers::or_never;
+use netbelt_base::interfaces::{own_addresses, own_interfaces};
 
 /// IPv4 multicast group with organisation-local scope, which routers do not forward outside the organisation (RFC 2365).
 const GROUP: Ipv4Addr = Ipv4Addr::new(239, 195, 110, 98);

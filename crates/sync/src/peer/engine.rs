@@ -25,7 +25,7 @@ use super::status::{Amount, SyncStatus};
 use crate::folder::{Change, Disk};
 use crate::merge::{DeviceId, RelPath, WallTime};
 use crate::sync::{BUNDLE_BYTES, Clock, Copies, Engine, Keep, Notice, Packet, Work};
-use netbelt_net::helpers::{counted, unix_time};
+use netbelt_base::helpers::{counted, unix_time};
 use netbelt_protocols::protocol::Time;
 
 /// Maximum bytes queued for one peer. The value keeps a fast network busy, but does not delay small messages for long.

@@ -14,7 +14,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::timeout;
 
 use crate::sync::MAX_MESSAGE;
-use netbelt_net::net::session::{Session, SessionError};
+use netbelt_base::noise::{Noise, SessionError};
 use netbelt_protocols::wire::{Wire, envelope};
 
 const HEARTBEAT: Duration = Duration::from_secs(3);
@@ -22,14 +22,14 @@ const MAX_SILENCE: Duration = Duration::from_secs(15);
 
 /// One direction of a connection.
 pub(super) enum Framing {
-    Noise(Session),
+    Noise(Noise),
     /// Plain envelopes. An empty one is a heartbeat.
     Tunnel,
 }
 
 impl Framing {
     pub(super) fn noise(state: Arc<StatelessTransportState>) -> Self {
-        Self::Noise(Session::noise(state, MAX_MESSAGE + 1))
+        Self::Noise(Noise::new(state, MAX_MESSAGE + 1))
     }
 
     pub(super) fn seal(&mut self, frames: &mut BytesMut, message: &impl Wire) {

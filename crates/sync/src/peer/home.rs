@@ -17,8 +17,8 @@ use super::error::{Error, cannot, no_randomness};
 use crate::folder::{Disk, is_absent};
 use crate::merge::{DeviceId, History, WallTime};
 use crate::sync::{self, Access, Keep, Life, LogError, Past};
-use netbelt_net::atomic_file::AtomicFile;
-use netbelt_net::file_lock::LockedFile;
+use netbelt_base::atomic_file::AtomicFile;
+use netbelt_base::file_lock::LockedFile;
 use netbelt_protocols::wire::hex;
 
 /// Version of the format of all files in `.sync`.

@@ -2,11 +2,13 @@
 //!
 //! - `home` has the files in `.sync`. `worker` starts the threads of `engine` and `watch`.
 //! - `connect`, `discover`, `roaming` and `rate` connect trusted peers, and `pair` establishes the trust.
+//! - `beacon`, `noise` and `pairing` have the announcements, the handshake and the exchange of a code that they use.
 //! - `with` sets up and connects a peer through ssh.
 //! - `control` carries a `request` from another process, and returns the `status`.
 //! - `past`, `preview`, `trace` and `verify` read the log.
 
 pub mod add_rules;
+pub mod beacon;
 pub mod connect;
 pub mod control;
 pub mod device_names;
@@ -19,8 +21,10 @@ pub mod home;
 mod inbox;
 mod last_in_sync;
 pub mod lines;
+pub mod noise;
 mod pace;
 pub mod pair;
+pub mod pairing;
 pub mod past;
 pub mod paths;
 pub mod preview;

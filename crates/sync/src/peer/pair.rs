@@ -14,10 +14,11 @@ use super::discover::{Group, with_port};
 use super::error::Error;
 use super::home::{Home, entropy};
 use crate::merge::DeviceId;
-use netbelt_net::helpers::or_never;
-use netbelt_net::net::noise::{CompletedHandshake, End, HandshakeError, Introduction, shake_hands};
-use netbelt_net::net::pairing::{Announcement, Code, Pairing, PairingMessage};
-use netbelt_net::net::{session::Session, tcp};
+use crate::peer::noise::{CompletedHandshake, End, HandshakeError, Introduction, shake_hands};
+use crate::peer::pairing::{Announcement, Code, Pairing, PairingMessage};
+use netbelt_base::helpers::or_never;
+use netbelt_base::noise::Noise;
+use netbelt_base::tcp;
 use netbelt_protocols::wire::Wire;
 
 /// The greeting that both sides send at the start of a connection.
@@ -44,8 +45,8 @@ pub enum Hint {
 /// An encrypted connection to another `sync-peer pair` process.
 pub struct PairingConnection {
     stream: TcpStream,
-    seals: Session,
-    opens: Session,
+    seals: Noise,
+    opens: Noise,
     arrived: BytesMut,
     pub peer: DeviceId,
     end: End,
@@ -130,7 +131,7 @@ async fn handshake(home: &Home, mut stream: TcpStream, end: End) -> Result<Pairi
     let shaken = timeout(HANDSHAKE_TIMEOUT, shake_hands(&mut stream, end, &own, admit)).await;
     let CompletedHandshake { state, admitted: peer, binding } =
         shaken.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
-    let (seals, opens) = (Session::noise(state.clone(), MAX_MESSAGE_BYTES), Session::noise(state, MAX_MESSAGE_BYTES));
+    let (seals, opens) = (Noise::new(state.clone(), MAX_MESSAGE_BYTES), Noise::new(state, MAX_MESSAGE_BYTES));
     Ok(PairingConnection { stream, seals, opens, arrived: BytesMut::new(), peer, end, binding })
 }
 

@@ -16,7 +16,7 @@ use super::status::Amount;
 use super::{control, last_in_sync, lines};
 use crate::folder::{Contents, Disk, Inventory};
 use crate::merge::{DeviceId, Entry, Event, EventId, History, Moment, RelPath, Tree, WallTime};
-use netbelt_net::helpers::counted;
+use netbelt_base::helpers::counted;
 
 /// Maximum size of a file that is compared line by line.
 pub const MAX_TEXT_BYTES: u64 = 4 << 20;

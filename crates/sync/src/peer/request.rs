@@ -391,7 +391,7 @@ pub(super) fn parse_moment(history: &History, at: &str) -> Result<Moment, String
         let rest = if at.contains('.') { 0 } else { 999_999_999 };
         return Ok(Moment::At(WallTime(nanos.saturating_add(rest))));
     }
-    if let Some(ago) = netbelt_net::duration::parse(at) {
+    if let Some(ago) = netbelt_base::duration::parse(at) {
         let then = UNIX_EPOCH.elapsed().ok().and_then(|now| now.checked_sub(ago));
         let nanos = then.and_then(|then| i64::try_from(then.as_nanos()).ok());
         return nanos.map(|nanos| Moment::At(WallTime(nanos))).ok_or_else(|| format!("'{at}' ago was before 1970"));

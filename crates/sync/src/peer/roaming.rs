@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
 
-use netbelt_net::datagram::socket::own_addresses;
+use netbelt_base::interfaces::own_addresses;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A shorter suspension leaves the connections open.

@@ -1,6 +1,6 @@
 //! The synchronisation status of a directory, as it crosses the control socket.
 
-use netbelt_net::helpers::counted;
+use netbelt_base::helpers::counted;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};

@@ -23,9 +23,10 @@ use super::rules_channel::{RulesReceiver, rules_channel};
 use super::status::SyncStatus;
 use crate::folder::Disk;
 use crate::merge::RelPath;
+use crate::peer::noise::End;
 use crate::sync::Engine;
-use netbelt_net::net::{noise::End, tcp};
-use netbelt_net::threads;
+use netbelt_base::tcp;
+use netbelt_base::threads;
 
 /// How long the synchronisation must be stuck before a wait for it fails.
 pub const BLOCKED_TIMEOUT: Duration = Duration::from_secs(3);

@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use crate::command::{Failure, Output, args, ready, signals};
-use crate::http::page::serve_interactive;
 use crate::sim::play::Player;
 use crate::tools::belt_view::document::{assemble, content_security_policy};
 use crate::tools::node::Listen;
+use netbelt_node::http::page::serve_interactive;
 
 const NAME: &str = "netsim";
 const FILES: &[(&str, &str)] = &[

@@ -14,8 +14,8 @@ use crate::command::{Failure, Kind, OrFail, Output};
 use crate::pool::queue::records::{QueuedJob, Run};
 use crate::pool::queue::runs;
 use crate::pool::queue::submit::{self, List, Progress};
-use crate::threads;
 use crate::tools::{counted, entropy};
+use netbelt_base::threads;
 
 /// The last second that RFC 3339 can express.
 const MAX_TIME: u64 = 253_402_300_799;

@@ -1,6 +1,7 @@
 //! Tests of the key-value state, its read views and its snapshots, including property tests with random writes.
 
 mod requests;
+mod skips;
 
 use bytes::Bytes;
 use proptest::prelude::*;

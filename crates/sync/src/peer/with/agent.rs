@@ -23,10 +23,10 @@ use crate::peer::control::{self, START_TIMEOUT};
 use crate::peer::engine::{Config, Event};
 use crate::peer::error::{Error, cannot};
 use crate::peer::home::Home;
+use crate::peer::noise::End;
 use crate::peer::rate::RateLimiter;
 use crate::peer::request::Request;
 use crate::peer::worker::Worker;
-use netbelt_net::net::noise::End;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 const BUFFER_BYTES: usize = 64 << 10;

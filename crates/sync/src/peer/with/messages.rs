@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use super::side::Place;
 use crate::peer::engine::Config;
 use crate::sync::{Copies, Keep};
-use netbelt_net::line_reader::{Line, LineReader};
+use netbelt_base::line_reader::{Line, LineReader};
 
 /// Increase this number if earlier releases cannot ignore a change of the messages.
 pub(super) const PROTOCOL: u32 = 1;

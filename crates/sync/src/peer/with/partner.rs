@@ -16,10 +16,10 @@ use super::target::Target;
 use crate::peer::connect::{Connections, RECONNECT_BACKOFF, SHORT_CONNECTION};
 use crate::peer::error::Error;
 use crate::peer::home::{self, Home};
-use netbelt_net::backoff::Backoff;
-use netbelt_net::escape::harmless;
-use netbelt_net::net::noise::{End, HandshakeError};
-use netbelt_net::ssh::{self, Agent, Binary, Exit, Login, OnStderr, Ssh};
+use crate::peer::noise::{End, HandshakeError};
+use netbelt_base::backoff::Backoff;
+use netbelt_base::escape::harmless;
+use netbelt_base::ssh::{self, Agent, Binary, Exit, Login, OnStderr, Ssh};
 
 pub const AGENT: Agent =
     Agent { name: "sync-peer", argument: "agent", feature: "--with", version: env!("CARGO_PKG_VERSION") };

@@ -1,0 +1,211 @@
+//! An HTTP client that uses one connection and sends one request at a time.
+
+use std::error::Error;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
+use hyper::body::{Bytes, Incoming};
+use hyper::client::conn::http1::SendRequest;
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderMap, HeaderValue};
+use hyper::{Method, Request, StatusCode};
+use hyper_util::rt::TokioIo;
+use thiserror::Error;
+
+use super::NEEDS_KEY;
+use super::dial::{self, Dialled, KeyMismatch};
+use crate::tls::Keyring;
+use netbelt_wire::defaults::{MAX_LIST_BYTES, MAX_VALUE_BYTES};
+
+/// Maximum response size that a client accepts. One page of a key listing fits, even if JSON escapes every byte as `\u0000`.
+pub const MAX_ANSWER_BYTES: usize = 8 * (MAX_LIST_BYTES + MAX_VALUE_BYTES);
+
+#[derive(Debug)]
+pub struct Client {
+    addr: Arc<str>,
+    server: &'static str,
+    host: HeaderValue,
+    authorization: Option<HeaderValue>,
+    ends: Option<(SocketAddr, SocketAddr)>,
+    sender: SendRequest<Full<Bytes>>,
+}
+
+/// A complete HTTP response.
+#[derive(Clone, Debug)]
+pub struct Response {
+    pub status: StatusCode,
+    pub body: Bytes,
+}
+
+/// An HTTP response whose body is read incrementally.
+#[derive(Debug)]
+pub struct Stream {
+    pub status: StatusCode,
+    pub headers: HeaderMap,
+    addr: Arc<str>,
+    server: &'static str,
+    body: Incoming,
+}
+
+#[derive(Debug, Error)]
+pub enum ClientError {
+    /// Connecting failed, or the server requires a key. The server has not executed a request.
+    #[error("cannot connect to {addr}: {source}")]
+    Connect { addr: String, source: io::Error },
+    /// The connection failed after the request was sent. The server may have executed the request.
+    #[error("lost the connection to {addr}: {source}")]
+    Lost { addr: String, source: io::Error },
+    /// No response arrived in time. The server may have executed the request.
+    #[error("{addr} did not answer within {after:.1?}")]
+    TimedOut { addr: String, after: Duration },
+    /// The response violates the expected protocol.
+    #[error("{addr} is not a {server}: {why}")]
+    Protocol {
+        addr: String,
+        /// Name of the expected program, such as `raft-node`.
+        server: &'static str,
+        why: String,
+    },
+}
+
+impl ClientError {
+    /// Returns true if the server and this process have no key in common. The message of such an error names the remedy.
+    pub fn is_key_mismatch(&self) -> bool {
+        matches!(self, Self::Connect { source, .. } if KeyMismatch::in_error(source).is_some())
+    }
+}
+
+impl Client {
+    /// Connects to `addr` (`host:port`). `server` names the expected program, such as `raft-node`, for error messages.
+    pub async fn connect(addr: &str, server: &'static str) -> Result<Self, ClientError> {
+        Self::connect_with(addr, server, Keyring::installed()).await
+    }
+
+    #[doc(hidden)]
+    pub async fn connect_with(addr: &str, server: &'static str, keys: Option<&Keyring>) -> Result<Self, ClientError> {
+        let failed = |source| ClientError::Connect { addr: addr.to_owned(), source };
+        let Dialled { stream, ends, host, authorization, .. } = dial::as_client(addr, keys).await.map_err(failed)?;
+        let header = |text| HeaderValue::try_from(text).map_err(|_| failed(io::ErrorKind::InvalidInput.into()));
+        let (host, mut authorization) = (header(host)?, authorization.map(header).transpose()?);
+        authorization.iter_mut().for_each(|header| header.set_sensitive(true));
+        let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
+        let (sender, connection) = handshake.map_err(|error| failed(io::Error::other(error)))?;
+        tokio::spawn(connection);
+        Ok(Self { addr: addr.into(), server, host, authorization, ends, sender })
+    }
+
+    /// Returns the local and the remote address, or `None` if the connection failed immediately after it was opened.
+    pub const fn ends(&self) -> Option<(SocketAddr, SocketAddr)> {
+        self.ends
+    }
+
+    /// Sends a request with the additional `headers`, and waits up to `timeout` for the complete response.
+    ///
+    /// # Errors
+    /// Fails if no complete response arrives in time. The connection is then unusable.
+    pub async fn ask(
+        &mut self,
+        method: Method,
+        path: &str,
+        body: Bytes,
+        headers: &[(&str, String)],
+        timeout: Duration,
+    ) -> Result<Response, ClientError> {
+        let exchange = async { self.send(method, path, body, headers).await?.collect().await };
+        tokio::time::timeout(timeout, exchange).await.map_err(|_| timed_out(&self.addr, timeout))?
+    }
+
+    /// Sends a GET request and returns the response as a stream.
+    ///
+    /// # Errors
+    /// Fails if the response head does not arrive within `timeout`.
+    pub async fn open(
+        mut self,
+        path: &str,
+        headers: &[(&str, String)],
+        timeout: Duration,
+    ) -> Result<Stream, ClientError> {
+        let head = self.send(Method::GET, path, Bytes::new(), headers);
+        tokio::time::timeout(timeout, head).await.map_err(|_| timed_out(&self.addr, timeout))?
+    }
+
+    async fn send(
+        &mut self,
+        method: Method,
+        path: &str,
+        body: Bytes,
+        headers: &[(&str, String)],
+    ) -> Result<Stream, ClientError> {
+        let mut request = Request::builder().method(method).uri(path).header(HOST, self.host.clone());
+        if !body.is_empty() {
+            request = request.header(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        }
+        let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, value));
+        let mut request = request.body(Full::new(body)).map_err(|error| protocol(&self.addr, self.server, &error))?;
+        request.headers_mut().extend(self.authorization.clone().map(|header| (AUTHORIZATION, header)));
+        let (addr, server) = (Arc::clone(&self.addr), self.server);
+        let failed =
+            |error: hyper::Error| if error.is_parse() { protocol(&addr, server, &error) } else { lost(&addr, error) };
+        self.sender.ready().await.map_err(failed)?;
+        let (head, body) = self.sender.send_request(request).await.map_err(failed)?.into_parts();
+        let Some(why) = head.headers.get(NEEDS_KEY).and_then(|why| why.to_str().ok()) else {
+            return Ok(Stream { status: head.status, headers: head.headers, addr, server, body });
+        };
+        Err(ClientError::Connect { addr: addr.to_string(), source: io::Error::other(KeyMismatch(why.to_owned())) })
+    }
+}
+
+impl Stream {
+    /// Returns the next part of the body, or `None` at the end.
+    ///
+    /// # Errors
+    /// Fails if the connection is lost or no data arrives within `timeout`.
+    pub async fn next(&mut self, timeout: Duration) -> Result<Option<Bytes>, ClientError> {
+        loop {
+            let frame = tokio::time::timeout(timeout, self.body.frame()).await;
+            let Some(frame) = frame.map_err(|_| timed_out(&self.addr, timeout))? else { return Ok(None) };
+            if let Ok(data) = frame.map_err(|error| lost(&self.addr, error))?.into_data() {
+                return Ok(Some(data)); // trailers are skipped
+            }
+        }
+    }
+
+    /// Reads the rest of the body and returns it as a complete response.
+    ///
+    /// # Errors
+    /// Fails if the body is too large or does not arrive within `timeout`.
+    pub async fn whole(self, timeout: Duration) -> Result<Response, ClientError> {
+        let addr = Arc::clone(&self.addr);
+        tokio::time::timeout(timeout, self.collect()).await.map_err(|_| timed_out(&addr, timeout))?
+    }
+
+    async fn collect(self) -> Result<Response, ClientError> {
+        match Limited::new(self.body, MAX_ANSWER_BYTES).collect().await {
+            Ok(body) => Ok(Response { status: self.status, body: body.to_bytes() }),
+            Err(error) if error.is::<LengthLimitError>() => Err(protocol(&self.addr, self.server, &error)),
+            Err(error) => Err(lost(&self.addr, error)),
+        }
+    }
+}
+
+impl Response {
+    /// Returns the body as JSON, or null if it is something else.
+    #[doc(hidden)]
+    pub fn json(&self) -> serde_json::Value {
+        serde_json::from_slice(&self.body).unwrap_or_default()
+    }
+}
+
+fn lost(addr: &str, error: impl Into<Box<dyn Error + Send + Sync>>) -> ClientError {
+    ClientError::Lost { addr: addr.to_owned(), source: io::Error::other(error) }
+}
+
+pub fn timed_out(addr: &str, after: Duration) -> ClientError {
+    ClientError::TimedOut { addr: addr.to_owned(), after }
+}
+
+pub fn protocol(addr: &str, server: &'static str, why: &dyn std::fmt::Display) -> ClientError {
+    ClientError::Protocol { addr: addr.to_owned(), server, why: why.to_string() }
+}

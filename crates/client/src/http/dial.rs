@@ -1,0 +1,100 @@
+//! Opens a connection to a node, with TLS if there is a keyring.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustls::pki_types::ServerName;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+use tokio_util::either::Either;
+
+use super::socket::{host_header, prepare};
+use crate::tls::{self, ForeignCertificate, Keyring, key_list};
+use netbelt_base::tcp;
+use netbelt_wire::defaults::{CLIENT_STALL, CONNECT_TIMEOUT};
+use netbelt_wire::node_id::NodeId;
+
+pub type ClientStream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
+
+pub struct Dialled {
+    pub stream: ClientStream,
+    /// The local and the remote address. `None` if the connection failed immediately after it was opened.
+    pub ends: Option<(SocketAddr, SocketAddr)>,
+    /// The value for the header `Host`.
+    pub host: String,
+    /// The value for the header `Authorization`. `None` without TLS.
+    pub authorization: Option<String>,
+    /// The id in the node's certificate. `None` without TLS.
+    pub node: Option<NodeId>,
+}
+
+/// The two sides have no key in common. The text explains the mismatch and names the remedy.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct KeyMismatch(pub String);
+
+impl KeyMismatch {
+    pub fn in_error(error: &io::Error) -> Option<&Self> {
+        error.get_ref()?.downcast_ref()
+    }
+}
+
+/// Connects to `addr` as a client, within [`CONNECT_TIMEOUT`].
+pub async fn as_client(addr: &str, keys: Option<&Keyring>) -> io::Result<Dialled> {
+    let dialled = tokio::time::timeout(CONNECT_TIMEOUT, dial(addr, CLIENT_STALL, keys)).await;
+    dialled.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+}
+
+/// Connects to `addr`. `stall` is the longest time for which the node may accept no data.
+pub async fn dial(addr: &str, stall: Duration, keys: Option<&Keyring>) -> io::Result<Dialled> {
+    let Some(keyring) = keys else { return open(addr, stall).await };
+    match Box::pin(encrypt(open(addr, stall).await?, keyring)).await {
+        Err(error) if keyring.allows_plain && is_not_tls(&error) => open(addr, stall).await,
+        result => result.map_err(|error| explain(error, keyring)),
+    }
+}
+
+async fn open(addr: &str, stall: Duration) -> io::Result<Dialled> {
+    let stream = tcp::dial(addr).await?;
+    prepare(&stream, stall);
+    let (ends, host) = (stream.local_addr().ok().zip(stream.peer_addr().ok()), host_header(&stream, addr));
+    Ok(Dialled { stream: Either::Left(stream), ends, host, authorization: None, node: None })
+}
+
+async fn encrypt(plain: Dialled, keyring: &Keyring) -> io::Result<Dialled> {
+    let Either::Left(stream) = plain.stream else { return Ok(plain) };
+    let name = ServerName::from(stream.peer_addr()?.ip());
+    let stream = TlsConnector::from(Arc::clone(&keyring.client)).connect(name, stream).await?;
+    let leaf = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+    let (node, token) = leaf
+        .and_then(|leaf| tls::node_name(leaf).zip(keyring.token_for(leaf)))
+        .ok_or_else(|| io::Error::other(KeyMismatch("its certificate names no node. Check the address".to_owned())))?;
+    let authorization = Some(format!("Bearer {token}"));
+    Ok(Dialled { stream: Either::Right(Box::new(stream)), authorization, node: Some(node), ..plain })
+}
+
+/// Returns true if the server has answered the start of a TLS handshake with something else, such as an HTTP error.
+fn is_not_tls(error: &io::Error) -> bool {
+    matches!(error.get_ref().and_then(|cause| cause.downcast_ref()), Some(rustls::Error::InvalidMessage(_)))
+}
+
+fn explain(error: io::Error, keyring: &Keyring) -> io::Error {
+    let own = key_list(&keyring.names());
+    let this = if keyring.is_node() { "this node" } else { "this client" };
+    let why = match ForeignCertificate::in_error(&error) {
+        Some(ForeignCertificate { node: Some(node), key: Some(key) }) if !keyring.names().contains(key) => {
+            format!("{node} has the key {key}, but {this} has {own}. Use the same key file on both sides")
+        }
+        Some(_) => format!(
+            "its certificate comes from a foreign CA, not from {own}. Check that the address belongs to your cluster"
+        ),
+        None if is_not_tls(&error) => {
+            format!("it has no key, but {this} has {own}. Use the same key file on both sides")
+        }
+        None => return error,
+    };
+    io::Error::other(KeyMismatch(why))
+}

@@ -1,0 +1,202 @@
+//! Sends a request to one node, or to the nodes of a cluster in turn.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use hyper::body::Bytes;
+use hyper::{Method, StatusCode};
+use percent_encoding::{NON_ALPHANUMERIC, PercentEncode, percent_encode};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use crate::http::IDEMPOTENCY_KEY;
+use crate::http::connection::{Client as Connection, ClientError, Response};
+use crate::{Client, Error};
+
+/// A client waits this much longer than the timeout that it gives a node, so that the node can report why it timed out.
+pub const ANSWER_MARGIN: Duration = Duration::from_millis(500);
+
+#[derive(Clone, Debug, Default)]
+pub struct Request {
+    pub method: Method,
+    pub path: String,
+    pub body: Bytes,
+    /// Makes a write safe to retry: the cluster applies a write with this key only once.
+    pub idempotency_key: Option<String>,
+    /// The header of a conditional write.
+    pub condition: Option<(&'static str, String)>,
+    /// True if the request changes nothing, although its method is not GET.
+    pub only_reads: bool,
+}
+
+impl Request {
+    pub fn new(method: Method, path: impl Into<String>) -> Self {
+        Self { method, path: path.into(), ..Self::default() }
+    }
+
+    /// Makes a node ignore `peers`, to simulate a network partition.
+    pub fn cut(peers: &[impl serde::Serialize]) -> Self {
+        Self::post("/cut", &json!({ "peers": peers }))
+    }
+
+    pub fn post(path: &str, body: &Value) -> Self {
+        Self { body: body.to_string().into(), ..Self::new(Method::POST, path) }
+    }
+
+    pub fn on_key(method: Method, key: impl AsRef<[u8]>) -> Self {
+        Self::new(method, format!("/kv/{}", encoded(&key)))
+    }
+
+    pub fn with_parameter(mut self, parameter: &str) -> Self {
+        self.path.extend([if self.path.contains('?') { "&" } else { "?" }, parameter]);
+        self
+    }
+
+    pub async fn send(&self, connection: &mut Connection, timeout: Duration) -> Result<Response, ClientError> {
+        let key = self.idempotency_key.clone().map(|key| (IDEMPOTENCY_KEY, key));
+        let headers: Vec<_> = key.into_iter().chain(self.condition.clone()).collect();
+        connection.ask(self.method.clone(), &self.path, self.body.clone(), &headers, timeout).await
+    }
+}
+
+impl Client {
+    #[doc(hidden)]
+    pub async fn connect(&self, node: &str) -> Result<Connection, ClientError> {
+        Connection::connect_with(node, self.server, self.keyring.as_deref()).await
+    }
+
+    /// Sends the request to `node` only. `timeout` includes the time to connect. Uses `kept` if it is open, and leaves a connection in it.
+    #[doc(hidden)]
+    pub async fn ask(
+        &self,
+        node: &str,
+        request: &Request,
+        timeout: Duration,
+        kept: &mut Option<Connection>,
+    ) -> Result<Response, Error> {
+        let exchange = async {
+            // The node may have closed a connection that is kept open. In that case, a new connection decides whether the node is down.
+            if let Some(mut connection) = kept.take()
+                && let Ok(response) = request.send(&mut connection, timeout).await
+            {
+                *kept = Some(connection);
+                return Ok(response);
+            }
+            let mut connection = self.connect(node).await?;
+            request.send(&mut connection, timeout).await.inspect(|_| *kept = Some(connection))
+        };
+        match tokio::time::timeout(timeout, exchange).await {
+            Ok(Err(ClientError::TimedOut { .. })) | Err(_) => Err(Error::Silent(node.to_owned(), timeout)),
+            Ok(result) => Ok(result?),
+        }
+    }
+
+    /// Returns the part of the timeout for one node, so that a partitioned node cannot use all of it.
+    #[doc(hidden)]
+    pub fn timeout_share(&self) -> Duration {
+        self.timeout / self.nodes.len() as u32
+    }
+
+    pub(super) async fn read(&self, request: Request) -> Result<Response, Error> {
+        self.send(&if self.stale { request.with_parameter("consistency=stale") } else { request }).await
+    }
+
+    /// Sends the request to each node in turn, and returns the first definite response. Tries the next node if a node is unreachable, has
+    /// no leader, or cannot tell if a write succeeded. The idempotency key ensures that a retried write is applied only once.
+    pub(super) async fn send(&self, request: &Request) -> Result<Response, Error> {
+        let (mut last, mut unknown) = (None, None);
+        let (end, is_write) = (Instant::now() + self.timeout, request.method != Method::GET && !request.only_reads);
+        let in_turn = self.nodes.iter().enumerate().cycle().skip(self.preferred.load(Ordering::Relaxed));
+        for (place, (index, node)) in in_turn.take(self.nodes.len()).enumerate() {
+            let left = end.saturating_duration_since(Instant::now());
+            if left.is_zero() && place > 0 {
+                break;
+            }
+            // Split the remaining time among the remaining nodes, so that a partitioned node cannot use all of it.
+            let result = self.attempt(node, request.clone(), left / (self.nodes.len() - place) as u32).await;
+            // If the time ends here, the next request must not wait for the same node again.
+            self.preferred.store((index + 1) % self.nodes.len(), Ordering::Relaxed);
+            match result {
+                Ok(answer) if is_too_old(&request.path, &answer) => last = Some(Err(Error::too_old(node))),
+                Ok(answer) if answer.status == StatusCode::SERVICE_UNAVAILABLE => last = Some(Ok(answer)),
+                Ok(answer) if answer.status == StatusCode::GATEWAY_TIMEOUT => unknown = unknown.or(Some(Ok(answer))),
+                // This node rejected the request or its idempotency key, but an earlier attempt may have applied the write.
+                Ok(answer)
+                    if unknown.is_some()
+                        && (is_idempotency_key_rejected(&answer) || is_write && is_turned_away(&answer)) =>
+                {
+                    break;
+                }
+                Ok(answer) => {
+                    self.preferred.store(index, Ordering::Relaxed);
+                    return Ok(answer);
+                }
+                Err(error) if error.is_key_mismatch() && !matches!(last, Some(Ok(_))) => last = Some(Err(error.into())),
+                Err(error @ ClientError::Connect { .. }) => {
+                    tracing::debug!("{error}");
+                    last = last.or(Some(Err(error.into())));
+                }
+                Err(error @ ClientError::Protocol { .. }) if is_write => return Err(Error::Unanswered(error)),
+                Err(error) if is_write => unknown = unknown.or(Some(Err(Error::Unanswered(error)))),
+                Err(error) => last = Some(Err(error.into())),
+            }
+        }
+        unknown.or(last).expect("there is a node to ask")
+    }
+
+    async fn attempt(&self, node: &str, mut request: Request, timeout: Duration) -> Result<Response, ClientError> {
+        if ["/kv", "/txn", "/leases", "/members", "/leader", "/version"]
+            .iter()
+            .any(|path| request.path.starts_with(path))
+        {
+            request = request.with_parameter(&timeout_parameter(timeout));
+        }
+        request.send(&mut self.connect(node).await?, timeout + ANSWER_MARGIN).await
+    }
+}
+
+/// Returns true if the node does not know a route, a parameter or a field of the request. Such a node has no error codes, so its words decide.
+pub(super) fn is_too_old(path: &str, answer: &Response) -> bool {
+    let says = |words: &[&str]| {
+        let body = answer.json();
+        body["code"].is_null() && body["error"].as_str().is_some_and(|why| words.iter().any(|word| why.contains(word)))
+    };
+    let is_on = |routes: &[&str]| routes.iter().any(|route| path.starts_with(route));
+    match answer.status {
+        StatusCode::NOT_FOUND => is_on(&["/txn", "/leases", "/locks"]) && says(&["not found"]),
+        StatusCode::METHOD_NOT_ALLOWED => path.starts_with("/kv?"),
+        StatusCode::BAD_REQUEST => {
+            is_on(&["/kv", "/watch"]) && says(&["unknown parameter", "unknown field", "is not UTF-8"])
+        }
+        _ => false,
+    }
+}
+
+/// Returns true if the response is about this node or this connection, and not the result of the request.
+fn is_turned_away(answer: &Response) -> bool {
+    !answer.status.is_success() && !matches!(answer.status, StatusCode::PRECONDITION_FAILED | StatusCode::NOT_FOUND)
+}
+
+/// Returns true if the node rejected the write's idempotency key. If this was the first use of the key, the write was not applied.
+pub fn is_idempotency_key_rejected(answer: &Response) -> bool {
+    matches!(answer.status, StatusCode::CONFLICT | StatusCode::UNPROCESSABLE_ENTITY)
+}
+
+pub fn timeout_parameter(timeout: Duration) -> String {
+    format!("timeout={}ms", timeout.as_millis().max(1))
+}
+
+/// Percent-encodes bytes for a path or a query.
+pub fn encoded(bytes: &(impl AsRef<[u8]> + ?Sized)) -> PercentEncode<'_> {
+    percent_encode(bytes.as_ref(), NON_ALPHANUMERIC)
+}
+
+/// Returns the body of a successful response to a request for `key`.
+pub fn parse<T: DeserializeOwned>(response: &Response, key: impl AsRef<[u8]>) -> Result<T, Error> {
+    if response.status != StatusCode::OK {
+        return Err(Error::of_store(response, key));
+    }
+    serde_json::from_slice(&response.body)
+        .map_err(|error| Error::Foreign("this is not the response of a raft-node".to_owned(), Some(error.into())))
+}

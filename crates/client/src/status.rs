@@ -1,0 +1,224 @@
+//! Reads the `/status` of raft-node, replica-node and bully-elect, of any release.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use hyper::{Method, StatusCode};
+use serde_json::Value;
+use tokio::task::JoinSet;
+
+use crate::http::connection::Client as Connection;
+use crate::{Client, Error, Request};
+use netbelt_wire::quorum::majority;
+
+#[doc(hidden)]
+pub const RAFT: &str = "raft-node";
+
+/// The state of a node. A field is `None` or empty if the node's program or release does not report it.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Status {
+    /// `raft-node`, `replica-node` or `bully-elect`.
+    pub program: Option<&'static str>,
+    /// The node's name.
+    pub id: String,
+    /// The random id of a Raft cluster.
+    pub cluster_id: Option<String>,
+    /// Usually `leader`, `follower` or `candidate`.
+    pub role: String,
+    /// The node's current term.
+    pub term: u64,
+    /// The name of the leader.
+    pub leader: Option<String>,
+    /// The address of the leader, for raft-node and replica-node.
+    pub leader_addr: Option<String>,
+    /// Milliseconds since the node learned of the leader.
+    pub leader_for_ms: Option<u64>,
+    /// The code of the reason why this node became the leader, such as `heartbeat-timeout`.
+    pub election_reason: Option<String>,
+    /// `ok`, or the reason why the node cannot serve requests.
+    pub health: String,
+    /// False if the node cannot work even with a leader, for example because its disk has stalled.
+    pub can_work: bool,
+    /// Problems that need an operator's attention.
+    pub warnings: Vec<String>,
+    /// The members of a Raft cluster, including this node.
+    pub members: Vec<Member>,
+    /// The other nodes, for replica-node and bully-elect.
+    pub peers: Vec<Member>,
+    /// Number of voters that the cluster needs to work.
+    pub quorum_size: usize,
+    /// Index of the last committed entry.
+    pub commit_index: Option<u64>,
+    /// Index of the last entry in the node's log.
+    pub last_index: Option<u64>,
+    /// Term of that entry, for raft-node.
+    pub last_term: Option<u64>,
+    /// Number of keys in the store.
+    pub keys: Option<u64>,
+    /// The version of the store, for raft-node.
+    pub version: Option<u64>,
+    /// Number of writes that a replica-node has rolled back since it started.
+    pub rejected_writes: Option<u64>,
+    /// Duration of the latest fsync in microseconds.
+    pub last_fsync_us: Option<u64>,
+    /// All fields, as the node has sent them.
+    pub json: Value,
+}
+
+/// A node of the cluster, as another node reports it.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Member {
+    /// `None` if the member has not reported its name yet.
+    pub id: Option<String>,
+    /// The address, as `HOST:PORT`.
+    pub addr: Option<String>,
+    /// False for a learner.
+    pub is_voter: bool,
+    /// Whether the reporting node has a link to the member.
+    pub is_connected: Option<bool>,
+    /// Whether a message of the member has arrived recently, for replica-node and bully-elect.
+    pub is_alive: Option<bool>,
+    /// Index of the last entry that the member has. Only the leader reports it.
+    pub match_index: Option<u64>,
+}
+
+/// The result of the status request to each node, by address.
+pub type Statuses = BTreeMap<String, Result<Status, Error>>;
+
+impl Status {
+    /// Reads the body of `/status`.
+    pub fn from_json(json: Value) -> Self {
+        let programs = [("commitIndex", RAFT), ("guarantee", "replica-node"), ("quorum", "bully-elect")];
+        let number = |name| json.get(name).and_then(Value::as_u64);
+        let (leader, health) = (text(&json["leaderId"]), text(&json["health"]).unwrap_or_default());
+        let members: Vec<_> = list(&json["members"]).map(Member::of).collect();
+        let peer = |row: &Value| {
+            let lag = list(&json["lag"]).find(|lag| lag["id"] == row["id"]).and_then(|lag| lag["entries"].as_u64());
+            let match_index = number("lastOffset").zip(lag).map(|(last, lag)| last.saturating_sub(lag));
+            Member { match_index, ..Member::of(row) }
+        };
+        let leading = members.iter().find(|member| leader.is_some() && member.id == leader);
+        // Older nodes send no code.
+        let only_lacks_leader = json["healthCode"] == "no_leader" || health.starts_with("no leader");
+        Self {
+            program: programs.into_iter().find_map(|(field, program)| json.get(field).map(|_| program)),
+            id: text(&json["nodeId"]).unwrap_or_default(),
+            cluster_id: text(&json["clusterId"]),
+            role: text(&json["role"]).or_else(|| text(&json["state"])).unwrap_or_default(),
+            term: number("term").unwrap_or_default(),
+            leader,
+            leader_addr: text(&json["leaderAddr"]).or_else(|| leading?.addr.clone()),
+            leader_for_ms: number("leaderForMs"),
+            election_reason: text(&json["electionReason"]),
+            can_work: only_lacks_leader || health.is_empty() || health == "ok",
+            health,
+            warnings: list(&json["warnings"]).filter_map(text).collect(),
+            peers: list(&json["peers"]).map(peer).collect(),
+            quorum_size: quorum_size(&json, &members),
+            members,
+            commit_index: number("commitIndex").or(number("offset")),
+            last_index: number("lastIndex").or(number("lastOffset")),
+            last_term: number("lastTerm"),
+            keys: number("keys").or(number("totalKeys")),
+            version: number("version"),
+            rejected_writes: number("rejectedWrites"),
+            last_fsync_us: number("lastFsyncUs"),
+            json,
+        }
+    }
+
+    /// Returns true if the node reports that it leads. A deposed leader does so until it learns of the later term.
+    pub fn is_leader(&self) -> bool {
+        self.role == "leader"
+    }
+
+    /// Returns the term and index of a raft-node's last entry. The node with the higher pair has the newer data.
+    pub fn last_entry(&self) -> Option<(u64, u64)> {
+        self.last_term.zip(self.last_index)
+    }
+
+    /// Returns the status that names the leader of the highest term.
+    pub fn with_newest_leader(statuses: &Statuses) -> Option<&Self> {
+        statuses.values().flatten().filter(|status| status.leader.is_some()).max_by_key(|status| status.term)
+    }
+}
+
+impl Member {
+    pub(super) fn of(row: &Value) -> Self {
+        Self {
+            id: text(&row["id"]),
+            addr: text(&row["addr"]),
+            is_voter: row["voter"] != false,
+            is_connected: row["connected"].as_bool(),
+            is_alive: row["alive"].as_bool(),
+            match_index: row["matchIndex"].as_u64(),
+        }
+    }
+}
+
+/// Returns a string or a number as text. The names of bully-elect are numbers.
+pub(super) fn text(value: &Value) -> Option<String> {
+    value.as_str().map(str::to_owned).or_else(|| value.as_number().map(ToString::to_string))
+}
+
+fn list(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
+}
+
+fn quorum_size(json: &Value, members: &[Member]) -> usize {
+    let voters = members.iter().filter(|member| member.is_voter).count();
+    let voters = json["peers"].as_array().map_or(voters, |peers| peers.len() + 1);
+    let needs_majority = json["members"].is_array() || json["quorum"] == true || json["rule"] == "vote";
+    let needs_copies = json["replication"] != "async" || !json["lagTimeoutMs"].is_null();
+    let copies = json["minReplicas"].as_u64().filter(|_| needs_copies).unwrap_or(0) as usize;
+    copies.saturating_add(1).max(if needs_majority { majority(voters) } else { 1 })
+}
+
+impl Client {
+    /// Returns the status of the node at `addr`.
+    pub async fn status(&self, addr: &str) -> Result<Status, Error> {
+        let status = self.any_status(addr, self.status_timeout, &mut None).await?;
+        let expected = match self.server {
+            RAFT if !status.json.is_object() => "raft-node: its status is not a JSON object".to_owned(),
+            server if server != RAFT && status.program != Some(server) => format!("node of {server}"),
+            _ => return Ok(status),
+        };
+        Err(Error::Foreign(format!("{addr} is not a {expected}"), None))
+    }
+
+    /// Requests the status of the client's nodes concurrently, and of the further members that they report.
+    pub async fn statuses(&self) -> Statuses {
+        let (mut statuses, mut requested, mut answers) = (Statuses::new(), BTreeSet::new(), JoinSet::new());
+        let mut pending = self.nodes.clone();
+        loop {
+            for addr in pending.drain(..).filter(|addr| requested.insert(addr.clone())) {
+                let client = self.clone();
+                answers.spawn(async move { (client.status(&addr).await, addr) });
+            }
+            let Some(answer) = answers.join_next().await else { return statuses };
+            let (status, addr) = answer.expect("a request does not panic");
+            pending.extend(status.iter().flat_map(|status| &status.members).filter_map(|member| member.addr.clone()));
+            statuses.insert(addr, status);
+        }
+    }
+
+    /// Like `status`, but accepts the response of any program.
+    #[doc(hidden)]
+    pub async fn any_status(
+        &self,
+        addr: &str,
+        timeout: Duration,
+        kept: &mut Option<Connection>,
+    ) -> Result<Status, Error> {
+        let response = self.ask(addr, &Request::new(Method::GET, "/status"), timeout, kept).await?;
+        let (status, body) = (response.status, response.json());
+        if status == StatusCode::OK {
+            return Ok(Status::from_json(body));
+        }
+        *kept = None;
+        let reason = body["error"].as_str().map(|reason| format!(": {reason}")).unwrap_or_default();
+        Err(Error::NoStatus(status.as_u16(), format!("{addr} answered with status {status}{reason}")))
+    }
+}

@@ -1,0 +1,114 @@
+//! Reads key files, and makes the keyring of a node from them.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, Read};
+use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use netbelt_wire::node_id::NodeId;
+
+use super::key::{Key, KeyError};
+use super::keyring::{Keyring, Node};
+use super::leaves::alternative_name;
+use netbelt_base::interfaces::own_addresses;
+use netbelt_base::threads;
+
+/// Maximum size of a key file. One key has about 1 KiB.
+const MAX_FILE_BYTES: u64 = 64 << 10;
+/// Time limit for reading a key file in a reload. A named pipe or a network disk can block.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// Directories in which Docker, Kubernetes and systemd provide secrets. They control the access themselves, and set their own file modes.
+const SECRET_DIRS: [&str; 3] = ["/run/secrets", "/var/run/secrets", "/run/credentials"];
+
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum KeyFileError {
+    #[error("cannot read the key file {}", path.display())]
+    Io { path: PathBuf, source: io::Error },
+    #[error("{} is not a key file", path.display())]
+    Invalid { path: PathBuf, source: KeyError },
+    #[error("other users can access the key file {} (mode {mode:o})", path.display())]
+    Exposed { path: PathBuf, mode: u32 },
+    #[error("the key {name} is from a key file for clients, so a node cannot join with it")]
+    ForClients { name: String },
+    #[error(transparent)]
+    Keyring(#[from] KeyError),
+}
+
+impl Key {
+    /// Reads the keys of a key file. Fails if other users can read or change it.
+    pub fn read_file(path: &Path) -> Result<Vec<Self>, KeyFileError> {
+        let unreadable = |source| KeyFileError::Io { path: path.to_owned(), source };
+        let (file, mut text) = (File::open(path).map_err(unreadable)?, Vec::new());
+        let mode = file.metadata().map_err(unreadable)?.permissions().mode() & 0o777;
+        file.take(MAX_FILE_BYTES).read_to_end(&mut text).map_err(unreadable)?;
+        let keys = Self::parse_all(&text).map_err(|source| KeyFileError::Invalid { path: path.to_owned(), source })?;
+        let is_secret = path.canonicalize().is_ok_and(|path| SECRET_DIRS.iter().any(|dir| path.starts_with(dir)));
+        if mode & 0o066 != 0 && !is_secret {
+            return Err(KeyFileError::Exposed { path: path.to_owned(), mode });
+        }
+        Ok(keys)
+    }
+}
+
+impl Keyring {
+    /// Returns the keyring of node `id`, which listens on `addr`. `addrs` are its other addresses.
+    #[doc(hidden)]
+    pub fn for_node(
+        keys: Vec<Key>,
+        id: NodeId,
+        addr: SocketAddr,
+        addrs: &[String],
+        allows_plain: bool,
+    ) -> Result<Self, KeyFileError> {
+        check_for_node(&keys)?;
+        let keyring = Self::new(keys, Some(Node { id, hosts: hosts(id, addr, addrs), allows_plain }))?;
+        tracing::info!("this node serves https, and trusts these keys: {}", keyring.names().join(", "));
+        Ok(keyring)
+    }
+
+    /// Replaces the keys of a node with those of the files at `paths`. Keeps all old keys if a file is unusable.
+    #[doc(hidden)]
+    pub async fn reload(&self, paths: &[PathBuf]) -> Result<(), KeyFileError> {
+        let mut keys = Vec::new();
+        for path in paths {
+            let own = path.clone();
+            let read =
+                tokio::time::timeout(READ_TIMEOUT, threads::blocking("keys", move || Ok(Key::read_file(&own)))).await;
+            let read = read.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+            keys.extend(read.map_err(|source| KeyFileError::Io { path: path.clone(), source })??);
+        }
+        check_for_node(&keys)?;
+        self.set_keys(keys)?;
+        tracing::info!("reloaded the key files, and trusts these keys: {}", self.names().join(", "));
+        Ok(())
+    }
+}
+
+fn check_for_node(keys: &[Key]) -> Result<(), KeyFileError> {
+    let for_clients = keys.iter().find(|key| !key.can_sign());
+    for_clients.map_or(Ok(()), |key| Err(KeyFileError::ForClients { name: key.name().to_owned() }))
+}
+
+/// Returns `HOST:PORT` for a further name of a server. Fails unless `name` is a host name or an IP address.
+pub fn server_addr(name: &str, port: u16) -> Result<String, String> {
+    if let Ok(ip) = name.trim_matches(['[', ']']).parse() {
+        return Ok(SocketAddr::new(ip, port).to_string());
+    }
+    let addr = alternative_name(name).map(|_| format!("{}:{port}", name.trim_end_matches('.')));
+    addr.ok_or_else(|| {
+        format!("{name:?} is neither a host name nor an IP address. Write it without a port or a wildcard")
+    })
+}
+
+/// Returns the names and addresses for the node's certificate. The loopback names also serve tunnels and published ports of containers.
+fn hosts(id: NodeId, addr: SocketAddr, addrs: &[String]) -> BTreeSet<String> {
+    let ips = if addr.ip().is_unspecified() { own_addresses().unwrap_or_default() } else { vec![addr.ip()] };
+    let host_name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let given = addrs.iter().filter_map(|addr| Some(addr.rsplit_once(':')?.0.trim_matches(['[', ']']).to_owned()));
+    let fixed = ["localhost", "127.0.0.1", "::1", id.as_str(), host_name.trim()].map(str::to_owned);
+    ips.iter().map(ToString::to_string).chain(given).chain(fixed).collect()
+}

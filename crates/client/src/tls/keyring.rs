@@ -1,0 +1,144 @@
+//! The keys of a node or a client, and the TLS settings that result from them.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, OnceLock};
+
+use rustls::client::Resumption;
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::CertificateDer;
+use rustls::{ClientConfig, ServerConfig};
+
+use super::ciphers::provider;
+use super::key::{Key, KeyError};
+use super::leaves::Leaves;
+use super::names::{HTTP1, HTTP2, NODE_PREFIX, issuer_name};
+use super::trusted::{Access, Trusted, TrustedKey};
+use super::verify::Verifier;
+use netbelt_wire::node_id::NodeId;
+
+static INSTALLED: OnceLock<Arc<Keyring>> = OnceLock::new();
+
+#[derive(Debug)]
+pub struct Keyring {
+    trusted: Arc<Trusted>,
+    verifier: Arc<Verifier>,
+    pub(crate) client: Arc<ClientConfig>,
+    /// The settings for HTTP/1.1 and for HTTP/2.
+    server: Option<([Arc<ServerConfig>; 2], Arc<Leaves>)>,
+    /// True while a cluster moves to keys. The node then also accepts and opens connections without TLS.
+    #[doc(hidden)]
+    pub allows_plain: bool,
+}
+
+/// The settings of a process that is a node of the cluster.
+#[derive(Debug)]
+pub struct Node {
+    pub id: NodeId,
+    /// The host names and IP addresses under which clients reach the node.
+    pub hosts: BTreeSet<String>,
+    /// Whether the node also accepts and opens connections without TLS.
+    pub allows_plain: bool,
+}
+
+impl Keyring {
+    /// Creates the keyring of a node, or of a client if `node` is `None`. All `keys` are trusted. A node presents a certificate from the
+    /// first key that the other side trusts.
+    pub fn new(keys: Vec<Key>, node: Option<Node>) -> Result<Self, KeyError> {
+        let trusted = Arc::new(Trusted::new(keys));
+        let provider = Arc::new(provider());
+        let verifier = Arc::new(Verifier::new(Arc::clone(&trusted), provider.signature_verification_algorithms));
+        let client = ClientConfig::builder_with_provider(Arc::clone(&provider)).with_safe_default_protocol_versions();
+        let client =
+            client.expect("ring supports TLS 1.3").dangerous().with_custom_certificate_verifier(verifier.clone());
+        let allows_plain = node.as_ref().is_some_and(|node| node.allows_plain);
+        let (mut client, server) = match node {
+            None => (client.with_no_client_auth(), None),
+            Some(Node { id, hosts, .. }) => {
+                let leaves = Arc::new(Leaves::new(id, trusted.keys(), hosts)?);
+                let mut client = client.with_client_cert_resolver(leaves.clone());
+                client.alpn_protocols = vec![HTTP1.to_vec(), format!("{NODE_PREFIX}{id}").into_bytes()];
+                let http1 = server_config(provider, Arc::clone(&verifier), Arc::clone(&leaves));
+                let mut http2 = http1.clone();
+                http2.alpn_protocols = vec![HTTP2.to_vec()];
+                (client, Some(([http1, http2].map(Arc::new), leaves)))
+            }
+        };
+        client.resumption = Resumption::disabled();
+        Ok(Self { trusted, verifier, client: Arc::new(client), server, allows_plain })
+    }
+
+    /// Trusts only `keys` from here on, and ends the connections of the other keys. Changes nothing if it fails.
+    pub(super) fn set_keys(&self, keys: Vec<Key>) -> Result<(), KeyError> {
+        let keys = self.trusted.list_of(keys);
+        if let Some((_, leaves)) = &self.server {
+            leaves.set_keys(&keys)?;
+        }
+        self.trusted.replace(&keys);
+        self.verifier.update_subjects();
+        Ok(())
+    }
+
+    /// Makes these the keys of all released functions that take no keyring. Only the first call has an effect.
+    pub fn install(self) {
+        INSTALLED.get_or_init(|| Arc::new(self));
+    }
+
+    #[doc(hidden)]
+    pub fn installed() -> Option<&'static Self> {
+        INSTALLED.get().map(Arc::as_ref)
+    }
+
+    #[doc(hidden)]
+    pub fn share_installed() -> Option<Arc<Self>> {
+        INSTALLED.get().cloned()
+    }
+
+    #[doc(hidden)]
+    pub const fn is_node(&self) -> bool {
+        self.server.is_some()
+    }
+
+    #[doc(hidden)]
+    pub fn server(&self, is_http2: bool) -> Option<Arc<ServerConfig>> {
+        self.server.as_ref().map(|(configs, _)| Arc::clone(&configs[usize::from(is_http2)]))
+    }
+
+    pub fn names(&self) -> Vec<String> {
+        self.trusted.keys().iter().map(|trusted| trusted.key.name().to_owned()).collect()
+    }
+
+    /// Returns the key to which `token` belongs, and the requests that the token allows.
+    #[doc(hidden)]
+    pub fn access(&self, token: &[u8]) -> Option<(Arc<TrustedKey>, Access)> {
+        let hash = blake3::hash(token);
+        self.trusted.keys().iter().find_map(|key| key.access(hash).map(|access| (Arc::clone(key), access)))
+    }
+
+    /// Returns the key that has signed a verified certificate.
+    #[doc(hidden)]
+    pub fn signer_of(&self, leaf: &CertificateDer<'_>) -> Option<Arc<TrustedKey>> {
+        let issuer = issuer_name(leaf)?;
+        self.trusted.keys().iter().find(|trusted| trusted.key.name() == issuer).cloned()
+    }
+
+    /// Returns the token of the key that has signed a server's verified certificate. The server must not learn the other tokens.
+    pub(crate) fn token_for(&self, leaf: &CertificateDer<'_>) -> Option<String> {
+        self.signer_of(leaf).map(|trusted| trusted.key.token().to_owned())
+    }
+
+    /// Makes the node's certificates valid for `host`, under which an authenticated peer has dialled this node.
+    #[doc(hidden)]
+    pub fn add_host(&self, host: &str) {
+        if let Some(Err(error)) = self.server.as_ref().map(|(_, leaves)| leaves.add_host(host)) {
+            tracing::warn!("curl and browsers cannot use the name {host}: {error}");
+        }
+    }
+}
+
+fn server_config(provider: Arc<CryptoProvider>, verifier: Arc<Verifier>, leaves: Arc<Leaves>) -> ServerConfig {
+    let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+    let mut config =
+        builder.expect("ring supports TLS 1.3").with_client_cert_verifier(verifier).with_cert_resolver(leaves);
+    config.send_tls13_tickets = 0; // a peer treats each byte that arrives on its link as the end of the connection
+    config
+}

@@ -1,0 +1,7 @@
+//! The operations of raft-ctl that need more than the client: the format of a [`backup`] and its [`restore`], the [`import`] from etcd,
+//! and the load of [`bench`](mod@bench).
+
+pub mod backup;
+pub mod bench;
+pub mod import;
+pub mod restore;

@@ -1,0 +1,103 @@
+//! Bootstrapping: joins a network by querying known addresses until a node responds.
+
+use std::net::{Ipv6Addr, SocketAddr};
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+
+use super::handle::{BootstrapState, NodeHandle, RETRY};
+use crate::net::advertise::local_toward;
+use netbelt_base::address::resolve;
+use netbelt_base::backoff::Backoff;
+use netbelt_base::helpers::counted;
+use netbelt_protocols::kademlia::{Command, Endpoint, Family};
+
+/// Returns the address families for a node that listens on `addr`.
+pub(super) fn families(addr: SocketAddr) -> Vec<Family> {
+    match addr {
+        SocketAddr::V4(_) => vec![Family::V4],
+        SocketAddr::V6(v6) if !v6.ip().is_unspecified() => vec![Family::V6],
+        SocketAddr::V6(_) => vec![Family::V4, Family::V6],
+    }
+}
+
+/// Returns true if the host has a route to global IPv6 addresses (RFC 4291, 2.4). No packet is sent.
+pub(super) fn has_ipv6_route() -> bool {
+    local_toward((Ipv6Addr::new(0x2000, 0, 0, 0, 0, 0, 0, 1), 9).into()).is_ok()
+}
+
+/// Bootstraps the node whenever it has no contacts, or has lost all contacts of an address family. Each attempt resolves `names` again, and
+/// attempts are repeated with exponential backoff.
+///
+/// The callback `is_own` identifies this node's own addresses. They are skipped, so that all nodes can use the same bootstrap list. If the
+/// first two attempts fail, the cached nodes in `remembered` are queried too.
+pub(super) async fn stay_joined(
+    node: NodeHandle,
+    names: Vec<String>,
+    remembered: Vec<SocketAddr>,
+    is_own: impl Fn(SocketAddr) -> bool,
+) {
+    let mut state = node.shared.bootstrap.subscribe();
+    let (mut backoff, mut last_warning) = (Backoff::new(RETRY..=Duration::from_secs(60)), String::new());
+    loop {
+        if state.wait_for(|state| !state.has_joined()).await.is_err() {
+            return;
+        }
+        let mut found = JoinSet::new();
+        for name in names.clone() {
+            found.spawn(async move { (resolve(&name).await, name) });
+        }
+        let (mut endpoints, mut problem) = (Vec::new(), Vec::new());
+        // Query each node as soon as its name is resolved, because DNS may be slow for the other names.
+        while let Some(Ok((found, name))) = found.join_next().await {
+            match found {
+                Err(error) => problem.push(error.to_string()),
+                Ok(mut addrs) => {
+                    // A search would wait for an address without a route, such as the IPv6 address of a name on a host without IPv6.
+                    if addrs.iter().any(|addr| local_toward(*addr).is_ok()) {
+                        addrs.retain(|addr| local_toward(*addr).is_ok());
+                    }
+                    let before = endpoints.len();
+                    endpoints.extend(addrs.into_iter().filter(|addr| !is_own(*addr)).map(Endpoint::from));
+                    if endpoints.len() > before {
+                        problem.push(format!("no node answers at {name}"));
+                        if node.handle.request(Command::Bootstrap(endpoints.clone())).await.is_err() {
+                            return;
+                        }
+                        node.shared.bootstrap.send_modify(|state| state.has_addresses = true);
+                    }
+                }
+            }
+        }
+        problem.sort(); // make the message independent of the order of DNS responses
+        let problem = match &problem[..] {
+            [one] => one.clone(),
+            [one, others @ ..] => {
+                let others = counted(others.len() as u64, "other bootstrap node");
+                format!("{one}; {others} cannot be reached either")
+            }
+            [] => return, // the list has no node other than this one
+        };
+        node.shared.bootstrap.send_modify(|state| state.error.clone_from(&problem));
+        let pause = backoff.next_pause();
+        if tokio::time::timeout(pause, state.wait_for(BootstrapState::has_joined)).await.is_ok() {
+            backoff.reset();
+            continue;
+        }
+        let knows_none = || node.handle.inspect(|node| node.contacts().next().is_none());
+        if !remembered.is_empty() && pause > RETRY && knows_none().await.unwrap_or(false) {
+            let all = endpoints.iter().copied().chain(remembered.iter().copied().map(Endpoint::from)).collect();
+            if node.handle.request(Command::Bootstrap(all)).await.is_err() {
+                return;
+            }
+            node.shared
+                .bootstrap
+                .send_modify(|state| (state.has_addresses, state.bypassed_nodes) = (true, Some(endpoints)));
+        }
+        // Warn only from the second failed attempt on. During the first attempt, the other nodes may still be starting.
+        if pause > RETRY && last_warning != problem && state.borrow().known.is_empty() {
+            tracing::warn!("{problem}. Retrying until a node answers");
+            last_warning = problem;
+        }
+    }
+}

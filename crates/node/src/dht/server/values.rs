@@ -1,0 +1,224 @@
+//! Saves the items that a node stores to a file, so that they survive a restart.
+//!
+//! The file has one line per write: the JSON of [`record::line`] plus the fields `from` and `expires` (Unix time). A later line replaces an
+//! earlier line for the same item. The node appends a line before it acknowledges the write, but does not sync the file, because other
+//! nodes have copies.
+
+use std::fs::File;
+use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::net::SocketAddr;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use serde::Deserialize;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use crate::dht::error::Error;
+use crate::net::driver::Handle;
+use netbelt_base::atomic_file::AtomicFile;
+use netbelt_base::helpers::unix_time;
+use netbelt_base::line_reader::{Line, LineReader};
+use netbelt_base::threads;
+use netbelt_protocols::dht::record;
+use netbelt_protocols::kademlia::{Kademlia, LIFETIME, StoredItem};
+use netbelt_protocols::protocol::Time;
+
+const MAX_LINE_BYTES: usize = 4096;
+/// The file is compacted when it has more than `2 * items + SPARE_LINES` lines.
+const SPARE_LINES: usize = 1000;
+/// Delay before a failed write to the file is retried.
+const RETRY: Duration = Duration::from_secs(5);
+
+/// The values file of a node. The lock on the state file also protects this file.
+pub(super) struct ValuesFile {
+    path: PathBuf,
+    file: File,
+    bytes: u64,
+    lines: usize,
+    /// The node's write counter at the time of the last append to the file ([`Kademlia::items_since`]).
+    writes: u64,
+    /// The instant at which the node's clock was zero.
+    epoch: Instant,
+    /// The time of the next attempt, if the last write has failed.
+    retry_at: Option<Instant>,
+}
+
+/// The fields that the values file stores with each item: its sender and its expiry time.
+#[derive(Deserialize)]
+struct Origin {
+    from: SocketAddr,
+    expires: u64,
+}
+
+impl ValuesFile {
+    /// Opens or creates the values file next to the state file `state`, and loads its items into `node`.
+    pub(super) fn open(state: &Path, node: &mut Kademlia) -> Result<Self, Error> {
+        let path = state.with_added_extension("values");
+        let failed = Error::file("use", &path);
+        let file = File::options().read(true).write(true).create(true).truncate(false).mode(0o600).open(&path);
+        let file = file.map_err(failed)?;
+        let mut reader = LineReader::new(BufReader::new(&file).take(u64::MAX), MAX_LINE_BYTES); // `take` counts the bytes
+        let (mut end, mut lines, mut damaged, mut unrestored, now) = (0, 0, 0, 0, unix_time());
+        while let Some(line) = reader.next() {
+            let stored = match line.map_err(failed)? {
+                Line::Whole(line) => {
+                    end = u64::MAX - reader.get_mut().limit();
+                    parse(&line, now)
+                }
+                Line::TooLong(_) => None,
+                Line::Unterminated(_) => break,
+            };
+            lines += 1;
+            damaged += usize::from(stored.is_none());
+            unrestored += usize::from(stored.is_some_and(|item| item.expires > Time::ZERO && !node.restore(&item)));
+        }
+        if damaged > 0 {
+            tracing::warn!("ignoring {damaged} of the {lines} lines of {}, because they are damaged", path.display());
+        }
+        if unrestored > 0 {
+            tracing::warn!(
+                "ignoring {unrestored} of the {lines} lines of {}, because the store is full",
+                path.display()
+            );
+        }
+        file.set_len(end).map_err(failed)?; // remove a partial last line that a crash may have left
+        Ok(Self { path, file, bytes: end, lines, writes: node.counts().writes, epoch: Instant::now(), retry_at: None })
+    }
+
+    /// Keeps the file up to date until `stop` is cancelled, and then syncs it to the disk.
+    pub(super) async fn keep(self, node: Handle<Kademlia>, stop: CancellationToken) {
+        let file = Shared(Arc::new(Mutex::new(self)));
+        let appender = file.clone();
+        // This closure runs after each batch of queries, before the responses are sent. Each item is thus saved before it is acknowledged.
+        let append = node.until(move |node| {
+            appender.lock().append(node);
+            None::<()>
+        });
+        tokio::select! {
+            _ = append => {}
+            () = file.compact(&node) => {}
+            () = stop.cancelled() => {}
+        }
+        let close = move |node: &Kademlia| {
+            let mut file = file.lock();
+            file.retry_at = None;
+            file.append(node);
+            if let Err(error) = file.file.sync_all() {
+                file.warn(&error);
+            }
+        };
+        let _ = node.inspect(close).await; // fails only if the node has stopped, and then there are no new items
+    }
+
+    /// Appends the items that the node has stored since the last call.
+    fn append(&mut self, node: &Kademlia) {
+        if self.writes == node.counts().writes || self.retry_at.is_some_and(|at| Instant::now() < at) {
+            return;
+        }
+        let (mut text, mut lines, epoch) = (String::new(), 0, self.unix_epoch());
+        for stored in node.items_since(self.writes) {
+            text += &line(stored, epoch);
+            lines += 1;
+        }
+        if let Err(error) = self.file.write_all_at(text.as_bytes(), self.bytes) {
+            let _ = self.file.set_len(self.bytes); // errors are harmless, because the next attempt overwrites the partial write
+            if self.retry_at.replace(Instant::now() + RETRY).is_none() {
+                self.warn(&error);
+            }
+            return;
+        }
+        if self.retry_at.is_some() {
+            tracing::info!("{} has all values again", self.path.display());
+        }
+        self.bytes += text.len() as u64;
+        (self.lines, self.writes, self.retry_at) = (self.lines + lines, node.counts().writes, None);
+    }
+
+    /// Returns the Unix time that corresponds to time zero of the node's clock.
+    fn unix_epoch(&self) -> Duration {
+        unix_time().saturating_sub(self.epoch.elapsed())
+    }
+
+    fn warn(&self, error: &io::Error) {
+        tracing::warn!(
+            "cannot write {}: {error}. New values are only in memory until this is fixed",
+            self.path.display()
+        );
+    }
+}
+
+#[derive(Clone)]
+struct Shared(Arc<Mutex<ValuesFile>>);
+
+impl Shared {
+    fn lock(&self) -> MutexGuard<'_, ValuesFile> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Rewrites the file whenever most of its lines are outdated. Returns when the node has stopped.
+    async fn compact(&self, node: &Handle<Kademlia>) {
+        let path = self.lock().path.clone();
+        loop {
+            let file = self.clone();
+            let snapshot = node.until(move |node| {
+                let is_due = file.lock().lines > 2 * node.kept().0 + SPARE_LINES;
+                is_due.then(|| (node.items_since(0).cloned().collect::<Vec<_>>(), node.counts().writes))
+            });
+            let Ok((items, writes)) = snapshot.await else { return };
+            let (lines, epoch, file) = (items.len(), self.lock().unix_epoch(), self.clone());
+            let replace = move |next: AtomicFile, node: &Kademlia| {
+                let mut old = file.lock();
+                let (path, bytes, new) = (old.path.clone(), next.file().metadata()?.len(), next.file().try_clone()?);
+                let mut new = ValuesFile { path, file: new, bytes, lines, writes, epoch: old.epoch, retry_at: None };
+                new.append(node);
+                if new.retry_at.is_some() {
+                    return Err(io::Error::other("the newest values cannot be written"));
+                }
+                next.commit_unsynced()?;
+                *old = new;
+                Ok(())
+            };
+            let result = match write_in_background(path.clone(), items, epoch).await {
+                Ok(new) => node.inspect(move |node| replace(new, node)).await.unwrap_or(Ok(())),
+                Err(error) => Err(error),
+            };
+            if let Err(error) = result {
+                tracing::warn!("cannot remove the outdated values from {}: {error}", path.display());
+                tokio::time::sleep(12 * RETRY).await;
+            }
+        }
+    }
+}
+
+/// Writes `items` to a new file and syncs it. Runs on another thread, so that the node continues to respond.
+async fn write_in_background(path: PathBuf, items: Vec<StoredItem>, epoch: Duration) -> io::Result<AtomicFile> {
+    let write = move || {
+        let mut file = BufWriter::new(AtomicFile::in_own_directory(&path, 0o600)?);
+        items.iter().try_for_each(|stored| file.write_all(line(stored, epoch).as_bytes()))?;
+        let file = file.into_inner()?;
+        file.file().sync_all().map(|()| file)
+    };
+    let (done, result) = oneshot::channel();
+    threads::spawn("values", move || drop(done.send(write())))?;
+    result.await.map_err(io::Error::other)?
+}
+
+fn line(stored: &StoredItem, epoch: Duration) -> String {
+    let (item, expires) = (record::line(&stored.item), (epoch + stored.expires.since_epoch()).as_secs());
+    format!("{},\"from\":\"{}\",\"expires\":{expires}}}\n", item.trim_end_matches('}'), stored.from)
+}
+
+/// Parses and verifies a line. The result's `expires` field holds the lifetime that remains at the time `now`, which may be zero.
+fn parse(line: &[u8], now: Duration) -> Option<StoredItem> {
+    let Origin { from, expires } = serde_json::from_slice(line).ok()?;
+    let left = Duration::from_secs(expires).saturating_sub(now).min(LIFETIME);
+    Some(StoredItem {
+        item: record::item(str::from_utf8(line).ok()?).ok()?,
+        from: from.into(),
+        expires: Time::ZERO + left,
+    })
+}

@@ -1,0 +1,100 @@
+//! The start of an incoming connection: detects whether the client uses TLS, and performs the handshake.
+
+use std::io::{self, ErrorKind};
+use std::net::IpAddr;
+
+use rustls::server::Acceptor;
+use tokio::io::AsyncWriteExt;
+use tokio_rustls::LazyConfigAcceptor;
+use tokio_rustls::server::TlsStream;
+use tokio_util::either::Either;
+
+use super::gate::Caller;
+use super::hangup::HangupAware;
+use super::refusal_log;
+use netbelt_client::tls::{self, ForeignCertificate, Greeting, Keyring, key_list};
+
+pub(super) type ServerStream = Either<HangupAware, Box<TlsStream<HangupAware>>>;
+
+/// The first byte of a TLS handshake (RFC 8446 §5.1). No HTTP request starts with it.
+pub(super) const TLS_HANDSHAKE: u8 = 22;
+
+/// The start of HTTP/2 without TLS (RFC 9113 §3.4).
+const HTTP2_PREFACE: &[u8; 4] = b"PRI ";
+
+pub(super) struct Accepted {
+    pub(super) stream: ServerStream,
+    pub(super) caller: Caller,
+    pub(super) is_http2: bool,
+}
+
+/// Returns the stream for HTTP, and what the handshake has proved about the caller at `ip`. Returns `None` if the handshake fails.
+pub(super) async fn accept(
+    mut stream: HangupAware,
+    ip: IpAddr,
+    keys: Option<&Keyring>,
+    allows_http2: bool,
+) -> Option<Accepted> {
+    if !stream.starts_with(&[TLS_HANDSHAKE]).await.ok()? {
+        let is_http2 = allows_http2 && stream.starts_with(HTTP2_PREFACE).await.ok()?;
+        let caller = Caller { ip, is_encrypted: false, certificate: None, client_key: None };
+        return Some(Accepted { stream: Either::Left(stream), caller, is_http2 });
+    }
+    stream.set_encrypted();
+    let stream = Box::pin(handshake(stream, ip, keys, allows_http2)).await?;
+    let leaf = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+    let certificate = leaf.and_then(|leaf| tls::node_name(leaf).zip(keys?.signer_of(leaf)));
+    let client_key = leaf.filter(|leaf| tls::is_for_client(leaf)).and_then(|leaf| keys?.signer_of(leaf));
+    let is_http2 = stream.get_ref().1.alpn_protocol().is_some();
+    let caller = Caller { ip, is_encrypted: true, certificate, client_key };
+    Some(Accepted { stream: Either::Right(Box::new(stream)), caller, is_http2 })
+}
+
+async fn handshake(
+    stream: HangupAware,
+    ip: IpAddr,
+    keys: Option<&Keyring>,
+    allows_http2: bool,
+) -> Option<TlsStream<HangupAware>> {
+    let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await;
+    let mut start = start.inspect_err(|error| log_failure(ip, keys, None, error)).ok()?;
+    let greeting = Greeting::of(&start.client_hello());
+    let Some(config) = keys.and_then(|keys| keys.server(allows_http2 && greeting.needs_http2)) else {
+        let has = if greeting.keys.is_empty() {
+            "uses https".to_owned()
+        } else {
+            format!("has {}", key_list(&greeting.keys))
+        };
+        refusal_log::log(
+            greeting.node,
+            ip,
+            &format!("it {has}, but this node has no key. Use the same key file on both sides"),
+        );
+        // Answer as a release without TLS does. The client detects from this answer that the node has no key.
+        let _ = start.io.write_all(b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-length: 0\r\n\r\n").await;
+        return None;
+    };
+    start.into_stream(config).await.inspect_err(|error| log_failure(ip, keys, Some(&greeting), error)).ok()
+}
+
+fn log_failure(ip: IpAddr, keys: Option<&Keyring>, greeting: Option<&Greeting>, error: &io::Error) {
+    let names = keys.map(Keyring::names).unwrap_or_default();
+    let (own, theirs) = (key_list(&names), greeting.map_or(&[][..], |greeting| &greeting.keys));
+    let foreign = ForeignCertificate::in_error(error);
+    let why = if foreign.is_some() {
+        format!(
+            "its certificate comes from a foreign CA, not from {own}. Peers need this --key-file, and clients need no certificate or one from keygen --etcd"
+        )
+    } else if !theirs.is_empty() && !theirs.iter().any(|key| names.contains(key)) {
+        format!("it has {}, but this node has {own}. Use the same key file on both sides", key_list(theirs))
+    } else if error.kind() == ErrorKind::InvalidData && !names.is_empty() {
+        format!("the handshake failed ({error}). A client must use TLS 1.3 and trust {own}: see keygen --curl")
+    } else {
+        return tracing::debug!("a handshake with {ip} ended: {error}");
+    };
+    refusal_log::log(
+        greeting.and_then(|greeting| greeting.node).or(foreign.and_then(|foreign| foreign.node)),
+        ip,
+        &why,
+    );
+}

@@ -1,0 +1,238 @@
+//! Locks and elections, in the layout of `kv::lock`.
+//!
+//! | request | response |
+//! |---|---|
+//! | `POST /locks/NAME` `{"lease","value"?}` | `{"key","token","lease"}` once the lease holds the lock; 423 after `?timeout=` |
+//! | `DELETE /locks/NAME?lease=` | `{"key","released"}` |
+//! | `GET /locks/NAME` | `{"holder","waiters","more","version"}`; only the holder has its `value` |
+//!
+//! The place in the queue is a key, and belongs to no request or node. It lasts until it is released or its lease ends, also after a 423.
+//! A client therefore repeats its request at any node.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use hyper::body::{Bytes, Incoming};
+use hyper::{Method, Request, StatusCode};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::answers::Accepted;
+use super::store::{Call, StoreApi};
+use crate::http::kv::binary;
+use crate::http::kv::keys::lease_id;
+use crate::http::reply::{self, Refusal};
+use crate::http::request::{Parameters, from_json_like, percent_bytes};
+use crate::net::driver::Stopped;
+use netbelt_base::helpers::or_never;
+use netbelt_client::binary::with_bytes;
+use netbelt_protocols::defaults::{MAX_LIST_LIMIT, REQUEST_TIMEOUT};
+use netbelt_protocols::kv::leases::LeaseId;
+use netbelt_protocols::kv::lock::{self, MAX_NAME_BYTES, Place};
+use netbelt_protocols::kv::record::Item;
+use netbelt_protocols::kv::request::{OpResult, Rejection, Reply, Request as StoreRequest};
+use netbelt_protocols::kv::txn::{Compare, Delete, Get, Op, Relation, Span, Target, Txn};
+use netbelt_protocols::replicated::RaftKv;
+
+/// How often a waiter checks whether its node is cut off.
+const CUT_OFF_CHECK: Duration = Duration::from_millis(250);
+
+/// `item` is the contender's own key, and `version` that of the store.
+pub(in crate::http) enum Acquired {
+    Held {
+        item: Item,
+        version: u64,
+    },
+    /// The wait has ended. The key stays in the queue.
+    Waiting {
+        item: Item,
+        behind: Item,
+    },
+    /// The lease has ended, or the key was deleted.
+    LeaseEnded,
+}
+
+/// Joins the queue unless `lease` is in it, and waits for the lock. Cancelling the future leaves the key in the queue.
+pub(in crate::http) async fn acquire(
+    node: &StoreApi,
+    name: &[u8],
+    lease: LeaseId,
+    value: Bytes,
+    wait: Option<Duration>,
+) -> Result<Acquired, Refusal> {
+    let end = wait.and_then(|wait| Instant::now().checked_add(wait));
+    let execute = |txn| node.execute(StoreRequest::Txn(txn), Call::within(REQUEST_TIMEOUT));
+    // A repeated request needs no log entry, and so also works if the store is full.
+    let mut reply = read(node, Get::new(Span::Key(lock::key(name, lease))), Call::within(REQUEST_TIMEOUT)).await?;
+    if lock::entered(&reply).is_none() {
+        reply = execute(lock::enter(name, lease, value)).await?;
+    }
+    if matches!(reply, Reply::Rejected { why: Rejection::NoLease, .. }) {
+        return Ok(Acquired::LeaseEnded);
+    }
+    let item = lock::entered(&reply.accepted()?).ok_or_else(Refusal::outcome_unknown)?;
+    let created = item.record.created;
+    let waited = async {
+        loop {
+            let reply = execute(lock::look(name, lease, created)).await?.accepted()?;
+            let behind = match lock::place(&reply, created) {
+                Place::Holds => return Ok(Acquired::Held { item, version: version_of(&reply) }),
+                Place::Lost => return Ok(Acquired::LeaseEnded),
+                Place::Behind(behind) => behind,
+            };
+            if wait == Some(Duration::ZERO) {
+                return Ok(Acquired::Waiting { item, behind });
+            }
+            let _slot = node
+                .lock_waiters
+                .try_acquire()
+                .map_err(|_| Refusal::unavailable("too many requests wait for locks"))?;
+            tokio::select! {
+                biased;
+                () = node.shutdown.cancelled() => return Err(Stopped.into()),
+                ended = until_either_ends(node, [&behind, &item]) => ended?,
+                () = or_never(end.map(sleep_until)) => return Ok(Acquired::Waiting { item, behind }),
+                () = until_cut_off(node) => return Err(Refusal::unavailable("this node is cut off from the leader")),
+            }
+        }
+    };
+    // A 503 would promise that nothing has changed.
+    waited.await.map_err(|refusal: Refusal| {
+        let why = format!("{}. The lease keeps its place: repeat the request at any node", refusal.into_parts().1);
+        Refusal::new(StatusCode::GATEWAY_TIMEOUT, &why)
+    })
+}
+
+/// Leaves the queue unless `lease` holds the lock, because its client may have repeated the request at another node.
+pub(in crate::http) async fn stop_waiting(node: &StoreApi, name: &[u8], lease: LeaseId) -> Result<(), Refusal> {
+    let execute = |txn| node.execute(StoreRequest::Txn(txn), Call::within(REQUEST_TIMEOUT));
+    let span = Span::Key(lock::key(name, lease));
+    let Some(own) = lock::entered(&execute(Op::Get(Get::new(span.clone())).into()).await?) else { return Ok(()) };
+    let (created, delete) = (own.record.created, Op::Delete(Delete { span, previous: false }));
+    let exists = |Item { key, record }: &Item| {
+        let target = Target::Created(record.created.cast_signed());
+        Compare { span: Span::Key(key.clone()), relation: Relation::Equal, target }
+    };
+    while let Place::Behind(rival) = lock::place(&execute(lock::look(name, lease, created)).await?, created) {
+        execute(Txn { compares: vec![exists(&own), exists(&rival)], ..delete.clone().into() }).await?.accepted()?;
+    }
+    Ok(())
+}
+
+/// Waits until this node has applied the deletion of one of `items`, which it has read.
+async fn until_either_ends(node: &StoreApi, items: [&Item; 2]) -> Result<(), Stopped> {
+    let (keys, mut checked) = (items.map(|item| (item.key.clone(), item.record.created)), None);
+    let has_ended = move |machine: &RaftKv| {
+        let store = machine.state().store();
+        let is_gone = |(key, created): &(Bytes, u64)| store.record(key).is_none_or(|record| record.created != *created);
+        (checked.replace(store.version()) != checked && keys.iter().any(is_gone)).then_some(())
+    };
+    node.machine.handle.until(has_ended).await
+}
+
+pub(in crate::http) async fn until_cut_off(node: &StoreApi) {
+    sleep(CUT_OFF_CHECK).await; // the flag can be older than the read that has just succeeded
+    while !node.is_cut_off.load(Ordering::Relaxed) {
+        sleep(CUT_OFF_CHECK).await;
+    }
+}
+
+async fn read(node: &StoreApi, get: Get, call: Call) -> Result<Reply, Refusal> {
+    node.execute(StoreRequest::Txn(Op::Get(get).into()), call).await?.accepted()
+}
+
+const fn version_of(reply: &Reply) -> u64 {
+    let (Reply::Txn { version, .. }
+    | Reply::Leases { version, .. }
+    | Reply::Done { version }
+    | Reply::Rejected { version, .. }) = reply;
+    *version
+}
+
+/// Handles `/locks/NAME`. `name` is percent-encoded.
+pub(super) async fn route(
+    node: &StoreApi,
+    method: &Method,
+    request: Request<Incoming>,
+    name: &str,
+) -> Result<reply::Reply, Refusal> {
+    let name = percent_bytes("the name", name)?;
+    if !(1..=MAX_NAME_BYTES).contains(&name.len()) {
+        let why = format!("the name of a lock has 1 to {MAX_NAME_BYTES} bytes, this one has {}", name.len());
+        return Err(Refusal::with_code(StatusCode::BAD_REQUEST, "bad_key", &why));
+    }
+    let body = match *method {
+        Method::POST => take(node, request, &name).await?,
+        Method::DELETE => release(node, &request, &name).await?,
+        Method::GET => show(node, &request, &name).await?,
+        _ => {
+            let usage = "POST /locks/NAME {\"lease\"} waits for it, DELETE /locks/NAME?lease= releases it, GET shows the holder";
+            return Err(Refusal::method("DELETE, GET, HEAD, POST", usage));
+        }
+    };
+    Ok(reply::json(StatusCode::OK, &body))
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct TakeBody {
+    lease: String,
+    value: Option<String>,
+    value_base64: Option<String>,
+}
+
+async fn take(node: &StoreApi, request: Request<Incoming>, name: &[u8]) -> Result<Value, Refusal> {
+    let wait = Parameters::parse(request.uri().query(), &["timeout"])?.timeout()?;
+    let (body, _reservation) = node.memory.body(request.into_body()).await?;
+    let TakeBody { lease, value, value_base64 } =
+        from_json_like(&body, r#"{"lease":"ID"}, with an id from POST /leases"#)?;
+    let value = binary::optional("value", value, value_base64)?.unwrap_or_default();
+    match acquire(node, name, lease_id(&lease)?, value, Some(wait)).await? {
+        Acquired::Held { item, .. } => Ok(contender(&item)),
+        Acquired::Waiting { item, behind } => {
+            let why = "the lock is held. The lease keeps its place: repeat the request, or DELETE /locks/NAME?lease=";
+            let body = json!({ "error": why, "code": "waiting", "behind": contender(&behind) });
+            Err(Refusal::with_body(StatusCode::LOCKED, &with_bytes(body, "key", &item.key)))
+        }
+        Acquired::LeaseEnded => {
+            let why = "the lease does not exist, or has left the queue";
+            Err(Refusal::with_code(StatusCode::NOT_FOUND, "no_lease", why))
+        }
+    }
+}
+
+async fn release(node: &StoreApi, request: &Request<Incoming>, name: &[u8]) -> Result<Value, Refusal> {
+    let parameters = Parameters::parse(request.uri().query(), &["lease", "timeout"])?;
+    let lease = parameters.get("lease").ok_or_else(|| Refusal::bad_request("the parameter lease is missing"))?;
+    let key = lock::key(name, lease_id(lease)?);
+    let delete = Op::Delete(Delete { span: Span::Key(key.clone()), previous: false });
+    let call = Call::of(&parameters, request.headers())?;
+    let released = match node.execute(StoreRequest::Txn(delete.into()), call).await?.accepted()? {
+        Reply::Txn { results: Some(results), .. } => Some(matches!(results[..], [OpResult::Delete { deleted: 1, .. }])),
+        _ => None, // a late retry
+    };
+    Ok(with_bytes(json!({ "released": released }), "key", &key))
+}
+
+async fn show(node: &StoreApi, request: &Request<Incoming>, name: &[u8]) -> Result<Value, Refusal> {
+    let parameters = Parameters::parse(request.uri().query(), &["consistency", "timeout"])?;
+    let call = Call::of(&parameters, request.headers())?;
+    let reply = read(node, lock::queue(name), call.clone()).await?;
+    let (version, (items, more)) = (version_of(&reply), lock::gets(&reply).next().unwrap_or_default());
+    let mut queue = items.iter().filter(|item| lock::name_of(&item.key) == Some(name));
+    let mut holder = None;
+    if let Some(first) = queue.next() {
+        let reply = read(node, Get { at: Some(version), ..Get::new(Span::Key(first.key.clone())) }, call).await?;
+        holder = lock::entered(&reply).map(|item| with_bytes(contender(&item), "value", &item.record.current.value));
+    }
+    let waiters: Vec<_> = queue.by_ref().take(MAX_LIST_LIMIT).map(contender).collect();
+    Ok(json!({ "holder": holder, "waiters": waiters, "more": more || queue.next().is_some(), "version": version }))
+}
+
+fn contender(item: &Item) -> Value {
+    let mut json = with_bytes(json!({}), "key", &item.key);
+    json["token"] = item.record.created.into();
+    json["lease"] = item.record.lease.map(|lease| lease.to_string()).into();
+    json
+}

@@ -1,0 +1,233 @@
+//! Tracks the members of a Raft cluster, their addresses and the links to them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use crate::http::quota::Quota;
+use crate::http::upgrade::Version;
+use crate::net::identity::known_peers::{KnownPeers, PeerRejected};
+use crate::net::identity::random_id::MemberAddr;
+use crate::net::link::Outbox;
+use crate::net::links::Links;
+use crate::net::peer_addrs::PeerAddrs;
+use netbelt_client::tls::Keyring;
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::raft::Configuration;
+
+/// How long the members stay connected to a node that is being removed. This leaves time to commit the removal and, if that node is the
+/// leader, to transfer the leadership.
+const LEAVE_PAUSE: Duration = Duration::from_secs(2);
+
+#[derive(Debug)]
+pub struct Members {
+    id: NodeId,
+    known_peers: Arc<KnownPeers>,
+    links: Links<NodeId>,
+    /// This node's own address, as it was last sent to a peer.
+    advertised_addr: Mutex<Option<String>>,
+    view: watch::Sender<View>,
+    /// The name of a user's service, or `None` for the key-value store.
+    pub(crate) service: Option<&'static str>,
+    pub(crate) keyring: Option<Arc<Keyring>>,
+    /// `None` for a user's service.
+    pub(crate) quota: Option<Arc<Quota>>,
+}
+
+#[derive(Clone, Debug)]
+struct View {
+    configuration: Configuration,
+    /// Peer addresses that do not come from the cluster configuration. For example, they may come from the command line.
+    addrs: PeerAddrs<NodeId>,
+    /// Addresses of recently removed members. They stay connected briefly, so they can learn of the removal and hand over leadership.
+    leaving: BTreeMap<NodeId, String>,
+    /// The netbelt version of each peer that has reported one.
+    versions: BTreeMap<NodeId, Version>,
+    /// Whether a peer can apply data format 3, for each peer that has answered since this node started.
+    can_switch: BTreeMap<NodeId, bool>,
+    /// True once the log has held the switch to that format.
+    has_switch: bool,
+}
+
+impl Members {
+    /// Creates the member table of node `id`. `given` contains the addresses that the operator specified.
+    ///
+    /// # Errors
+    /// Fails if `configuration` shows that a member was removed, and this removal cannot be saved to disk.
+    pub fn new(
+        id: NodeId,
+        configuration: Configuration,
+        given: BTreeMap<NodeId, String>,
+        known_peers: Arc<KnownPeers>,
+        links: Links<NodeId>,
+    ) -> Result<Self, PeerRejected> {
+        let view = watch::Sender::new(View {
+            configuration: Configuration::default(),
+            addrs: PeerAddrs::given(given),
+            leaving: BTreeMap::new(),
+            versions: BTreeMap::new(),
+            can_switch: BTreeMap::new(),
+            has_switch: false,
+        });
+        let (service, keyring) = (None, Keyring::share_installed());
+        let members =
+            Self { id, known_peers, links, advertised_addr: Mutex::default(), view, service, keyring, quota: None };
+        members.set_configuration(configuration)?;
+        Ok(members)
+    }
+
+    /// Replaces the cluster configuration.
+    ///
+    /// # Errors
+    /// Fails if the removal of a member cannot be saved to disk.
+    pub fn set_configuration(&self, configuration: Configuration) -> Result<(), PeerRejected> {
+        let members = configuration.members();
+        if !members.is_empty() {
+            let voters: BTreeMap<_, _> = members.iter().map(|(id, member)| (id.as_str(), member.voter)).collect();
+            self.known_peers.set_members(&voters)?;
+        }
+        self.view.send_modify(|view| {
+            let is_removed = |id: &NodeId| view.configuration.contains(*id) && !configuration.contains(*id);
+            let addr = |of: &Configuration, id: &NodeId| of.members().get(id).map(|member| member.addr.clone());
+            let before = self.addresses(view);
+            view.leaving.extend(before.into_iter().filter(|(id, _)| is_removed(id)));
+            view.leaving.retain(|id, _| !configuration.contains(*id));
+            view.versions.retain(|id, _| !is_removed(id));
+            view.can_switch.retain(|id, _| !is_removed(id));
+            let has_moved = |id: &NodeId| {
+                addr(&view.configuration, id).is_some_and(|before| addr(&configuration, id) != Some(before))
+            };
+            view.addrs.forget(|id| is_removed(&id), |id| has_moved(&id));
+            view.configuration = configuration;
+        });
+        Ok(())
+    }
+
+    pub(super) const fn id(&self) -> NodeId {
+        self.id
+    }
+
+    /// Returns the address and the data directory id of member `id`, according to the cluster configuration.
+    pub(super) fn member_addr(&self, id: NodeId) -> Option<MemberAddr> {
+        self.view.borrow().configuration.members().get(&id).map(|member| MemberAddr::of(&member.addr))
+    }
+
+    pub fn known_peers(&self) -> &KnownPeers {
+        &self.known_peers
+    }
+
+    pub(super) const fn links(&self) -> &Links<NodeId> {
+        &self.links
+    }
+
+    /// Disconnects this node from `peers` in both directions, and reconnects it to all other peers.
+    pub(super) fn cut(&self, peers: BTreeSet<NodeId>) {
+        self.view.send_modify(|view| view.addrs.cut(peers));
+    }
+
+    /// Returns true if `POST /cut` has disconnected this node from `id`.
+    pub(super) fn is_cut(&self, id: NodeId) -> bool {
+        self.view.borrow().addrs.is_cut(id)
+    }
+
+    /// Waits until `POST /cut` disconnects this node from `id`.
+    pub(super) async fn wait_until_cut(&self, id: NodeId) {
+        let _ = self.view.subscribe().wait_for(|view| view.addrs.is_cut(id)).await; // cannot fail: `self` owns the sender
+    }
+
+    /// Records the address that an accepted peer has advertised.
+    pub(super) fn record_addr(&self, from: NodeId, addr: &str) {
+        self.view.send_if_modified(|view| view.addrs.called(from, addr));
+    }
+
+    /// Records this node's own address, as it was sent to a peer.
+    pub fn reached_at(&self, addr: String) {
+        *self.advertised_addr.lock().unwrap_or_else(PoisonError::into_inner) = Some(addr);
+    }
+
+    /// Returns the address that this node last advertised to a peer. If there is none, returns `own_addr`, the listening address.
+    pub(super) fn own_addr(&self, own_addr: &str) -> String {
+        let reached = self.advertised_addr.lock().unwrap_or_else(PoisonError::into_inner);
+        reached.clone().unwrap_or_else(|| own_addr.to_owned())
+    }
+
+    /// Records the netbelt version of peer `id`.
+    pub(super) fn record_version(&self, id: NodeId, version: Option<Version>) {
+        self.view.send_if_modified(|view| {
+            match version {
+                Some(version) => _ = view.versions.insert(id, version),
+                None => _ = view.versions.remove(&id),
+            }
+            false // no task waits for this change
+        });
+    }
+
+    pub(super) fn versions(&self) -> BTreeMap<NodeId, Version> {
+        self.view.borrow().versions.clone()
+    }
+
+    pub(super) fn record_switch_support(&self, id: NodeId, can_switch: bool) {
+        self.view.send_if_modified(|view| {
+            view.can_switch.insert(id, can_switch);
+            false // no task waits for this change
+        });
+    }
+
+    /// Returns for each other member whether it can apply data format 3, or `None` if that is unknown.
+    pub(super) fn switch_support(&self) -> Vec<(NodeId, Option<bool>)> {
+        let view = self.view.borrow();
+        let others = view.configuration.members().keys().filter(|id| **id != self.id);
+        others.map(|id| (*id, view.can_switch.get(id).copied())).collect()
+    }
+
+    pub(super) fn exclude_older_nodes(&self) {
+        self.view.send_modify(|view| view.has_switch = true);
+    }
+
+    pub(super) fn excludes_older_nodes(&self) -> bool {
+        self.view.borrow().has_switch
+    }
+
+    /// Maintains a link to every member whose address is known. Never returns.
+    pub async fn follow<F>(&self, keep_up: impl Fn(NodeId, String, Arc<Outbox>) -> F)
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let mut views = self.view.subscribe();
+        loop {
+            let wanted = self.addresses(&views.borrow_and_update());
+            self.links.set(&wanted, &keep_up);
+            let leaving = views.borrow().leaving.clone();
+            let changed = views.changed();
+            if leaving.is_empty() {
+                let _ = changed.await; // cannot fail: `self` owns the sender
+            } else if tokio::time::timeout(LEAVE_PAUSE, changed).await.is_err() {
+                self.view.send_modify(|view| view.leaving.retain(|id, _| !leaving.contains_key(id)));
+            }
+        }
+    }
+
+    /// Waits until node `id` is removed from the cluster, and then for `LEAVE_PAUSE`. If `id` is not a member yet, it must join first.
+    pub(super) async fn wait_until_removed(&self, id: NodeId) {
+        let mut views = self.view.subscribe();
+        for expected in [true, false] {
+            let is_present = |view: &View| view.configuration.contains(id) || view.leaving.contains_key(&id);
+            let _ = views.wait_for(|view| is_present(view) == expected).await; // cannot fail: `self` owns the sender
+        }
+    }
+
+    /// Returns true if the configuration has no members, as on a node that has not joined a cluster yet.
+    pub fn is_empty(&self) -> bool {
+        self.view.borrow().configuration.members().is_empty()
+    }
+
+    fn addresses(&self, view: &View) -> BTreeMap<NodeId, String> {
+        let members = view.configuration.members().iter();
+        let mut known: BTreeMap<_, _> = members.map(|(id, member)| (*id, MemberAddr::of(&member.addr).addr)).collect();
+        known.extend(view.leaving.clone());
+        known.remove(&self.id);
+        view.addrs.to_dial(known)
+    }
+}

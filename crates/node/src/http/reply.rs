@@ -1,0 +1,168 @@
+//! HTTP responses: complete bodies, streams and errors.
+
+use std::convert::Infallible;
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker};
+
+use http_body_util::Full;
+use hyper::body::{Bytes, Frame, SizeHint};
+use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue, RETRY_AFTER};
+use hyper::{Response, StatusCode};
+use serde::Serialize;
+use tokio::sync::mpsc;
+
+use crate::net::driver::Stopped;
+
+pub type Reply = Response<Body>;
+pub(super) type BoxedReply = Pin<Box<dyn Future<Output = Reply> + Send>>;
+
+#[derive(Debug)]
+pub enum Body {
+    /// A body that is completely in memory.
+    Whole(Full<Bytes>),
+    /// A body that is streamed in parts. An error aborts the connection, so the client can detect that the body is incomplete.
+    Stream(mpsc::Receiver<Result<Bytes, BrokenOff>>),
+    /// Like `Stream`, but may stay idle indefinitely. The stream is aborted when the client closes its side of the connection.
+    Events(mpsc::Receiver<Result<Bytes, BrokenOff>>),
+}
+
+/// The error that aborts a streamed response before its end.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("the answer was interrupted")]
+pub struct BrokenOff;
+
+impl From<Bytes> for Body {
+    fn from(bytes: Bytes) -> Self {
+        Self::Whole(Full::new(bytes))
+    }
+}
+
+impl hyper::body::Body for Body {
+    type Data = Bytes;
+    type Error = BrokenOff;
+
+    fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BrokenOff>>> {
+        match self.get_mut() {
+            Self::Whole(full) => {
+                Pin::new(full).poll_frame(context).map_err(|impossible: Infallible| match impossible {})
+            }
+            Self::Stream(parts) | Self::Events(parts) => {
+                parts.poll_recv(context).map(|part| part.map(|part| part.map(Frame::data)))
+            }
+        }
+    }
+
+    fn is_end_stream(&self) -> bool {
+        match self {
+            Self::Whole(full) => full.is_end_stream(),
+            Self::Stream(_) | Self::Events(_) => false,
+        }
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        match self {
+            Self::Whole(full) => full.size_hint(),
+            Self::Stream(_) | Self::Events(_) => SizeHint::default(),
+        }
+    }
+}
+
+/// An HTTP error response.
+pub(crate) struct Refusal(Box<Reply>);
+
+impl Refusal {
+    pub(super) fn new(code: StatusCode, message: &str) -> Self {
+        Self(Box::new(error(code, message)))
+    }
+
+    pub(super) fn bad_request(message: &str) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, message)
+    }
+
+    pub(super) fn unavailable(message: &str) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, message)
+    }
+
+    /// Returns a 405 error that lists the `allowed` methods. `usage` is a hint for the error message.
+    pub(super) fn method(allowed: &'static str, usage: &str) -> Self {
+        let message = format!("method not allowed: {usage}");
+        let mut refusal = Self::new(StatusCode::METHOD_NOT_ALLOWED, &message);
+        refusal.0.headers_mut().insert(ALLOW, HeaderValue::from_static(allowed));
+        refusal
+    }
+
+    /// Returns an error that programs recognise by its `code`.
+    pub(super) fn with_code(status: StatusCode, code: &str, message: &str) -> Self {
+        Self::with_body(status, &serde_json::json!({ "error": message, "code": code }))
+    }
+
+    /// Returns an error with a custom JSON body.
+    pub(super) fn with_body(code: StatusCode, body: &impl Serialize) -> Self {
+        Self(Box::new(json(code, body)))
+    }
+
+    /// Returns a 503 error that asks the client to retry after one second.
+    pub(super) fn overloaded() -> Self {
+        Self::unavailable("overloaded").retry_after(1)
+    }
+
+    /// Returns a 504 error for a request that may or may not have taken effect.
+    pub(super) fn outcome_unknown() -> Self {
+        Self::new(StatusCode::GATEWAY_TIMEOUT, "outcome unknown")
+    }
+
+    pub(super) fn retry_after(mut self, seconds: u16) -> Self {
+        self.0.headers_mut().insert(RETRY_AFTER, HeaderValue::from(seconds));
+        self
+    }
+
+    /// Returns the status and the message.
+    pub(crate) fn into_parts(self) -> (StatusCode, String) {
+        let (head, mut body) = self.0.into_parts();
+        let frame = hyper::body::Body::poll_frame(Pin::new(&mut body), &mut Context::from_waker(Waker::noop()));
+        let json =
+            if let Poll::Ready(Some(Ok(frame))) = frame { frame.into_data().unwrap_or_default() } else { Bytes::new() };
+        let json: serde_json::Value = serde_json::from_slice(&json).unwrap_or_default();
+        (head.status, json["error"].as_str().unwrap_or_default().to_owned())
+    }
+
+    pub(super) fn into_reply(self) -> Reply {
+        *self.0
+    }
+}
+
+impl From<Stopped> for Refusal {
+    fn from(_: Stopped) -> Self {
+        Self::unavailable("the node is stopping").retry_after(1)
+    }
+}
+
+/// Returns a response with status `code` and body `{"error": message}`.
+pub(super) fn error(code: StatusCode, message: &str) -> Reply {
+    json(code, &serde_json::json!({ "error": message }))
+}
+
+/// Initial buffer size for JSON responses. A typical response fits, so it needs only one allocation.
+const TYPICAL_RESPONSE_BYTES: usize = 512;
+
+pub(super) fn json(code: StatusCode, body: &impl Serialize) -> Reply {
+    let mut bytes = Vec::with_capacity(TYPICAL_RESPONSE_BYTES);
+    serde_json::to_writer(&mut bytes, body).expect("answers have string keys");
+    bytes.push(b'\n');
+    let mut reply = of_type("application/json", Body::from(Bytes::from(bytes)));
+    *reply.status_mut() = code;
+    reply
+}
+
+#[inline] // so that the header is checked at compile time
+pub(super) fn of_type(content_type: &'static str, body: Body) -> Reply {
+    let mut reply = Response::new(body);
+    reply.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+    reply
+}
+
+pub(super) fn no_content() -> Reply {
+    let mut reply = Response::new(Body::from(Bytes::new()));
+    *reply.status_mut() = StatusCode::NO_CONTENT;
+    reply
+}

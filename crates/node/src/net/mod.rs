@@ -1,0 +1,36 @@
+//! Runs a protocol state machine with real sockets, a real disk and a real clock.
+//!
+//! One task, [`driver::Driver`], owns the state machine and feeds it each queued input. The task hands the machine's records to a
+//! [`writer::Journal`], and the machine's messages to a [`transport::Transport`]. Outputs that depend on a record are held back until the
+//! record is on the disk. All tasks share a single-threaded runtime. Only the disk write of a request runs on another thread. The modules
+//! are:
+//!
+//! - [`driver`]: the task, and the [`driver::Handle`] through which other tasks reach it;
+//! - [`transport`]: the trait for sending messages;
+//! - [`links`]: the TCP transport, with one [`link`] per peer; [`session`]: framing and encryption;
+//! - [`fault_injection`]: a transport that drops and delays messages on request;
+//! - [`udp`]: the UDP transport, with one socket for all peers;
+//! - [`writer`]: the thread that makes records durable; [`disk`]: the durable log; [`full_disk`]: compaction on a full disk;
+//! - [`node`]: orderly shutdown of a node; `system_memory`, `budget`: the memory of the process, and the shares of its parts;
+//! - [`advertise`]: the address that a server advertises; [`peer_addrs`]: the addresses at which a node dials its peers;
+//! - [`identity`]: the owner of a data directory, detection of copies, and the known peers; `private`: the modes of its files.
+
+pub mod advertise;
+pub(crate) mod budget;
+pub mod disk;
+#[warn(missing_docs)]
+pub mod driver;
+pub mod fault_injection;
+pub mod full_disk;
+pub mod identity;
+pub mod link;
+pub mod links;
+pub mod node;
+pub mod peer_addrs;
+pub(crate) mod private;
+pub mod session;
+pub(crate) mod system_memory;
+pub mod transport;
+#[warn(missing_docs)]
+pub mod udp;
+pub mod writer;

@@ -1,0 +1,59 @@
+//! Answers probes while a node loads its data directory, which blocks the node's own thread.
+
+use std::os::fd::AsFd;
+use std::sync::Arc;
+use std::time::Duration;
+use std::{io, net};
+
+use hyper::Request;
+use hyper::body::Incoming;
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+
+use super::site::Site;
+use crate::http::loading;
+use crate::http::reply::Reply;
+use crate::http::server::{self, AsyncHandler};
+use netbelt_base::threads;
+
+/// Connections wait this long for the node itself, so that a small directory causes no error responses.
+const PATIENCE: Duration = Duration::from_millis(300);
+/// Time for the responses in flight when the directory is loaded.
+const DRAIN: Duration = Duration::from_millis(100);
+
+#[derive(Clone)]
+struct Loading;
+
+impl AsyncHandler for Loading {
+    async fn answer(&self, request: Request<Incoming>, _: bool) -> Reply {
+        loading::answer(&request).await
+    }
+}
+
+/// Runs `load`, and serves the port of `site` on another thread meanwhile.
+pub(super) fn serve_during<T>(site: &Site, load: impl FnOnce() -> T) -> T {
+    let loaded = CancellationToken::new();
+    let start = || {
+        let listener = net::TcpListener::from(site.listener.as_fd().try_clone_to_owned()?);
+        let (keyring, loaded) = (site.keyring.as_ref().map(Arc::clone), loaded.clone());
+        let serve = async move {
+            if loaded.run_until_cancelled(tokio::time::sleep(PATIENCE)).await.is_some() {
+                let server = tokio::spawn(server::serve_with(
+                    TcpListener::from_std(listener)?,
+                    Loading,
+                    keyring,
+                    loaded.clone(),
+                ));
+                loaded.cancelled().await;
+                drop(tokio::time::timeout(DRAIN, server).await);
+            }
+            io::Result::Ok(())
+        };
+        threads::with_runtime("loading", move |runtime| runtime.block_on(serve))
+    };
+    let thread = start().inspect_err(|error| tracing::debug!("cannot answer probes while loading: {error}"));
+    let result = load();
+    loaded.cancel();
+    drop(thread.map(|(_, thread)| thread.join()));
+    result
+}

@@ -1,0 +1,177 @@
+//! Background tasks of a Raft node: connecting to the other members, joining a cluster and storing the cluster ID.
+
+use std::path::PathBuf;
+use std::pin::pin;
+use std::sync::Arc;
+
+use hyper::Method;
+use hyper::body::Bytes;
+use serde_json::{Value, json};
+
+use super::config::Notice;
+use crate::http::hello::APPLIES;
+use crate::http::raft::{self, Dialler, Members};
+use crate::net::driver::{Handle, Stopped};
+use crate::net::identity::data_dir::{self, STORE_FORMAT};
+use crate::net::identity::random_id::RandomId;
+use crate::net::link::{self, Outbox};
+use crate::node::site::{SettingNames, Tasks};
+use crate::node::waiting::{ProgressLog, wait_for_founding};
+use netbelt_client::http::connection::Client;
+use netbelt_protocols::defaults::{JOIN_PAUSE, REQUEST_TIMEOUT};
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::raft::Configuration;
+use netbelt_protocols::replicated::{Application, Replicated};
+
+/// Logs a membership change, and passes the new configuration to `members`.
+pub(super) fn on_members_changed(members: &Members, configuration: &Configuration) {
+    let names: Vec<_> = configuration
+        .members()
+        .iter()
+        .map(|(id, member)| format!("{id}{}", if member.voter { "" } else { " (learner)" }))
+        .collect();
+    tracing::info!("the members are {}", names.join(", "));
+    if let Err(error) = members.set_configuration(configuration.clone()) {
+        tracing::error!("{error}"); // the node tries again at its next start
+    }
+}
+
+/// Maintains a connection to every member.
+pub(super) async fn follow(dialler: Dialler, tasks: Tasks) {
+    let keep_up = |to: NodeId, addr: String, outbox: Arc<Outbox>| {
+        let dialler = dialler.clone();
+        tasks.until_end(async move {
+            let name = format!("{to} at {addr}");
+            link::keep_up(&name, &outbox, || raft::dial(&addr, &dialler, to)).await;
+        })
+    };
+    dialler.members.follow(keep_up).await;
+}
+
+/// Starts the Raft state machine. If the data directory is new, waits beforehand until the peers confirm that they have no data.
+pub(super) async fn begin(machine: Handle<Replicated<impl Application>>, members: Arc<Members>) {
+    wait_for_founding(members.known_peers()).await;
+    let _ = machine.start().await; // fails only if the driver has stopped
+}
+
+/// Stores the cluster ID as soon as it appears in the replicated state.
+pub(super) async fn learn_cluster(node: Handle<Replicated<impl Application>>, members: Arc<Members>) {
+    let Ok(cluster) = node.until(|machine| machine.application().cluster()).await else { return };
+    if let Err(error) = members.known_peers().set_cluster(RandomId(cluster)) {
+        tracing::error!("{error}");
+    }
+}
+
+/// Marks the data directory once the store has switched. Until then, the previous release can still open it.
+pub(super) async fn record_switch(node: Handle<Replicated<impl Application>>, dir: PathBuf) {
+    let switched = node.until(|machine| machine.application().as_store()?.is_switched().then_some(()));
+    if switched.await.is_ok()
+        && let Err(error) = data_dir::mark_switched(&dir)
+    {
+        tracing::warn!("{error}"); // an older netbelt still rejects the log, and the next start tries again
+    }
+}
+
+/// Joins a cluster through the node with the address `at`.
+pub(super) struct Joiner {
+    pub(super) at: String,
+    pub(super) dialler: Dialler,
+    pub(super) program: &'static str,
+    pub(super) names: SettingNames,
+}
+
+impl Joiner {
+    /// Repeats the request until this node is in the member list and knows a leader. Without a known leader, the list could be outdated.
+    pub(super) async fn join<A: Application>(&self, node: Handle<Replicated<A>>) -> Result<Notice, Stopped> {
+        let (id, known) = (self.dialler.id, self.dialler.members.known_peers());
+        if !self.dialler.members.is_empty() {
+            tracing::info!("{} has no effect, because {id} already belongs to a cluster", self.names.join);
+        }
+        let is_member =
+            move |node: &Replicated<A>| node.raft().leader().is_some() && node.raft().configuration().contains(id);
+        if !node.inspect(is_member).await? {
+            self.retry(node.until(move |machine| is_member(machine).then_some(()))).await?;
+        }
+        known.refused_by(&self.at, None);
+        Ok(Notice::Joined { cluster: known.cluster() })
+    }
+
+    /// Repeats the join request until the future `joined` completes. That happens when the node has joined or has stopped.
+    async fn retry(&self, joined: impl Future<Output = Result<(), Stopped>>) -> Result<(), Stopped> {
+        let (mut joined, mut progress) = (pin!(joined), ProgressLog::default());
+        loop {
+            let mut attempt = pin!(self.attempt(&mut progress));
+            tokio::select! {
+                biased;
+                () = &mut attempt => {}
+                found = &mut joined => {
+                    found?;
+                    attempt.await; // the response provides the cluster id and the advertised address
+                    return Ok(());
+                }
+            }
+            if let Ok(found) = tokio::time::timeout(JOIN_PAUSE, &mut joined).await {
+                return found;
+            }
+        }
+    }
+
+    /// Sends one join request, unless this node already knows the members. Logs the outcome.
+    async fn attempt(&self, progress: &mut ProgressLog) {
+        let (at, id, known) = (&self.at, self.dialler.id, self.dialler.members.known_peers());
+        if !self.dialler.members.is_empty() {
+            known.refused_by(at, None);
+            let why = known.refusal().map(|why| format!(": {why}")).unwrap_or_default();
+            return progress.report(&format!("{id} waits for the leader of its cluster{why}"), why.is_empty());
+        }
+        match self.request().await {
+            Ok((cluster, addr)) => {
+                known.refused_by(at, None);
+                if let Err(error) = known.set_cluster(cluster) {
+                    tracing::error!("{error}");
+                }
+                let hint = format!("{} sets another address", self.names.advertise);
+                progress.report(
+                    &format!(
+                        "{at} adds {id} to cluster {cluster}. Waiting for its leader to connect to {addr} ({hint})"
+                    ),
+                    true,
+                );
+            }
+            Err(why) => {
+                known.refused_by(at, Some(&why.to_string()));
+                progress.report(&format!("cannot join the cluster of {at}, trying again: {why}"), false);
+            }
+        }
+    }
+
+    /// Returns the cluster id, and the address that this node advertised in the request.
+    async fn request(&self) -> Result<(RandomId, String), Box<dyn std::error::Error + Send + Sync>> {
+        let Dialler { id, place, members } = &self.dialler;
+        let mut client = Client::connect_with(&self.at, self.program, members.keyring.as_deref()).await?;
+        let (local, remote) = client.ends().ok_or("the connection was closed at once")?;
+        let addr = place.toward(local, remote)?;
+        let mut body = json!({ "id": id.as_str(), "addr": addr, "incarnation": members.known_peers().incarnation() });
+        if let Some(service) = members.service {
+            body["service"] = service.into();
+        }
+        // Wait slightly longer than the remote node's own timeout, so that its error response can arrive.
+        let answer = client
+            .ask(
+                Method::POST,
+                "/members",
+                Bytes::from(body.to_string()),
+                &[(APPLIES, STORE_FORMAT.to_string())],
+                REQUEST_TIMEOUT + JOIN_PAUSE,
+            )
+            .await?;
+        let json: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+        if !answer.status.is_success() {
+            return Err(json["error"].as_str().unwrap_or("no reason given").into());
+        }
+        let cluster =
+            json["cluster"].as_str().and_then(|cluster| cluster.parse().ok()).ok_or("its cluster has no leader yet")?;
+        members.reached_at(addr.clone());
+        Ok((cluster, addr))
+    }
+}

@@ -1,0 +1,22 @@
+//! Requests that skip versions.
+
+use crate::kv::versions::MAX_SKIP;
+use crate::kv::{Operation, SessionRequest, State};
+
+const NOW: u64 = 1_800_000_000_000_000;
+
+#[test]
+fn skip_never_lowers_version() {
+    let mut state = State::default();
+    for target in [NOW, 5] {
+        let request = SessionRequest::once(Operation::skip_to(target)).encode().into_bytes();
+        assert_eq!(state.apply(SessionRequest::decode(request).unwrap()).1, None);
+        assert_eq!(state.store().version(), NOW);
+    }
+}
+
+#[test]
+fn skip_beyond_exact_numbers_is_rejected() {
+    let request = SessionRequest::once(Operation::skip_to(MAX_SKIP + 1)).encode();
+    assert!(SessionRequest::decode(request.into_bytes()).is_err());
+}
