@@ -2,6 +2,8 @@
 //!
 //! Each bug is enabled by the condition `mutant!("its_name")`. The macro is the constant `false` unless the crate is built with the feature
 //! `mutants`, which no server uses. With the feature, the environment variable `NETBELT_MUTANT` selects the active bug.
+//!
+//! A switch disables a guard, or runs one statement. A bug that needs more code has it in a file `bugs.rs`.
 
 pub const NAMES: &[&str] = &[
     // Elections.

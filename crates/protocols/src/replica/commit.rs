@@ -54,11 +54,10 @@ impl Replica {
             return Offset(0); // the in-sync set is incomplete until all peer names are known
         }
         let reached = self.offset_on_all(nodes);
-        if mutant!("replica_shrinks_after_acknowledging") {
-            let not_lagging: BTreeSet<_> = nodes.iter().copied().filter(|node| !self.is_lagging(*node, now)).collect();
-            if not_lagging.len() >= self.config.min_in_sync() {
-                return self.offset_on_all(&not_lagging);
-            }
+        if mutant!("replica_shrinks_after_acknowledging")
+            && let Some(offset) = self.offset_without_lagging(nodes, now)
+        {
+            return offset;
         }
         if reached >= since {
             return reached;
@@ -71,7 +70,7 @@ impl Replica {
     }
 
     /// Returns the highest offset that all `nodes` have.
-    fn offset_on_all(&self, nodes: &BTreeSet<NodeId>) -> Offset {
+    pub(super) fn offset_on_all(&self, nodes: &BTreeSet<NodeId>) -> Offset {
         let Role::Leader(leader) = &self.role else { return Offset(0) };
         let others = nodes.iter().filter(|node| **node != self.config.id);
         let matched = others.map(|node| leader.followers.get(node).map_or(Offset(0), |progress| progress.matched));
@@ -107,7 +106,7 @@ impl Replica {
         behind.filter(|behind| *behind < timeout).count()
     }
 
-    fn is_lagging(&self, node: NodeId, now: Time) -> bool {
+    pub(super) fn is_lagging(&self, node: NodeId, now: Time) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         let Some(progress) = leader.followers.get(&node) else { return node != self.config.id };
         let behind = self.follower_lag(leader, node, now).unwrap_or(now.since(progress.created_at));

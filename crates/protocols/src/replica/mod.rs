@@ -33,6 +33,7 @@
 
 #![warn(clippy::wildcard_enum_match_arm)] // inputs, messages and effects are matched exhaustively
 
+mod bugs;
 mod commit;
 mod config;
 mod election;

@@ -1,13 +1,10 @@
 //! The leader's side of replication: sends entries to the followers and handles their responses.
 
-use bytes::Bytes;
-
 use super::message::{Append, Body};
 use super::node::Replica;
 use super::record::Record;
 use super::role::{Flow, Progress, Role};
 use super::types::{Entry, Epoch, Offset, Payload, Position, Term};
-use crate::kv::command::{Operation, SessionRequest};
 use crate::mutant;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
@@ -100,7 +97,8 @@ impl Replica {
             let entries = self.log.from(progress.next, self.config.max_append_bytes);
             let Some(end) = entries.last().map(|entry| entry.position.offset) else { break };
             let size = entries.iter().map(Entry::size).sum();
-            let entries = as_sent(entries);
+            let entries =
+                if mutant!("replica_deletes_not_sent") { super::bugs::without_deletes(entries) } else { entries };
             match &mut progress.flow {
                 Flow::Probe { sent } => *sent = true,
                 Flow::Stream { in_flight } => {
@@ -295,23 +293,4 @@ impl Replica {
             self.resend_soon(out);
         }
     }
-}
-
-/// Returns the entries unchanged, unless a mutation test has enabled the deliberate bug that drops deletes.
-fn as_sent(mut entries: Vec<Entry>) -> Vec<Entry> {
-    if mutant!("replica_deletes_not_sent") {
-        for entry in &mut entries {
-            if let Payload::Write(request) = &entry.payload
-                && is_delete(request)
-            {
-                entry.payload = Payload::Begin;
-            }
-        }
-    }
-    entries
-}
-
-fn is_delete(request: &Bytes) -> bool {
-    let decoded = SessionRequest::decode(request.clone());
-    matches!(decoded, Ok(SessionRequest { operation: Operation::Delete { .. }, .. }))
 }

@@ -202,8 +202,7 @@ impl<F: FileSystem> Shared<F> {
     pub(super) fn write_events(&mut self, mut changes: Vec<Change>) -> io::Result<Result<Vec<Batch>, io::Error>> {
         let (before, mut after, mut batches) = (self.log.batches(), self.history.tip(self.author), Vec::new());
         if mutant!("sync_sequence_used_twice") {
-            let tip = after.and_then(|(_, tip)| self.history.get(&tip));
-            after = tip.and_then(|tip| Some((tip.seq - 1, tip.prev?)));
+            after = after.and_then(|(_, tip)| self.history.get(&tip)).and_then(|tip| Some((tip.seq - 1, tip.prev?)));
         }
         while !changes.is_empty() {
             let rest = changes.split_off(Batch::fits(&changes));
