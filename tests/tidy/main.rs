@@ -1,5 +1,6 @@
 //! Checks the structure of the code: no dependency cycles between files, no I/O in protocols, and no unused or overlong files.
 
+mod crates;
 mod cycles;
 mod pages;
 mod report;
@@ -234,6 +235,21 @@ fn no_file_exceeds_line_limit() {
     let generated = root().join("tests/api/released");
     let long: Vec<_> = all.filter(|path| !path.starts_with(&generated) && lines(path) > MAX_LINES).collect();
     assert!(long.is_empty(), "more than {MAX_LINES} lines: {long:#?}");
+}
+
+#[test]
+fn known_bug_runs_at_most_one_line_outside_bugs_rs() {
+    let switch =
+        regex::Regex::new(r#"(?m)^ *(?:\} else )?if [a-z_:]*mutant!\("([a-z_]+)"\)[^{;|]*\{\n.*\n *(.)"#).unwrap();
+    let (mut blocks, mut long) = (0, Vec::new());
+    for file in library(false).iter().filter(|file| !file.path.ends_with("bugs.rs")) {
+        let text = fs::read_to_string(root().join(&file.path)).unwrap();
+        for found in switch.captures_iter(&text) {
+            blocks += 1;
+            long.extend((&found[2] != "}").then(|| found[1].to_owned()));
+        }
+    }
+    assert!(long.is_empty() && blocks > 10, "of {blocks} bugs, these belong in a file bugs.rs: {long:?}");
 }
 
 #[test]

@@ -1,0 +1,29 @@
+//! Checks that each crate waits only for the code that it needs.
+
+use std::collections::BTreeSet;
+use std::process::Command;
+
+/// Returns the name and version of each crate that a program compiles if it depends on `package` alone.
+fn compiled_for(package: &str) -> BTreeSet<String> {
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["tree", "--frozen", "--edges", "normal,build", "--prefix", "none", "--package", package]);
+    let tree = cargo.current_dir(crate::root()).output().unwrap();
+    assert!(tree.status.success(), "{}", String::from_utf8_lossy(&tree.stderr));
+    let name_and_version = |line: &str| line.split(' ').take(2).collect::<Vec<_>>().join(" ");
+    String::from_utf8_lossy(&tree.stdout).lines().map(name_and_version).collect()
+}
+
+#[test]
+fn client_compiles_at_most_80_crates() {
+    let crates = compiled_for("netbelt-client");
+    assert!((10..=80).contains(&crates.len()), "{} crates: {crates:?}", crates.len());
+}
+
+#[test]
+fn pool_and_sync_compile_neither_node_nor_client() {
+    for package in ["netbelt-pool", "netbelt-sync"] {
+        let crates = compiled_for(package);
+        let has = |name: &str| crates.iter().any(|found| found.split(' ').next() == Some(name));
+        assert!(has("netbelt-base") && !has("netbelt-node") && !has("netbelt-client"), "{package}: {crates:?}");
+    }
+}
