@@ -1,6 +1,6 @@
 //! etcd's v3 API over the keys of a Raft node, as gRPC and as etcd's JSON gateway. A revision of etcd is our version + 1.
 //!
-//! - `wire`, `messages`: the messages, in protobuf and in JSON.
+//! - `varint`, `wire`, `messages`: the messages, in protobuf and in JSON.
 //! - `framing`, `streams`, `status`, `call`: carry the messages of one call.
 //! - `shared`, `context`, `convert`: connect a call to the store.
 //! - `kv` with `operations` and `scan`, `watch`, `lease`, `lock`, `maintenance`: the services.
@@ -23,6 +23,7 @@ mod scan;
 mod shared;
 pub(super) mod status;
 mod streams;
+mod varint;
 mod watch;
 pub(crate) mod wire;
 

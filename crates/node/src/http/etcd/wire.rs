@@ -6,8 +6,9 @@
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use bytes::{Bytes, BytesMut};
-use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint, encoded_len_varint, key_len};
 use serde_json::Value as Json;
+
+use super::varint::{self, WireType};
 
 /// Maximum nesting of messages. A nested transaction takes two levels.
 const MAX_DEPTH: u32 = 64;
@@ -39,12 +40,6 @@ pub(crate) enum Invalid {
     TooMany,
     #[error("{field} must be {expected}")]
     Json { field: &'static str, expected: &'static str },
-}
-
-impl From<prost::DecodeError> for Invalid {
-    fn from(_: prost::DecodeError) -> Self {
-        Self::Protobuf
-    }
 }
 
 /// The fields of a message.
@@ -91,14 +86,13 @@ impl Raw {
             (len <= input.len() as u64).then(|| input.split_to(len as usize)).ok_or(Invalid::Protobuf)
         };
         match wire_type {
-            WireType::Varint => Ok(Self::Varint(decode_varint(input)?)),
+            WireType::Varint => Ok(Self::Varint(varint::take(input).ok_or(Invalid::Protobuf)?)),
             WireType::LengthDelimited => {
-                let len = decode_varint(input)?;
+                let len = varint::take(input).ok_or(Invalid::Protobuf)?;
                 split(input, len).map(Self::Content)
             }
-            WireType::ThirtyTwoBit => split(input, 4).map(|_| Self::Fixed),
-            WireType::SixtyFourBit => split(input, 8).map(|_| Self::Fixed),
-            WireType::StartGroup | WireType::EndGroup => Err(Invalid::Protobuf),
+            WireType::Fixed32 => split(input, 4).map(|_| Self::Fixed),
+            WireType::Fixed64 => split(input, 8).map(|_| Self::Fixed),
         }
     }
 
@@ -153,7 +147,7 @@ impl Decoder {
     fn read(&mut self, table: &mut dyn Table, mut input: Bytes) -> Result<(), Invalid> {
         self.nest(|decoder| {
             while !input.is_empty() {
-                let (number, wire_type) = decode_key(&mut input)?;
+                let (number, wire_type) = varint::take_key(&mut input).ok_or(Invalid::Protobuf)?;
                 let raw = Raw::take(&mut input, wire_type)?;
                 if let Some(field) = table.field_mut(number) {
                     field.merge(raw, decoder)?;
@@ -365,12 +359,13 @@ integers!(i64, u64, u32);
 
 fn value_size<T: Value>(number: u32, value: &T) -> usize {
     let varint = value.varint();
-    key_len(number) + encoded_len_varint(varint) + if T::WIRE_TYPE == WireType::Varint { 0 } else { varint as usize }
+    let content = if T::WIRE_TYPE == WireType::Varint { 0 } else { varint as usize };
+    varint::len(varint::key(number, T::WIRE_TYPE)) + varint::len(varint) + content
 }
 
 fn put_value<T: Value>(number: u32, value: &T, out: &mut BytesMut) {
-    encode_key(number, T::WIRE_TYPE, out);
-    encode_varint(value.varint(), out);
+    varint::put(varint::key(number, T::WIRE_TYPE), out);
+    varint::put(value.varint(), out);
     value.put_content(out);
 }
 
@@ -532,10 +527,11 @@ macro_rules! enumerations {
         }
 
         const _: () = {
+            use $crate::http::etcd::varint::WireType;
             use $crate::http::etcd::wire::{Decoder, Invalid, Raw, Value};
 
             impl Value for $name {
-                const WIRE_TYPE: prost::encoding::WireType = prost::encoding::WireType::Varint;
+                const WIRE_TYPE: WireType = WireType::Varint;
 
                 fn varint(&self) -> u64 {
                     *self as u64
