@@ -1,6 +1,7 @@
 //! Helpers to send and resume streams of server-sent events (WHATWG HTML, "Server-sent events").
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use hyper::header::{CACHE_CONTROL, CONNECTION, HeaderMap, HeaderValue};
@@ -10,6 +11,9 @@ use tokio::sync::mpsc;
 use super::hangup::StreamSlot;
 use super::reply::{Body, BrokenOff, Refusal, Reply, of_type};
 use netbelt_protocols::wire::sse;
+
+/// Interval between keep-alive messages to an idle watcher. It is well below the idle timeouts of proxies.
+pub(super) const WATCH_KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 /// Returns true if this request resumes a stream that the server ended with `event: gone`. Browsers send such requests automatically.
 pub(super) fn is_reconnect_after_gone(headers: &HeaderMap) -> bool {

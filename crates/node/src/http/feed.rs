@@ -24,7 +24,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::http::events;
 use crate::http::hangup::{StreamSlot, TimeSpent};
-use crate::http::kv::dispatcher::WATCH_KEEP_ALIVE;
 use crate::http::leadership::{Leadership, TimedStatus};
 use crate::http::reply::{BrokenOff, Refusal, Reply, no_content};
 use crate::http::request::Parameters;
@@ -190,7 +189,7 @@ impl Feed {
             tokio::select! {
                 changed = last_id.changed() => if changed.is_err() { return StreamEnd::Closed },
                 () = parts.closed() => return StreamEnd::Closed,
-                () = tokio::time::sleep(WATCH_KEEP_ALIVE) => {
+                () = tokio::time::sleep(events::WATCH_KEEP_ALIVE) => {
                     if timeout(CLIENT_STALL, parts.send(Ok(events::keep_alive(after)))).await.is_err() {
                         return StreamEnd::Stalled;
                     }

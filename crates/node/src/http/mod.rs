@@ -22,7 +22,8 @@
 //! - [`roster`], `dial_outcome`: manage a fixed list of peers, and classify the result of dialling a peer.
 //! - [`loader`]: a low-overhead client for load generators.
 //!
-//! [`kv`] contains the code that all key-value stores share. [`raft`], [`bully`] and [`replica`] contain the routes of each protocol.
+//! [`kv`] contains the code that all key-value stores share, and `watch` the engine behind their watches.
+//! [`raft`], [`bully`] and [`replica`] contain the routes of each protocol.
 
 mod accept;
 pub mod bully;
@@ -63,6 +64,7 @@ pub mod server;
 mod share;
 mod tether;
 pub mod upgrade;
+mod watch;
 mod welcome;
 #[doc(hidden)]
 pub use etcd::fuzzing::check_etcd_message;

@@ -217,7 +217,9 @@ impl Changes {
         self.end
     }
 
-    pub(super) const fn base_version(&self) -> u64 {
+    /// All changes after this version are stored.
+    #[doc(hidden)]
+    pub const fn base_version(&self) -> u64 {
         self.base_version
     }
 

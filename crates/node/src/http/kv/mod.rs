@@ -2,16 +2,17 @@
 //!
 //! - `keys`: parses keys, values and conditions in requests.
 //! - `items`: builds the responses. `txn` does both for transactions, and `binary` for bytes that are not UTF-8.
-//! - `watchers`: registers watchers. `dispatcher` sends the changes to them, and `pages` encodes the changes.
+//! - `watchers`: registers watchers. `stream` sends the changes to them, `pages` encodes the changes, and `pace` limits the time.
 //! - `fuzzing`: passes arbitrary requests to the parsers.
 
 pub(super) mod binary;
-pub(super) mod dispatcher;
 #[doc(hidden)]
 pub mod fuzzing;
 pub(super) mod items;
 pub(super) mod keys;
+mod pace;
 pub(super) mod pages;
+mod stream;
 pub(super) mod txn;
 pub(super) mod watchers;
 

@@ -12,7 +12,7 @@ use netbelt_protocols::kv::Versioned;
 use netbelt_protocols::kv::changes::{Change, Changes, Gone, Step};
 use netbelt_protocols::kv::record::Record;
 
-/// Maximum number of changes that are checked against watchers' prefixes in one step. A step blocks the node for tens of microseconds.
+/// Maximum number of changes that are read for one page. That blocks the node for tens of microseconds.
 pub(super) const WATCH_SCAN_LIMIT: usize = 1000;
 /// Maximum size of a batch of events (a page). A watcher uses memory for at most three pages, plus its socket buffer.
 const WATCH_PAGE_BYTES: usize = 16 << 10;

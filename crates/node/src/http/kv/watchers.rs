@@ -3,13 +3,16 @@
 use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::dispatcher::{self, Order, Watcher};
-use super::pages::{Cursor, Filter};
+use super::pace::{Clock, TimeBudget};
+use super::pages::Filter;
+use super::stream::{Connection, Watcher};
 use crate::http::events;
 use crate::http::hangup::{StreamSlot, TimeSpent};
 use crate::http::reply::{Refusal, Reply};
+use crate::http::watch::{Engine, Follower, Hub};
 use crate::net::driver::{Handle, Stopped};
 use netbelt_protocols::defaults::MAX_WATCHERS;
 use netbelt_protocols::kv::changes::Changes;
@@ -21,7 +24,7 @@ pub(in crate::http) struct Watchers {
     published_version: watch::Receiver<u64>,
     shutdown: CancellationToken,
     slots: Arc<Semaphore>,
-    orders: mpsc::Sender<Order>,
+    engine: Arc<Engine<Watcher>>,
     time_spent: TimeSpent,
 }
 
@@ -36,12 +39,16 @@ impl Watchers {
     where
         P: Protocol<Peer: Send, Message: Send, Command: Send, Timer: Send> + 'static,
     {
-        let (orders, received) = mpsc::channel(MAX_WATCHERS);
-        let time_spent = TimeSpent::default();
-        let task = dispatcher::run(node, changes_of, received, published_version.clone(), time_spent.clone());
-        let end = shutdown.clone();
-        tokio::spawn(async move { end.run_until_cancelled(task).await });
-        Self { published_version, shutdown, slots: Arc::new(Semaphore::new(MAX_WATCHERS)), orders, time_spent }
+        let (engine, time_spent) = (Engine::new(Hub::for_events()), TimeSpent::default());
+        let follower =
+            Follower { engine: Arc::clone(&engine), machine: node, changes_of, published: published_version.clone() };
+        let task = shutdown.clone().run_until_cancelled_owned(follow(follower, time_spent.clone()));
+        let stopping = Arc::clone(&engine);
+        tokio::spawn(async move {
+            task.await;
+            stopping.hub().stop();
+        });
+        Self { published_version, shutdown, slots: Arc::new(Semaphore::new(MAX_WATCHERS)), engine, time_spent }
     }
 
     /// Returns the latest version that may be sent to watchers.
@@ -64,12 +71,12 @@ impl Watchers {
     }
 
     /// Ends all current streams with the event `unavailable`, so that the clients resume at another node.
-    pub(in crate::http) async fn end_all(&self, why: String) {
-        let _ = self.orders.send(Order::EndAll(why)).await; // fails if the streams have ended already
+    pub(in crate::http) fn end_all(&self, why: &str) {
+        self.engine.with_hub(|hub| hub.end_all(why));
     }
 
     /// Returns a response that streams the changes that pass `filter`, starting after version `after`.
-    pub(in crate::http) async fn subscribe(
+    pub(in crate::http) fn subscribe(
         &self,
         filter: Filter,
         after: u64,
@@ -77,8 +84,21 @@ impl Watchers {
     ) -> Result<Reply, Refusal> {
         let (parts, body) = mpsc::channel(1);
         let cut = CancellationToken::new();
-        let watcher = Watcher { filter, cursor: Cursor::after(after), parts, abort: cut.clone() };
-        self.orders.send(Order::Join(watcher)).await.map_err(|_| Stopped)?;
+        let (connection, published) = (Connection { parts, abort: cut.clone() }, self.published_version());
+        self.engine.with_hub(|hub| hub.join(filter, after, connection, published)).ok_or(Stopped)?;
         Ok(events::reply(body, StreamSlot::new(cut, self.time_spent.clone(), slot)))
+    }
+}
+
+/// Runs the engine within its share of the time, until the machine stops.
+async fn follow<P: Protocol + 'static>(mut follower: Follower<P, Watcher>, spent: TimeSpent) {
+    let (clock, mut budget) = (Clock::start(), TimeBudget::default());
+    loop {
+        let until_review = follower.engine.hub().review(Instant::now());
+        let Ok(took) = follower.step(sleep(until_review)).await else { return };
+        // The watchers' connection tasks were woken before this task, so `spent` already includes the time that they took to send.
+        if let Some(pause) = budget.charge(took + spent.take(), clock.read()) {
+            sleep(pause).await;
+        }
     }
 }

@@ -29,7 +29,7 @@
 //! A node that has had no leader for three election timeouts ends its streams with `event: unavailable` and `{"error"}`, and rejects new
 //! watches with 503. So does a node whose disk has stalled, if the cluster has other members. The client resumes at another node.
 //!
-//! Sending changes takes at most an eighth of the node's time (`http::kv::dispatcher`). A watcher's memory is limited to three pages of
+//! Sending changes takes at most an eighth of the node's time (`http::kv::pace`). A watcher's memory is limited to three pages of
 //! events plus the kernel's send buffer (`WATCH_SEND_BUFFER` in `http::hangup`). A watcher counts against the limit on watchers until its
 //! connection closes. The node notices immediately if the client closes or half-closes the connection.
 
@@ -64,7 +64,7 @@ pub(super) async fn supervise(node: Arc<StoreApi>) {
         let why = why.filter(|_| failed_checks > CUT_OFF_TIMEOUTS * CHECKS_PER_TIMEOUT);
         node.is_cut_off.store(why.is_some(), Ordering::Relaxed);
         if let Some(why) = why {
-            node.watchers.end_all(why).await;
+            node.watchers.end_all(&why);
         }
     }
 }
@@ -113,5 +113,5 @@ pub(super) async fn start(node: &StoreApi, request: &Request<Incoming>) -> Resul
         }
     }
     let prefix = Bytes::copy_from_slice(parameters.bytes("prefix").unwrap_or_default());
-    node.watchers.subscribe(Filter { prefix, previous }, after, slot).await
+    node.watchers.subscribe(Filter { prefix, previous }, after, slot)
 }

@@ -9,6 +9,7 @@ use futures_util::FutureExt;
 use tokio::sync::Notify;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
 
+use super::stream::Stream;
 use crate::http::etcd::call::{Call, Receiver, Sender};
 use crate::http::etcd::context::no_leader;
 use crate::http::etcd::messages::{ResponseHeader, WatchRequest, WatchResponse};
@@ -26,7 +27,7 @@ const SLOW_CLIENT: Duration = Duration::from_secs(1);
 
 pub(in crate::http::etcd) fn serve(etcd: &Arc<Etcd>, call: Call) -> Reply {
     let (bell, requires_leader) = (Arc::new(Notify::new()), call.requires_leader());
-    let Some(id) = etcd.watches.with_hub(|hub| hub.open(Arc::clone(&bell))) else {
+    let Some(id) = etcd.watches.engine.with_hub(|hub| hub.open(|id| Stream::new(id, Arc::clone(&bell)))) else {
         return call.fail(Status::overloaded());
     };
     let (reply, requests, responses) = call.stream();
@@ -51,7 +52,7 @@ struct Session {
 impl Session {
     /// A client that has closed its side is served until its last watcher ends.
     async fn run(&self, mut requests: Receiver<WatchRequest>, bell: &Notify) -> Result<Infallible, Status> {
-        let (watches, mut is_open, mut wants_progress) = (&self.etcd.watches, true, false);
+        let (watches, mut is_open, mut wants_progress) = (&self.etcd.watches.engine, true, false);
         let mut ticks = interval_at(Instant::now() + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while is_open || !watches.with_hub(|hub| hub.is_drained(self.id)) {
@@ -85,11 +86,14 @@ impl Session {
         let current = if is_cut_off { None } else { node.latest_version(READ_TIMEOUT).await.ok() };
         let published = node.watchers.published_version();
         let now = published.max(current.unwrap_or(0));
-        self.etcd.watches.with_hub(|hub| requests.iter().for_each(|one| hub.request(self.id, one, now, published)));
+        self.etcd
+            .watches
+            .engine
+            .with_hub(|hub| requests.iter().for_each(|one| hub.request(self.id, one, now, published)));
     }
 
     async fn send(&self) -> Result<(), Status> {
-        let watches = &self.etcd.watches;
+        let watches = &self.etcd.watches.engine;
         let mut page = watches.with_hub(|hub| hub.take(self.id));
         let node = self.etcd.header(0);
         for header in page.iter_mut().flat_map(|response| &mut response.header) {
@@ -113,6 +117,6 @@ impl Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
-        self.etcd.watches.with_hub(|hub| hub.close(self.id));
+        self.etcd.watches.engine.with_hub(|hub| hub.close(self.id));
     }
 }

@@ -5,27 +5,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
+use std::sync::Arc;
 
 use netbelt_protocols::kv::changes::Changes;
 use netbelt_protocols::mutant;
+use tokio::sync::Notify;
 
-use super::index::Index;
-use super::watcher::{Allowance, Position, RESPONSE_WORK, Watcher, response};
+use super::watcher::{Position, RESPONSE_WORK, Watcher, response};
 use crate::http::etcd::convert::revision;
-use crate::http::etcd::messages::{WatchCreateRequest, WatchResponse};
+use crate::http::etcd::messages::{WatchCreateRequest, WatchRequest, WatchResponse};
+use crate::http::watch::{self, Allowance, Hub, Registry, Served, Turn};
 
 /// The id in a response that concerns no single watcher.
 const NO_WATCHER: i64 = -1;
-
-/// The state that the watchers of all streams share.
-#[derive(Debug)]
-pub(super) struct Registry {
-    pub(super) index: Index,
-    /// The index has recorded all changes up to this version.
-    pub(super) scanned: u64,
-    /// Memory that is left for further watchers.
-    pub(super) room: usize,
-}
 
 #[derive(Debug, Default)]
 pub(super) struct Stream {
@@ -41,21 +33,94 @@ pub(super) struct Stream {
     later: BTreeSet<i64>,
     /// The lowest version that can answer the client's request for progress.
     requested_progress: Option<u64>,
+    /// Whether the next lap ends with a notification for each quiet watcher that has asked for them.
     is_notification_due: bool,
-    pub(super) outbox: Vec<WatchResponse>,
+    outbox: Vec<WatchResponse>,
+    /// Signals that the outbox has responses.
+    bell: Arc<Notify>,
+}
+
+impl Hub<Stream> {
+    /// Handles a request of the stream `id`. `now` is the current version of the store, which can be ahead of the `published` one.
+    pub(super) fn request(&mut self, id: u64, request: &WatchRequest, now: u64, published: u64) {
+        self.skip_unwatched(published);
+        self.update(id, |stream, registry| {
+            if let Some(create) = &request.create_request {
+                stream.create(create, now, registry);
+            } else if let Some(cancel) = &request.cancel_request {
+                stream.cancel(cancel.watch_id, now, registry);
+            } else if request.progress_request.is_some() {
+                stream.request_progress(now);
+            }
+        });
+    }
+
+    pub(super) fn notify_progress(&mut self, id: u64) {
+        self.update(id, |stream, _| stream.is_notification_due = true);
+    }
+
+    /// Returns the responses to send. The stream gets no further events until [`Self::sent`] is called.
+    pub(super) fn take(&mut self, id: u64) -> Vec<WatchResponse> {
+        self.update(id, |stream, _| mem::take(&mut stream.outbox))
+    }
+
+    pub(super) fn sent(&mut self, id: u64) {
+        // Otherwise a page has arrived while responses without events were sent.
+        if self.stream(id).is_some_and(|stream| stream.outbox.is_empty()) {
+            self.release(id);
+        }
+    }
+
+    /// Returns true if the stream has neither watchers nor responses.
+    pub(super) fn is_drained(&self, id: u64) -> bool {
+        self.stream(id).is_none_or(|stream| stream.watchers.is_empty() && stream.outbox.is_empty())
+    }
+}
+
+impl watch::Stream for Stream {
+    type Shared = ();
+
+    fn wake(&mut self, id: i64, version: u64) {
+        self.watchers.get_mut(&id).expect("the index has only existing watchers").skip_to(version);
+        self.later.insert(id);
+    }
+
+    fn has_work(&self, scanned: u64) -> bool {
+        !(self.due.is_empty() && self.later.is_empty())
+            || self.is_notification_due
+            || self.requested_progress.is_some_and(|version| version <= scanned)
+    }
+
+    fn awaited_version(&self) -> Option<u64> {
+        self.requested_progress
+    }
+
+    fn serve(&mut self, turn: &mut Turn<'_, ()>) -> Served {
+        self.continue_lap(turn.changes, turn.registry, &mut turn.allowance);
+        if self.outbox.is_empty() {
+            return Served::Free;
+        }
+        let held = turn.allowance.used_bytes + self.outbox.len() * size_of::<WatchResponse>();
+        self.bell.notify_one();
+        // Each stream may need a system call, and each byte is copied.
+        turn.allowance.charge(4 * RESPONSE_WORK + held / 256);
+        Served::Holds(held)
+    }
+
+    fn clear(&mut self, registry: &mut Registry) {
+        while let Some((&id, _)) = self.watchers.first_key_value() {
+            self.remove(id, registry);
+        }
+    }
 }
 
 impl Stream {
-    pub(super) fn new(id: u64) -> Self {
-        Self { id, ..Self::default() }
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.watchers.is_empty()
+    pub(super) fn new(id: u64, bell: Arc<Notify>) -> Self {
+        Self { id, bell, ..Self::default() }
     }
 
     /// `now` is the current version of the store.
-    pub(super) fn create(&mut self, request: &WatchCreateRequest, now: u64, registry: &mut Registry) {
+    fn create(&mut self, request: &WatchCreateRequest, now: u64, registry: &mut Registry) {
         let answer = match self.admit(request, now, registry) {
             Ok(id) => response(id, now),
             Err(why) => WatchResponse { canceled: true, cancel_reason: why.to_owned(), ..response(NO_WATCHER, now) },
@@ -84,15 +149,9 @@ impl Stream {
         Ok(id)
     }
 
-    pub(super) fn cancel(&mut self, id: i64, now: u64, registry: &mut Registry) {
+    fn cancel(&mut self, id: i64, now: u64, registry: &mut Registry) {
         if self.remove(id, registry) {
             self.outbox.push(WatchResponse { canceled: true, ..response(id, now) });
-        }
-    }
-
-    pub(super) fn clear(&mut self, registry: &mut Registry) {
-        while let Some((&id, _)) = self.watchers.first_key_value() {
-            self.remove(id, registry);
         }
     }
 
@@ -109,33 +168,12 @@ impl Stream {
 
     /// As in etcd, a stream without watchers gets no answer. A client resumes all its watchers after the reported revision, so the answer
     /// also waits for watchers that start in the future.
-    pub(super) fn request_progress(&mut self, now: u64) {
+    fn request_progress(&mut self, now: u64) {
         self.requested_progress = self.starts.last().map(|(after, _)| now.max(*after));
     }
 
-    /// Makes the next lap end with a notification for each quiet watcher that has asked for them.
-    pub(super) const fn notify_progress(&mut self) {
-        self.is_notification_due = true;
-    }
-
-    /// Queues an idle watcher, whose keys may have changed at `version`.
-    pub(super) fn wake(&mut self, id: i64, version: u64) {
-        self.watchers.get_mut(&id).expect("the index has only existing watchers").skip_to(version);
-        self.later.insert(id);
-    }
-
-    pub(super) fn has_work(&self, scanned: u64) -> bool {
-        !(self.due.is_empty() && self.later.is_empty())
-            || self.is_notification_due
-            || self.requested_progress.is_some_and(|version| version <= scanned)
-    }
-
-    pub(super) const fn awaited_version(&self) -> Option<u64> {
-        self.requested_progress
-    }
-
     /// Continues the current lap, or starts the next one.
-    pub(super) fn serve(&mut self, changes: &Changes, registry: &mut Registry, allowance: &mut Allowance) {
+    fn continue_lap(&mut self, changes: &Changes, registry: &mut Registry, allowance: &mut Allowance) {
         if self.due.is_empty() {
             (self.due, self.limit) = (mem::take(&mut self.later), registry.scanned);
         }

@@ -7,18 +7,20 @@ use netbelt_protocols::kv::entry::Entry;
 use netbelt_protocols::kv::request::Request;
 use netbelt_protocols::kv::txn::{Delete, Op, Put, Span, Txn};
 use proptest::prelude::*;
+use tokio::time::Instant;
 
-use super::hub::{Hub, ROUND_WORK};
+use super::stream::Stream;
 use crate::http::etcd::convert::{revision, span};
 use crate::http::etcd::messages::{
     EventType, FilterType, WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
 };
+use crate::http::watch::{Hub, ROUND_WORK};
 use crate::net::budget::Budget;
 
 /// A store whose changes are published at once, and a hub with the streams 1 and 2.
 struct Node {
     state: State,
-    hub: Hub,
+    hub: Hub<Stream>,
 }
 
 fn put(key: &str, value: impl Into<Bytes>) -> Op {
@@ -63,8 +65,12 @@ impl Node {
     fn with_memory(room: usize, max_held: usize) -> Self {
         let mut node = Self { state: State::default(), hub: Hub::new(room, max_held) };
         node.apply(Request::Switch);
-        assert_eq!([(); 2].map(|()| node.hub.open(Arc::default())), [Some(1), Some(2)]);
+        assert_eq!([(); 2].map(|()| node.open()), [Some(1), Some(2)]);
         node
+    }
+
+    fn open(&mut self) -> Option<u64> {
+        self.hub.open(|id| Stream::new(id, Arc::default()))
     }
 
     fn apply(&mut self, request: Request) {
@@ -105,7 +111,7 @@ impl Node {
     }
 
     fn round(&mut self) {
-        self.hub.round(self.state.store().changes(), self.version());
+        self.hub.round(self.state.store().changes(), self.version(), Instant::now());
     }
 
     fn page(&mut self, stream: u64) -> Vec<WatchResponse> {
@@ -171,7 +177,7 @@ fn unpublished_change_is_not_sent() {
     let mut node = Node::new();
     node.create(1, all(0));
     node.put(&["a", "b"]);
-    node.hub.round(node.state.store().changes(), 1);
+    node.hub.round(node.state.store().changes(), 1, Instant::now());
     assert_eq!(node.page(1).iter().map(show).collect::<Vec<_>>(), ["0: created", "0: a@2"]);
 }
 
@@ -299,9 +305,9 @@ fn streams_and_watchers_are_limited_by_their_memory() {
     let mut node = Node::with_memory(10_000, 1 << 20);
     [all(0), all(0)].into_iter().for_each(|request| node.create(1, request));
     assert_eq!(node.read(), ["0: created", "-1: this node has too many watchers"]);
-    assert_eq!(node.hub.open(Arc::default()), None);
+    assert_eq!(node.open(), None);
     node.hub.close(1);
-    assert!(!node.hub.has_watchers() && node.hub.open(Arc::default()).is_some());
+    assert!(!node.hub.has_watchers() && node.open().is_some());
 }
 
 #[test]

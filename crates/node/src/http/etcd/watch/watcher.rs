@@ -8,11 +8,11 @@ use netbelt_protocols::kv::changes::{Changes, Step};
 use netbelt_protocols::kv::txn::Span;
 use netbelt_protocols::mutant;
 
-use super::index::Group;
 use crate::http::etcd::convert::{key_value, revision, span};
 use crate::http::etcd::messages::{
     Event, EventType, FilterType, KeyValue, ResponseHeader, WatchCreateRequest, WatchResponse,
 };
+use crate::http::watch::{Allowance, Group};
 use crate::net::budget::Budget;
 
 /// Memory of a watcher with a group of its own, without its keys.
@@ -23,26 +23,6 @@ const FRAGMENT_BYTES: usize = 1 << 20;
 const EVENT_WORK: usize = 8;
 /// Likewise for a response.
 pub(super) const RESPONSE_WORK: usize = 32;
-
-/// What a slice of serving may still use. It is exceeded by at most one revision.
-#[derive(Debug)]
-pub(super) struct Allowance {
-    /// In steps of the history.
-    pub(super) work: usize,
-    pub(super) bytes: usize,
-    /// The size of the events that were made so far.
-    pub(super) used_bytes: usize,
-}
-
-impl Allowance {
-    pub(super) const fn is_spent(&self) -> bool {
-        self.work == 0 || self.used_bytes >= self.bytes
-    }
-
-    pub(super) const fn charge(&mut self, work: usize) {
-        self.work = self.work.saturating_sub(work);
-    }
-}
 
 #[derive(Debug)]
 pub(super) struct Watcher {
@@ -156,21 +136,16 @@ impl Watcher {
     ) -> Position {
         loop {
             allowance.charge(EVENT_WORK);
-            let steps = match changes.steps_after(self.next - 1) {
-                Ok(steps) => steps,
-                Err(gone) if mutant!("watch_skips_lost_changes") => {
-                    self.next = gone.oldest;
-                    continue;
-                }
+            let (first, last) = match group.next_run(changes, self.next - 1) {
+                Ok(Some(run)) => run,
+                Ok(None) => return Position::Idle,
                 Err(gone) => return Position::Compacted(gone.oldest),
             };
-            let Some((first, last)) = group.run_from(self.next) else { return Position::Idle };
-            if first > self.next {
-                self.next = first;
-                continue;
-            } else if first > limit {
+            self.next = first;
+            if first > limit {
                 return Position::AtLimit;
             }
+            let steps = changes.steps_after(first - 1).expect("the next run is in the history");
             let last = last.min(limit);
             // The number of events and their size before the version `next`.
             let mut whole = (events.len(), allowance.used_bytes);

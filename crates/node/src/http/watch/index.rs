@@ -7,33 +7,48 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::mem;
 
 use bytes::Bytes;
+use netbelt_protocols::kv::changes::{Changes, Gone};
 use netbelt_protocols::kv::txn::Span;
+use netbelt_protocols::mutant;
 
 /// A group remembers this many runs of versions. Older runs are merged, so a watcher that is further behind reads steps that do not match.
 const MAX_RUNS: usize = 16;
 
 /// The id of a stream, and the id of a watcher on it.
-pub(super) type Address = (u64, i64);
+pub(in crate::http) type Address = (u64, i64);
 
 #[derive(Debug, Default)]
-pub(super) struct Index {
+pub(in crate::http) struct Index {
     anchors: HashMap<Bytes, BTreeMap<Span, Group>>,
     /// The number of anchors of each length.
     lengths: BTreeMap<usize, usize>,
 }
 
 #[derive(Debug)]
-pub(super) struct Group {
+pub(in crate::http) struct Group {
     members: usize,
     /// The members that have received all scanned changes.
-    pub(super) idle: BTreeSet<Address>,
+    pub(in crate::http) idle: BTreeSet<Address>,
     /// Ascending, inclusive ranges of versions. No scanned version outside them has changed a key of the span.
     runs: VecDeque<(u64, u64)>,
 }
 
 impl Group {
+    pub(in crate::http) const fn is_shared(&self) -> bool {
+        self.members > 1
+    }
+
+    /// Returns the versions that a member reads next, if it has all changes up to `after`. `None` means that it has all scanned changes.
+    pub(in crate::http) fn next_run(&self, changes: &Changes, after: u64) -> Result<Option<(u64, u64)>, Gone> {
+        let base = changes.base_version();
+        if after < base && !mutant!("watch_skips_lost_changes") {
+            return Err(Gone { oldest: base + 1 });
+        }
+        Ok(self.run_from(after.max(base).saturating_add(1)))
+    }
+
     /// Returns the first run of versions from `version` on that may have changed the span.
-    pub(super) fn run_from(&self, version: u64) -> Option<(u64, u64)> {
+    pub(in crate::http) fn run_from(&self, version: u64) -> Option<(u64, u64)> {
         self.runs.iter().find(|(_, last)| *last >= version).map(|(first, last)| (version.max(*first), *last))
     }
 
@@ -56,7 +71,7 @@ impl Index {
     }
 
     /// Adds a member that is not idle. The versions up to `scanned` are unknown to a new group.
-    pub(super) fn join(&mut self, span: &Span, scanned: u64) {
+    pub(in crate::http) fn join(&mut self, span: &Span, scanned: u64) {
         let anchor = anchor(span);
         let groups = self.anchors.entry(anchor.clone()).or_default();
         if groups.is_empty() {
@@ -66,7 +81,7 @@ impl Index {
         groups.entry(span.clone()).or_insert_with(new).members += 1;
     }
 
-    pub(super) fn leave(&mut self, span: &Span, address: Address) {
+    pub(in crate::http) fn leave(&mut self, span: &Span, address: Address) {
         let group = self.group(span);
         group.idle.remove(&address);
         group.members -= 1;
@@ -86,7 +101,7 @@ impl Index {
         }
     }
 
-    pub(super) fn group(&mut self, span: &Span) -> &mut Group {
+    pub(in crate::http) fn group(&mut self, span: &Span) -> &mut Group {
         self.anchors.get_mut(&anchor(span)).and_then(|groups| groups.get_mut(span)).expect("each watcher has a group")
     }
 
@@ -97,7 +112,7 @@ impl Index {
             work += 1;
             for (span, group) in self.anchors.get_mut(&key[..length]).into_iter().flatten() {
                 work += 1;
-                if span.contains(key) {
+                if span.contains(key) || mutant!("watch_wakes_all_watchers") {
                     group.record((version, version), woken);
                 }
             }
@@ -113,6 +128,7 @@ impl Index {
 
 fn anchor(span: &Span) -> Bytes {
     match span {
+        _ if mutant!("watch_wakes_all_watchers") => Bytes::new(),
         Span::Key(key) => key.clone(),
         Span::From(_) => Bytes::new(),
         Span::Between(start, end) => {
