@@ -60,7 +60,7 @@ pub(crate) async fn wait_for_leaders(
     }
 
     let health = async { client(cluster).health(&cluster.addr(running(cluster).next()?)).await.ok() };
-    Err(Error::NoLeader(timeout, health.await.map(|(_, health)| format!(": {health}")).unwrap_or_default()))
+    Err(Error::NoLeader(timeout, health.await.map(|health| format!(": {}", health.description)).unwrap_or_default()))
 }
 
 /// Separates the nodes in `side` from the others; an empty `side` connects all. A node that starts later ignores no peer.
@@ -90,7 +90,7 @@ fn client(cluster: &Cluster) -> Client {
 }
 
 async fn ask(cluster: &Cluster, node: Node, request: &Request, timeout: Duration) -> Result<Response, Error> {
-    match client(cluster).ask(&cluster.addr(node), request, timeout, &mut None).await {
+    match client(cluster).ask(&cluster.addr(node), request, timeout).await {
         Ok(response) if response.status != StatusCode::UNAUTHORIZED => Ok(response),
         Err(client::Error::Silent(..)) => Err(Error::Silent(node.to_string(), timeout)),
         Err(error) if !error.is_key_mismatch() => Err(Error::Request(node.to_string(), error)),

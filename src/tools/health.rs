@@ -6,7 +6,7 @@ use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind, Output, args, escape};
 use crate::tools::client;
 use crate::tools::key_options::KeyFiles;
-use netbelt_client::Error;
+use netbelt_client::{Error, Health};
 
 /// Print whether a node is healthy: exit 0 if it is, 1 if it is not, 3 if it cannot be reached, 5 if the key is wrong
 #[derive(Clone, Debug, clap::Args)]
@@ -27,10 +27,11 @@ pub(super) fn example(tool: &str, port: u16) -> String {
 pub(super) async fn run(tool: &'static str, options: &Options, output: &Output) -> Result<(), Failure> {
     let addr = &options.node;
     let client = client::resolved(std::slice::from_ref(addr), tool, &options.keys, None).await?;
-    let (is_healthy, health) = match interruptible(async { Ok(client.health(addr).await) }).await? {
-        Err(error @ Error::Foreign(..)) => return Err(Failure::of(Kind::Peer, error)),
-        result => result.map_err(client::status_failure)?,
-    };
+    let Health { is_healthy, description: health, .. } =
+        match interruptible(async { Ok(client.health(addr).await) }).await? {
+            Err(error @ Error::Foreign(..)) => return Err(Failure::of(Kind::Peer, error)),
+            result => result.map_err(client::status_failure)?,
+        };
     output.result(&json!({ "health": health, "addr": addr }), || escape::escaped(&health).into_owned())?;
     if is_healthy { Ok(()) } else { Err(Failure::new(Kind::No, "")) }
 }

@@ -1,19 +1,86 @@
-//! Requests of an operator. The changes are idempotent, and return the node's response.
+//! Requests of an operator. The changes are idempotent, so they go to the next node if one fails.
 
 use hyper::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use crate::http::connection::Stream;
-use crate::request::{Request, encoded, parse};
+use crate::http::connection::{Response, Stream};
+use crate::request::{Limit, Request, encoded, parse};
+use crate::status::text;
 use crate::{Client, Error, Member};
 use netbelt_base::escape::escaped;
 use netbelt_base::helpers::unix_time;
 use netbelt_wire::versions::skip_target;
 
+/// The result of [`Client::add_member`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Added {
+    /// False if the cluster already had a member of this name.
+    pub is_new: bool,
+    /// False for a learner. A new member votes as soon as it has caught up.
+    pub is_voter: bool,
+    /// The random id of the cluster.
+    pub cluster_id: Option<String>,
+}
+
+/// The result of [`Client::health`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Health {
+    /// True if the node knows a leader, and can serve requests.
+    pub is_healthy: bool,
+    /// `ok`, or the reason why the node is not healthy. The words can change between releases.
+    pub description: String,
+}
+
+impl Client {
+    /// Returns the members of the cluster.
+    pub async fn members(&self) -> Result<Vec<Member>, Error> {
+        Ok(self.member_rows().await?.into_iter().map(|(member, _)| member).collect())
+    }
+
+    /// Adds the member `id` at `addr` (`HOST:PORT`), or changes its address. Start the node with `--join` and an empty data directory.
+    ///
+    /// # Errors
+    /// [`Error::Rejected`] with 409 if another member has the address, or if this member is connected at another one.
+    pub async fn add_member(&self, id: &str, addr: &str) -> Result<Added, Error> {
+        let response = self.change(&Request::post("/members", &json!({ "id": id, "addr": addr }))).await?;
+        let (is_new, body) = (response.status == StatusCode::CREATED, response.json());
+        Ok(Added { is_new, is_voter: body["voter"] != false, cluster_id: text(&body["cluster"]) })
+    }
+
+    /// Removes the member `id`. Its process keeps running.
+    ///
+    /// # Errors
+    /// [`Error::Rejected`] with 409 if the connected voters would lose their majority, and with 404 if there is no such member. After a
+    /// node has failed, 404 can also mean that this call has removed the member.
+    pub async fn remove_member(&self, id: &str) -> Result<(), Error> {
+        self.change(&Request::new(Method::DELETE, format!("/members/{}", encoded(id)))).await.map(drop)
+    }
+
+    /// Makes the member `to` the leader. Returns the name of the leader that the answering node knows afterwards.
+    ///
+    /// # Errors
+    /// [`Error::Rejected`] with 404 if there is no such member, and [`Error::Undecided`] if it does not take over in time.
+    pub async fn transfer_leadership(&self, to: &str) -> Result<Option<String>, Error> {
+        Ok(text(&self.change(&Request::post("/leader", &json!({ "to": to }))).await?.json()["leader"]))
+    }
+
+    /// Returns the health of the node at `addr`, within [`status_timeout`](Self::status_timeout). An unhealthy node is no error, but an
+    /// unreachable one is.
+    pub async fn health(&self, addr: &str) -> Result<Health, Error> {
+        let request = Request::new(Method::GET, "/health");
+        let response = self.attempt(addr, &request, self.status_timeout, Limit::Local, &mut None).await?;
+        let foreign = || Error::Foreign(format!("{addr} does not answer as a {}", self.server), None);
+        let description = response.json()["status"].as_str().ok_or_else(foreign)?.to_owned();
+        Ok(Health { is_healthy: response.status == StatusCode::OK, description })
+    }
+}
+
 #[doc(hidden)]
 impl Client {
     /// Returns each member, with the fields that the node has sent for it.
-    pub async fn members(&self) -> Result<Vec<(Member, Value)>, Error> {
+    pub async fn member_rows(&self) -> Result<Vec<(Member, Value)>, Error> {
         let response = self.read(Request::new(Method::GET, "/members")).await?;
         if response.status != StatusCode::OK {
             return Err(Error::of(&response, str::to_owned));
@@ -22,23 +89,10 @@ impl Client {
         Ok(body["members"].as_array().into_iter().flatten().map(|row| (Member::of(row), row.clone())).collect())
     }
 
-    /// Adds a member, or changes its address. Also returns true if the member is new.
-    pub async fn add_member(&self, id: &str, addr: &str) -> Result<(Value, bool), Error> {
-        self.change(&Request::post("/members", &json!({ "id": id, "addr": addr }))).await
-    }
-
-    pub async fn remove_member(&self, id: &str) -> Result<Value, Error> {
-        Ok(self.change(&Request::new(Method::DELETE, format!("/members/{}", encoded(id)))).await?.0)
-    }
-
     /// Makes `node` accept member `id` with a copied or restored data directory. Raft does not replicate this permission.
     pub async fn vouch(&self, node: &str, id: &str) -> Result<Value, Error> {
         let one = self.for_nodes(vec![node.to_owned()]);
-        Ok(one.change(&Request::new(Method::POST, format!("/members/{}/vouch", encoded(id)))).await?.0)
-    }
-
-    pub async fn transfer(&self, to: &str) -> Result<Value, Error> {
-        Ok(self.change(&Request::post("/leader", &json!({ "to": to }))).await?.0)
+        Ok(one.change(&Request::new(Method::POST, format!("/members/{}/vouch", encoded(id)))).await?.json())
     }
 
     /// Skips all versions that a cluster can have issued so far, and returns the target. `known` is the highest one that is known.
@@ -52,10 +106,10 @@ impl Client {
         }
     }
 
-    pub async fn change(&self, request: &Request) -> Result<(Value, bool), Error> {
+    pub async fn change(&self, request: &Request) -> Result<Response, Error> {
         let response = self.send(request).await?;
         match response.status {
-            StatusCode::OK | StatusCode::CREATED => Ok((response.json(), response.status == StatusCode::CREATED)),
+            StatusCode::OK | StatusCode::CREATED => Ok(response),
             _ => Err(Error::of(&response, str::to_owned)),
         }
     }
@@ -63,14 +117,6 @@ impl Client {
     /// Makes a node write a snapshot and shorten its log.
     pub async fn compact(&self) -> Result<Value, Error> {
         parse(&self.send(&Request::new(Method::POST, "/snapshot")).await?, "the snapshot")
-    }
-
-    /// Returns whether the node is healthy, and its description of its health.
-    pub async fn health(&self, node: &str) -> Result<(bool, String), Error> {
-        let request = Request::new(Method::GET, "/health");
-        let response = request.send(&mut self.connect(node).await?, self.status_timeout).await?;
-        let foreign = || Error::Foreign(format!("{node} does not answer as a {}", self.server), None);
-        Ok((response.status == StatusCode::OK, response.json()["status"].as_str().ok_or_else(foreign)?.to_owned()))
     }
 
     /// Returns the address of the leader that the first replica-node reports.

@@ -9,8 +9,7 @@ use crate::binary::optional_bytes;
 use crate::http::connection::{ClientError, Response};
 use netbelt_base::escape::{escaped, escaped_bytes};
 
-#[doc(hidden)]
-pub type Cause = Box<dyn std::error::Error + Send + Sync>;
+pub(crate) type Cause = Box<dyn std::error::Error + Send + Sync>;
 
 /// The reason why a request failed. A write has not been applied, unless [`Error::is_outcome_unknown`] returns true.
 #[derive(Debug, thiserror::Error)]
@@ -34,7 +33,7 @@ pub enum Error {
     /// The node accepted a write, and did not learn its outcome in time.
     #[error("{0}")]
     Undecided(String),
-    /// The key is not in the state that the write requires.
+    /// The key is not in the state that the write requires. [`Client::compare_and_put`](crate::Client::compare_and_put) returns the state.
     #[error("{0}")]
     ConditionFailed(String),
     /// The node rejected the request with this HTTP status.

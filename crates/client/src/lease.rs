@@ -102,7 +102,8 @@ impl Client {
     /// Gives the lease its whole time again. Returns `None` if it has ended.
     pub async fn keep_alive(&self, id: LeaseId) -> Result<Option<Lease>, Error> {
         // A repeated keep-alive is harmless, so it needs no idempotency key.
-        let response = self.send(&Request::new(Method::POST, format!("/leases/{id}/keep-alive"))).await?;
+        let request = Request { is_repeatable: true, ..Request::new(Method::POST, format!("/leases/{id}/keep-alive")) };
+        let response = self.send(&request).await?;
         unless_ended(parse(&response, "the lease"))
     }
 

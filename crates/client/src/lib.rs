@@ -1,26 +1,58 @@
-//! Clients of a running cluster. [`Client`] reads, writes and watches the store of `raft-node`, also with a [`Lease`] or in a [`Txn`],
-//! and reads the [`Status`] of any node.
+//! An asynchronous client of `raft-node`, the replicated key-value store of netbelt. It fails over between the nodes, applies each write at
+//! most once, and reuses its connections. It needs Linux and a tokio runtime with I/O and timers, and logs through `tracing`.
 //!
-//! `examples/kv_client.rs` shows its use.
+//! ```no_run
+//! use netbelt_client::{Client, Condition, Current, Lifetime};
+//!
+//! #[tokio::main(flavor = "current_thread")]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     let client = Client::new(["10.0.0.1:7001", "10.0.0.2:7001", "10.0.0.3:7001"]).with_key_file("client.key")?;
+//!     let mut watch = client.watch("config/", None).await?;
+//!     client.put("config/colour", "green").await?;
+//!     println!("{:?}", watch.next().await?);
+//!
+//!     let claim = client.compare_and_put("owner", "ada", Condition::Absent, Lifetime::Unlimited).await?;
+//!     if let Err(Current::Present { value, .. }) = claim {
+//!         println!("the owner is {value:?}");
+//!     }
+//!     println!("saved {} keys", client.save_backup("today.backup").await?.keys);
+//!     Ok(())
+//! }
+//! ```
+//!
+//! | task | start at |
+//! |---|---|
+//! | use a cluster with a key | [`Client::with_key_file`], [`Keyring`] |
+//! | read and write | [`Client::get`], [`Client::list`], [`Client::put`], [`Client::delete`] |
+//! | write on a condition | [`Client::compare_and_put`], [`Txn`] |
+//! | follow changes | [`Client::watch`] |
+//! | let keys expire | [`Client::grant`], [`Lifetime`] |
+//! | lock, or elect a leader | [`Client::lock`] |
+//! | monitor | [`Client::health`], [`Client::statuses`] |
+//! | change the cluster | [`Client::members`], [`Client::add_member`], [`Client::remove_member`], [`Client::transfer_leadership`] |
+//! | back up | [`Client::save_backup`], [`Client::backup`] |
+//! | handle a failure | [`Error::is_outcome_unknown`], [`Error::is_temporary`] |
+//!
+//! The crate `netbelt` has the same items in its module `client`, and there also `restore_backup`.
 
 #![warn(missing_docs)]
 
 mod admin;
+mod backup;
 #[doc(hidden)]
 pub mod binary;
-#[doc(hidden)]
-pub mod error;
+mod error;
 #[doc(hidden)]
 pub mod http;
 mod lease;
 mod lock;
-#[doc(hidden)]
-pub mod name;
+mod name;
 #[doc(hidden)]
 pub mod request;
-#[doc(hidden)]
-pub mod status;
+mod status;
 mod store;
+#[cfg(test)]
+mod tests;
 #[doc(hidden)]
 #[allow(missing_docs, reason = "the crate exports what a program needs")]
 pub mod tls;
@@ -29,28 +61,45 @@ mod txn;
 pub mod view;
 mod watch;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::tls::Keyring;
+pub use admin::{Added, Health};
+pub use backup::{BackupError, BackupInfo, Download};
+#[doc(no_inline)]
+pub use bytes::Bytes;
 pub use error::Error;
+#[doc(inline)]
+pub use http::connection::ClientError;
 pub use lease::{Lease, LeaseId, Renewals};
 pub use lock::{Contender, Lock, LockOptions};
+#[doc(hidden)]
+pub use name::ClientName;
 use netbelt_wire::defaults::{REQUEST_TIMEOUT, STATUS_TIMEOUT};
 #[doc(hidden)]
 pub use request::Request;
+#[doc(hidden)]
+pub use status::RAFT;
 pub use status::{Member, Status, Statuses};
-pub use store::{Condition, Item, Lifetime, Page};
+pub use store::{Condition, Current, Item, Lifetime, Page};
+#[doc(inline)]
+pub use tls::{KeyError, KeyFileError, Keyring};
 pub use txn::{Field, Op, OpResult, Relation, Span, Txn, TxnResult};
 pub use watch::{Change, Watch};
 
-/// A client of a cluster. It sends each request on a new connection, and tries the nodes in turn until one gives a definite response. The
-/// next request starts with that node.
+/// A client of a cluster. It tries the nodes in turn until one gives a definite response. The next request starts with that node.
 ///
 /// Each write has an `Idempotency-Key`, so the cluster applies it at most once, however many nodes receive it. Keep or clone one client,
 /// because the cluster remembers a limited number of them.
+///
+/// # Connections
+/// A client and its clones share their connections, separately for each runtime and each keyring, and close those that are idle for 30 s.
+/// At most 128 requests are in flight to one node, and further ones wait within their timeout. Watches, backups and locks do not count.
+///
+/// If a reused connection turns out to be dead, the request is repeated on a new one to the same node. A change of the members or of the
+/// leader has no idempotency key, so it always gets a new connection.
 #[derive(Clone, Debug)]
 pub struct Client {
     /// Time for a request, which the nodes share. The default is 5 s.
@@ -69,7 +118,9 @@ pub struct Client {
     nodes: Vec<String>,
     /// Index of the node that gave the last definite response.
     preferred: Arc<AtomicUsize>,
-    idle_names: Arc<Mutex<Vec<name::ClientName>>>,
+    idle_names: Arc<Mutex<Vec<ClientName>>>,
+    seen_version: Arc<tokio::sync::Mutex<Option<name::SeenVersion>>>,
+    pool: Arc<http::pool::Pool>,
 }
 
 impl Client {
@@ -86,11 +137,21 @@ impl Client {
             keyring: None,
             stale: false,
             state_dir: None,
-            server: status::RAFT,
+            server: RAFT,
             nodes,
             preferred: Arc::default(),
             idle_names: Arc::default(),
+            seen_version: Arc::default(),
+            pool: Arc::default(),
         }
+    }
+
+    /// Sets [`keyring`](Self::keyring) to the keys of a file from `raft-ctl keygen`: one for nodes, for clients, or for reading only.
+    ///
+    /// # Errors
+    /// Fails like [`Keyring::from_files`].
+    pub fn with_key_file(self, path: impl AsRef<Path>) -> Result<Self, KeyFileError> {
+        Ok(Self { keyring: Some(Arc::new(Keyring::from_files([path])?)), ..self })
     }
 
     /// Returns a client with the same settings, which sends its requests to `nodes`.

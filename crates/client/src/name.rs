@@ -16,6 +16,7 @@ use std::sync::PoisonError;
 use std::time::Duration;
 
 use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout};
 
 use crate::http::connection::Response;
 use crate::request::{Request, is_idempotency_key_rejected};
@@ -40,6 +41,13 @@ pub struct ClientName {
     last_number: u64,
     /// The locked file that stores the name.
     file: Option<LockedFile>,
+}
+
+/// The result of the latest request for the version of the store.
+#[derive(Debug)]
+pub(super) struct SeenVersion {
+    version: Option<u64>,
+    at: Instant,
 }
 
 impl ClientName {
@@ -76,14 +84,12 @@ impl Client {
     }
 
     /// Returns a name that no write of this process is using.
-    #[doc(hidden)]
-    pub async fn idle_name(&self) -> Result<ClientName, Error> {
+    async fn idle_name(&self) -> Result<ClientName, Error> {
         let name = self.idle_names.lock().unwrap_or_else(PoisonError::into_inner).pop();
         if let Some(name) = name { Ok(name) } else { self.lease_name().await }
     }
 
-    #[doc(hidden)]
-    pub fn keep_name(&self, name: ClientName) {
+    fn keep_name(&self, name: ClientName) {
         self.idle_names
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -108,7 +114,7 @@ impl Client {
         let random = getrandom::u64().map_err(|error| Error::Entropy(io::Error::other(error)))?;
         // A cluster evicts old client names, and must distinguish a new name from an evicted one. So each name ends with the current
         // version of the key-value store, which shows the cluster when the name was created.
-        let since = store_version(self).await.map(|version| format!("{SINCE}{version}")).unwrap_or_default();
+        let since = shared_version(self).await.map(|version| format!("{SINCE}{version}")).unwrap_or_default();
         (name.name, name.last_number) = (format!("{PREFIX}{random:016x}{since}"), 0);
         Ok(())
     }
@@ -135,13 +141,28 @@ fn read_stored_name(file: &File) -> Option<(String, u64)> {
     last.filter(|_| is_whole).map(|last| (name.to_owned(), last))
 }
 
+/// Like [`store_version`], but concurrent callers share one request, so that a burst of first writes does not ask each node once per write.
+async fn shared_version(client: &Client) -> Option<u64> {
+    let called = Instant::now();
+    // The holder can belong to a runtime that is not driven.
+    let Ok(mut seen) = timeout(VERSION_TIMEOUT, client.seen_version.lock()).await else {
+        return store_version(client).await;
+    };
+    if let Some(seen) = seen.as_ref().filter(|seen| seen.at > called) {
+        return seen.version;
+    }
+    let version = store_version(client).await;
+    *seen = Some(SeenVersion { version, at: Instant::now() });
+    version
+}
+
 /// Returns the version of the key-value store, as reported by the first node that responds. A stale version is safe. At worst, the cluster
 /// rejects a client name that contains the stale version, because the name seems too old.
 async fn store_version(client: &Client) -> Option<u64> {
     let mut answers = JoinSet::new();
     for node in client.nodes.clone() {
         let client = client.clone();
-        answers.spawn(async move { client.any_status(&node, VERSION_TIMEOUT, &mut None).await.ok()?.version });
+        answers.spawn(async move { client.any_status(&node, VERSION_TIMEOUT).await.ok()?.version });
     }
     loop {
         if let Ok(Some(version)) = answers.join_next().await? {

@@ -1,5 +1,6 @@
 //! Sends a request to one node, or to the nodes of a cluster in turn.
 
+use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -11,7 +12,8 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::http::IDEMPOTENCY_KEY;
-use crate::http::connection::{Client as Connection, ClientError, Response};
+use crate::http::connection::{Client as Connection, ClientError, Response, Reusable, not_connected};
+use crate::http::pool::Route;
 use crate::{Client, Error};
 
 /// A client waits this much longer than the timeout that it gives a node, so that the node can report why it timed out.
@@ -28,6 +30,20 @@ pub struct Request {
     pub condition: Option<(&'static str, String)>,
     /// True if the request changes nothing, although its method is not GET.
     pub only_reads: bool,
+    /// True if the request may arrive twice, although it changes something and has no idempotency key.
+    pub is_repeatable: bool,
+    /// True if the request neither waits for one of the client's connections nor counts towards their limit. Otherwise the waiters for a
+    /// lock could block its holder, and a burst of requests could cost the holder its lease.
+    pub skips_queue: bool,
+}
+
+/// Where the time limit of a request applies.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Limit {
+    /// Only in the client.
+    Local,
+    /// The node receives it, if the route takes one, and has [`ANSWER_MARGIN`] to report it.
+    AtNode,
 }
 
 impl Request {
@@ -54,9 +70,29 @@ impl Request {
     }
 
     pub async fn send(&self, connection: &mut Connection, timeout: Duration) -> Result<Response, ClientError> {
+        connection.ask(self.method.clone(), &self.path, self.body.clone(), &self.headers(), timeout).await
+    }
+
+    /// Marks a request of a lock's contender. Its lease identifies the contender, so a repetition changes nothing.
+    pub(super) fn for_lock(self) -> Self {
+        Self { is_repeatable: true, skips_queue: true, ..self }
+    }
+
+    fn headers(&self) -> Vec<(&'static str, String)> {
         let key = self.idempotency_key.clone().map(|key| (IDEMPOTENCY_KEY, key));
-        let headers: Vec<_> = key.into_iter().chain(self.condition.clone()).collect();
-        connection.ask(self.method.clone(), &self.path, self.body.clone(), &headers, timeout).await
+        key.into_iter().chain(self.condition.clone()).collect()
+    }
+
+    fn is_write(&self) -> bool {
+        self.method != Method::GET && !self.only_reads
+    }
+
+    fn is_safe_to_repeat(&self) -> bool {
+        !self.is_write() || self.idempotency_key.is_some() || self.is_repeatable
+    }
+
+    fn takes_timeout(&self) -> bool {
+        ["/kv", "/txn", "/leases", "/members", "/leader", "/version"].iter().any(|path| self.path.starts_with(path))
     }
 }
 
@@ -66,28 +102,14 @@ impl Client {
         Connection::connect_with(node, self.server, self.keyring.as_deref()).await
     }
 
-    /// Sends the request to `node` only. `timeout` includes the time to connect. Uses `kept` if it is open, and leaves a connection in it.
+    /// Sends the request to `node` only. `timeout` includes the time to connect.
     #[doc(hidden)]
-    pub async fn ask(
-        &self,
-        node: &str,
-        request: &Request,
-        timeout: Duration,
-        kept: &mut Option<Connection>,
-    ) -> Result<Response, Error> {
-        let exchange = async {
-            // The node may have closed a connection that is kept open. In that case, a new connection decides whether the node is down.
-            if let Some(mut connection) = kept.take()
-                && let Ok(response) = request.send(&mut connection, timeout).await
-            {
-                *kept = Some(connection);
-                return Ok(response);
+    pub async fn ask(&self, node: &str, request: &Request, timeout: Duration) -> Result<Response, Error> {
+        match tokio::time::timeout(timeout, self.attempt(node, request, timeout, Limit::Local, &mut None)).await {
+            Ok(Err(ClientError::TimedOut { .. })) | Err(_) => {
+                self.pool.route(node, self.keyring.as_ref()).clear();
+                Err(Error::Silent(node.to_owned(), timeout))
             }
-            let mut connection = self.connect(node).await?;
-            request.send(&mut connection, timeout).await.inspect(|_| *kept = Some(connection))
-        };
-        match tokio::time::timeout(timeout, exchange).await {
-            Ok(Err(ClientError::TimedOut { .. })) | Err(_) => Err(Error::Silent(node.to_owned(), timeout)),
             Ok(result) => Ok(result?),
         }
     }
@@ -106,7 +128,7 @@ impl Client {
     /// no leader, or cannot tell if a write succeeded. The idempotency key ensures that a retried write is applied only once.
     pub(super) async fn send(&self, request: &Request) -> Result<Response, Error> {
         let (mut last, mut unknown) = (None, None);
-        let (end, is_write) = (Instant::now() + self.timeout, request.method != Method::GET && !request.only_reads);
+        let (end, is_write) = (Instant::now() + self.timeout, request.is_write());
         let in_turn = self.nodes.iter().enumerate().cycle().skip(self.preferred.load(Ordering::Relaxed));
         for (place, (index, node)) in in_turn.take(self.nodes.len()).enumerate() {
             let left = end.saturating_duration_since(Instant::now());
@@ -114,7 +136,10 @@ impl Client {
                 break;
             }
             // Split the remaining time among the remaining nodes, so that a partitioned node cannot use all of it.
-            let result = self.attempt(node, request.clone(), left / (self.nodes.len() - place) as u32).await;
+            let (share, mut lost) = (left / (self.nodes.len() - place) as u32, None);
+            let result = self.attempt(node, request, share, Limit::AtNode, &mut lost).await;
+            // The node may have received the write before the reused connection failed.
+            unknown = unknown.or(lost.filter(|_| is_write).map(|error| Err(Error::Unanswered(error))));
             // If the time ends here, the next request must not wait for the same node again.
             self.preferred.store((index + 1) % self.nodes.len(), Ordering::Relaxed);
             match result {
@@ -145,14 +170,59 @@ impl Client {
         unknown.or(last).expect("there is a node to ask")
     }
 
-    async fn attempt(&self, node: &str, mut request: Request, timeout: Duration) -> Result<Response, ClientError> {
-        if ["/kv", "/txn", "/leases", "/members", "/leader", "/version"]
-            .iter()
-            .any(|path| request.path.starts_with(path))
-        {
+    /// Sends the request to `node`. If an idle connection fails, leaves its error in `lost`, and repeats the request on a new one.
+    ///
+    /// No check can prove that an idle connection is alive. So a request that is not safe to repeat always gets a new connection.
+    pub(super) async fn attempt(
+        &self,
+        node: &str,
+        request: &Request,
+        mut timeout: Duration,
+        limit: Limit,
+        lost: &mut Option<ClientError>,
+    ) -> Result<Response, ClientError> {
+        let route = self.pool.route(node, self.keyring.as_ref());
+        let _slot = if request.skips_queue { None } else { Some(route.slot(&mut timeout).await?) };
+        let idle = request.is_safe_to_repeat().then(|| self.pool.take(&route, request.body.len(), timeout));
+        let Some(idle) = idle.flatten() else {
+            return self.exchange(&route, route.connect().await?, request, timeout, limit).await;
+        };
+        let start = Instant::now();
+        match self.exchange(&route, idle, request, timeout, limit).await {
+            // The node has removed the key of this connection. A new handshake may find another key in common.
+            Ok(response) if response.status == StatusCode::UNAUTHORIZED => route.clear(),
+            Err(error @ ClientError::Lost { .. }) => {
+                tracing::debug!("{error}. Repeating the request on a new connection");
+                *lost = Some(error);
+            }
+            result => return result,
+        }
+        let left = || timeout.saturating_sub(start.elapsed());
+        let connected = tokio::time::timeout(left(), route.connect()).await;
+        let connection = connected.map_err(|_| not_connected(node, io::ErrorKind::TimedOut.into()))??;
+        self.exchange(&route, connection, request, left(), limit).await
+    }
+
+    async fn exchange(
+        &self,
+        route: &Route,
+        mut connection: Reusable,
+        request: &Request,
+        timeout: Duration,
+        limit: Limit,
+    ) -> Result<Response, ClientError> {
+        let (mut request, headers) = (request.clone(), request.headers());
+        if limit == Limit::AtNode && request.takes_timeout() {
             request = request.with_parameter(&timeout_parameter(timeout));
         }
-        request.send(&mut self.connect(node).await?, timeout + ANSWER_MARGIN).await
+        let timeout = if limit == Limit::AtNode { timeout + ANSWER_MARGIN } else { timeout };
+        let result =
+            Box::pin(connection.ask(self.server, request.method, &request.path, request.body, &headers, timeout)).await;
+        match result {
+            Ok(_) => route.keep(connection),
+            Err(_) => route.clear(),
+        }
+        result
     }
 }
 

@@ -7,7 +7,6 @@ use hyper::{Method, StatusCode};
 use serde_json::Value;
 use tokio::task::JoinSet;
 
-use crate::http::connection::Client as Connection;
 use crate::{Client, Error, Request};
 use netbelt_wire::quorum::majority;
 
@@ -179,7 +178,7 @@ fn quorum_size(json: &Value, members: &[Member]) -> usize {
 impl Client {
     /// Returns the status of the node at `addr`.
     pub async fn status(&self, addr: &str) -> Result<Status, Error> {
-        let status = self.any_status(addr, self.status_timeout, &mut None).await?;
+        let status = self.any_status(addr, self.status_timeout).await?;
         let expected = match self.server {
             RAFT if !status.json.is_object() => "raft-node: its status is not a JSON object".to_owned(),
             server if server != RAFT && status.program != Some(server) => format!("node of {server}"),
@@ -205,19 +204,12 @@ impl Client {
     }
 
     /// Like `status`, but accepts the response of any program.
-    #[doc(hidden)]
-    pub async fn any_status(
-        &self,
-        addr: &str,
-        timeout: Duration,
-        kept: &mut Option<Connection>,
-    ) -> Result<Status, Error> {
-        let response = self.ask(addr, &Request::new(Method::GET, "/status"), timeout, kept).await?;
+    pub(super) async fn any_status(&self, addr: &str, timeout: Duration) -> Result<Status, Error> {
+        let response = self.ask(addr, &Request::new(Method::GET, "/status"), timeout).await?;
         let (status, body) = (response.status, response.json());
         if status == StatusCode::OK {
             return Ok(Status::from_json(body));
         }
-        *kept = None;
         let reason = body["error"].as_str().map(|reason| format!(": {reason}")).unwrap_or_default();
         Err(Error::NoStatus(status.as_u16(), format!("{addr} answered with status {status}{reason}")))
     }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use serde_json::{Value, json};
 
 use crate::binary::{bytes, field, optional_bytes, with_bytes};
+use crate::http::connection::Response;
 use crate::lease::{LeaseId, ttl_text};
 use crate::request::{Request, encoded, parse};
 use crate::{Client, Error};
@@ -91,7 +92,8 @@ impl TryFrom<Value> for Page {
     }
 }
 
-/// The state that a key must have for a write. In another state, the write fails with [`Error::ConditionFailed`].
+/// The state that a key must have for a write. In another state, the write fails with [`Error::ConditionFailed`], or
+/// [`Client::compare_and_put`] returns that state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Condition<'a> {
@@ -103,6 +105,38 @@ pub enum Condition<'a> {
     Value(&'a [u8]),
     /// The key has this version.
     Version(u64),
+}
+
+/// The state of a key at the moment when a condition failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Current {
+    /// The key did not exist.
+    Absent,
+    /// The key existed.
+    #[non_exhaustive]
+    Present {
+        /// Its value.
+        value: Bytes,
+        /// The version of its latest write.
+        version: u64,
+    },
+    /// The node left the value out, because it answered a retry or lacked memory. Read the key.
+    Unreported,
+}
+
+impl Current {
+    /// Returns `None` unless `response` reports a failed condition.
+    fn of(response: &Response) -> Option<Self> {
+        let body = (response.status == StatusCode::PRECONDITION_FAILED).then(|| response.json())?;
+        Some(match (optional_bytes(&body, "value"), body.get("version")) {
+            (Ok(Some(value)), Some(version)) if let Some(version) = version.as_u64() => {
+                Self::Present { value, version }
+            }
+            (Ok(None), Some(Value::Null)) if body["earlier"] != true => Self::Absent,
+            _ => Self::Unreported,
+        })
+    }
 }
 
 /// How long a key exists. Each write of the key replaces its lifetime.
@@ -159,20 +193,47 @@ impl Client {
         condition: Condition<'_>,
         lifetime: Lifetime,
     ) -> Result<Item, Error> {
-        let (mut body, mut header) = (lifetime.put(key.as_ref(), value.as_ref()), None);
-        match condition {
-            Condition::Always => {}
-            Condition::Absent => body["if_value"] = Value::Null,
-            Condition::Value(old) => body = with_bytes(body, "if_value", old),
-            Condition::Version(version) => header = Some(if_match(version)),
-        }
-        parse(&self.write(Request { condition: header, ..Request::post("/kv", &body) }).await?, key)
+        let request = put_request(key.as_ref(), value.as_ref(), condition, lifetime);
+        parse(&self.write(request).await?, key)
+    }
+
+    /// Like [`put_with`](Self::put_with), but a failed condition is the inner error, with the state that the key had at that moment.
+    ///
+    /// ```no_run
+    /// # use netbelt_client::{Client, Condition, Current, Error, Lifetime};
+    /// # async fn example(client: Client) -> Result<(), Error> {
+    /// match client.compare_and_put("owner", "ada", Condition::Absent, Lifetime::Unlimited).await? {
+    ///     Ok(item) => println!("ours since version {}", item.version),
+    ///     Err(Current::Present { value, .. }) => println!("taken by {value:?}"),
+    ///     Err(_) => println!("taken"),
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn compare_and_put(
+        &self,
+        key: impl AsRef<[u8]>,
+        value: impl AsRef<[u8]>,
+        condition: Condition<'_>,
+        lifetime: Lifetime,
+    ) -> Result<Result<Item, Current>, Error> {
+        let request = put_request(key.as_ref(), value.as_ref(), condition, lifetime);
+        let response = self.write(request).await?;
+        Current::of(&response).map_or_else(|| parse(&response, key).map(Ok), |current| Ok(Err(current)))
     }
 
     /// Deletes `key`, and returns true if it existed. With `if_version`, the key must have this version.
     pub async fn delete(&self, key: impl AsRef<[u8]>, if_version: Option<u64>) -> Result<bool, Error> {
-        let request = Request { condition: if_version.map(if_match), ..Request::on_key(Method::DELETE, &key) };
+        let request = delete_request(key.as_ref(), if_version);
         Ok(parse::<Value>(&self.write(request).await?, key)?["deleted"] == true)
+    }
+
+    /// Deletes `key` if it has this `version`. Otherwise the inner error has the state of the key.
+    pub async fn compare_and_delete(&self, key: impl AsRef<[u8]>, version: u64) -> Result<Result<(), Current>, Error> {
+        let request = delete_request(key.as_ref(), Some(version));
+        let response = self.write(request).await?;
+        Current::of(&response)
+            .map_or_else(|| parse::<Value>(&response, key).map(|_| Ok(())), |current| Ok(Err(current)))
     }
 
     /// Deletes the keys that start with `prefix` at one version. The prefix must not be empty. Returns their number, unless the history
@@ -221,6 +282,21 @@ impl Client {
         let path = format!("/kv?prefix={}&limit={limit}{after}", encoded(&prefix));
         parse(&self.read(at(Request::new(Method::GET, path), version)).await?, prefix)
     }
+}
+
+fn put_request(key: &[u8], value: &[u8], condition: Condition<'_>, lifetime: Lifetime) -> Request {
+    let (mut body, mut header) = (lifetime.put(key, value), None);
+    match condition {
+        Condition::Always => {}
+        Condition::Absent => body["if_value"] = Value::Null,
+        Condition::Value(old) => body = with_bytes(body, "if_value", old),
+        Condition::Version(version) => header = Some(if_match(version)),
+    }
+    Request { condition: header, ..Request::post("/kv", &body) }
+}
+
+fn delete_request(key: &[u8], if_version: Option<u64>) -> Request {
+    Request { condition: if_version.map(if_match), ..Request::on_key(Method::DELETE, key) }
 }
 
 fn at(request: Request, version: Option<u64>) -> Request {

@@ -6,8 +6,14 @@ pub use netbelt_udp as datagram;
 
 /// Clients of a running cluster. [`Client`](client::Client) reads, writes and watches the store of `raft-node`, and [`dht`](client::dht)
 /// stores signed values in a DHT.
+///
+/// The crate `netbelt-client` has all of this module except `dht` and [`restore_backup`](client::restore_backup), and builds much faster.
 pub mod client {
     pub use netbelt_client::*;
+    #[doc(inline)]
+    pub use netbelt_node::admin::backup::RestoreError;
+    #[doc(inline)]
+    pub use netbelt_node::admin::restore::{RestoreOptions, Restored, restore_backup};
     pub use netbelt_node::dht;
 }
 

@@ -3,6 +3,7 @@
 //! - [`Wire`]: a type with a binary encoding;
 //! - [`frame`]: splits a stream into raw, line-delimited or length-prefixed frames;
 //! - [`envelope`]: the versioned frames that peers exchange;
+//! - [`backup`]: the format of a backup file, and its reader; `crc`: its checksum;
 //! - [`sse`], [`hex`]: server-sent events, and bytes in hexadecimal;
 //! - [`node_id`], [`quorum`], `versions`: node names, majorities, and the versions of a store that has moved;
 //! - [`defaults`]: the default timeouts and limits, with their reasons.
@@ -15,6 +16,8 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
 use thiserror::Error;
 
+pub mod backup;
+mod crc;
 pub mod defaults;
 pub mod envelope;
 pub mod frame;

@@ -7,8 +7,8 @@ use serde_json::json;
 use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind, Output};
 use crate::tools::backup_target::{BackupTarget, is_stdout};
-use netbelt_client::Client;
-use netbelt_node::admin::backup::Download;
+use netbelt_client::{BackupInfo, Client};
+use netbelt_node::admin::backup::copy;
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
@@ -43,29 +43,27 @@ pub(super) async fn run(mut client: Client, options: &Options, output: &Output) 
     let (file, mut bytes) = (out.display().to_string(), 0);
     let result = interruptible(async {
         let mut target = BackupTarget::open(out, output)?;
-        let mut download = Download::start(&client).await?;
-        let (header, keys) = download.copy(|part| target.write(part).map(|()| bytes += part.len())).await?;
-        target.finish(keys, options.force).map(|()| (download, header, keys))
+        let info = copy(client.backup().await?, |part| target.write(part).map(|()| bytes += part.len())).await?;
+        target.finish(info.keys, options.force).map(|()| info)
     });
     let result = result.await;
     if matches!(result, Err(Failure { kind: Kind::Interrupted { .. }, .. })) && output.is_json() && !is_stdout(out) {
         output.line(&json!({ "event": "summary", "file": file, "bytes": bytes, "interrupted": true }).to_string())?;
     }
-    let (Download { through, last, .. }, header, keys) = result?;
+    let BackupInfo { keys, version, cluster_id: cluster, included_index: through, last_index: last, .. } = result?;
     if options.stale && through < last {
         tracing::warn!(
             "the backup lacks the entries after {through}, up to {last}, because the node does not know whether they are committed. \
              Stop the node and use raft-node dump to include them"
         );
     }
-    let text = format!("{keys} keys, version {}, {bytes} bytes, all entries up to {through}", header.version);
+    let text = format!("{keys} keys, version {version}, {bytes} bytes, all entries up to {through}");
     if is_stdout(out) {
         tracing::info!("{text}");
         return Ok(());
     }
-    let cluster = header.cluster.map(|cluster| format!("{cluster:016x}"));
     let summary = json!({
-        "event": "summary", "file": file, "keys": keys, "version": header.version, "bytes": bytes,
+        "event": "summary", "file": file, "keys": keys, "version": version, "bytes": bytes,
         "cluster": cluster, "through": through, "last": last, "stale": options.stale, "interrupted": false
     });
     output.result(&summary, || format!("{file}: {text}"))

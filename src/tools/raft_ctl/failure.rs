@@ -1,9 +1,9 @@
 //! Gives the errors of the client their exit codes and remedies. These name raft-ctl, so other tools must not convert with `?`.
 
 use crate::command::{Failure, Kind};
-use netbelt_client::Error;
-use netbelt_client::http::connection::ClientError::{Connect, Lost, Protocol, TimedOut};
-use netbelt_node::admin::backup::BackupError;
+use netbelt_client::ClientError::{Connect, Lost, Protocol, TimedOut};
+use netbelt_client::{BackupError, Error};
+use netbelt_node::admin::backup::RestoreError;
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
@@ -29,14 +29,24 @@ impl From<BackupError> for Failure {
     fn from(error: BackupError) -> Self {
         match error {
             BackupError::Client(error) => error.into(),
-            BackupError::Interrupted(_) => Self::of(Kind::Peer, error),
-            BackupError::Read(..) => Self::of(Kind::Local, error),
-            BackupError::Invalid(..) => Self::of(Kind::No, error),
-            BackupError::TooLarge { .. } => {
+            BackupError::Write(..) => Self::of(Kind::Local, error),
+            _ => Self::of(Kind::Peer, error),
+        }
+    }
+}
+
+impl From<RestoreError> for Failure {
+    fn from(error: RestoreError) -> Self {
+        match error {
+            RestoreError::Client(error) => error.into(),
+            RestoreError::Read(..) => Self::of(Kind::Local, error),
+            RestoreError::Invalid(..) => Self::of(Kind::No, error),
+            RestoreError::TooLarge { .. } => {
                 Self::of(Kind::Peer, error).remedy(". Give the nodes more memory, or raise --max-data")
             }
-            BackupError::NotEmpty(_) => Self::of(Kind::No, error)
+            RestoreError::NotEmpty(_) => Self::of(Kind::No, error)
                 .remedy(". --force overwrites them and deletes those that are not in the backup"),
+            _ => Self::of(Kind::Peer, error),
         }
     }
 }

@@ -1,12 +1,13 @@
 //! `raft-ctl members`, `raft-ctl transfer` and `raft-ctl cut`.
 
 use clap::Subcommand;
+use serde_json::json;
 
 use super::failure::of_members;
 use crate::command::{Failure, Kind, Output, args};
 use crate::node_id::NodeId;
 use crate::tools::status_table::cell;
-use netbelt_client::{Client, Error, Request};
+use netbelt_client::{Added, Client, Error, Request};
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(
@@ -82,10 +83,14 @@ pub(super) async fn members(mut client: Client, options: Options, output: &Outpu
     match options.change {
         None => return print(&client, output).await,
         Some(Change::Add { member: (id, addr) }) => {
-            let (added, is_new) = client.add_member(id.as_str(), &addr).await.map_err(of_members)?;
+            let Added { is_new, is_voter, cluster_id, .. } =
+                client.add_member(id.as_str(), &addr).await.map_err(of_members)?;
             let text = if is_new { format!("added {id} at {addr}") } else { format!("{id} is a member, at {addr}") };
-            output.result(&added, || text)?;
-            if added["voter"] == false {
+            output.result(
+                &json!({ "id": id.as_str(), "addr": addr, "voter": is_voter, "cluster": cluster_id }),
+                || text,
+            )?;
+            if !is_voter {
                 let at = &client.nodes()[0];
                 tracing::info!(
                     "{id} votes as soon as it has caught up. If it is not running yet: raft-node --id {id} --listen {addr} --join {at}"
@@ -93,7 +98,8 @@ pub(super) async fn members(mut client: Client, options: Options, output: &Outpu
             }
         }
         Some(Change::Remove { id }) => {
-            output.result(&client.remove_member(id.as_str()).await.map_err(of_members)?, || format!("removed {id}"))?;
+            client.remove_member(id.as_str()).await.map_err(of_members)?;
+            output.result(&json!({ "id": id.as_str(), "removed": true }), || format!("removed {id}"))?;
         }
         Some(Change::Vouch { id }) => {
             let mut failed = Ok(());
@@ -113,7 +119,8 @@ pub(super) async fn members(mut client: Client, options: Options, output: &Outpu
 }
 
 pub(super) async fn transfer(client: &Client, to: NodeId, output: &Output) -> Result<(), Failure> {
-    output.result(&client.transfer(to.as_str()).await.map_err(of_members)?, || format!("{to} leads"))
+    let leader = client.transfer_leadership(to.as_str()).await.map_err(of_members)?;
+    output.result(&json!({ "leader": leader }), || format!("{to} leads"))
 }
 
 /// Disconnects a node from `peers`, to simulate a network partition.
@@ -122,18 +129,18 @@ pub(super) async fn cut(client: &Client, peers: &[NodeId], output: &Output) -> R
         return Err(Failure::usage("name exactly one node to disconnect: --nodes HOST:PORT"));
     };
     let names: Vec<_> = peers.iter().map(NodeId::as_str).collect();
-    let (answer, _) = client.change(&Request::cut(&names)).await.map_err(|error| match error {
+    let answer = client.change(&Request::cut(&names)).await.map_err(|error| match error {
         Error::Rejected(404, _) => Failure::new(Kind::Peer, format!("{node} was started without --cut")),
         error => of_members(error),
     })?;
-    output.result(&answer, || match &names[..] {
+    output.result(&answer.json(), || match &names[..] {
         [] => format!("{node} is connected to all nodes"),
         names => format!("{node} is disconnected from {}", names.join(", ")),
     })
 }
 
 async fn print(client: &Client, output: &Output) -> Result<(), Failure> {
-    let members = client.members().await.map_err(of_members)?;
+    let members = client.member_rows().await.map_err(of_members)?;
     if members.is_empty() {
         return Err(Failure::new(Kind::NoLeader, "this node knows no members. Ask another one with --nodes"));
     }

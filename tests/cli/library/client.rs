@@ -16,7 +16,8 @@ async fn node_with(answer: impl Fn(&str) -> (u16, String) + Copy + Send + 'stati
                 let (mut stream, mut head) = (BufReader::new(stream), String::new());
                 while stream.read_line(&mut head).await? > 2 {}
                 let (status, body) = answer(&head);
-                let response = format!("HTTP/1.1 {status} X\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+                let response =
+                    format!("HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len());
                 stream.write_all(response.as_bytes()).await?;
                 stream.read_to_end(&mut Vec::new()).await
             });

@@ -1,5 +1,6 @@
 //! Tests of the documented library, together with the tools.
 
 mod client;
+mod operation;
 mod service;
 mod store;

@@ -1,22 +1,28 @@
 //! An HTTP client that uses one connection and sends one request at a time.
 
 use std::error::Error;
+use std::future::poll_fn;
 use std::io;
+use std::mem::MaybeUninit;
 use std::net::SocketAddr;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::{Bytes, Incoming};
-use hyper::client::conn::http1::SendRequest;
+use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderMap, HeaderValue};
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
+use socket2::SockRef;
 use thiserror::Error;
+use tokio_util::either::Either;
 
 use super::NEEDS_KEY;
-use super::dial::{self, Dialled, KeyMismatch};
-use crate::tls::Keyring;
+use super::dial::{self, ClientStream, Dialled, KeyMismatch};
+use crate::tls::{Keyring, TrustedKey};
 use netbelt_wire::defaults::{MAX_LIST_BYTES, MAX_VALUE_BYTES};
 
 /// Maximum response size that a client accepts. One page of a key listing fits, even if JSON escapes every byte as `\u0000`.
@@ -30,6 +36,18 @@ pub struct Client {
     authorization: Option<HeaderValue>,
     ends: Option<(SocketAddr, SocketAddr)>,
     sender: SendRequest<Full<Bytes>>,
+}
+
+/// A connection without a task: only a request polls it. Between requests it is a plain socket, whose state the kernel can report.
+pub(crate) struct Reusable {
+    stream: ClientStream,
+    addr: Arc<str>,
+    host: HeaderValue,
+    authorization: Option<HeaderValue>,
+    ends: Option<(SocketAddr, SocketAddr)>,
+    key: Option<Arc<TrustedKey>>,
+    /// True if the latest exchange has ended, and both sides allow another one.
+    is_idle: bool,
 }
 
 /// A complete HTTP response.
@@ -49,23 +67,41 @@ pub struct Stream {
     body: Incoming,
 }
 
+/// The reason why a node gave no valid response.
 #[derive(Debug, Error)]
 pub enum ClientError {
     /// Connecting failed, or the server requires a key. The server has not executed a request.
     #[error("cannot connect to {addr}: {source}")]
-    Connect { addr: String, source: io::Error },
+    Connect {
+        /// The address of the node.
+        addr: String,
+        /// The cause.
+        source: io::Error,
+    },
     /// The connection failed after the request was sent. The server may have executed the request.
     #[error("lost the connection to {addr}: {source}")]
-    Lost { addr: String, source: io::Error },
+    Lost {
+        /// The address of the node.
+        addr: String,
+        /// The cause.
+        source: io::Error,
+    },
     /// No response arrived in time. The server may have executed the request.
     #[error("{addr} did not answer within {after:.1?}")]
-    TimedOut { addr: String, after: Duration },
+    TimedOut {
+        /// The address of the node.
+        addr: String,
+        /// The time that the node had.
+        after: Duration,
+    },
     /// The response violates the expected protocol.
     #[error("{addr} is not a {server}: {why}")]
     Protocol {
+        /// The address of the node.
         addr: String,
         /// Name of the expected program, such as `raft-node`.
         server: &'static str,
+        /// The violation.
         why: String,
     },
 }
@@ -85,15 +121,11 @@ impl Client {
 
     #[doc(hidden)]
     pub async fn connect_with(addr: &str, server: &'static str, keys: Option<&Keyring>) -> Result<Self, ClientError> {
-        let failed = |source| ClientError::Connect { addr: addr.to_owned(), source };
-        let Dialled { stream, ends, host, authorization, .. } = dial::as_client(addr, keys).await.map_err(failed)?;
-        let header = |text| HeaderValue::try_from(text).map_err(|_| failed(io::ErrorKind::InvalidInput.into()));
-        let (host, mut authorization) = (header(host)?, authorization.map(header).transpose()?);
-        authorization.iter_mut().for_each(|header| header.set_sensitive(true));
-        let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
-        let (sender, connection) = handshake.map_err(|error| failed(io::Error::other(error)))?;
+        let Reusable { stream, addr, host, authorization, ends, .. } = Reusable::connect(addr, keys).await?;
+        let (sender, connection) =
+            handshake(TokioIo::new(stream)).await.map_err(|error| not_connected(&addr, io::Error::other(error)))?;
         tokio::spawn(connection);
-        Ok(Self { addr: addr.into(), server, host, authorization, ends, sender })
+        Ok(Self { addr, server, host, authorization, ends, sender })
     }
 
     /// Returns the local and the remote address, or `None` if the connection failed immediately after it was opened.
@@ -157,6 +189,71 @@ impl Client {
     }
 }
 
+impl Reusable {
+    pub(super) async fn connect(addr: &str, keys: Option<&Keyring>) -> Result<Self, ClientError> {
+        let failed = |source| not_connected(addr, source);
+        let Dialled { stream, ends, host, authorization, key, .. } =
+            dial::as_client(addr, keys).await.map_err(failed)?;
+        let header = |text| HeaderValue::try_from(text).map_err(|_| failed(io::ErrorKind::InvalidInput.into()));
+        let (host, mut authorization) = (header(host)?, authorization.map(header).transpose()?);
+        authorization.iter_mut().for_each(|header| header.set_sensitive(true));
+        Ok(Self { stream, addr: addr.into(), host, authorization, ends, key, is_idle: false })
+    }
+
+    /// Like [`Client::ask`].
+    pub(crate) async fn ask(
+        &mut self,
+        server: &'static str,
+        method: Method,
+        path: &str,
+        body: Bytes,
+        headers: &[(&str, String)],
+        timeout: Duration,
+    ) -> Result<Response, ClientError> {
+        self.is_idle = false;
+        let Self { stream, addr, host, authorization, ends, is_idle, .. } = self;
+        let (sender, mut driver) = handshake(TokioIo::new(stream)).await.map_err(|error| lost(addr, error))?;
+        let (addr, host, authorization) = (Arc::clone(addr), host.clone(), authorization.clone());
+        let mut client = Client { addr, server, host, authorization, ends: *ends, sender };
+        let response = {
+            let mut exchange = pin!(client.ask(method, path, body, headers, timeout));
+            let response = tokio::select! {
+                biased;
+                _ = &mut driver => None,
+                response = &mut exchange => Some(response?),
+            };
+            let Some(response) = response else {
+                drop(driver); // fails the exchange, unless its whole response has arrived
+                return exchange.await;
+            };
+            response
+        };
+        // hyper accepts another request only if both messages are complete, no byte is left over, and the server keeps the connection.
+        let is_open = poll_fn(|context| Poll::Ready(Pin::new(&mut driver).poll(context).is_pending())).await;
+        *is_idle = is_open && client.sender.is_ready();
+        Ok(response)
+    }
+
+    pub(super) const fn is_idle(&self) -> bool {
+        self.is_idle
+    }
+
+    /// Returns false if the key is removed, or if the server has closed the connection or sent anything. Asks the kernel, because a runtime
+    /// that was not driven since the last request has seen neither.
+    pub(super) fn is_alive(&self) -> bool {
+        let peeked = self.socket().peek(&mut [MaybeUninit::uninit()]);
+        peeked.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
+            && !self.key.as_ref().is_some_and(|key| key.removed.is_cancelled())
+    }
+
+    pub(super) fn socket(&self) -> SockRef<'_> {
+        SockRef::from(match &self.stream {
+            Either::Left(stream) => stream,
+            Either::Right(stream) => stream.get_ref().0,
+        })
+    }
+}
+
 impl Stream {
     /// Returns the next part of the body, or `None` at the end.
     ///
@@ -196,6 +293,10 @@ impl Response {
     pub fn json(&self) -> serde_json::Value {
         serde_json::from_slice(&self.body).unwrap_or_default()
     }
+}
+
+pub(crate) fn not_connected(addr: &str, source: io::Error) -> ClientError {
+    ClientError::Connect { addr: addr.to_owned(), source }
 }
 
 fn lost(addr: &str, error: impl Into<Box<dyn Error + Send + Sync>>) -> ClientError {

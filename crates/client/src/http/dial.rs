@@ -12,7 +12,7 @@ use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 
 use super::socket::{host_header, prepare};
-use crate::tls::{self, ForeignCertificate, Keyring, key_list};
+use crate::tls::{self, ForeignCertificate, Keyring, TrustedKey, key_list};
 use netbelt_base::tcp;
 use netbelt_wire::defaults::{CLIENT_STALL, CONNECT_TIMEOUT};
 use netbelt_wire::node_id::NodeId;
@@ -29,6 +29,8 @@ pub struct Dialled {
     pub authorization: Option<String>,
     /// The id in the node's certificate. `None` without TLS.
     pub node: Option<NodeId>,
+    /// The key that has signed the node's certificate. `None` without TLS.
+    pub(super) key: Option<Arc<TrustedKey>>,
 }
 
 /// The two sides have no key in common. The text explains the mismatch and names the remedy.
@@ -61,7 +63,7 @@ async fn open(addr: &str, stall: Duration) -> io::Result<Dialled> {
     let stream = tcp::dial(addr).await?;
     prepare(&stream, stall);
     let (ends, host) = (stream.local_addr().ok().zip(stream.peer_addr().ok()), host_header(&stream, addr));
-    Ok(Dialled { stream: Either::Left(stream), ends, host, authorization: None, node: None })
+    Ok(Dialled { stream: Either::Left(stream), ends, host, authorization: None, node: None, key: None })
 }
 
 async fn encrypt(plain: Dialled, keyring: &Keyring) -> io::Result<Dialled> {
@@ -72,8 +74,8 @@ async fn encrypt(plain: Dialled, keyring: &Keyring) -> io::Result<Dialled> {
     let (node, token) = leaf
         .and_then(|leaf| tls::node_name(leaf).zip(keyring.token_for(leaf)))
         .ok_or_else(|| io::Error::other(KeyMismatch("its certificate names no node. Check the address".to_owned())))?;
-    let authorization = Some(format!("Bearer {token}"));
-    Ok(Dialled { stream: Either::Right(Box::new(stream)), authorization, node: Some(node), ..plain })
+    let (authorization, key) = (Some(format!("Bearer {token}")), leaf.and_then(|leaf| keyring.signer_of(leaf)));
+    Ok(Dialled { stream: Either::Right(Box::new(stream)), authorization, node: Some(node), key, ..plain })
 }
 
 /// Returns true if the server has answered the start of a TLS handshake with something else, such as an HTTP error.

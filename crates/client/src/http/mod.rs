@@ -1,16 +1,21 @@
 //! The client's side of HTTP, which the links between nodes share.
 //!
-//! `connection` sends requests, `dial` opens a connection with or without TLS, and `socket` sets its options.
+//! `connection` sends requests, `pool` keeps idle connections, `dial` opens a connection with or without TLS, and `socket` sets its options.
 
 #![allow(missing_docs, reason = "not part of the documented library")]
 
 pub mod connection;
 pub mod dial;
+pub(crate) mod pool;
 pub mod socket;
 
 use hyper::header::HeaderName;
 
 /// Marks the response of a node with a key to a request without TLS. Its value is the explanation.
 pub const NEEDS_KEY: HeaderName = HeaderName::from_static("netbelt-needs-key");
+/// Response header with the index of the last log entry that the backup includes.
+pub const THROUGH: HeaderName = HeaderName::from_static("netbelt-through");
+/// Response header with the last log index of the node that made the backup.
+pub const LAST: HeaderName = HeaderName::from_static("netbelt-last");
 /// The header that identifies a write, so that a client can retry the write safely.
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";

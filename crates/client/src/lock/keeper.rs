@@ -74,7 +74,8 @@ impl Drop for Keeper {
 
 async fn keep_alive(client: Client, lease: LeaseId, ttl: Duration, expiry: watch::Sender<Option<Instant>>) {
     let timeout = ttl.min(client.timeout);
-    let request = Request::new(Method::POST, format!("/leases/{lease}/keep-alive?{}", timeout_parameter(timeout)));
+    let request =
+        Request::new(Method::POST, format!("/leases/{lease}/keep-alive?{}", timeout_parameter(timeout))).for_lock();
     let (mut attempts, mut ticks) = (JoinSet::new(), interval(ttl / ATTEMPTS_PER_TTL));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut next_node = client.preferred.load(Ordering::Relaxed);
@@ -85,7 +86,7 @@ async fn keep_alive(client: Client, lease: LeaseId, ttl: Duration, expiry: watch
                 if sent + ttl >= ends + ttl / KEEP_ALIVES_PER_TTL {
                     next_node = (node + 1) % client.nodes.len();
                     let (client, request) = (client.clone(), request.clone());
-                    attempts.spawn(async move { (node, sent, client.ask(&client.nodes[node], &request, timeout, &mut None).await) });
+                    attempts.spawn(async move { (node, sent, client.ask(&client.nodes[node], &request, timeout).await) });
                 }
             }
             Some(Ok((node, sent, result))) = attempts.join_next() => match result {

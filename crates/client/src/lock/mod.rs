@@ -70,7 +70,7 @@ impl TryFrom<Value> for Contender {
 ///
 /// ```no_run
 /// # async fn work(_: u64) {}
-/// # async fn example(client: crate::Client) -> Result<(), crate::Error> {
+/// # async fn example(client: netbelt_client::Client) -> Result<(), netbelt_client::Error> {
 /// let lock = client.lock("backup").await?;
 /// tokio::select! {
 ///     () = work(lock.token()) => {}
@@ -234,10 +234,9 @@ impl Client {
     async fn take_turn(&self, name: &str, keeper: &Keeper, value: &[u8], wait: Duration) -> Result<Turn, Error> {
         let node = self.preferred.load(Ordering::Relaxed);
         let body = with_bytes(json!({ "lease": keeper.lease }), "value", value);
-        let request = Request::post(&path(name), &body).with_parameter(&timeout_parameter(wait));
+        let request = Request::post(&path(name), &body).with_parameter(&timeout_parameter(wait)).for_lock();
         let turn = async {
-            let response =
-                self.ask(&self.nodes[node], &request, wait + self.timeout_share() + ANSWER_MARGIN, &mut None).await?;
+            let response = self.ask(&self.nodes[node], &request, wait + self.timeout_share() + ANSWER_MARGIN).await?;
             if response.status == StatusCode::LOCKED {
                 return Ok(Turn::Behind(response.json()["behind"]["key"].as_str().unwrap_or_default().to_owned()));
             }

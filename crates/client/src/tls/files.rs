@@ -23,17 +23,41 @@ const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Directories in which Docker, Kubernetes and systemd provide secrets. They control the access themselves, and set their own file modes.
 const SECRET_DIRS: [&str; 3] = ["/run/secrets", "/var/run/secrets", "/run/credentials"];
 
+/// The reason why a key file is unusable.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum KeyFileError {
+    /// The file cannot be read.
     #[error("cannot read the key file {}", path.display())]
-    Io { path: PathBuf, source: io::Error },
+    Io {
+        /// The path of the file.
+        path: PathBuf,
+        /// The cause.
+        source: io::Error,
+    },
+    /// The file has no valid key.
     #[error("{} is not a key file", path.display())]
-    Invalid { path: PathBuf, source: KeyError },
+    Invalid {
+        /// The path of the file.
+        path: PathBuf,
+        /// The cause.
+        source: KeyError,
+    },
+    /// Other users can read or change the file.
     #[error("other users can access the key file {} (mode {mode:o})", path.display())]
-    Exposed { path: PathBuf, mode: u32 },
+    Exposed {
+        /// The path of the file.
+        path: PathBuf,
+        /// Its permissions.
+        mode: u32,
+    },
+    /// A node was given a file for clients.
     #[error("the key {name} is from a key file for clients, so a node cannot join with it")]
-    ForClients { name: String },
+    ForClients {
+        /// The name of the key.
+        name: String,
+    },
+    /// The keys cannot be used.
     #[error(transparent)]
     Keyring(#[from] KeyError),
 }
@@ -55,6 +79,26 @@ impl Key {
 }
 
 impl Keyring {
+    /// Reads the key files of a client. Pass both files while a key is being replaced.
+    ///
+    /// # Errors
+    /// Fails if there is no key, or if other users can read or change a file, unless it is a secret of Docker, Kubernetes or systemd.
+    pub fn from_files(paths: impl IntoIterator<Item = impl AsRef<Path>>) -> Result<Self, KeyFileError> {
+        let mut keys = Vec::new();
+        for path in paths {
+            keys.extend(Key::read_file(path.as_ref())?);
+        }
+        if keys.is_empty() {
+            return Err(KeyError::Empty.into());
+        }
+        Ok(Self::new(keys, None)?)
+    }
+
+    /// Like [`from_files`](Self::from_files), for the content of a key file, such as one from a store of secrets.
+    pub fn from_text(text: impl AsRef<[u8]>) -> Result<Self, KeyError> {
+        Self::new(Key::parse_all(text.as_ref())?, None)
+    }
+
     /// Returns the keyring of node `id`, which listens on `addr`. `addrs` are its other addresses.
     #[doc(hidden)]
     pub fn for_node(

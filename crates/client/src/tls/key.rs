@@ -33,14 +33,19 @@ pub struct Key {
     token: String,
 }
 
+/// The reason why a text is not a usable key.
 #[derive(Debug, Error)]
 pub enum KeyError {
+    /// The text has no key.
     #[error("it contains no complete key")]
     Empty,
+    /// A section is missing or damaged.
     #[error("a part of it is missing or damaged")]
     Damaged,
+    /// `keygen` has not created the certificate.
     #[error("its certificate does not come from netbelt")]
     Foreign,
+    /// A node could not create its own certificate.
     #[error("cannot create a certificate: {0}")]
     Create(#[from] rcgen::Error),
 }

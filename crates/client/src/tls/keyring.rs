@@ -18,6 +18,7 @@ use netbelt_wire::node_id::NodeId;
 
 static INSTALLED: OnceLock<Arc<Keyring>> = OnceLock::new();
 
+/// The keys of a cluster, with which a client verifies nodes and proves its access.
 #[derive(Debug)]
 pub struct Keyring {
     trusted: Arc<Trusted>,
@@ -43,6 +44,7 @@ pub struct Node {
 impl Keyring {
     /// Creates the keyring of a node, or of a client if `node` is `None`. All `keys` are trusted. A node presents a certificate from the
     /// first key that the other side trusts.
+    #[doc(hidden)]
     pub fn new(keys: Vec<Key>, node: Option<Node>) -> Result<Self, KeyError> {
         let trusted = Arc::new(Trusted::new(keys));
         let provider = Arc::new(provider());
@@ -79,6 +81,7 @@ impl Keyring {
     }
 
     /// Makes these the keys of all released functions that take no keyring. Only the first call has an effect.
+    #[doc(hidden)]
     pub fn install(self) {
         INSTALLED.get_or_init(|| Arc::new(self));
     }
@@ -103,6 +106,7 @@ impl Keyring {
         self.server.as_ref().map(|(configs, _)| Arc::clone(&configs[usize::from(is_http2)]))
     }
 
+    /// Returns the names under which messages refer to the keys. They are no secret.
     pub fn names(&self) -> Vec<String> {
         self.trusted.keys().iter().map(|trusted| trusted.key.name().to_owned()).collect()
     }

@@ -17,8 +17,9 @@ mod names;
 mod trusted;
 mod verify;
 
+pub use files::KeyFileError;
 #[doc(hidden)]
-pub use files::{KeyFileError, server_addr};
+pub use files::server_addr;
 pub use key::{Key, KeyError};
 pub use keyring::{Keyring, Node};
 #[doc(hidden)]

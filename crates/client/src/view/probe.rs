@@ -41,10 +41,9 @@ pub(super) fn start(client: &Client, addr: &str, updates: &Updates, start: Insta
 async fn poll(client: Client, addr: String, updates: Updates, start: Instant) {
     let mut polls = tokio::time::interval_at(start, POLL_INTERVAL);
     polls.set_missed_tick_behavior(MissedTickBehavior::Skip);
-    let mut connection = None;
     while !updates.is_closed() {
         polls.tick().await;
-        let status = client.any_status(&addr, POLL_TIMEOUT, &mut connection).await;
+        let status = client.any_status(&addr, POLL_TIMEOUT).await;
         let foreign = || format!("{addr} is not a node of raft-node, replica-node or bully-elect");
         let report = status.and_then(|status| report::of(status.json).ok_or_else(|| Error::Foreign(foreign(), None)));
         let _ = updates.send((addr.clone(), Update::Status(report.map(Box::new)))).await; // the loop ends if this fails

@@ -5,7 +5,10 @@
 //!
 //! Before the first key is written, the cluster [skips](netbelt_protocols::kv::versions) the versions that earlier clusters can have issued.
 
+use std::fs::File;
+use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use base64::Engine;
@@ -16,15 +19,14 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::backup::{Backup, BackupError};
+use super::backup::{Backup, RestoreError};
 use netbelt_base::backoff::Backoff;
 use netbelt_base::escape::{escaped, escaped_bytes};
 use netbelt_base::helpers::unix_time;
+use netbelt_base::threads;
 use netbelt_client::http::connection::{Client as Connection, Response};
-use netbelt_client::name::ClientName;
 use netbelt_client::request::{ANSWER_MARGIN, Request, encoded, is_idempotency_key_rejected, timeout_parameter};
-use netbelt_client::status::RAFT;
-use netbelt_client::{Client, Error, Lifetime, Status};
+use netbelt_client::{Client, ClientName, Error, Lifetime, RAFT, Status};
 use netbelt_protocols::defaults::{MAX_LIST_LIMIT, MAX_VALUE_BYTES, RECONNECT, RESTORE_WRITERS, WAIT_PAUSE};
 use netbelt_protocols::kv::backup::Header;
 use netbelt_protocols::kv::store::KEY_MEMORY;
@@ -43,10 +45,50 @@ pub enum Done {
 
 pub type OnDone = Arc<dyn Fn(Done) + Send + Sync>;
 
+/// The settings of [`restore_backup`].
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct RestoreOptions {
+    /// Overwrites the keys of the cluster, and deletes those that are not in the backup. By default, the cluster must be empty.
+    pub force: bool,
+}
+
+/// The result of [`restore_backup`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Restored {
+    /// Number of keys that were written.
+    pub keys: u64,
+    /// Number of keys that were deleted because the backup lacks them.
+    pub deleted: u64,
+}
+
+/// Verifies the whole backup at `path`, and then writes its keys into the cluster, as `raft-ctl restore` does.
+///
+/// The keys are ordinary writes: they get new versions, and other clients can see a part of them. The file is read on the
+/// calling thread. After an error or a cancellation, repeat the call with [`force`](RestoreOptions::force).
+pub async fn restore_backup(
+    client: &Client,
+    path: impl AsRef<Path>,
+    options: &RestoreOptions,
+) -> Result<Restored, RestoreError> {
+    let name = path.as_ref().display().to_string();
+    let unreadable = |error| RestoreError::Read(name.clone(), error);
+    let mut backup = Backup::new(name.clone(), File::open(path).map_err(unreadable)?);
+    let verified = threads::blocking("backup", move || Ok(backup.verify().map(|keys| (backup, keys))));
+    let (mut backup, keys) = verified.await.map_err(unreadable)??;
+    let deleted = Arc::new(AtomicU64::new(0));
+    let counter = Arc::clone(&deleted);
+    let on_done: OnDone =
+        Arc::new(move |done| _ = counter.fetch_add((done == Done::Deleted).into(), Ordering::Relaxed));
+    raft(client, &mut backup, options.force, &on_done).await?;
+    Ok(Restored { keys, deleted: deleted.load(Ordering::Relaxed) })
+}
+
 /// Writes a backup into a Raft cluster. The cluster must be empty, or with `force` loses the keys that are not in the backup.
-pub async fn raft(client: &Client, backup: &mut Backup, force: bool, on_done: &OnDone) -> Result<(), BackupError> {
+pub async fn raft(client: &Client, backup: &mut Backup, force: bool, on_done: &OnDone) -> Result<(), RestoreError> {
     if !force && let Some(item) = client.page("", None, 1, None).await?.items.pop() {
-        return Err(BackupError::NotEmpty(escaped_bytes(&item.key)));
+        return Err(RestoreError::NotEmpty(escaped_bytes(&item.key)));
     }
     check_items(client, backup).await?;
     let header = backup.header()?;
@@ -74,7 +116,7 @@ fn put(key: &[u8], value: &[u8]) -> Request {
 }
 
 /// Fails if the backup does not fit into the cluster, or is binary and a node is too old for that.
-async fn check_items(client: &Client, backup: &mut Backup) -> Result<(), BackupError> {
+async fn check_items(client: &Client, backup: &mut Backup) -> Result<(), RestoreError> {
     backup.rewind()?;
     let (mut needed, mut is_binary) = (0, false);
     while let Some((key, value)) = backup.next_item()? {
@@ -88,7 +130,7 @@ async fn check_items(client: &Client, backup: &mut Backup) -> Result<(), BackupE
     let limits = statuses.values().flatten().filter_map(|status| status.json["maxDataBytes"].as_u64());
     // 0 is an alarm, which a lagging node does not show yet.
     match limits.max_by_key(|limit| (*limit == 0, *limit)) {
-        Some(limit) if needed > limit => Err(BackupError::TooLarge { needed, limit }),
+        Some(limit) if needed > limit => Err(RestoreError::TooLarge { needed, limit }),
         Some(_) | None => Ok(()),
     }
 }
@@ -115,7 +157,7 @@ async fn is_own_backup(client: &Client, backup: Header) -> bool {
 }
 
 /// Deletes the cluster's keys that are not in the backup, by comparing the two sorted key lists.
-async fn delete_others(client: &Client, backup: &mut Backup, on_done: &OnDone) -> Result<(), BackupError> {
+async fn delete_others(client: &Client, backup: &mut Backup, on_done: &OnDone) -> Result<(), RestoreError> {
     backup.rewind()?;
     let (mut kept, mut after) = (backup.next_item()?, None);
     let mut writers = Writers::start(client, on_done);

@@ -16,9 +16,9 @@ use tokio::time::Instant;
 use super::error::ImportError;
 use crate::http::etcd::messages::KeyValue;
 use netbelt_base::backoff::Backoff;
-use netbelt_client::http::connection::{Client as Connection, Response};
+use netbelt_client::http::connection::Response;
 use netbelt_client::request::{Request, is_idempotency_key_rejected, parse};
-use netbelt_client::{Client, Error};
+use netbelt_client::{Client, ClientName, Error};
 
 /// More than the encoding of an operation adds to its key and value.
 const OPERATION_BYTES: usize = 64;
@@ -67,31 +67,32 @@ pub(super) fn check_size(kv: &KeyValue) -> Result<(), ImportError> {
     Ok(())
 }
 
-/// A client that keeps its connection, and waits for the end of an election.
+/// A client that waits for the end of an election.
 pub(super) struct Target<'a> {
     client: &'a Client,
-    connection: Option<Connection>,
+    name: Option<ClientName>,
     node: usize,
 }
 
 impl<'a> Target<'a> {
     pub(super) const fn new(client: &'a Client) -> Self {
-        Self { client, connection: None, node: 0 }
+        Self { client, name: None, node: 0 }
     }
 
     /// Repeats `request` until the timeout has passed and every node has been tried.
     async fn send(&mut self, request: &Request) -> Result<Response, Error> {
-        let Self { client, connection, node } = self;
+        let Self { client, node, .. } = self;
+        let request = &Request { is_repeatable: true, ..request.clone() };
         let (end, last_node) = (Instant::now() + client.timeout, *node + client.nodes().len());
         let mut backoff = Backoff::new(RECONNECT);
         loop {
             let addr = &client.nodes()[*node % client.nodes().len()];
-            let error = match client.ask(addr, request, client.timeout, connection).await {
+            let error = match client.ask(addr, request, client.timeout).await {
                 Ok(response) if !matches!(response.status.as_u16(), 503 | 504) => return Ok(response),
                 Ok(response) => Error::of(&response, str::to_owned),
                 Err(error) => error,
             };
-            (*connection, *node) = (None, *node + 1);
+            *node += 1;
             if !error.is_temporary() || Instant::now() >= end && *node > last_node {
                 return Err(error);
             }
@@ -131,7 +132,10 @@ impl<'a> Target<'a> {
     /// The idempotency key keeps an attempt that was given up from overwriting a later transaction.
     async fn commit(&mut self, operations: &[Value]) -> Result<(), Error> {
         let mut request = Request::post("/txn", &json!({ "then": operations }));
-        let mut name = self.client.idle_name().await?;
+        let mut name = match self.name.take() {
+            Some(name) => name,
+            None => self.client.lease_name().await?,
+        };
         request.idempotency_key = Some(name.next_key());
         let mut response = self.send(&request).await?;
         if is_idempotency_key_rejected(&response) {
@@ -139,7 +143,7 @@ impl<'a> Target<'a> {
             request.idempotency_key = Some(name.next_key());
             response = self.send(&request).await?;
         }
-        self.client.keep_name(name);
+        self.name = Some(name);
         parse::<Value>(&response, "a transaction").map(drop)
     }
 

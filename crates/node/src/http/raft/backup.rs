@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::body::{Bytes, Incoming};
-use hyper::header::{CONTENT_DISPOSITION, CONTENT_TYPE, HeaderName, HeaderValue};
+use hyper::header::{CONTENT_DISPOSITION, CONTENT_TYPE, HeaderValue};
 use hyper::{Request, Response};
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::time::timeout;
@@ -24,10 +24,7 @@ use netbelt_protocols::kv::view::ViewId;
 use netbelt_protocols::raft::Index;
 use netbelt_protocols::replicated::{Ask, OpenedView, RequestError};
 
-/// Response header with the index of the last log entry that the backup includes.
-pub const THROUGH: HeaderName = HeaderName::from_static("netbelt-through");
-/// Response header with the last log index of the node that made the backup.
-pub const LAST: HeaderName = HeaderName::from_static("netbelt-last");
+pub use netbelt_client::http::{LAST, THROUGH};
 
 /// Handles `GET /snapshot`.
 pub(super) async fn start(node: &Arc<StoreApi>, request: &Request<Incoming>) -> Result<Reply, Refusal> {

@@ -1,0 +1,161 @@
+//! Downloads a backup of the store.
+
+use std::cmp::Reverse;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+
+use crate::error::Cause;
+use crate::http::connection::{ClientError, Stream};
+use crate::http::{LAST, THROUGH};
+use crate::request::timeout_parameter;
+use crate::{Client, Error};
+use netbelt_base::atomic_file::AtomicFile;
+use netbelt_base::threads;
+use netbelt_wire::backup::{Part, Reader, key_count};
+use netbelt_wire::defaults::{CLIENT_STALL, STATUS_TIMEOUT};
+
+/// The reason why a backup failed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum BackupError {
+    /// No node started a backup.
+    #[error(transparent)]
+    Client(#[from] Error),
+    /// The backup ended early, or is damaged.
+    #[error("the backup was interrupted: {0}")]
+    Interrupted(Cause),
+    /// The file at this path cannot be written.
+    #[error("cannot write the backup to {}", .0.display())]
+    Write(PathBuf, #[source] io::Error),
+}
+
+/// The facts of a complete backup.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BackupInfo {
+    /// Number of keys.
+    pub keys: u64,
+    /// The version of the store that the backup shows.
+    pub version: u64,
+    /// Size of the backup.
+    pub bytes: u64,
+    /// The random id of the cluster.
+    pub cluster_id: Option<String>,
+    /// Index of the last log entry that the backup includes.
+    pub included_index: u64,
+    /// Index of the last entry in the node's log. If it is higher, a [stale](Client::stale) backup may lack committed writes.
+    pub last_index: u64,
+}
+
+/// A backup that arrives from a node, from [`Client::backup`]. Its checksums are verified on the way.
+#[derive(Debug)]
+pub struct Download {
+    stream: Stream,
+    reader: Reader,
+    info: BackupInfo,
+    has_chunk: bool,
+    has_failed: bool,
+}
+
+impl Client {
+    /// Saves the keys at one version, except those with a lease, as `raft-ctl snapshot --out` does. Only the owner can read the file.
+    ///
+    /// The backup replaces the file at `path` once it is complete, verified and on the disk. After an error or a cancellation, an earlier
+    /// file is unchanged.
+    pub async fn save_backup(&self, path: impl AsRef<Path>) -> Result<BackupInfo, BackupError> {
+        let path = path.as_ref().to_owned();
+        let failed = |error| BackupError::Write(path.clone(), error);
+        if path.metadata().is_ok_and(|metadata| !metadata.is_file()) {
+            return Err(failed(io::Error::new(io::ErrorKind::InvalidInput, "it is not a regular file")));
+        }
+        let mut file = AtomicFile::create(&path, 0o600).map_err(failed)?;
+        let mut download = self.backup().await?;
+        while let Some(part) = download.next().await? {
+            file.write_all(&part).map_err(failed)?;
+        }
+        let info = download.finish()?;
+        threads::blocking("backup", move || file.commit()).await.map_err(failed)?;
+        Ok(info)
+    }
+
+    /// Starts a backup for another destination than a file, at the first node that provides one. With [`stale`](Self::stale), it needs no
+    /// leader, and tries the node with the newest data first.
+    pub async fn backup(&self) -> Result<Download, Error> {
+        let consistency = if self.stale { "&consistency=stale" } else { "" };
+        let path = format!("/snapshot?{}{consistency}", timeout_parameter(self.timeout_share()));
+        let mut nodes = Vec::new();
+        for node in &self.nodes {
+            let status = if self.stale { self.any_status(node, STATUS_TIMEOUT).await.ok() } else { None };
+            nodes.push((status.and_then(|status| status.last_entry()), node));
+        }
+        nodes.sort_by_key(|(newest, _)| Reverse(*newest));
+        let mut last = None;
+        for (_, node) in nodes {
+            let wait = self.timeout + self.timeout_share();
+            match async { self.connect(node).await?.open(&path, &[], wait).await }.await {
+                Ok(stream) if stream.status.is_success() => return Ok(Download::new(stream)),
+                Ok(stream) => {
+                    let answer = stream.whole(self.timeout).await;
+                    last = Some(answer.map_or_else(Error::from, |answer| Error::of_store(&answer, "the backup")));
+                }
+                Err(error @ ClientError::Protocol { .. }) => return Err(error.into()),
+                Err(error) => last = last.or(Some(error.into())),
+            }
+        }
+        Err(last.expect("there is a node to ask"))
+    }
+}
+
+impl Download {
+    fn new(stream: Stream) -> Self {
+        let index = |name| stream.headers.get(name)?.to_str().ok()?.parse().ok();
+        let [included_index, last_index] = [THROUGH, LAST].map(|name| index(name).unwrap_or_default());
+        let info = BackupInfo { included_index, last_index, ..BackupInfo::default() };
+        Self { stream, reader: Reader::default(), info, has_chunk: false, has_failed: false }
+    }
+
+    /// Returns the next bytes of the file, or `None` after the last byte of an intact backup. Discard all bytes after an error. The node
+    /// ends the download if its reader pauses for 20 s. Cancel safe.
+    pub async fn next(&mut self) -> Result<Option<Bytes>, BackupError> {
+        let result = if self.has_failed { Err(earlier_failure()) } else { self.read().await };
+        self.has_failed = result.is_err();
+        result.map_err(BackupError::Interrupted)
+    }
+
+    /// Returns the facts of the backup. Fails unless [`next`](Self::next) has returned all its bytes.
+    pub fn finish(self) -> Result<BackupInfo, BackupError> {
+        let checked = if self.has_failed { Err(earlier_failure()) } else { self.check_complete() };
+        checked.map(|()| self.info).map_err(BackupError::Interrupted)
+    }
+
+    async fn read(&mut self) -> Result<Option<Bytes>, Cause> {
+        let Some(bytes) = self.stream.next(CLIENT_STALL).await? else { return self.check_complete().map(|()| None) };
+        self.info.bytes += bytes.len() as u64;
+        self.reader.push(&bytes);
+        while let Some(part) = self.reader.next_part()? {
+            match part {
+                Part::Header(header) => {
+                    self.info.version = header.version;
+                    self.info.cluster_id = header.cluster.map(|cluster| format!("{cluster:016x}"));
+                }
+                Part::Chunk(chunk) if !self.has_chunk => {
+                    self.info.keys = key_count(&chunk).ok_or("its first chunk is too short")?;
+                    self.has_chunk = true;
+                }
+                Part::Chunk(_) | Part::End => {}
+            }
+        }
+        Ok(Some(bytes))
+    }
+
+    fn check_complete(&self) -> Result<(), Cause> {
+        self.reader.finish()?;
+        if self.has_chunk { Ok(()) } else { Err("it has no content".into()) }
+    }
+}
+
+fn earlier_failure() -> Cause {
+    "an earlier part has failed".into()
+}

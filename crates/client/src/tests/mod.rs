@@ -1,0 +1,5 @@
+//! Tests against a mock node.
+
+mod mock;
+mod replies;
+mod reuse;
