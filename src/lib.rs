@@ -3,14 +3,15 @@
 //! | to build | start at | run |
 //! |---|---|---|
 //! | a durable service that replicates your own state machine with Raft | [`service`] | `replicated_counter` |
-//! | a client of `raft-node`, with failover, safe retries and watches | [`client`] | `kv_client` |
+//! | a client of `raft-node`, with failover, safe retries, watches, locks, members and backups | [`client`] | `kv_client` |
 //! | a node or a client of a DHT with signed values | [`client::dht`] | `dht_put_get` |
 //! | a protocol of your own, as a state machine without I/O | [`protocol`] | `gossip` |
+//! | a test of your state machine or protocol under faults, with seeds | [`sim`] | `replicated_counter simulate` |
 //! | a bounded pool of workers with ordered results | [`pool`] | `pool` |
 //! | lines or length-prefixed frames on a stream | [`codec`] | |
 //!
 //! Run an example with `cargo run --example NAME`; the top of its file in `examples/` has the arguments. The library needs Linux and a
-//! tokio runtime, and logs through `tracing`.
+//! tokio runtime, and logs through `tracing`. A program that only needs the client can depend on the crate `netbelt-client`.
 //!
 //! The other modules are the tools' plumbing. They are hidden here, and their released items keep compiling.
 
@@ -28,6 +29,7 @@ mod local_cluster;
 #[doc(hidden)]
 pub mod programs;
 pub mod service;
+pub mod sim;
 #[doc(hidden)]
 pub mod tools;
 
@@ -47,7 +49,7 @@ pub use netbelt_sync::{folder, merge, sync};
 /// A protocol of your own, as a state machine without I/O.
 ///
 /// Implement [`Protocol`](protocol::Protocol), and [`Wire`](protocol::Wire) for its messages. A [`Driver`](protocol::Driver) runs its timers,
-/// and sends its messages over [`Udp`](protocol::Udp). `examples/gossip` is a whole program.
+/// and sends its messages over [`Udp`](protocol::Udp). `examples/gossip` is a whole program. [`sim`] tests a protocol under faults.
 pub mod protocol {
     #[doc(inline)]
     pub use netbelt_node::net::driver::{Driver, Handle, Stopped};
@@ -64,8 +66,7 @@ pub mod kv {
     pub use netbelt_protocols::raft_kv::{self, RaftKv};
 }
 
-#[doc(hidden)]
-pub mod sim {
-    pub use netbelt_sim::*;
-    pub use netbelt_sync::sim as sync;
-}
+/// Compiles the examples of the page.
+#[cfg(doctest)]
+#[doc = include_str!("../docs/library.md")]
+struct LibraryPage;

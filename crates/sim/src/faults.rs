@@ -12,6 +12,7 @@ use rand_chacha::rand_core::Rng;
 /// Interval at which the simulator decides whether to inject a partition, a crash or a pause.
 pub const TICK: Duration = Duration::from_millis(10);
 
+/// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     /// Messages are lost.
@@ -75,6 +76,7 @@ pub struct Tally {
 }
 
 impl Tally {
+    /// Counts one fault.
     pub fn count(&mut self, kind: Kind) {
         *match kind.index() {
             Some(place) => &mut self.shared[place],
@@ -92,6 +94,7 @@ impl Tally {
         }
     }
 
+    /// Returns the number of faults of this kind.
     pub fn of(&self, kind: Kind) -> u64 {
         match kind.index() {
             Some(place) => self.shared[place],
@@ -225,6 +228,7 @@ pub fn draw_within(rng: &mut ChaCha8Rng, range: &RangeInclusive<Duration>) -> Du
     *range.start() + Duration::from_micros(rng.next_u64() % (spread + 1))
 }
 
+/// Returns a random element. Panics if `items` is empty.
 pub fn pick<T: Clone>(rng: &mut ChaCha8Rng, items: &[T]) -> T {
     items[(rng.next_u64() % items.len() as u64) as usize].clone()
 }

@@ -10,13 +10,19 @@ use netbelt_protocols::raft::Term;
 /// Named values, in display order.
 pub type Facts = Map<String, Value>;
 
-/// A machine whose state and messages can be shown in a trace.
+/// A machine whose state and messages can be shown in a trace. An empty `impl` is enough for a simulation without pictures.
 pub trait Observable: Protocol {
     /// Returns the machine's state for the trace. The closure `number` maps a peer to its node number in the trace. [`Look::new`] and
     /// [`Label::new`] list the reserved names, which implementations must not use.
-    fn looks(&self, number: impl Fn(Self::Peer) -> usize) -> Vec<Look>;
+    fn looks(&self, number: impl Fn(Self::Peer) -> usize) -> Vec<Look> {
+        let _ = number;
+        Vec::new()
+    }
 
-    fn label(message: &Self::Message) -> Label;
+    /// Describes a message for the trace.
+    fn label(message: &Self::Message) -> Label {
+        Label::new("message", facts([("debug", format!("{message:?}").into())]))
+    }
 }
 
 /// Names of the built-in trace events. A [`Look`] must not use these names.
@@ -87,6 +93,7 @@ fn assert_not_reserved(facts: &Facts, reserved: &[&str]) {
     assert!(taken.is_none(), "a trace has its own meaning for {taken:?}: call the fact by another name");
 }
 
+/// Collects named values for a [`Look`] or a [`Label`].
 pub fn facts(named: impl IntoIterator<Item = (&'static str, Value)>) -> Facts {
     named.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }

@@ -57,10 +57,10 @@ pub trait Scenario: fmt::Display + Sized + 'static {
     /// Returns the initial nodes.
     fn peers(&self) -> Vec<PeerOf<Self>>;
 
-    /// Returns the function that creates a node's state machine.
+    /// Returns the function that creates a node's state machine, at its first start and after each crash.
     fn spawn(&self) -> Spawn<Self::Machine>;
 
-    /// Returns the time at which [`act`](Self::act) must be called next.
+    /// Returns the time at which [`act`](Self::act) must be called next. `act` must move it forward.
     fn next_at(&self) -> Option<Time>;
 
     /// Performs the actions that are due, such as client requests.
@@ -76,6 +76,7 @@ pub trait Scenario: fmt::Display + Sized + 'static {
     /// Called when all faults have ended. After this call, the scenario must not inject faults.
     fn on_healed(&mut self, world: &mut World<Self::Machine>);
 
+    /// Returns true if the nodes have recovered from the faults. The run fails unless they do so within [`RECOVERY`](Self::RECOVERY).
     fn has_recovered(&self, world: &World<Self::Machine>) -> bool;
 
     /// Describes the nodes that have not recovered, for the report of a liveness violation.
@@ -86,6 +87,7 @@ pub trait Scenario: fmt::Display + Sized + 'static {
         Ok(())
     }
 
+    /// Returns the statistics of this run.
     fn figures(&self) -> Self::Figures;
 
     /// Prepares the fault `firewall`. Returns false if the drawn configuration does not promise to serve without one node.
@@ -108,6 +110,7 @@ pub trait Scenario: fmt::Display + Sized + 'static {
 
     /// Runs the simulation for one seed. Each scenario should override this method with the same body, a call to [`perform`]. This saves
     /// compile time: an override is compiled once in the scenario's crate, but the default method is compiled in every calling crate.
+    #[doc(hidden)]
     fn run_seed(seed: u64, plan: &Plan) -> Result<Report<Self::Figures>, Violation> {
         perform::<Self>(seed, plan)
     }
@@ -126,9 +129,10 @@ macro_rules! add_by_field {
     };
 }
 
-/// The options of a simulation.
+/// The options of a simulation. By default, five nodes suffer all kinds of faults for 30 virtual seconds.
 #[derive(Clone, Debug)]
 pub struct Plan {
+    /// Number of nodes.
     pub nodes: usize,
     /// Length of the phase in which faults are injected, in virtual time.
     pub faults_for: Duration,
@@ -143,6 +147,7 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// Returns true if this kind of fault is enabled.
     pub fn has(&self, kind: Kind) -> bool {
         self.faults.as_ref().is_none_or(|kinds| kinds.contains(&kind))
     }
@@ -171,6 +176,7 @@ impl Default for Plan {
 pub struct Draws {
     /// Seed of the simulator's random number generator.
     pub seed: u64,
+    /// The rates of the faults.
     pub faults: Faults,
 }
 
@@ -182,6 +188,7 @@ impl Draws {
     }
 }
 
+/// The result of a run in which all properties held.
 #[derive(Debug)]
 pub struct Report<F> {
     /// Number of injected faults of each kind.
@@ -198,6 +205,7 @@ pub struct Report<F> {
     pub figures: F,
 }
 
+/// The result of a run in which a property was violated, or a node panicked.
 #[derive(Debug, thiserror::Error)]
 #[error("{what}")]
 pub struct Violation {

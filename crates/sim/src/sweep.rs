@@ -15,7 +15,8 @@ use super::trace::Keep;
 pub const DETERMINISM_EVERY: u64 = 10;
 
 /// Simulates each seed and passes the results to the callback `each` in seed order. Stops early if the callback returns false. Uses fewer
-/// threads than requested if the system cannot start them all.
+/// threads than requested if the system cannot start them all. With `check_determinism`, every tenth seed runs twice, and must give the
+/// same trace.
 ///
 /// # Errors
 /// Fails if no thread can be started.

@@ -25,9 +25,11 @@ pub struct Moment {
     pub at: Duration,
     /// Number of the simulation step. Events of the same step are simultaneous.
     pub step: u64,
+    /// The event.
     pub what: What,
 }
 
+/// An event in a trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum What {
     /// A node sent a message.
@@ -38,34 +40,63 @@ pub enum What {
     Lost(Flight, Loss),
     /// The state of a node changed, for example its role.
     Changed {
+        /// The number of the node.
         node: usize,
         /// The new value of the part of the state that changed.
         look: Look,
     },
     /// Records became durable on a node's disk.
-    Persisted { node: usize, records: usize },
+    Persisted {
+        /// The number of the node.
+        node: usize,
+        /// Number of records.
+        records: usize,
+    },
     /// A node crashed and lost all state that was not durable.
-    Crashed { node: usize },
+    Crashed {
+        /// The number of the node.
+        node: usize,
+    },
     /// A node lost its disk.
-    Wiped { node: usize },
+    Wiped {
+        /// The number of the node.
+        node: usize,
+    },
     /// A node started and recovered its state from its disk.
     Started {
+        /// The number of the node.
         node: usize,
         /// Number of records on the disk.
         records: usize,
     },
     /// A node was paused.
-    Paused { node: usize, lasts: Duration },
+    Paused {
+        /// The number of the node.
+        node: usize,
+        /// Length of the pause.
+        lasts: Duration,
+    },
     /// A link was disconnected and drops all further messages.
-    Cut { from: usize, to: usize },
+    Cut {
+        /// The number of the sender.
+        from: usize,
+        /// The number of the receiver.
+        to: usize,
+    },
     /// A disconnected link was restored.
-    Joined { from: usize, to: usize },
+    Joined {
+        /// The number of the sender.
+        from: usize,
+        /// The number of the receiver.
+        to: usize,
+    },
     /// All faults ended.
     Healed,
     /// A line of a script was executed.
     Line {
         /// Line number, starting at 1.
         number: usize,
+        /// The text of the line.
         text: String,
     },
 }
@@ -75,11 +106,15 @@ pub enum What {
 pub struct Flight {
     /// Id of this copy of the message. A duplicated message arrives with two different ids.
     pub id: u64,
+    /// The number of the sender.
     pub from: usize,
+    /// The number of the receiver.
     pub to: usize,
+    /// The description of the message.
     pub label: Label,
 }
 
+/// The reason why a message was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
     /// The link is disconnected.
@@ -114,6 +149,7 @@ pub struct Trace {
 }
 
 impl Trace {
+    /// Creates an empty trace.
     pub const fn new(keep: Keep) -> Self {
         Self { keep, hash: Fnv1a(0xcbf2_9ce4_8422_2325), moments: Vec::new(), step: 0 }
     }
@@ -147,6 +183,7 @@ impl Trace {
         self.keep == Keep::Moments
     }
 
+    /// Returns the hash of all events so far.
     pub const fn hash(&self) -> u64 {
         self.hash.0
     }

@@ -52,13 +52,29 @@ pub struct World<P: Observable> {
 #[derive(Debug)]
 pub enum Occurrence<P: Protocol> {
     /// A node's state machine emitted an event.
-    Emitted { node: P::Peer, event: P::Event },
+    Emitted {
+        /// The node.
+        node: P::Peer,
+        /// The event.
+        event: P::Event,
+    },
     /// Records have become durable on a node's disk.
-    Durable { node: P::Peer, records: Vec<P::Record> },
+    Durable {
+        /// The node.
+        node: P::Peer,
+        /// The records, oldest first.
+        records: Vec<P::Record>,
+    },
     /// A node crashed. Its pending requests will never get a response.
-    Crashed { node: P::Peer },
+    Crashed {
+        /// The node.
+        node: P::Peer,
+    },
     /// A node started or restarted.
-    Restarted { node: P::Peer },
+    Restarted {
+        /// The node.
+        node: P::Peer,
+    },
 }
 
 struct SimNode<P: Protocol> {
@@ -115,6 +131,7 @@ impl<P: Observable> World<P> {
         world
     }
 
+    /// Returns the virtual time.
     pub const fn now(&self) -> Time {
         self.now
     }
@@ -124,6 +141,7 @@ impl<P: Observable> World<P> {
         &mut self.rng
     }
 
+    #[doc(hidden)]
     pub const fn trace(&self) -> &Trace {
         &self.trace
     }
@@ -139,6 +157,7 @@ impl<P: Observable> World<P> {
     }
 
     /// Returns the number of simulation events processed in the current second of virtual time.
+    #[doc(hidden)]
     pub const fn steps_this_second(&self) -> u64 {
         self.step_rate.1
     }
@@ -178,6 +197,7 @@ impl<P: Observable> World<P> {
         self.disks.insert(node, sync);
     }
 
+    /// Replaces the rates of the random faults.
     pub fn set_faults(&mut self, faults: Faults) {
         self.faults = faults;
     }
