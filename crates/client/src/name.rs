@@ -35,6 +35,7 @@ const PREFIX: &str = "raft-ctl-";
 const SINCE: &str = ";since=";
 
 /// A client name that is reserved for this process until the value is dropped.
+#[doc(hidden)]
 #[derive(Debug)]
 pub struct ClientName {
     name: String,

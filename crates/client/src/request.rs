@@ -19,6 +19,7 @@ use crate::{Client, Error};
 /// A client waits this much longer than the timeout that it gives a node, so that the node can report why it timed out.
 pub const ANSWER_MARGIN: Duration = Duration::from_millis(500);
 
+#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct Request {
     pub method: Method,
