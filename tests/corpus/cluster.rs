@@ -16,7 +16,7 @@ use netbelt_protocols::kv::request::Request;
 use netbelt_protocols::kv::{Operation, Outcome, Restorer, SessionId, SessionRequest, SnapshotError, State};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::wire::{Wire, envelope};
-use netbelt_protocols::{bully, raft, replica, replicated};
+use netbelt_protocols::{bully, kv, raft, replica, replicated};
 
 /// Splits `bytes` at each `\n--\n`. Unlike a length prefix, a separator survives insertions and deletions.
 fn pieces(mut bytes: &[u8]) -> Vec<&[u8]> {
@@ -43,7 +43,7 @@ pub(crate) fn peer_message(bytes: &[u8]) {
     const MAX_ENVELOPE: usize = 1000;
     let Some((kind, bytes)) = bytes.split_first() else { return };
     match kind % 5 {
-        0 => _ = decode::<replicated::Message>(bytes),
+        0 => _ = decode::<replicated::Message<kv::request::Reply>>(bytes),
         1 => _ = decode::<replica::Message>(bytes),
         2 => _ = decode::<bully::Message>(bytes),
         3 => {
@@ -70,7 +70,7 @@ pub(crate) fn log_record(bytes: &[u8]) {
     match kind % 4 {
         0 => {
             let records: Vec<_> = pieces(bytes).into_iter().filter_map(decode::<raft::Record>).collect();
-            drop(replicated::RaftKv::recover(raft::Config::new(ids[0], 1, ids), 1 << 20, records));
+            drop(kv::StoreNode::recover(raft::Config::new(ids[0], 1, ids), 1 << 20, records));
         }
         1 => {
             let records = pieces(bytes).into_iter().filter_map(decode::<replica::Record>);

@@ -126,6 +126,24 @@ fn files_have_no_dependency_cycles() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
+/// A path counts if it leads through such a module, or to an item that is defined there.
+#[test]
+fn replicated_never_names_the_store() {
+    let files = library_of("crates/protocols", false);
+    let (all, modules) = (Crate::new(&files), files.iter().map(|file| file.module.clone()).collect());
+    let is_store = |path: &[String]| path.iter().any(|name| name == "kv" || name == "raft_kv");
+    let generic: Vec<_> = files.iter().filter(|file| file.module[0] == "replicated").collect();
+    let mut wrong = Vec::new();
+    for file in &generic {
+        for named in file.paths(&modules) {
+            if is_store(&named.path) || all.defining_module(&named.path, 0).is_some_and(|(home, _)| is_store(home)) {
+                wrong.push(format!("{}:{}: {}", file.path.display(), named.line, named.path.join("::")));
+            }
+        }
+    }
+    assert!(wrong.is_empty() && generic.len() > 10, "{wrong:#?}");
+}
+
 #[test]
 fn pure_modules_use_only_deterministic_apis() {
     let mut wrong = BTreeSet::new();

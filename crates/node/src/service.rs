@@ -10,8 +10,8 @@ use std::time::Duration;
 use hyper::StatusCode;
 use netbelt_protocols::defaults::{DRAIN, MIN_SNAPSHOT_EVERY, REQUEST_TIMEOUT, SNAPSHOT_EVERY};
 pub use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::replicated::Ask;
 use netbelt_protocols::replicated::json::{InJson, JsonError};
-use netbelt_protocols::replicated::{Ask, Query};
 pub use netbelt_protocols::state_machine::{JsonMachine, StateMachine};
 use serde::de::DeserializeOwned;
 use tokio::sync::OnceCell;
@@ -231,20 +231,19 @@ impl<S: JsonMachine> Service<S> {
 
     /// Replicates a command, and returns its output.
     pub async fn apply(&self, command: &S::Command) -> Result<S::Output, CallError> {
-        let ask = InJson::<S>::write(&serde_json::to_vec(command).map_err(JsonError::Json)?)?;
+        let command = InJson::<S>::command(&serde_json::to_vec(command).map_err(JsonError::Json)?)?;
         // A new node knows the leader before its own link is up. It would lose a forwarded command, but it repeats a read.
-        self.is_connected
-            .get_or_try_init(async || self.api.call(Ask::Read(Query::Version), self.timeout).await.map(drop))
-            .await?;
-        self.call(ask).await
+        self.is_connected.get_or_try_init(|| self.api.reach_leader(self.timeout)).await?;
+        self.call(Ask::Write(command)).await
     }
 
     /// Reads this node's state as soon as it has every command that returned before this call.
     pub async fn query(&self, query: &S::Query) -> Result<S::Reply, CallError> {
-        self.call(InJson::<S>::read(serde_json::to_vec(query).map_err(JsonError::Json)?.into())?).await
+        let query = InJson::<S>::query(serde_json::to_vec(query).map_err(JsonError::Json)?.into())?;
+        self.call(Ask::Read(query)).await
     }
 
-    async fn call<R: DeserializeOwned>(&self, ask: Ask) -> Result<R, CallError> {
+    async fn call<R: DeserializeOwned>(&self, ask: Ask<InJson<S>>) -> Result<R, CallError> {
         let json = self.api.call(ask, self.timeout).await?;
         json.and_then(|json| serde_json::from_slice(&json).ok()).ok_or(CallError::BadResult)
     }

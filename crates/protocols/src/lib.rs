@@ -6,7 +6,8 @@
 //! 2. [`node_id`], [`quorum`], [`deadlines`], [`wire`]: node names, majorities, many deadlines on one timer, and codec helpers;
 //! 3. [`host`]: the part of every driver that does no I/O: timers, and the barrier that delays effects until records are durable;
 //! 4. [`raft`], [`bully`]: Raft, and leader election by node number;
-//! 5. [`kv`]: a key-value store; [`state_machine`], [`replicated`]: Raft with that store or a user's state;
+//! 5. `replicated`, `snapshot`: Raft with any state; [`kv`], [`state_machine`]: a key-value store, or a user's state, for it;
+//!    `raft_kv`: the store's node with its released types;
 //!    [`replica`]: leader-follower replication; `one_way`: how `bully` and `replica` detect links that work in one direction only;
 //! 6. [`kademlia`]: a node of a DHT; [`dht`]: named and large values in that DHT;
 //! 7. [`founding`]: the check that keeps a wiped node from taking part in a cluster as if it were new;
@@ -27,8 +28,12 @@ pub mod one_way;
 #[warn(missing_docs)]
 pub mod protocol;
 pub mod raft;
+#[doc(hidden)]
+pub mod raft_kv;
 pub mod replica;
+#[doc(hidden)]
 pub mod replicated;
+mod snapshot;
 #[warn(missing_docs)]
 pub mod state_machine;
 mod term;
@@ -37,5 +42,3 @@ pub mod wire;
 #[doc(hidden)]
 pub use netbelt_wire::renamed;
 pub use netbelt_wire::{defaults, node_id, quorum};
-#[doc(hidden)]
-pub use replicated as raft_kv;

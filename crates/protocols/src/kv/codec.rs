@@ -19,6 +19,9 @@ const MAX_DEPTH: usize = MAX_OPERATIONS + 2;
 pub(super) trait Field: Sized {
     fn put(&self, out: &mut BytesMut);
 
+    /// Returns the number of bytes that `put` appends.
+    fn size(&self) -> usize;
+
     /// Decoded bytes share the memory of `from`. `depth` is the number of enclosing lists.
     fn take(from: &mut Bytes, depth: usize) -> Result<Self, WireError>;
 }
@@ -30,11 +33,16 @@ pub(super) fn decode<T: Field>(mut bytes: Bytes) -> Result<T, WireError> {
 }
 
 macro_rules! scalars {
-    ($($type:ty: |$value:ident, $out:ident| $put:expr, |$from:ident| $take:expr;)*) => {$(
+    ($($type:ty: |$value:ident, $out:ident| $put:expr, $size:expr, |$from:ident| $take:expr;)*) => {$(
         impl Field for $type {
             fn put(&self, $out: &mut BytesMut) {
                 let $value = self;
                 $put;
+            }
+
+            fn size(&self) -> usize {
+                let $value = self;
+                $size
             }
 
             fn take($from: &mut Bytes, _: usize) -> Result<Self, WireError> {
@@ -45,18 +53,26 @@ macro_rules! scalars {
 }
 
 scalars! {
-    bool: |value, out| out.put_u8((*value).into()), |from| take_bool(from)?;
-    u64: |value, out| out.put_u64(*value), |from| from.try_get_u64()?;
-    i64: |value, out| out.put_i64(*value), |from| from.try_get_i64()?;
-    Bytes: |value, out| put_sized(out, value), |from| take_sized(from)?;
-    LeaseId: |value, out| out.put_i64(value.get()), |from| Self::new(from.try_get_i64()?).ok_or(WireError::Bad("lease id"))?;
-    Duration: |value, out| out.put_u64(value.as_micros().try_into().unwrap_or(u64::MAX)), |from| Self::from_micros(from.try_get_u64()?);
+    bool: |value, out| out.put_u8((*value).into()), size_of_val(value), |from| take_bool(from)?;
+    u64: |value, out| out.put_u64(*value), size_of_val(value), |from| from.try_get_u64()?;
+    i64: |value, out| out.put_i64(*value), size_of_val(value), |from| from.try_get_i64()?;
+    Bytes: |value, out| put_sized(out, value), 4 + value.len(), |from| take_sized(from)?;
+    LeaseId: |value, out| out.put_i64(value.get()), size_of_val(value), |from| Self::new(from.try_get_i64()?).ok_or(WireError::Bad("lease id"))?;
+    Duration: |value, out| out.put_u64(micros(*value)), micros(*value).size(), |from| Self::from_micros(from.try_get_u64()?);
+}
+
+fn micros(duration: Duration) -> u64 {
+    duration.as_micros().try_into().unwrap_or(u64::MAX)
 }
 
 impl<T: Field> Field for Option<T> {
     fn put(&self, out: &mut BytesMut) {
         self.is_some().put(out);
         self.iter().for_each(|value| value.put(out));
+    }
+
+    fn size(&self) -> usize {
+        1 + self.as_ref().map_or(0, T::size)
     }
 
     fn take(from: &mut Bytes, depth: usize) -> Result<Self, WireError> {
@@ -70,6 +86,10 @@ impl<A: Field, B: Field> Field for (A, B) {
         self.1.put(out);
     }
 
+    fn size(&self) -> usize {
+        self.0.size() + self.1.size()
+    }
+
     fn take(from: &mut Bytes, depth: usize) -> Result<Self, WireError> {
         Ok((A::take(from, depth)?, B::take(from, depth)?))
     }
@@ -79,6 +99,10 @@ impl<T: Field> Field for Vec<T> {
     fn put(&self, out: &mut BytesMut) {
         out.put_u32(u32::try_from(self.len()).expect("a list in memory has fewer than 2^32 items"));
         self.iter().for_each(|value| value.put(out));
+    }
+
+    fn size(&self) -> usize {
+        4 + self.iter().map(T::size).sum::<usize>()
     }
 
     fn take(from: &mut Bytes, depth: usize) -> Result<Self, WireError> {
@@ -101,6 +125,10 @@ macro_rules! structs {
                 $(Field::put(&self.$field, out);)*
             }
 
+            fn size(&self) -> usize {
+                [$(Field::size(&self.$field)),*].iter().sum()
+            }
+
             fn take(from: &mut Bytes, depth: usize) -> Result<Self, WireError> {
                 Ok(Self { $($field: Field::take(from, depth)?),* })
             }
@@ -108,8 +136,9 @@ macro_rules! structs {
     )*};
 }
 
+/// The variants after a `;` are not encoded here.
 macro_rules! enums {
-    ($($type:ident { $($tag:literal $variant:ident $({ $($field:ident),* })? $(($($item:ident),*))?),* })*) => {$(
+    ($($type:ident { $($tag:literal $variant:ident $({ $($field:ident),* })? $(($($item:ident),*))?),* $(; $($other:ident),*)? })*) => {$(
         impl Field for $type {
             fn put(&self, out: &mut BytesMut) {
                 match self {$(
@@ -118,7 +147,13 @@ macro_rules! enums {
                         $($(Field::put($field, out);)*)?
                         $($(Field::put($item, out);)*)?
                     }
-                )*}
+                )* $($(Self::$other { .. })|* => unreachable!("this variant has another encoding"),)?}
+            }
+
+            fn size(&self) -> usize {
+                match self {$(
+                    Self::$variant $({ $($field),* })? $(($($item),*))? => 1 $($(+ Field::size($field))*)? $($(+ Field::size($item))*)?,
+                )* $($(Self::$other { .. })|* => 0,)?}
             }
 
             fn take(from: &mut Bytes, _depth: usize) -> Result<Self, WireError> {
@@ -159,7 +194,10 @@ enums! {
     Target { 0 Value(value), 1 Version(version), 2 Created(version), 3 Writes(count), 4 Lease(id) }
     Lifetime { 0 Unlimited, 1 Unchanged, 2 Lease(id), 3 Ttl(ttl) }
     Order { 0 Key, 1 Version, 2 Created, 3 Writes, 4 Value }
-    Reply { 0 Txn { version, succeeded, results }, 1 Leases { version, leases }, 2 Done { version }, 3 Rejected { version, oldest, why } }
+    Reply {
+        0 Txn { version, succeeded, results }, 1 Leases { version, leases }, 2 Done { version }, 3 Rejected { version, oldest, why },
+        4 Record(record); Outcome, Skipped
+    }
     OpResult {
         0 Put { version, lease, items, more }, 1 Delete { version, deleted, items, more }, 2 Get { version, count, items, more },
         3 Txn { succeeded, results }

@@ -18,8 +18,8 @@
 //!
 //! An `InitCluster` operation continues with the 8-byte cluster id. Numbers are big-endian.
 //!
-//! The released [`Operation`] cannot grow, so a skip of versions is a `Delete` of the empty key, with the target as its condition. An older
-//! netbelt cannot decode an empty key, so it never misreads a skip.
+//! A skip of versions has the bytes of a `Delete` of the empty key, with the target as its condition. netbelt 0.1 cannot decode an empty key,
+//! so it never misreads a skip.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
 use thiserror::Error;
@@ -124,6 +124,12 @@ pub enum Outcome {
 }
 
 impl Outcome {
+    /// Returns true if the request was not run, because its session is unusable.
+    #[doc(hidden)]
+    pub const fn rejects_session(&self) -> bool {
+        matches!(self, Self::Forgotten | Self::NameForgotten | Self::NameTaken)
+    }
+
     /// Returns true if an operation of this `kind` can produce this outcome.
     const fn is_possible_for(&self, kind: u8) -> bool {
         match self {
@@ -218,7 +224,7 @@ pub(super) fn take_session(from: &mut Bytes) -> Result<Option<SessionId>, Decode
     }
 }
 
-/// An encoded [`SessionRequest`] that is known to be valid.
+/// A valid write, such as a [`SessionRequest`], in the form of its log entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EncodedRequest(Bytes);
 
@@ -228,17 +234,28 @@ impl EncodedRequest {
         Self(entry)
     }
 
+    /// Returns the write that raises the version of the store to at least `version`.
+    #[doc(hidden)]
+    pub fn skip_to(version: u64) -> Self {
+        let condition = Some(Condition::Version(version));
+        SessionRequest::once(Operation::Delete { key: Bytes::new(), condition }).encode()
+    }
+
     pub fn has_session(&self) -> bool {
         self.0[1] > 0
     }
 
     /// Returns true if this request can produce `outcome`.
     pub fn can_have(&self, outcome: &Outcome) -> bool {
+        outcome.is_possible_for(self.kind())
+    }
+
+    pub(super) fn kind(&self) -> u8 {
         let (client, sequence) = match usize::from(self.0[1]) {
             0 => (0, 0),
             client => (client, 8),
         };
-        outcome.is_possible_for(self.0[2 + client + sequence])
+        self.0[2 + client + sequence]
     }
 
     pub(crate) const fn as_bytes(&self) -> &Bytes {
@@ -247,6 +264,12 @@ impl EncodedRequest {
 
     pub fn into_bytes(self) -> Bytes {
         self.0
+    }
+}
+
+impl From<EncodedRequest> for Bytes {
+    fn from(request: EncodedRequest) -> Self {
+        request.0
     }
 }
 
@@ -260,12 +283,6 @@ impl TryFrom<Bytes> for EncodedRequest {
 }
 
 impl Operation {
-    /// Returns the operation that raises the version of the store to at least `version`.
-    #[doc(hidden)]
-    pub const fn skip_to(version: u64) -> Self {
-        Self::Delete { key: Bytes::new(), condition: Some(Condition::Version(version)) }
-    }
-
     pub(super) const fn skip_target(&self) -> Option<u64> {
         match self {
             Self::Delete { key, condition: Some(Condition::Version(version)) } if key.is_empty() => Some(*version),

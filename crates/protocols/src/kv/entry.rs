@@ -3,26 +3,23 @@
 //! | kind | what follows |
 //! |---|---|
 //! | 5 | a [`Request`] |
-//! | 6, 7 | a `Request` that only reads, linearizably or from the local state. It never enters a log |
 //! | 8 | the time of a tick of the [lease clock](super::leases) |
 //! | 9 | the limit of the history, in bytes |
 //! | 10 | a `Tag`, and another entry |
-//!
-//! The released `Ask` and `Answer` cannot grow, so a read travels in `Ask::Write`, and a [`Reply`] in the value of a failed condition.
 
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::codec::{Field, decode};
-use super::command::{DecodeError, EncodedRequest, FORMAT, Outcome, SessionId, SessionRequest, Versioned};
+use super::command::{Condition, DecodeError, EncodedRequest, FORMAT, Operation, SessionId, SessionRequest};
 use super::command::{put_session, take_session};
-use super::request::{MAX_REQUEST_BYTES, Rejection, Reply, Request};
+use super::request::{MAX_REQUEST_BYTES, Rejection, Request};
+use super::txn::{Compare, Get, Lifetime, Op, Put, Relation, Span, Target, Txn};
+use crate::replicated::Tag;
 use crate::wire::WireError;
 
 const WRITE: u8 = 5;
-const READ: u8 = 6;
-const STALE_READ: u8 = 7;
 const TICK: u8 = 8;
 const LIMIT_HISTORY: u8 = 9;
 const TAGGED: u8 = 10;
@@ -33,32 +30,25 @@ pub enum Entry {
     Plain(SessionRequest),
     /// The session has the checksum of the request.
     Request(Option<(SessionId, u32)>, Request),
+    /// Raises the version of the store to at least this.
+    Skip(u64),
     Tick(Duration),
     LimitHistory(u64),
 }
 
-/// Lets the follower that forwarded an entry recognise it in the log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Tag {
-    pub(crate) boot_nonce: u64,
-    pub(crate) request: u64,
-}
-
-impl Tag {
-    pub(crate) fn of(entry: &[u8]) -> Option<Self> {
-        let mut rest = entry.strip_prefix(&[FORMAT, 0, TAGGED])?;
-        Some(Self { boot_nonce: rest.try_get_u64().ok()?, request: rest.try_get_u64().ok()? })
-    }
-
-    pub(crate) fn attach_to(self, entry: &[u8]) -> Bytes {
-        [&[FORMAT, 0, TAGGED][..], &self.boot_nonce.to_be_bytes(), &self.request.to_be_bytes(), entry].concat().into()
-    }
-}
-
 impl Entry {
+    pub(super) fn tag_of(entry: &[u8]) -> Option<Tag> {
+        let mut rest = entry.strip_prefix(&[FORMAT, 0, TAGGED])?;
+        Some(Tag { boot_nonce: rest.try_get_u64().ok()?, request: rest.try_get_u64().ok()? })
+    }
+
+    pub(super) fn with_tag(entry: &[u8], tag: Tag) -> Bytes {
+        [&[FORMAT, 0, TAGGED][..], &tag.boot_nonce.to_be_bytes(), &tag.request.to_be_bytes(), entry].concat().into()
+    }
+
     /// Returns the request as its client has encoded it.
     pub fn without_tag(mut entry: Bytes) -> Bytes {
-        if Tag::of(&entry).is_some() {
+        if Self::tag_of(&entry).is_some() {
             entry.advance(TAG_BYTES);
         }
         entry
@@ -69,7 +59,7 @@ impl Entry {
         let mut entry = Self::without_tag(entry);
         let session_bytes = entry.get(1).map_or(0, |len| if *len == 0 { 0 } else { usize::from(*len) + 8 });
         let Some(&kind @ WRITE..) = entry.get(2 + session_bytes) else {
-            return SessionRequest::decode(entry).map(Self::Plain);
+            return SessionRequest::decode(entry).map(Self::from);
         };
         let session = take_session(&mut entry)?;
         entry.advance(1);
@@ -100,79 +90,79 @@ impl Entry {
     }
 
     /// Returns true for the entries that only a leader may create.
-    pub(crate) const fn is_from_leader(entry: &[u8]) -> bool {
+    pub(super) const fn is_from_leader(entry: &[u8]) -> bool {
         matches!(entry, [FORMAT, 0, TICK | LIMIT_HISTORY, ..])
     }
 }
 
 impl From<SessionRequest> for Entry {
     fn from(request: SessionRequest) -> Self {
-        Self::Plain(request)
+        match request.operation.skip_target() {
+            Some(version) if request.session.is_none() => Self::Skip(version),
+            Some(_) | None => Self::Plain(request),
+        }
     }
 }
 
+fn encoded_size(session: Option<&SessionId>, body: &impl Field) -> usize {
+    3 + session.map_or(0, |id| id.client.len() + 8) + body.size()
+}
+
 fn encode(session: Option<&SessionId>, kind: u8, body: &impl Field) -> EncodedRequest {
-    let mut out = BytesMut::with_capacity(128);
+    let mut out = BytesMut::with_capacity(encoded_size(session, body));
     put_session(&mut out, session);
     out.put_u8(kind);
     body.put(&mut out);
+    debug_assert_eq!(out.len(), encoded_size(session, body));
     EncodedRequest::unchecked(out.freeze())
 }
 
 impl Request {
-    /// Validates and encodes the request. `stale` applies to reads, and `session` to writes.
-    pub fn encode(&self, session: Option<&SessionId>, stale: bool) -> Result<EncodedRequest, Rejection> {
+    /// Checks what does not depend on the store, and the size.
+    pub fn validate(&self, session: Option<&SessionId>) -> Result<(), Rejection> {
         self.check()?;
-        let encoded = match self {
-            _ if self.is_read() => encode(None, if stale { STALE_READ } else { READ }, self),
-            Self::KeepAlive(_) => encode(None, WRITE, self), // a retry must renew again, because its sender relies on its time
-            Self::Txn(_)
-            | Self::Grant { .. }
-            | Self::Revoke(_)
-            | Self::Lease { .. }
-            | Self::Leases { .. }
-            | Self::Compact(_)
-            | Self::Switch
-            | Self::Alarm { .. } => encode(session, WRITE, self),
-        };
-        if encoded.as_bytes().len() > MAX_REQUEST_BYTES { Err(Rejection::RequestSize) } else { Ok(encoded) }
+        if encoded_size(session, self) > MAX_REQUEST_BYTES { Err(Rejection::RequestSize) } else { Ok(()) }
+    }
+
+    /// Validates and encodes a write. Panics if the request [only reads](Self::is_read).
+    pub fn encode(&self, session: Option<&SessionId>) -> Result<EncodedRequest, Rejection> {
+        assert!(!self.is_read(), "a read has no log entry");
+        // The retry of a keep-alive must renew again, because its sender relies on its time.
+        let session = session.filter(|_| !matches!(self, Self::KeepAlive(_)));
+        self.validate(session).map(|()| encode(session, WRITE, self))
     }
 }
 
 impl EncodedRequest {
+    /// Returns the write that sets a key if `condition` holds. `Reply::into_written` reads its reply. Without a lease, the entry has the
+    /// format that all releases can apply.
     #[doc(hidden)]
-    pub fn is_read(&self) -> bool {
-        matches!(self.as_bytes()[..], [FORMAT, 0, READ | STALE_READ, ..])
+    pub fn set(
+        key: Bytes,
+        value: Bytes,
+        lifetime: Lifetime,
+        condition: Option<Condition>,
+        session: Option<SessionId>,
+    ) -> Result<Self, Rejection> {
+        if lifetime == Lifetime::Unlimited {
+            return Ok(SessionRequest { session, operation: Operation::Set { key, value, condition } }.encode());
+        }
+        let span = Span::Key(key.clone());
+        let target = condition.map(|condition| match condition {
+            Condition::Absent => Target::Created(0),
+            Condition::Value(value) => Target::Value(value),
+            Condition::Version(version) => {
+                Target::Version(i64::try_from(version).ok().filter(|version| *version > 0).unwrap_or(-1))
+            }
+        });
+        let compare = target.map(|target| Compare { span: span.clone(), relation: Relation::Equal, target });
+        let (put, get) = (Op::Put(Put { lifetime, ..Put::new(key, value) }), Op::Get(Get::new(span)));
+        let txn = Txn { compares: compare.into_iter().collect(), success: vec![put], failure: vec![get] };
+        Request::Txn(txn).encode(session.as_ref())
     }
 
-    pub(crate) fn is_stale_read(&self) -> bool {
-        matches!(self.as_bytes()[..], [FORMAT, 0, STALE_READ, ..])
-    }
-
-    /// Panics unless [`Self::is_read`].
-    pub(crate) fn to_read(&self) -> Request {
-        decode(self.as_bytes().slice(3..)).expect("this process has encoded the read")
-    }
-}
-
-impl Reply {
-    pub(crate) fn encode(&self) -> Bytes {
-        let mut out = BytesMut::with_capacity(128);
-        self.put(&mut out);
-        out.freeze()
-    }
-
-    pub(crate) fn decode(bytes: Bytes) -> Option<Self> {
-        decode(bytes).ok()
-    }
-
-    pub(crate) fn to_outcome(&self) -> Outcome {
-        Outcome::ConditionFailed { current: Some(Versioned { value: self.encode(), version: 0 }) }
-    }
-
-    /// Returns `None` if the cluster has rejected the request's session.
-    pub fn in_outcome(outcome: &Outcome) -> Option<Self> {
-        let Outcome::ConditionFailed { current: Some(Versioned { value, version: 0 }) } = outcome else { return None };
-        Self::decode(value.clone())
+    /// Returns true for the entry of a [`Request`].
+    pub(super) fn is_request(&self) -> bool {
+        self.kind() == WRITE
     }
 }

@@ -19,26 +19,25 @@ use crate::mutant;
 
 /// Writes.
 impl State {
-    /// Like `execute_entry`, with a reply inside the outcome.
+    /// Applies an entry. The reply to a [`Request`] is built only if it `is_awaited`, and the entries of a leader have none.
     #[doc(hidden)]
-    pub fn apply_entry(&mut self, entry: Entry, is_awaited: bool) -> Outcome {
-        self.execute_entry(entry, is_awaited).map_or_else(|outcome| outcome, |reply| reply.to_outcome())
-    }
-
-    /// Applies an entry. Returns the reply to a [`Request`] that `is_awaited` at this node and has a usable session.
-    pub(crate) fn execute_entry(&mut self, entry: Entry, is_awaited: bool) -> Result<Reply, Outcome> {
-        let mut result = Err(Outcome::FailedEarlier); // no client waits for it
+    pub fn apply_entry(&mut self, entry: Entry, is_awaited: bool) -> Option<Reply> {
+        let mut reply = None;
         match entry {
-            Entry::Plain(request) => return Err(self.apply(request).0),
-            Entry::Request(session, request) if is_awaited => {
-                result = self.execute_once(session, &request).map(|effect| self.reply(&request, effect));
+            Entry::Plain(request) => return Some(Reply::Outcome(self.apply(request).0)),
+            Entry::Skip(version) => {
+                self.store.skip_to(version);
+                return Some(Reply::Skipped);
             }
-            Entry::Request(session, request) => drop(self.execute_once(session, &request)),
+            Entry::Request(session, request) => {
+                let effect = self.execute_once(session, &request);
+                reply = is_awaited.then(|| effect.map_or_else(Reply::Outcome, |effect| self.reply(&request, effect)));
+            }
             Entry::Tick(elapsed) => self.tick(elapsed),
             Entry::LimitHistory(bytes) => self.store.history_limit = Some(bytes),
         }
         self.store.end_command(); // after the reply, which may read the oldest version
-        result
+        reply
     }
 
     /// Executes `request`, or returns the effect of its first attempt. Fails if its session is unusable.
@@ -97,14 +96,7 @@ impl State {
         Ok(Effect::Txn { version, succeeded, has_changed: version > before })
     }
 
-    /// The known bug `txn_compare_sees_own_writes`.
-    fn run_lazily(&mut self, txn: &Txn, version: u64) {
-        for op in if Past::present(&self.store).satisfies(txn) { &txn.success } else { &txn.failure } {
-            if let Op::Txn(txn) = op { self.run_lazily(txn, version) } else { self.run(op, version) }
-        }
-    }
-
-    fn run(&mut self, op: &Op, version: u64) {
+    pub(super) fn run(&mut self, op: &Op, version: u64) {
         match op {
             Op::Put(Put { key, value, lifetime, .. }) => {
                 let lease = match *lifetime {
@@ -198,7 +190,7 @@ impl State {
             Ok(Entry::Request(session, request)) => {
                 self.growth(&request) > room && session.is_none_or(|(id, checksum)| is_new(&id, checksum))
             }
-            Ok(Entry::Plain(_) | Entry::Tick(_) | Entry::LimitHistory(_)) | Err(_) => false,
+            Ok(Entry::Plain(_) | Entry::Skip(_) | Entry::Tick(_) | Entry::LimitHistory(_)) | Err(_) => false,
         }
     }
 
@@ -305,7 +297,7 @@ impl State {
         }
     }
 
-    pub(crate) fn rejection(&self, why: Rejection) -> Reply {
+    pub(super) fn rejection(&self, why: Rejection) -> Reply {
         let base = if self.is_switched() { self.store.shared_base() } else { self.store.changes.base_version() };
         Reply::Rejected { version: self.store.version(), oldest: base.max(self.store.compacted().unwrap_or(0)), why }
     }

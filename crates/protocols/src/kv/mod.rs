@@ -8,12 +8,13 @@
 //! - `request`, `txn`, `leases`: what data format 3 adds. `entry` and `codec` encode it, `execute` applies it, and `results` answers it.
 //! - `lock`: fair locks, as transactions.
 //! - `versions`: skips versions when the data moves to another cluster.
-//!
-//! [`replicated`](crate::replicated) combines Raft and this state into one machine.
+//! - `machine`: the store as the state of a `replicated` node, with the `lease_clock` and the `upgrade` of old clusters. `forwarded`
+//!   encodes its replies for other nodes.
 
 #![warn(clippy::wildcard_enum_match_arm)] // inputs, messages and effects are matched exhaustively
 
 pub mod backup;
+mod bugs;
 pub mod changes;
 mod codec;
 pub mod command;
@@ -22,11 +23,14 @@ pub mod entry;
 mod execute;
 mod extension;
 pub mod forgotten;
+mod forwarded;
 mod key;
+mod lease_clock;
 #[doc(hidden)]
 pub mod leases;
 #[doc(hidden)]
 pub mod lock;
+mod machine;
 mod past;
 #[doc(hidden)]
 pub mod record;
@@ -43,10 +47,13 @@ pub mod store;
 mod tests;
 #[doc(hidden)]
 pub mod txn;
+mod upgrade;
 pub mod view;
 
 pub use changes::{Change, Changes, Gone};
 pub use command::{Condition, EncodedRequest, Operation, Outcome, SessionId, SessionRequest, Versioned};
+#[doc(hidden)]
+pub use machine::{KeyValue, StoreNode};
 #[doc(hidden)]
 pub use netbelt_wire::versions;
 pub use restore::Restorer;

@@ -1,11 +1,12 @@
-//! The requests of data format 3, and their replies.
+//! The requests of data format 3, and the reads and replies of the store.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::command::Outcome;
 use super::leases::{LeaseId, check_ttl};
-use super::record::Item;
+use super::record::{Item, Record};
 pub use super::rejection::{MAX_REQUEST_BYTES, Rejection};
 use super::txn::Txn;
 
@@ -36,6 +37,14 @@ pub enum Request {
     Alarm { member: u64, is_active: bool },
 }
 
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Read {
+    /// Gets [`Reply::Record`], which is cheaper than the results of a transaction.
+    Key(Bytes),
+    /// A request that [only reads](Request::is_read).
+    Request(Request),
+}
+
 /// `version` is the version of the store after the request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
@@ -58,6 +67,11 @@ pub enum Reply {
         oldest: u64,
         why: Rejection,
     },
+    Record(Option<Record>),
+    /// The reply to an [`Operation`](super::Operation), and to any write whose [session is rejected](Outcome::rejects_session).
+    Outcome(Outcome),
+    /// The reply to a skip of versions.
+    Skipped,
 }
 
 /// The result of an [`Op`](super::txn::Op). `version` is that of the store after the operation, also for a read of the past. `more` is true
@@ -100,11 +114,41 @@ pub struct LeaseInfo {
 }
 
 impl Reply {
-    /// Returns the key that a transaction with one read has found.
-    pub fn first_item(&self) -> Option<Item> {
-        let Self::Txn { results: Some(results), .. } = self else { return None };
-        let [OpResult::Get { items, .. }] = &results[..] else { return None };
-        items.first().cloned()
+    /// Returns `None` unless this is the reply to a [`Request`].
+    pub const fn version(&self) -> Option<u64> {
+        match self {
+            Self::Txn { version, .. }
+            | Self::Leases { version, .. }
+            | Self::Done { version }
+            | Self::Rejected { version, .. } => Some(*version),
+            Self::Record(_) | Self::Outcome(_) | Self::Skipped => None,
+        }
+    }
+
+    /// Returns the record that a read of one key has found.
+    pub fn into_record(self) -> Option<Record> {
+        if let Self::Record(record) = self {
+            return record;
+        }
+        let Self::Txn { results, .. } = self else { return None };
+        let OpResult::Get { mut items, .. } = results?.pop()? else { return None };
+        items.pop().map(|item| item.record)
+    }
+
+    /// Returns the outcome of a write to one key, and the key's new lease. Returns `None` for the reply to another request.
+    pub fn into_written(self) -> Option<(Outcome, Option<LeaseId>)> {
+        match self {
+            Self::Outcome(outcome) => Some((outcome, None)),
+            Self::Txn { version, succeeded: true, results } => {
+                let lease = if let Some([OpResult::Put { lease, .. }]) = results.as_deref() { *lease } else { None };
+                Some((Outcome::Set { version }, lease))
+            }
+            Self::Txn { results: None, .. } => Some((Outcome::FailedEarlier, None)),
+            Self::Txn { .. } => {
+                Some((Outcome::ConditionFailed { current: self.into_record().map(|record| record.current) }, None))
+            }
+            Self::Leases { .. } | Self::Done { .. } | Self::Rejected { .. } | Self::Record(_) | Self::Skipped => None,
+        }
     }
 }
 

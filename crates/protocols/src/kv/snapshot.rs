@@ -37,7 +37,6 @@
 //! Numbers are big-endian. An optional field is either the byte 0, or the byte 1 followed by the 8-byte value.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
-use thiserror::Error;
 
 use super::codec::{self, Field};
 use super::command::Versioned;
@@ -47,10 +46,8 @@ use super::leases::LeaseId;
 use super::record::Record;
 use super::sessions::{AppliedRequest, Client, Effect, MAX_CLIENTS, SESSION_WINDOW, Sessions, StoredOutcome};
 use crate::defaults::{MAX_CLIENT_BYTES, MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
+pub use crate::snapshot::{FORMAT, SnapshotError};
 use crate::wire::{WireError, put_sized, take};
-
-/// The newest snapshot format. The format is the first byte of a snapshot.
-pub const FORMAT: u8 = 3;
 
 /// The format of replica-node, of backups, and of raft-node before the switch.
 const WITHOUT_HISTORY: u8 = 2;
@@ -69,37 +66,6 @@ pub(super) const CLIENT_BYTES: usize = 1 + MAX_CLIENT_BYTES + 8 + 9 + 1 + 21 * S
 
 /// Encoded size of one key-value pair, excluding the bytes of the key and the value.
 pub(super) const ITEM_BYTES: usize = 2 + 8 + 4;
-
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub enum SnapshotError {
-    /// The snapshot was written by another version of netbelt.
-    #[error(
-        "a snapshot of format {0}, and this netbelt reads format {FORMAT}. Use the netbelt that wrote it, or a newer one"
-    )]
-    Format(u8),
-    /// A chunk ends within a record.
-    #[error("a chunk of the snapshot ends too early")]
-    Truncated,
-    /// Data follows the last record that the header declares.
-    #[error("{0} bytes follow the snapshot's last key")]
-    TooLong(usize),
-    #[error("bad {0} in the snapshot")]
-    Bad(&'static str),
-    /// Some records that the header declares are missing.
-    #[error("the snapshot ends after {keys} of {all} keys")]
-    Incomplete {
-        /// Number of keys read.
-        keys: u64,
-        /// Number of keys that the header declares.
-        all: u64,
-    },
-}
-
-impl From<TryGetError> for SnapshotError {
-    fn from(_: TryGetError) -> Self {
-        Self::Truncated
-    }
-}
 
 #[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
 pub(super) fn damage(error: WireError) -> SnapshotError {

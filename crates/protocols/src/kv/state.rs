@@ -52,6 +52,7 @@ impl State {
     }
 
     fn execute(&mut self, operation: Operation) -> (Outcome, Option<Change>) {
+        // The released `SessionRequest::decode`, which replica-node uses, has no other form for a skip.
         if let Some(version) = operation.skip_target() {
             self.store.skip_to(version);
             return (Outcome::Deleted { existed: false }, None);

@@ -17,10 +17,7 @@ use super::snapshot::{put_client, put_header, put_item};
 use super::store::Store;
 use crate::defaults::CHUNK_BYTES;
 use crate::mutant;
-
-/// Identifies an open point-in-time view of the store.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ViewId(pub u64);
+pub use crate::snapshot::ViewId;
 
 #[derive(Clone, Debug)]
 pub(super) struct View {

@@ -1,4 +1,4 @@
-//! Serves backups. A backup reads a frozen image of the store (a view), one chunk at a time.
+//! Serves backups. A backup reads a frozen image of the state (a view), one chunk at a time.
 
 use std::time::Duration;
 
@@ -6,14 +6,14 @@ use super::application::Application;
 use super::message::{Answer, Event, OpenedView, RequestError, RequestId};
 use super::node::Replicated;
 use crate::defaults::MAX_BACKUPS;
-use crate::kv::view::ViewId;
 use crate::protocol::{Effects, Time};
+use crate::snapshot::ViewId;
 
 /// A backup is closed if its client reads nothing for this time.
 const BACKUP_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl<A: Application> Replicated<A> {
-    pub(super) fn open_backup(&mut self, now: Time, out: &mut Effects<Self>) -> Result<Answer, RequestError> {
+    pub(super) fn open_backup(&mut self, now: Time, out: &mut Effects<Self>) -> Result<Answer<A::Reply>, RequestError> {
         if self.snapshots.backups.len() >= MAX_BACKUPS {
             return Err(RequestError::Overloaded);
         }

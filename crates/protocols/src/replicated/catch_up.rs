@@ -6,7 +6,6 @@ use crate::raft::{Body, Message, RoleName};
 
 impl<A: Application> Replicated<A> {
     /// Returns true once the node has applied the entries that were committed when it first received a message from a leader.
-    #[doc(hidden)]
     pub fn has_caught_up(&self) -> bool {
         self.catch_up == CatchUp::Done
     }

@@ -1,19 +1,17 @@
-//! What the leader of a store in data format 3 does by itself: it advances the [lease clock](crate::kv::leases), logs the limit of the
-//! history, and announces commits.
+//! What a node does without a request: a leader proposes the writes of its application and announces commits, and a follower reports.
 
 use std::time::Duration;
 
-use super::application::Application;
+use super::application::{Agenda, Application};
 use super::message::{Message, RequestId};
 use super::node::{Origin, Replicated};
-use crate::kv::State;
-use crate::kv::entry::Entry;
-use crate::kv::leases::{MAX_TICK, MIN_TICK_INTERVAL, TICK_INTERVAL};
-use crate::kv::request::Request;
 use crate::mutant;
+use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
-use crate::raft::RoleName;
+use crate::raft::{Entry, Payload, Term};
 
+/// A follower repeats its report after this many log entries, in case the report was lost.
+const REPORT_INTERVAL: u64 = 256;
 /// The shortest time between two announcements to followers that have no waiting client. Under load, the next append carries the commit
 /// sooner, and an announcement of every commit would double the messages.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(2);
@@ -21,58 +19,22 @@ const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(2);
 impl<A: Application> Replicated<A> {
     /// Runs after each input.
     pub(super) fn do_duties(&mut self, now: Time, out: &mut Effects<Self>) {
-        let Some(store) = self.switched().map(State::store) else { return };
-        let (clock, until_end, limit) =
-            (store.leases().clock(), store.leases().until_first_end(), store.history_limit());
-        let term = self.raft.hard_state().current_term;
-        let leads = self.raft.role() == RoleName::Leader && self.duties.leads_in == Some(term);
-        let was_leading = std::mem::replace(&mut self.duties.was_leading, leads);
-        if std::mem::replace(&mut self.duties.clock, clock) != clock {
-            self.duties.is_tick_in_flight = false;
-            // The append that deposes a leader can commit a tick of its successor.
-            let is_own_tick = was_leading && (leads || mutant!("lease_counts_time_of_successor"));
-            if !is_own_tick && !mutant!("lease_clock_of_follower") {
-                self.duties.ticked_at = now;
+        let (standing, state) = self.standing(now);
+        let (Agenda { writes, next_at }, leads) = (state.agenda(&standing), standing.leads);
+        for write in writes {
+            if mutant!("lease_tick_forwarded") && !leads {
+                return self.forward_own_write(write, out);
             }
+            self.propose(now, Origin::Internal, write, out);
+        }
+        if let Some(at) = next_at {
+            self.deadlines.set(now, at, out);
         }
         if !leads {
-            (self.duties.is_tick_in_flight, self.duties.proposed_limit) = (false, None);
             self.duties.waiting.clear();
-            return self.forward_tick(was_leading, out);
-        }
-        if mutant!("lease_renewed_by_election") && !was_leading {
-            self.renew_all_leases(now, out);
-        }
-        if self.duties.proposed_limit.or(limit) != Some(self.limits.history) {
-            self.duties.proposed_limit = Some(self.limits.history);
-            self.propose(now, Origin::Internal, Entry::limit_history(self.limits.history), out);
-        }
-        if let Some(until_end) = until_end {
-            self.tick_if_due(now, until_end, out);
-        }
-        if !mutant!("commit_not_announced") {
+        } else if self.state.uses_tags() && !mutant!("commit_not_announced") {
             self.announce_commit(now, out);
         }
-    }
-
-    fn tick_if_due(&mut self, now: Time, until_end: Duration, out: &mut Effects<Self>) {
-        let pause = if self.duties.is_tick_in_flight {
-            TICK_INTERVAL
-        } else {
-            until_end.clamp(MIN_TICK_INTERVAL, TICK_INTERVAL)
-        };
-        let mut due = self.duties.ticked_at + pause;
-        if now >= due {
-            due = now + TICK_INTERVAL;
-            // The clock stands still while keep-alives are rejected.
-            if self.accepts_writes(now) {
-                let elapsed = now.since(std::mem::replace(&mut self.duties.ticked_at, now));
-                let elapsed = if mutant!("lease_counts_pause") { elapsed } else { elapsed.min(MAX_TICK) };
-                self.duties.is_tick_in_flight = true;
-                self.propose(now, Origin::Internal, Entry::tick(elapsed), out);
-            }
-        }
-        self.deadlines.set(now, due, out);
     }
 
     fn announce_commit(&mut self, now: Time, out: &mut Effects<Self>) {
@@ -100,21 +62,24 @@ impl<A: Application> Replicated<A> {
         self.duties.waiting.clear();
     }
 
-    /// The known bug `lease_tick_forwarded`: a deposed leader passes its tick on to its successor.
-    fn forward_tick(&mut self, was_leading: bool, out: &mut Effects<Self>) {
-        if mutant!("lease_tick_forwarded") && was_leading {
-            let Some(leader) = self.raft.leader() else { return self.duties.was_leading = true };
-            let (term, request) = (self.raft.hard_state().current_term, Entry::tick(MAX_TICK).into_bytes());
-            out.send(leader, Message::Forward { id: RequestId(u64::MAX), term, request });
+    /// Returns true if a follower reports after it has applied `entry`.
+    pub(super) const fn is_report_due(entry: &Entry) -> bool {
+        matches!(entry.payload, Payload::Noop) || entry.position.index.0.is_multiple_of(REPORT_INTERVAL)
+    }
+
+    pub(super) fn report(&self, out: &mut Effects<Self>) {
+        if let Some(leader) = self.raft.leader().filter(|leader| *leader != self.raft.config().id)
+            && let Some(request) = self.state.report(&self.raft)
+        {
+            out.send(leader, Message::Forward { id: RequestId(0), term: self.raft.hard_state().current_term, request });
         }
     }
 
-    /// The known bug `lease_renewed_by_election`.
-    fn renew_all_leases(&mut self, now: Time, out: &mut Effects<Self>) {
-        let ids = self.switched().into_iter().flat_map(|state| state.store().leases().ids()).collect();
-        Request::KeepAlive(ids)
-            .encode(None, false)
-            .into_iter()
-            .for_each(|all| self.propose(now, Origin::Internal, all, out));
+    pub(super) fn on_report(&mut self, now: Time, from: NodeId, term: Term, out: &mut Effects<Self>) {
+        if self.leads_in(term)
+            && let Some(write) = self.state.on_report(from, &self.raft)
+        {
+            self.propose(now, Origin::Internal, write, out);
+        }
     }
 }

@@ -5,12 +5,9 @@ use bytes::Bytes;
 use super::application::Application;
 use super::message::{Administration, Answer, Forwarding, Message, RequestError, RequestId};
 use super::node::{Origin, Replicated, Stage, Work};
-use crate::kv::command::{EncodedRequest, SessionRequest};
-use crate::kv::entry::Entry;
-use crate::mutant;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
-use crate::raft::{RoleName, Term};
+use crate::raft::Term;
 
 impl<A: Application> Replicated<A> {
     /// Handles a write that a follower forwarded. If the write may be a duplicate, it is ignored. It is not rejected, because the follower
@@ -24,25 +21,21 @@ impl<A: Application> Replicated<A> {
         request: Bytes,
         out: &mut Effects<Self>,
     ) {
-        if SessionRequest::is_to_keep_forgotten(&request) {
-            return self.on_ready(now, node, term, out);
+        if A::is_report(&request) {
+            return self.on_report(now, node, term, out);
         }
-        // A tick counts only on the clock of the leader in whose log it follows the previous one.
-        if self.forwards.may_have_seen(term, node, id)
-            || Entry::is_from_leader(&request) && !mutant!("lease_tick_forwarded")
-        {
+        if self.forwards.may_have_seen(term, node, id) {
             return;
         }
-        // A correct node forwards only valid requests. An invalid request must not reach the log.
-        let Ok(request) = A::decode(request.clone()).map(|_| EncodedRequest::unchecked(request)) else { return };
-        let leads = self.raft.role() == RoleName::Leader && self.raft.hard_state().current_term == term;
-        let result = if !leads {
+        // A correct node forwards only valid writes. An invalid write must not reach the log.
+        let Some(write) = A::accept(request) else { return };
+        let result = if !self.leads_in(term) {
             Forwarding::NotLeader
         } else {
             // Record the request id even if the leader is overloaded. Otherwise it could reject the request, but apply a duplicate later.
             self.forwards.insert(term, node, id);
-            if self.accepts_writes(now) && self.has_room_for(&request) {
-                return self.propose(now, Origin::Peer { node, id, term }, request, out);
+            if self.accepts_writes(now) && !self.state.would_exceed(&write, self.limits.data) {
+                return self.propose(now, Origin::Peer { node, id, term }, write, out);
             }
             Forwarding::Overloaded
         };
@@ -59,11 +52,10 @@ impl<A: Application> Replicated<A> {
         what: Administration,
         out: &mut Effects<Self>,
     ) {
-        let leads = self.raft.role() == RoleName::Leader && self.raft.hard_state().current_term == term;
         if self.forwards.may_have_seen(term, node, id) {
             return;
         }
-        if leads {
+        if self.leads_in(term) {
             self.forwards.insert(term, node, id);
             return self.administer(now, Origin::Peer { node, id, term }, what, out);
         }
@@ -76,7 +68,7 @@ impl<A: Application> Replicated<A> {
         now: Time,
         id: RequestId,
         term: Term,
-        result: Forwarding,
+        result: Forwarding<A::Reply>,
         out: &mut Effects<Self>,
     ) {
         let Some(request) = self.requests.get_mut(&id) else { return };
@@ -86,7 +78,7 @@ impl<A: Application> Replicated<A> {
         // Only a faulty leader sends a result of the wrong type. Ignore such a result, so that the request stays pending.
         let fits_request = match (&request.work, &result) {
             (_, Forwarding::NotLeader | Forwarding::Overloaded | Forwarding::Refused(_)) => true,
-            (Work::Write(write), Forwarding::Applied(outcome)) => write.can_have(outcome),
+            (Work::Write(write), Forwarding::Applied(reply)) => A::can_have(write, reply),
             (Work::Administer(_), Forwarding::Done) => true,
             (_, Forwarding::Applied(_) | Forwarding::Done) => false,
         };
@@ -94,7 +86,7 @@ impl<A: Application> Replicated<A> {
             return;
         }
         match result {
-            Forwarding::Applied(outcome) => self.answer(id, Ok(Answer::Written(outcome)), out),
+            Forwarding::Applied(reply) => self.answer(id, Ok(Answer::Reply(reply)), out),
             Forwarding::Overloaded => self.fail_request(id, RequestError::Overloaded, out),
             Forwarding::Done => self.answer(id, Ok(Answer::Done), out),
             Forwarding::Refused(why) => self.answer(id, Err(RequestError::Refused(why)), out),

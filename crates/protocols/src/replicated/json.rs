@@ -1,21 +1,21 @@
 //! A user's state machine as the state of a replicated node.
 //!
 //! A log entry is `[FORMAT, 0, kind]` and JSON; the 0 says that the entry has no session. A snapshot is `FORMAT`, the cluster id (a flag
-//! and a number), the version, and JSON. The released requests and responses cannot grow, so the JSON travels in variants that carry bytes.
-//! Only this file knows which.
+//! and a number), the version, and JSON. The user's types need not be `Send`, so requests and replies reach the node's task as JSON.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
-use bytes::{Buf, BufMut, Bytes};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::Serialize;
 use thiserror::Error;
 
 use super::application::Application;
-use super::message::{Answer, Ask, Query};
 use crate::defaults::{CHUNK_BYTES, MAX_VALUE_BYTES};
-use crate::kv::{EncodedRequest, Outcome, SnapshotError, State, Versioned, ViewId};
-use crate::state_machine::{JsonMachine, StateMachine};
+use crate::raft::Raft;
+use crate::snapshot::{SnapshotError, ViewId};
+use crate::state_machine::JsonMachine;
+use crate::wire::{Wire, WireError, at_end, put_sized, take_sized};
 
 /// Differs from every format of the key-value store.
 const FORMAT: u8 = 128;
@@ -50,17 +50,64 @@ pub enum Entry<C> {
     Command(C),
 }
 
-impl<S: JsonMachine> InJson<S> {
-    /// Returns the request for a command. Fails unless every node can read `json`.
-    pub fn write(json: &[u8]) -> Result<Ask, JsonError> {
-        let request = entry(COMMAND, json);
-        Self::decode(request.clone().into_bytes()).map(|_| Ask::Write(request))
+/// The log entry of a command that every node can read.
+#[derive(Clone, Debug)]
+pub struct JsonCommand(Bytes);
+
+/// The JSON of a valid query.
+#[derive(Clone, Debug)]
+pub struct JsonQuery(Bytes);
+
+/// The JSON of an output or a reply. `None` if that is too large, or has no form in JSON.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JsonReply(pub Option<Bytes>);
+
+impl JsonCommand {
+    fn new(kind: u8, json: &[u8]) -> Self {
+        Self([&[FORMAT, 0, kind], json].concat().into())
+    }
+}
+
+impl From<JsonCommand> for Bytes {
+    fn from(command: JsonCommand) -> Self {
+        command.0
+    }
+}
+
+impl JsonReply {
+    fn of(value: &impl Serialize) -> Self {
+        Self(serde_json::to_vec(value).ok().filter(|json| json.len() <= MAX_VALUE_BYTES).map(Bytes::from))
+    }
+}
+
+/// The byte 4, or the byte 5, eight zeros and the JSON with its length.
+impl Wire for JsonReply {
+    fn encode(&self, out: &mut BytesMut) {
+        let Some(json) = &self.0 else { return out.put_u8(4) };
+        out.put_u8(5);
+        out.put_u64(0);
+        put_sized(out, json);
     }
 
-    /// Returns the request for a linearizable query.
-    pub fn read(json: Bytes) -> Result<Ask, JsonError> {
+    fn decode(mut bytes: Bytes) -> Result<Self, WireError> {
+        let json = match bytes.try_get_u8()? {
+            4 => None,
+            5 if bytes.try_get_u64()? == 0 => Some(take_sized(&mut bytes)?),
+            value => return Err(WireError::Unknown { what: "forwarding result", value }),
+        };
+        at_end(&bytes).map(|()| Self(json))
+    }
+}
+
+impl<S: JsonMachine> InJson<S> {
+    pub fn command(json: &[u8]) -> Result<JsonCommand, JsonError> {
+        let command = JsonCommand::new(COMMAND, json);
+        Self::decode(command.0.clone()).map(|_| command)
+    }
+
+    pub fn query(json: Bytes) -> Result<JsonQuery, JsonError> {
         serde_json::from_slice::<S::Query>(&json)?;
-        Ok(Ask::Read(Query::Get { key: json }))
+        Ok(JsonQuery(json))
     }
 
     pub const fn machine(&self) -> &S {
@@ -68,61 +115,16 @@ impl<S: JsonMachine> InJson<S> {
     }
 }
 
-/// Returns the JSON in the response to a command or a query. Returns `None` if the result was too large, or has no form in JSON.
-pub fn json_in(answer: Answer) -> Option<Bytes> {
-    let (Answer::Written(Outcome::ConditionFailed { current: json }) | Answer::Value(json)) = answer else {
-        return None;
-    };
-    json.map(|json| json.value)
-}
-
-fn entry(kind: u8, json: &[u8]) -> EncodedRequest {
-    EncodedRequest::unchecked([&[FORMAT, 0, kind], json].concat().into())
-}
-
-fn result(value: &impl Serialize) -> Option<Versioned> {
-    let json = serde_json::to_vec(value).ok().filter(|json| json.len() <= MAX_VALUE_BYTES)?;
-    Some(Versioned { value: json.into(), version: 0 })
-}
-
-impl<S: JsonMachine> StateMachine for InJson<S> {
-    type Command = Entry<S::Command>;
-    type Output = Outcome;
-    type Query = Query;
-    type Reply = Answer;
-    type Snapshot = Self;
-
-    fn apply(&mut self, entry: Self::Command) -> Outcome {
-        match entry {
-            Entry::Init { cluster } => Outcome::ClusterInitialized { cluster: *self.cluster.get_or_insert(cluster) },
-            Entry::Command(command) => {
-                self.version += 1;
-                Outcome::ConditionFailed { current: result(&self.machine.apply(command)) }
-            }
-        }
-    }
-
-    fn query(&self, query: &Query) -> Answer {
-        let Query::Get { key: json } = query else { return Answer::Version(self.version) };
-        Answer::Value(serde_json::from_slice(json).ok().and_then(|query| result(&self.machine.query(&query))))
-    }
-
-    fn snapshot(&self) -> Self {
-        let mut machine = S::default();
-        machine.restore(self.machine.snapshot());
-        Self { machine, views: BTreeMap::new(), ..*self }
-    }
-
-    fn restore(&mut self, snapshot: Self) {
-        *self = Self { next_view: self.next_view, ..snapshot };
-    }
-}
-
 impl<S: JsonMachine> Application for InJson<S> {
+    type Write = JsonCommand;
+    type Read = JsonQuery;
+    type Reply = JsonReply;
+    type Entry = Entry<S::Command>;
+    type Snapshot = Self;
     type Reader = Vec<u8>;
     type DecodeError = JsonError;
 
-    fn decode(entry: Bytes) -> Result<Self::Command, JsonError> {
+    fn decode(entry: Bytes) -> Result<Self::Entry, JsonError> {
         match &entry[..] {
             [FORMAT, 0, _, json @ ..] if json.len() > MAX_VALUE_BYTES => Err(JsonError::TooLarge(json.len())),
             [FORMAT, 0, INIT, json @ ..] => Ok(Entry::Init { cluster: serde_json::from_slice(json)? }),
@@ -131,8 +133,30 @@ impl<S: JsonMachine> Application for InJson<S> {
         }
     }
 
-    fn init_command(cluster: u64) -> EncodedRequest {
-        entry(INIT, cluster.to_string().as_bytes())
+    fn apply(&mut self, entry: Self::Entry, is_awaited: bool) -> Option<JsonReply> {
+        match entry {
+            Entry::Init { cluster } => {
+                self.cluster.get_or_insert(cluster);
+                None
+            }
+            Entry::Command(command) => {
+                self.version += 1;
+                let output = self.machine.apply(command);
+                is_awaited.then(|| JsonReply::of(&output))
+            }
+        }
+    }
+
+    fn read(&self, JsonQuery(json): &JsonQuery) -> JsonReply {
+        serde_json::from_slice(json).map_or(JsonReply(None), |query| JsonReply::of(&self.machine.query(&query)))
+    }
+
+    fn accept(entry: Bytes) -> Option<JsonCommand> {
+        Self::decode(entry.clone()).ok().map(|_| JsonCommand(entry))
+    }
+
+    fn first_write(&mut self, raft: &Raft) -> Option<JsonCommand> {
+        self.cluster.is_none().then(|| JsonCommand::new(INIT, raft.config().boot_nonce.to_string().as_bytes()))
     }
 
     fn cluster(&self) -> Option<u64> {
@@ -145,10 +169,6 @@ impl<S: JsonMachine> Application for InJson<S> {
 
     fn snapshot_bytes(&self) -> u64 {
         self.snapshot_bytes
-    }
-
-    fn as_store(&self) -> Option<&State> {
-        None
     }
 
     /// Reads the snapshot back, because it will replace the only other copy of the state, the log.
@@ -193,6 +213,10 @@ impl<S: JsonMachine> Application for InJson<S> {
         let mut restored = Self { cluster, version, snapshot_bytes, ..Self::default() };
         restored.machine.restore(snapshot);
         Ok(restored)
+    }
+
+    fn restore(&mut self, snapshot: Self) {
+        *self = Self { next_view: self.next_view, ..snapshot };
     }
 }
 

@@ -1,24 +1,24 @@
-//! A [`StateMachine`](crate::state_machine::StateMachine) that is replicated with Raft. Each node is a state machine without I/O.
+//! An [`Application`] that is replicated with Raft. Each node is a state machine without I/O.
 //!
 //! A request first waits until a leader is known, or until its deadline. Any node then serves a read locally, using Raft's read index. If
 //! the leader receives a write, it proposes the write. If a follower receives a write, it forwards the write to the leader.
 //!
 //! If the leader changes, the outcome of a write may be unknown. A write with a client session is then retried with the next leader,
 //! because the session prevents a second execution. A write without a session is never retried, and fails with `OutcomeUnknown`.
-//! In data format 3, a follower tags its writes, and finds their outcome in its own log.
+//! If the application allows it, a follower tags its writes, and finds their outcome in its own log.
 //!
 //! The first leader that commits an entry assigns the cluster id. The table shows which modules cover each topic.
 //!
 //! | topic | modules |
 //! |---|---|
-//! | the replicated state: the key-value store, or a user's machine | [`application`](self), [`store`](self), [`json`] |
-//! | requests, responses and messages between nodes | [`message`](self), [`replies`](self), [`wire`](self) |
+//! | the replicated state, and a user's machine as such a state | [`application`](self), [`json`] |
+//! | requests, responses and messages between nodes | [`message`](self), [`wire`](self) |
 //! | the state of a node | [`node`](self), [`snapshots`](self), [`forwards`](self) |
 //! | local requests and forwarded requests | [`requests`](self), [`forwarding`](self) |
-//! | Raft events, applying entries, cluster initialisation | [`raft_events`](self), [`cluster_init`](self) |
+//! | Raft events, applying entries | [`raft_events`](self) |
 //! | local snapshots, snapshot installs, backups | [`own_snapshot`](self), [`install`](self), [`backups`](self) |
 //! | recovery after a restart, and readiness | [`recovery`](self), [`catch_up`](self) |
-//! | the lease clock, the limit of the history, prompt commits | [`duties`](self) |
+//! | the application's own writes and reports, prompt commits | [`duties`](self) |
 //! | memory | [`limits`](self) |
 
 use crate::node_id::NodeId;
@@ -27,13 +27,12 @@ use crate::raft::{self, Raft};
 
 mod application;
 mod backups;
+mod bugs;
 mod catch_up;
-mod cluster_init;
 mod duties;
 mod forwarding;
 mod forwards;
 mod install;
-#[doc(hidden)]
 pub mod json;
 mod limits;
 mod message;
@@ -41,31 +40,27 @@ mod node;
 mod own_snapshot;
 mod raft_events;
 mod recovery;
-mod replies;
 mod requests;
 mod snapshots;
-mod store;
 #[cfg(test)]
 mod tests;
 mod wire;
 
+pub use application::{Agenda, Application, Standing, Tag};
 pub use message::{
-    Administration, Answer, Ask, Command, Event, Forwarding, Message, OpenedView, Query, RequestError, RequestId, Timer,
+    Administration, Answer, Ask, Command, Event, Forwarding, Message, OpenedView, RequestError, RequestId, Timer,
 };
-pub use node::Counters;
-pub use recovery::RecoverError;
-pub use store::{RaftKv, Recovery};
+pub use node::{Counters, Replicated};
+pub use recovery::{RecoverError, Replay};
 pub use wire::PROTOCOL;
-#[doc(hidden)]
-pub use {application::Application, node::Replicated, recovery::Replay, store::KeyValue};
 
 impl<A: Application> Protocol for Replicated<A> {
     type Peer = NodeId;
-    type Message = Message;
-    type Command = Command;
+    type Message = Message<A::Reply>;
+    type Command = Command<A>;
     type Timer = Timer;
     type Record = raft::Record;
-    type Event = Event;
+    type Event = Event<A::Reply>;
 
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Effects<Self>) {
         match input {

@@ -1,18 +1,17 @@
 //! The state of a replicated node and its accessors.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::collections::BTreeMap;
 
-use super::application::Application;
+use super::application::{Application, Standing};
 use super::forwards::ForwardsSeen;
-use super::message::{Administration, Query, RequestId, Timer};
+use super::message::{Administration, RequestId, Timer};
 use super::snapshots::Snapshots;
 use crate::deadlines::Deadlines;
-use crate::kv::{EncodedRequest, State};
+use crate::defaults::MAX_REQUESTS;
 use crate::memory::Limits;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
-use crate::raft::{Index, Position, Raft, Term, Ticket};
+use crate::raft::{Index, Position, Raft, RoleName, Term, Ticket};
 
 /// Statistics since the node started, for operators.
 #[derive(Clone, Copy, Debug, Default)]
@@ -30,7 +29,7 @@ pub struct Counters {
 pub struct Replicated<A: Application> {
     pub(super) raft: Raft,
     pub(super) state: A,
-    pub(super) requests: BTreeMap<RequestId, Request>,
+    pub(super) requests: BTreeMap<RequestId, Request<A>>,
     /// Maps each request that waits for a result from Raft to its sender. A write moves to the field `proposed` once it is in the log.
     pub(super) tickets: BTreeMap<Ticket, Origin>,
     pub(super) next_ticket: u64,
@@ -41,7 +40,6 @@ pub struct Replicated<A: Application> {
     pub(super) deadlines: Deadlines<Timer>,
     pub(super) raft_effects: Effects<Raft>,
     pub(super) counters: Counters,
-    pub(super) ready: UpgradeReadiness,
     pub(super) limits: Limits,
     pub(super) catch_up: CatchUp,
     pub(super) duties: Duties,
@@ -56,8 +54,8 @@ pub(super) enum CatchUp {
 }
 
 #[derive(Debug)]
-pub(super) struct Request {
-    pub(super) work: Work,
+pub(super) struct Request<A: Application> {
+    pub(super) work: Work<A>,
     pub(super) deadline: Time,
     pub(super) stage: Stage,
     /// True if an earlier attempt of this request may have succeeded. An error response must then not claim that nothing changed.
@@ -66,13 +64,13 @@ pub(super) struct Request {
     pub(super) is_tagged: bool,
 }
 
-impl Request {
+impl<A: Application> Request<A> {
     /// Returns true if the request is a write with a client session. Such a write is safe to retry.
     pub(super) fn has_session(&self) -> bool {
-        matches!(&self.work, Work::Write(request) if request.has_session())
+        matches!(&self.work, Work::Write(write) if A::has_session(write))
     }
 
-    /// Returns true if the request may change the store or the cluster.
+    /// Returns true if the request may change the state or the cluster.
     pub(super) const fn is_write(&self) -> bool {
         matches!(self.work, Work::Write(_) | Work::Administer(_))
     }
@@ -80,12 +78,11 @@ impl Request {
 
 /// The operation that a pending request must perform.
 #[derive(Debug)]
-pub(super) enum Work {
-    Write(EncodedRequest),
+pub(super) enum Work<A: Application> {
+    Write(A::Write),
     Administer(Administration),
-    Read(Query),
-    /// A request of data format 3 that only reads.
-    Look(EncodedRequest),
+    Read(A::Read),
+    Version,
     OpenView,
 }
 
@@ -119,29 +116,11 @@ pub(super) enum Origin {
 pub(super) struct Duties {
     /// The term in which this node has applied its own no-op, and so all older entries.
     pub(super) leads_in: Option<Term>,
-    /// Whether this node was such a leader after the previous step.
-    pub(super) was_leading: bool,
-    /// The lease clock after the previous step.
-    pub(super) clock: Duration,
-    /// No earlier than the proposal of the latest tick.
-    pub(super) ticked_at: Time,
-    pub(super) is_tick_in_flight: bool,
-    /// The limit of the history that this leader has proposed.
-    pub(super) proposed_limit: Option<u64>,
     /// The latest commit index that was sent to each follower.
     pub(super) sent_commit: BTreeMap<NodeId, Index>,
     /// The followers whose clients wait for the latest commit.
     pub(super) waiting: Vec<NodeId>,
     pub(super) announced_at: Time,
-}
-
-/// A cluster that an older netbelt version created is upgraded only when all members support the upgrade (see `cluster_init`). This struct
-/// lists the members that have reported their support to the leader of `term`.
-#[derive(Debug, Default)]
-pub(super) struct UpgradeReadiness {
-    pub(super) term: Term,
-    pub(super) members: BTreeSet<NodeId>,
-    pub(super) proposed: bool,
 }
 
 impl<A: Application> Replicated<A> {
@@ -160,7 +139,6 @@ impl<A: Application> Replicated<A> {
             deadlines: Deadlines::on(Timer::Deadline),
             raft_effects: Effects::new(),
             counters: Counters::default(),
-            ready: UpgradeReadiness::default(),
             limits: Limits::default(),
             catch_up: CatchUp::Unknown,
             duties: Duties::default(),
@@ -171,9 +149,16 @@ impl<A: Application> Replicated<A> {
         &self.raft
     }
 
-    #[doc(hidden)]
     pub const fn application(&self) -> &A {
         &self.state
+    }
+
+    pub(crate) const fn application_mut(&mut self) -> &mut A {
+        &mut self.state
+    }
+
+    pub(crate) fn into_parts(self) -> (Raft, A) {
+        (self.raft, self.state)
     }
 
     pub const fn counters(&self) -> Counters {
@@ -185,9 +170,23 @@ impl<A: Application> Replicated<A> {
         self.requests.len()
     }
 
-    /// Returns the key-value store, if it has switched to data format 3.
-    pub(super) fn switched(&self) -> Option<&State> {
-        self.state.as_store().filter(|state| state.is_switched())
+    /// Returns true if too many requests are pending. Requests that have timed out still count while they are pending in Raft.
+    pub(super) fn is_overloaded(&self) -> bool {
+        self.requests.len().max(self.tickets.len() + self.proposed.len()) >= MAX_REQUESTS
+    }
+
+    pub(super) fn leads_in(&self, term: Term) -> bool {
+        self.raft.role() == RoleName::Leader && self.raft.hard_state().current_term == term
+    }
+
+    pub(super) fn standing(&mut self, now: Time) -> (Standing<'_>, &mut A) {
+        let leads = self.duties.leads_in.is_some_and(|term| self.leads_in(term));
+        let is_overloaded = self.is_overloaded();
+        (Standing { now, raft: &self.raft, limits: &self.limits, leads, is_overloaded }, &mut self.state)
+    }
+
+    pub(super) fn accepts_writes(&mut self, now: Time) -> bool {
+        self.standing(now).0.accepts_writes()
     }
 
     pub(super) fn take_ticket(&mut self, origin: Origin) -> Ticket {

@@ -5,15 +5,13 @@ use bytes::Bytes;
 use super::application::Application;
 use super::message::{Answer, Event, Forwarding, Message, RequestError, RequestId, Timer};
 use super::node::{Origin, Replicated, Request, Stage, Work};
-use crate::kv::entry::Tag;
 use crate::node_id::NodeId;
 use crate::protocol::{Effect, Effects, Input, Protocol, Time};
-use crate::raft::{self, Body, Entry, Payload, Position, Raft, Refusal, RoleName, Term, Ticket};
+use crate::raft::{self, Body, Entry, Payload, Position, Raft, Refusal, Term, Ticket};
 
 /// Work that is deferred until all effects of one Raft step have been handled.
-#[derive(Default)]
-struct DeferredWork {
-    init_cluster: bool,
+struct DeferredWork<W> {
+    first_write: Option<W>,
     submit: bool,
     /// Snapshot chunks to send, as pairs of follower and chunk number.
     chunks: Vec<(NodeId, u64)>,
@@ -24,7 +22,7 @@ impl<A: Application> Replicated<A> {
     pub(super) fn step_raft(&mut self, now: Time, input: Input<Raft>, out: &mut Effects<Self>) {
         let mut effects = std::mem::take(&mut self.raft_effects);
         self.raft.step(now, input, &mut effects);
-        let mut next = DeferredWork::default();
+        let mut next = DeferredWork { first_write: None, submit: false, chunks: Vec::new() };
         for effect in effects.drain() {
             match effect {
                 Effect::Persist(record) => out.persist(record),
@@ -46,17 +44,23 @@ impl<A: Application> Replicated<A> {
         for (to, number) in next.chunks {
             self.offer_chunk(now, to, number, out);
         }
-        if next.init_cluster {
-            self.init_cluster(now, out);
+        if let Some(write) = next.first_write {
+            self.propose(now, Origin::Internal, write, out);
         }
         if next.submit {
             self.submit_waiting(now, out);
         }
     }
 
-    fn on_raft_event(&mut self, now: Time, event: raft::Event, next: &mut DeferredWork, out: &mut Effects<Self>) {
+    fn on_raft_event(
+        &mut self,
+        now: Time,
+        event: raft::Event,
+        next: &mut DeferredWork<A::Write>,
+        out: &mut Effects<Self>,
+    ) {
         match event {
-            raft::Event::Committed(entries) => next.init_cluster |= self.apply(entries, out),
+            raft::Event::Committed(entries) => self.apply(entries, next, out),
             raft::Event::Proposed { ticket, position } => self.on_proposed(ticket, position, out),
             raft::Event::ReadReady { tickets } => self.serve_reads(now, &tickets, out),
             raft::Event::Dropped { tickets } => self.on_dropped(&tickets, out),
@@ -99,15 +103,14 @@ impl<A: Application> Replicated<A> {
         }
     }
 
-    /// Applies committed entries. Returns true if this node is the leader and should [initialise](Self::init_cluster) the cluster.
-    pub(super) fn apply(&mut self, entries: Vec<Entry>, out: &mut Effects<Self>) -> bool {
-        let (before, mut init, mut should_report) = (self.state.version(), false, false);
+    fn apply(&mut self, entries: Vec<Entry>, next: &mut DeferredWork<A::Write>, out: &mut Effects<Self>) {
+        let (before, mut should_report) = (self.state.version(), false);
         for entry in entries {
-            should_report |= Self::should_report_ready(entry.position.index.0, matches!(entry.payload, Payload::Noop));
+            should_report |= Self::is_report_due(&entry);
             let proposal = self.proposed.remove(&entry.position.index);
             let origin = proposal.filter(|(position, _)| *position == entry.position).map(|(_, origin)| origin);
             match entry.payload {
-                Payload::Noop => init |= self.on_noop(entry.position.term, out),
+                Payload::Noop => self.on_noop(entry.position.term, next, out),
                 Payload::Configuration(_) => self.on_members_committed(origin, out),
                 Payload::Command(bytes) => self.apply_command(bytes, entry.position, origin, out),
             }
@@ -122,26 +125,25 @@ impl<A: Application> Replicated<A> {
             out.emit(Event::Changed { through });
         }
         if should_report {
-            self.report_ready(out);
+            self.report(out);
         }
-        init
     }
 
-    /// Handles the first entry of the leader of `term`, which follows all entries of older terms that will ever be committed. Returns true
-    /// if this node is that leader and should initialise the cluster.
-    fn on_noop(&mut self, term: Term, out: &mut Effects<Self>) -> bool {
+    /// Handles the first entry of the leader of `term`, which follows all entries of older terms that will ever be committed.
+    fn on_noop(&mut self, term: Term, next: &mut DeferredWork<A::Write>, out: &mut Effects<Self>) {
         for id in self.tagged_before(term) {
             self.on_lost(Origin::Local(id), out);
         }
-        let is_own = term == self.raft.hard_state().current_term && self.raft.role() == RoleName::Leader;
-        self.duties.leads_in = is_own.then_some(term);
-        is_own && self.should_init_cluster()
+        self.duties.leads_in = self.leads_in(term).then_some(term);
+        if self.leads_in(term) {
+            next.first_write = self.state.first_write(&self.raft);
+        }
     }
 
     /// `origin` is set if this node has proposed the command.
     fn apply_command(&mut self, bytes: Bytes, position: Position, mut origin: Option<Origin>, out: &mut Effects<Self>) {
         // The follower that tagged a write answers it after its own apply, so its client can read the write there.
-        if let Some(tag) = Tag::of(&bytes) {
+        if let Some(tag) = A::tag_of(&bytes) {
             if let Some(Origin::Peer { node, .. }) = origin {
                 self.duties.waiting.push(node);
             }
@@ -150,16 +152,14 @@ impl<A: Application> Replicated<A> {
         self.snapshots.count_applied(bytes.len());
         // Panic if the command cannot be decoded, because skipping it would make this node's state diverge. Leaders validate commands before
         // they propose them, so an undecodable command can only come from a newer version of the program.
-        let command = A::decode(bytes).unwrap_or_else(|e| panic!("cannot apply {position:?}: {e}"));
-        match origin {
-            Some(Origin::Local(id)) => {
-                let answer = self.state.execute(command, true);
-                self.answer(id, Ok(answer), out);
+        let entry = A::decode(bytes).unwrap_or_else(|e| panic!("cannot apply {position:?}: {e}"));
+        let is_awaited = matches!(origin, Some(Origin::Local(_) | Origin::Peer { .. }));
+        match origin.zip(self.state.apply(entry, is_awaited)) {
+            Some((Origin::Local(id), reply)) => self.answer(id, Ok(Answer::Reply(reply)), out),
+            Some((Origin::Peer { node, id, term }, reply)) => {
+                out.send(node, Message::Forwarded { id, term, result: Forwarding::Applied(reply) });
             }
-            Some(Origin::Peer { node, id, term }) => {
-                out.send(node, Message::Forwarded { id, term, result: Forwarding::Applied(self.state.apply(command)) });
-            }
-            Some(Origin::Internal) | None => drop(self.state.execute(command, false)),
+            Some((Origin::Internal, _)) | None => {}
         }
     }
 
@@ -177,8 +177,8 @@ impl<A: Application> Replicated<A> {
         for ticket in tickets {
             let Some(Origin::Local(id)) = self.tickets.remove(ticket) else { continue };
             let answer = match self.requests.get(&id) {
-                Some(Request { work: Work::Read(query), .. }) => Ok(self.state.query(query)),
-                Some(Request { work: Work::Look(request), .. }) => Ok(self.look(request)),
+                Some(Request { work: Work::Read(read), .. }) => Ok(Answer::Reply(self.state.read(read))),
+                Some(Request { work: Work::Version, .. }) => Ok(Answer::Version(self.state.version())),
                 Some(Request { work: Work::OpenView, .. }) => self.open_backup(now, out),
                 Some(_) | None => continue,
             };
@@ -197,7 +197,7 @@ impl<A: Application> Replicated<A> {
     /// Handles a request that will never take effect. A local request is queued for a retry; a forwarded request gets `NotLeader`.
     pub(super) fn on_lost(&mut self, origin: Origin, out: &mut Effects<Self>) {
         match origin {
-            Origin::Internal => {} // The next leader will initialise the cluster.
+            Origin::Internal => {} // The next leader creates its own writes.
             Origin::Local(id) => {
                 if let Some(request) = self.requests.get_mut(&id) {
                     request.stage = Stage::Waiting { after: None };

@@ -6,8 +6,8 @@ use thiserror::Error;
 use super::application::Application;
 use super::node::Replicated;
 use super::snapshots::Snapshots;
-use crate::kv::snapshot::SnapshotError;
 use crate::raft::{self, Config, ConfigError, Raft, Record, Recovered};
+use crate::snapshot::SnapshotError;
 
 /// Rebuilds a node by replaying its records, oldest first.
 ///

@@ -1,12 +1,8 @@
 //! Handles the requests of this node's clients: accepts them, passes them to Raft or to the leader, and responds by their deadline.
 
-use super::application::Application;
+use super::application::{Application, Tag};
 use super::message::{Administration, Answer, Ask, Command, Event, Message, RequestError, RequestId};
 use super::node::{Origin, Replicated, Request, Stage, Work};
-use crate::defaults::MAX_REQUESTS;
-use crate::kv::command::{EncodedRequest, Outcome};
-use crate::kv::entry::{Entry, Tag};
-use crate::kv::request::{self, Rejection, Reply};
 use crate::mutant;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Input, Time};
@@ -14,39 +10,34 @@ use crate::raft::{self, Refusal, Term};
 
 /// Accepting and submitting requests.
 impl<A: Application> Replicated<A> {
-    pub(super) fn on_request(&mut self, now: Time, command: Command, out: &mut Effects<Self>) {
+    pub(super) fn on_request(&mut self, now: Time, command: Command<A>, out: &mut Effects<Self>) {
         let Command { id, ask, timeout } = command;
-        let is_write = matches!(&ask, Ask::Write(request) if !request.is_read()) || matches!(ask, Ask::Administer(_));
+        let is_write = matches!(ask, Ask::Write(_) | Ask::Administer(_));
         let must_reject = if is_write { !self.accepts_writes(now) } else { self.is_overloaded() };
         if must_reject && !matches!(ask, Ask::CloseView(_)) {
             return out.emit_at_once(Event::Answered { id, answer: Err(RequestError::Overloaded) });
         }
         let work = match ask {
-            Ask::Write(request) if request.is_read() => {
-                self.counters.reads += 1;
-                if request.is_stale_read() {
-                    return out.emit(Event::Answered { id, answer: Ok(self.look(&request)) });
-                }
-                Work::Look(request)
-            }
-            Ask::Write(request) => match self.answer_without_log(&request) {
-                Some(reply) => {
-                    return out.emit(Event::Answered { id, answer: Ok(reply.into_answer()) });
-                }
-                None => Work::Write(request),
+            Ask::Write(write) => match self.state.screen(&write, &self.raft) {
+                Some(reply) => return out.emit(Event::Answered { id, answer: Ok(Answer::Reply(reply)) }),
+                None => Work::Write(write),
             },
             Ask::Administer(what) => Work::Administer(what),
-            Ask::Read(query) => {
+            Ask::Read(read) => {
                 self.counters.reads += 1;
-                Work::Read(query)
+                Work::Read(read)
+            }
+            Ask::Version => {
+                self.counters.reads += 1;
+                Work::Version
             }
             Ask::OpenView => {
                 self.counters.reads += 1;
                 Work::OpenView
             }
-            Ask::ReadStale(query) => {
+            Ask::ReadStale(read) => {
                 self.counters.reads += 1;
-                return out.emit(Event::Answered { id, answer: Ok(self.state.query(&query)) });
+                return out.emit(Event::Answered { id, answer: Ok(Answer::Reply(self.state.read(&read))) });
             }
             Ask::OpenStaleView => {
                 self.counters.reads += 1;
@@ -63,35 +54,6 @@ impl<A: Application> Replicated<A> {
         self.submit(now, id, out);
     }
 
-    pub(super) fn look(&self, request: &EncodedRequest) -> Answer {
-        self.state.as_store().map_or(Answer::Done, |state| state.read(&request.to_read()).into_answer())
-    }
-
-    /// Rejects a write that an older member could not apply.
-    fn answer_without_log(&self, write: &EncodedRequest) -> Option<Reply> {
-        let state =
-            self.state.as_store().filter(|state| !state.is_switched() || mutant!("lease_keep_alive_without_quorum"))?;
-        let Ok(Entry::Request(_, request)) = Entry::decode(write.as_bytes().clone()) else { return None };
-        if !state.is_switched() {
-            return (request != request::Request::Switch).then(|| state.rejection(Rejection::NotSwitched));
-        }
-        // The known bug: a leader that may have been deposed answers from its own state.
-        let request::Request::KeepAlive(ids) = request else { return None };
-        let lease = request::Request::Lease { id: *ids.first()?, with_keys: false };
-        (self.raft.progress()?.values().all(|follower| !follower.reachable)).then(|| state.read(&lease))
-    }
-
-    /// Returns true if too many requests are pending. Requests that have timed out still count while they are pending in Raft.
-    pub(super) fn is_overloaded(&self) -> bool {
-        self.requests.len().max(self.tickets.len() + self.proposed.len()) >= MAX_REQUESTS
-    }
-
-    /// Returns false if the node is overloaded, its disk has stalled, or too many bytes are uncommitted. A stalled disk would make writes
-    /// pile up, because a client sends a new write whenever its previous write times out.
-    pub(super) fn accepts_writes(&self, now: Time) -> bool {
-        !self.is_overloaded() && !self.raft.disk_stands_still(now) && !self.has_too_much_uncommitted()
-    }
-
     pub(super) fn submit_waiting(&mut self, now: Time, out: &mut Effects<Self>) {
         let waiting = self.requests.iter().filter(|(_, request)| matches!(request.stage, Stage::Waiting { .. }));
         for id in waiting.map(|(id, _)| *id).collect::<Vec<_>>() {
@@ -103,23 +65,23 @@ impl<A: Application> Replicated<A> {
     pub(super) fn submit(&mut self, now: Time, id: RequestId, out: &mut Effects<Self>) {
         let term = self.raft.hard_state().current_term;
         let Some(leader) = self.raft.leader() else { return };
-        let may_tag = self.switched().is_some() && !mutant!("follower_answers_before_apply");
         let Some(request) = self.requests.get_mut(&id) else { return };
         if !matches!(request.stage, Stage::Waiting { after } if after.is_none_or(|after| term > after)) {
             return;
         }
         match &request.work {
             Work::Write(write) if leader != self.raft.config().id => {
-                (request.stage, request.is_tagged) = (Stage::Forwarded(term), may_tag);
-                self.counters.forwarded += 1;
                 let tag = Tag { boot_nonce: self.raft.config().boot_nonce, request: id.0 };
-                let request = if may_tag { tag.attach_to(write.as_bytes()) } else { write.clone().into_bytes() };
+                let tagged = self.state.with_tag(write, tag).filter(|_| !mutant!("follower_answers_before_apply"));
+                (request.stage, request.is_tagged) = (Stage::Forwarded(term), tagged.is_some());
+                self.counters.forwarded += 1;
+                let request = tagged.unwrap_or_else(|| write.clone().into());
                 out.send(leader, Message::Forward { id, term, request });
             }
             Work::Write(write) => {
                 request.stage = Stage::InRaft;
                 let write = write.clone();
-                if !self.has_room_for(&write) {
+                if self.state.would_exceed(&write, self.limits.data) {
                     return self.fail_request(id, RequestError::Overloaded, out);
                 }
                 self.propose(now, Origin::Local(id), write, out);
@@ -136,7 +98,7 @@ impl<A: Application> Replicated<A> {
                     out.send(leader, Message::Administer { id, term, what: administration });
                 }
             }
-            Work::Read(_) | Work::Look(_) | Work::OpenView => {
+            Work::Read(_) | Work::Version | Work::OpenView => {
                 request.stage = Stage::InRaft;
                 let ticket = self.take_ticket(Origin::Local(id));
                 self.step_raft(now, Input::Requested(raft::Command::Read { ticket }), out);
@@ -159,10 +121,10 @@ impl<A: Application> Replicated<A> {
         self.step_raft(now, Input::Requested(command), out);
     }
 
-    pub(super) fn propose(&mut self, now: Time, origin: Origin, request: EncodedRequest, out: &mut Effects<Self>) {
+    pub(super) fn propose(&mut self, now: Time, origin: Origin, write: A::Write, out: &mut Effects<Self>) {
         self.counters.proposals += u64::from(!matches!(origin, Origin::Internal));
         let ticket = self.take_ticket(origin);
-        let command = request.into_bytes();
+        let command = write.into();
         self.step_raft(now, Input::Requested(raft::Command::Propose { ticket, command }), out);
     }
 }
@@ -203,7 +165,7 @@ impl<A: Application> Replicated<A> {
             return; // The old leader may still come back and respond.
         }
         let is_other = leader != Some(self.raft.config().id);
-        let lost = |request: &Request| match request.stage {
+        let lost = |request: &Request<A>| match request.stage {
             Stage::Forwarded(then) => then < term && !request.is_tagged,
             Stage::Proposed => is_other && request.has_session(),
             Stage::Waiting { .. } | Stage::InRaft => false,
@@ -225,7 +187,7 @@ impl<A: Application> Replicated<A> {
     /// Returns the tagged writes that were forwarded before `term`, and have not appeared in the log.
     pub(super) fn tagged_before(&self, term: Term) -> Vec<RequestId> {
         let is_older =
-            |request: &Request| request.is_tagged && matches!(request.stage, Stage::Forwarded(then) if then < term);
+            |request: &Request<A>| request.is_tagged && matches!(request.stage, Stage::Forwarded(then) if then < term);
         self.requests.iter().filter(|(_, request)| is_older(request)).map(|(id, _)| *id).collect()
     }
 
@@ -253,9 +215,14 @@ impl<A: Application> Replicated<A> {
         self.answer(id, Err(if may_be_done { RequestError::OutcomeUnknown } else { error }), out);
     }
 
-    pub(super) fn answer(&mut self, id: RequestId, answer: Result<Answer, RequestError>, out: &mut Effects<Self>) {
+    pub(super) fn answer(
+        &mut self,
+        id: RequestId,
+        answer: Result<Answer<A::Reply>, RequestError>,
+        out: &mut Effects<Self>,
+    ) {
         let Some(request) = self.requests.remove(&id) else { return };
-        let is_forgotten = matches!(&answer, Ok(Answer::Written(Outcome::Forgotten | Outcome::NameForgotten)));
+        let is_forgotten = matches!(&answer, Ok(Answer::Reply(reply)) if A::is_forgotten(reply));
         // An earlier attempt of this write may have succeeded. If its result or the client's session was evicted, the outcome is unknown.
         let answer = if is_forgotten && request.may_be_done { Err(RequestError::OutcomeUnknown) } else { answer };
         if answer.as_ref().is_err_and(|error| error.is_independent_of_disk()) {

@@ -1,6 +1,6 @@
 //! The state of a node's snapshots: local snapshots, snapshots that it sends or receives, and backups.
 //!
-//! Snapshots are read from [views](crate::kv::view) of the state, one chunk at a time, so that writes can continue in between.
+//! Snapshots are read from views of the state, one chunk at a time, so that writes can continue in between.
 //!
 //! A node writes a local snapshot after it has applied a configured number of bytes. The threshold is at least half the size of the
 //! previous snapshot, so that a large state is not rewritten for only a few changes. A node with little memory writes it earlier, because a
@@ -12,12 +12,11 @@ use bytes::Bytes;
 
 use super::application::Application;
 use super::message::RequestId;
-use crate::kv::snapshot::SnapshotError;
-use crate::kv::view::ViewId;
 use crate::memory::{Limits, Written};
 use crate::node_id::NodeId;
 use crate::protocol::Time;
 use crate::raft::{ENTRY_MEMORY, InstallSnapshot, Term};
+use crate::snapshot::{SnapshotError, ViewId};
 
 /// The snapshots in progress, and the counters that trigger the next local snapshot.
 #[derive(Debug)]

@@ -12,10 +12,12 @@ use crate::faults::{draw_within, pick};
 use crate::history::Span;
 use crate::world::World;
 use netbelt_protocols::kv::command::{Operation, Outcome, SessionId, SessionRequest};
+use netbelt_protocols::kv::request::Reply;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::Time;
-use netbelt_protocols::raft::Entry;
-use netbelt_protocols::replicated::{self, Answer, Ask, KeyValue, Query, RaftKv, RequestError, RequestId};
+use netbelt_protocols::raft::{Config, Entry, Raft, Record};
+use netbelt_protocols::raft_kv::{Ask, Command, Query, RaftKv};
+use netbelt_protocols::replicated::{Administration, Answer, RequestError, RequestId};
 
 /// Request timeout of a client without a session.
 pub(super) const CLIENT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -69,19 +71,29 @@ impl Default for Clients {
 }
 
 impl Load for Clients {
-    type State = KeyValue;
+    type Node = RaftKv;
+    type Reply = Reply;
 
-    fn limit_sessions(node: RaftKv, clients: usize) -> RaftKv {
-        node.remembering(clients)
+    fn recover(config: Config, snapshot_every: u64, records: &[Record], sessions: Option<usize>) -> RaftKv {
+        let node = RaftKv::recover(config, snapshot_every, records.iter().cloned());
+        sessions.into_iter().fold(node.expect("the configuration and its records are valid"), RaftKv::remembering)
+    }
+
+    fn raft(node: &RaftKv) -> &Raft {
+        node.raft()
     }
 
     fn latest_change(node: &RaftKv) -> u64 {
         node.changes().latest()
     }
 
-    fn probe(node: NodeId) -> Ask {
+    fn probe(id: RequestId, node: NodeId) -> Command {
         let set = Operation::Set { key: Bytes::from("probe"), value: Bytes::from(format!("{node}")), condition: None };
-        Ask::Write(SessionRequest::once(set).encode())
+        Command { id, ask: Ask::Write(SessionRequest::once(set).encode()), timeout: CLIENT_TIMEOUT }
+    }
+
+    fn operation(id: RequestId, what: Option<Administration>, timeout: Duration) -> Command {
+        Command { id, ask: what.map_or(Ask::Snapshot, Ask::Administer), timeout }
     }
 
     fn next_at(&self) -> Option<Time> {
@@ -125,14 +137,15 @@ impl Load for Clients {
         &mut self,
         world: &World<RaftKv>,
         id: RequestId,
-        answer: Result<Answer, RequestError>,
+        answer: Result<Answer<Reply>, RequestError>,
     ) -> Result<(), String> {
         let Some(request) = self.pending.get(&id) else { return Ok(()) };
-        match (&request.operation, answer) {
-            (KvOperation::Write(..), Ok(Answer::Written(outcome @ (Outcome::Forgotten | Outcome::NameTaken)))) => {
+        let reply = answer.map(|answer| if let Answer::Reply(reply) = answer { Some(reply) } else { None });
+        match (&request.operation, reply) {
+            (KvOperation::Write(..), Ok(Some(Reply::Outcome(outcome @ (Outcome::Forgotten | Outcome::NameTaken))))) => {
                 return Err(format!("exactly-once: {id:?} got the answer {outcome:?}"));
             }
-            (KvOperation::Write(..), Ok(Answer::Written(Outcome::NameForgotten))) => {
+            (KvOperation::Write(..), Ok(Some(Reply::Outcome(Outcome::NameForgotten)))) => {
                 let (client, is_sure) = (request.client, request.tries == 0);
                 self.rename(world, client);
                 if is_sure {
@@ -142,13 +155,13 @@ impl Load for Clients {
                     self.finish(world, id, None);
                 }
             }
-            (KvOperation::Write(write, _), Ok(Answer::Written(ref outcome)))
+            (KvOperation::Write(write, _), Ok(Some(Reply::Outcome(ref outcome))))
                 if let Some(write_result) = WriteResult::new(outcome) =>
             {
                 self.finish(world, id, Some(KvOperation::Write(write.clone(), Some(write_result))));
             }
-            (KvOperation::Get(_), Ok(Answer::Value(value))) => {
-                self.finish(world, id, Some(KvOperation::Get(Some(value.map(|v| v.value)))));
+            (KvOperation::Get(_), Ok(Some(Reply::Record(record)))) => {
+                self.finish(world, id, Some(KvOperation::Get(Some(record.map(|record| record.current.value)))));
             }
             (KvOperation::Write(..), Err(RequestError::OutcomeUnknown)) => self.outcome_unknown(world, id),
             (KvOperation::Write(..), Err(RequestError::NoLeader | RequestError::Overloaded)) if request.tries > 0 => {
@@ -227,7 +240,7 @@ impl Clients {
             Some(_) => draw_within(world.rng(), &(Duration::from_millis(1)..=SESSION_TIMEOUT)),
             None => CLIENT_TIMEOUT,
         };
-        let is_accepted = world.request(request.node, replicated::Command { id, ask, timeout });
+        let is_accepted = world.request(request.node, Command { id, ask, timeout });
         let client = &mut self.clients[request.client];
         if is_accepted {
             client.in_flight = Some(id);

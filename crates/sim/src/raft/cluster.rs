@@ -22,7 +22,7 @@ use rand_chacha::rand_core::Rng;
 use serde::Serialize;
 
 use super::checker::{Checker, check_pairs};
-use super::clients::{CLIENT_TIMEOUT, Clients};
+use super::clients::Clients;
 use super::load::{Load, Node};
 use super::operator::{self, MEMBERS, Operator};
 use crate::faults::{Kind, TICK, draw_rate, percent};
@@ -33,7 +33,7 @@ use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::Time;
 use netbelt_protocols::raft::progress::Window;
 use netbelt_protocols::raft::{self, RoleName, invariants};
-use netbelt_protocols::replicated::{self, Answer, Event, Replicated, RequestError, RequestId};
+use netbelt_protocols::replicated::{Answer, Event, RequestError, RequestId};
 
 /// Time limit for every node to serve a write after the faults end: ten times the longest election timeout.
 pub const RECOVERY: Duration = Duration::from_secs(3);
@@ -171,9 +171,7 @@ impl<L: Load> Scenario for Replicas<L> {
             if !config.initial.contains(id) {
                 config.initial = raft::Configuration::default(); // the node joined after the cluster was founded
             }
-            let node = Replicated::recover(config, SNAPSHOT_EVERY, records);
-            let node = node.expect("the configuration and its records are valid");
-            if let Some(clients) = remembered { L::limit_sessions(node, clients) } else { node }
+            L::recover(config, SNAPSHOT_EVERY, &records, remembered)
         })
     }
 
@@ -183,7 +181,7 @@ impl<L: Load> Scenario for Replicas<L> {
 
     fn act(&mut self, world: &mut World<Node<L>>) {
         self.clients.send_requests(world, &mut self.next_request);
-        self.operator.send_request(world, &mut self.next_request);
+        self.operator.send_request::<L>(world, &mut self.next_request);
         if self.cleanup_at.is_some_and(|at| at <= world.now()) {
             self.retire_non_members(world);
         }
@@ -191,29 +189,7 @@ impl<L: Load> Scenario for Replicas<L> {
 
     fn on_occurrence(&mut self, world: &mut World<Node<L>>, occurrence: Occurrence<Node<L>>) -> Result<(), String> {
         match occurrence {
-            Occurrence::Emitted { node, event: Event::Answered { id, answer } } => {
-                self.check_commit(world, node)?;
-                self.on_answer(world, node, id, answer)
-            }
-            Occurrence::Emitted { node, event: Event::Changed { through } } => {
-                match world.machine(node).map(L::latest_change) {
-                    Some(latest) if latest < through => {
-                        Err(format!("{node} announced changes up to version {through}, but has only {latest}"))
-                    }
-                    Some(_) | None => Ok(()),
-                }
-            }
-            Occurrence::Emitted { node: _, event: Event::MembersChanged(_) } => Ok(()),
-            Occurrence::Emitted { node, event: Event::SnapshotRefused { from, why } } => {
-                Err(format!("{node} rejects the snapshot of {from}: {why}"))
-            }
-            Occurrence::Emitted { node, event: Event::RoleChanged { role, term, .. } } => {
-                if role == RoleName::Leader {
-                    // The node may have stepped down since it emitted this event, so its current state may belong to a later term.
-                    self.checker.on_leader(node, term, world.machine(node).map(Replicated::raft))?;
-                }
-                invariants::election_safety(world.machines().map(Replicated::raft))
-            }
+            Occurrence::Emitted { node, event } => self.on_event(world, node, event.into()),
             Occurrence::Durable { node, records } => {
                 self.checker.on_durable(node, &records)?;
                 self.check_commit(world, node)
@@ -250,18 +226,18 @@ impl<L: Load> Scenario for Replicas<L> {
 
     /// Runs the expensive checks, which compare the complete logs and stores and check the client history.
     fn check_end(&self, world: &World<Node<L>>) -> Result<(), String> {
-        let nodes: Vec<_> = world.machines().map(Replicated::raft).collect();
+        let nodes: Vec<_> = world.machines().map(L::raft).collect();
         check_pairs(&nodes)?;
         self.clients.check_end(world, || self.checker.committed_log(&nodes))
     }
 
     fn begin_firewall(&mut self, world: &World<Node<L>>) -> bool {
-        let can_spare_voter = world.machines().all(|node| node.raft().configuration().voters().count() >= 3);
+        let can_spare_voter = world.machines().all(|node| L::raft(node).configuration().voters().count() >= 3);
         self.pre_vote && self.check_quorum && can_spare_voter
     }
 
     fn leadership(machine: &Node<L>) -> Option<Leadership<NodeId>> {
-        Some((machine.raft().leader()?, machine.raft().hard_state().current_term.0))
+        Some((L::raft(machine).leader()?, L::raft(machine).hard_state().current_term.0))
     }
 
     fn serve(&mut self, world: &mut World<Node<L>>, _: NodeId, healthy: &[NodeId]) -> bool {
@@ -284,10 +260,34 @@ impl<L: Load> Scenario for Replicas<L> {
 }
 
 impl<L: Load> Replicas<L> {
+    fn on_event(&mut self, world: &mut World<Node<L>>, node: NodeId, event: Event<L::Reply>) -> Result<(), String> {
+        match event {
+            Event::Answered { id, answer } => {
+                self.check_commit(world, node)?;
+                self.on_answer(world, node, id, answer)
+            }
+            Event::Changed { through } => match world.machine(node).map(L::latest_change) {
+                Some(latest) if latest < through => {
+                    Err(format!("{node} announced changes up to version {through}, but has only {latest}"))
+                }
+                Some(_) | None => Ok(()),
+            },
+            Event::MembersChanged(_) => Ok(()),
+            Event::SnapshotRefused { from, why } => Err(format!("{node} rejects the snapshot of {from}: {why}")),
+            Event::RoleChanged { role, term, .. } => {
+                if role == RoleName::Leader {
+                    // The node may have stepped down since it emitted this event, so its current state may belong to a later term.
+                    self.checker.on_leader(node, term, world.machine(node).map(L::raft))?;
+                }
+                invariants::election_safety(world.machines().map(L::raft))
+            }
+        }
+    }
+
     /// Shuts down each node whose removal from the cluster is committed. The simulated operator normally does this, but a fault can prevent
     /// the operator from noticing a removal.
     fn retire_non_members(&mut self, world: &mut World<Node<L>>) {
-        for node in operator::non_members(world) {
+        for node in operator::non_members::<L>(world) {
             world.retire(node);
         }
         let peers = world.peers();
@@ -298,7 +298,7 @@ impl<L: Load> Replicas<L> {
     /// Checks that all nodes agree with the committed entries of `node`. Skips the check while `node` has pending disk writes, because a
     /// leader counts its own copy of an entry before that copy is durable. Its commit index is therefore not reliable yet.
     fn check_commit(&mut self, world: &World<Node<L>>, node: NodeId) -> Result<(), String> {
-        world.settled_machine(node).map_or(Ok(()), |machine| self.checker.on_commit(node, machine.raft()))
+        world.settled_machine(node).map_or(Ok(()), |machine| self.checker.on_commit(node, L::raft(machine)))
     }
 
     fn on_answer(
@@ -306,13 +306,13 @@ impl<L: Load> Replicas<L> {
         world: &mut World<Node<L>>,
         node: NodeId,
         id: RequestId,
-        answer: Result<Answer, RequestError>,
+        answer: Result<Answer<L::Reply>, RequestError>,
     ) -> Result<(), String> {
-        if self.operator.on_answer(id, &answer, world) {
+        if self.operator.on_answer::<L>(id, &answer, world) {
             return Ok(());
         }
         if self.probes.remove(&id).is_some() {
-            if !matches!(answer, Ok(Answer::Written(_))) {
+            if !matches!(answer, Ok(Answer::Reply(_))) {
                 self.probe(world, node); // retry like a client, because an election may still have been running
             }
             return Ok(());
@@ -324,6 +324,6 @@ impl<L: Load> Replicas<L> {
         let id = RequestId(self.next_request);
         self.next_request += 1;
         self.probes.insert(id, node);
-        world.request(node, replicated::Command { id, ask: L::probe(node), timeout: CLIENT_TIMEOUT });
+        world.request(node, L::probe(id, node));
     }
 }

@@ -1,30 +1,37 @@
 //! The part of the Raft scenario that depends on the replicated state.
 
-use netbelt_protocols::node_id::NodeId;
-use netbelt_protocols::protocol::Time;
-use netbelt_protocols::raft::Entry;
-use netbelt_protocols::replicated::{Answer, Application, Ask, Replicated, RequestError, RequestId};
+use std::time::Duration;
 
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::protocol::{Protocol, Time};
+use netbelt_protocols::raft::{Config, Entry, Raft, Record};
+use netbelt_protocols::replicated::{Administration, Answer, Event, RequestError, RequestId};
+
+use crate::observe::Observable;
 use crate::world::World;
 
-pub(super) type Node<L> = Replicated<<L as Load>::State>;
+pub(super) type Node<L> = <L as Load>::Node;
+pub(super) type Command<L> = <Node<L> as Protocol>::Command;
 
 /// The clients of a simulated cluster, and the checks of what they have seen. Each `String` error describes a violated property.
 pub trait Load: Default + 'static {
-    type State: Application;
+    /// A `Replicated`, or the `RaftKv` that the released scenario has.
+    type Node: Observable<Peer = NodeId, Record = Record, Event: Into<Event<Self::Reply>>>;
+    type Reply;
 
-    /// Makes a new node remember only this many clients.
-    fn limit_sessions(node: Node<Self>, _clients: usize) -> Node<Self> {
-        node
-    }
+    /// With `sessions`, the node remembers only so many clients.
+    fn recover(config: Config, snapshot_every: u64, records: &[Record], sessions: Option<usize>) -> Node<Self>;
+
+    fn raft(node: &Node<Self>) -> &Raft;
 
     /// Returns the version of the latest change that the node can announce.
-    fn latest_change(node: &Node<Self>) -> u64 {
-        node.application().version()
-    }
+    fn latest_change(node: &Node<Self>) -> u64;
 
     /// Returns a write that shows whether `node` has recovered.
-    fn probe(node: NodeId) -> Ask;
+    fn probe(id: RequestId, node: NodeId) -> Command<Self>;
+
+    /// Returns a request of the operator. `None` asks for a snapshot.
+    fn operation(id: RequestId, what: Option<Administration>, timeout: Duration) -> Command<Self>;
 
     /// Returns the time at which the next idle client sends a request.
     fn next_at(&self) -> Option<Time>;
@@ -35,7 +42,7 @@ pub trait Load: Default + 'static {
         &mut self,
         world: &World<Node<Self>>,
         id: RequestId,
-        answer: Result<Answer, RequestError>,
+        answer: Result<Answer<Self::Reply>, RequestError>,
     ) -> Result<(), String>;
 
     /// Marks the outcome of all pending requests to `node` as unknown.

@@ -4,10 +4,12 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::observe::{Facts, Label, Look, Observable, facts};
+use netbelt_protocols::kv::StoreNode;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{
     self, Append, AppendOutcome, Ballot, Body, Entry, InstallSnapshot, Member, Payload, Raft, RoleName,
 };
+use netbelt_protocols::raft_kv::{self, RaftKv};
 use netbelt_protocols::replicated::{Application, Forwarding, Message, Replicated};
 
 /// The description of a log entry in traces and script output.
@@ -130,7 +132,7 @@ impl<A: Application> Observable for Replicated<A> {
         self.raft().looks(number)
     }
 
-    fn label(message: &Message) -> Label {
+    fn label(message: &Message<A::Reply>) -> Label {
         match message {
             Message::Raft(message) => Raft::label(message),
             Message::Forward { id, term, .. } => Label::in_term("forward", *term, json!({ "request": id.0 })),
@@ -146,5 +148,15 @@ impl<A: Application> Observable for Replicated<A> {
                 Label::in_term("forward_reply", *term, json!({ "request": id.0, "result": result }))
             }
         }
+    }
+}
+
+impl Observable for RaftKv {
+    fn looks(&self, number: impl Fn(NodeId) -> usize) -> Vec<Look> {
+        self.raft().looks(number)
+    }
+
+    fn label(message: &raft_kv::Message) -> Label {
+        StoreNode::label(&message.clone().into())
     }
 }

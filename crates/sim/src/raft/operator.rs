@@ -5,13 +5,12 @@ use std::time::Duration;
 
 use rand_chacha::rand_core::Rng;
 
+use super::load::{Load, Node};
 use crate::faults::{Kind, Schedule, pick};
 use crate::world::World;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{Change, RoleName};
-use netbelt_protocols::replicated::{
-    Administration, Answer, Application, Ask, Command, Replicated, RequestError, RequestId,
-};
+use netbelt_protocols::replicated::{Administration, Answer, RequestError, RequestId};
 
 /// Maximum number of nodes in a run, including removed nodes.
 const MAX_NODES: usize = 15;
@@ -35,41 +34,41 @@ impl Operator {
     }
 
     /// Sends a random request if one is due.
-    pub(super) fn send_request(&mut self, world: &mut World<Replicated<impl Application>>, next_request: &mut u64) {
+    pub(super) fn send_request<L: Load>(&mut self, world: &mut World<Node<L>>, next_request: &mut u64) {
         if !self.schedule.take_due(world.now(), world.rng()) {
             return;
         }
         let peers = world.peers().to_vec();
         let at = pick(world.rng(), &peers);
         let member = pick(world.rng(), &peers);
-        let (ask, removed) = match world.rng().next_u64() % 6 {
+        let (what, removed) = match world.rng().next_u64() % 6 {
             // Nodes are removed only while the cluster is above its initial size, and added only up to `MAX_NODES`.
             0 | 1 if peers.len() > self.initial_nodes => {
-                (Ask::Administer(Administration::Change(Change::Remove { node: member })), Some(member))
+                (Some(Administration::Change(Change::Remove { node: member })), Some(member))
             }
             0..=2 if self.nodes < MAX_NODES => {
                 self.nodes += 1;
                 let node = NodeId::numbered(self.nodes);
                 world.add(node);
-                (Ask::Administer(Administration::Change(Change::Add { node, addr: String::new() })), None)
+                (Some(Administration::Change(Change::Add { node, addr: String::new() })), None)
             }
-            3 => (Ask::Administer(Administration::Transfer(Some(member))), None),
-            _ => (Ask::Snapshot, None),
+            3 => (Some(Administration::Transfer(Some(member))), None),
+            _ => (None, None),
         };
         world.count(MEMBERS);
         let id = RequestId(*next_request);
         *next_request += 1;
-        if world.request(at, Command { id, ask, timeout: REQUEST_TIMEOUT }) {
+        if world.request(at, L::operation(id, what, REQUEST_TIMEOUT)) {
             self.pending.insert(id, removed);
         }
     }
 
     /// Returns true if the operator sent the request `id`. If the response confirms the removal of a node, shuts that node down.
-    pub(super) fn on_answer(
+    pub(super) fn on_answer<L: Load>(
         &mut self,
         id: RequestId,
-        answer: &Result<Answer, RequestError>,
-        world: &mut World<Replicated<impl Application>>,
+        answer: &Result<Answer<L::Reply>, RequestError>,
+        world: &mut World<Node<L>>,
     ) -> bool {
         let Some(removed) = self.pending.remove(&id) else { return false };
         if let (Some(node), Ok(Answer::Done)) = (removed, answer) {
@@ -80,8 +79,8 @@ impl Operator {
 }
 
 /// Returns the nodes that are not in the leader's configuration. Returns an empty list unless that configuration is committed.
-pub(super) fn non_members(world: &World<Replicated<impl Application>>) -> Vec<NodeId> {
-    let leaders = world.machines().map(Replicated::raft).filter(|raft| raft.role() == RoleName::Leader);
+pub(super) fn non_members<L: Load>(world: &World<Node<L>>) -> Vec<NodeId> {
+    let leaders = world.machines().map(L::raft).filter(|raft| raft.role() == RoleName::Leader);
     let Some(leader) = leaders.max_by_key(|raft| raft.hard_state().current_term) else { return Vec::new() };
     // A leader that has not committed an entry of its own term may be stale.
     let commit = leader.log().position(leader.commit_index());

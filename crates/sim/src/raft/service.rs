@@ -8,10 +8,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::Time;
-use netbelt_protocols::raft::{Entry, Payload};
-use netbelt_protocols::replicated::json::{InJson, json_in};
-use netbelt_protocols::replicated::{Answer, Application, Ask, Command, RequestError, RequestId};
-use netbelt_protocols::state_machine::{JsonMachine, StateMachine};
+use netbelt_protocols::raft::{Config, Entry, Payload, Raft, Record};
+use netbelt_protocols::replicated::json::{InJson, JsonCommand, JsonQuery, JsonReply};
+use netbelt_protocols::replicated::{
+    Administration, Answer, Application, Ask, Command, Replicated, RequestError, RequestId,
+};
+use netbelt_protocols::state_machine::JsonMachine;
 use rand_chacha::rand_core::Rng;
 use serde::Serialize;
 use serde_json::Value;
@@ -68,8 +70,13 @@ struct Users<W> {
     workload: PhantomData<W>,
 }
 
+enum Request {
+    Command(JsonCommand),
+    Query(JsonQuery),
+}
+
 struct Call {
-    ask: Ask,
+    request: Request,
     called: Time,
     returned: Option<(Time, Value)>,
     /// True if the node has reported that the request had no effect.
@@ -80,23 +87,41 @@ fn json(value: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(value).expect("commands, queries and snapshots have a form in JSON")
 }
 
-fn value_in(answer: Answer) -> Result<Value, String> {
-    let value = json_in(answer).and_then(|json| serde_json::from_slice(&json).ok());
+fn value_in(JsonReply(json): JsonReply) -> Result<Value, String> {
+    let value = json.and_then(|json| serde_json::from_slice(&json).ok());
     value.ok_or_else(|| "an output or a reply is too large, or has no form in JSON".to_owned())
 }
 
 /// Appends the bits of `id` as white space, so that equal commands differ in the log.
-fn write<W: Workload>(random: u64, id: u64) -> Ask {
+fn write<W: Workload>(random: u64, id: u64) -> JsonCommand {
     let bits = (0..u64::BITS - id.leading_zeros()).map(|bit| b" \t"[(id >> bit) as usize & 1]);
     let command: Vec<_> = json(&W::any_command(random)).into_iter().chain(bits).collect();
-    InJson::<W>::write(&command).expect("a command survives JSON")
+    InJson::<W>::command(&command).expect("a command survives JSON")
 }
 
 impl<W: Workload> Load for Users<W> {
-    type State = InJson<W>;
+    type Node = Replicated<InJson<W>>;
+    type Reply = JsonReply;
 
-    fn probe(_: NodeId) -> Ask {
-        write::<W>(0, 0)
+    fn recover(config: Config, snapshot_every: u64, records: &[Record], _: Option<usize>) -> Node<Self> {
+        let node = Replicated::recover(config, snapshot_every, records.iter().cloned());
+        node.expect("the configuration and its records are valid")
+    }
+
+    fn raft(node: &Node<Self>) -> &Raft {
+        node.raft()
+    }
+
+    fn latest_change(node: &Node<Self>) -> u64 {
+        node.application().version()
+    }
+
+    fn probe(id: RequestId, _: NodeId) -> Command<InJson<W>> {
+        Command { id, ask: Ask::Write(write::<W>(0, 0)), timeout: CLIENT_TIMEOUT }
+    }
+
+    fn operation(id: RequestId, what: Option<Administration>, timeout: Duration) -> Command<InJson<W>> {
+        Command { id, ask: what.map_or(Ask::Snapshot, Ask::Administer), timeout }
     }
 
     fn next_at(&self) -> Option<Time> {
@@ -111,13 +136,17 @@ impl<W: Workload> Load for Users<W> {
         self.next_at = called + draw_within(world.rng(), &(Duration::from_millis(1)..=Duration::from_millis(40)));
         let (id, peers, random) = (RequestId(*next_request), world.peers().to_vec(), world.rng().next_u64());
         *next_request += 1;
-        let ask = match world.rng().next_u64() % 2 {
-            0 => write::<W>(random, *next_request),
-            _ => InJson::<W>::read(json(&W::any_query(random)).into()).expect("a query survives JSON"),
+        let request = match world.rng().next_u64() % 2 {
+            0 => Request::Command(write::<W>(random, *next_request)),
+            _ => Request::Query(InJson::<W>::query(json(&W::any_query(random)).into()).expect("a query survives JSON")),
+        };
+        let ask = match &request {
+            Request::Command(command) => Ask::Write(command.clone()),
+            Request::Query(query) => Ask::Read(query.clone()),
         };
         let node = pick(world.rng(), &peers);
-        if world.request(node, Command { id, ask: ask.clone(), timeout: CLIENT_TIMEOUT }) {
-            self.calls.insert(id, Call { ask, called, returned: None, is_refused: false });
+        if world.request(node, Command { id, ask, timeout: CLIENT_TIMEOUT }) {
+            self.calls.insert(id, Call { request, called, returned: None, is_refused: false });
         }
     }
 
@@ -125,11 +154,12 @@ impl<W: Workload> Load for Users<W> {
         &mut self,
         world: &World<Node<Self>>,
         id: RequestId,
-        answer: Result<Answer, RequestError>,
+        answer: Result<Answer<JsonReply>, RequestError>,
     ) -> Result<(), String> {
         let Some(call) = self.calls.get_mut(&id) else { return Ok(()) };
         match answer {
-            Ok(answer) => call.returned = Some((world.now(), value_in(answer)?)),
+            Ok(Answer::Reply(reply)) => call.returned = Some((world.now(), value_in(reply)?)),
+            Ok(other) => return Err(format!("{id:?} got the unexpected answer {other:?}")),
             Err(error) => call.is_refused = error != RequestError::OutcomeUnknown,
         }
         Ok(())
@@ -145,10 +175,12 @@ impl<W: Workload> Load for Users<W> {
     fn check_end(&self, world: &World<Node<Self>>, log: impl FnOnce() -> Vec<Entry>) -> Result<(), String> {
         let (mut commands, mut queries) = (BTreeMap::<Bytes, _>::new(), Vec::new());
         for call in self.calls.values() {
-            match (&call.ask, &call.returned) {
-                (Ask::Write(request), _) => drop(commands.insert(request.clone().into_bytes(), call)),
-                (Ask::Read(query), Some((returned, reply))) => queries.push((query, call.called, *returned, reply)),
-                _ => {}
+            match (&call.request, &call.returned) {
+                (Request::Command(command), _) => drop(commands.insert(command.clone().into(), call)),
+                (Request::Query(query), Some((returned, reply))) => {
+                    queries.push((query, call.called, *returned, reply))
+                }
+                (Request::Query(_), None) => {}
             }
         }
         let (log, mut model, mut applied) = (log(), InJson::<W>::default(), BTreeSet::new());
@@ -164,7 +196,7 @@ impl<W: Workload> Load for Users<W> {
         for (entry, stale_from) in log.iter().zip(stale_from) {
             let (index, call) = (entry.position.index, call_of(entry));
             if let Payload::Command(bytes) = &entry.payload {
-                let is_seen = |query, reply: &Value| value_in(model.query(query)).as_ref() == Ok(reply);
+                let is_seen = |query, reply: &Value| value_in(model.read(query)).as_ref() == Ok(reply);
                 queries.retain(|(query, asked, _, reply)| {
                     stale_from.is_some_and(|at| at < *asked) || !is_seen(query, reply)
                 });
@@ -178,9 +210,9 @@ impl<W: Workload> Load for Users<W> {
                 if call.is_some_and(|call| call.is_refused || !applied.insert(bytes)) {
                     return Err(format!("{text} was applied twice, or although it was refused"));
                 }
-                let output = model.apply(InJson::<W>::decode(bytes.clone()).map_err(|error| error.to_string())?);
+                let output = model.apply(InJson::<W>::decode(bytes.clone()).map_err(|error| error.to_string())?, true);
                 if let Some((_, seen)) = call.and_then(|call| call.returned.as_ref())
-                    && let expected = value_in(Answer::Written(output))?
+                    && let Some(expected) = output.map(value_in).transpose()?
                     && expected != *seen
                 {
                     return Err(format!("{text} returned {seen}, but {expected} on a machine that was never restored"));
@@ -199,7 +231,7 @@ impl<W: Workload> Load for Users<W> {
             return Err("an answered command is not in the log".to_owned());
         }
         model.open_view().ok_or("the snapshot does not survive JSON")?;
-        let wrong = queries.iter().find(|(query, .., reply)| value_in(model.query(query)).as_ref() != Ok(reply));
+        let wrong = queries.iter().find(|(query, .., reply)| value_in(model.read(query)).as_ref() != Ok(reply));
         wrong.map_or(Ok(()), |(.., reply)| unexplained(reply))
     }
 

@@ -23,7 +23,7 @@ use netbelt_protocols::kv::command::{Operation, SessionRequest};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::Time;
 use netbelt_protocols::raft::{self};
-use netbelt_protocols::replicated::{self, Answer, Ask, Event, Query, RaftKv, RequestError, RequestId};
+use netbelt_protocols::raft_kv::{self, Answer, Ask, Event, Query, RaftKv, RequestError, RequestId};
 
 /// Interval between rounds of handshakes and client requests.
 const TICK: Duration = Duration::from_millis(20);
@@ -274,7 +274,7 @@ impl Run {
     }
 
     fn send_request(&mut self, node: NodeId, id: RequestId, ask: Ask) -> bool {
-        self.world.request(node, replicated::Command { id, ask, timeout: CLIENT_TIMEOUT })
+        self.world.request(node, raft_kv::Command { id, ask, timeout: CLIENT_TIMEOUT })
     }
 
     fn next_request(&mut self) -> RequestId {

@@ -8,12 +8,13 @@ use std::fmt;
 
 use bytes::Bytes;
 use netbelt_protocols::kv::entry::Entry;
+use netbelt_protocols::kv::request::Reply;
 use netbelt_protocols::raft::Payload;
 use serde::Serialize;
 
 use super::contender::{COUNTER, LOCK, parse_counter};
 use super::journal::{Journal, Question, Return, Seen, Sight};
-use super::model::{Model, Response};
+use super::model::Model;
 use super::timing::{LeaseChecker, Timing};
 
 #[derive(Clone, Copy, Debug, Default, Serialize)]
@@ -42,7 +43,7 @@ impl fmt::Display for Figures {
 }
 
 /// The index of each entry of a write, with the model's response.
-type Entries = Vec<(usize, Response)>;
+type Entries = Vec<(usize, Reply)>;
 
 pub(super) fn check(journal: &Journal, timing: &Timing) -> Result<Figures, String> {
     let Journal { calls, returns, log, .. } = journal;
@@ -74,7 +75,7 @@ pub(super) fn check(journal: &Journal, timing: &Timing) -> Result<Figures, Strin
     check_order(journal, &entries)?;
     let watched = |answer: &Return| match &answer.sight.seen {
         Seen::Changes { events, .. } => events.as_ref().map_or(0, Vec::len),
-        Seen::Response(_) | Seen::Failure(_) => 0,
+        Seen::Response(_) | Seen::Done | Seen::Failure(_) => 0,
     };
     Ok(Figures {
         committed: log.len(),
@@ -92,7 +93,7 @@ fn check_read(model: &mut Model, question: &Question, answer: &Return) -> Result
     model.check_base(*base).map_err(|what| format!("{what} on {node}"))?;
     let (property, expected) = match question {
         Question::Request(request) | Question::Stale(request) if request.is_read() => {
-            ("serializability", Seen::Response(Ok(model.answer(request, *base))))
+            ("serializability", Seen::Response(model.answer(request, *base)))
         }
         Question::Watch { after } => {
             let events = (after >= base).then(|| model.events_after(*after).to_vec());

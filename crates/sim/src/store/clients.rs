@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use netbelt_protocols::kv::request::{Rejection, Reply, Request};
+use netbelt_protocols::kv::request::{Read, Rejection, Reply, Request};
 use netbelt_protocols::kv::{Operation, SessionId, SessionRequest};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::Time;
@@ -71,7 +71,11 @@ impl Client {
         let command = if let Question::Watch { after } = call.question {
             Command::Watch { id, after }
         } else {
-            let ask = Ask::Write(call.encoded.clone().expect("only a watch has no encoding"));
+            let ask = match (&call.encoded, &call.question) {
+                (None, Question::Request(request)) => Ask::Read(Read::Request(request.clone())),
+                (None, Question::Stale(request)) => Ask::ReadStale(Read::Request(request.clone())),
+                (write, _) => Ask::Write(write.clone().expect("a write has an encoding")),
+            };
             let timeout = dice.millis(if call.has_session() || !call.question.is_write() { 600 } else { 3000 });
             Command::Ask(replicated::Command { id: RequestId(id), ask, timeout })
         };
@@ -96,9 +100,8 @@ impl Client {
         let session = (!is_unique || dice.one_in(2)).then_some(session);
         let encoded = match &question {
             Question::Plain(operation) => Some(SessionRequest { session, operation: operation.clone() }.encode()),
-            Question::Request(request) => request.encode(session.as_ref(), false).ok(),
-            Question::Stale(request) => request.encode(None, true).ok(),
-            Question::Watch { .. } => None,
+            Question::Request(request) if !request.is_read() => request.encode(session.as_ref()).ok(),
+            Question::Request(_) | Question::Stale(_) | Question::Watch { .. } => None,
         };
         Call { question, encoded, sent: now, follows, is_switched, is_refused: false }
     }
@@ -115,9 +118,7 @@ impl Client {
         let holder = match (sight.as_ref().map(|sight| &sight.seen), &mut self.role) {
             (
                 seen @ (None
-                | Some(
-                    Seen::Failure(_) | Seen::Response(Ok(Reply::Rejected { why: Rejection::NotSwitched, .. })),
-                )),
+                | Some(Seen::Failure(_) | Seen::Response(Reply::Rejected { why: Rejection::NotSwitched, .. }))),
                 _,
             ) => {
                 self.call = call.has_session().then_some(number);
@@ -125,7 +126,7 @@ impl Client {
                 call.is_refused = !call.has_session() && !is_unknown;
                 return;
             }
-            (Some(Seen::Response(Ok(reply))), Role::Contender(contender)) => contender.on_reply(call.sent, reply),
+            (Some(Seen::Response(reply)), Role::Contender(contender)) => contender.on_reply(call.sent, reply),
             (Some(Seen::Changes { through, .. }), Role::Watcher(after)) => {
                 *after = (*after).max(*through);
                 None

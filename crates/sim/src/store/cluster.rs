@@ -18,13 +18,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+use netbelt_protocols::kv::StoreNode;
 use netbelt_protocols::kv::request::Request;
 use netbelt_protocols::memory::Limits;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::Time;
 use netbelt_protocols::raft::progress::Window;
 use netbelt_protocols::raft::{self, Position};
-use netbelt_protocols::replicated::{self, Administration, Ask, RaftKv, RequestId};
+use netbelt_protocols::replicated::{self, Administration, Ask, RequestId};
 use rand_chacha::ChaCha8Rng;
 
 pub use super::checker::Figures;
@@ -146,7 +147,7 @@ impl Scenario for Cluster {
                 ..raft::Config::new(id, boot_nonce, speeds.keys().copied())
             };
             let mut machine =
-                RaftKv::recover(config, SNAPSHOT_EVERY, records).expect("a node can read its own records");
+                StoreNode::recover(config, SNAPSHOT_EVERY, records).expect("a node can read its own records");
             machine.set_limits(Limits { history: limits[&id], ..Limits::default() });
             Node::new(machine, speeds[&id])
         })

@@ -1,6 +1,7 @@
 //! What the clients have sent and received in a run, and what the nodes have committed.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,7 +12,7 @@ use netbelt_protocols::protocol::Time;
 use netbelt_protocols::raft::{Entry, Position};
 use netbelt_protocols::replicated::{Answer, RequestError};
 
-use super::model::{Event, Response};
+use super::model::Event;
 
 #[derive(Debug)]
 pub(super) enum Question {
@@ -34,9 +35,11 @@ impl Question {
     }
 }
 
-#[derive(Debug, PartialEq)]
+#[derive(PartialEq)]
 pub(super) enum Seen {
-    Response(Response),
+    Response(Reply),
+    /// The answer to the operator.
+    Done,
     /// `events` is `None` if they have left the history.
     Changes {
         through: u64,
@@ -45,9 +48,26 @@ pub(super) enum Seen {
     Failure(RequestError),
 }
 
-impl From<Result<Answer, RequestError>> for Seen {
-    fn from(answer: Result<Answer, RequestError>) -> Self {
-        answer.map(Reply::from_answer).map_or_else(Self::Failure, Self::Response)
+impl From<Result<Answer<Reply>, RequestError>> for Seen {
+    fn from(answer: Result<Answer<Reply>, RequestError>) -> Self {
+        match answer {
+            Ok(Answer::Reply(reply)) => Self::Response(reply),
+            Ok(_) => Self::Done,
+            Err(error) => Self::Failure(error),
+        }
+    }
+}
+
+/// Keep this output stable, because traces are compared by their text.
+impl fmt::Debug for Seen {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Response(Reply::Outcome(outcome)) => write!(f, "Response(Err(Written({outcome:?})))"),
+            Self::Response(reply) => write!(f, "Response(Ok({reply:?}))"),
+            Self::Done => f.write_str("Response(Err(Done))"),
+            Self::Changes { through, events } => write!(f, "Changes {{ through: {through}, events: {events:?} }}"),
+            Self::Failure(error) => write!(f, "Failure({error:?})"),
+        }
     }
 }
 
@@ -63,7 +83,7 @@ pub(super) struct Sight {
 #[derive(Debug)]
 pub(super) struct Call {
     pub(super) question: Question,
-    /// `None` for a watch.
+    /// `None` unless the call writes.
     pub(super) encoded: Option<EncodedRequest>,
     pub(super) sent: Time,
     /// The number of calls that had returned before the first attempt.

@@ -13,14 +13,11 @@ use netbelt_protocols::kv::request::{LeaseInfo, OpResult, Rejection, Reply, Requ
 use netbelt_protocols::kv::txn::{Compare, Get, Lifetime, Op, Order, Put, Relation, Span, Target, Txn};
 use netbelt_protocols::kv::{Changes, Operation, Outcome, SessionId, SessionRequest, Versioned};
 use netbelt_protocols::memory::MAX_HISTORY_BYTES;
-use netbelt_protocols::replicated::Answer;
 
 /// What a change counts against the limit of the history, beyond its key and values.
 const STEP_MEMORY: usize = 256;
 
 pub(super) type Keys = BTreeMap<Bytes, Record>;
-/// The answer to a request of data format 3, or else to a plain one.
-pub(super) type Response = Result<Reply, Answer>;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Event {
@@ -74,32 +71,33 @@ pub(super) struct Model {
     compacted: Option<u64>,
     history_limit: Option<u64>,
     /// The first response to each request, and the oldest version that it depends on.
-    sessions: BTreeMap<SessionId, (Response, u64)>,
+    sessions: BTreeMap<SessionId, (Reply, u64)>,
     index: usize,
 }
 
 /// Writes.
 impl Model {
     /// Applies the entry at `index`. The entries of a leader have no response.
-    pub(super) fn apply(&mut self, index: usize, entry: &Entry) -> Option<Response> {
+    pub(super) fn apply(&mut self, index: usize, entry: &Entry) -> Option<Reply> {
         self.index = index;
         let session = match entry {
             Entry::Plain(SessionRequest { session, .. }) => session.as_ref(),
             Entry::Request(session, _) => session.as_ref().map(|(id, _)| id).filter(|_| self.switched_at.is_some()),
-            Entry::Tick(_) | Entry::LimitHistory(_) => None,
+            Entry::Skip(_) | Entry::Tick(_) | Entry::LimitHistory(_) => None,
         };
         if let Some((first, oldest)) = session.and_then(|id| self.sessions.get(id)) {
-            return Some(first.clone().map(|reply| self.repeat(reply, *oldest)));
+            return Some(self.repeat(first.clone(), *oldest));
         }
         let (mut response, mut oldest) = (None, self.version());
         match entry {
-            Entry::Plain(request) => response = Some(Err(Answer::Written(self.plain(&request.operation)))),
+            Entry::Plain(request) => response = Some(Reply::Outcome(self.plain(&request.operation))),
             Entry::Request(_, request) => {
                 if let Request::Txn(txn) = request {
                     oldest = self.past_reads(txn).fold(oldest, u64::min);
                 }
-                response = Some(Ok(self.answer(request, self.base)));
+                response = Some(self.answer(request, self.base));
             }
+            Entry::Skip(_) => unreachable!("no simulated client skips versions"),
             Entry::Tick(elapsed) => self.tick(*elapsed),
             Entry::LimitHistory(limit) => self.history_limit = Some(*limit),
         }
@@ -118,7 +116,7 @@ impl Model {
             }
             Reply::Leases { leases, .. } => self.describe(leases.iter().map(|lease| &lease.id), false),
             Reply::Rejected { why, .. } => self.reject(why, self.base),
-            Reply::Done { .. } => first,
+            Reply::Done { .. } | Reply::Record(_) | Reply::Outcome(_) | Reply::Skipped => first,
         }
     }
 

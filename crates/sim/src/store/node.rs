@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
+use netbelt_protocols::kv::request::Reply;
+use netbelt_protocols::kv::{KeyValue, StoreNode};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::{Effect, Effects, Input, Protocol, Time};
 use netbelt_protocols::raft::{Entry, Position, Record, RoleName};
-use netbelt_protocols::replicated::{self, Message, RaftKv, Timer};
+use netbelt_protocols::raft_kv::Message;
+use netbelt_protocols::replicated::{self, Timer};
 
 use super::journal::{Seen, Sight};
 use super::model::{base_of, events_in};
@@ -18,7 +21,7 @@ const LONGEST_GAP: Duration = Duration::from_millis(55);
 
 #[derive(Debug)]
 pub struct Node {
-    pub(super) machine: RaftKv,
+    pub(super) machine: StoreNode,
     speed: u32,
     started: Option<Time>,
     /// The local time of the latest step.
@@ -26,12 +29,12 @@ pub struct Node {
     /// For how long the node has been a working leader in its term, on its own clock.
     led: Duration,
     published: u64,
-    effects: Effects<RaftKv>,
+    effects: Effects<StoreNode>,
 }
 
 #[derive(Debug)]
 pub enum Command {
-    Ask(replicated::Command),
+    Ask(replicated::Command<KeyValue>),
     /// Reads the published changes after a version, as the HTTP servers do for a watcher.
     Watch {
         id: u64,
@@ -56,7 +59,7 @@ pub(super) enum Fact {
 }
 
 impl Node {
-    pub(super) const fn new(machine: RaftKv, speed: u32) -> Self {
+    pub(super) const fn new(machine: StoreNode, speed: u32) -> Self {
         let (stepped, led) = (Time::ZERO, Duration::ZERO);
         Self { machine, speed, started: None, stepped, led, published: 0, effects: Effects::new() }
     }
@@ -88,7 +91,7 @@ impl Node {
         Report(Fact::Answered(id, Sight { seen, applied, base }))
     }
 
-    fn report(&mut self, event: replicated::Event) -> Option<Report> {
+    fn report(&mut self, event: replicated::Event<Reply>) -> Option<Report> {
         match event {
             replicated::Event::Answered { id, answer } => return Some(self.answered(id.0, answer.into())),
             replicated::Event::SnapshotRefused { why, .. } => {
@@ -101,7 +104,7 @@ impl Node {
     }
 
     /// `last` is the end of the log before `effect`.
-    fn pass_on(&mut self, effect: Effect<RaftKv>, last: &mut Position, out: &mut Effects<Self>) {
+    fn pass_on(&mut self, effect: Effect<StoreNode>, last: &mut Position, out: &mut Effects<Self>) {
         match effect {
             Effect::Persist(record) => {
                 if let (Record::Append(entries), RoleName::Leader) = (&record, self.machine.raft().role()) {
@@ -110,8 +113,8 @@ impl Node {
                 }
                 out.persist(record);
             }
-            Effect::Send { to, message } => out.send(to, message),
-            Effect::Meanwhile { to, message } => out.meanwhile(to, message),
+            Effect::Send { to, message } => out.send(to, message.into()),
+            Effect::Meanwhile { to, message } => out.meanwhile(to, message.into()),
             Effect::SetTimer(timer, length) => {
                 let round_up = Duration::from_nanos((self.speed - 1).into());
                 let [start, end] =
@@ -127,6 +130,7 @@ impl Node {
 
 impl Protocol for Node {
     type Peer = NodeId;
+    /// Traces are compared by the text of the released messages.
     type Message = Message;
     type Command = Command;
     type Timer = Timer;
@@ -136,7 +140,7 @@ impl Protocol for Node {
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Effects<Self>) {
         let input = match input {
             Input::Started => Input::Started,
-            Input::Received { from, message } => Input::Received { from, message },
+            Input::Received { from, message } => Input::Received { from, message: message.into() },
             Input::Elapsed(timer) => Input::Elapsed(timer),
             Input::Synced { took, more } => Input::Synced { took, more },
             Input::Requested(Command::Ask(command)) => Input::Requested(command),
@@ -156,7 +160,7 @@ impl Protocol for Node {
     }
 
     fn record_bytes(record: &Record) -> usize {
-        RaftKv::record_bytes(record)
+        StoreNode::record_bytes(record)
     }
 }
 
@@ -166,6 +170,6 @@ impl Observable for Node {
     }
 
     fn label(message: &Message) -> Label {
-        RaftKv::label(message)
+        StoreNode::label(&message.clone().into())
     }
 }

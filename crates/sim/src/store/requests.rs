@@ -62,7 +62,7 @@ impl Dice<'_> {
                 Request::Txn(txn)
             }
         };
-        if request.encode(None, false).is_ok() { request } else { self.request() }
+        if request.validate(None).is_ok() { request } else { self.request() }
     }
 
     /// The second lease never exists. It identifies the request in the log.

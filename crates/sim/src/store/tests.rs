@@ -4,10 +4,9 @@ use std::ops::ControlFlow;
 
 use netbelt_protocols::defaults::CHUNK_BYTES;
 use netbelt_protocols::kv::entry::Entry;
-use netbelt_protocols::kv::request::{Reply, Request};
+use netbelt_protocols::kv::request::Request;
 use netbelt_protocols::kv::txn::{Get, Op, Span, Txn};
 use netbelt_protocols::kv::{Operation, Restorer, SessionId, SessionRequest, State, ViewId};
-use netbelt_protocols::replicated::Answer;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
@@ -35,10 +34,8 @@ struct Pair {
 
 impl Pair {
     fn apply(&mut self, entry: Entry) {
-        let seen = Reply::from_answer(Answer::Written(self.state.apply_entry(entry.clone(), true)));
-        if let Some(expected) = self.model.apply(self.log.len(), &entry) {
-            assert!(seen == expected, "wrong answer to {entry:?}");
-        }
+        let seen = self.state.apply_entry(entry.clone(), true);
+        assert!(seen == self.model.apply(self.log.len(), &entry), "wrong answer to {entry:?}");
         self.model.check_base(base_of(self.state.store().changes())).unwrap();
         self.log.push(entry);
     }
@@ -63,7 +60,7 @@ impl Pair {
                 return assert!(self.state.read(&request) == expected, "wrong answer to {request:?}");
             }
             (15.., request) if is_switched && !(is_long && matches!(request, Request::Compact(_))) => {
-                let entry = Entry::decode(request.encode(session.as_ref(), false).unwrap().into_bytes()).unwrap();
+                let entry = Entry::decode(request.encode(session.as_ref()).unwrap().into_bytes()).unwrap();
                 assert!(matches!(&entry, Entry::Request(_, decoded) if *decoded == request), "{request:?}");
                 entry
             }

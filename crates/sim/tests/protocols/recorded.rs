@@ -12,8 +12,8 @@ use netbelt_protocols::kv::command::{Condition, Operation, Outcome, SessionId, S
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::Time;
 use netbelt_protocols::raft::{self, Change, Configuration, Index, Member};
+use netbelt_protocols::raft_kv::{self, Administration, Forwarding};
 use netbelt_protocols::replica;
-use netbelt_protocols::replicated::{self, Administration, Forwarding};
 use netbelt_protocols::wire::{Wire, hex};
 
 #[track_caller]
@@ -103,7 +103,7 @@ fn raft_messages_keep_their_wire_format() {
 
 #[test]
 fn forwarded_requests_keep_their_wire_format() {
-    use replicated::{Message, RequestId};
+    use raft_kv::{Message, RequestId};
     let (id, term) = (RequestId(3), raft::Term(7));
     let (key, value) = (Bytes::from_static(b"k"), Bytes::from_static(b"v"));
     let session = Some(SessionId { client: Bytes::from_static(b"me"), sequence: 4 });
@@ -141,6 +141,17 @@ fn forwarded_requests_keep_their_wire_format() {
         ),
         (administer(Administration::Transfer(Some(node("n2")))), "0c0000000000000003000000000000000702000000026e32"),
     ]);
+}
+
+#[test]
+fn forwarded_replies_keep_their_wire_format() {
+    use netbelt_protocols::kv::request::Reply;
+    use netbelt_protocols::replicated::json::JsonReply;
+    assert_encodings([(Reply::Done { version: 9 }, "05000000000000000000000009020000000000000009")]);
+    assert_encodings([(JsonReply(Some("7".into())), "0500000000000000000000000137"), (JsonReply(None), "04")]);
+    let mut skipped = BytesMut::new();
+    Reply::Skipped.encode(&mut skipped);
+    assert_eq!(hex::of(&skipped), "0300");
 }
 
 #[test]

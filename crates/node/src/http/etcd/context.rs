@@ -81,11 +81,7 @@ impl Context {
 
     /// Runs a request without a result, and returns the version of the store.
     pub(super) async fn complete(&self, request: Request) -> Result<u64, Status> {
-        let (Reply::Txn { version, .. }
-        | Reply::Leases { version, .. }
-        | Reply::Done { version }
-        | Reply::Rejected { version, .. }) = self.execute(request, false).await?;
-        Ok(version)
+        self.execute(request, false).await?.version().ok_or_else(results_lost)
     }
 }
 

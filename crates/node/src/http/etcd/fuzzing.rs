@@ -46,13 +46,14 @@ fn round_trip<M: Message>(encoding: Encoding, bytes: &[u8]) -> Option<M> {
 /// An accepted transaction must survive the log and the store, because it would otherwise stop all nodes.
 fn execute(request: &TxnRequest) {
     let Ok(request) = operations::txn(request, MAX_OPERATIONS).map(Request::Txn) else { return };
-    let Ok(encoded) = request.encode(None, false) else { return };
+    let Ok(()) = request.validate(None) else { return };
     let mut state = State::default();
     state.keep_history(4096);
     state.apply_entry(Entry::Request(None, Request::Switch), false);
     if request.is_read() {
         return drop(state.read(&request));
     }
+    let encoded = request.encode(None).expect("it is valid");
     let entry = Entry::Request(None, request);
     assert_eq!(Entry::decode(encoded.into_bytes()).as_ref(), Ok(&entry));
     for _ in 0..3 {

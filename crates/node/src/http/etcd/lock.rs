@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use netbelt_protocols::kv::StoreNode;
 use netbelt_protocols::kv::changes::Step;
 use netbelt_protocols::kv::leases::LeaseId;
 use netbelt_protocols::kv::lock;
 use netbelt_protocols::kv::record::Item;
 use netbelt_protocols::kv::request::{OpResult, Rejection};
 use netbelt_protocols::kv::txn::{Compare, Delete, Get, Lifetime, Op, Put, Relation, Span, Target, Txn};
-use netbelt_protocols::replicated::RaftKv;
 
 use super::call::{Receiver, Sender};
 use super::context::{Context, invalid, no_leader, results_lost};
@@ -94,7 +94,7 @@ pub(super) async fn observe(
 }
 
 /// Finds the first version after `seen` that changes the queue of `name`. The version is `None` if the history has lost it.
-fn next_change(name: Bytes, mut seen: u64) -> impl FnMut(&RaftKv) -> Option<Option<u64>> {
+fn next_change(name: Bytes, mut seen: u64) -> impl FnMut(&StoreNode) -> Option<Option<u64>> {
     move |machine| {
         let Ok(steps) = machine.changes().steps_after(seen) else { return Some(None) };
         seen = seen.max(machine.changes().latest());

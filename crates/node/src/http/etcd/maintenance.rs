@@ -1,11 +1,12 @@
 //! The Maintenance service, and the supported methods of Cluster and Auth.
 
 use bytes::{Bytes, BytesMut};
+use netbelt_protocols::kv::StoreNode;
 use netbelt_protocols::kv::backup::etcd_padding;
 use netbelt_protocols::kv::record::Record;
 use netbelt_protocols::kv::request::Request;
 use netbelt_protocols::kv::txn::{Get, Span, Txn};
-use netbelt_protocols::replicated::{Administration, RaftKv};
+use netbelt_protocols::replicated::Administration;
 use sha2::{Digest, Sha256};
 
 use super::call::{Receiver, Sender};
@@ -58,7 +59,7 @@ pub(super) async fn member_list(context: &Context, request: MemberListRequest) -
 pub(super) async fn status(context: &Context, _: Empty) -> Result<StatusResponse, Status> {
     let node = &context.etcd.node;
     let (info, halted) = (node.info.clone(), node.machine.halted.get().cloned());
-    let status = node.machine.inspect(move |machine: &RaftKv| {
+    let status = node.machine.inspect(move |machine: &StoreNode| {
         let (raft, size) = (machine.raft(), machine.state().store().memory().max(1).next_multiple_of(PAGE_BYTES));
         let health = info.health(machine, halted.as_deref());
         let alarms = machine.store().alarms().iter().map(|member| format!("memberID:{member} alarm:NOSPACE"));
@@ -83,7 +84,7 @@ pub(super) async fn status(context: &Context, _: Empty) -> Result<StatusResponse
 pub(super) async fn alarm(context: &Context, request: AlarmRequest) -> Result<AlarmResponse, Status> {
     let (node, member) = (&context.etcd.node, request.member_id);
     let version = node.latest_version(context.timeout).await?;
-    let read = move |machine: &RaftKv| {
+    let read = move |machine: &StoreNode| {
         let is_member = machine.raft().configuration().members().keys().any(|id| member_id(id.as_str()) == member);
         (machine.store().alarms().clone(), is_member)
     };
@@ -146,7 +147,7 @@ impl Visitor for Checksum {
 pub(super) async fn move_leader(context: &Context, request: MoveLeaderRequest) -> Result<Done, Status> {
     context.require_writer()?;
     let node = &context.etcd.node;
-    let find = move |machine: &RaftKv| {
+    let find = move |machine: &StoreNode| {
         let target = machine.raft().configuration().voters().find(|id| member_id(id.as_str()) == request.target_id);
         target.map(|target| (target, machine.raft().leader() == Some(target)))
     };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use netbelt_protocols::replicated::RaftKv;
+use netbelt_protocols::kv::StoreNode;
 use tokio::sync::Semaphore;
 
 use super::messages::ResponseHeader;
@@ -34,7 +34,7 @@ impl Etcd {
     pub(in crate::http) fn new(node: Arc<StoreApi>) -> Arc<Self> {
         let raft = Arc::new(RaftState::default());
         let (handle, copy) = (node.machine.handle.clone(), Arc::clone(&raft));
-        let update = move |machine: &RaftKv| {
+        let update = move |machine: &StoreNode| {
             copy.cluster_id.store(machine.state().cluster().unwrap_or(0), Relaxed);
             copy.term.store(machine.raft().hard_state().current_term.0, Relaxed);
             copy.has_leader.store(machine.raft().leader().is_some(), Relaxed);

@@ -80,10 +80,10 @@ fn check_write(request: &Request<&[u8]>) {
     let set = accepted(parse_set_body(request.body(), condition));
     let set = set.map(|Set { key, value, condition, .. }| Operation::Set { key, value, condition });
     let txn = accepted(super::txn::parse(request.body())).map(kv::request::Request::Txn).filter(|txn| !txn.is_read());
-    if let Some((txn, Ok(entry))) = txn.as_ref().map(|txn| (txn, txn.encode(session.as_ref(), false))) {
+    if let Some((txn, Ok(entry))) = txn.as_ref().map(|txn| (txn, txn.encode(session.as_ref()))) {
         let again = Entry::decode(entry.clone().into_bytes());
         assert!(
-            matches!(again, Ok(Entry::Request(_, again)) if again.encode(session.as_ref(), false) == Ok(entry)),
+            matches!(again, Ok(Entry::Request(_, again)) if again.encode(session.as_ref()) == Ok(entry)),
             "{txn:?}"
         );
     }

@@ -9,7 +9,7 @@ use netbelt_protocols::raft;
 use netbelt_protocols::replicated::{Answer, RequestError};
 
 /// The state machine's response to a request.
-pub(super) type RequestResult = Result<Answer, RequestError>;
+pub(super) type RequestResult<R> = Result<Answer<R>, RequestError>;
 
 impl From<RequestError> for Refusal {
     fn from(error: RequestError) -> Self {
@@ -78,9 +78,4 @@ fn admin_error(why: raft::Refusal) -> Refusal {
         Why::NotAMember => error(StatusCode::NOT_FOUND),
         Why::NotTakenOver => error(StatusCode::GATEWAY_TIMEOUT),
     }
-}
-
-/// Extracts the payload of type `T` from `answer`. Panics if the answer has another type.
-pub(super) fn unwrap_answer<T: TryFrom<Answer>>(answer: Answer) -> T {
-    T::try_from(answer).ok().expect("each kind of request has its kind of answer")
 }

@@ -22,7 +22,7 @@ use netbelt_protocols::defaults::{CLIENT_STALL, REQUEST_TIMEOUT};
 use netbelt_protocols::kv::backup::{Header, Writer};
 use netbelt_protocols::kv::view::ViewId;
 use netbelt_protocols::raft::Index;
-use netbelt_protocols::replicated::{Ask, OpenedView, RequestError};
+use netbelt_protocols::replicated::{Answer, Ask, OpenedView, RequestError};
 
 pub use netbelt_client::http::{LAST, THROUGH};
 
@@ -63,19 +63,20 @@ pub(in crate::http) async fn open(
     tokio::spawn(async move {
         let _slot: OwnedSemaphorePermit = slot;
         match node.request(ask, open_timeout).await.and_then(|answered| Ok(answered?)) {
-            Ok(OpenedView { id, cluster: None, version: 0, .. }) => {
-                drop(node.request::<()>(Ask::CloseView(id), REQUEST_TIMEOUT).await);
+            Ok(Answer::View(OpenedView { id, cluster: None, version: 0, .. })) => {
+                drop(node.request(Ask::CloseView(id), REQUEST_TIMEOUT).await);
                 drop(opened.send(Err(no_data_error())));
             }
-            Ok(OpenedView { id, version, cluster, through, last }) => {
+            Ok(Answer::View(OpenedView { id, version, cluster, through, last })) => {
                 let header = Header { cluster, version };
                 drop(opened.send(Ok((header, through, last))));
                 let sent = send(&node, id, header, &parts).await;
-                drop(node.request::<()>(Ask::CloseView(id), REQUEST_TIMEOUT).await);
+                drop(node.request(Ask::CloseView(id), REQUEST_TIMEOUT).await);
                 if sent.is_none() {
                     let _ = timeout(CLIENT_STALL, parts.send(Err(BrokenOff))).await;
                 }
             }
+            Ok(_) => unreachable!("each kind of request has its kind of answer"),
             Err(refusal) => drop(opened.send(Err(refusal))),
         }
     });
@@ -94,13 +95,13 @@ async fn send(
     let (mut writer, begin) = Writer::begin(header);
     part(begin).await?;
     loop {
-        match node.request::<Option<Bytes>>(Ask::NextChunk(id), REQUEST_TIMEOUT).await {
-            Ok(Ok(Some(chunk))) => {
+        match node.request(Ask::NextChunk(id), REQUEST_TIMEOUT).await {
+            Ok(Ok(Answer::Chunk(Some(chunk)))) => {
                 part(writer.chunk(&chunk)).await?;
                 part(chunk).await?;
             }
-            Ok(Ok(None)) => return part(writer.end()).await,
-            Ok(Err(_)) | Err(_) => return None,
+            Ok(Ok(Answer::Chunk(None))) => return part(writer.end()).await,
+            Ok(_) | Err(_) => return None,
         }
     }
 }

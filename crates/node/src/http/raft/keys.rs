@@ -3,7 +3,7 @@
 use hyper::body::{Bytes, Incoming};
 use hyper::{Request, StatusCode};
 
-use super::answers::{Accepted, unwrap_answer};
+use super::answers::{Accepted, rejection};
 use super::node::is_stale;
 use super::store::{Call, StoreApi};
 use super::{cost, switch};
@@ -13,12 +13,11 @@ use crate::http::kv::txn::{self, TxnReply};
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::Parameters;
 use crate::net::budget::Budget;
-use netbelt_protocols::kv::command::{Condition, Operation, Outcome, SessionRequest, Versioned};
+use netbelt_protocols::kv::command::{Condition, EncodedRequest, Operation, Outcome, SessionRequest, Versioned};
 use netbelt_protocols::kv::leases::LeaseId;
-use netbelt_protocols::kv::record::Item;
-use netbelt_protocols::kv::request::{self as store, OpResult};
-use netbelt_protocols::kv::txn::{Compare, Delete, Get, Lifetime, Op, Put, Relation, Span, Target, Txn};
-use netbelt_protocols::replicated::{Answer, Ask, Query};
+use netbelt_protocols::kv::request::{self as store, OpResult, Read};
+use netbelt_protocols::kv::txn::{Delete, Op, Span, Txn};
+use netbelt_protocols::replicated::Ask;
 
 /// Keeps the head of the request out of the future.
 pub(super) fn set(
@@ -36,45 +35,13 @@ async fn set_from(node: &StoreApi, body: Incoming, condition: Option<Condition>,
     if str::from_utf8(&key).and(str::from_utf8(&value)).is_err() {
         Box::pin(switch::wait(node, call.timeout)).await?; // an older member would serve other bytes
     }
-    let (outcome, lease) = if lifetime == Lifetime::Unlimited {
-        (write(node, Operation::Set { key: key.clone(), value: value.clone(), condition }, call).await?, None)
-    } else {
-        Box::pin(set_with_lease(node, Put { lifetime, ..Put::new(key.clone(), value.clone()) }, condition, call))
-            .await?
-    };
-    Ok(match outcome {
-        Outcome::Set { version } => {
+    let write = EncodedRequest::set(key.clone(), value.clone(), lifetime, condition, call.session);
+    let write = write.map_err(|why| rejection(why, 0, 0))?;
+    Ok(match written(node.write(write, call.timeout).await?)? {
+        (Outcome::Set { version }, lease) => {
             node.memory.reserve_or_reuse(reservation, item(&key, &Versioned { value, version }, lease))
         }
-        other => not_written(&node.memory, &key, &other),
-    })
-}
-
-/// The released operation has no lease, so this write is a transaction.
-async fn set_with_lease(
-    node: &StoreApi,
-    put: Put,
-    condition: Option<Condition>,
-    call: Call,
-) -> Result<(Outcome, Option<LeaseId>), Refusal> {
-    let span = Span::Key(put.key.clone());
-    let target = condition.map(|condition| match condition {
-        Condition::Absent => Target::Created(0),
-        Condition::Value(value) => Target::Value(value),
-        Condition::Version(version) => {
-            Target::Version(i64::try_from(version).ok().filter(|version| *version > 0).unwrap_or(-1))
-        }
-    });
-    let compares =
-        target.map(|target| Compare { span: span.clone(), relation: Relation::Equal, target }).into_iter().collect();
-    let txn = Txn { compares, success: vec![Op::Put(put)], failure: vec![Op::Get(Get::new(span))] };
-    let (version, succeeded, results) = run(node, txn, call).await?;
-    Ok(match results.and_then(|mut results| results.pop()) {
-        Some(OpResult::Put { lease, .. }) => (Outcome::Set { version }, lease),
-        Some(OpResult::Get { mut items, .. }) => {
-            (Outcome::ConditionFailed { current: items.pop().map(|item| item.record.current) }, None)
-        }
-        _ => (if succeeded { Outcome::Set { version } } else { Outcome::FailedEarlier }, None),
+        (other, _) => not_written(&node.memory, &key, &other),
     })
 }
 
@@ -82,7 +49,9 @@ pub(super) async fn delete(node: &StoreApi, request: &Request<Incoming>, key: &s
     let parameters = Parameters::parse(request.uri().query(), &["timeout"])?;
     let key = binary_key_in_path(key)?;
     let operation = Operation::Delete { key: key.clone(), condition: condition_of(request.headers())? };
-    Ok(match write(node, operation, Call::of(&parameters, request.headers())?).await? {
+    let Call { session, timeout, .. } = Call::of(&parameters, request.headers())?;
+    let write = SessionRequest { session, operation }.encode();
+    Ok(match written(node.write(write, timeout).await?)?.0 {
         Outcome::Deleted { existed } => deleted(&key, existed),
         other => not_written(&node.memory, &key, &other),
     })
@@ -95,7 +64,7 @@ pub(super) async fn delete_prefix(node: &StoreApi, request: &Request<Incoming>) 
     };
     refuse_conditions(request.headers())?;
     let delete = Op::Delete(Delete { span: Span::prefix(Bytes::copy_from_slice(prefix)), previous: false });
-    let (version, _, results) = run(node, delete.into(), Call::of(&parameters, request.headers())?).await?;
+    let (version, _, results) = parts(run(node, delete.into(), Call::of(&parameters, request.headers())?).await?);
     let deleted = if let Some([OpResult::Delete { deleted, .. }]) = results.as_deref() { Some(deleted) } else { None };
     Ok(json(StatusCode::OK, &serde_json::json!({ "deleted": deleted, "version": version })))
 }
@@ -103,21 +72,12 @@ pub(super) async fn delete_prefix(node: &StoreApi, request: &Request<Incoming>) 
 pub(super) async fn get(node: &StoreApi, request: &Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["version", "consistency", "timeout"])?;
     let key = binary_key_in_path(key)?;
-    let items = if parameters.get("version").is_some() || is_stale(&parameters)? {
-        Box::pin(read(node, Span::Key(key.clone()), 1, &parameters)).await?.0
+    let reply = if parameters.get("version").is_some() || is_stale(&parameters)? {
+        Box::pin(read(node, Span::Key(key.clone()), 1, &parameters)).await?
     } else {
-        // A transaction would slow down the usual read by a sixth.
-        match node.request(Ask::Read(Query::Get { key: key.clone() }), parameters.timeout()?).await?? {
-            Answer::Value(found) => return Ok(found.map_or_else(|| not_found(&key), |found| item(&key, &found, None))),
-            leased => {
-                Vec::from_iter(store::Reply::from_answer(leased).ok().as_ref().and_then(store::Reply::first_item))
-            }
-        }
+        node.call(Ask::Read(Read::Key(key.clone())), parameters.timeout()?).await??
     };
-    Ok(match items.first() {
-        Some(Item { record, .. }) => item(&key, &record.current, record.lease),
-        None => not_found(&key),
-    })
+    Ok(reply.into_record().map_or_else(|| not_found(&key), |record| item(&key, &record.current, record.lease)))
 }
 
 pub(super) async fn list(node: &StoreApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
@@ -127,8 +87,9 @@ pub(super) async fn list(node: &StoreApi, request: &Request<Incoming>) -> Result
     if let Some(after) = parameters.bytes("after") {
         span = span.after(after);
     }
-    let (items, more, version) = read(node, span, limit_of(&parameters)?, &parameters).await?;
-    Ok(listing(&items, more, version))
+    let (version, _, results) = parts(read(node, span, limit_of(&parameters)?, &parameters).await?);
+    let Some([OpResult::Get { items, more, .. }]) = results.as_deref() else { unreachable!("a read has its results") };
+    Ok(listing(items, *more, version_in(&parameters)?.unwrap_or(version)))
 }
 
 pub(super) async fn transaction(node: &StoreApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
@@ -142,7 +103,7 @@ pub(super) async fn transaction(node: &StoreApi, request: Request<Incoming>) -> 
     if call.stale && !is_read {
         return Err(Refusal::bad_request("consistency=stale needs a transaction that only reads"));
     }
-    let (version, succeeded, results) = run(node, txn, call).await?;
+    let (version, succeeded, results) = parts(run(node, txn, call).await?);
     let reply = |results| json(StatusCode::OK, &TxnReply::new(succeeded, version, results));
     // A write has taken effect, so it is confirmed even if the memory for its results is short.
     let fits = results.as_deref().map_or(0, cost::bytes_in) <= Budget::of_process().results();
@@ -157,33 +118,27 @@ fn refuse_conditions(headers: &hyper::HeaderMap) -> Result<(), Refusal> {
     condition_of(headers)?.map_or(Ok(()), refusal)
 }
 
-/// Returns a page, whether more keys follow, and the version at which it was read.
-async fn read(
-    node: &StoreApi,
-    span: Span,
-    limit: usize,
-    parameters: &Parameters<'_>,
-) -> Result<(Vec<Item>, bool, u64), Refusal> {
-    let at = parameters.get("version").map(str::parse).transpose();
-    let at = at.map_err(|_| Refusal::bad_request("version must be a number"))?;
-    let call = Call { stale: is_stale(parameters)?, ..Call::within(parameters.timeout()?) };
-    let (version, _, results) = run(node, txn::page(span, at, limit).into(), call).await?;
-    let Some(OpResult::Get { items, more, .. }) = results.and_then(|mut results| results.pop()) else {
-        unreachable!("a read has its results")
-    };
-    Ok((items, more, at.unwrap_or(version)))
+fn version_in(parameters: &Parameters<'_>) -> Result<Option<u64>, Refusal> {
+    parameters.get("version").map(str::parse).transpose().map_err(|_| Refusal::bad_request("version must be a number"))
 }
 
-async fn run(node: &StoreApi, txn: Txn, call: Call) -> Result<(u64, bool, Option<Vec<OpResult>>), Refusal> {
-    let store::Reply::Txn { version, succeeded, results } =
-        node.execute(store::Request::Txn(txn), call).await?.accepted()?
-    else {
+/// Reads a page with the `version` and the `consistency` of the request.
+async fn read(node: &StoreApi, span: Span, limit: usize, parameters: &Parameters<'_>) -> Result<store::Reply, Refusal> {
+    let page = txn::page(span, version_in(parameters)?, limit);
+    run(node, page.into(), Call { stale: is_stale(parameters)?, ..Call::within(parameters.timeout()?) }).await
+}
+
+async fn run(node: &StoreApi, txn: Txn, call: Call) -> Result<store::Reply, Refusal> {
+    node.execute(store::Request::Txn(txn), call).await?.accepted()
+}
+
+fn parts(reply: store::Reply) -> (u64, bool, Option<Vec<OpResult>>) {
+    let store::Reply::Txn { version, succeeded, results } = reply else {
         unreachable!("each kind of request has its kind of reply")
     };
-    Ok((version, succeeded, results))
+    (version, succeeded, results)
 }
 
-fn write(node: &StoreApi, operation: Operation, call: Call) -> impl Future<Output = Result<Outcome, Refusal>> {
-    let (request, timeout) = (SessionRequest { session: call.session, operation }.encode(), call.timeout);
-    async move { node.send(&request, timeout).await.map(unwrap_answer) }
+fn written(reply: store::Reply) -> Result<(Outcome, Option<LeaseId>), Refusal> {
+    Ok(reply.accepted()?.into_written().expect("each kind of request has its kind of reply"))
 }

@@ -28,12 +28,12 @@ use crate::net::driver::Stopped;
 use netbelt_base::helpers::or_never;
 use netbelt_client::binary::with_bytes;
 use netbelt_protocols::defaults::{MAX_LIST_LIMIT, REQUEST_TIMEOUT};
+use netbelt_protocols::kv::StoreNode;
 use netbelt_protocols::kv::leases::LeaseId;
 use netbelt_protocols::kv::lock::{self, MAX_NAME_BYTES, Place};
 use netbelt_protocols::kv::record::Item;
 use netbelt_protocols::kv::request::{OpResult, Rejection, Reply, Request as StoreRequest};
 use netbelt_protocols::kv::txn::{Compare, Delete, Get, Op, Relation, Span, Target, Txn};
-use netbelt_protocols::replicated::RaftKv;
 
 /// How often a waiter checks whether its node is cut off.
 const CUT_OFF_CHECK: Duration = Duration::from_millis(250);
@@ -123,7 +123,7 @@ pub(in crate::http) async fn stop_waiting(node: &StoreApi, name: &[u8], lease: L
 /// Waits until this node has applied the deletion of one of `items`, which it has read.
 async fn until_either_ends(node: &StoreApi, items: [&Item; 2]) -> Result<(), Stopped> {
     let (keys, mut checked) = (items.map(|item| (item.key.clone(), item.record.created)), None);
-    let has_ended = move |machine: &RaftKv| {
+    let has_ended = move |machine: &StoreNode| {
         let store = machine.state().store();
         let is_gone = |(key, created): &(Bytes, u64)| store.record(key).is_none_or(|record| record.created != *created);
         (checked.replace(store.version()) != checked && keys.iter().any(is_gone)).then_some(())
@@ -142,12 +142,8 @@ async fn read(node: &StoreApi, get: Get, call: Call) -> Result<Reply, Refusal> {
     node.execute(StoreRequest::Txn(Op::Get(get).into()), call).await?.accepted()
 }
 
-const fn version_of(reply: &Reply) -> u64 {
-    let (Reply::Txn { version, .. }
-    | Reply::Leases { version, .. }
-    | Reply::Done { version }
-    | Reply::Rejected { version, .. }) = reply;
-    *version
+fn version_of(reply: &Reply) -> u64 {
+    reply.version().expect("the reply to a transaction has a version")
 }
 
 /// Handles `/locks/NAME`. `name` is percent-encoded.

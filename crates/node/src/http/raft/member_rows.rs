@@ -2,14 +2,14 @@
 
 use serde::Serialize;
 
+use super::figures::Served;
 use super::members_table::Members;
 use crate::http::upgrade::Version;
 use crate::net::identity::data_dir::{FORMAT, STORE_FORMAT};
 use crate::net::identity::random_id::MemberAddr;
-use netbelt_protocols::kv::State;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft;
-use netbelt_protocols::replicated::{Application, Replicated};
+use netbelt_protocols::replicated::Replicated;
 
 /// One member in the response to `/status` or `/members`.
 #[derive(Debug, Serialize)]
@@ -35,12 +35,12 @@ impl Member {
     }
 }
 
-pub(super) fn data_format(machine: &Replicated<impl Application>) -> u32 {
-    if machine.application().as_store().is_some_and(State::is_switched) { STORE_FORMAT } else { FORMAT }
+pub(super) fn data_format(machine: &Replicated<impl Served>) -> u32 {
+    if machine.application().figures().is_switched { STORE_FORMAT } else { FORMAT }
 }
 
 /// Returns one row for each member of the cluster. `own_addr` is this node's listening address.
-pub(in crate::http) fn rows(machine: &Replicated<impl Application>, members: &Members, own_addr: &str) -> Vec<Member> {
+pub(in crate::http) fn rows(machine: &Replicated<impl Served>, members: &Members, own_addr: &str) -> Vec<Member> {
     let raft = machine.raft();
     let links = members.links().states();
     let has_switched = data_format(machine) == STORE_FORMAT;

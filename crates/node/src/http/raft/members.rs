@@ -22,6 +22,7 @@ use hyper::body::Incoming;
 use hyper::{Method, Request, StatusCode};
 use serde::{Deserialize, Serialize};
 
+use super::figures::Served;
 use super::member_rows::{Member, rows};
 use super::node::{RaftApi, is_stale};
 use crate::http::hello::supports_switch;
@@ -32,14 +33,14 @@ use crate::net::identity::random_id::{MemberAddr, RandomId};
 use crate::net::peer_addrs::is_addr;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{Change, Configuration};
-use netbelt_protocols::replicated::{Administration, Application, Ask, Query, RequestError};
+use netbelt_protocols::replicated::{Administration, Ask, RequestError};
 
 pub(super) fn handles_path(path: &str) -> bool {
     path == "/members" || path == "/leader" || path.starts_with("/members/")
 }
 
 pub(super) async fn route(
-    node: &RaftApi<impl Application>,
+    node: &RaftApi<impl Served>,
     method: &Method,
     request: Request<Incoming>,
 ) -> Result<Reply, Refusal> {
@@ -66,7 +67,7 @@ pub(super) async fn route(
     }
 }
 
-async fn leader(node: &RaftApi<impl Application>) -> Result<Reply, Refusal> {
+async fn leader(node: &RaftApi<impl Served>) -> Result<Reply, Refusal> {
     let (leader, term) =
         node.machine.inspect(|machine| (machine.raft().leader(), machine.raft().hard_state().current_term)).await?;
     let leader = leader.filter(|_| node.machine.halted.get().is_none());
@@ -74,7 +75,7 @@ async fn leader(node: &RaftApi<impl Application>) -> Result<Reply, Refusal> {
     Ok(json(health_status(leader == Some(node.info.id)), &body))
 }
 
-async fn list(node: &RaftApi<impl Application>, request: &Request<Incoming>) -> Result<Reply, Refusal> {
+async fn list(node: &RaftApi<impl Served>, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["consistency", "timeout"])?;
     if is_stale(&parameters)? {
         node.info.stale_reads.inc();
@@ -87,7 +88,7 @@ async fn list(node: &RaftApi<impl Application>, request: &Request<Incoming>) -> 
     Ok(json(StatusCode::OK, &serde_json::json!({ "members": rows })))
 }
 
-async fn add_member(node: &RaftApi<impl Application>, request: Request<Incoming>) -> Result<Reply, Refusal> {
+async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
     let timeout = Parameters::parse(head.uri.query(), &["timeout"])?.timeout()?;
     let (body, _room) = node.memory.body(body).await?;
@@ -144,18 +145,14 @@ async fn add_member(node: &RaftApi<impl Application>, request: Request<Incoming>
     Ok(json(if has.is_none() { StatusCode::CREATED } else { StatusCode::OK }, &added))
 }
 
-async fn remove_member(
-    node: &RaftApi<impl Application>,
-    request: &Request<Incoming>,
-    id: &str,
-) -> Result<Reply, Refusal> {
+async fn remove_member(node: &RaftApi<impl Served>, request: &Request<Incoming>, id: &str) -> Result<Reply, Refusal> {
     let timeout = Parameters::parse(request.uri().query(), &["timeout"])?.timeout()?;
     let id = id_in_path(id)?;
     remove(node, id, timeout).await?;
     Ok(json(StatusCode::OK, &serde_json::json!({ "id": id.as_str(), "removed": true })))
 }
 
-pub(super) async fn remove(node: &RaftApi<impl Application>, id: NodeId, timeout: Duration) -> Result<(), Refusal> {
+pub(super) async fn remove(node: &RaftApi<impl Served>, id: NodeId, timeout: Duration) -> Result<(), Refusal> {
     require_cluster(node).await?;
     barrier(node, timeout).await?;
     let info = node.info.clone();
@@ -169,7 +166,7 @@ pub(super) async fn remove(node: &RaftApi<impl Application>, id: NodeId, timeout
 
 /// Makes this node accept the next peer that connects as `id`, without checking the identity of the peer's data directory. The request
 /// needs no leader, because the cluster may be unable to elect a leader until that peer is accepted.
-fn vouch(node: &RaftApi<impl Application>, id: &str) -> Result<Reply, Refusal> {
+fn vouch(node: &RaftApi<impl Served>, id: &str) -> Result<Reply, Refusal> {
     let id = id_in_path(id)?;
     match node.info.members.known_peers().vouch(id.as_str()) {
         Ok(true) => {
@@ -185,7 +182,7 @@ fn vouch(node: &RaftApi<impl Application>, id: &str) -> Result<Reply, Refusal> {
     }
 }
 
-async fn change_leader(node: &RaftApi<impl Application>, request: Request<Incoming>) -> Result<Reply, Refusal> {
+async fn change_leader(node: &RaftApi<impl Served>, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
     let timeout = Parameters::parse(head.uri.query(), &["timeout"])?.timeout()?;
     let (body, _room) = node.memory.body(body).await?;
@@ -200,21 +197,20 @@ async fn change_leader(node: &RaftApi<impl Application>, request: Request<Incomi
 
 /// Asks the leader to change the membership or to transfer its leadership.
 pub(in crate::http) async fn administer(
-    node: &RaftApi<impl Application>,
+    node: &RaftApi<impl Served>,
     what: Administration,
     timeout: Duration,
 ) -> Result<(), Refusal> {
-    node.request(Ask::Administer(what), timeout).await?.map_err(|error| refusal(node, error))
+    node.request(Ask::Administer(what), timeout).await?.map(drop).map_err(|error| refusal(node, error))
 }
 
 /// Waits until this node has applied all entries that were committed before the call.
-async fn barrier(node: &RaftApi<impl Application>, timeout: Duration) -> Result<(), Refusal> {
-    let read = node.request::<u64>(Ask::Read(Query::Version), timeout).await?;
-    read.map(drop).map_err(|error| refusal(node, error))
+pub(super) async fn barrier(node: &RaftApi<impl Served>, timeout: Duration) -> Result<(), Refusal> {
+    node.request(Ask::Version, timeout).await?.map(drop).map_err(|error| refusal(node, error))
 }
 
 /// Converts `error` into a response. A "no leader" error includes any known cause, for example that this node was removed.
-pub(super) fn refusal(node: &RaftApi<impl Application>, error: RequestError) -> Refusal {
+pub(super) fn refusal(node: &RaftApi<impl Served>, error: RequestError) -> Refusal {
     match (error, node.info.members.known_peers().refusal()) {
         (RequestError::NoLeader, Some(why)) => Refusal::unavailable(&format!("no leader: {why}")).retry_after(1),
         (error, _) => error.into(),
@@ -222,7 +218,7 @@ pub(super) fn refusal(node: &RaftApi<impl Application>, error: RequestError) -> 
 }
 
 /// Fails immediately if this node is not in a cluster, because waiting for a leader would be pointless.
-async fn require_cluster(node: &RaftApi<impl Application>) -> Result<(), Refusal> {
+async fn require_cluster(node: &RaftApi<impl Served>) -> Result<(), Refusal> {
     let info = node.info.clone();
     match node.machine.inspect(move |machine| info.outside(machine)).await? {
         Some(why) => Err(Refusal::unavailable(&why).retry_after(1)),

@@ -27,10 +27,13 @@
 
 mod answers;
 pub mod backup;
+mod compat;
 mod cost;
 mod events;
+mod figures;
 mod keys;
 mod leases;
+mod listeners;
 pub(super) mod locks;
 mod member_rows;
 mod members;
@@ -41,13 +44,15 @@ mod routes;
 mod service;
 mod status;
 mod store;
-mod subscribers;
 mod switch;
 #[cfg(test)]
 mod tests;
 mod versions;
 mod watch;
 
+pub use compat::Subscribers;
+pub(crate) use figures::Served;
+pub(crate) use listeners::Listeners;
 pub(super) use member_rows::rows as member_rows;
 pub(super) use members::administer;
 pub use members_table::Members;
@@ -58,4 +63,3 @@ pub(crate) use service::ServiceApi;
 pub use status::NodeInfo;
 pub(crate) use status::usage;
 pub(super) use store::{Call, StoreApi};
-pub use subscribers::Subscribers;

@@ -6,10 +6,10 @@ use std::time::Duration;
 use futures_util::TryFutureExt;
 use hyper::Request;
 
-use super::answers::{RequestResult, unwrap_answer};
+use super::answers::RequestResult;
 use super::events;
+use super::listeners::Listeners;
 use super::status::NodeInfo;
-use super::subscribers::Subscribers;
 use crate::http::feed::Feed;
 use crate::http::machine::{Halted, Machine, SideEffect};
 use crate::http::memory::Memory;
@@ -26,7 +26,7 @@ use netbelt_protocols::replicated::{
 };
 
 pub(crate) struct RaftApi<A: Application> {
-    pub(in crate::http) machine: Machine<Replicated<A>, RequestResult>,
+    pub(in crate::http) machine: Machine<Replicated<A>, RequestResult<A::Reply>>,
     pub(in crate::http) info: NodeInfo,
     pub(super) feed: Feed,
     pub(in crate::http) memory: Memory,
@@ -37,11 +37,11 @@ impl<A: Application> RaftApi<A> {
     pub(crate) fn new(
         handle: Handle<Replicated<A>>,
         info: NodeInfo,
-        subscribers: &Subscribers,
+        listeners: &Listeners<A::Reply>,
         first_request: u64,
         halted: Halted,
     ) -> Self {
-        let Subscribers { requests, shutdown, feed, .. } = subscribers.clone();
+        let Listeners { requests, shutdown, feed, .. } = listeners.clone();
         let events = events::publish(handle.clone(), Arc::clone(&info.members), feed.clone());
         tokio::spawn(shutdown.run_until_cancelled_owned(events));
         Self {
@@ -53,25 +53,39 @@ impl<A: Application> RaftApi<A> {
         }
     }
 
-    /// Sends a request to the state machine at once, and extracts a result of type `T`.
-    pub(super) fn request<T: TryFrom<Answer>>(
+    /// Sends a request to the state machine at once.
+    pub(super) fn request(
         &self,
-        ask: Ask,
+        ask: Ask<A>,
         timeout: Duration,
-    ) -> impl Future<Output = Result<Result<T, RequestError>, Refusal>> {
+    ) -> impl Future<Output = Result<RequestResult<A::Reply>, Refusal>> {
         let side_effect = match ask {
-            Ask::Write(ref request) if request.is_read() => SideEffect::ReadOnly,
             Ask::Write(_) | Ask::Administer(_) => SideEffect::StateChange,
             Ask::Snapshot => SideEffect::DiskWrite,
             Ask::Read(_)
             | Ask::ReadStale(_)
+            | Ask::Version
             | Ask::OpenView
             | Ask::OpenStaleView
             | Ask::NextChunk(_)
             | Ask::CloseView(_) => SideEffect::ReadOnly,
         };
         let command = move |id| Command { id: RequestId(id), ask, timeout };
-        self.machine.request(command, side_effect, timeout).map_ok(|result| result.map(unwrap_answer))
+        self.machine.request(command, side_effect, timeout)
+    }
+
+    /// Like [`Self::request`], for a write or a read of the state.
+    pub(super) fn call(
+        &self,
+        ask: Ask<A>,
+        timeout: Duration,
+    ) -> impl Future<Output = Result<Result<A::Reply, RequestError>, Refusal>> {
+        self.request(ask, timeout).map_ok(|answer| match answer? {
+            Answer::Reply(reply) => Ok(reply),
+            Answer::Version(_) | Answer::Done | Answer::View(_) | Answer::Chunk(_) => {
+                unreachable!("writes and reads get replies")
+            }
+        })
     }
 
     pub(super) fn check_origin<B>(&self, request: &Request<B>, on_loopback: bool) -> Result<(), Refusal> {
@@ -88,8 +102,8 @@ impl<A: Application> RaftApi<A> {
             machine.raft().role() == RoleName::Leader && configuration.voters().nth(1).is_some()
         });
         if can_transfer.await.unwrap_or(false) {
-            match self.request::<()>(Ask::Administer(Administration::Transfer(None)), timeout).await {
-                Ok(Ok(())) => tracing::info!("transferred the leadership to another node"),
+            match self.request(Ask::Administer(Administration::Transfer(None)), timeout).await {
+                Ok(Ok(_)) => tracing::info!("transferred the leadership to another node"),
                 _ => tracing::warn!("no other node took over the leadership in time. The others will elect a leader"),
             }
         }

@@ -9,45 +9,33 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
+use super::figures::Served;
+use super::listeners::Listeners;
 use super::node::RaftApi;
-use super::status::NodeInfo;
 use super::store::StoreApi;
-use super::subscribers::Subscribers;
 use super::{backup, keys, leases, locks, members, switch, versions, watch};
 use crate::http::etcd::{self, Etcd};
 use crate::http::hello::supports_switch;
-use crate::http::machine::Halted;
 use crate::http::reply::{BoxedReply, Refusal, Reply, json};
 use crate::http::request::Parameters;
 use crate::http::server::{self, AsyncHandler};
 use crate::http::share::Pools;
 use crate::http::upgrade;
 use crate::http::{monitor, partition, peers, welcome};
-use crate::net::driver::{Handle, Stopped};
+use crate::net::driver::Stopped;
+use netbelt_protocols::kv::{self, KeyValue};
 use netbelt_protocols::mutant;
-use netbelt_protocols::replicated::{Application, Ask, KeyValue, RaftKv};
+use netbelt_protocols::replicated::Ask;
 
 /// The HTTP API of a Raft node.
 #[derive(Clone)]
 pub struct Api(pub(super) Arc<StoreApi>, Arc<Etcd>);
 
 impl Api {
-    /// Creates the API of `node`. `first_request` must exceed every request id from earlier starts of this node.
-    #[expect(clippy::needless_pass_by_value, reason = "released signature")]
-    pub fn new(
-        node: Handle<RaftKv>,
-        info: NodeInfo,
-        subscribers: Subscribers,
-        first_request: u64,
-        halted: Halted,
-    ) -> Self {
-        Self::of_store(Arc::new(RaftApi::new(node, info, &subscribers, first_request, halted)), &subscribers)
-    }
-
-    pub(crate) fn of_store(node: Arc<RaftApi<KeyValue>>, subscribers: &Subscribers) -> Self {
-        tokio::spawn(subscribers.shutdown.clone().run_until_cancelled_owned(switch::run(Arc::clone(&node))));
-        let store = Arc::new(StoreApi::new(node, subscribers));
-        tokio::spawn(subscribers.shutdown.clone().run_until_cancelled_owned(watch::supervise(Arc::clone(&store))));
+    pub(crate) fn of_store(node: Arc<RaftApi<KeyValue>>, listeners: &Listeners<kv::request::Reply>) -> Self {
+        tokio::spawn(listeners.shutdown.clone().run_until_cancelled_owned(switch::run(Arc::clone(&node))));
+        let store = Arc::new(StoreApi::new(node, listeners));
+        tokio::spawn(listeners.shutdown.clone().run_until_cancelled_owned(watch::supervise(Arc::clone(&store))));
         Self(Arc::clone(&store), Etcd::new(store))
     }
 
@@ -154,7 +142,7 @@ async fn route_store(node: &Arc<StoreApi>, request: Request<Incoming>) -> Result
 }
 
 /// Handles the requests that are independent of the replicated state.
-pub(super) async fn route(node: &RaftApi<impl Application>, request: Request<Incoming>) -> Result<Reply, Refusal> {
+pub(super) async fn route(node: &RaftApi<impl Served>, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (method, uri) = (monitor::method_of(&request), request.uri().clone());
     match (&method, uri.path()) {
         (_, path) if members::handles_path(path) => members::route(node, &method, request).await,
@@ -185,9 +173,9 @@ pub(super) async fn route(node: &RaftApi<impl Application>, request: Request<Inc
     }
 }
 
-async fn snapshot(node: &RaftApi<impl Application>, request: &Request<Incoming>) -> Result<Reply, Refusal> {
+async fn snapshot(node: &RaftApi<impl Served>, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["timeout"])?;
-    node.request::<()>(Ask::Snapshot, parameters.timeout()?).await??;
+    node.request(Ask::Snapshot, parameters.timeout()?).await??;
     // The snapshot is saved, so the request has succeeded. If the node stops before it returns the snapshot's index, the index is null.
     let index = node.machine.inspect(|machine| machine.raft().snapshot().index.0).await.ok();
     Ok(json(StatusCode::OK, &serde_json::json!({ "snapshotIndex": index })))

@@ -6,8 +6,8 @@ use std::time::Duration;
 use hyper::body::{Bytes, Incoming};
 use hyper::{Method, Request, StatusCode};
 use netbelt_protocols::node_id::NodeId;
-use netbelt_protocols::replicated::json::{InJson, json_in};
-use netbelt_protocols::replicated::{Answer, Ask};
+use netbelt_protocols::replicated::Ask;
+use netbelt_protocols::replicated::json::InJson;
 use netbelt_protocols::state_machine::JsonMachine;
 use serde_json::value::RawValue;
 
@@ -28,8 +28,13 @@ impl<S: JsonMachine> Clone for ServiceApi<S> {
 
 impl<S: JsonMachine> ServiceApi<S> {
     /// Returns the JSON of the result, unless that is too large or has no form in JSON.
-    pub(crate) async fn call(&self, ask: Ask, timeout: Duration) -> Result<Option<Bytes>, Refusal> {
-        Ok(json_in(self.0.request::<Answer>(ask, timeout).await?.map_err(|error| members::refusal(&self.0, error))?))
+    pub(crate) async fn call(&self, ask: Ask<InJson<S>>, timeout: Duration) -> Result<Option<Bytes>, Refusal> {
+        Ok(self.0.call(ask, timeout).await?.map_err(|error| members::refusal(&self.0, error))?.0)
+    }
+
+    /// Returns once the leader has answered this node.
+    pub(crate) async fn reach_leader(&self, timeout: Duration) -> Result<(), Refusal> {
+        members::barrier(&self.0, timeout).await
     }
 
     pub(crate) async fn remove_member(&self, id: NodeId, timeout: Duration) -> Result<(), Refusal> {
@@ -46,7 +51,11 @@ impl<S: JsonMachine> ServiceApi<S> {
         };
         let timeout = Parameters::parse(request.uri().query(), &["timeout"])?.timeout()?;
         let (body, reservation) = self.0.memory.body(request.into_body()).await?;
-        let ask = if is_command { InJson::<S>::write(&body) } else { InJson::<S>::read(body) };
+        let ask = if is_command {
+            InJson::<S>::command(&body).map(Ask::Write)
+        } else {
+            InJson::<S>::query(body).map(Ask::Read)
+        };
         let ask = ask.map_err(|error| Refusal::new(StatusCode::BAD_REQUEST, &error.to_string()))?;
         let result = self.call(ask, timeout).await?.unwrap_or_default();
         let result: &RawValue = serde_json::from_slice(&result).map_err(|_| {

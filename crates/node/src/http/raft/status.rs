@@ -7,6 +7,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 use serde::Serialize;
 
+use super::figures::Served;
 use super::member_rows::{Member, data_format, rows};
 use super::members_table::Members;
 use crate::http::leadership::{NO_LEADER, health_code};
@@ -18,13 +19,8 @@ use crate::net::identity::data_dir;
 use crate::net::identity::random_id::RandomId;
 use crate::net::link::UNREACHABLE_AFTER;
 use crate::net::writer::DiskMetrics;
-use netbelt_protocols::defaults::MAX_LIST_LIMIT;
-use netbelt_protocols::kv::State;
 use netbelt_protocols::node_id::NodeId;
-use netbelt_protocols::replicated::{Application, PROTOCOL, Replicated};
-
-/// Maximum bytes of the store that `/debug` shows.
-const MAX_DEBUG_BYTES: usize = 1 << 20;
+use netbelt_protocols::replicated::{PROTOCOL, Replicated};
 
 /// Node state that is kept outside the Raft state machine.
 #[derive(Clone)]
@@ -85,7 +81,7 @@ pub struct Status {
     state_machine_truncated: Option<bool>,
 }
 
-impl<A: Application> Monitored<Replicated<A>> for NodeInfo {
+impl<A: Served> Monitored<Replicated<A>> for NodeInfo {
     type Status = Status;
 
     fn status_of(&self, machine: &Replicated<A>, halted: Option<&str>) -> Status {
@@ -111,12 +107,12 @@ impl<A: Application> Monitored<Replicated<A>> for NodeInfo {
 
 impl NodeInfo {
     /// Returns the node's status. If `with_store` is true, the status includes the first keys and values of the store.
-    pub fn status<A: Application>(&self, machine: &Replicated<A>, halted: Option<&str>, with_store: bool) -> Status {
+    pub fn status<A: Served>(&self, machine: &Replicated<A>, halted: Option<&str>, with_store: bool) -> Status {
         let raft = machine.raft();
         let log = raft.log();
         let name = |id: NodeId| id.as_str().to_owned();
-        let store = machine.application().as_store();
-        let (state_machine, state_machine_truncated) = store.filter(|_| with_store).map(store_of).unzip();
+        let (state_machine, state_machine_truncated) =
+            with_store.then(|| machine.application().first_keys()).flatten().unzip();
         // After a fatal error, the state machine still has its last role. Report "halted" instead of that outdated role.
         let (state, leader) = if halted.is_some() { ("halted", None) } else { (raft.role().as_str(), raft.leader()) };
         let health = self.health(machine, halted);
@@ -142,7 +138,7 @@ impl NodeInfo {
             health_code: health_code(&health),
             health,
             warnings: self.warnings(machine),
-            keys: store.map_or(0, |state| state.store().len()),
+            keys: machine.application().figures().keys,
             usage: self.usage(machine),
             version: machine.application().version(),
             state_machine,
@@ -151,7 +147,7 @@ impl NodeInfo {
     }
 
     /// Returns the metrics in the OpenMetrics text format.
-    pub fn metrics<A: Application>(&self, machine: &Replicated<A>) -> String {
+    pub fn metrics<A: Served>(&self, machine: &Replicated<A>) -> String {
         let mut registry = Registry::with_prefix("netbelt_raft");
         let disk = self.disk.clone();
         metrics::register_disk(&mut registry, "batch", &disk);
@@ -167,13 +163,13 @@ impl NodeInfo {
         metrics::text(registry, numbers)
     }
 
-    pub(super) fn usage<A: Application>(&self, machine: &Replicated<A>) -> Option<Usage> {
-        let has_alarm = machine.application().as_store().is_some_and(|state| !state.store().alarms().is_empty());
+    pub(super) fn usage<A: Served>(&self, machine: &Replicated<A>) -> Option<Usage> {
+        let has_alarm = machine.application().figures().has_alarm;
         Some(usage(machine, self.members.quota.as_ref()?).with_alarm(has_alarm))
     }
 
     /// Returns the reason why this node is not in a cluster, or `None` if it is a member or knows a leader.
-    pub fn outside<A: Application>(&self, machine: &Replicated<A>) -> Option<String> {
+    pub fn outside<A: Served>(&self, machine: &Replicated<A>) -> Option<String> {
         let raft = machine.raft();
         if raft.leader().is_some() || raft.configuration().contains(self.id) {
             return None;
@@ -201,7 +197,7 @@ impl NodeInfo {
     }
 
     /// Returns warnings if members are disconnected, if connections are rejected, or if disk space or memory is short.
-    fn warnings<A: Application>(&self, machine: &Replicated<A>) -> Vec<String> {
+    fn warnings<A: Served>(&self, machine: &Replicated<A>) -> Vec<String> {
         let known = self.members.known_peers();
         let (refusals, turned_away) = (known.refusals(), known.turned_away());
         let warning = |member: &Member| {
@@ -228,7 +224,7 @@ impl NodeInfo {
     }
 
     /// Returns `ok`, or the reason why the node cannot serve requests.
-    pub fn health<A: Application>(&self, machine: &Replicated<A>, halted: Option<&str>) -> String {
+    pub fn health<A: Served>(&self, machine: &Replicated<A>, halted: Option<&str>) -> String {
         let configuration = machine.raft().configuration();
         let stands_still = self.disk.stall_reason();
         match (halted.or(stands_still.as_deref()), machine.raft().leader()) {
@@ -249,29 +245,13 @@ impl NodeInfo {
     }
 }
 
-pub(crate) fn usage<A: Application>(machine: &Replicated<A>, quota: &Quota) -> Usage {
-    let bytes = machine.application().as_store().map_or(0, |state| state.store().memory());
+pub(crate) fn usage<A: Served>(machine: &Replicated<A>, quota: &Quota) -> Usage {
+    let bytes = machine.application().figures().data_bytes;
     quota.usage(bytes, |id| machine.raft().configuration().contains(id))
 }
 
-/// Returns the first keys of the store with their values, and a flag that is true if the store has further keys.
-fn store_of(state: &State) -> (BTreeMap<String, String>, bool) {
-    let page = state.store().list(b"", None, MAX_LIST_LIMIT);
-    let mut bytes = 0;
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let mut map = BTreeMap::new();
-    for (key, versioned) in &page.items {
-        bytes += key.len() + versioned.value.len();
-        if bytes > MAX_DEBUG_BYTES {
-            return (map, true);
-        }
-        map.insert(text(key), text(&versioned.value));
-    }
-    (map, page.more)
-}
-
-fn collect_metrics(info: &NodeInfo, machine: &Replicated<impl Application>) -> NodeMetrics {
-    let of_store = |count: fn(&State) -> usize| gauge(machine.application().as_store().map_or(0, count) as u64);
+fn collect_metrics(info: &NodeInfo, machine: &Replicated<impl Served>) -> NodeMetrics {
+    let figures = machine.application().figures();
     let raft = machine.raft();
     let is_leader = raft.role() == netbelt_protocols::raft::RoleName::Leader;
     let links = info.members.links().states();
@@ -291,17 +271,13 @@ fn collect_metrics(info: &NodeInfo, machine: &Replicated<impl Application>) -> N
                 gauge(raft.commit_index().0 - raft.last_applied().0),
             ),
             ("snapshot_index", "Last entry that the latest snapshot replaces", gauge(raft.snapshot().index.0)),
-            ("sessions", "Clients whose writes are remembered", of_store(|state| state.sessions().len())),
-            (
-                "forgotten_names",
-                "Forgotten clients that are recognised by name",
-                of_store(|state| state.sessions().forgotten_names()),
-            ),
+            ("sessions", "Clients whose writes are remembered", gauge(figures.sessions as u64)),
+            ("forgotten_names", "Forgotten clients that are recognised by name", gauge(figures.forgotten_names as u64)),
             ("members", "Members of the cluster", gauge(raft.configuration().members().len() as u64)),
             ("reserve_bytes", "Space that is reserved for a full disk", gauge(info.reserve.bytes())),
-            ("keys", "Keys in the store", of_store(|state| state.store().len())),
-            ("leases", "Leases in the store", of_store(|state| state.store().leases().count())),
-            ("history_bytes", "Memory of the history", of_store(|state| state.store().changes().memory() as usize)),
+            ("keys", "Keys in the store", gauge(figures.keys as u64)),
+            ("leases", "Leases in the store", gauge(figures.leases as u64)),
+            ("history_bytes", "Memory of the history", gauge(figures.history_bytes)),
             ("requests_in_hand", "Requests in progress", gauge(machine.requests_in_hand() as u64)),
             ("links_up", "Peers this node is connected to", gauge(links_up as u64)),
             ("warnings", "Warnings in /status", gauge(info.warnings(machine).len() as u64)),

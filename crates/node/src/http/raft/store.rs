@@ -5,19 +5,18 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use futures_util::future::Either;
+use futures_util::future::{Either, FutureExt};
 use hyper::{HeaderMap, StatusCode};
-use netbelt_protocols::kv::request::{Rejection, Reply, Request};
+use netbelt_protocols::kv::request::{Read, Rejection, Reply, Request};
 use netbelt_protocols::kv::txn::{Op, Span, Txn};
-use netbelt_protocols::kv::{EncodedRequest, SessionId};
-use netbelt_protocols::replicated::{Answer, Ask, KeyValue, Query, RaftKv, RequestError};
+use netbelt_protocols::kv::{EncodedRequest, KeyValue, SessionId, StoreNode};
+use netbelt_protocols::replicated::{Answer, Ask, RequestError};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
 
-use super::answers::unwrap_answer;
 use super::cost::{MAX_SCANNED_KEYS, collect_scans, has_too_many_keys, is_wide};
+use super::listeners::Listeners;
 use super::node::{RaftApi, is_stale};
-use super::subscribers::Subscribers;
 use super::switch;
 use crate::http::kv::items::session_refusal;
 use crate::http::kv::keys::session_of;
@@ -57,16 +56,16 @@ impl Deref for StoreApi {
 }
 
 impl StoreApi {
-    pub(super) fn new(node: Arc<RaftApi<KeyValue>>, subscribers: &Subscribers) -> Self {
-        let (published, shutdown) = (subscribers.published_version.subscribe(), subscribers.shutdown.clone());
-        let watchers = Watchers::new(node.machine.handle.clone(), RaftKv::changes, published, shutdown);
+    pub(super) fn new(node: Arc<RaftApi<KeyValue>>, listeners: &Listeners<Reply>) -> Self {
+        let (published, shutdown) = (listeners.published_version.subscribe(), listeners.shutdown.clone());
+        let watchers = Watchers::new(node.machine.handle.clone(), StoreNode::changes, published, shutdown);
         Self {
             node,
             watchers,
             is_cut_off: AtomicBool::new(false),
             backups: Arc::new(Semaphore::new(Budget::of_process().backups())),
             lock_waiters: Semaphore::new(MAX_LOCK_WAITERS),
-            shutdown: subscribers.shutdown.clone(),
+            shutdown: listeners.shutdown.clone(),
             wide_requests: Semaphore::new(Budget::of_process().wide_requests()),
         }
     }
@@ -83,7 +82,7 @@ impl StoreApi {
         let mut usage = if_full().await;
         if usage.is_none() && self.info.disk.stall_reason().is_none() {
             // A follower may not have applied the writes that filled the store.
-            drop(self.request::<u64>(Ask::Read(Query::Version), CATCH_UP_TIMEOUT).await);
+            drop(self.request(Ask::Version, CATCH_UP_TIMEOUT).await);
             usage = if_full().await;
         }
         usage.map_or_else(Refusal::overloaded, |usage| usage.refusal())
@@ -91,7 +90,10 @@ impl StoreApi {
 
     /// Returns the version of the store, after all writes that were acknowledged before the call.
     pub(in crate::http) async fn latest_version(&self, timeout: Duration) -> Result<u64, Refusal> {
-        Ok(self.request(Ask::Read(Query::Version), timeout).await??)
+        let Answer::Version(version) = self.request(Ask::Version, timeout).await?? else {
+            unreachable!("each kind of request has its kind of answer")
+        };
+        Ok(version)
     }
 
     /// Passes `request` to the store. Waits for the switch if the request needs it.
@@ -104,14 +106,13 @@ impl StoreApi {
         if let Request::Txn(txn) = &request {
             collect_scans(txn, &mut scans);
         }
-        match request.encode(session.as_ref(), stale) {
+        let is_wide = is_wide(&request);
+        match request.into_ask(session.as_ref(), stale) {
             // The future of the usual request stays small.
-            Ok(encoded) if scans.is_empty() && !stale && !is_wide(&request) => {
-                Either::Left(self.submit(encoded, timeout))
-            }
-            encoded => Either::Right(Box::pin(async move {
-                let encoded = match encoded {
-                    Ok(encoded) => encoded,
+            Ok(ask) if scans.is_empty() && !stale && !is_wide => Either::Left(self.submit(ask, timeout)),
+            ask => Either::Right(Box::pin(async move {
+                let ask = match ask {
+                    Ok(ask) => ask,
                     Err(why) => {
                         return Ok(Reply::Rejected { version: self.watchers.published_version(), oldest: 0, why });
                     }
@@ -119,35 +120,37 @@ impl StoreApi {
                 if !scans.is_empty() {
                     self.check_scans(scans).await?;
                 }
-                let _turn = if is_wide(&request) { Some(self.wait_for_turn(timeout).await?) } else { None };
-                if stale && encoded.is_read() {
-                    if let Some(reply) = self.read_durable(request).await? {
-                        return Ok(reply);
-                    }
-                } else {
-                    drop(request);
+                let _turn = if is_wide { Some(self.wait_for_turn(timeout).await?) } else { None };
+                if let Ask::ReadStale(Read::Request(request)) = &ask
+                    && let Some(reply) = self.read_durable(request.clone()).await?
+                {
+                    return Ok(reply);
                 }
-                self.submit(encoded, timeout).await
+                self.submit(ask, timeout).await
             })),
         }
     }
 
-    async fn submit(&self, request: EncodedRequest, timeout: Duration) -> Result<Reply, Refusal> {
-        loop {
-            let answer = self.send(&request, timeout).await?;
-            match Reply::from_answer(answer) {
-                Ok(Reply::Rejected { why: Rejection::NotSwitched, .. }) => {}
-                Ok(reply) => return Ok(reply),
-                Err(answer) => return Err(session_refusal(&unwrap_answer(answer))),
-            }
-            Box::pin(switch::wait(self, timeout)).await?;
+    fn submit(&self, ask: Ask<KeyValue>, timeout: Duration) -> impl Future<Output = Result<Reply, Refusal>> {
+        match ask {
+            Ask::Write(write) => Either::Left(self.write(write, timeout)),
+            read => Either::Right(self.call(read, timeout).map(|reply| Ok(reply??))),
         }
     }
 
-    pub(super) async fn send(&self, request: &EncodedRequest, timeout: Duration) -> Result<Answer, Refusal> {
-        match self.request(Ask::Write(request.clone()), timeout).await? {
-            Err(RequestError::Overloaded) if !request.is_read() => Err(Box::pin(self.explain_rejection(request)).await),
-            result => Ok(result?),
+    /// Waits for the switch if `write` needs it. Fails if its session is rejected.
+    pub(super) async fn write(&self, write: EncodedRequest, timeout: Duration) -> Result<Reply, Refusal> {
+        loop {
+            let is_overloaded = match self.call(Ask::Write(write.clone()), timeout).await? {
+                Ok(Reply::Rejected { why: Rejection::NotSwitched, .. }) => false,
+                Ok(Reply::Outcome(outcome)) if outcome.rejects_session() => return Err(session_refusal(&outcome)),
+                Err(RequestError::Overloaded) => true,
+                reply => return Ok(reply?),
+            };
+            if is_overloaded {
+                return Err(Box::pin(self.explain_rejection(&write)).await);
+            }
+            Box::pin(switch::wait(self, timeout)).await?;
         }
     }
 

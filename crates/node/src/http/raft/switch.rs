@@ -12,17 +12,17 @@ use super::node::RaftApi;
 use crate::http::reply::Refusal;
 use crate::net::driver::Stopped;
 use netbelt_protocols::defaults::{JOIN_PAUSE, REQUEST_TIMEOUT};
-use netbelt_protocols::kv::EncodedRequest;
 use netbelt_protocols::kv::request::Request;
+use netbelt_protocols::kv::{EncodedRequest, KeyValue, StoreNode};
 use netbelt_protocols::raft::{Index, Payload, Position, RoleName};
-use netbelt_protocols::replicated::{Answer, Ask, KeyValue, Query, RaftKv};
+use netbelt_protocols::replicated::Ask;
 
 /// How long a request waits for the switch, which follows the first election of a new cluster within milliseconds.
 const PATIENCE: Duration = Duration::from_secs(1);
 
 /// Returns when the store has switched.
 pub(super) async fn run(node: Arc<RaftApi<KeyValue>>) -> Result<(), Stopped> {
-    let switch = Request::Switch.encode(None, false).expect("the switch has no fields");
+    let switch = Request::Switch.encode(None).expect("the switch has no fields");
     tokio::try_join!(exclude_older_nodes(&node, switch.clone()), propose(&node, switch))?;
     tracing::debug!("the store has data format 3");
     Ok(())
@@ -39,7 +39,7 @@ async fn propose(node: &RaftApi<KeyValue>, switch: EncodedRequest) -> Result<(),
         if !is_due.await? {
             return Ok(());
         }
-        if !matches!(node.request::<Answer>(Ask::Write(switch.clone()), REQUEST_TIMEOUT).await, Ok(Ok(_))) {
+        if !matches!(node.call(Ask::Write(switch.clone()), REQUEST_TIMEOUT).await, Ok(Ok(_))) {
             tokio::time::sleep(JOIN_PAUSE).await;
         }
     }
@@ -48,7 +48,7 @@ async fn propose(node: &RaftApi<KeyValue>, switch: EncodedRequest) -> Result<(),
 async fn exclude_older_nodes(node: &RaftApi<KeyValue>, switch: EncodedRequest) -> Result<(), Stopped> {
     let (mut scanned, switch, members) =
         (Position::ORIGIN, Payload::Command(switch.into_bytes()), Arc::clone(&node.info.members));
-    let exclude = move |machine: &RaftKv| {
+    let exclude = move |machine: &StoreNode| {
         let log = machine.raft().log();
         let from = if log.contains(scanned) { scanned } else { log.base() };
         scanned = log.last();
@@ -65,7 +65,7 @@ pub(super) async fn wait(node: &RaftApi<KeyValue>, timeout: Duration) -> Result<
     if is_switched().await? {
         return Ok(());
     }
-    node.request::<u64>(Ask::Read(Query::Version), timeout).await??; // this node may lag
+    node.request(Ask::Version, timeout).await??; // this node may lag
     let has_older = node.info.members.switch_support().iter().any(|(_, can)| *can == Some(false));
     let switched = node.machine.handle.until(|machine| machine.state().is_switched().then_some(()));
     if is_switched().await? || !has_older && tokio::time::timeout(PATIENCE.min(timeout), switched).await.is_ok() {

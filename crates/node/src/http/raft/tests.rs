@@ -34,12 +34,11 @@ use netbelt_protocols::defaults::MAX_REQUESTS;
 use netbelt_protocols::kv::changes::Change;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{Config, Configuration};
-use netbelt_protocols::replicated::RaftKv;
-use netbelt_protocols::replicated::{self, Ask, Event, Query, RequestId};
+use netbelt_protocols::raft_kv::{self, Ask, Event, Query, RaftKv, RequestId};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A node that is assembled in the same way as in `raft-node`.
+/// A node that is assembled from the released parts.
 struct TestNode {
     id: NodeId,
     addr: SocketAddr,
@@ -402,6 +401,38 @@ async fn join_all<F: Future>(futures: impl Iterator<Item = F>) -> Vec<F::Output>
 }
 
 #[tokio::test]
+async fn api_of_released_node_serves_all_kinds_of_request() {
+    let nodes = TestNode::cluster(3).await;
+    for node in &nodes {
+        node.handle.until(|machine| machine.state().is_switched().then_some(())).await.unwrap();
+    }
+    for node in &nodes {
+        let call = async |method, path: &str, body: Value| {
+            let body = if body.is_null() { String::new() } else { body.to_string() };
+            let answer = node.request(method, path, &body, None).await.expect("an answer");
+            (answer.status.as_u16(), serde_json::from_slice::<Value>(&answer.body).unwrap_or_default())
+        };
+        let get = async |path: &str| call(Method::GET, path, Value::Null).await;
+        let (_, plain) = call(Method::POST, "/kv", json!({ "key": "a", "value": "1" })).await;
+        let (_, leased) = call(Method::POST, "/kv", json!({ "key": "b", "value": "2", "ttl": "1h" })).await;
+        assert!(plain["version"].is_u64() && leased["lease"].is_string(), "{plain} {leased}");
+        assert_eq!(get("/kv/a").await, (200, plain.clone()));
+        assert_eq!(get("/kv/b").await, (200, leased.clone()));
+        assert_eq!(get("/kv/b?consistency=stale").await, (200, leased.clone()));
+        assert_eq!(get("/kv").await.1["items"], json!([plain, leased]));
+        assert_eq!((get("/kv/c").await.0, get("/snapshot").await.0, get("/members").await.0), (404, 200, 200));
+        let (status, failed) = call(Method::POST, "/kv", json!({ "key": "a", "value": "3", "if_value": "0" })).await;
+        assert_eq!((status, &failed["value"]), (412, &json!("1")));
+        assert_eq!(call(Method::DELETE, "/kv?prefix=a", Value::Null).await.1["deleted"], 1);
+    }
+    nodes[0].stop.cancel();
+    assert!(
+        nodes[0].api.0.machine.handle.until(|_| None::<()>).await.is_err(),
+        "the API notices the end of the driver"
+    );
+}
+
+#[tokio::test]
 #[ignore = "slow"]
 async fn rejected_writes_never_take_effect() {
     const SEED: u64 = 9_002;
@@ -440,7 +471,7 @@ async fn rejected_writes_never_take_effect() {
     let overloaded = &chaos.nodes[0];
     for number in 0..MAX_REQUESTS as u64 {
         let id = RequestId(u64::MAX - number);
-        let command = replicated::Command { id, ask: Ask::Read(Query::Version), timeout: Duration::from_secs(2) };
+        let command = raft_kv::Command { id, ask: Ask::Read(Query::Version), timeout: Duration::from_secs(2) };
         overloaded.handle.request(command).await.unwrap();
     }
     chaos.send_batch().await;

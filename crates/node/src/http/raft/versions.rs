@@ -10,8 +10,8 @@ use super::store::StoreApi;
 use super::switch;
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::{Parameters, from_json};
+use netbelt_protocols::kv::EncodedRequest;
 use netbelt_protocols::kv::versions::MAX_SKIP;
-use netbelt_protocols::kv::{Operation, Outcome, SessionRequest};
 use netbelt_protocols::replicated::Ask;
 
 #[derive(Deserialize, Serialize)]
@@ -29,8 +29,7 @@ pub(super) async fn skip(node: &StoreApi, request: Request<Incoming>) -> Result<
     }
     if node.latest_version(parameters.timeout()?).await? < min {
         switch::wait(node, parameters.timeout()?).await?;
-        let skip = SessionRequest::once(Operation::skip_to(min)).encode();
-        node.request::<Outcome>(Ask::Write(skip), parameters.timeout()?).await??;
+        node.call(Ask::Write(EncodedRequest::skip_to(min)), parameters.timeout()?).await??;
     }
     Ok(json(StatusCode::OK, &Skip { min }))
 }

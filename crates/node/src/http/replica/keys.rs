@@ -15,7 +15,7 @@ use crate::http::monitor::ms;
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::Parameters;
 use netbelt_protocols::defaults::MAX_VALUE_BYTES;
-use netbelt_protocols::kv::command::{Operation, Outcome, SessionRequest, Versioned};
+use netbelt_protocols::kv::command::{EncodedRequest, Operation, Outcome, SessionRequest, Versioned};
 use netbelt_protocols::kv::versions::MAX_SKIP;
 use netbelt_protocols::replica::{Answer, Ask, Offset, Term};
 
@@ -28,7 +28,8 @@ pub(super) async fn put(node: &ReplicaApi, request: Request<Incoming>, key: &str
     let stored = body.slice_ref(value.get().as_bytes());
     skip_versions(node, term, &parameters).await?;
     let operation = Operation::Set { key: key.clone(), value: stored, condition };
-    let Write { outcome, term, offset, acks } = write(node, operation, term, &parameters).await?;
+    let Write { outcome, term, offset, acks } =
+        write(node, SessionRequest::once(operation).encode(), term, &parameters).await?;
     let Outcome::Set { version } = outcome else { return Ok(condition_failed(&key, &outcome)) };
     let (key, leader_id) = (text(&key), node.info.id.as_str());
     let written = Written { success: true, key, value: Some(value), leader_id, term, offset, acks };
@@ -39,7 +40,8 @@ pub(super) async fn delete(node: &ReplicaApi, request: &Request<Incoming>, key: 
     let parameters = Parameters::parse(request.uri().query(), &["term", "timeout"])?;
     let (key, term) = (key_in_path(key)?, term_of(&parameters)?);
     let operation = Operation::Delete { key: key.clone(), condition: condition_of(request.headers())? };
-    let Write { outcome, term, offset, acks } = write(node, operation, term, &parameters).await?;
+    let Write { outcome, term, offset, acks } =
+        write(node, SessionRequest::once(operation).encode(), term, &parameters).await?;
     match outcome {
         Outcome::Deleted { existed: true } => {}
         Outcome::Deleted { existed: false } => return Ok(not_found(&key)),
@@ -75,7 +77,7 @@ async fn skip_versions(node: &ReplicaApi, term: Option<Term>, parameters: &Param
         return Err(Refusal::bad_request(&format!("min-version can be at most {MAX_SKIP}")));
     }
     if node.machine.inspect(|machine| machine.store().version()).await? < min {
-        Box::pin(write(node, Operation::skip_to(min), term, parameters)).await?;
+        Box::pin(write(node, EncodedRequest::skip_to(min), term, parameters)).await?;
     }
     Ok(())
 }
@@ -90,11 +92,10 @@ struct Write {
 
 async fn write(
     node: &ReplicaApi,
-    operation: Operation,
+    request: EncodedRequest,
     term: Option<Term>,
     parameters: &Parameters<'_>,
 ) -> Result<Write, Refusal> {
-    let request = SessionRequest::once(operation).encode();
     match node.request(Ask::Write { request, term }, parameters.timeout()?).await? {
         Answer::Written { outcome, term, offset, acks } => Ok(Write { outcome, term: term.0, offset: offset.0, acks }),
         Answer::Value { .. }

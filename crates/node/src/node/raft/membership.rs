@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::config::Notice;
 use crate::http::hello::APPLIES;
-use crate::http::raft::{self, Dialler, Members};
+use crate::http::raft::{self, Dialler, Members, Served};
 use crate::net::driver::{Handle, Stopped};
 use crate::net::identity::data_dir::{self, STORE_FORMAT};
 use crate::net::identity::random_id::RandomId;
@@ -63,8 +63,8 @@ pub(super) async fn learn_cluster(node: Handle<Replicated<impl Application>>, me
 }
 
 /// Marks the data directory once the store has switched. Until then, the previous release can still open it.
-pub(super) async fn record_switch(node: Handle<Replicated<impl Application>>, dir: PathBuf) {
-    let switched = node.until(|machine| machine.application().as_store()?.is_switched().then_some(()));
+pub(super) async fn record_switch(node: Handle<Replicated<impl Served>>, dir: PathBuf) {
+    let switched = node.until(|machine| machine.application().figures().is_switched.then_some(()));
     if switched.await.is_ok()
         && let Err(error) = data_dir::mark_switched(&dir)
     {

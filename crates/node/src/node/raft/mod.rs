@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 pub use config::{Config, Notice, timing};
 use netbelt_protocols::raft::Record;
-use netbelt_protocols::replicated::{Application, Event, PROTOCOL, Replicated};
+use netbelt_protocols::replicated::{Event, PROTOCOL, Replicated};
 pub use recovery::{LogContents, read, write_snapshot};
 use tokio_util::sync::DropGuard;
 
@@ -19,7 +19,7 @@ use super::storage::{first_request, reserve, start_writer};
 use super::{loading, upkeep};
 use crate::http::machine::Halted;
 use crate::http::quota::{Quota, Usage};
-use crate::http::raft::{Api, Dialler, Members, NodeInfo, RaftApi, Subscribers, usage};
+use crate::http::raft::{Api, Dialler, Listeners, Members, NodeInfo, RaftApi, Served, usage};
 use crate::http::server::AsyncHandler;
 use crate::net::budget::Budget;
 use crate::net::driver::Driver;
@@ -37,10 +37,10 @@ pub(crate) const RECORDS: RecordKind<Record> = RecordKind {
 pub type Notify = Arc<dyn Fn(Notice) + Send + Sync>;
 
 /// Adds the keys of a large delete, which stay in the history until the next write.
-fn usage_with_deleted(machine: &Replicated<impl Application>, quota: &Quota) -> Usage {
-    let (mut usage, store) = (usage(machine, quota), machine.application().as_store());
+fn usage_with_deleted(machine: &Replicated<impl Served>, quota: &Quota) -> Usage {
+    let mut usage = usage(machine, quota);
     let limit = Budget::of_process().limits(usage.max_data_bytes).history;
-    usage.data_bytes += store.map_or(0, |state| state.store().changes().memory().saturating_sub(limit));
+    usage.data_bytes += machine.application().figures().history_bytes.saturating_sub(limit);
     usage
 }
 
@@ -52,12 +52,12 @@ pub fn start_store(site: Site, config: Config, notify: Notify) -> Result<Node, E
 ///
 /// A node inside a user's program has the guard `released`, which is dropped when the directory is free. It accepts only peers of that
 /// program, and ends if its disk is full.
-pub(crate) fn start<A: Application, H: AsyncHandler>(
+pub(crate) fn start<A: Served, H: AsyncHandler>(
     site: Site,
     mut config: Config,
     released: Option<DropGuard>,
     notify: Notify,
-    routes: impl FnOnce(Arc<RaftApi<A>>, &Subscribers) -> H,
+    routes: impl FnOnce(Arc<RaftApi<A>>, &Listeners<A::Reply>) -> H,
 ) -> Result<(Node, H), Error> {
     let service = released.is_some().then_some(site.program);
     config.raft.window.bytes = Budget::of_process().window(config.raft.window.bytes);
@@ -69,8 +69,7 @@ pub(crate) fn start<A: Application, H: AsyncHandler>(
     let reserve = reserve(&mut log, machine.application().snapshot_bytes());
     let path = quota.as_ref().map(|_| dir.path().to_owned());
     let (writer, disk) = start_writer(log, Some(&known), RECORDS, (dir, released))?;
-    let (links, subscribers, halted, tasks) =
-        (Links::default(), Subscribers::default(), Halted::default(), site.tasks());
+    let (links, listeners, halted, tasks) = (Links::default(), Listeners::default(), Halted::default(), site.tasks());
     let mut members = Members::new(
         site.id,
         machine.raft().configuration().clone(),
@@ -81,14 +80,14 @@ pub(crate) fn start<A: Application, H: AsyncHandler>(
     (members.service, members.keyring, members.quota) = (service, site.keyring.clone(), quota.clone());
     let members = Arc::new(members);
     let on_event = {
-        let (subscribers, notify, members) = (subscribers.clone(), Arc::clone(&notify), Arc::clone(&members));
+        let (listeners, notify, members) = (listeners.clone(), Arc::clone(&notify), Arc::clone(&members));
         move |event| {
             if let Event::RoleChanged { role, term, leader } = event {
                 notify(Notice::Role { role, term, leader });
             } else if let Event::MembersChanged(configuration) = &event {
                 membership::on_members_changed(&members, configuration);
             }
-            subscribers.on_event(event);
+            listeners.on_event(event);
         }
     };
     let (driver, handle) = Driver::new(machine, entropy()?, site.busy_poll, writer, links, on_event);
@@ -111,7 +110,7 @@ pub(crate) fn start<A: Application, H: AsyncHandler>(
     }
     let dialler = Dialler { id: site.id, place: config.place, members };
     tasks.spawn(membership::follow(dialler.clone(), tasks.clone()));
-    let api = Arc::new(RaftApi::new(handle.clone(), info, &subscribers, first_request(), halted.clone()));
+    let api = Arc::new(RaftApi::new(handle.clone(), info, &listeners, first_request(), halted.clone()));
     let (machine, compacting) = (handle.clone(), Arc::clone(&api));
     let snapshot_bytes = async move || machine.inspect(|machine| machine.application().snapshot_bytes()).await;
     tasks.spawn(full_disk::compact(reserve, snapshot_bytes, async move || compacting.compact().await));
@@ -130,7 +129,7 @@ pub(crate) fn start<A: Application, H: AsyncHandler>(
         tasks.spawn(async move { joiner.join(handle).await.inspect(|joined| notify(*joined)) });
     }
 
-    let (routes, watchers) = (routes(Arc::clone(&api), &subscribers), subscribers.clone());
+    let (routes, watchers) = (routes(Arc::clone(&api), &listeners), listeners.clone());
     let on_stop = async move {
         watchers.dismiss_watchers();
         api.transfer_leadership(*config.raft.election_timeout.end()).await;
@@ -143,7 +142,7 @@ pub(crate) fn start<A: Application, H: AsyncHandler>(
     let halt = move |error: &disk::Error| {
         tracing::error!("{error}. Rejecting all requests until the node has stopped"); // the other nodes continue without this node
         drop(halted.set(error.to_string()));
-        subscribers.give_up();
+        listeners.give_up();
         if service.is_some() {
             failing.fail(Error::Halted { reason: error.to_string() });
         }

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use bytes::Bytes;
-use netbelt_protocols::kv::{SnapshotError, State};
+use netbelt_protocols::kv::{SnapshotError, State, StoreNode};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{self, Checkpoint, Configuration, HardState, Index, Member, Payload, Record};
-use netbelt_protocols::replicated::{Application, RaftKv, RecoverError, Replay, Replicated};
+use netbelt_protocols::replicated::{Application, RecoverError, Replay, Replicated};
 use netbelt_protocols::wire::Wire;
 
 use super::config::Config;
@@ -104,7 +104,7 @@ fn load<A: Application>(config: &Config, dir: &DataDir) -> Result<(Log, Replicat
 #[derive(Debug)]
 pub struct LogContents {
     /// The Raft state machine that was rebuilt from the log. It is only for reading, and must not be started.
-    pub machine: RaftKv,
+    pub machine: StoreNode,
     /// Index of the last entry that is known to be committed.
     pub committed: Index,
 }
@@ -122,7 +122,7 @@ pub fn read(remains: &Remains) -> Result<LogContents, Error> {
             applied = applied.max(checkpoint.last.index);
         }
     };
-    let (_, machine): (_, RaftKv) = replay_log(config, u64::MAX, dir, || Ok(Log::read(dir)?), on_record)?;
+    let (_, machine): (_, StoreNode) = replay_log(config, u64::MAX, dir, || Ok(Log::read(dir)?), on_record)?;
     let raft = machine.raft();
     let is_alone = raft.configuration().voters().eq([id]);
     let committed = if is_alone { raft.log().last().index } else { raft.commit_index().max(applied) };

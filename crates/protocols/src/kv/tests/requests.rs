@@ -12,6 +12,8 @@ use crate::kv::lock::gets;
 use crate::kv::request::{MAX_REPLY_BYTES, Rejection, Reply, Request};
 use crate::kv::txn::{Compare, Delete, Get, Lifetime, MAX_OPERATIONS, Op, Put, Relation, Span, Target, Txn};
 use crate::kv::{Gone, Outcome, SessionId, SessionRequest, State};
+use crate::wire::Wire;
+use crate::wire::testing::encoded;
 
 const TTL: Duration = Duration::from_secs(1);
 
@@ -27,7 +29,9 @@ fn run(state: &mut State, request: &Request) -> Reply {
 
 fn run_as(state: &mut State, client: Option<&'static str>, request: &Request) -> Result<Reply, Outcome> {
     let session = client.map(|client| SessionId { client: client.into(), sequence: 1 });
-    state.execute_entry(Entry::decode(request.encode(session.as_ref(), false).unwrap().into_bytes()).unwrap(), true)
+    let entry = Entry::decode(request.encode(session.as_ref()).unwrap().into_bytes()).unwrap();
+    let reply = state.apply_entry(entry, true).unwrap();
+    if let Reply::Outcome(rejection) = reply { Err(rejection) } else { Ok(reply) }
 }
 
 fn branch(ops: impl IntoIterator<Item = Op>) -> Txn {
@@ -109,7 +113,7 @@ fn request_beyond_a_limit_is_not_encoded() {
         (Request::Grant { id: None, ttl: MAX_TTL + TTL }, Some(Rejection::TtlRange)),
     ];
     for (number, (request, why)) in cases.into_iter().enumerate() {
-        assert_eq!(request.encode(None, false).err(), why, "case {number}");
+        assert_eq!(request.into_ask(None, false).err(), why, "case {number}");
     }
 }
 
@@ -181,7 +185,7 @@ fn deepest_transaction_and_its_reply_survive_encoding() {
     let nested = (1..MAX_OPERATIONS).fold(delete("a"), |op, _| Op::Txn(op.into()));
     let reply = run(&mut sample(), &txn([nested]));
     assert!(matches!(reply, Reply::Txn { version: 4, .. }));
-    assert_eq!(Reply::decode(reply.encode()), Some(reply));
+    assert_eq!(Reply::decode(encoded(&reply)), Ok(reply));
 }
 
 #[test]
@@ -197,7 +201,7 @@ fn results_share_the_limit_of_a_reply() {
 #[test]
 fn full_store_accepts_only_requests_that_do_not_grow_it() {
     let state = sample();
-    let exceeds = |request: Request| state.would_exceed(&request.encode(None, false).unwrap(), state.store().memory());
+    let exceeds = |request: Request| state.would_exceed(&request.encode(None).unwrap(), state.store().memory());
     let with_ttl = |key| txn([put_for(key, Lifetime::Ttl(TTL))]);
     assert_eq!([txn([put("x")]), txn([put_bytes("a", 2)]), with_ttl("a"), grant(2)].map(exceeds), [true; 4]);
     let (keep_alive, revoke) = (Request::KeepAlive(vec![lease(1)]), Request::Revoke(lease(1)));
@@ -286,10 +290,12 @@ fn damaged_snapshot_is_rejected_or_usable() {
 
 #[test]
 fn entry_with_wrong_length_or_without_a_write_is_rejected() {
-    let entry = txn([put("a"), delete("b"), list(Some(1))]).encode(None, false).unwrap().into_bytes();
+    let entry = txn([put("a"), delete("b"), list(Some(1))]).encode(None).unwrap().into_bytes();
     assert!((0..entry.len()).all(|len| Entry::decode(entry.slice(..len)).is_err()));
     assert!(Entry::decode([&entry[..], &[0]].concat().into()).is_err());
-    assert!(Entry::decode(txn([list(None)]).encode(None, false).unwrap().into_bytes()).is_err());
+    let mut read = bytes::BytesMut::from(&entry[..3]);
+    crate::kv::codec::Field::put(&txn([list(None)]), &mut read);
+    assert!(Entry::decode(read.freeze()).is_err());
 }
 
 #[test]
@@ -301,7 +307,7 @@ fn alarms_survive_a_snapshot_and_stop_growth_until_all_are_cleared() {
         run(&mut state, &request);
     }
     let mut state = restore(snapshot(&mut state)).unwrap();
-    let is_rejected = |state: &State, op| state.would_exceed(&txn([op]).encode(None, false).unwrap(), u64::MAX);
+    let is_rejected = |state: &State, op| state.would_exceed(&txn([op]).encode(None).unwrap(), u64::MAX);
     assert!(!is_rejected(&state.clone().moved_to(9), put("a")));
     for member in [0, 7] {
         assert!(is_rejected(&state, put("a")) && !is_rejected(&state, delete("a")));

@@ -1,7 +1,8 @@
 //! Requests that skip versions.
 
+use crate::kv::entry::Entry;
 use crate::kv::versions::MAX_SKIP;
-use crate::kv::{Operation, SessionRequest, State};
+use crate::kv::{EncodedRequest, SessionRequest, State};
 
 const NOW: u64 = 1_800_000_000_000_000;
 
@@ -9,7 +10,8 @@ const NOW: u64 = 1_800_000_000_000_000;
 fn skip_never_lowers_version() {
     let mut state = State::default();
     for target in [NOW, 5] {
-        let request = SessionRequest::once(Operation::skip_to(target)).encode().into_bytes();
+        let request = EncodedRequest::skip_to(target).into_bytes();
+        assert_eq!(Entry::decode(request.clone()), Ok(Entry::Skip(target)));
         assert_eq!(state.apply(SessionRequest::decode(request).unwrap()).1, None);
         assert_eq!(state.store().version(), NOW);
     }
@@ -17,6 +19,6 @@ fn skip_never_lowers_version() {
 
 #[test]
 fn skip_beyond_exact_numbers_is_rejected() {
-    let request = SessionRequest::once(Operation::skip_to(MAX_SKIP + 1)).encode();
+    let request = EncodedRequest::skip_to(MAX_SKIP + 1);
     assert!(SessionRequest::decode(request.into_bytes()).is_err());
 }

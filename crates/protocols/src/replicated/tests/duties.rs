@@ -5,49 +5,49 @@ use std::time::Duration;
 use super::{answer, leader, write};
 use crate::kv::entry::Entry;
 use crate::kv::leases::{LeaseId, MAX_TICK, TICK_INTERVAL};
-use crate::kv::request::Request;
-use crate::kv::{EncodedRequest, Outcome};
+use crate::kv::request::{Reply, Request};
+use crate::kv::{EncodedRequest, Outcome, StoreNode};
 use crate::node_id::NodeId;
 use crate::protocol::Input;
 use crate::protocol::testing::{Bench, StepEffects};
 use crate::raft::{self, Append, AppendOutcome, Ballot, Body, Payload, Position, Round, Term};
-use crate::replicated::{Answer, Ask, Command, Message, RaftKv, RequestId, Timer};
+use crate::replicated::{Answer, Ask, Command, Message, RequestId, Timer};
 
 const TTL: Duration = Duration::from_secs(1);
 
-impl Bench<RaftKv> {
+impl Bench<StoreNode> {
     /// Returns the leader of term 2, with the lease 1. Only n2 has responded to it.
     fn with_lease() -> Self {
         let mut bench = Self::unstarted(leader());
         for request in [Request::Switch, Request::Grant { id: LeaseId::new(1), ttl: TTL }] {
-            bench.ask(request.encode(None, false).unwrap());
+            bench.ask(request.encode(None).unwrap());
             bench.commit();
         }
         bench
     }
 
-    fn ask(&mut self, request: EncodedRequest) -> StepEffects<RaftKv> {
+    fn ask(&mut self, request: EncodedRequest) -> StepEffects<StoreNode> {
         let id = RequestId(self.records.len() as u64);
         self.step(Input::Requested(Command { id, ask: Ask::Write(request), timeout: 100 * TTL }))
     }
 
-    fn deliver(&mut self, from: usize, term: Term, body: Body) -> StepEffects<RaftKv> {
+    fn deliver(&mut self, from: usize, term: Term, body: Body) -> StepEffects<StoreNode> {
         let message = Message::Raft(raft::Message { term, body });
         self.step(Input::Received { from: NodeId::numbered(from), message })
     }
 
-    fn acknowledge(&mut self, from: usize) -> StepEffects<RaftKv> {
+    fn acknowledge(&mut self, from: usize) -> StepEffects<StoreNode> {
         let Position { term, index } = self.machine.raft().log().last();
         self.deliver(from, term, Body::Appended { round: Round::default(), outcome: AppendOutcome::Matched(index) })
     }
 
-    fn commit(&mut self) -> StepEffects<RaftKv> {
+    fn commit(&mut self) -> StepEffects<StoreNode> {
         self.fire(Timer::Raft(raft::Timer::Flush));
         self.acknowledge(2)
     }
 
     /// Delivers a committed entry from n2, as the leader of term 3.
-    fn follow(&mut self, payload: Payload) -> StepEffects<RaftKv> {
+    fn follow(&mut self, payload: Payload) -> StepEffects<StoreNode> {
         let prev = self.machine.raft().log().last();
         let position = Position { term: Term(3), index: prev.index.next() };
         let entries = vec![raft::Entry { position, payload }];
@@ -68,7 +68,7 @@ fn paused_leader_ends_no_lease_whose_keep_alive_waits() {
     let mut bench = Bench::with_lease();
     bench.advance_time(10 * TTL);
     bench.fire(Timer::Deadline);
-    bench.ask(Request::KeepAlive(LeaseId::new(1).into_iter().collect()).encode(None, false).unwrap());
+    bench.ask(Request::KeepAlive(LeaseId::new(1).into_iter().collect()).encode(None).unwrap());
     bench.commit();
     assert_eq!((bench.machine.store().leases().count(), bench.lease_clock()), (1, MAX_TICK));
 }
@@ -124,5 +124,5 @@ fn follower_answers_forwarded_write_from_its_own_log() {
         panic!("not forwarded")
     };
     let answered = bench.follow(Payload::Command(request)).events.into_iter().find_map(answer);
-    assert_eq!(answered, Some(Ok(Answer::Written(Outcome::Set { version: 1 }))));
+    assert_eq!(answered, Some(Ok(Answer::Reply(Reply::Outcome(Outcome::Set { version: 1 })))));
 }

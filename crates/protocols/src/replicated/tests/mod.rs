@@ -1,3 +1,5 @@
+//! Tests of the node, with the key-value store as its state.
+
 mod duties;
 
 use std::time::Duration;
@@ -7,21 +9,25 @@ use bytes::Bytes;
 use super::forwards::ForwardsSeen;
 use super::*;
 use crate::defaults::MAX_REQUESTS;
+use crate::kv::StoreNode;
 use crate::kv::command::{EncodedRequest, Operation, Outcome, SessionId, SessionRequest};
+use crate::kv::request::Reply;
 use crate::kv::state::State;
 use crate::memory::Limits;
 use crate::protocol::Effect;
 use crate::protocol::testing::StepEffects;
 use crate::raft::{Ballot, Body, Config, Entry, HardState, Index, Payload, Position, Record, RoleName, Term};
-use crate::state_machine::StateMachine;
+
+type Message = super::Message<Reply>;
+type Forwarding = super::Forwarding<Reply>;
 
 const BOOT_NONCE: u64 = 77;
 
 /// Creates node n1 of a three-node cluster from a disk that holds term 1, and makes it the leader of term 2.
-fn leader() -> RaftKv {
+fn leader() -> StoreNode {
     let hard_state = HardState { current_term: Term(1), voted_for: None };
     let config = Config::new(NodeId::numbered(1), BOOT_NONCE, (1..=3).map(NodeId::numbered));
-    let mut node = RaftKv::recover(config, u64::MAX, [Record::HardState(hard_state)]).unwrap();
+    let mut node = StoreNode::recover(config, u64::MAX, [Record::HardState(hard_state)]).unwrap();
     step(&mut node, Input::Started);
     step(&mut node, Input::Elapsed(Timer::Raft(raft::Timer::Election)));
     for ballot in [Ballot::PreVote, Ballot::Vote] {
@@ -31,15 +37,15 @@ fn leader() -> RaftKv {
     node
 }
 
-fn step(node: &mut RaftKv, input: Input<RaftKv>) -> Vec<Message> {
+fn step(node: &mut StoreNode, input: Input<StoreNode>) -> Vec<Message> {
     StepEffects::from_step(node, Time::ZERO, input).sent.into_iter().map(|(_, message)| message).collect()
 }
 
-fn receive(node: &mut RaftKv, message: Message) -> Vec<Message> {
+fn receive(node: &mut StoreNode, message: Message) -> Vec<Message> {
     step(node, Input::Received { from: NodeId::numbered(2), message })
 }
 
-fn answer(event: Event) -> Option<Result<Answer, RequestError>> {
+fn answer(event: Event<Reply>) -> Option<Result<Answer<Reply>, RequestError>> {
     if let Event::Answered { answer, .. } = event { Some(answer) } else { None }
 }
 
@@ -56,7 +62,7 @@ fn refusal(id: u64, term: u64) -> Vec<Message> {
     vec![Message::Forwarded { id: RequestId(id), term: Term(term), result: Forwarding::NotLeader }]
 }
 
-fn flush_and_count_entries(node: &mut RaftKv) -> usize {
+fn flush_and_count_entries(node: &mut StoreNode) -> usize {
     step(node, Input::Elapsed(Timer::Raft(raft::Timer::Flush)));
     node.raft().log().len()
 }
@@ -88,13 +94,13 @@ fn node_ignores_old_forwarded_writes_after_restart() {
 #[test]
 fn single_node_cluster_responds_to_write() {
     let config = Config::new(NodeId::numbered(1), 0, [NodeId::numbered(1)]);
-    let mut node = RaftKv::recover(config, u64::MAX, []).unwrap();
+    let mut node = StoreNode::recover(config, u64::MAX, []).unwrap();
     step(&mut node, Input::Started);
     let ask = Ask::Write(write(None));
     step(&mut node, Input::Requested(Command { id: RequestId(1), ask, timeout: Duration::from_secs(5) }));
     let mut effects = Effects::new();
     node.step(Time::ZERO, Input::Elapsed(Timer::Raft(raft::Timer::Flush)), &mut effects);
-    let answer = Ok(Answer::Written(Outcome::Set { version: 1 }));
+    let answer = Ok(Answer::Reply(Reply::Outcome(Outcome::Set { version: 1 })));
     let answered =
         effects.drain().any(|effect| matches!(effect, Effect::Emit(Event::Answered { answer: a, .. }) if a == answer));
     assert!(answered && node.requests_in_hand() == 0);
@@ -104,7 +110,7 @@ fn single_node_cluster_responds_to_write() {
 #[test]
 fn read_times_out_if_leader_cannot_reach_majority() {
     let mut node = leader();
-    let ask = Ask::Read(Query::Version);
+    let ask = Ask::Version;
     step(&mut node, Input::Requested(Command { id: RequestId(1), ask, timeout: Duration::from_millis(1) }));
     let mut effects = Effects::new();
     node.step(Time::after_epoch(Duration::from_millis(1)), Input::Elapsed(Timer::Deadline), &mut effects);
@@ -119,7 +125,7 @@ fn read_times_out_if_leader_cannot_reach_majority() {
 fn recovery_restores_latest_complete_snapshot() {
     let mut node = leader();
     let mut records = vec![Record::HardState(node.raft().hard_state())];
-    let mut persist = |node: &mut RaftKv, input| {
+    let mut persist = |node: &mut StoreNode, input| {
         records.extend(StepEffects::from_step(node, Time::ZERO, input).persisted);
     };
     persist(&mut node, Input::Elapsed(Timer::Raft(raft::Timer::Flush)));
@@ -139,7 +145,7 @@ fn recovery_restores_latest_complete_snapshot() {
     }
     assert_eq!(node.store().version(), 2);
     let ends = records.iter().filter(|record| matches!(record, Record::SnapshotEnd)).count();
-    let recovered = RaftKv::recover(node.raft().config().clone(), u64::MAX, records).unwrap();
+    let recovered = StoreNode::recover(node.raft().config().clone(), u64::MAX, records).unwrap();
     assert_eq!((ends, recovered.store()), (2, node.store()));
     assert_eq!(recovered.raft().snapshot(), node.raft().snapshot());
 }
@@ -165,7 +171,7 @@ fn duplicate_is_detected_even_after_its_id_is_evicted() {
 }
 
 /// Delivers an acknowledgement from n2 for the node's whole log.
-fn acknowledge(node: &mut RaftKv, term: u64) -> Vec<Message> {
+fn acknowledge(node: &mut StoreNode, term: u64) -> Vec<Message> {
     let index = node.raft().log().last().index;
     let body = Body::Appended { round: raft::Round::default(), outcome: raft::AppendOutcome::Matched(index) };
     receive(node, Message::Raft(raft::Message { term: Term(term), body }))
@@ -182,22 +188,22 @@ fn first_leader_sets_permanent_cluster_id() {
     acknowledge(&mut node, 2);
     assert_eq!(flush_and_count_entries(&mut node), 2);
     let other = SessionRequest::once(Operation::InitCluster { cluster: BOOT_NONCE + 1, keep_forgotten: false });
-    let outcome = node.state.apply(other.into());
-    assert_eq!(outcome, Outcome::ClusterInitialized { cluster: BOOT_NONCE });
+    let outcome = node.state.apply(other.into(), true);
+    assert_eq!(outcome, Some(Reply::Outcome(Outcome::ClusterInitialized { cluster: BOOT_NONCE })));
 }
 
 /// The leader must not append the entry that upgrades the cluster until all members support it. That entry would crash an older netbelt.
 #[test]
 fn cluster_upgrade_waits_until_all_members_are_ready() {
     let mut node = leader();
-    node.state.apply(SessionRequest::once(Operation::InitCluster { cluster: 5, keep_forgotten: false }).into());
+    node.state.apply(SessionRequest::once(Operation::InitCluster { cluster: 5, keep_forgotten: false }).into(), true);
     acknowledge(&mut node, 2);
     assert_eq!(flush_and_count_entries(&mut node), 1, "n2 and n3 have not said that they know");
     let request = SessionRequest::once(Operation::InitCluster { cluster: BOOT_NONCE, keep_forgotten: true })
         .encode()
         .into_bytes();
     let ready = |term| Message::Forward { id: RequestId(0), term: Term(term), request: request.clone() };
-    let deliver = |node: &mut RaftKv, from, message| {
+    let deliver = |node: &mut StoreNode, from, message| {
         step(node, Input::Received { from: NodeId::numbered(from), message });
         flush_and_count_entries(node)
     };
@@ -214,7 +220,7 @@ fn cluster_upgrade_waits_until_all_members_are_ready() {
 #[test]
 fn leader_accepts_truncated_upgrade_message() {
     let mut node = leader();
-    node.state.apply(SessionRequest::once(Operation::InitCluster { cluster: 5, keep_forgotten: false }).into());
+    node.state.apply(SessionRequest::once(Operation::InitCluster { cluster: 5, keep_forgotten: false }).into(), true);
     acknowledge(&mut node, 2);
     let whole = SessionRequest::once(Operation::InitCluster { cluster: BOOT_NONCE, keep_forgotten: true })
         .encode()
@@ -231,7 +237,7 @@ fn leader_accepts_truncated_upgrade_message() {
 fn follower_reports_that_it_is_ready_for_cluster_upgrade() {
     for (keep_forgotten, expected_reports) in [(false, 1), (true, 0)] {
         let mut node = leader();
-        node.state.apply(SessionRequest::once(Operation::InitCluster { cluster: 5, keep_forgotten }).into());
+        node.state.apply(SessionRequest::once(Operation::InitCluster { cluster: 5, keep_forgotten }).into(), true);
         let append = raft::Append {
             prev: Position::ORIGIN,
             entries: vec![Entry { position: Position { term: Term(3), index: Index(1) }, payload: Payload::Noop }],
@@ -253,11 +259,12 @@ fn heartbeat(term: u64) -> Message {
 /// A faulty leader may send a response of the wrong type. That response must not crash the caller that waits for the result.
 #[test]
 fn follower_ignores_response_of_wrong_type() {
-    let set = Forwarding::Applied(Outcome::Set { version: 1 });
-    let deleted = Forwarding::Applied(Outcome::Deleted { existed: true });
+    let set = Forwarding::Applied(Reply::Outcome(Outcome::Set { version: 1 }));
+    let deleted = Forwarding::Applied(Reply::Outcome(Outcome::Deleted { existed: true }));
+    let of_request = Forwarding::Applied(Reply::Done { version: 1 });
     let named = SessionId { client: Bytes::from_static(b"c"), sequence: 1 };
     let cases = [
-        (Ask::Write(write(None)), vec![&deleted, &Forwarding::Done], &set),
+        (Ask::Write(write(None)), vec![&deleted, &of_request, &Forwarding::Done], &set),
         (Ask::Write(write(Some(named))), vec![&deleted, &Forwarding::Done], &set),
         (
             Ask::Administer(Administration::Change(raft::Change::Remove { node: NodeId::numbered(3) })),
@@ -321,7 +328,7 @@ fn write_is_retried_only_if_it_has_client_session() {
 
 /// A follower to which a test sends snapshot chunks. `records` collects everything that the follower persists.
 struct LaggingFollower {
-    node: RaftKv,
+    node: StoreNode,
     records: Vec<Record>,
     rejections: Vec<String>,
 }
@@ -329,7 +336,7 @@ struct LaggingFollower {
 impl LaggingFollower {
     fn new() -> Self {
         let config = Config::new(NodeId::numbered(1), BOOT_NONCE, (1..=3).map(NodeId::numbered));
-        let node = RaftKv::recover(config, u64::MAX, []).unwrap();
+        let node = StoreNode::recover(config, u64::MAX, []).unwrap();
         Self { node, records: Vec::new(), rejections: Vec::new() }
     }
 
@@ -349,8 +356,8 @@ impl LaggingFollower {
     }
 
     /// Simulates a restart, and returns the node that is recovered from the persisted records.
-    fn restarted(&self) -> RaftKv {
-        RaftKv::recover(self.node.raft().config().clone(), u64::MAX, self.records.iter().cloned()).unwrap()
+    fn restarted(&self) -> StoreNode {
+        StoreNode::recover(self.node.raft().config().clone(), u64::MAX, self.records.iter().cloned()).unwrap()
     }
 }
 
@@ -429,7 +436,7 @@ fn retry_of_applied_write_needs_no_room() {
 #[test]
 fn follower_has_caught_up_once_it_has_applied_the_first_commit_index_of_its_leader() {
     let config = Config::new(NodeId::numbered(1), 0, (1..=3).map(NodeId::numbered));
-    let mut node = RaftKv::recover(config, u64::MAX, []).unwrap();
+    let mut node = StoreNode::recover(config, u64::MAX, []).unwrap();
     step(&mut node, Input::Started);
     let at = |index: u64| Position { term: Term(index.min(1)), index: Index(index) };
     let caught_up = [1, 2, 3, 4].map(|index| {

@@ -12,9 +12,9 @@ use netbelt_protocols::raft::RoleName;
 use netbelt_protocols::replicated::Event;
 
 /// Forwards the state machine's events to pending requests and watchers. Cheap to clone.
-#[derive(Clone, Default)]
-pub struct Subscribers {
-    pub(super) requests: Arc<PendingRequests<RequestResult>>,
+#[derive(Clone)]
+pub(crate) struct Listeners<R> {
+    pub(super) requests: Arc<PendingRequests<RequestResult<R>>>,
     /// The latest version that may be sent to watchers.
     pub(super) published_version: Arc<watch::Sender<u64>>,
     /// Cancelled when no more changes will be published.
@@ -22,10 +22,17 @@ pub struct Subscribers {
     pub(super) feed: Feed,
 }
 
-impl Subscribers {
+impl<R> Default for Listeners<R> {
+    fn default() -> Self {
+        let (requests, published_version, shutdown, feed) = Default::default();
+        Self { requests, published_version, shutdown, feed }
+    }
+}
+
+impl<R> Listeners<R> {
     /// Handles one event. Responses go to their pending requests, and changes of the store wake the watchers. Role changes and unreadable
     /// snapshots are logged.
-    pub fn on_event(&self, event: Event) {
+    pub(crate) fn on_event(&self, event: Event<R>) {
         match event {
             Event::Answered { id, answer } => self.requests.answer(id.0, answer),
             Event::MembersChanged(_) => {}
@@ -44,13 +51,13 @@ impl Subscribers {
     }
 
     /// Fails all pending requests and ends all watch streams.
-    pub fn give_up(&self) {
+    pub(crate) fn give_up(&self) {
         self.requests.abandon_all();
         self.dismiss_watchers();
     }
 
     /// Ends all watch streams and event streams, so that the clients reconnect to another node.
-    pub fn dismiss_watchers(&self) {
+    pub(crate) fn dismiss_watchers(&self) {
         self.shutdown.cancel();
         self.feed.end();
     }

@@ -1,13 +1,12 @@
-//! The binary encoding of the messages between key-value nodes. Raft's own messages are encoded by the `raft` module.
+//! The binary encoding of the messages between replicated nodes. Raft's own messages are encoded by the `raft` module.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use super::{Administration, Forwarding, Message, RequestId};
-use crate::kv::command::{Outcome, Versioned};
+use super::message::{Administration, Forwarding, Message, RequestId};
 use crate::node_id::NodeId;
 use crate::raft::wire::{node_id, refusal_byte, take_refusal};
 use crate::raft::{self, Change, Term};
-use crate::wire::{Wire, WireError, at_end, put_sized, take_bool, take_sized};
+use crate::wire::{Wire, WireError, at_end, put_sized, take_sized};
 
 /// Version of the protocol between nodes. Increment it when an older netbelt would reject or misinterpret a message.
 pub const PROTOCOL: u32 = 2;
@@ -19,7 +18,7 @@ mod tag {
     pub(super) const ADMINISTER: u8 = 12;
 }
 
-impl Wire for Message {
+impl<R: Wire> Wire for Message<R> {
     fn encode(&self, out: &mut BytesMut) {
         match self {
             Self::Raft(message) => message.encode(out),
@@ -57,9 +56,7 @@ impl Wire for Message {
             }
             tag::FORWARDED => {
                 let (id, term) = (RequestId(bytes.try_get_u64()?), Term(bytes.try_get_u64()?));
-                let result = decode_forwarding(&mut bytes)?;
-                at_end(&bytes)?;
-                Ok(Self::Forwarded { id, term, result })
+                Ok(Self::Forwarded { id, term, result: decode_forwarding(bytes)? })
             }
             _ => raft::Message::decode(whole).map(Self::Raft),
         }
@@ -95,61 +92,24 @@ fn decode_administration(mut bytes: Bytes) -> Result<Administration, WireError> 
     })
 }
 
-fn encode_forwarding(result: &Forwarding, out: &mut BytesMut) {
+fn encode_forwarding(result: &Forwarding<impl Wire>, out: &mut BytesMut) {
     match result {
         Forwarding::NotLeader => out.put_u8(0),
         Forwarding::Overloaded => out.put_u8(1),
-        Forwarding::Applied(Outcome::Set { version }) => {
-            out.put_u8(2);
-            out.put_u64(*version);
-        }
-        Forwarding::Applied(Outcome::Deleted { existed }) => {
-            out.put_u8(3);
-            out.put_u8(u8::from(*existed));
-        }
-        Forwarding::Applied(Outcome::ConditionFailed { current: None }) => out.put_u8(4),
-        Forwarding::Applied(Outcome::ConditionFailed { current: Some(Versioned { value, version }) }) => {
-            out.put_u8(5);
-            out.put_u64(*version);
-            put_sized(out, value);
-        }
-        Forwarding::Applied(Outcome::FailedEarlier) => out.put_u8(6),
-        Forwarding::Applied(Outcome::Forgotten) => out.put_u8(7),
-        Forwarding::Applied(Outcome::ClusterInitialized { cluster }) => {
-            out.put_u8(8);
-            out.put_u64(*cluster);
-        }
-        Forwarding::Applied(Outcome::NameTaken) => out.put_u8(9),
-        Forwarding::Applied(Outcome::NameForgotten) => out.put_u8(12),
         Forwarding::Done => out.put_u8(10),
-        Forwarding::Refused(why) => {
-            out.put_u8(11);
-            out.put_u8(refusal_byte(*why));
-        }
+        Forwarding::Refused(why) => out.put_slice(&[11, refusal_byte(*why)]),
+        Forwarding::Applied(reply) => reply.encode(out),
     }
 }
 
-fn decode_forwarding(from: &mut Bytes) -> Result<Forwarding, WireError> {
-    Ok(Forwarding::Applied(match from.try_get_u8()? {
-        0 => return Ok(Forwarding::NotLeader),
-        1 => return Ok(Forwarding::Overloaded),
-        2 => Outcome::Set { version: from.try_get_u64()? },
-        3 => Outcome::Deleted { existed: take_bool(from)? },
-        4 => Outcome::ConditionFailed { current: None },
-        5 => {
-            let version = from.try_get_u64()?;
-            Outcome::ConditionFailed { current: Some(Versioned { version, value: take_sized(from)? }) }
-        }
-        6 => Outcome::FailedEarlier,
-        7 => Outcome::Forgotten,
-        8 => Outcome::ClusterInitialized { cluster: from.try_get_u64()? },
-        9 => Outcome::NameTaken,
-        10 => return Ok(Forwarding::Done),
-        11 => return Ok(Forwarding::Refused(take_refusal(from)?)),
-        12 => Outcome::NameForgotten,
-        value => return Err(WireError::Unknown { what: "forwarding result", value }),
-    }))
+fn decode_forwarding<R: Wire>(bytes: Bytes) -> Result<Forwarding<R>, WireError> {
+    let mut rest = bytes.clone();
+    let result = match rest.try_get_u8()? {
+        0 => Forwarding::NotLeader,
+        1 => Forwarding::Overloaded,
+        10 => Forwarding::Done,
+        11 => Forwarding::Refused(take_refusal(&mut rest)?),
+        _ => return R::decode(bytes).map(Forwarding::Applied),
+    };
+    at_end(&rest).map(|()| result)
 }
-
-#[cfg(test)]
-mod tests;

@@ -1,7 +1,17 @@
+use std::time::Duration;
+
+use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::*;
+use crate::kv::{Operation, Outcome, SessionRequest, Versioned};
+use crate::node_id::NodeId;
+use crate::protocol::Input;
+use crate::protocol::testing::Bench;
+use crate::raft::wire::take_refusal;
 use crate::raft::wire::tests::body;
+use crate::raft::{self, Change, Term};
+use crate::wire::Wire;
 use crate::wire::testing::{bytes, encoded};
 
 fn forwarding() -> impl Strategy<Value = Forwarding> {
@@ -64,5 +74,41 @@ proptest! {
         if !matches!(message, Message::Forward { .. } | Message::Administer { .. }) {
             prop_assert!(Message::decode(whole.slice(..cut)).is_err());
         }
+    }
+}
+
+fn answer_to(bench: &mut Bench<RaftKv>, ask: Ask) -> Answer {
+    let command = Command { id: RequestId(0), ask, timeout: Duration::from_secs(1) };
+    let mut events = bench.step(Input::Requested(command)).events;
+    if bench.machine.requests_in_hand() > 0 {
+        events.extend(bench.fire(Timer::Raft(raft::Timer::Flush)).events);
+    }
+    let answer = |event| if let Event::Answered { answer, .. } = event { answer.ok() } else { None };
+    events.into_iter().find_map(answer).expect("a single node answers at once")
+}
+
+#[test]
+fn released_requests_get_released_answers() {
+    let id = NodeId::numbered(1);
+    let mut bench = Bench::start(RaftKv::recover(raft::Config::new(id, 0, [id]), u64::MAX, []).unwrap());
+    for (key, version) in ["a", "b/1", "b/2", "b/3", "c"].into_iter().zip(1..) {
+        let set = SessionRequest::once(Operation::Set { key: key.into(), value: "v".into(), condition: None });
+        assert_eq!(answer_to(&mut bench, Ask::Write(set.encode())), Answer::Written(Outcome::Set { version }));
+    }
+    let store = bench.machine.store().clone();
+    let mut cases = vec![(Query::Version, Answer::Version(5))];
+    cases.extend(
+        ["a", "x"].map(|key| (Query::Get { key: key.into() }, Answer::Value(store.get(key.as_bytes()).cloned()))),
+    );
+    for (prefix, after) in [("", None), ("b/", None), ("b/", Some("a")), ("b/", Some("b/1")), ("b/", Some("z"))] {
+        cases.extend([0, 2, 3, usize::MAX].map(|limit| {
+            let page = store.list(prefix.as_bytes(), after.map(str::as_bytes), limit);
+            (Query::List { prefix: prefix.into(), after: after.map(Bytes::from), limit }, Answer::Page(page))
+        }));
+    }
+    for (query, expected) in cases {
+        assert_eq!(bench.machine.read_durable(&query, 5).as_ref(), Some(&expected), "{query:?}");
+        assert_eq!(answer_to(&mut bench, Ask::ReadStale(query.clone())), expected, "{query:?}");
+        assert_eq!(answer_to(&mut bench, Ask::Read(query.clone())), expected, "{query:?}");
     }
 }

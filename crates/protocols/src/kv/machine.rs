@@ -1,0 +1,225 @@
+//! The key-value store as the state of a replicated node.
+
+use bytes::Bytes;
+
+use super::changes::Changes;
+use super::command::{DecodeError, EncodedRequest, Outcome, SessionId, SessionRequest};
+use super::entry::Entry;
+use super::lease_clock::LeaseClock;
+use super::request::{Read, Rejection, Reply, Request};
+use super::restore::Restorer;
+use super::state::State;
+use super::store::Store;
+use super::upgrade::{self, Upgrade};
+use crate::memory::{Limits, MAX_HISTORY_BYTES};
+use crate::mutant;
+use crate::node_id::NodeId;
+use crate::raft::{Index, Payload, Raft};
+use crate::replicated::{Agenda, Application, Ask, Replicated, Standing, Tag};
+use crate::snapshot::{SnapshotError, ViewId};
+
+/// A Raft node together with the key-value state that it replicates.
+pub type StoreNode = Replicated<KeyValue>;
+
+/// A state that keeps its history, and what only this node knows about it.
+#[derive(Debug)]
+pub struct KeyValue {
+    state: State,
+    lease_clock: LeaseClock,
+    upgrade: Upgrade,
+}
+
+impl Default for KeyValue {
+    fn default() -> Self {
+        let mut state = State::default();
+        state.keep_history(MAX_HISTORY_BYTES);
+        Self { state, lease_clock: LeaseClock::default(), upgrade: Upgrade::default() }
+    }
+}
+
+impl KeyValue {
+    pub const fn state(&self) -> &State {
+        &self.state
+    }
+}
+
+impl Request {
+    /// Validates the request. `session` applies to writes, and `stale` to reads.
+    pub fn into_ask(self, session: Option<&SessionId>, stale: bool) -> Result<Ask<KeyValue>, Rejection> {
+        if !self.is_read() {
+            return self.encode(session).map(Ask::Write);
+        }
+        self.validate(None)?;
+        Ok(if stale { Ask::ReadStale(Read::Request(self)) } else { Ask::Read(Read::Request(self)) })
+    }
+}
+
+impl Application for KeyValue {
+    type Write = EncodedRequest;
+    type Read = Read;
+    type Reply = Reply;
+    type Entry = Entry;
+    type DecodeError = DecodeError;
+    type Snapshot = State;
+    type Reader = Restorer;
+
+    fn decode(entry: Bytes) -> Result<Entry, DecodeError> {
+        Entry::decode(entry)
+    }
+
+    fn apply(&mut self, entry: Entry, is_awaited: bool) -> Option<Reply> {
+        self.state.apply_entry(entry, is_awaited)
+    }
+
+    fn read(&self, read: &Read) -> Reply {
+        match read {
+            Read::Key(key) => Reply::Record(self.state.store().record(key).cloned()),
+            Read::Request(request) => self.state.read(request),
+        }
+    }
+
+    fn cluster(&self) -> Option<u64> {
+        self.state.cluster()
+    }
+
+    fn version(&self) -> u64 {
+        self.state.store().version()
+    }
+
+    /// Rejects a write that an older member could not apply.
+    fn screen(&self, write: &EncodedRequest, raft: &Raft) -> Option<Reply> {
+        if self.state.is_switched() {
+            return mutant!("lease_keep_alive_without_quorum").then(|| self.state.confirm_keep_alive(write, raft))?;
+        }
+        let Ok(Entry::Request(_, request)) = Entry::decode(write.as_bytes().clone()) else { return None };
+        (request != Request::Switch).then(|| self.state.rejection(Rejection::NotSwitched))
+    }
+
+    fn would_exceed(&self, write: &EncodedRequest, limit: u64) -> bool {
+        self.state.would_exceed(write, limit)
+    }
+
+    fn has_session(write: &EncodedRequest) -> bool {
+        write.has_session()
+    }
+
+    fn is_forgotten(reply: &Reply) -> bool {
+        matches!(reply, Reply::Outcome(Outcome::Forgotten | Outcome::NameForgotten))
+    }
+
+    fn accept(entry: Bytes) -> Option<EncodedRequest> {
+        // A tick counts only on the clock of the leader in whose log it follows the previous one.
+        if Entry::is_from_leader(&entry) && !mutant!("lease_tick_forwarded") {
+            return None;
+        }
+        Entry::decode(entry.clone()).ok().map(|_| EncodedRequest::unchecked(entry))
+    }
+
+    fn can_have(write: &EncodedRequest, reply: &Reply) -> bool {
+        if let Reply::Outcome(outcome) = reply { write.can_have(outcome) } else { write.is_request() }
+    }
+
+    fn uses_tags(&self) -> bool {
+        self.state.is_switched()
+    }
+
+    fn with_tag(&self, write: &EncodedRequest, tag: Tag) -> Option<Bytes> {
+        self.uses_tags().then(|| Entry::with_tag(write.as_bytes(), tag))
+    }
+
+    fn tag_of(entry: &[u8]) -> Option<Tag> {
+        Entry::tag_of(entry)
+    }
+
+    fn first_write(&mut self, raft: &Raft) -> Option<EncodedRequest> {
+        self.upgrade.advance(None, &self.state, raft)
+    }
+
+    fn agenda(&mut self, standing: &Standing<'_>) -> Agenda<EncodedRequest> {
+        if self.state.is_switched() { self.lease_clock.agenda(&self.state, standing) } else { Agenda::NOTHING }
+    }
+
+    fn report(&self, raft: &Raft) -> Option<Bytes> {
+        upgrade::is_needed(&self.state).then(|| upgrade::command(raft).into_bytes())
+    }
+
+    fn is_report(bytes: &[u8]) -> bool {
+        SessionRequest::is_to_keep_forgotten(bytes)
+    }
+
+    fn on_report(&mut self, from: NodeId, raft: &Raft) -> Option<EncodedRequest> {
+        self.upgrade.advance(Some(from), &self.state, raft)
+    }
+
+    fn set_limits(&mut self, limits: &Limits) {
+        self.state.keep_history(limits.history);
+    }
+
+    fn snapshot_bytes(&self) -> u64 {
+        self.state.snapshot_bytes()
+    }
+
+    fn open_view(&mut self) -> Option<ViewId> {
+        Some(self.state.open_view())
+    }
+
+    fn open_backup(&mut self) -> Option<ViewId> {
+        Some(self.state.open_backup())
+    }
+
+    fn next_chunk(&mut self, view: ViewId) -> Option<Bytes> {
+        self.state.next_chunk(view)
+    }
+
+    fn close_view(&mut self, view: ViewId) {
+        self.state.close_view(view);
+    }
+
+    fn read_chunk(reader: &mut Restorer, chunk: Bytes) -> Result<(), SnapshotError> {
+        reader.push(chunk)
+    }
+
+    fn finish_reading(reader: Restorer) -> Result<State, SnapshotError> {
+        reader.finish()
+    }
+
+    fn restore(&mut self, state: State) {
+        self.state.replace(state);
+    }
+}
+
+impl StoreNode {
+    /// Limits the number of client sessions, so that a simulation with few clients reaches the limit. All nodes of a cluster must always
+    /// use the same limit.
+    #[must_use]
+    pub fn remembering(mut self, clients: usize) -> Self {
+        self.application_mut().state.limit_clients(clients);
+        self
+    }
+
+    /// Returns the state that results from the entries applied so far.
+    pub const fn state(&self) -> &State {
+        self.application().state()
+    }
+
+    pub const fn store(&self) -> &Store {
+        self.state().store()
+    }
+
+    /// Returns the recent changes of the store. Changes newer than the last `Event::Changed` may not be durable.
+    pub const fn changes(&self) -> &Changes {
+        self.store().changes()
+    }
+
+    /// Applies all entries up to `through`, even uncommitted ones, and returns the resulting state. This rescues the data of a cluster that
+    /// has lost its majority and cannot determine which entries are committed.
+    pub fn into_state(self, through: Index) -> Result<State, DecodeError> {
+        let (raft, KeyValue { mut state, .. }) = self.into_parts();
+        for entry in raft.log().between(raft.last_applied(), through.max(raft.last_applied())) {
+            if let Payload::Command(bytes) = entry.payload {
+                state.apply_entry(Entry::decode(bytes)?, false);
+            }
+        }
+        Ok(state)
+    }
+}
