@@ -1,5 +1,6 @@
 //! Code that only [known bugs](crate::mutants) run.
 
+use super::changes::{Changes, Position, Step};
 use super::command::EncodedRequest;
 use super::entry::Entry;
 use super::leases::MAX_TICK;
@@ -9,6 +10,14 @@ use super::state::State;
 use super::txn::{Op, Txn};
 use crate::raft::Raft;
 use crate::replicated::Agenda;
+
+impl Changes {
+    /// `history_splits_version`
+    pub(super) fn drop_one_step(&mut self, version: u64, on_drop: &mut impl FnMut(Position, &Step)) {
+        self.base_version = version - 1;
+        self.pop(on_drop);
+    }
+}
 
 impl State {
     /// `txn_compare_sees_own_writes`

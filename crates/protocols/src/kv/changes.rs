@@ -100,7 +100,7 @@ pub struct Changes {
     end: Position,
     memory: u64,
     /// All changes after this version are here.
-    base_version: u64,
+    pub(super) base_version: u64,
     latest: u64,
 }
 
@@ -146,8 +146,7 @@ impl Changes {
             && (oldest < self.latest || mutant!("history_drops_newest"))
         {
             if mutant!("history_splits_version") {
-                self.base_version = oldest - 1;
-                self.pop(&mut on_drop);
+                self.drop_one_step(oldest, &mut on_drop);
             } else {
                 self.drop_through(oldest, &mut on_drop);
             }
@@ -162,7 +161,7 @@ impl Changes {
         self.base_version = self.base_version.max(version);
     }
 
-    fn pop(&mut self, on_drop: &mut impl FnMut(Position, &Step)) {
+    pub(super) fn pop(&mut self, on_drop: &mut impl FnMut(Position, &Step)) {
         let Some(step) = self.segments.front_mut().and_then(|segment| Arc::make_mut(segment).pop_front()) else {
             return;
         };
