@@ -8,7 +8,6 @@
 
 #[doc(hidden)]
 pub mod admin;
-#[warn(missing_docs)]
 pub mod dht;
 pub mod http;
 pub mod net;

@@ -76,7 +76,7 @@ impl Ord for NodeId {
         let is_whole = self.name[HEAD - 1] == 0;
         match head(self).cmp(&head(other)) {
             Ordering::Equal if !is_whole => self.name[HEAD..].cmp(&other.name[HEAD..]),
-            order => order,
+            order @ (Ordering::Less | Ordering::Equal | Ordering::Greater) => order,
         }
     }
 }

@@ -178,7 +178,7 @@ impl<W: Workload> Load for Users<W> {
             match (&call.request, &call.returned) {
                 (Request::Command(command), _) => drop(commands.insert(command.clone().into(), call)),
                 (Request::Query(query), Some((returned, reply))) => {
-                    queries.push((query, call.called, *returned, reply))
+                    queries.push((query, call.called, *returned, reply));
                 }
                 (Request::Query(_), None) => {}
             }
