@@ -117,9 +117,13 @@ impl Frame {
 
     /// Returns the frame as a JSON line with the name `event`.
     pub fn json(&self, event: &str) -> Value {
-        let mut json = json!(self);
-        json.as_object_mut().map(|fields| fields.shift_insert(0, "event".to_owned(), event.into()));
-        json
+        #[derive(Serialize)]
+        struct Line<'a, T> {
+            event: &'a str,
+            #[serde(flatten)]
+            frame: &'a T,
+        }
+        json!(Line { event, frame: self })
     }
 
     fn members(&self) -> impl Iterator<Item = &Row> {
