@@ -1,14 +1,13 @@
 //! Writes a backup to a file, a pipe or stdout.
 
 use std::fs::File;
-use std::io::{self, IsTerminal, Read, Write};
+use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 use netbelt_base::atomic_file::AtomicFile;
 
 use crate::command::{Failure, Kind, OrFail, Output};
-use crate::kv::backup::MAGIC;
-use netbelt_node::admin::backup::Backup;
+use netbelt_client::backup_file::{is_other_file, may_have_keys};
 
 /// The open destination of a backup.
 pub(super) struct BackupTarget<'a> {
@@ -35,8 +34,12 @@ impl<'a> BackupTarget<'a> {
             Destination::Stdout(output)
         } else if path.metadata().is_ok_and(|metadata| !metadata.is_file()) {
             Destination::Other(File::options().write(true).open(path).or_local(|| failed(path))?)
+        } else if is_other_file(path) {
+            return Err(Failure::local(format!(
+                "{} exists and is not a backup of netbelt. Name another file with --out",
+                path.display()
+            )));
         } else {
-            check_replaceable(path)?;
             Destination::File(AtomicFile::create(path, 0o600).or_local(|| failed(path))?)
         };
         Ok(Self { path: path.to_owned(), destination })
@@ -59,25 +62,6 @@ impl<'a> BackupTarget<'a> {
             return Err(Failure::new(Kind::No, why).remedy(". Replace it with --force"));
         }
         file.commit().map(drop).or_local(|| failed(&self.path))
-    }
-}
-
-/// Returns true if the file is a backup with at least one key, or a damaged backup that may still contain keys.
-fn may_have_keys(path: &Path) -> bool {
-    let file = File::open(path).ok().filter(|file| !file.metadata().is_ok_and(|metadata| metadata.len() == 0));
-    file.is_some_and(|file| !matches!(Backup::new(String::new(), file).next_item(), Ok(None)))
-}
-
-/// Fails if `path` is a non-empty file that is not a backup, so that unrelated files are never overwritten.
-fn check_replaceable(path: &Path) -> Result<(), Failure> {
-    let mut begins = [0; MAGIC.len()];
-    let Ok(mut file) = File::open(path) else { return Ok(()) };
-    match file.read(&mut begins) {
-        Ok(read) if read > 0 && begins != MAGIC => Err(Failure::local(format!(
-            "{} exists and is not a backup of netbelt. Name another file with --out",
-            path.display()
-        ))),
-        Ok(_) | Err(_) => Ok(()),
     }
 }
 

@@ -4,7 +4,7 @@ use hyper::{Method, StatusCode};
 use serde_json::{Value, json};
 
 use crate::http::connection::{Response, Stream};
-use crate::request::{Limit, Request, encoded, parse};
+use crate::request::{Request, encoded, parse};
 use crate::status::text;
 use crate::{Client, Error, Member};
 use netbelt_base::escape::escaped;
@@ -69,8 +69,7 @@ impl Client {
     /// Returns the health of the node at `addr`, within [`status_timeout`](Self::status_timeout). An unhealthy node is no error, but an
     /// unreachable one is.
     pub async fn health(&self, addr: &str) -> Result<Health, Error> {
-        let request = Request::new(Method::GET, "/health");
-        let response = self.attempt(addr, &request, self.status_timeout, Limit::Local, &mut None).await?;
+        let response = self.ask(addr, &Request::new(Method::GET, "/health"), self.status_timeout).await?;
         let foreign = || Error::Foreign(format!("{addr} does not answer as a {}", self.server), None);
         let description = response.json()["status"].as_str().ok_or_else(foreign)?.to_owned();
         Ok(Health { is_healthy: response.status == StatusCode::OK, description })

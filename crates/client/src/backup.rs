@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
+use crate::backup_file::{is_other_file, may_have_keys};
 use crate::error::Cause;
 use crate::http::connection::{ClientError, Stream};
 use crate::http::{LAST, THROUGH};
@@ -29,6 +30,12 @@ pub enum BackupError {
     /// The file at this path cannot be written.
     #[error("cannot write the backup to {}", .0.display())]
     Write(PathBuf, #[source] io::Error),
+    /// The file at this path has other content than a backup, and was kept.
+    #[error("{} exists and is not a backup of netbelt", .0.display())]
+    OtherFile(PathBuf),
+    /// The store is empty, and the backup at this path was kept. Remove that file to save an empty backup.
+    #[error("kept {}, because it may contain keys and the new backup has none", .0.display())]
+    WouldLoseKeys(PathBuf),
 }
 
 /// The facts of a complete backup.
@@ -62,13 +69,18 @@ pub struct Download {
 impl Client {
     /// Saves the keys at one version, except those with a lease, as `raft-ctl snapshot --out` does. Only the owner can read the file.
     ///
-    /// The backup replaces the file at `path` once it is complete, verified and on the disk. After an error or a cancellation, an earlier
-    /// file is unchanged.
+    /// The backup replaces the file at `path` atomically, once it is complete, verified and on the disk. After an error or a cancellation,
+    /// `path` has its earlier content or the whole new backup.
+    ///
+    /// # Errors
+    /// Keeps a file that is [no backup](BackupError::OtherFile), and a backup [with keys](BackupError::WouldLoseKeys) if the store has none.
     pub async fn save_backup(&self, path: impl AsRef<Path>) -> Result<BackupInfo, BackupError> {
         let path = path.as_ref().to_owned();
         let failed = |error| BackupError::Write(path.clone(), error);
         if path.metadata().is_ok_and(|metadata| !metadata.is_file()) {
             return Err(failed(io::Error::new(io::ErrorKind::InvalidInput, "it is not a regular file")));
+        } else if is_other_file(&path) {
+            return Err(BackupError::OtherFile(path));
         }
         let mut file = AtomicFile::create(&path, 0o600).map_err(failed)?;
         let mut download = self.backup().await?;
@@ -76,6 +88,9 @@ impl Client {
             file.write_all(&part).map_err(failed)?;
         }
         let info = download.finish()?;
+        if info.keys == 0 && may_have_keys(&path) {
+            return Err(BackupError::WouldLoseKeys(path));
+        }
         threads::blocking("backup", move || file.commit()).await.map_err(failed)?;
         Ok(info)
     }
@@ -119,7 +134,22 @@ impl Download {
     /// Returns the next bytes of the file, or `None` after the last byte of an intact backup. Discard all bytes after an error. The node
     /// ends the download if its reader pauses for 20 s. Cancel safe.
     pub async fn next(&mut self) -> Result<Option<Bytes>, BackupError> {
-        let result = if self.has_failed { Err(earlier_failure()) } else { self.read().await };
+        self.next_checked(|_| Ok(())).await
+    }
+
+    /// Replaces the function that appends bytes to a CRC-32C. Call this before the first read.
+    #[doc(hidden)]
+    pub fn set_crc(&mut self, crc: fn(u32, &[u8]) -> u32) {
+        self.reader = Reader::with_crc(crc);
+    }
+
+    /// Like `next`, but also passes each chunk to `check`.
+    #[doc(hidden)]
+    pub async fn next_checked(
+        &mut self,
+        check: impl FnMut(Bytes) -> Result<(), Cause>,
+    ) -> Result<Option<Bytes>, BackupError> {
+        let result = if self.has_failed { Err(earlier_failure()) } else { self.read(check).await };
         self.has_failed = result.is_err();
         result.map_err(BackupError::Interrupted)
     }
@@ -130,7 +160,7 @@ impl Download {
         checked.map(|()| self.info).map_err(BackupError::Interrupted)
     }
 
-    async fn read(&mut self) -> Result<Option<Bytes>, Cause> {
+    async fn read(&mut self, mut check: impl FnMut(Bytes) -> Result<(), Cause>) -> Result<Option<Bytes>, Cause> {
         let Some(bytes) = self.stream.next(CLIENT_STALL).await? else { return self.check_complete().map(|()| None) };
         self.info.bytes += bytes.len() as u64;
         self.reader.push(&bytes);
@@ -140,11 +170,13 @@ impl Download {
                     self.info.version = header.version;
                     self.info.cluster_id = header.cluster.map(|cluster| format!("{cluster:016x}"));
                 }
-                Part::Chunk(chunk) if !self.has_chunk => {
-                    self.info.keys = key_count(&chunk).ok_or("its first chunk is too short")?;
-                    self.has_chunk = true;
+                Part::Chunk(chunk) => {
+                    if !std::mem::replace(&mut self.has_chunk, true) {
+                        self.info.keys = key_count(&chunk).ok_or("its first chunk is too short")?;
+                    }
+                    check(chunk)?;
                 }
-                Part::Chunk(_) | Part::End => {}
+                Part::End => {}
             }
         }
         Ok(Some(bytes))

@@ -24,7 +24,7 @@ pub enum Error {
     /// The node answered the request for its status with this HTTP status.
     #[error("{1}")]
     NoStatus(u16, String),
-    /// The node has no leader, is overloaded or is stopping.
+    /// The node has no leader, is overloaded or is stopping, or this client has too many requests in flight.
     #[error("{0}")]
     Unavailable(String),
     /// A write was sent, and no valid response arrived.

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::binary::{bytes, field};
+use crate::queue::Queue;
 use crate::request::{Request, parse};
 use crate::{Client, Error};
 use netbelt_base::backoff::Backoff;
@@ -96,14 +97,15 @@ pub struct Renewals {
 impl Client {
     /// Creates a lease that ends after `ttl`, unless it is kept alive.
     pub async fn grant(&self, ttl: Duration) -> Result<Lease, Error> {
-        parse(&self.write(Request::post("/leases", &json!({ "ttl": ttl_text(ttl) }))).await?, "the lease")
+        let request = Request::post("/leases", &json!({ "ttl": ttl_text(ttl) }));
+        parse(&self.write(request.in_queue(Queue::Leases)).await?, "the lease")
     }
 
     /// Gives the lease its whole time again. Returns `None` if it has ended.
     pub async fn keep_alive(&self, id: LeaseId) -> Result<Option<Lease>, Error> {
         // A repeated keep-alive is harmless, so it needs no idempotency key.
         let request = Request { is_repeatable: true, ..Request::new(Method::POST, format!("/leases/{id}/keep-alive")) };
-        let response = self.send(&request).await?;
+        let response = self.send(&request.in_queue(Queue::Renewals)).await?;
         unless_ended(parse(&response, "the lease"))
     }
 
@@ -114,7 +116,8 @@ impl Client {
 
     /// Ends the lease, and deletes its keys at one version. Returns false if it had ended before.
     pub async fn revoke(&self, id: LeaseId) -> Result<bool, Error> {
-        let response = self.write(Request::new(Method::DELETE, format!("/leases/{id}"))).await?;
+        let response =
+            self.write(Request::new(Method::DELETE, format!("/leases/{id}")).in_queue(Queue::Leases)).await?;
         Ok(unless_ended(parse::<Value>(&response, "the lease"))?.is_some())
     }
 

@@ -40,6 +40,8 @@
 mod admin;
 mod backup;
 #[doc(hidden)]
+pub mod backup_file;
+#[doc(hidden)]
 pub mod binary;
 mod error;
 #[doc(hidden)]
@@ -47,6 +49,7 @@ pub mod http;
 mod lease;
 mod lock;
 mod name;
+mod queue;
 #[doc(hidden)]
 pub mod request;
 mod status;
@@ -95,8 +98,12 @@ pub use watch::{Change, Watch};
 /// because the cluster remembers a limited number of them.
 ///
 /// # Connections
-/// A client and its clones share their connections, separately for each runtime and each keyring, and close those that are idle for 30 s.
-/// At most 128 requests are in flight to one node, and further ones wait within their timeout. Watches, backups and locks do not count.
+/// A client and its clones share their connections, separately for each runtime and each keyring. They close a connection that is idle for
+/// 2 s, but keep four to each node for 30 s.
+///
+/// They have at most 128 requests in flight. A further one waits for up to half of its timeout, and then fails unsent with
+/// [`Error::Unavailable`]. Renewals of leases have 128 places of their own, and grants and revocations another 128. Watches, backups, held
+/// or awaited locks, [`status`](Self::status) and [`health`](Self::health) need no place.
 ///
 /// If a reused connection turns out to be dead, the request is repeated on a new one to the same node. A change of the members or of the
 /// leader has no idempotency key, so it always gets a new connection.
@@ -121,6 +128,7 @@ pub struct Client {
     idle_names: Arc<Mutex<Vec<ClientName>>>,
     seen_version: Arc<tokio::sync::Mutex<Option<name::SeenVersion>>>,
     pool: Arc<http::pool::Pool>,
+    queues: Arc<queue::Queues>,
 }
 
 impl Client {
@@ -143,6 +151,7 @@ impl Client {
             idle_names: Arc::default(),
             seen_version: Arc::default(),
             pool: Arc::default(),
+            queues: Arc::default(),
         }
     }
 

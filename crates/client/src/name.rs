@@ -67,20 +67,27 @@ impl ClientName {
         }
         named
     }
+
+    /// Returns `None` if the name lacks the version of the store, and so is good for one write only.
+    pub fn into_reusable(self) -> Option<Self> {
+        self.name.contains(SINCE).then_some(self)
+    }
 }
 
 impl Client {
     /// Sends a write with an idempotency key. If the node rejects the key, retries once with a new client name.
     pub(super) async fn write(&self, mut request: Request) -> Result<Response, Error> {
+        // The slot comes first, so that a waiting write needs no name.
+        let (_slot, timeout) = self.queues.slot(request.queue, self.timeout).await?;
         let mut name = self.idle_name().await?;
         request.idempotency_key = Some(name.next_key());
-        let mut result = self.send(&request).await;
+        let mut result = self.send_in_turn(&request, timeout).await;
         if result.as_ref().is_ok_and(is_idempotency_key_rejected) {
             self.renew_name(&mut name).await?;
             request.idempotency_key = Some(name.next_key());
-            result = self.send(&request).await;
+            result = self.send_in_turn(&request, timeout).await;
         }
-        self.keep_name(name);
+        self.idle_names.lock().unwrap_or_else(PoisonError::into_inner).extend(name.into_reusable());
         result
     }
 
@@ -88,13 +95,6 @@ impl Client {
     async fn idle_name(&self) -> Result<ClientName, Error> {
         let name = self.idle_names.lock().unwrap_or_else(PoisonError::into_inner).pop();
         if let Some(name) = name { Ok(name) } else { self.lease_name().await }
-    }
-
-    fn keep_name(&self, name: ClientName) {
-        self.idle_names
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .extend(name.name.contains(SINCE).then_some(name));
     }
 
     /// Reserves a client name that an earlier process saved and no other process is using. Creates a new name if there is none.
@@ -194,6 +194,12 @@ mod tests {
             assert_eq!(kept_in(other), None, "{other:?}");
         }
         assert_eq!(kept_in("raft-ctl-1:18446744073709551615\n"), None, "no number is left");
+    }
+
+    #[test]
+    fn name_is_reused_only_if_it_has_the_version() {
+        let reused = |name: &str| ClientName { name: name.to_owned(), last_number: 0, file: None }.into_reusable();
+        assert!(reused("n;since=7").is_some() && reused("n").is_none());
     }
 
     #[test]

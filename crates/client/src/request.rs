@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use crate::http::IDEMPOTENCY_KEY;
 use crate::http::connection::{Client as Connection, ClientError, Response, Reusable, not_connected};
 use crate::http::pool::Route;
+use crate::queue::Queue;
 use crate::{Client, Error};
 
 /// A client waits this much longer than the timeout that it gives a node, so that the node can report why it timed out.
@@ -33,14 +34,13 @@ pub struct Request {
     pub only_reads: bool,
     /// True if the request may arrive twice, although it changes something and has no idempotency key.
     pub is_repeatable: bool,
-    /// True if the request neither waits for one of the client's connections nor counts towards their limit. Otherwise the waiters for a
-    /// lock could block its holder, and a burst of requests could cost the holder its lease.
-    pub skips_queue: bool,
+    /// Applies only to a request to the nodes in turn. A request to one node never waits.
+    pub queue: Queue,
 }
 
 /// Where the time limit of a request applies.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Limit {
+enum Limit {
     /// Only in the client.
     Local,
     /// The node receives it, if the route takes one, and has [`ANSWER_MARGIN`] to report it.
@@ -76,7 +76,11 @@ impl Request {
 
     /// Marks a request of a lock's contender. Its lease identifies the contender, so a repetition changes nothing.
     pub(super) fn for_lock(self) -> Self {
-        Self { is_repeatable: true, skips_queue: true, ..self }
+        Self { is_repeatable: true, ..self }
+    }
+
+    pub(super) fn in_queue(self, queue: Queue) -> Self {
+        Self { queue, ..self }
     }
 
     fn headers(&self) -> Vec<(&'static str, String)> {
@@ -125,11 +129,16 @@ impl Client {
         self.send(&if self.stale { request.with_parameter("consistency=stale") } else { request }).await
     }
 
+    pub(super) async fn send(&self, request: &Request) -> Result<Response, Error> {
+        let (_slot, timeout) = self.queues.slot(request.queue, self.timeout).await?;
+        self.send_in_turn(request, timeout).await
+    }
+
     /// Sends the request to each node in turn, and returns the first definite response. Tries the next node if a node is unreachable, has
     /// no leader, or cannot tell if a write succeeded. The idempotency key ensures that a retried write is applied only once.
-    pub(super) async fn send(&self, request: &Request) -> Result<Response, Error> {
+    pub(super) async fn send_in_turn(&self, request: &Request, timeout: Duration) -> Result<Response, Error> {
         let (mut last, mut unknown) = (None, None);
-        let (end, is_write) = (Instant::now() + self.timeout, request.is_write());
+        let (end, is_write) = (Instant::now() + timeout, request.is_write());
         let in_turn = self.nodes.iter().enumerate().cycle().skip(self.preferred.load(Ordering::Relaxed));
         for (place, (index, node)) in in_turn.take(self.nodes.len()).enumerate() {
             let left = end.saturating_duration_since(Instant::now());
@@ -174,16 +183,15 @@ impl Client {
     /// Sends the request to `node`. If an idle connection fails, leaves its error in `lost`, and repeats the request on a new one.
     ///
     /// No check can prove that an idle connection is alive. So a request that is not safe to repeat always gets a new connection.
-    pub(super) async fn attempt(
+    async fn attempt(
         &self,
         node: &str,
         request: &Request,
-        mut timeout: Duration,
+        timeout: Duration,
         limit: Limit,
         lost: &mut Option<ClientError>,
     ) -> Result<Response, ClientError> {
         let route = self.pool.route(node, self.keyring.as_ref());
-        let _slot = if request.skips_queue { None } else { Some(route.slot(&mut timeout).await?) };
         let idle = request.is_safe_to_repeat().then(|| self.pool.take(&route, request.body.len(), timeout));
         let Some(idle) = idle.flatten() else {
             return self.exchange(&route, route.connect().await?, request, timeout, limit).await;

@@ -173,7 +173,11 @@ impl Client {
     /// Like [`get`](Self::get), but at an earlier `version` of the store, if there is one. Fails with [`Error::Compacted`] or
     /// [`Error::Future`] if the history does not have it.
     pub async fn get_at(&self, key: impl AsRef<[u8]>, version: Option<u64>) -> Result<Option<Item>, Error> {
-        let response = self.read(at(Request::on_key(Method::GET, &key), version)).await?;
+        self.item(at(Request::on_key(Method::GET, &key), version), key.as_ref()).await
+    }
+
+    pub(super) async fn item(&self, request: Request, key: &[u8]) -> Result<Option<Item>, Error> {
+        let response = self.read(request).await?;
         // The response to an unknown path has the same status, but names no key.
         let names_key = |body: Value| bytes(&body, "key").is_ok() || body["error"] == "key not found";
         let is_absent = response.status == StatusCode::NOT_FOUND && names_key(response.json());

@@ -18,6 +18,7 @@ use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use socket2::SockRef;
 use thiserror::Error;
+use tokio::time::Instant;
 use tokio_util::either::Either;
 
 use super::NEEDS_KEY;
@@ -48,6 +49,8 @@ pub(crate) struct Reusable {
     key: Option<Arc<TrustedKey>>,
     /// True if the latest exchange has ended, and both sides allow another one.
     is_idle: bool,
+    /// The time that it took to connect, which is at least one round trip.
+    pub(super) connect_time: Duration,
 }
 
 /// A complete HTTP response.
@@ -191,13 +194,22 @@ impl Client {
 
 impl Reusable {
     pub(super) async fn connect(addr: &str, keys: Option<&Keyring>) -> Result<Self, ClientError> {
-        let failed = |source| not_connected(addr, source);
+        let (start, failed) = (Instant::now(), |source| not_connected(addr, source));
         let Dialled { stream, ends, host, authorization, key, .. } =
             dial::as_client(addr, keys).await.map_err(failed)?;
         let header = |text| HeaderValue::try_from(text).map_err(|_| failed(io::ErrorKind::InvalidInput.into()));
         let (host, mut authorization) = (header(host)?, authorization.map(header).transpose()?);
         authorization.iter_mut().for_each(|header| header.set_sensitive(true));
-        Ok(Self { stream, addr: addr.into(), host, authorization, ends, key, is_idle: false })
+        Ok(Self {
+            stream,
+            addr: addr.into(),
+            host,
+            authorization,
+            ends,
+            key,
+            is_idle: false,
+            connect_time: start.elapsed(),
+        })
     }
 
     /// Like [`Client::ask`].
@@ -246,7 +258,7 @@ impl Reusable {
             && !self.key.as_ref().is_some_and(|key| key.removed.is_cancelled())
     }
 
-    pub(super) fn socket(&self) -> SockRef<'_> {
+    pub(crate) fn socket(&self) -> SockRef<'_> {
         SockRef::from(match &self.stream {
             Either::Left(stream) => stream,
             Either::Right(stream) => stream.get_ref().0,

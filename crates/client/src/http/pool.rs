@@ -3,33 +3,40 @@
 //! A request owns its connection, and returns it only after a complete response. So a request that is cancelled or times out closes it.
 
 use std::collections::VecDeque;
+use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
-use std::{fmt, io};
 
 use tokio::runtime::{Handle, Id};
-use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::connection::{ClientError, Reusable, not_connected};
+use super::connection::{ClientError, Reusable};
+use crate::queue::MAX_IN_FLIGHT;
 use crate::tls::Keyring;
 use netbelt_wire::defaults::CLIENT_STALL;
 
-/// Maximum number of requests in flight to one node, and of idle connections to it. The limits are equal, so that a burst of requests
-/// closes no connection. The number makes full use of group commit, and five nodes stay below the usual limit of 1024 open files.
-pub(crate) const MAX_CONNECTIONS: usize = 128;
-/// Half of the time after which a node closes an idle connection, so that a request does not meet that close.
-const IDLE_LIMIT: Duration = Duration::from_secs(30);
-/// Longest time for which a reused connection may leave a request unacknowledged before it counts as dead. The node's kernel sends the
-/// acknowledgement, so a slow node is not mistaken for a vanished one.
+/// Number of idle connections to one node that outlast [`Limits::recent`].
+pub(crate) const SPARE_CONNECTIONS: usize = 4;
+/// Longest time for which a reused connection to a near node may leave a small request unacknowledged before it counts as dead. The node's
+/// kernel acknowledges such a request, however busy the node is.
 const MAX_SILENCE: Duration = Duration::from_secs(1);
 /// A larger body can fill the receive window of a busy node, which the kernel counts as silence too.
 const SMALL_BODY: usize = 32 << 10;
 
+#[derive(Clone, Copy)]
+pub(crate) struct Limits {
+    /// Time after which an idle connection is closed.
+    pub(crate) idle: Duration,
+    /// A connection that is idle for less is presumed alive, and is kept even if it is surplus.
+    pub(crate) recent: Duration,
+    /// A node is near if it takes less time to connect to it.
+    pub(crate) near: Duration,
+}
+
 pub(crate) struct Pool {
     routes: Mutex<Vec<Arc<Route>>>,
-    idle_limit: Duration,
+    limits: Limits,
 }
 
 /// The connections that can replace each other.
@@ -39,7 +46,6 @@ pub(crate) struct Route {
     keyring: Option<Arc<Keyring>>,
     /// A socket works only while the runtime that has opened it is driven.
     runtime: Id,
-    slots: Semaphore,
     /// Oldest first. Requests take the newest, so that surplus connections expire.
     idle: Mutex<VecDeque<Idle>>,
     _stops_reaper: DropGuard,
@@ -51,8 +57,8 @@ struct Idle {
 }
 
 impl Pool {
-    pub(crate) const fn new(idle_limit: Duration) -> Self {
-        Self { routes: Mutex::new(Vec::new()), idle_limit }
+    pub(crate) const fn new(limits: Limits) -> Self {
+        Self { routes: Mutex::new(Vec::new()), limits }
     }
 
     /// Returns the route to `addr` for the current runtime.
@@ -72,28 +78,28 @@ impl Pool {
             addr: addr.to_owned(),
             keyring: keyring.cloned(),
             runtime: runtime.id(),
-            slots: Semaphore::new(MAX_CONNECTIONS),
             idle: Mutex::default(),
             _stops_reaper: dropped.clone().drop_guard(),
         });
         routes.push(Arc::clone(&route));
         drop(routes); // a runtime that is shutting down drops the reaper at once
         let reaper = Reaper { pool: Arc::downgrade(self), route: Arc::downgrade(&route) };
-        runtime.spawn(dropped.run_until_cancelled_owned(reaper.run(self.idle_limit)));
+        runtime.spawn(dropped.run_until_cancelled_owned(reaper.run(self.limits)));
         route
     }
 
     /// Returns the newest idle connection that is alive, for a request with `body_bytes` that has the time `timeout`.
+    ///
+    /// If a short silence would not prove that the connection is dead, only a recent one is reused, with the patience of a new one.
     pub(crate) fn take(&self, route: &Route, body_bytes: usize, timeout: Duration) -> Option<Reusable> {
         loop {
             let Idle { connection, since } = lock(&route.idle).pop_back()?;
-            let idle_for = since.elapsed();
-            let silence = if body_bytes > SMALL_BODY && idle_for < MAX_SILENCE {
-                CLIENT_STALL
+            let (idle_limit, silence) = if body_bytes <= SMALL_BODY && connection.connect_time < self.limits.near {
+                (self.limits.idle, (timeout / 4).clamp(Duration::from_millis(1), MAX_SILENCE))
             } else {
-                (timeout / 4).clamp(Duration::from_millis(1), MAX_SILENCE)
+                (self.limits.recent, CLIENT_STALL)
             };
-            if idle_for < self.idle_limit && connection.is_alive() {
+            if since.elapsed() < idle_limit && connection.is_alive() {
                 let limited = connection.socket().set_tcp_user_timeout(Some(silence));
                 limited.unwrap_or_else(|error| tracing::debug!("cannot set the options of a connection: {error}"));
                 return Some(connection);
@@ -104,7 +110,12 @@ impl Pool {
 
 impl Default for Pool {
     fn default() -> Self {
-        Self::new(IDLE_LIMIT)
+        // A node closes an idle connection after 60 s, and a request must not meet that close.
+        Self::new(Limits {
+            idle: Duration::from_secs(30),
+            recent: Duration::from_secs(2),
+            near: Duration::from_millis(50),
+        })
     }
 }
 
@@ -115,20 +126,6 @@ impl fmt::Debug for Pool {
 }
 
 impl Route {
-    /// Waits for the right to send a request, and subtracts the wait from `timeout`.
-    pub(crate) async fn slot(&self, timeout: &mut Duration) -> Result<SemaphorePermit<'_>, ClientError> {
-        if let Ok(slot) = self.slots.try_acquire() {
-            return Ok(slot);
-        }
-        let start = Instant::now();
-        let slot = tokio::time::timeout(*timeout, self.slots.acquire()).await;
-        *timeout = timeout.saturating_sub(start.elapsed());
-        slot.ok().and_then(Result::ok).ok_or_else(|| {
-            let why = format!("all {MAX_CONNECTIONS} connections of this client are busy");
-            not_connected(&self.addr, io::Error::new(io::ErrorKind::TimedOut, why))
-        })
-    }
-
     pub(crate) async fn connect(&self) -> Result<Reusable, ClientError> {
         Box::pin(Reusable::connect(&self.addr, self.keyring.as_deref())).await
     }
@@ -136,7 +133,7 @@ impl Route {
     /// Keeps the connection if it can carry another request.
     pub(crate) fn keep(&self, connection: Reusable) {
         let mut idle = lock(&self.idle);
-        if connection.is_idle() && idle.len() < MAX_CONNECTIONS {
+        if connection.is_idle() && idle.len() < MAX_IN_FLIGHT {
             idle.push_back(Idle { connection, since: Instant::now() });
         }
     }
@@ -154,18 +151,19 @@ struct Reaper {
 }
 
 impl Reaper {
-    async fn run(self, idle_limit: Duration) {
-        let mut oldest = Instant::now();
+    async fn run(self, limits: Limits) {
         loop {
-            sleep_until(oldest + idle_limit).await;
+            sleep(limits.recent.min(limits.idle) / 4).await;
             let Some(route) = self.route.upgrade() else { return };
             let mut idle = lock(&route.idle);
-            idle.retain(|idle| idle.since.elapsed() < idle_limit);
+            let limit = |count| if count > SPARE_CONNECTIONS { limits.recent } else { limits.idle };
+            while idle.front().is_some_and(|oldest| oldest.since.elapsed() >= limit(idle.len())) {
+                idle.pop_front();
+            }
             // The pool and this function hold one reference each, and so does each request.
             if idle.is_empty() && Arc::strong_count(&route) <= 2 {
                 return;
             }
-            oldest = idle.front().map_or_else(Instant::now, |idle| idle.since);
         }
     }
 }

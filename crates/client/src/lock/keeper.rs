@@ -9,6 +9,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
+use crate::queue::Queue;
 use crate::request::{Request, timeout_parameter};
 use crate::{Client, Error, LeaseId};
 
@@ -42,9 +43,10 @@ impl Keeper {
     pub(super) fn require(&mut self, key: String) {
         let (client, expiry) = (Client { stale: false, ..self.client.clone() }, self.expiry.clone());
         let pause = self.ttl / KEEP_ALIVES_PER_TTL;
+        let request = Request::on_key(Method::GET, &key).in_queue(Queue::Leases);
         self.tasks.spawn(async move {
             sleep(pause).await;
-            while !matches!(client.get(&key).await, Ok(None)) {
+            while !matches!(client.item(request.clone(), key.as_bytes()).await, Ok(None)) {
                 sleep(pause).await;
             }
             expiry.send_replace(None);

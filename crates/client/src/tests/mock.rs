@@ -12,10 +12,15 @@ use serde_json::json;
 use socket2::{SockFilter, SockRef};
 
 use crate::Client;
+use crate::http::pool::{Limits, Pool};
 use crate::tls::{Key, Keyring, Node};
 
 /// Longest wait for a condition.
 pub(super) const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Limits that a busy machine does not reach.
+pub(super) const LIMITS: Limits =
+    Limits { idle: Duration::from_secs(3600), recent: Duration::from_secs(3600), near: Duration::MAX };
 
 /// The reaction to one request.
 pub(super) enum Act {
@@ -81,7 +86,16 @@ impl Mock {
 
     /// Returns a client with timeouts that are long enough for a busy machine.
     pub(super) fn client(&self) -> Client {
-        Client { timeout: PATIENCE, status_timeout: PATIENCE, ..Client::new([&self.addr]) }
+        self.client_with(LIMITS)
+    }
+
+    pub(super) fn client_with(&self, limits: Limits) -> Client {
+        Client {
+            timeout: PATIENCE,
+            status_timeout: PATIENCE,
+            pool: Arc::new(Pool::new(limits)),
+            ..Client::new([&self.addr])
+        }
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {

@@ -1,5 +1,6 @@
 //! Tests against a mock node.
 
+mod bursts;
 mod mock;
 mod replies;
 mod reuse;

@@ -29,14 +29,50 @@ async fn failed_condition_reports_absence_only_if_the_node_does() {
 async fn invalid_backup_leaves_the_earlier_file() {
     let (mock, dir) = (Mock::start(), tempfile::tempdir().unwrap());
     let path = dir.path().join("backup");
-    fs::write(&path, "earlier").unwrap();
+    fs::write(&path, backup(1)).unwrap();
     for body in [&b""[..], b"netbelt\x1a\x01", b"<html>", &[b"netbelt\x1a\x01", &[0; 50][..]].concat()] {
         mock.script([Act::Reply(200, body.to_vec())]);
         let error = mock.client().save_backup(&path).await.unwrap_err();
         assert!(matches!(error, BackupError::Interrupted(_)), "{error}");
     }
     assert!(matches!(mock.client().save_backup(dir.path()).await, Err(BackupError::Write(..))));
-    assert_eq!((fs::read_to_string(&path).unwrap().as_str(), fs::read_dir(&dir).unwrap().count()), ("earlier", 1));
+    assert_eq!((fs::read(&path).unwrap(), fs::read_dir(&dir).unwrap().count()), (backup(1), 1));
+}
+
+/// Returns a backup with valid checksums, whose only chunk announces `keys`.
+fn backup(keys: u64) -> Vec<u8> {
+    let step = |crc: u32, _| (crc >> 1) ^ ((crc & 1) * 0x82f6_3b78);
+    let crc =
+        |bytes: &[u8]| (!bytes.iter().fold(!0, |crc, byte| (0..8).fold(crc ^ u32::from(*byte), step))).to_be_bytes();
+    let header = [&b"netbelt\x1a\x01"[..], &[0; 17]].concat();
+    let (chunk, count) = ([&[0; 22][..], &keys.to_be_bytes()].concat(), 1_u64.to_be_bytes());
+    let total = crc(&[&crc(&chunk)[..], &count].concat());
+    [&header[..], &crc(&header), &[0, 0, 0, 30], &crc(&chunk), &chunk, &[0; 4], &count, &total].concat()
+}
+
+#[tokio::test]
+async fn backup_replaces_no_other_file_and_no_keys_with_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("backup");
+    for (earlier, keys, expected) in [
+        (b"a secret key".to_vec(), 1, "other"),
+        (backup(1), 0, "keys"),
+        (backup(0)[..70].to_vec(), 0, "keys"),
+        (backup(0), 0, "saved"),
+        (Vec::new(), 0, "saved"),
+        (backup(2), 1, "saved"),
+    ] {
+        let mock = Mock::start();
+        mock.script([Act::Reply(200, backup(keys))]);
+        fs::write(&path, &earlier).unwrap();
+        let (outcome, content) = match mock.client().save_backup(&path).await {
+            Ok(_) => ("saved", backup(keys)),
+            Err(BackupError::OtherFile(_)) => ("other", earlier),
+            Err(BackupError::WouldLoseKeys(_)) => ("keys", earlier),
+            Err(error) => panic!("{error}"),
+        };
+        assert_eq!((outcome, fs::read(&path).unwrap(), fs::read_dir(&dir).unwrap().count()), (expected, content, 1));
+    }
 }
 
 #[test]

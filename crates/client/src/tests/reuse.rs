@@ -7,10 +7,12 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::mock::{Act, Mock, PATIENCE};
-use crate::http::pool::{MAX_CONNECTIONS, Pool};
+use super::mock::{Act, LIMITS, Mock, PATIENCE};
+use crate::http::pool::{Limits, SPARE_CONNECTIONS};
+use crate::queue::MAX_IN_FLIGHT;
 use crate::tls::Key;
 use crate::{Client, ClientError, Error, Keyring, LockOptions, Txn};
+use netbelt_wire::defaults::CLIENT_STALL;
 
 /// Returns a client that has a name for its writes, and one idle connection.
 async fn warm(mock: &Mock) -> Client {
@@ -268,7 +270,7 @@ async fn bursts_of_many_tasks_reuse_a_bounded_number_of_connections() {
     let client = mock.client();
     for burst in 0..4 {
         let mut tasks = JoinSet::new();
-        for task in 0..3 * MAX_CONNECTIONS {
+        for task in 0..3 * MAX_IN_FLIGHT {
             let client = client.clone();
             tasks.spawn(async move {
                 if burst == 1 {
@@ -280,7 +282,7 @@ async fn bursts_of_many_tasks_reuse_a_bounded_number_of_connections() {
         }
         tasks.join_all().await;
     }
-    assert_eq!((mock.connections(), mock.state().closed), (MAX_CONNECTIONS, 0));
+    assert_eq!((mock.connections(), mock.state().closed), (MAX_IN_FLIGHT, 0));
 }
 
 #[tokio::test]
@@ -292,26 +294,42 @@ async fn concurrent_first_writes_share_one_request_for_the_version() {
 }
 
 #[tokio::test]
-async fn busy_connections_delay_a_write_unsent_but_not_a_lock() {
+async fn surplus_connections_are_closed_soon_after_a_burst() {
     let mock = Mock::start();
-    let client = warm(&mock).await;
-    mock.script((0..MAX_CONNECTIONS).map(|_| Act::Delay));
-    let mut tasks = JoinSet::new();
-    for client in vec![client.clone(); MAX_CONNECTIONS] {
-        tasks.spawn(async move { client.get("slow").await });
+    let client = mock.client_with(Limits { recent: Duration::from_millis(50), ..LIMITS });
+    let route = client.pool.route(&mock.addr, None);
+    for _ in 0..20 {
+        let mut connection = route.connect().await.unwrap();
+        connection.ask("", hyper::Method::GET, "/", "".into(), &[], PATIENCE).await.unwrap();
+        route.keep(connection);
     }
-    mock.until(|state| state.heads.len() == MAX_CONNECTIONS).await;
-    let error = Client { timeout: Duration::from_millis(50), ..client.clone() }.put("a", "").await.unwrap_err();
-    assert!(error.is_temporary() && !error.is_outcome_unknown() && mock.heads("POST").is_empty(), "{error}");
-    let request = crate::Request::post("/locks/a", &"".into()).for_lock();
-    client.ask(&mock.addr, &request, PATIENCE).await.unwrap();
-    assert_eq!(mock.connections(), MAX_CONNECTIONS + 1);
+    mock.until(|state| state.closed >= 20 - SPARE_CONNECTIONS).await;
+    read(&client, "a").await;
+    assert_eq!((mock.connections(), mock.state().closed), (20, 20 - SPARE_CONNECTIONS));
+}
+
+#[tokio::test]
+async fn large_body_or_far_node_gets_a_recent_connection_with_full_patience_or_a_new_one() {
+    let (short, mock) = (Duration::from_millis(20), Mock::start());
+    for (near, body_bytes, recent, silence) in [
+        (LIMITS.near, 100, short, Some(Duration::from_secs(1))),
+        (LIMITS.near, 1 << 20, LIMITS.recent, Some(CLIENT_STALL)),
+        (LIMITS.near, 1 << 20, short, None),
+        (Duration::ZERO, 100, LIMITS.recent, Some(CLIENT_STALL)),
+        (Duration::ZERO, 100, short, None),
+    ] {
+        let client = mock.client_with(Limits { recent, near, ..LIMITS });
+        read(&client, "a").await;
+        tokio::time::sleep(short).await;
+        let taken = client.pool.take(&client.pool.route(&mock.addr, None), body_bytes, PATIENCE);
+        assert_eq!(taken.map(|connection| connection.socket().tcp_user_timeout().unwrap().unwrap()), silence);
+    }
 }
 
 #[tokio::test]
 async fn idle_connection_is_closed_after_the_limit_without_another_request() {
     let mock = Mock::start();
-    let client = Client { pool: Arc::new(Pool::new(Duration::from_millis(50))), ..mock.client() };
+    let client = mock.client_with(Limits { idle: Duration::from_millis(50), ..LIMITS });
     for count in 1..=2 {
         read(&client, "a").await;
         mock.until(move |state| state.closed == count).await;

@@ -44,12 +44,12 @@ pub async fn copy<E: From<BackupError>>(
     mut download: Download,
     mut write: impl FnMut(&[u8]) -> Result<(), E>,
 ) -> Result<BackupInfo, E> {
-    let mut checker = Checker::default();
-    while let Some(part) = download.next().await? {
+    let mut content = snapshot::Reader::default();
+    download.set_crc(crc32c::crc32c_append);
+    while let Some(part) = download.next_checked(|chunk| Ok(content.read(chunk, |_, _| {})?)).await? {
         write(&part)?;
-        checker.push(&part, |_| {}).map_err(BackupError::Interrupted)?;
     }
-    checker.finish().map_err(BackupError::Interrupted)?;
+    content.finish().map_err(|error| BackupError::Interrupted(error.into()))?;
     Ok(download.finish()?)
 }
 

@@ -143,7 +143,7 @@ impl<'a> Target<'a> {
             request.idempotency_key = Some(name.next_key());
             response = self.send(&request).await?;
         }
-        self.name = Some(name);
+        self.name = name.into_reusable();
         parse::<Value>(&response, "a transaction").map(drop)
     }
 
