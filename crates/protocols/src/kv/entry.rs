@@ -81,6 +81,11 @@ impl Entry {
         })
     }
 
+    /// Returns the key of a plain set or delete.
+    pub(crate) const fn plain_key(&self) -> Option<&Bytes> {
+        if let Self::Plain(request) = self { request.operation.key() } else { None }
+    }
+
     pub(crate) fn tick(elapsed: Duration) -> EncodedRequest {
         encode(None, TICK, &elapsed)
     }

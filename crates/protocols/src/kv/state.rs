@@ -52,7 +52,7 @@ impl State {
     }
 
     fn execute(&mut self, operation: Operation) -> (Outcome, Option<Change>) {
-        // The released `SessionRequest::decode`, which replica-node uses, has no other form for a skip.
+        // For users of the released `SessionRequest::decode`, which has no other form for a skip. The nodes apply `Entry::Skip`.
         if let Some(version) = operation.skip_target() {
             self.store.skip_to(version);
             return (Outcome::Deleted { existed: false }, None);
@@ -86,6 +86,11 @@ impl State {
     /// Undoes the latest change. `before` is the previous value of `key`, and `version` is the previous version of the store.
     pub fn take_back(&mut self, key: &Bytes, before: Option<Versioned>, version: u64) {
         self.change(key, |store| store.take_back(key, before, version));
+    }
+
+    /// Undoes the latest entry, which has changed no key. `version` is the previous version of the store.
+    pub(crate) const fn take_back_skip(&mut self, version: u64) {
+        self.store.take_back_skip(version);
     }
 
     /// Runs `write`, which may change `key`, without affecting the views.

@@ -170,6 +170,10 @@ impl Store {
         }
         self.version = version;
     }
+
+    pub(super) const fn take_back_skip(&mut self, version: u64) {
+        self.version = version;
+    }
 }
 
 fn forget_deletion(deleted: &mut BTreeMap<Key, Position>, position: Position, step: &Step) {

@@ -97,8 +97,9 @@ impl Undo {
     }
 
     pub(super) fn undo(self, state: &mut State) {
-        if let Some((key, before)) = self.changed {
-            state.take_back(&key, before, self.version);
+        match self.changed {
+            Some((key, before)) => state.take_back(&key, before, self.version),
+            None => state.take_back_skip(self.version),
         }
     }
 }

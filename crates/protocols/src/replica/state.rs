@@ -7,7 +7,8 @@ use super::node::Replica;
 use super::parts::Undo;
 use super::role::Role;
 use super::types::{Offset, Payload};
-use crate::kv::command::{Outcome, SessionRequest};
+use crate::kv::command::Outcome;
+use crate::kv::entry::Entry;
 use crate::mutant;
 use crate::protocol::{Effects, Time};
 
@@ -43,11 +44,10 @@ impl Replica {
         let version = self.state.store().version();
         let (changed, outcome) = match &payload {
             Payload::Write(request) => {
-                let request = SessionRequest::decode(request.clone()).expect("requests are checked when they come");
-                let key = request.operation.key().map(|key| Bytes::copy_from_slice(key));
+                let entry = Entry::decode(request.clone()).expect("requests are checked when they come");
+                let key = entry.plain_key().map(|key| Bytes::copy_from_slice(key));
                 let changed = key.map(|key| (key.clone(), self.state.store().get(&key).cloned()));
-                let (outcome, _) = self.state.apply(request);
-                (changed, Some(outcome))
+                (changed, self.state.apply_entry(entry, true).map(|reply| reply.as_sent()))
             }
             Payload::Begin | Payload::InSync(_) | Payload::HashDue | Payload::Hash { .. } => (None, None),
         };

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::node::{TestNode, answers, at, config, entries, epoch, events, leader, n, sent_to, state_chunks};
-use crate::kv::command::Operation;
+use crate::kv::command::{EncodedRequest, Operation};
 use crate::protocol::testing::StepEffects;
 use crate::protocol::{Input, Time};
 use crate::replica::{
@@ -60,6 +60,18 @@ fn follower_saves_writes_before_rolling_them_back() {
     node.append(3, at(1, 4), entries(2, 5..=5, "b"), 5);
     let node = TestNode::restarted(config(2), node.records);
     assert_eq!((node.value("a").as_deref(), node.value("b").as_deref()), (Some("4"), Some("5")));
+}
+
+#[test]
+fn skip_of_versions_is_applied_and_rolled_back() {
+    let mut node = TestNode::new(config(2));
+    let mut log = entries(1, 1..=3, "a");
+    log[2].payload = Payload::Write(EncodedRequest::skip_to(1000).into_bytes());
+    node.append(1, Position::ORIGIN, log, 3);
+    assert_eq!(node.machine.store().version(), 1000);
+    force_append(&mut node, 3, at(1, 2), || entries(2, 3..=3, "b"));
+    node.step(Input::Requested(Command::Saved { fork: at(1, 2) }));
+    assert_eq!((node.machine.store().version(), node.machine.store().len()), (1, 1));
 }
 
 #[test]
