@@ -16,7 +16,12 @@ impl Reply {
         match self {
             Self::Outcome(outcome) => outcome.clone(),
             Self::Skipped => Outcome::Deleted { existed: false },
-            Self::Txn { .. } | Self::Leases { .. } | Self::Done { .. } | Self::Rejected { .. } | Self::Record(_) => {
+            Self::Txn { .. }
+            | Self::Leases { .. }
+            | Self::Done { .. }
+            | Self::Rejected { .. }
+            | Self::Record(_)
+            | Self::Page(_) => {
                 let mut value = BytesMut::with_capacity(self.size());
                 self.put(&mut value);
                 Outcome::ConditionFailed { current: Some(Versioned { value: value.freeze(), version: 0 }) }

@@ -74,6 +74,9 @@ impl Application for KeyValue {
     fn read(&self, read: &Read) -> Reply {
         match read {
             Read::Key(key) => Reply::Record(self.state.store().record(key).cloned()),
+            Read::Page { prefix, after, limit } => {
+                Reply::Page(self.state.store().list(prefix, after.as_deref(), *limit))
+            }
             Read::Request(request) => self.state.read(request),
         }
     }
@@ -116,7 +119,8 @@ impl Application for KeyValue {
     }
 
     fn can_have(write: &EncodedRequest, reply: &Reply) -> bool {
-        if let Reply::Outcome(outcome) = reply { write.can_have(outcome) } else { write.is_request() }
+        let Reply::Outcome(outcome) = reply else { return write.is_request() && reply.version().is_some() };
+        if write.is_request() { outcome.rejects_session() } else { write.can_have(outcome) }
     }
 
     fn uses_tags(&self) -> bool {

@@ -8,6 +8,7 @@ use super::command::Outcome;
 use super::leases::{LeaseId, check_ttl};
 use super::record::{Item, Record};
 pub use super::rejection::{MAX_REQUEST_BYTES, Rejection};
+use super::store::Page;
 use super::txn::Txn;
 
 /// All results of a reply together have at most this many records. The results beyond it end early, with `more`.
@@ -41,6 +42,8 @@ pub enum Request {
 pub enum Read {
     /// Gets [`Reply::Record`], which is cheaper than the results of a transaction.
     Key(Bytes),
+    /// Gets [`Reply::Page`], from [`Store::list`](super::Store::list). Unlike a transaction, it is not cut off at [`MAX_REPLY_ITEMS`].
+    Page { prefix: Bytes, after: Option<Bytes>, limit: usize },
     /// A request that [only reads](Request::is_read).
     Request(Request),
 }
@@ -68,6 +71,7 @@ pub enum Reply {
         why: Rejection,
     },
     Record(Option<Record>),
+    Page(Page),
     /// The reply to an [`Operation`](super::Operation), and to any write whose [session is rejected](Outcome::rejects_session).
     Outcome(Outcome),
     /// The reply to a skip of versions.
@@ -121,7 +125,7 @@ impl Reply {
             | Self::Leases { version, .. }
             | Self::Done { version }
             | Self::Rejected { version, .. } => Some(*version),
-            Self::Record(_) | Self::Outcome(_) | Self::Skipped => None,
+            Self::Record(_) | Self::Page(_) | Self::Outcome(_) | Self::Skipped => None,
         }
     }
 
@@ -147,7 +151,12 @@ impl Reply {
             Self::Txn { .. } => {
                 Some((Outcome::ConditionFailed { current: self.into_record().map(|record| record.current) }, None))
             }
-            Self::Leases { .. } | Self::Done { .. } | Self::Rejected { .. } | Self::Record(_) | Self::Skipped => None,
+            Self::Leases { .. }
+            | Self::Done { .. }
+            | Self::Rejected { .. }
+            | Self::Record(_)
+            | Self::Page(_)
+            | Self::Skipped => None,
         }
     }
 }

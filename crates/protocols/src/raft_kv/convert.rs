@@ -4,23 +4,18 @@
 use bytes::{Bytes, BytesMut};
 
 use super::types::{Answer, Ask, Event, Forwarding, Message, Query};
-use crate::defaults::MAX_LIST_BYTES;
-use crate::kv::request::{OpResult, Read, Reply, Request};
-use crate::kv::txn::{Get, Op, Span, Txn};
-use crate::kv::{KeyValue, Page};
+use crate::kv::KeyValue;
+use crate::kv::request::{Read, Reply, Request};
+use crate::kv::txn::Txn;
 use crate::replicated as typed;
 use crate::wire::{Wire, WireError};
 
 pub(super) fn read(query: Query) -> Read {
-    let txn = match query {
-        Query::Get { key } => return Read::Key(key),
-        Query::List { prefix, after, limit } => {
-            let span = after.into_iter().fold(Span::prefix(prefix), |span, after| span.after(&after));
-            Op::Get(Get { limit: limit as u64, max_bytes: MAX_LIST_BYTES as u64, ..Get::new(span) }).into()
-        }
-        Query::Version => Txn::default(),
-    };
-    Read::Request(Request::Txn(txn))
+    match query {
+        Query::Get { key } => Read::Key(key),
+        Query::List { prefix, after, limit } => Read::Page { prefix, after, limit },
+        Query::Version => Read::Request(Request::Txn(Txn::default())),
+    }
 }
 
 pub(super) fn ask(ask: Ask) -> typed::Ask<KeyValue> {
@@ -39,14 +34,15 @@ pub(super) fn ask(ask: Ask) -> typed::Ask<KeyValue> {
 
 /// Converts the reply to a released request.
 pub(super) fn answer(reply: Reply) -> Answer {
-    if let Reply::Record(record) = reply {
-        return Answer::Value(record.map(|record| record.current));
+    match reply {
+        Reply::Record(record) => Answer::Value(record.map(|record| record.current)),
+        Reply::Page(page) => Answer::Page(page),
+        Reply::Txn { version, .. } => Answer::Version(version),
+        Reply::Outcome(outcome) => Answer::Written(outcome),
+        Reply::Leases { .. } | Reply::Done { .. } | Reply::Rejected { .. } | Reply::Skipped => {
+            Answer::Written(reply.as_sent())
+        }
     }
-    let Reply::Txn { version, results, .. } = reply else { return Answer::Written(reply.as_sent()) };
-    let Some(OpResult::Get { items, more, .. }) = results.and_then(|mut results| results.pop()) else {
-        return Answer::Version(version);
-    };
-    Answer::Page(Page { items: items.into_iter().map(|item| (item.key, item.record.current)).collect(), more })
 }
 
 pub(super) fn event(event: typed::Event<Reply>, of_reply: impl FnOnce(Reply) -> Answer) -> Event {
@@ -68,7 +64,14 @@ pub(super) fn event(event: typed::Event<Reply>, of_reply: impl FnOnce(Reply) -> 
     }
 }
 
-/// Restores the reply to a [staged](super::RaftKv::stage) request. The answer to a released [`Query::List`] loses its keys.
+#[doc(hidden)]
+impl From<typed::Event<Reply>> for Event {
+    fn from(typed: typed::Event<Reply>) -> Self {
+        event(typed, answer)
+    }
+}
+
+/// Restores the reply to a [staged](super::RaftKv::stage) request.
 #[doc(hidden)]
 impl From<Event> for typed::Event<Reply> {
     fn from(event: Event) -> Self {
@@ -78,7 +81,8 @@ impl From<Event> for typed::Event<Reply> {
                     Answer::Written(outcome) => typed::Answer::Reply(Reply::from_sent(outcome)),
                     Answer::Value(value) => typed::Answer::Reply(Reply::Record(value.map(Into::into))),
                     Answer::Version(version) => typed::Answer::Version(version),
-                    Answer::Done | Answer::Page(_) => typed::Answer::Done,
+                    Answer::Page(page) => typed::Answer::Reply(Reply::Page(page)),
+                    Answer::Done => typed::Answer::Done,
                     Answer::View(view) => typed::Answer::View(view),
                     Answer::Chunk(chunk) => typed::Answer::Chunk(chunk),
                 });

@@ -24,7 +24,8 @@ pub struct RaftKv {
 }
 
 impl RaftKv {
-    const fn new(node: StoreNode) -> Self {
+    #[doc(hidden)]
+    pub const fn new(node: StoreNode) -> Self {
         Self { node, effects: Effects::new(), staged: BTreeMap::new(), started: BTreeSet::new() }
     }
 

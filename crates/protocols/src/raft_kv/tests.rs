@@ -4,13 +4,15 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::*;
-use crate::kv::{Operation, Outcome, SessionRequest, Versioned};
+use crate::kv::request::MAX_REPLY_ITEMS;
+use crate::kv::{Operation, Outcome, Page, SessionRequest, State, Versioned};
 use crate::node_id::NodeId;
 use crate::protocol::Input;
 use crate::protocol::testing::Bench;
 use crate::raft::wire::take_refusal;
 use crate::raft::wire::tests::body;
 use crate::raft::{self, Change, Term};
+use crate::replicated::Application;
 use crate::wire::Wire;
 use crate::wire::testing::{bytes, encoded};
 
@@ -111,4 +113,19 @@ fn released_requests_get_released_answers() {
         assert_eq!(answer_to(&mut bench, Ask::ReadStale(query.clone())), expected, "{query:?}");
         assert_eq!(answer_to(&mut bench, Ask::Read(query.clone())), expected, "{query:?}");
     }
+}
+
+#[test]
+fn released_page_holds_more_keys_than_reply_to_transaction() {
+    let (id, keys) = (NodeId::numbered(1), MAX_REPLY_ITEMS as usize + 1);
+    let mut node = RaftKv::recover(raft::Config::new(id, 0, [id]), u64::MAX, []).unwrap();
+    let mut state = State::default();
+    for number in 0..keys {
+        let key = Bytes::copy_from_slice(&number.to_be_bytes());
+        state.apply(SessionRequest::once(Operation::Set { key, value: Bytes::new(), condition: None }));
+    }
+    node.application_mut().restore(state);
+    let all = Query::List { prefix: Bytes::new(), after: None, limit: usize::MAX };
+    let page = Page::try_from(answer_to(&mut Bench::start(node), Ask::ReadStale(all))).unwrap();
+    assert_eq!((page.items.len(), page.more), (keys, false));
 }

@@ -113,7 +113,7 @@ impl RequestError {
     }
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum Event<R> {
     /// The response to a request. Each request gets exactly one response.
     Answered { id: RequestId, answer: Result<Answer<R>, RequestError> },

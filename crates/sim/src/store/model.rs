@@ -116,7 +116,7 @@ impl Model {
             }
             Reply::Leases { leases, .. } => self.describe(leases.iter().map(|lease| &lease.id), false),
             Reply::Rejected { why, .. } => self.reject(why, self.base),
-            Reply::Done { .. } | Reply::Record(_) | Reply::Outcome(_) | Reply::Skipped => first,
+            Reply::Done { .. } | Reply::Record(_) | Reply::Page(_) | Reply::Outcome(_) | Reply::Skipped => first,
         }
     }
 

@@ -11,7 +11,8 @@ use crate::kv::leases::{LeaseId, MAX_ENDS_PER_TICK, MAX_TICK, MAX_TTL};
 use crate::kv::lock::gets;
 use crate::kv::request::{MAX_REPLY_BYTES, Rejection, Reply, Request};
 use crate::kv::txn::{Compare, Delete, Get, Lifetime, MAX_OPERATIONS, Op, Put, Relation, Span, Target, Txn};
-use crate::kv::{Gone, Outcome, SessionId, SessionRequest, State};
+use crate::kv::{Gone, KeyValue, Outcome, Page, SessionId, SessionRequest, State};
+use crate::replicated::Application;
 use crate::wire::Wire;
 use crate::wire::testing::encoded;
 
@@ -326,4 +327,16 @@ fn view_with_many_steps_keeps_them_while_the_store_compacts() {
     let (before, view) = (state.clone(), state.open_view());
     run(&mut state, &Request::Compact(1000));
     assert_eq!(restore(chunks(&mut state, view)).unwrap(), before);
+}
+
+#[test]
+fn follower_ignores_reply_that_no_request_can_have() {
+    let write = Request::Compact(1).encode(None).unwrap();
+    let is_accepted = |reply: Reply| KeyValue::can_have(&write, &Reply::decode(encoded(&reply)).unwrap());
+    assert!(is_accepted(Reply::Done { version: 1 }));
+    assert!(is_accepted(Reply::Outcome(Outcome::NameTaken)));
+    assert!(!is_accepted(Reply::Record(None)));
+    assert!(!is_accepted(Reply::Page(Page { items: Vec::new(), more: false })));
+    assert!(!is_accepted(Reply::Outcome(Outcome::FailedEarlier)));
+    assert!(!is_accepted(Reply::Skipped));
 }
