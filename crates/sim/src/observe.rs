@@ -23,6 +23,18 @@ pub trait Observable: Protocol {
     fn label(message: &Self::Message) -> Label {
         Label::new("message", facts([("debug", format!("{message:?}").into())]))
     }
+
+    /// Returns the text of a message for the hash of the trace.
+    #[doc(hidden)]
+    fn message_text(message: &Self::Message) -> impl std::fmt::Debug {
+        message
+    }
+
+    /// Returns the text of an event for the hash of the trace.
+    #[doc(hidden)]
+    fn event_text(event: &Self::Event) -> impl std::fmt::Debug {
+        event
+    }
 }
 
 /// Names of the built-in trace events. A [`Look`] must not use these names.

@@ -364,7 +364,7 @@ impl<P: Observable> World<P> {
             return self.schedule(left, SimEvent::Arrives { id, from, to, message });
         }
         self.record(|world| What::Delivered(world.flight(id, from, to, &message)));
-        self.trace.hash_in(self.now, format_args!("{to:?} <- {from:?} {message:?}"));
+        self.trace.hash_in(self.now, format_args!("{to:?} <- {from:?} {:?}", P::message_text(&message)));
         self.input(to, Input::Received { from, message });
     }
 
@@ -443,7 +443,7 @@ impl<P: Observable> World<P> {
             match output {
                 host::Output::Send { to, message } => self.transmit(node, to, &message),
                 host::Output::Emit(event) => {
-                    self.trace.hash_in(self.now, format_args!("{node:?} tells {event:?}"));
+                    self.trace.hash_in(self.now, format_args!("{node:?} tells {:?}", P::event_text(&event)));
                     self.occurrences.push(Occurrence::Emitted { node, event });
                 }
             }

@@ -75,7 +75,7 @@ const RAFT_COMMANDS: &[(&str, &str)] = &[
 #[command(after_help = help::<RaftScript>(RAFT_EXAMPLES, RAFT_COMMANDS))]
 pub(super) struct RaftOptions {
     #[command(flatten)]
-    sweep: SeedOptions<raft::cluster::Cluster>,
+    sweep: SeedOptions<raft::cluster::TypedCluster>,
     #[command(flatten)]
     files: Files,
 }

@@ -1,6 +1,6 @@
 //! Simulation of Raft, in these modules:
 //!
-//! - [`cluster`]: the scenario of a key-value cluster, with its `clients` and its `operator`;
+//! - [`cluster`]: the scenario of a key-value cluster, with its `clients` and its `operator`; `compat` runs the released node in it;
 //! - `load`, [`service`]: the same scenario for a user's state machine;
 //! - `checker` and `kv_model`: check Raft's safety properties and linearizability;
 //! - [`wipes`]: checks that nodes cannot start a second cluster after losing their disks;
@@ -10,6 +10,7 @@
 mod checker;
 mod clients;
 pub mod cluster;
+mod compat;
 mod kv_model;
 mod load;
 pub mod observe;

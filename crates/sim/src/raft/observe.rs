@@ -1,5 +1,7 @@
 //! Describes Raft machines and messages for traces.
 
+use std::fmt::{self, Debug};
+
 use serde::Serialize;
 use serde_json::json;
 
@@ -9,8 +11,10 @@ use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{
     self, Append, AppendOutcome, Ballot, Body, Entry, InstallSnapshot, Member, Payload, Raft, RoleName,
 };
-use netbelt_protocols::raft_kv::{self, RaftKv};
-use netbelt_protocols::replicated::{Application, Forwarding, Message, Replicated};
+use netbelt_protocols::raft_kv;
+use netbelt_protocols::replicated::json::InJson;
+use netbelt_protocols::replicated::{Forwarding, Message, Replicated};
+use netbelt_protocols::state_machine::JsonMachine;
 
 /// The description of a log entry in traces and script output.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -127,36 +131,49 @@ impl Observable for Raft {
     }
 }
 
-impl<A: Application> Observable for Replicated<A> {
-    fn looks(&self, number: impl Fn(NodeId) -> usize) -> Vec<Look> {
-        self.raft().looks(number)
-    }
-
-    fn label(message: &Message<A::Reply>) -> Label {
-        match message {
-            Message::Raft(message) => Raft::label(message),
-            Message::Forward { id, term, .. } => Label::in_term("forward", *term, json!({ "request": id.0 })),
-            Message::Administer { id, term, .. } => Label::in_term("administer", *term, json!({ "request": id.0 })),
-            Message::Forwarded { id, term, result } => {
-                let result = match result {
-                    Forwarding::Applied(_) => "applied",
-                    Forwarding::NotLeader => "not_leader",
-                    Forwarding::Overloaded => "overloaded",
-                    Forwarding::Done => "done",
-                    Forwarding::Refused(_) => "refused",
-                };
-                Label::in_term("forward_reply", *term, json!({ "request": id.0, "result": result }))
-            }
+fn label<R>(message: &Message<R>) -> Label {
+    match message {
+        Message::Raft(message) => Raft::label(message),
+        Message::Forward { id, term, .. } => Label::in_term("forward", *term, json!({ "request": id.0 })),
+        Message::Administer { id, term, .. } => Label::in_term("administer", *term, json!({ "request": id.0 })),
+        Message::Forwarded { id, term, result } => {
+            let result = match result {
+                Forwarding::Applied(_) => "applied",
+                Forwarding::NotLeader => "not_leader",
+                Forwarding::Overloaded => "overloaded",
+                Forwarding::Done => "done",
+                Forwarding::Refused(_) => "refused",
+            };
+            Label::in_term("forward_reply", *term, json!({ "request": id.0, "result": result }))
         }
     }
 }
 
-impl Observable for RaftKv {
+impl<S: JsonMachine> Observable for Replicated<InJson<S>> {
     fn looks(&self, number: impl Fn(NodeId) -> usize) -> Vec<Look> {
         self.raft().looks(number)
     }
 
-    fn label(message: &raft_kv::Message) -> Label {
-        StoreNode::label(&message.clone().into())
+    fn label(message: &Self::Message) -> Label {
+        label(message)
+    }
+}
+
+/// Hashes cover the text of the released types, so that all releases give a seed the same hash.
+impl Observable for StoreNode {
+    fn looks(&self, number: impl Fn(NodeId) -> usize) -> Vec<Look> {
+        self.raft().looks(number)
+    }
+
+    fn label(message: &Self::Message) -> Label {
+        label(message)
+    }
+
+    fn message_text(message: &Self::Message) -> impl Debug {
+        fmt::from_fn(|f| raft_kv::Message::from(message.clone()).fmt(f))
+    }
+
+    fn event_text(event: &Self::Event) -> impl Debug {
+        fmt::from_fn(|f| raft_kv::Event::from(event.clone()).fmt(f))
     }
 }

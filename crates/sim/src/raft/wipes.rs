@@ -20,10 +20,12 @@ use crate::trace::Keep;
 use crate::world::{Occurrence, World};
 use netbelt_protocols::founding::{self, Introduction, Verdict};
 use netbelt_protocols::kv::command::{Operation, SessionRequest};
+use netbelt_protocols::kv::request::{Read, Reply};
+use netbelt_protocols::kv::{KeyValue, StoreNode};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::Time;
 use netbelt_protocols::raft::{self};
-use netbelt_protocols::raft_kv::{self, Answer, Ask, Event, Query, RaftKv, RequestError, RequestId};
+use netbelt_protocols::replicated::{Answer, Ask, Command, Event, RequestError, RequestId};
 
 /// Interval between rounds of handshakes and client requests.
 const TICK: Duration = Duration::from_millis(20);
@@ -51,7 +53,7 @@ struct Directory {
 }
 
 struct Run {
-    world: World<RaftKv>,
+    world: World<StoreNode>,
     rng: ChaCha8Rng,
     nodes: Vec<NodeId>,
     directories: BTreeMap<NodeId, Directory>,
@@ -72,7 +74,7 @@ pub fn run(seed: u64) -> Result<Report, String> {
     let config = raft::Config::new(nodes[0], 0, nodes.iter().copied());
     let spawn = move |id, boot_nonce, records| {
         let config = raft::Config { id, boot_nonce, ..config.clone() };
-        RaftKv::recover(config, u64::MAX, records).expect("the configuration and its records are valid")
+        StoreNode::recover(config, u64::MAX, records).expect("the configuration and its records are valid")
     };
     let mut run = Run {
         world: World::new(rng.next_u64(), nodes.clone(), Box::new(spawn), Keep::Nothing),
@@ -267,14 +269,14 @@ impl Run {
         let id = self.next_request();
         let is_write = self.acknowledged.is_empty() || self.rng.next_u64().is_multiple_of(2);
         let key = if is_write { Bytes::from(format!("k{}", id.0)) } else { pick(&mut self.rng, &self.acknowledged) };
-        let ask = if is_write { write(&key) } else { Ask::Read(Query::Get { key: key.clone() }) };
+        let ask = if is_write { write(&key) } else { Ask::Read(Read::Key(key.clone())) };
         if self.send_request(node, id, ask) {
             self.pending = Some((id, key, is_write));
         }
     }
 
-    fn send_request(&mut self, node: NodeId, id: RequestId, ask: Ask) -> bool {
-        self.world.request(node, raft_kv::Command { id, ask, timeout: CLIENT_TIMEOUT })
+    fn send_request(&mut self, node: NodeId, id: RequestId, ask: Ask<KeyValue>) -> bool {
+        self.world.request(node, Command { id, ask, timeout: CLIENT_TIMEOUT })
     }
 
     fn next_request(&mut self) -> RequestId {
@@ -282,17 +284,17 @@ impl Run {
         RequestId(self.requests)
     }
 
-    fn on_answer(&mut self, id: RequestId, answer: &Result<Answer, RequestError>) -> Result<(), String> {
+    fn on_answer(&mut self, id: RequestId, answer: &Result<Answer<Reply>, RequestError>) -> Result<(), String> {
         if let Some(node) = self.probes.remove(&id) {
-            if matches!(answer, Ok(Answer::Written(_))) {
+            if matches!(answer, Ok(Answer::Reply(Reply::Outcome(_)))) {
                 self.served.insert(node);
             }
             return Ok(());
         }
         let Some((_, key, _)) = self.pending.take_if(|(pending_id, _, _)| *pending_id == id) else { return Ok(()) };
         match answer {
-            Ok(Answer::Written(_)) => self.acknowledged.push(key),
-            Ok(Answer::Value(None)) => {
+            Ok(Answer::Reply(Reply::Outcome(_))) => self.acknowledged.push(key),
+            Ok(Answer::Reply(Reply::Record(None))) => {
                 return Err(format!("durability: {key:?} was acknowledged, but is missing at {:?}", self.world.now()));
             }
             _ => {} // the read found the key, or the request failed and proves nothing
@@ -301,7 +303,7 @@ impl Run {
     }
 }
 
-fn write(key: &Bytes) -> Ask {
+fn write(key: &Bytes) -> Ask<KeyValue> {
     let set = Operation::Set { key: key.clone(), value: Bytes::from_static(b"kept"), condition: None };
     Ask::Write(SessionRequest::once(set).encode())
 }

@@ -1,5 +1,6 @@
 //! A node of the store on a clock of its own. It also reports what the checker needs to know.
 
+use std::fmt::Debug;
 use std::time::Duration;
 
 use netbelt_protocols::kv::request::Reply;
@@ -7,8 +8,7 @@ use netbelt_protocols::kv::{KeyValue, StoreNode};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::{Effect, Effects, Input, Protocol, Time};
 use netbelt_protocols::raft::{Entry, Position, Record, RoleName};
-use netbelt_protocols::raft_kv::Message;
-use netbelt_protocols::replicated::{self, Timer};
+use netbelt_protocols::replicated::{self, Message, Timer};
 
 use super::journal::{Seen, Sight};
 use super::model::{base_of, events_in};
@@ -113,8 +113,8 @@ impl Node {
                 }
                 out.persist(record);
             }
-            Effect::Send { to, message } => out.send(to, message.into()),
-            Effect::Meanwhile { to, message } => out.meanwhile(to, message.into()),
+            Effect::Send { to, message } => out.send(to, message),
+            Effect::Meanwhile { to, message } => out.meanwhile(to, message),
             Effect::SetTimer(timer, length) => {
                 let round_up = Duration::from_nanos((self.speed - 1).into());
                 let [start, end] =
@@ -130,8 +130,7 @@ impl Node {
 
 impl Protocol for Node {
     type Peer = NodeId;
-    /// Traces are compared by the text of the released messages.
-    type Message = Message;
+    type Message = Message<Reply>;
     type Command = Command;
     type Timer = Timer;
     type Record = Record;
@@ -140,7 +139,7 @@ impl Protocol for Node {
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Effects<Self>) {
         let input = match input {
             Input::Started => Input::Started,
-            Input::Received { from, message } => Input::Received { from, message: message.into() },
+            Input::Received { from, message } => Input::Received { from, message },
             Input::Elapsed(timer) => Input::Elapsed(timer),
             Input::Synced { took, more } => Input::Synced { took, more },
             Input::Requested(Command::Ask(command)) => Input::Requested(command),
@@ -169,7 +168,11 @@ impl Observable for Node {
         self.machine.looks(number)
     }
 
-    fn label(message: &Message) -> Label {
-        StoreNode::label(&message.clone().into())
+    fn label(message: &Self::Message) -> Label {
+        StoreNode::label(message)
+    }
+
+    fn message_text(message: &Self::Message) -> impl Debug {
+        StoreNode::message_text(message)
     }
 }
