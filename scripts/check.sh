@@ -75,7 +75,8 @@ export NETBELT_BIN=target/debug
 step "clippy and docs, beside the scripts, which mostly wait"
 together lints sh -c 'cargo clippy --locked --features nats --all-targets -- -D warnings &&
     RUSTDOCFLAGS="-D warnings" cargo doc --locked --features nats --no-deps --document-private-items --quiet &&
-    cargo clippy --locked -- -D warnings'
+    cargo clippy --locked -- -D warnings &&
+    cargo check --locked -p netbelt-client' # without the features that the other crates turn on
 # shellcheck disable=SC2016  # the inner shell expands it
 together replica sh -ec 'scripts/demo.sh replica; for exercise in faults lag election; do scripts/replica-$exercise.sh; done'
 # shellcheck disable=SC2016

@@ -130,9 +130,9 @@ async fn silently_dead_connections_cost_one_short_wait() {
         mock.vanish();
         let start = Instant::now();
         if is_write {
-            client.put("a", "").await.map(drop).unwrap()
+            client.put("a", "").await.map(drop).unwrap();
         } else {
-            read(&client, "a").await
+            read(&client, "a").await;
         }
         assert!(start.elapsed() < PATIENCE / 4, "{:?}", start.elapsed());
     }
@@ -274,9 +274,9 @@ async fn bursts_of_many_tasks_reuse_a_bounded_number_of_connections() {
             let client = client.clone();
             tasks.spawn(async move {
                 if burst == 1 {
-                    client.put("a", "").await.map(drop).unwrap()
+                    client.put("a", "").await.map(drop).unwrap();
                 } else {
-                    read(&client, &task.to_string()).await
+                    read(&client, &task.to_string()).await;
                 }
             });
         }
