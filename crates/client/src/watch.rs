@@ -70,6 +70,9 @@ pub struct Watch {
     gaps: usize,
     stream: Option<Stream>,
     parser: Parser,
+    /// The start of the wait for the stream's next part. It outlasts a cancelled call of `next`.
+    waits_since: Option<Instant>,
+    pub(crate) idle_timeout: Duration,
 }
 
 impl Client {
@@ -97,6 +100,8 @@ impl Watch {
             gaps: 0,
             stream: None,
             parser: Parser::new(MAX_EVENT_LINE),
+            waits_since: None,
+            idle_timeout: IDLE_TIMEOUT,
         };
         watch.connect(Some(Instant::now() + client.timeout)).await.map(|()| watch)
     }
@@ -107,7 +112,7 @@ impl Watch {
         self.after
     }
 
-    /// Waits for the next change. Reconnects without a time limit. Cancel safe.
+    /// Waits for the next change. Reconnects without a time limit, and leaves a node that is silent for 40 s. Cancel safe.
     pub async fn next(&mut self) -> Result<Change, Error> {
         loop {
             while let Some(message) = self.parser.next_message().map_err(foreign)? {
@@ -138,7 +143,10 @@ impl Watch {
                 self.connect(None).await?;
                 continue;
             };
-            match stream.next(IDLE_TIMEOUT).await {
+            let waited = self.waits_since.get_or_insert_with(Instant::now).elapsed();
+            let part = stream.next(self.idle_timeout.saturating_sub(waited)).await;
+            self.waits_since = None;
+            match part {
                 Ok(Some(part)) => self.parser.push(&part),
                 end => {
                     let why = end.map_or_else(|error| error.to_string(), |_| "the stream ended".to_owned());

@@ -32,6 +32,8 @@ pub(super) enum Act {
     /// Answers with `Connection: close`, but leaves the connection open.
     AnnounceClose,
     Reply(u16, Vec<u8>),
+    /// Starts a response, and never sends its body.
+    Stall,
 }
 
 #[derive(Default)]
@@ -167,6 +169,10 @@ impl Mock {
             self.shared.1.notify_all();
             let (status, header, body) = match &act {
                 Act::Close => return Ok(()),
+                Act::Stall => {
+                    stream.get_mut().write_all(b"HTTP/1.1 200 X\r\ncontent-length: 1\r\n\r\n")?;
+                    continue;
+                }
                 Act::Answer | Act::Delay => (200, "", body.to_string().into_bytes()),
                 Act::AnnounceClose => (200, "connection: close\r\n", body.to_string().into_bytes()),
                 Act::Reply(status, body) => (*status, "", body.clone()),

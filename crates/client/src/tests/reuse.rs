@@ -345,3 +345,17 @@ async fn connections_end_with_the_last_clone() {
     mock.block_until(|state| state.closed == 1);
     assert_eq!(mock.connections(), 1);
 }
+
+#[tokio::test]
+async fn watch_leaves_silent_node_even_if_each_wait_is_cancelled() {
+    let mock = Mock::start();
+    mock.script([Act::Stall, Act::Stall]);
+    let mut watch = mock.client().watch("a", None).await.unwrap();
+    watch.idle_timeout = Duration::from_millis(500);
+    let start = Instant::now();
+    while mock.connections() == 1 {
+        assert!(start.elapsed() < PATIENCE, "the watch stays at the silent node");
+        assert!(tokio::time::timeout(Duration::from_millis(10), watch.next()).await.is_err());
+    }
+    assert!(start.elapsed() >= watch.idle_timeout);
+}

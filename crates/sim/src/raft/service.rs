@@ -215,7 +215,9 @@ impl<W: Workload> Load for Users<W> {
                     && let Some(expected) = output.map(value_in).transpose()?
                     && expected != *seen
                 {
-                    return Err(format!("{text} returned {seen}, but {expected} on a machine that was never restored"));
+                    return Err(format!(
+                        "the command {text} returned {seen}, but {expected} on a machine that was never restored"
+                    ));
                 }
             }
             for node in world.machines().filter(|node| node.raft().last_applied() == index) {
