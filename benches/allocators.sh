@@ -1,5 +1,6 @@
 #!/bin/sh
-# Links raft-node and replica-node of the release build with each allocator, and compares their speed, and their memory under a limit.
+# Links raft-node and replica-node of the release build with glibc's allocator and with mimalloc.
+# Compares their speed, and their memory under a limit.
 # Usage: benches/allocators.sh     (needs root for the cgroups)
 # Environment: that of compare.sh and memory.py; PARTS (speed memory). The tools stay in target/allocators.
 set -eu
@@ -25,11 +26,10 @@ link() {
     for tool in raft replica; do
         echo "$2 fn main() -> std::process::ExitCode { netbelt::programs::${tool}_node() }" |
             rustc - --edition 2024 -O -C strip=debuginfo -o "$out/$1/$tool-node" -L "$built/deps" -L "$other/deps" \
-                --extern netbelt="$built/libnetbelt.rlib" --extern netbelt_heap="$built/libnetbelt_heap.rlib" --extern other="$other/libother.rlib"
+                --extern netbelt="$built/libnetbelt.rlib" --extern other="$other/libother.rlib"
     done
 }
 link glibc ''
-link cache '#[global_allocator] static A: netbelt_heap::Allocator = netbelt_heap::Allocator;'
 # mimalloc returns its free pages when a node would trim the heap of glibc.
 link mimalloc '#[global_allocator] static A: other::MiMalloc = other::MiMalloc;
     unsafe extern "C" { safe fn mi_collect(force: bool); }
@@ -37,9 +37,9 @@ link mimalloc '#[global_allocator] static A: other::MiMalloc = other::MiMalloc;
 
 for part in ${PARTS:-speed memory}; do
     case $part in
-    speed) LOADS=${LOADS:-raft replica} benches/compare.sh "$out/glibc" "$out/cache" "$out/mimalloc" ;;
+    speed) LOADS=${LOADS:-raft replica} benches/compare.sh "$out/glibc" "$out/mimalloc" ;;
     memory)
-        for allocator in glibc cache mimalloc; do
+        for allocator in glibc mimalloc; do
             echo "$allocator"
             BIN=$out/$allocator benches/memory.py flood raft-node || echo "$allocator has failed"
         done

@@ -2,9 +2,6 @@
 
 use std::process::ExitCode;
 
-#[global_allocator]
-static ALLOCATOR: netbelt_heap::Allocator = netbelt_heap::Allocator;
-
 fn main() -> ExitCode {
     netbelt::programs::replica_node()
 }

@@ -1,8 +1,4 @@
-//! Speeds up glibc's allocator, and makes it return free memory. This is a crate of its own, because all others forbid `unsafe`.
-
-mod cache;
-
-pub use cache::{Allocator, cache_up_to};
+//! Makes glibc's allocator return free memory. This is a crate of its own, because all others forbid `unsafe`.
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod glibc {
@@ -21,7 +17,6 @@ mod glibc {
 /// Releases the free pages in the middle of the heap.
 #[doc(hidden)]
 pub fn trim() {
-    cache::flush();
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     glibc::malloc_trim(0);
 }

@@ -84,11 +84,6 @@ impl Budget {
         saturated(self.0 >> 28).clamp(1, 64)
     }
 
-    /// The freed memory that is kept for the next batch of requests.
-    pub(crate) fn freed_blocks(self) -> usize {
-        saturated(self.0 / 128).min(4 << 20)
-    }
-
     pub(crate) fn connections(self) -> usize {
         saturated(self.0 / PER_CONNECTION)
     }

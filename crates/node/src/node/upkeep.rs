@@ -26,7 +26,6 @@ pub(super) async fn run<P: Protocol + 'static>(
     if Budget::of_process().is_small() {
         netbelt_heap::map_large_allocations();
     }
-    netbelt_heap::cache_up_to(Budget::of_process().freed_blocks());
     let (mut data, mut heap) = (Shrinkage::default(), Heap::default());
     loop {
         let (changed, quota) = (quota.changed(), Arc::clone(&quota));
