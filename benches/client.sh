@@ -18,7 +18,9 @@ if [ "${1:-}" = --inside ]; then
     unshare -n "$NETBELT_BIN/raft-node" -q --id n1 --listen 0.0.0.0:7001 --advertise 10.77.0.2:7001 --key-file node.key --data-dir data \
         --ready-file ready >/dev/null &
     node=$!
-    end_with "kill $node"
+    # shellcheck disable=SC2317
+    stop_node() { kill "$node" && wait "$node"; }
+    end_with stop_node
     eventually test -s ready || fail "the node is not ready"
     ip link add here type veth peer name there netns $node
     ip addr add 10.77.0.1/24 dev here && ip link set here up
@@ -31,7 +33,8 @@ fi
 need_cargo
 find_tools raft-node
 dir=$(mktemp -d)
-end_with "rm -rf $dir"
+remove_dir() { rm -rf "$dir"; }
+end_with remove_dir
 cargo package --manifest-path "$root/Cargo.toml" --locked --no-verify --quiet --target-dir "$dir/packed" -p netbelt-wire -p netbelt-base \
     -p netbelt-client
 cd "$dir"
