@@ -16,11 +16,14 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use crate::mutant;
-use crate::protocol::{Effect, Effects, Input, Protocol, Time};
+use crate::protocol::{Effect, Effects, Input, Observation, Protocol, Time};
 
 /// Size at which a batch of records is full. A modest disk writes this much in a few tens of milliseconds. So even if clients write large
 /// values, one batch does not delay responses for long.
 pub(crate) const MAX_BATCH_BYTES: usize = 4 << 20;
+
+/// A timer of an idle system is less late than this.
+const LATE: Duration = Duration::from_millis(10);
 
 /// A state machine with its running timers and the outputs that wait for a disk write.
 pub struct Host<P: Protocol> {
@@ -86,6 +89,25 @@ impl<P: Protocol> Host<P> {
     /// Passes one input to the machine, and queues the resulting effects.
     pub fn step(&mut self, now: Time, input: Input<P>) {
         self.machine.step(now, input, &mut self.effects);
+        self.queue_effects(now);
+    }
+
+    /// Passes a measurement to the machine, and queues the resulting effects.
+    #[doc(hidden)]
+    pub fn observe(&mut self, now: Time, observation: Observation<P::Peer>) {
+        self.machine.observe(now, observation, &mut self.effects);
+        self.queue_effects(now);
+    }
+
+    /// Reports to the machine that its earliest timer is overdue, if it is. Call this before [`Host::fire_due`].
+    #[doc(hidden)]
+    pub fn observe_lateness(&mut self, now: Time) {
+        if let Some(late) = self.next_deadline().map(|deadline| now.since(deadline)).filter(|late| *late > LATE) {
+            self.observe(now, Observation::Late(late));
+        }
+    }
+
+    fn queue_effects(&mut self, now: Time) {
         for effect in self.effects.drain() {
             match effect {
                 Effect::Persist(record) => {

@@ -23,6 +23,10 @@ pub const NAMES: &[&str] = &[
     "reply_before_persist",
     "leads_with_a_disk_that_stands_still",
     "impatient_with_slow_disks",
+    // Slow and far links.
+    "timeouts_ignore_the_network",
+    "only_whole_messages_are_contact",
+    "slow_chunk_is_resent",
     // Reads.
     "read_without_majority",
     "read_before_first_commit",

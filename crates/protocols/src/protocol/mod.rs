@@ -140,6 +140,58 @@ pub trait Protocol: Sized {
     fn record_bytes(_record: &Self::Record) -> usize {
         0
     }
+
+    /// Handles a measurement of the driver. Like a timer, it may affect timing, but never safety.
+    #[doc(hidden)]
+    fn observe(&mut self, _now: Time, _observation: Observation<Self::Peer>, _out: &mut Effects<Self>) {}
+
+    /// Returns the peers that may count this node's pulses as contact.
+    #[doc(hidden)]
+    fn audience(&self) -> Audience<Self::Peer> {
+        Audience::Nobody
+    }
+
+    /// Returns true if `message` is small, and should overtake the messages that wait for a slow link.
+    #[doc(hidden)]
+    fn is_urgent(_message: &Self::Message) -> bool {
+        false
+    }
+}
+
+/// What a driver has noticed about a link, or about its own process.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Observation<P> {
+    /// The peer runs, and has this node in its [`Audience`]. Its driver sends a pulse in each heartbeat interval, beside the messages.
+    Pulse(P),
+    /// Bytes of a large message have arrived from the peer, and the message is not complete yet.
+    Receiving(P),
+    /// A measured round trip to the peer, without the time for its disk.
+    RoundTrip(P, Duration),
+    /// The connection to the peer has ended, and its address has refused a new one. Its process has probably ended.
+    Refused(P),
+    /// The earliest timer is overdue by this time, because this process did not run. Messages may be waiting.
+    Late(Duration),
+}
+
+/// The peers that receive an [`Observation::Pulse`] from a node.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Audience<P> {
+    #[default]
+    Nobody,
+    One(P),
+    All,
+}
+
+impl<P: PartialEq> Audience<P> {
+    pub fn contains(&self, peer: &P) -> bool {
+        match self {
+            Self::Nobody => false,
+            Self::One(one) => one == peer,
+            Self::All => true,
+        }
+    }
 }
 
 /// The record type for machines that persist nothing.

@@ -33,6 +33,7 @@ impl Raft {
             Role::Follower(_) | Role::PreCandidate { .. } | Role::Candidate { .. } => {}
             Role::Leader(_) => return,
         }
+        self.patience.advance(now);
         if !self.may_campaign() || self.disk_stands_still(now) {
             self.become_follower(self.term(), None, out);
             return out.set_timer(Timer::Election, self.election_timeout());
@@ -88,6 +89,9 @@ impl Raft {
         if granted && ballot == Ballot::Vote {
             self.set_hard_state(HardState { voted_for: Some(from), ..self.hard_state }, out);
             out.set_timer(Timer::Election, self.election_timeout());
+        }
+        if granted && ballot == Ballot::PreVote {
+            self.give_way(from, last, out);
         }
         // A granted vote or pre-vote is sent with the candidate's requested term. A rejection is sent with this node's term.
         let term = if granted { term } else { self.term() };
@@ -185,7 +189,7 @@ impl Raft {
             && match &self.role {
                 Role::Follower(follower) => follower
                     .leader
-                    .is_some_and(|(_, last_contact)| now.since(last_contact) < *self.config.election_timeout.start()),
+                    .is_some_and(|(leader, last_contact)| now.since(last_contact) < self.patience.timeout(leader)),
                 Role::PreCandidate { .. } | Role::Candidate { .. } => false,
                 Role::Leader(_) => true,
             }

@@ -79,13 +79,14 @@ impl Raft {
     }
 
     /// Promotes a learner to a voter once it has caught up (thesis §4.2.1). A learner catches up in rounds, each of which replicates the
-    /// entries that existed when the round began. It has caught up when a round takes less than the minimum election timeout.
+    /// entries that existed when the round began. It has caught up when a round takes less than the minimum election timeout,
+    /// extended for the link and the disk.
     pub(super) fn promote(&mut self, now: Time, learner: NodeId, out: &mut Effects<Self>) {
         if self.configuration().is_voter(learner) {
             return;
         }
         let last = self.log.last().index;
-        let quick = *self.config.election_timeout.start();
+        let quick = self.response_time(learner);
         let may_change = self.may_change().is_ok();
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(&learner) else { return };

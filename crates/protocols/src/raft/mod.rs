@@ -13,7 +13,7 @@
 //! | RequestVote RPC; rules for followers and candidates | [`election`](self) |
 //! | rules for all servers: terms, applying | [`Raft::step`], [`commit`](self) |
 //! | (thesis §6.4) reads without writing the log | [`read_index`](self) |
-//! | (Raft §7, Figure 13) snapshots, compaction, install | [`record`], [`snapshot`](self) |
+//! | (Raft §7, Figure 13) snapshots, compaction, install | [`record`], [`snapshot`](self), [`install`](self) |
 //! | (thesis §4, §3.10) members, leadership transfer | [`configuration`], [`membership`](self), [`transfer`](self) |
 //!
 //! Extensions beyond Figure 2:
@@ -23,6 +23,7 @@
 //! - pipelined appends, limited by count and by bytes (thesis §10.2.1)
 //! - the leader writes to its disk in parallel with its followers (thesis §10.2.1)
 //! - learners, which become voters when they have caught up (thesis §4.2.1)
+//! - timeouts that follow the network ([`contact`](self)) and the disk ([`timeouts`](self))
 //!
 //! Client sessions (thesis §6.3) are implemented by the application, in [`kv`](crate::kv).
 
@@ -30,12 +31,14 @@
 
 use crate::mutant;
 use crate::node_id::NodeId;
-use crate::protocol::{Effect, Effects, Input, Protocol, Time};
+use crate::protocol::{Audience, Effect, Effects, Input, Observation, Protocol, Time};
 
 mod commit;
 mod config;
 pub mod configuration;
+mod contact;
 mod election;
+mod install;
 pub mod invariants;
 pub mod log;
 mod membership;
@@ -198,5 +201,20 @@ impl Protocol for Raft {
 
     fn record_bytes(record: &Record) -> usize {
         record.bytes()
+    }
+
+    fn observe(&mut self, now: Time, observation: Observation<NodeId>, out: &mut Effects<Self>) {
+        self.on_observation(now, observation, out);
+    }
+
+    fn audience(&self) -> Audience<NodeId> {
+        self.pulse_audience()
+    }
+
+    fn is_urgent(message: &Message) -> bool {
+        matches!(
+            message.body,
+            Body::Heartbeat { .. } | Body::HeartbeatReply { .. } | Body::RequestVote { .. } | Body::Vote { .. }
+        )
     }
 }

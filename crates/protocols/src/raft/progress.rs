@@ -7,6 +7,9 @@ use super::types::{Index, Position};
 use crate::mutant;
 use crate::protocol::Time;
 
+/// This takes 0.1 s at 5 Mbit/s.
+const BACKLOG_BYTES: usize = 64 << 10;
+
 /// The leader's replication state for one follower (Raft, Figure 2, "Volatile state on leaders").
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Progress {
@@ -49,18 +52,18 @@ pub enum Flow {
         in_flight: VecDeque<(Index, usize)>,
         bytes: usize,
     },
-    /// The follower needs entries that the leader has compacted, so the leader sends a snapshot, one chunk at a time.
+    /// The follower needs entries that the leader has compacted, so the leader sends a snapshot.
     Snapshot(Install),
 }
 
 /// A snapshot that the leader is sending to a follower.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Install {
-    /// Number of the current snapshot chunk. This chunk is in flight, or the leader is waiting for the application to provide it.
+    /// Number of the oldest unacknowledged chunk. This chunk is in flight, or the leader is waiting for the application to provide it.
     pub number: u64,
     /// The last entry that the snapshot replaces. `None` until the application has provided chunk 0.
     pub last: Option<Position>,
-    /// The chunk in flight, kept for retransmission.
+    /// The oldest chunk in flight, kept for retransmission.
     pub unanswered: Option<Unanswered>,
 }
 
@@ -68,7 +71,7 @@ pub struct Install {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Unanswered {
     pub part: InstallSnapshot,
-    /// Time of the first transmission.
+    /// Time from which the leader has waited for this chunk while the follower was responsive.
     pub first: Time,
     /// Time of the latest transmission.
     pub last: Time,
@@ -121,6 +124,20 @@ impl Progress {
     /// Records that the follower responded to an append or a snapshot chunk.
     pub const fn note_answer(&mut self, now: Time) {
         (self.heard, self.answered, self.reachable) = (now, now, true);
+    }
+
+    /// Returns the size of the oldest message that the follower has not acknowledged. The size of a probe is not recorded.
+    pub(super) fn oldest_in_flight(&self, max_append_bytes: usize) -> usize {
+        match &self.flow {
+            Flow::Probe { awaiting } => usize::from(*awaiting) * max_append_bytes,
+            Flow::Replicate { in_flight, .. } => in_flight.front().map_or(0, |(_, size)| *size),
+            Flow::Snapshot(install) => install.unanswered.as_ref().map_or(0, |oldest| oldest.part.data.len()),
+        }
+    }
+
+    /// Returns true if an append would wait behind so much data that a slow link delays it noticeably.
+    pub(super) const fn has_backlog(&self) -> bool {
+        matches!(self.flow, Flow::Replicate { bytes: BACKLOG_BYTES.., .. })
     }
 
     /// Returns a permit to send more entries to the follower, or `None` if the leader must first wait for a response.

@@ -4,9 +4,9 @@
 //! majority has acknowledged the round, a read of the state at that index is linearizable. One round serves all pending reads. A follower
 //! requests the read index from the leader, and serves the read itself once it has applied the log up to that index.
 
-use super::message::{Body, Event, Round, Ticket};
+use super::message::{Body, Event, Message, Round, Ticket};
 use super::reads::{ReadIndexRequest, Reader};
-use super::role::Role;
+use super::role::{Follower, Role};
 use super::state::Raft;
 use super::types::Index;
 use crate::mutant;
@@ -120,15 +120,15 @@ impl Raft {
         }
     }
 
-    /// Retries the read index requests that got no response within the minimum election timeout.
+    /// Repeats the read index requests that got no response in time. They keep their ids, so that a slow response still counts.
     pub(super) fn retry_read_index_requests(&mut self, now: Time, out: &mut Effects<Self>) {
-        let Role::Follower(follower) = &mut self.role else { return };
-        let reads = &mut follower.reads;
-        let timeout = *self.config.election_timeout.start();
-        let lost = |request: &mut ReadIndexRequest| now.since(request.sent_at) > timeout;
-        while let Some(request) = reads.in_flight.pop_front_if(lost) {
-            reads.pending.extend(request.tickets);
-            Self::flush_soon(out);
+        let term = self.term();
+        let Role::Follower(Follower { leader: Some((leader, _)), reads }) = &mut self.role else { return };
+        for request in &mut reads.in_flight {
+            if now.since(request.sent_at) > self.patience.response_time(*leader) {
+                request.sent_at = now;
+                out.send(*leader, Message { term, body: Body::ReadIndex { question: request.request_id } });
+            }
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Log replication (Raft §5.3, §5.4.2).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::contact::transmission_time;
 use super::message::{Append, AppendOutcome, Body, Event, Message, Round, Ticket, Timer};
 use super::progress::{Flow, Progress};
 use super::reads::LeaderReads;
@@ -25,13 +26,14 @@ impl Raft {
         let noop = Entry { position: Position { term: self.term(), index: last.index.next() }, payload: Payload::Noop };
         self.role = Role::Leader(Leader {
             progress: self.peers().into_iter().map(|peer| (peer, Progress::new(last, now))).collect(),
+            pipelines: BTreeMap::new(),
             first_of_term: noop.position.index,
             proposals: Vec::new(),
             batch_since: None,
             reads: LeaderReads::default(),
             transfer: None,
         });
-        self.timeouts.reset_failed_elections();
+        self.timeouts.on_leader_known();
         out.cancel_timer(Timer::Election);
         out.set_timer(Timer::Heartbeat, self.config.heartbeat..=self.config.heartbeat);
         self.append_and_send(vec![noop], out);
@@ -66,6 +68,7 @@ impl Raft {
         }
         if new_round {
             for peer in self.peers() {
+                self.overtake_backlog(peer, out);
                 if entries.is_empty() || !self.may_send(peer) {
                     self.send_empty_append(peer, out);
                 }
@@ -161,6 +164,15 @@ impl Raft {
         self.send(peer, Body::Append(append), out);
     }
 
+    /// Sends the current round in an urgent message, so that reads do not wait for large entries on a slow link.
+    fn overtake_backlog(&self, peer: NodeId, out: &mut Effects<Self>) {
+        if let Role::Leader(leader) = &self.role
+            && leader.progress.get(&peer).is_some_and(Progress::has_backlog)
+        {
+            self.send(peer, Body::Heartbeat { round: leader.reads.round }, out);
+        }
+    }
+
     /// Returns an append that only carries the commit index, if this node leads and `peer` keeps up with its log.
     pub(crate) fn commit_notice(&self, peer: NodeId) -> Option<Message> {
         let Role::Leader(leader) = &self.role else { return None };
@@ -170,15 +182,19 @@ impl Raft {
         Some(Message { term: self.term(), body: Body::Append(append) })
     }
 
-    /// Sends heartbeats to all followers. Steps down instead if no majority has responded within the minimum election timeout, because
-    /// another leader may then exist (thesis §6.2).
+    /// Sends heartbeats to all followers. Steps down instead if no majority has responded in time, because another leader may then exist
+    /// (thesis §6.2). The followers do not wait for that, so the timeout can be generous.
     pub(super) fn on_heartbeat(&mut self, now: Time, out: &mut Effects<Self>) {
-        let timeout = *self.config.election_timeout.start();
+        self.patience.advance(now);
         let Role::Leader(leader) = &mut self.role else { return };
         let mut responsive = BTreeSet::from([self.config.id]);
         for (peer, progress) in &mut leader.progress {
-            let is_responsive = now.since(progress.heard) < timeout;
-            progress.reachable &= is_responsive && now.since(progress.answered) < self.config.disk_patience;
+            let is_responsive = now.since(progress.heard) < self.patience.generous_timeout(*peer);
+            let for_link = self.patience.round_trip(*peer).map(|round_trip| {
+                round_trip + transmission_time(progress.oldest_in_flight(self.config.max_append_bytes))
+            });
+            let for_answer = self.config.disk_patience + for_link.unwrap_or_default();
+            progress.reachable &= is_responsive && now.since(progress.answered) < for_answer;
             responsive.extend(is_responsive.then_some(*peer));
         }
         // If the leader's disk has stalled, the leader steps down, provided that the other responsive nodes form a majority. Their disks
@@ -198,13 +214,10 @@ impl Raft {
         out.set_timer(Timer::Heartbeat, self.config.heartbeat..=self.config.heartbeat);
         self.abort_expired_transfer(now, out);
         for peer in self.peers() {
+            self.check_install(now, peer, out);
             self.send_empty_append(peer, out);
-            if responsive.contains(&peer) {
-                self.resend_lost_chunk(now, peer, out);
-            } else {
-                self.abort_install(peer, out);
-            }
         }
+        self.compact(out);
     }
 
     pub(super) fn record_response(&mut self, now: Time, follower: NodeId) {
@@ -251,6 +264,7 @@ impl Raft {
                 let installed = matches!(progress.flow, Flow::Snapshot(_));
                 let has_advanced = progress.matched(index);
                 if installed && !matches!(progress.flow, Flow::Snapshot(_)) {
+                    leader.pipelines.remove(&from);
                     out.emit(Event::ChunksUnwanted { to: from });
                 }
                 if has_advanced {
@@ -265,6 +279,7 @@ impl Raft {
             }
         }
         self.confirm_reads(out);
+        self.resend_lost_chunk(now, from, round, out);
         self.send_entries(from, out);
         self.promote(now, from, out);
         self.continue_transfer(from, out);
@@ -383,7 +398,8 @@ impl Raft {
             }
         }
         self.reason = Reason::LeaderHeard;
-        self.timeouts.reset_failed_elections();
+        self.patience.advance(now);
+        self.timeouts.on_leader_known();
         out.set_timer(Timer::Election, self.election_timeout());
         true
     }

@@ -1,10 +1,10 @@
 //! The Raft roles and the state that is specific to each role.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 
-use super::message::Ticket;
+use super::message::{InstallSnapshot, Round, Ticket};
 use super::progress::Progress;
 use super::reads::{FollowerReads, LeaderReads};
 use super::types::Index;
@@ -29,6 +29,8 @@ pub(super) struct Follower {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Leader {
     pub(super) progress: BTreeMap<NodeId, Progress>,
+    /// One for each follower that receives a snapshot.
+    pub(super) pipelines: BTreeMap<NodeId, Pipeline>,
     /// Index of the first entry of this leader's term. Until this entry is committed, the leader's commit index may be stale (Raft §8).
     pub(super) first_of_term: Index,
     /// Proposals for the next batch, not yet appended to the log.
@@ -37,6 +39,20 @@ pub(super) struct Leader {
     pub(super) batch_since: Option<Time>,
     pub(super) reads: LeaderReads,
     pub(super) transfer: Option<Transfer>,
+}
+
+/// The part of a snapshot transfer that follows its oldest unacknowledged chunk.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Pipeline {
+    /// The other chunks in flight, oldest first.
+    pub(super) later: VecDeque<InstallSnapshot>,
+    /// The chunk that the application must supply.
+    pub(super) wanted: Option<u64>,
+    /// The first round of appends that was sent after the oldest chunk became overdue.
+    pub(super) probe: Option<Round>,
+    /// True if the oldest chunk was sent again, and the later ones were not.
+    pub(super) has_resent: bool,
+    pub(super) acknowledged_bytes: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

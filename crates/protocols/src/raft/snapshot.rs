@@ -2,9 +2,6 @@
 //!
 //! The content of a snapshot is opaque to Raft. The application produces and decodes the chunks. Raft decides which entries the snapshot
 //! replaces, and persists the chunks in order as [records](super::record).
-//!
-//! If a follower needs compacted entries, the leader sends the current application state instead of the older snapshot on disk. Only one
-//! chunk is in flight at a time. Each response names the chunk that the follower needs next.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,19 +11,15 @@ use bytes::Bytes;
 use super::configuration::Configuration;
 use super::log::{ENTRY_MEMORY, Log};
 use super::message::{AppendOutcome, Body, Event, InstallSnapshot, Message, Round, Timer};
-use super::progress::{Flow, Install, Unanswered};
+use super::progress::{Flow, Install};
 use super::record::{Checkpoint, Record};
 use super::replication::split_by_size;
-use super::role::Role;
 use super::state::{PendingSnapshot, Raft, Source};
 use super::types::{Index, Position, Term};
 use crate::mutant;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
-/// A leader restarts a snapshot transfer if a reachable follower does not acknowledge a chunk within this time. No disk needs this long to
-/// write a chunk.
-const INSTALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Upper limit on the last index of a received snapshot. No real log is this long, and a larger index could overflow later.
 const MAX_SNAPSHOT_INDEX: u64 = 1 << 62;
 /// Freeing an old entry takes about a microsecond. A write needs several turns of the thread, and without a pause each would wait for a batch.
@@ -96,9 +89,10 @@ impl Raft {
         through
     }
 
-    /// Frees one batch of the obsolete entries, except those that a follower needs after the snapshot that it is receiving.
+    /// Frees one batch of the obsolete entries, except those that a follower still needs. On a slow link, it would otherwise get one
+    /// snapshot after another.
     pub(super) fn compact(&mut self, out: &mut Effects<Self>) {
-        let through = self.limit_to_installs(self.last_obsolete);
+        let through = self.limit_to_installs(self.limit_to_followers(self.last_obsolete));
         let (base, batch) = (self.log.base().index, self.config.apply_batch.min(COMPACT_BATCH));
         let part = through.min(Index(base.0 + batch));
         if part > base {
@@ -122,12 +116,7 @@ impl Raft {
         if is_full {
             self.abort_installs_that_hold_the_log(out);
         }
-        let catching_up = self
-            .progress()
-            .into_iter()
-            .flat_map(BTreeMap::values)
-            .filter(|progress| !is_full && progress.reachable && !matches!(progress.flow, Flow::Snapshot(_)));
-        let needed = catching_up.map(|progress| progress.match_index).fold(self.last_applied, Index::min);
+        let needed = if is_full { self.last_applied } else { self.limit_to_followers(self.last_applied) };
         let mut through = self.log.base().index;
         let limit = needed.min(Index(through.0 + self.config.apply_batch));
         while (bytes > max_bytes || memory > usual)
@@ -154,6 +143,13 @@ impl Raft {
         }
     }
 
+    /// Limits `through`, the last index to compact, to what the reachable followers have.
+    fn limit_to_followers(&self, through: Index) -> Index {
+        let followers = self.progress().into_iter().flat_map(BTreeMap::values);
+        let catching_up = followers.filter(|known| known.reachable && !matches!(known.flow, Flow::Snapshot(_)));
+        catching_up.map(|progress| progress.match_index).fold(through, Index::min)
+    }
+
     /// Limits `through`, the last index to compact. A follower that is receiving a snapshot will need all entries after that snapshot.
     fn limit_to_installs(&self, through: Index) -> Index {
         let in_flight =
@@ -162,93 +158,6 @@ impl Raft {
                 Flow::Probe { .. } | Flow::Replicate { .. } => None,
             });
         in_flight.fold(through, Index::min)
-    }
-}
-
-/// Sending a snapshot to a follower.
-impl Raft {
-    /// Starts to send a snapshot to a follower that needs entries which the log no longer has. Does nothing if the follower is unreachable.
-    pub(super) fn begin_install(&mut self, to: NodeId, out: &mut Effects<Self>) {
-        let Role::Leader(leader) = &mut self.role else { return };
-        let Some(progress) = leader.progress.get_mut(&to).filter(|progress| progress.reachable) else { return };
-        progress.flow = Flow::Snapshot(Install { number: 0, last: None, unanswered: None });
-        out.emit(Event::ChunkWanted { to, number: 0 });
-    }
-
-    /// Sends a snapshot chunk to a follower. The application supplies the chunk in response to `Event::ChunkWanted`.
-    pub(super) fn offer_chunk(
-        &mut self,
-        now: Time,
-        to: NodeId,
-        number: u64,
-        data: Bytes,
-        done: bool,
-        out: &mut Effects<Self>,
-    ) {
-        let view = self.log.position(self.last_applied).expect("what was applied last is kept, or the base");
-        let Some(install) = self.install_of(to) else { return out.emit(Event::ChunksUnwanted { to }) };
-        if install.number != number || install.unanswered.is_some() {
-            return;
-        }
-        let last = *if number == 0 { install.last.insert(view) } else { install.last.get_or_insert(view) };
-        let configuration = self.log.configuration_at(last.index).clone();
-        let part = InstallSnapshot { last, configuration, number, data, done };
-        if let Some(install) = self.install_of(to) {
-            install.unanswered = Some(Unanswered { part: part.clone(), first: now, last: now });
-        }
-        self.send(to, Body::InstallSnapshot(part), out);
-    }
-
-    /// Handles a follower's request for the next chunk, or for chunk 0 if the follower has lost the earlier chunks.
-    pub(super) fn on_installing(
-        &mut self,
-        now: Time,
-        from: NodeId,
-        last: Position,
-        next: u64,
-        out: &mut Effects<Self>,
-    ) {
-        self.record_response(now, from);
-        let Some(install) = self.install_of(from) else { return };
-        if install.last != Some(last) || install.unanswered.is_none() || next == install.number {
-            return; // Ignore a stale response, and a repeated request for the chunk in flight. A lost chunk is resent after a timeout.
-        }
-        install.number = if next == install.number + 1 { next } else { 0 };
-        install.unanswered = None;
-        let number = install.number;
-        out.emit(Event::ChunkWanted { to: from, number });
-    }
-
-    /// Resends an unacknowledged snapshot chunk after a timeout. Aborts the transfer after `INSTALL_TIMEOUT`, so that a follower that
-    /// cannot decode the snapshot does not block log compaction for ever.
-    pub(super) fn resend_lost_chunk(&mut self, now: Time, to: NodeId, out: &mut Effects<Self>) {
-        let resend_timeout = *self.config.election_timeout.start();
-        let Some(unanswered) = self.install_of(to).and_then(|install| install.unanswered.as_mut()) else { return };
-        if now.since(unanswered.first) >= INSTALL_TIMEOUT {
-            self.abort_install(to, out);
-        } else if now.since(unanswered.last) >= resend_timeout {
-            unanswered.last = now;
-            let part = unanswered.part.clone();
-            self.send(to, Body::InstallSnapshot(part), out);
-        }
-    }
-
-    /// Aborts the snapshot transfer to the follower `to`, if there is one.
-    pub(super) fn abort_install(&mut self, to: NodeId, out: &mut Effects<Self>) {
-        let Role::Leader(leader) = &mut self.role else { return };
-        let Some(progress) = leader.progress.get_mut(&to) else { return };
-        if matches!(progress.flow, Flow::Snapshot(_)) {
-            progress.flow = Flow::Probe { awaiting: false };
-            out.emit(Event::ChunksUnwanted { to });
-        }
-    }
-
-    fn install_of(&mut self, to: NodeId) -> Option<&mut Install> {
-        let Role::Leader(leader) = &mut self.role else { return None };
-        match &mut leader.progress.get_mut(&to)?.flow {
-            Flow::Snapshot(install) => Some(install),
-            Flow::Probe { .. } | Flow::Replicate { .. } => None,
-        }
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use super::config::{Config, ConfigError};
@@ -15,6 +14,7 @@ use super::role::{Follower, Role};
 use super::timeouts::AdaptiveTimeouts;
 use super::types::{Index, Position, Term};
 use crate::node_id::NodeId;
+use crate::patience::Patience;
 use crate::protocol::{Effects, Time};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -40,6 +40,7 @@ pub struct Raft {
     /// Id for the next `ReadIndex` request. The counter is never reset, even when the leader changes.
     pub(super) next_read_request_id: u64,
     pub(super) timeouts: AdaptiveTimeouts,
+    pub(super) patience: Patience<NodeId>,
     pub(crate) log_memory: LogMemory,
     pub(super) counters: Counters,
 }
@@ -109,6 +110,7 @@ impl Raft {
         let role = Role::Follower(Follower::default());
         let (next_read_request_id, counters) = (config.boot_nonce, Counters::default());
         Ok(Self {
+            patience: Patience::new(config.heartbeat, *config.election_timeout.start()),
             config,
             hard_state,
             log,
@@ -199,11 +201,6 @@ impl Raft {
 
     pub(super) const fn term(&self) -> Term {
         self.hard_state.current_term
-    }
-
-    /// Returns the election timeout, extended for a slow disk and for failed elections.
-    pub(super) fn election_timeout(&self) -> RangeInclusive<Duration> {
-        self.timeouts.election_timeout(&self.config.election_timeout)
     }
 
     /// Sends a message with this node's current term.

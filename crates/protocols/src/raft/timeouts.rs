@@ -21,6 +21,8 @@ pub(super) struct AdaptiveTimeouts {
     /// Durations of the last two disk syncs.
     sync_times: [Duration; 2],
     failed_elections: u32,
+    /// True if the node has postponed its election for a rival since it last knew a leader.
+    has_given_way: bool,
 }
 
 /// Hashes nothing. The model checker lets timers expire at any time, so it must treat nodes that differ only in timeouts as equal.
@@ -44,8 +46,13 @@ impl AdaptiveTimeouts {
         self.failed_elections = (self.failed_elections + 1).min(MAX_FAILED_ELECTIONS);
     }
 
-    pub(super) const fn reset_failed_elections(&mut self) {
-        self.failed_elections = 0;
+    pub(super) const fn on_leader_known(&mut self) {
+        (self.failed_elections, self.has_given_way) = (0, false);
+    }
+
+    /// Returns true for the first call since the node last knew a leader.
+    pub(super) const fn try_give_way(&mut self) -> bool {
+        !std::mem::replace(&mut self.has_given_way, true)
     }
 
     /// Returns the duration of the faster of the last two disk syncs, so that a single slow sync is ignored.

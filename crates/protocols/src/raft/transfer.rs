@@ -1,5 +1,7 @@
 //! Leadership transfer (thesis §3.10).
 
+use std::time::Duration;
+
 use super::configuration::Refusal;
 use super::message::{Ballot, Body, Event, Ticket};
 use super::reason::Reason;
@@ -9,10 +11,19 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
 impl Raft {
+    /// Returns the time that a successor has to receive the last entries and to start its election.
+    #[doc(hidden)]
+    pub fn handover_time(&self) -> Duration {
+        let shortest = *self.config.election_timeout.start();
+        let slowest =
+            self.configuration().voters().map(|voter| self.response_time(voter)).fold(shortest, Duration::max);
+        *self.config.election_timeout.end() + 2 * (slowest - shortest)
+    }
+
     pub(super) fn transfer(&mut self, now: Time, ticket: Ticket, to: Option<NodeId>, out: &mut Effects<Self>) {
         match self.successor(to) {
             Ok(to) => {
-                let deadline = now + *self.config.election_timeout.end();
+                let deadline = now + self.handover_time();
                 if let Role::Leader(leader) = &mut self.role {
                     leader.transfer = Some(Transfer { ticket, to, deadline, has_sent_timeout_now: false });
                 }

@@ -9,7 +9,7 @@ use crate::kv::command::DecodeError;
 use crate::kv::request::Reply;
 use crate::kv::{Changes, KeyValue, SnapshotError, State, Store, StoreNode};
 use crate::node_id::NodeId;
-use crate::protocol::{Effect, Effects, Input, Protocol, Time};
+use crate::protocol::{Audience, Effect, Effects, Input, Observation, Protocol, Time};
 use crate::raft::{Config, Configuration, Index, Raft, Record};
 use crate::replicated::{self as typed, Application, Counters, RecoverError, Replay, RequestId, Timer};
 
@@ -94,6 +94,20 @@ impl RaftKv {
     pub fn into_state(self, through: Index) -> Result<State, DecodeError> {
         self.node.into_state(through)
     }
+
+    fn pass_on_effects(&mut self, out: &mut Effects<Self>) {
+        for effect in self.effects.drain() {
+            match effect {
+                Effect::Persist(record) => out.persist(record),
+                Effect::Send { to, message } => out.send(to, message.into()),
+                Effect::Meanwhile { to, message } => out.meanwhile(to, message.into()),
+                Effect::SetTimer(timer, length) => out.set_timer(timer, length),
+                Effect::CancelTimer(timer) => out.cancel_timer(timer),
+                Effect::Emit(event) => out.emit(released(event, &mut self.started)),
+                Effect::EmitAtOnce(event) => out.emit_at_once(released(event, &mut self.started)),
+            }
+        }
+    }
 }
 
 fn released(event: typed::Event<Reply>, started: &mut BTreeSet<RequestId>) -> Event {
@@ -121,21 +135,24 @@ impl Protocol for RaftKv {
             }
         };
         self.node.step(now, input, &mut self.effects);
-        for effect in self.effects.drain() {
-            match effect {
-                Effect::Persist(record) => out.persist(record),
-                Effect::Send { to, message } => out.send(to, message.into()),
-                Effect::Meanwhile { to, message } => out.meanwhile(to, message.into()),
-                Effect::SetTimer(timer, length) => out.set_timer(timer, length),
-                Effect::CancelTimer(timer) => out.cancel_timer(timer),
-                Effect::Emit(event) => out.emit(released(event, &mut self.started)),
-                Effect::EmitAtOnce(event) => out.emit_at_once(released(event, &mut self.started)),
-            }
-        }
+        self.pass_on_effects(out);
     }
 
     fn record_bytes(record: &Record) -> usize {
         StoreNode::record_bytes(record)
+    }
+
+    fn observe(&mut self, now: Time, observation: Observation<NodeId>, out: &mut Effects<Self>) {
+        self.node.observe(now, observation, &mut self.effects);
+        self.pass_on_effects(out);
+    }
+
+    fn audience(&self) -> Audience<NodeId> {
+        self.node.audience()
+    }
+
+    fn is_urgent(message: &Message) -> bool {
+        matches!(message, Message::Raft(message) if Raft::is_urgent(message))
     }
 }
 

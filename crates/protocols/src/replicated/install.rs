@@ -11,12 +11,17 @@ use crate::raft::{self, Body, Position, Term};
 
 /// Sending snapshots to followers.
 impl<A: Application> Replicated<A> {
+    /// Returns the bytes of its snapshot that `follower` has acknowledged, and an upper bound on the size of that snapshot.
+    pub fn sent_snapshot(&self, follower: NodeId) -> Option<(u64, u64)> {
+        self.raft.installed_bytes(follower).zip(self.snapshots.installs.get(&follower).map(|install| install.size))
+    }
+
     pub(super) fn offer_chunk(&mut self, now: Time, to: NodeId, number: u64, out: &mut Effects<Self>) {
         if number == 0 {
             self.close_install(to);
             let Some(view) = self.state.open_view() else { return };
             let data = self.state.next_chunk(view);
-            self.snapshots.installs.insert(to, Install { view, number: 0, data });
+            self.snapshots.installs.insert(to, Install { view, number: 0, data, size: self.state.snapshot_bytes() });
         }
         let Some(install) = self.snapshots.installs.get_mut(&to).filter(|install| install.number == number) else {
             return;
@@ -44,6 +49,11 @@ impl<A: Application> Replicated<A> {
 
 /// Receiving snapshots from the leader.
 impl<A: Application> Replicated<A> {
+    /// Returns the bytes that have arrived of an incomplete snapshot.
+    pub fn received_snapshot(&self) -> Option<u64> {
+        self.snapshots.incoming.as_ref().map(|incoming| incoming.bytes)
+    }
+
     /// Decodes a snapshot chunk before Raft persists or acknowledges it. Returns false if the message must not be passed to Raft.
     ///
     /// After an invalid chunk, the node discards the snapshot and ignores all further chunks in this term. Otherwise the leader's retries

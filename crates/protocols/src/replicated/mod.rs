@@ -22,7 +22,7 @@
 //! | memory | [`limits`](self) |
 
 use crate::node_id::NodeId;
-use crate::protocol::{Effects, Input, Protocol, Time};
+use crate::protocol::{Audience, Effects, Input, Observation, Protocol, Time};
 use crate::raft::{self, Raft};
 
 mod application;
@@ -100,5 +100,18 @@ impl<A: Application> Protocol for Replicated<A> {
 
     fn record_bytes(record: &raft::Record) -> usize {
         Raft::record_bytes(record)
+    }
+
+    fn observe(&mut self, now: Time, observation: Observation<NodeId>, out: &mut Effects<Self>) {
+        self.raft.observe(now, observation, &mut self.raft_effects);
+        self.pass_on_effects(now, out);
+    }
+
+    fn audience(&self) -> Audience<NodeId> {
+        self.raft.audience()
+    }
+
+    fn is_urgent(message: &Self::Message) -> bool {
+        matches!(message, Message::Raft(message) if Raft::is_urgent(message))
     }
 }

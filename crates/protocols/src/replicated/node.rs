@@ -149,6 +149,11 @@ impl<A: Application> Replicated<A> {
         &self.raft
     }
 
+    /// Keeps the election timeout from following the network.
+    pub const fn fix_timeouts(&mut self) {
+        self.raft.fix_timeouts();
+    }
+
     pub const fn application(&self) -> &A {
         &self.state
     }

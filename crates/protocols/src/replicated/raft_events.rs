@@ -20,8 +20,12 @@ struct DeferredWork<W> {
 impl<A: Application> Replicated<A> {
     /// Passes one input to Raft, and converts Raft's effects into this node's effects in the same order.
     pub(super) fn step_raft(&mut self, now: Time, input: Input<Raft>, out: &mut Effects<Self>) {
+        self.raft.step(now, input, &mut self.raft_effects);
+        self.pass_on_effects(now, out);
+    }
+
+    pub(super) fn pass_on_effects(&mut self, now: Time, out: &mut Effects<Self>) {
         let mut effects = std::mem::take(&mut self.raft_effects);
-        self.raft.step(now, input, &mut effects);
         let mut next = DeferredWork { first_write: None, submit: false, chunks: Vec::new() };
         for effect in effects.drain() {
             match effect {

@@ -53,6 +53,8 @@ pub(super) struct Install {
     /// Number of the next chunk to send. That chunk is read into `data` in advance, to detect the end of the snapshot.
     pub(super) number: u64,
     pub(super) data: Option<Bytes>,
+    /// An upper bound on the size of the snapshot.
+    pub(super) size: u64,
 }
 
 /// The part of the leader's snapshot that has been received so far.
