@@ -42,8 +42,13 @@ impl Noise {
     /// Encrypts `message` and appends it to `frames`.
     #[doc(hidden)]
     pub fn seal(&mut self, frames: &mut BytesMut, message: &impl Wire) {
+        self.seal_with(frames, |out| message.encode(out));
+    }
+
+    #[doc(hidden)]
+    pub fn seal_with(&mut self, frames: &mut BytesMut, encode: impl FnOnce(&mut BytesMut)) {
         let Self { state, nonce, plain, .. } = self;
-        envelope::put(plain, |out| message.encode(out));
+        envelope::put(plain, encode);
         for piece in plain.chunks(MAX_RECORD_BYTES - TAG_BYTES) {
             let record = piece.len() + TAG_BYTES;
             frames.put_u16(record as u16);

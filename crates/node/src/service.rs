@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::StatusCode;
-use netbelt_protocols::defaults::{DRAIN, MIN_SNAPSHOT_EVERY, REQUEST_TIMEOUT, SNAPSHOT_EVERY};
+use netbelt_protocols::defaults::{DRAIN, ELECTION_TIMEOUT, MIN_SNAPSHOT_EVERY, REQUEST_TIMEOUT, SNAPSHOT_EVERY};
 pub use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::replicated::Ask;
 use netbelt_protocols::replicated::json::{InJson, JsonError};
@@ -62,7 +62,7 @@ pub struct Config {
     pub insecure: bool,
     /// The interval between two heartbeats of the leader; 50 ms by default, and at most half of the shortest election timeout.
     pub heartbeat: Duration,
-    /// The time without a leader after which a node starts an election; 150 to 300 ms by default.
+    /// The time without a leader after which a node starts an election. The default of 150 to 300 ms grows on a slow network.
     pub election_timeout: RangeInclusive<Duration>,
     /// The time after which a request fails; 5 s by default.
     pub request_timeout: Duration,
@@ -85,7 +85,7 @@ impl Config {
             key_file: None,
             insecure: false,
             heartbeat: Duration::from_millis(50),
-            election_timeout: Duration::from_millis(150)..=Duration::from_millis(300),
+            election_timeout: ELECTION_TIMEOUT,
             request_timeout: REQUEST_TIMEOUT,
             snapshot_every: SNAPSHOT_EVERY,
         }
@@ -200,6 +200,7 @@ impl<S: JsonMachine> Service<S> {
         config.peers.remove(&id);
         let place = config.advertise.map_or(ServerAddress::Listening(addr), ServerAddress::Said);
         let raft = raft::Config {
+            has_fixed_timeout: timing.election_timeout != ELECTION_TIMEOUT,
             raft: timing,
             peers: config.peers,
             join: config.join,

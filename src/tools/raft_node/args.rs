@@ -9,7 +9,7 @@ use clap::Parser;
 
 use super::peer::{self, Peer};
 use crate::command::{Common, Failure, Kind, args, origin};
-use crate::defaults::MIN_SNAPSHOT_EVERY;
+use crate::defaults::{ELECTION_TIMEOUT, MIN_SNAPSHOT_EVERY};
 use crate::node_id::NodeId;
 use crate::raft::{Config, ConfigError};
 use crate::tools::key_options::Security;
@@ -83,9 +83,10 @@ pub struct Args {
     /// Interval between two heartbeats of the leader
     #[arg(long, value_name = "DURATION", default_value = "50ms", value_parser = args::duration)]
     pub(super) heartbeat: Duration,
-    /// Time without a leader after which a node starts an election, drawn at random from this range
-    #[arg(long, value_name = "MIN..MAX", default_value = "150ms..300ms", value_parser = args::duration_range)]
-    pub(super) election_timeout: RangeInclusive<Duration>,
+    /// Time without a leader after which a node starts an election, drawn at random from this range [default: 150ms..300ms, and longer on
+    /// a slow network]
+    #[arg(long, value_name = "MIN..MAX", value_parser = args::duration_range)]
+    pub(super) election_timeout: Option<RangeInclusive<Duration>>,
     /// Reject writes that grow the data beyond this size; a key counts 256 bytes more than it has. The smallest value in the cluster
     /// applies [default: about a quarter of the memory of the smallest node]
     #[arg(long, env = "MAX_DATA", value_name = "SIZE", value_parser = node::max_data)]
@@ -125,7 +126,11 @@ impl Args {
     }
 
     pub(super) fn timing(&self) -> Config {
-        netbelt_node::node::raft::timing(self.id, self.heartbeat, self.election_timeout.clone())
+        netbelt_node::node::raft::timing(
+            self.id,
+            self.heartbeat,
+            self.election_timeout.clone().unwrap_or(ELECTION_TIMEOUT),
+        )
     }
 
     /// Validates the options before the node opens any file or socket.

@@ -38,6 +38,7 @@ impl Tool for Args {
         let (id, addr) = (self.id, site.addr);
         let config = Config {
             raft: self.timing(),
+            has_fixed_timeout: self.election_timeout.is_some(),
             peers: self.others().map(|peer| (peer.id, peer.addr.clone())).collect(),
             join: self.join.clone(),
             place: self.server_address(addr).await,

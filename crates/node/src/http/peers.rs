@@ -3,25 +3,31 @@
 //! [`Admission`] decides which incoming peers a node accepts. [`Call`] evaluates the response when the node dials a peer.
 
 use std::collections::BTreeMap;
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use hyper::body::Incoming;
-use hyper::header::HeaderMap;
+use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use hyper::{Request, StatusCode};
-use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::quota::Stated;
 use super::reply::Reply;
-use super::upgrade::{self, Admission, DialError, PeerProtocol};
+use super::upgrade::{self, Admission, Answered, DialError, PeerProtocol};
 use crate::net::driver::Handle;
-use crate::net::link;
+use crate::net::lane::LaneKind;
+use crate::net::link::{self, Connection, Outbox, ReceiveError};
 use crate::net::session::Session;
-use netbelt_protocols::defaults::{CONNECT_TIMEOUT, LINK_STABLE_AFTER};
+use netbelt_protocols::defaults::LINK_STABLE_AFTER;
 use netbelt_protocols::node_id::NodeId;
-use netbelt_protocols::protocol::Protocol;
+use netbelt_protocols::protocol::{Observation, Protocol};
 use netbelt_protocols::wire::Wire;
+
+const LANE: HeaderName = HeaderName::from_static("netbelt-lane");
+const URGENT: &str = "urgent";
+const LANES: HeaderName = HeaderName::from_static("netbelt-lanes");
 
 /// The protocol-specific steps of one attempt to dial a peer. The default methods add no headers and do not verify the peer's identity.
 pub(super) trait Call {
@@ -60,45 +66,86 @@ pub(super) async fn dial(
     protocol: PeerProtocol,
     from: upgrade::Dialling<'_>,
     to: NodeId,
+    lane: LaneKind,
     mut call: impl Call,
-) -> Result<Option<(TcpStream, Session)>, DialError> {
-    let dialled = async {
-        loop {
-            let (response, own) =
-                upgrade::send_request(addr, protocol, from, Some(to), |headers| call.introduce(headers)).await?;
-            let status = response.status();
-            if let Some(own) = own
-                && status == StatusCode::SWITCHING_PROTOCOLS
-            {
-                call.on_addr_advertised(own);
+) -> Result<Option<Connection>, DialError> {
+    loop {
+        let introduce = |headers: &mut HeaderMap| {
+            call.introduce(headers);
+            if lane == LaneKind::Urgent {
+                headers.insert(LANE, HeaderValue::from_static(URGENT));
             }
-            return match call.judge(status, response.headers()) {
-                Verdict::Accept => upgrade::into_stream(addr, response)
-                    .await
-                    .map(|(stream, session)| Some((stream, session.tied_to(from.2)))),
-                Verdict::Skip => Ok(None),
-                Verdict::RejectedByPeer => Err(upgrade::read_rejection(addr, response).await),
-                Verdict::Reject(why) => {
-                    Err(DialError::Refused { addr: addr.to_owned(), status, reason: why.to_owned(), code: None })
-                }
-                Verdict::Retry => continue,
-            };
+        };
+        let Answered { response, advertised, took } =
+            upgrade::send_request(addr, protocol, from, Some(to), introduce).await?;
+        let status = response.status();
+        if let Some(own) = advertised
+            && status == StatusCode::SWITCHING_PROTOCOLS
+        {
+            call.on_addr_advertised(own);
         }
-    };
-    let dialled = tokio::time::timeout(CONNECT_TIMEOUT, dialled).await;
-    dialled.unwrap_or_else(|_| Err(DialError::TimedOut { addr: addr.to_owned() }))
+        return match call.judge(status, response.headers()) {
+            Verdict::Accept => {
+                let has_urgent_lane = response.headers().contains_key(LANES);
+                let (stream, session) = upgrade::into_stream(addr, response).await?;
+                Ok(Some(Connection { stream, session: session.tied_to(from.2), round_trip: took, has_urgent_lane }))
+            }
+            Verdict::Skip => Ok(None),
+            Verdict::RejectedByPeer => Err(upgrade::read_rejection(addr, response).await),
+            Verdict::Reject(why) => {
+                Err(DialError::Refused { addr: addr.to_owned(), status, reason: why.to_owned(), code: None })
+            }
+            Verdict::Retry => continue,
+        };
+    }
 }
 
-/// The cancellation token of each peer's current incoming stream, and the parent of all these tokens.
+/// Keeps the link to `peer` up, and reports to the machine what each dial shows. `name` describes the peer in the log.
+pub(super) async fn keep_up<A: Admission<Peer: Ord>, F>(
+    node: &A,
+    peer: NodeId,
+    name: &str,
+    outbox: &Outbox,
+    dial: impl Fn(LaneKind) -> F,
+) where
+    F: Future<Output = Result<Option<Connection>, DialError>>,
+{
+    // Only the first refusal is news. A firewall may go on refusing while the peer's messages arrive.
+    let was_connected = &AtomicBool::new(false);
+    let observed = |lane| {
+        let dialling = dial(lane);
+        async move {
+            let dialled = dialling.await;
+            match &dialled {
+                Ok(Some(connection)) => {
+                    was_connected.store(true, Ordering::Relaxed);
+                    node.links().observe(Observation::RoundTrip(A::peer(peer), connection.round_trip));
+                }
+                Err(DialError::Connect { source, .. })
+                    if source.kind() == io::ErrorKind::ConnectionRefused
+                        && lane == LaneKind::Main
+                        && was_connected.swap(false, Ordering::Relaxed) =>
+                {
+                    node.links().observe(Observation::Refused(A::peer(peer)));
+                }
+                Ok(None) | Err(_) => {}
+            }
+            dialled
+        }
+    };
+    link::keep_lanes_up(name, outbox, observed).await;
+}
+
+/// The cancellation token of each peer's current incoming streams, and the parent of all these tokens.
 #[derive(Debug, Default)]
-pub(super) struct Streams(Mutex<BTreeMap<NodeId, CancellationToken>>, pub(super) CancellationToken);
+pub(super) struct Streams(Mutex<BTreeMap<(NodeId, LaneKind), CancellationToken>>, pub(super) CancellationToken);
 
 impl Streams {
     /// Registers a new stream from the given peer, and cancels that peer's previous stream. Returns the new stream's cancellation token.
-    fn register(&self, from: NodeId) -> CancellationToken {
+    fn register(&self, from: NodeId, lane: LaneKind) -> CancellationToken {
         let replaced = self.1.child_token();
         let mut streams = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(older) = streams.insert(from, replaced.clone()) {
+        if let Some(older) = streams.insert((from, lane), replaced.clone()) {
             older.cancel();
         }
         replaced
@@ -113,26 +160,36 @@ pub(super) fn accept<A, P>(
     handle: &Handle<P>,
 ) -> Reply
 where
-    A: Admission<Peer: Send> + Send + Sync + 'static,
+    A: Admission<Peer: Ord + Send> + Send + Sync + 'static,
     P: Protocol<Peer = A::Peer, Message: Wire + Send, Command: Send, Timer: Send> + 'static,
 {
     let (policy, streams, handle) = (Arc::clone(admission), Arc::clone(streams), handle.clone());
     let limit = Stated::in_headers(request.headers());
-    upgrade::accept(request, &**admission, async move |from, stream| {
+    let is_urgent = request.headers().get(LANE).is_some_and(|lane| lane == URGENT);
+    let lane = if is_urgent { LaneKind::Urgent } else { LaneKind::Main };
+    let mut reply = upgrade::accept(request, &**admission, async move |from, stream| {
         policy.quota().inspect(|quota| quota.record(from, limit));
-        let replaced = streams.register(from);
+        let replaced = streams.register(from, lane);
         tracing::debug!("{from} is connected");
         let screen = policy.screen(from).await;
         let since = Instant::now();
+        let on_sign = |sign| policy.links().on_sign(A::peer(from), sign);
         tokio::select! {
-            received = link::receive_screened(A::peer(from), (stream, Session::Plain), &handle, screen) => match received {
+            received = link::receive_lane(A::peer(from), (stream, Session::Plain), lane, &handle, screen, on_sign) => match received {
                 Ok(()) => tracing::debug!("{from} has hung up"),
+                Err(ReceiveError::Io(error)) if is_urgent => tracing::debug!("lost the urgent connection of {from}: {error}"),
                 Err(error) => policy.on_receive_error(from, &error.to_string(), since.elapsed() > LINK_STABLE_AFTER),
             },
             () = replaced.cancelled() => tracing::debug!("{from} has connected anew"),
-            () = policy.wait_until_revoked(from) => {}
+            why = policy.wait_until_revoked(from) => if !is_urgent {
+                why.log(from);
+            },
         }
-    })
+    });
+    if reply.status() == StatusCode::SWITCHING_PROTOCOLS {
+        reply.headers_mut().insert(LANES, HeaderValue::from(2));
+    }
+    reply
 }
 
 #[cfg(test)]
@@ -149,7 +206,6 @@ mod tests {
     use crate::http::upgrade::Version;
     use crate::net::advertise::ServerAddress;
     use crate::net::driver::Driver;
-    use crate::net::link::Outbox;
     use crate::net::links::Links;
     use crate::net::writer::NoJournal;
     use netbelt_protocols::protocol::{Effects, Input, NoRecord, Time};
@@ -192,7 +248,7 @@ mod tests {
     }
 
     /// Accepts any peer, provided that the peer addresses this node by the correct name.
-    struct AcceptAll(NodeId);
+    struct AcceptAll(NodeId, Links<NodeId>);
 
     impl Admission for AcceptAll {
         fn protocol(&self) -> PeerProtocol {
@@ -207,6 +263,10 @@ mod tests {
 
         fn id(&self) -> NodeId {
             self.0
+        }
+
+        fn links(&self) -> &Links<NodeId> {
+            &self.1
         }
 
         fn hello_in(_: &HeaderMap) -> Result<(), &'static str> {
@@ -241,14 +301,15 @@ mod tests {
         links.set(others, |to, addr: String, outbox: Arc<Outbox>| {
             let own_addr = own_addr.clone();
             async move {
-                link::keep_up(&addr, &outbox, || dial(&addr, TEST_PROTOCOL, (id, &own_addr, None), to, Plain)).await;
+                let dial = |lane| dial(&addr, TEST_PROTOCOL, (id, &own_addr, None), to, lane, Plain);
+                link::keep_lanes_up(&addr, &outbox, dial).await;
             }
         });
         let (sender, receiver) = mpsc::unbounded_channel();
         let on_event = move |event| sender.send(event).unwrap_or_default();
-        let (mut driver, handle) = Driver::new(Parrot, 1, Duration::ZERO, NoJournal, links, on_event);
+        let (mut driver, handle) = Driver::new(Parrot, 1, Duration::ZERO, NoJournal, links.clone(), on_event);
         tokio::spawn(async move { driver.run(CancellationToken::new()).await });
-        let node = TestNode(Arc::new(AcceptAll(id)), Arc::default(), handle.clone());
+        let node = TestNode(Arc::new(AcceptAll(id, links)), Arc::default(), handle.clone());
         tokio::spawn(server::serve(listener, node, CancellationToken::new()));
         (handle, receiver)
     }
@@ -274,10 +335,10 @@ mod tests {
         }
         let own_addr = ServerAddress::Said("n3.example:1".to_owned());
         let n3 = (NodeId::numbered(3), &own_addr, None);
-        let other = dial(&addrs[0].to_string(), TEST_PROTOCOL, n3, n2, Plain).await.unwrap_err();
+        let other = dial(&addrs[0].to_string(), TEST_PROTOCOL, n3, n2, LaneKind::Main, Plain).await.unwrap_err();
         assert!(matches!(&other, DialError::Refused { status: StatusCode::MISDIRECTED_REQUEST, .. }), "{other}");
         let newer = PeerProtocol { number: 8, ..TEST_PROTOCOL };
-        let other = dial(&addrs[0].to_string(), newer, n3, n1, Plain).await.unwrap_err().to_string();
+        let other = dial(&addrs[0].to_string(), newer, n3, n1, LaneKind::Main, Plain).await.unwrap_err().to_string();
         assert!(other.contains("speaks netbelt-parrot/7") && other.contains("speaks netbelt-parrot/8"), "{other}");
     }
 }

@@ -10,6 +10,7 @@
 //! netbelt-addr: HOST:PORT   the dialler's own address, if known
 //! netbelt-version: 0.1.0    the dialler's netbelt version
 //! netbelt-format: 2         the format of the dialler's data directory
+//! netbelt-lane: urgent      only for the second connection, which needs `netbelt-lanes: 2` in the response to the first
 //! ```
 //!
 //! If the response has status 101, the dialler starts to send [envelopes](netbelt_protocols::wire::envelope). If `netbelt-to` is not the
@@ -22,10 +23,10 @@
 //! The response names the selected version, or has status 426.
 
 use std::str::FromStr;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{fmt, io};
 
-use http_body_util::{BodyExt, Empty, Limited};
+use http_body_util::{BodyExt, Collected, Empty, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::header::{CONNECTION, HOST, HeaderMap, HeaderName, HeaderValue, UPGRADE};
 use hyper::upgrade::Upgraded;
@@ -40,6 +41,7 @@ use super::quota::Quota;
 use super::reply::{Reply, error, json};
 use crate::net::advertise::ServerAddress;
 use crate::net::identity::data_dir::{FORMAT, VERSION};
+use crate::net::links::Links;
 use crate::net::session::Session;
 use netbelt_base::address::without_zone;
 use netbelt_client::http::NEEDS_KEY;
@@ -48,9 +50,6 @@ use netbelt_client::tls::Keyring;
 use netbelt_protocols::defaults::CONNECT_TIMEOUT;
 use netbelt_protocols::node_id::NodeId;
 
-/// A connection to a peer is closed and reopened if it makes no progress for this time. After a partition, this is faster than waiting for
-/// TCP's exponential retransmission backoff.
-const PEER_STALL: Duration = Duration::from_secs(1);
 /// The path that peers dial.
 pub(super) const PATH: &str = "/peer";
 
@@ -95,6 +94,24 @@ impl fmt::Display for PeerProtocol {
 /// The name, address and keys of the node that dials.
 pub(super) type Dialling<'a> = (NodeId, &'a ServerAddress, Option<&'a Keyring>);
 
+/// Why a node disconnects a peer that it had accepted.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Revoked {
+    Cut,
+    Removed,
+    Replaced,
+}
+
+impl Revoked {
+    pub(super) fn log(self, peer: NodeId) {
+        match self {
+            Self::Cut => tracing::info!("disconnected {peer}, as POST /cut asks"),
+            Self::Removed => tracing::info!("disconnected {peer}, which was removed from the cluster"),
+            Self::Replaced => tracing::warn!("disconnected {peer}: another node answers at its place"),
+        }
+    }
+}
+
 /// Decides which incoming peer connections a node accepts.
 pub(super) trait Admission {
     /// The identity data that a peer sends in addition to its name.
@@ -109,6 +126,8 @@ pub(super) trait Admission {
 
     /// Converts the name of an accepted peer into the protocol's peer id.
     fn peer(from: NodeId) -> Self::Peer;
+
+    fn links(&self) -> &Links<Self::Peer>;
 
     /// Parses a peer's identity from `headers`. The error message describes the missing headers.
     fn hello_in(headers: &HeaderMap) -> Result<Self::Hello, &'static str>;
@@ -137,8 +156,8 @@ pub(super) trait Admission {
         std::future::ready(Some)
     }
 
-    /// Waits until the accepted peer `from` must be disconnected, and logs the reason. The default implementation never returns.
-    fn wait_until_revoked(&self, _from: NodeId) -> impl Future<Output = ()> + Send {
+    /// Waits until the accepted peer `from` must be disconnected, and returns the reason. By default, it never returns.
+    fn wait_until_revoked(&self, _from: NodeId) -> impl Future<Output = Revoked> + Send {
         std::future::pending()
     }
 
@@ -210,33 +229,44 @@ pub(super) async fn query_name(
     protocol: PeerProtocol,
     from: Dialling<'_>,
 ) -> Result<(NodeId, HeaderMap), DialError> {
-    let query = async {
-        let (response, _) = send_request(addr, protocol, from, None, |_| {}).await?;
-        match parse_header(response.headers(), &IS) {
-            Some(name) if response.status() == StatusCode::OK => Ok((name, response.headers().clone())),
-            Some(_) | None => Err(read_rejection(addr, response).await),
-        }
-    };
-    let query = tokio::time::timeout(CONNECT_TIMEOUT, query).await;
-    query.unwrap_or_else(|_| Err(DialError::TimedOut { addr: addr.to_owned() }))
+    let Answered { response, .. } = send_request(addr, protocol, from, None, |_| {}).await?;
+    match parse_header(response.headers(), &IS) {
+        Some(name) if response.status() == StatusCode::OK => Ok((name, response.headers().clone())),
+        Some(_) | None => Err(read_rejection(addr, response).await),
+    }
+}
+
+/// The response to an upgrade request.
+pub(super) struct Answered {
+    pub(super) response: Response<Incoming>,
+    /// The address that this node has advertised, if any.
+    pub(super) advertised: Option<String>,
+    /// The time from the request to the response.
+    pub(super) took: Duration,
+}
+
+/// Limits one step of a dial. All steps together take more than `CONNECT_TIMEOUT` on a far or congested link.
+async fn in_time<T>(addr: &str, step: impl Future<Output = T>) -> Result<T, DialError> {
+    tokio::time::timeout(CONNECT_TIMEOUT, step).await.map_err(|_| DialError::TimedOut { addr: addr.to_owned() })
 }
 
 /// Sends an upgrade request to `addr`. The argument `to` is the peer's expected name. If it is `None`, the request only queries the name.
-/// The closure `introduce` adds protocol-specific headers. Returns the response, and the address that this node advertised, if any.
+/// The closure `introduce` adds protocol-specific headers.
 pub(super) async fn send_request(
     addr: &str,
     protocol: PeerProtocol,
     from: Dialling<'_>,
     to: Option<NodeId>,
     introduce: impl FnOnce(&mut HeaderMap),
-) -> Result<(Response<Incoming>, Option<String>), DialError> {
+) -> Result<Answered, DialError> {
     let (from, own_addr, keys) = from;
     let http = |source| DialError::Http { addr: addr.to_owned(), source };
-    let Dialled { stream, ends, node, .. } =
-        dial::dial(addr, PEER_STALL, keys).await.map_err(|source| match KeyMismatch::in_error(&source) {
+    let Dialled { stream, ends, node, .. } = in_time(addr, dial::dial(addr, CONNECT_TIMEOUT, keys)).await?.map_err(
+        |source| match KeyMismatch::in_error(&source) {
             Some(why) => key_refusal(addr, why.to_string()),
             None => DialError::Connect { addr: addr.to_owned(), source },
-        })?;
+        },
+    )?;
     let own = ends.map(|(local, remote)| own_addr.toward(local, remote));
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(http)?;
     tokio::spawn(async move {
@@ -258,14 +288,15 @@ pub(super) async fn send_request(
     if let Some(addr) = own.as_ref().and_then(|own| HeaderValue::try_from(own).ok()) {
         request.headers_mut().insert(ADDR, addr);
     }
-    let response = sender.send_request(request).await.map_err(http)?;
+    let sent = Instant::now();
+    let response = in_time(addr, sender.send_request(request)).await?.map_err(http)?;
     let stated =
         if response.status() == StatusCode::SWITCHING_PROTOCOLS { to } else { parse_header(response.headers(), &IS) };
     match node.zip(stated) {
         Some((proved, stated)) if proved != stated => {
             Err(key_refusal(addr, format!("the certificate of {proved} cannot act as {stated}. Check --peer")))
         }
-        Some(_) | None => Ok((response, own)),
+        Some(_) | None => Ok(Answered { response, advertised: own, took: sent.elapsed() }),
     }
 }
 
@@ -295,8 +326,8 @@ pub(super) async fn read_rejection(addr: &str, response: Response<Incoming>) -> 
         return key_refusal(addr, why.to_owned());
     }
     let status = response.status();
-    let body = Limited::new(response.into_body(), 4096).collect().await.map(http_body_util::Collected::to_bytes);
-    let body = body.unwrap_or_default();
+    let body = Limited::new(response.into_body(), 4096).collect();
+    let body = in_time(addr, body).await.ok().and_then(Result::ok).map(Collected::to_bytes).unwrap_or_default();
     let json: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
     let field = |name| json[name].as_str().map(str::to_owned);
     let reason = field("error").unwrap_or_else(|| String::from_utf8_lossy(&body).into_owned());

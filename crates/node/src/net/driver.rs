@@ -13,13 +13,16 @@ use super::writer::Journal;
 use crate::net::disk;
 use netbelt_protocols::defaults::DISK_STALL_TIMEOUT;
 use netbelt_protocols::host::{Host, Output};
-use netbelt_protocols::protocol::{Input, Protocol, Time};
+use netbelt_protocols::protocol::{Audience, Input, Observation, Protocol, Time};
 
 /// Capacity of the input queue of a protocol state machine. Senders wait while the queue is full.
 pub(super) const DRIVER_QUEUE: usize = 4096;
 /// Maximum number of inputs that the driver processes before it checks for a finished disk write. The value lets many inputs share one
 /// write, without leaving the disk idle.
 const DRIVER_BATCH: usize = 1024;
+
+/// The shortest interval at which the driver shows its transport that it still runs.
+const CONFIRM_INTERVAL: Duration = Duration::from_millis(40);
 
 /// Lets other tasks send inputs to the protocol state machine and inspect its state.
 pub struct Handle<P: Protocol> {
@@ -28,6 +31,7 @@ pub struct Handle<P: Protocol> {
 
 enum QueueItem<P: Protocol> {
     Input(Input<P>),
+    Observation(Observation<P::Peer>),
     Inspect(Callback<P>),
     Watch(Watch<P>),
 }
@@ -63,6 +67,11 @@ impl<P: Protocol> Handle<P> {
         let Ok(permit) = self.queue.try_reserve() else { return Some(command) };
         permit.send(QueueItem::Input(Input::Requested(command)));
         None
+    }
+
+    /// Delivers a measurement, unless the input queue is full.
+    pub(crate) fn observe(&self, observation: Observation<P::Peer>) {
+        drop(self.queue.try_send(QueueItem::Observation(observation)));
     }
 
     /// Runs `callback` on the current state of the state machine. This state may not be on the disk yet, so use the result only for
@@ -125,6 +134,7 @@ where
                         let (first, input) = translate(input);
                         (first.map(QueueItem::Inspect), QueueItem::Input(input))
                     }
+                    QueueItem::Observation(_) => continue, // only the links of the outer machine measure
                     QueueItem::Inspect(call) => (None, QueueItem::Inspect(Box::new(|outer: &mut P| call(outer)))),
                     QueueItem::Watch(mut call) => (None, QueueItem::Watch(Box::new(move |outer: &P| call(outer)))),
                 };
@@ -186,6 +196,19 @@ where
     /// # Errors
     /// Fails if a disk write fails, or if the disk stalls during shutdown. Messages and events that waited for that write are dropped.
     pub async fn run(&mut self, stop: CancellationToken) -> Result<(), disk::Error> {
+        let ran = self.run_until_stopped(stop).await;
+        self.transport.confirm_audience(Audience::Nobody);
+        ran?;
+        while self.journal.is_writing() {
+            let done = tokio::time::timeout(DISK_STALL_TIMEOUT, self.journal.done()).await;
+            self.on_write_done(done.map_err(|_| disk::Error::StandsStill)?)?;
+            self.apply_effects();
+        }
+        Ok(())
+    }
+
+    async fn run_until_stopped(&mut self, stop: CancellationToken) -> Result<(), disk::Error> {
+        let mut confirmed = (Audience::Nobody, Time::ZERO);
         let mut batch = Vec::with_capacity(DRIVER_BATCH);
         let mut alarm = Alarm::default();
         let mut watches: Vec<Watch<P>> = Vec::new();
@@ -207,23 +230,26 @@ where
             if batch.len() > 1 {
                 self.extend_batch(&mut batch).await;
             }
-            let now = self.now();
-            self.is_polling = self.last_busy.elapsed() < self.busy_poll;
-            self.last_busy = Instant::now();
+            let woke = Instant::now();
+            let now = Time::after_epoch(woke - self.epoch);
+            self.is_polling = woke - self.last_busy < self.busy_poll;
+            self.last_busy = woke;
+            self.host.observe_lateness(now);
             for item in batch.drain(..) {
                 match item {
                     QueueItem::Input(input) => self.host.step(now, input),
+                    QueueItem::Observation(observation) => self.host.observe(now, observation),
                     QueueItem::Inspect(callback) => callback(self.host.machine_mut()),
                     QueueItem::Watch(watch) => watches.push(watch),
                 }
             }
             self.host.fire_due(now);
+            let audience = self.host.machine().audience();
+            if audience != confirmed.0 || now.since(confirmed.1) >= CONFIRM_INTERVAL {
+                confirmed = (audience, now);
+                self.transport.confirm_audience(audience);
+            }
             watches.retain_mut(|watch| watch(self.host.machine()));
-        }
-        while self.journal.is_writing() {
-            let done = tokio::time::timeout(DISK_STALL_TIMEOUT, self.journal.done()).await;
-            self.on_write_done(done.map_err(|_| disk::Error::StandsStill)?)?;
-            self.apply_effects();
         }
         Ok(())
     }
@@ -235,7 +261,7 @@ where
                 () = stop.cancelled() => return,
                 item = self.queue.recv() => match item {
                     Some(QueueItem::Inspect(callback)) => callback(self.host.machine_mut()),
-                    Some(QueueItem::Input(_) | QueueItem::Watch(_)) => {}
+                    Some(QueueItem::Input(_) | QueueItem::Observation(_) | QueueItem::Watch(_)) => {}
                     None => return,
                 },
             }

@@ -3,24 +3,25 @@
 //! A link is one-way: each node dials each of its peers and sends only on the connection that it dialled. While a link is down, its
 //! messages are dropped. The protocol retransmits the messages that matter.
 //!
-//! The task that sends a message writes directly to the socket, as much as fits without blocking. A background task writes the rest. Waking
-//! the background task for every write would be slower.
+//! Between the nodes of netbelt's tools, a link has a second connection, so that signs of life do not wait behind large messages, or for
+//! the retransmission of their packets.
 
 use std::convert::Infallible;
 use std::io;
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::net::TcpStream;
-use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::driver::{Handle, Stopped};
+use super::lane::{Lane, LaneKind};
+use super::pulse::{Exchange, Pulse, Urgent};
 use super::session::{Session, SessionError};
 use netbelt_base::backoff::Backoff;
 pub use netbelt_client::http::socket::KEEP_ALIVE;
@@ -28,124 +29,105 @@ use netbelt_protocols::defaults::{LINK_STABLE_AFTER, RECONNECT};
 use netbelt_protocols::protocol::Protocol;
 use netbelt_protocols::wire::{Wire, WireError};
 
-/// Maximum bytes queued for one slow peer. Further messages to that peer are dropped.
-const LINK_QUEUE_BYTES: usize = 32 << 20;
-
-/// A peer is unreachable once the link to it has been down for this time. A shorter gap is a reconnect.
+/// A near peer is unreachable once the link to it has been down for this time. A shorter gap is a reconnect.
 pub(crate) const UNREACHABLE_AFTER: Duration = Duration::from_secs(1);
+/// The round trips of a reconnect: the reset, TCP, TLS and the upgrade.
+const RECONNECT_ROUND_TRIPS: u32 = 4;
+/// An incomplete message is reported once so much of it has arrived, and then at most once in each interval.
+const LARGE_BYTES: usize = 8 << 10;
+const REPORT_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The queue of outgoing messages for one peer.
 #[derive(Debug, Default)]
 pub struct Outbox {
-    queue: Mutex<Queue>,
-    wake_task: Notify,
+    main: Lane,
+    urgent: Lane,
+    timing: Mutex<Timing>,
     dropped: AtomicU64,
 }
 
 #[derive(Debug, Default)]
-struct Queue {
-    /// The peer's connection, while it is up.
-    stream: Option<Arc<TcpStream>>,
+struct Timing {
     /// The start of the grace period of a link that is down.
     down_since: Option<Instant>,
-    session: Session,
-    frames: BytesMut,
+    round_trip: Duration,
+    pulses: Exchange,
 }
 
-impl Queue {
-    /// Writes as much as the socket accepts without blocking. The rest stays queued.
-    fn send(&mut self) -> io::Result<()> {
-        let Some(stream) = &self.stream else { return Ok(()) };
-        while !self.frames.is_empty() {
-            match stream.try_write(&self.frames) {
-                Ok(sent) if sent == self.frames.len() => self.frames.clear(), // keeps the allocation
-                Ok(sent) => self.frames.advance(sent),
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(())
-    }
+/// A connection that a peer has accepted.
+#[derive(Debug)]
+pub(crate) struct Connection {
+    pub(crate) stream: TcpStream,
+    pub(crate) session: Session,
+    /// The time that the peer took to respond to the upgrade.
+    pub(crate) round_trip: Duration,
+    pub(crate) has_urgent_lane: bool,
 }
 
 impl Outbox {
-    /// Queues a message. Drops the message if the connection is down or the queue has reached `LINK_QUEUE_BYTES`.
+    /// Queues a message. Drops the message if the connection is down or the queue is full.
     pub fn put(&self, message: &impl Wire) {
-        let Queue { stream, session, frames, .. } = &mut *self.queue();
-        if stream.is_some() && frames.len() < LINK_QUEUE_BYTES {
-            session.seal(frames, message);
-        } else {
+        if !self.main.put(|out| message.encode(out)) {
             self.dropped.fetch_add(1, Ordering::Relaxed);
         }
     }
 
+    /// Sends a message ahead of the queued ones, if the peer supports that.
+    pub(super) fn put_urgent(&self, message: &impl Wire) {
+        let encode = |out: &mut BytesMut| {
+            Urgent::begin_message(out);
+            message.encode(out);
+        };
+        if self.urgent.put(encode) { self.urgent.flush() } else { self.put(message) }
+    }
+
     /// Sends the queued messages immediately, or as soon as the socket is writable.
     pub fn flush(&self) {
-        let mut queue = self.queue();
-        if queue.send().is_err() || !queue.frames.is_empty() {
-            self.wake_task.notify_one(); // a background task sends the remaining bytes or handles the error
-        }
+        self.main.flush();
     }
 
     pub fn is_up(&self) -> bool {
-        self.queue().stream.is_some()
+        self.main.is_up()
     }
 
-    /// Returns true if the link is down, and `grace` has passed since it was created, lost, or given a new grace period.
+    /// Returns true if the link is down, and `grace` and the round trips of a reconnect have passed since it was created, lost, or given a
+    /// new grace period.
     pub(crate) fn is_down_for(&self, grace: Duration) -> bool {
-        let queue = self.queue();
-        queue.stream.is_none() && queue.down_since.is_some_and(|at| at.elapsed() >= grace)
+        !self.is_up() && {
+            let timing = self.timing();
+            timing.down_since.is_some_and(|at| at.elapsed() >= grace + timing.round_trip * RECONNECT_ROUND_TRIPS)
+        }
     }
 
     pub(crate) fn restart_grace(&self) {
-        self.queue().down_since = Some(Instant::now());
+        self.timing().down_since = Some(Instant::now());
     }
 
     pub fn dropped(&self) -> u64 {
         self.dropped.load(Ordering::Relaxed)
     }
 
-    fn queue(&self) -> std::sync::MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn connect(&self, stream: Option<Arc<TcpStream>>, session: Session) {
-        let mut queue = self.queue();
-        queue.down_since = Some(Instant::now());
-        (queue.stream, queue.session) = (stream, session);
-        queue.frames.clear();
-    }
-
-    /// Sends the data that [`Outbox::flush`] left in the queue. Runs until the stream fails.
-    async fn drain_into(&self, stream: &TcpStream) -> io::Result<Infallible> {
-        let key_removed = self.queue().session.key_removed();
-        let drained = key_removed.run_until_cancelled(self.drain_until_error(stream)).await;
-        drained.unwrap_or_else(|| Err(io::Error::other("its key was removed")))
-    }
-
-    async fn drain_until_error(&self, stream: &TcpStream) -> io::Result<Infallible> {
-        loop {
-            tokio::select! {
-                () = self.wake_task.notified() => loop {
-                    stream.writable().await?;
-                    let mut queue = self.queue();
-                    queue.send()?;
-                    if queue.frames.is_empty() {
-                        queue.frames = BytesMut::new(); // a backlog has grown the buffer
-                        break;
-                    }
-                },
-                readable = stream.readable() => {
-                    readable?;
-                    match stream.try_read(&mut [0]) {
-                        // The peer never sends on this connection, so a successful read means that it has closed.
-                        Ok(_) => return Err(io::ErrorKind::ConnectionReset.into()),
-                        Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                        Err(error) => return Err(error),
-                    }
-                }
-            }
+    pub(super) fn send_pulse(&self, is_contact: bool) {
+        let pulse = self.timing().pulses.next(Instant::now(), is_contact);
+        if pulse.is_some_and(|pulse| self.urgent.put(|out| pulse.encode(out))) {
+            self.urgent.flush();
         }
+    }
+
+    /// Handles a pulse of the peer. Returns the round trip, if the pulse measures one.
+    pub(super) fn on_pulse(&self, pulse: Pulse) -> Option<Duration> {
+        let took = self.timing().pulses.on_pulse(Instant::now(), pulse);
+        took.inspect(|took| self.on_round_trip(*took))
+    }
+
+    fn on_round_trip(&self, took: Duration) {
+        self.timing().round_trip = took;
+        self.main.on_round_trip(took);
+        self.urgent.on_round_trip(took);
+    }
+
+    fn timing(&self) -> MutexGuard<'_, Timing> {
+        self.timing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -156,16 +138,35 @@ where
     F: Future<Output = Result<Option<(TcpStream, Session)>, E>>,
     E: std::fmt::Display,
 {
+    let only_lane =
+        |(stream, session)| Connection { stream, session, round_trip: Duration::ZERO, has_urgent_lane: false };
+    let connect = |_| {
+        let connecting = connect();
+        async move { connecting.await.map(|connection| connection.map(only_lane)) }
+    };
+    keep_lanes_up(name, outbox, connect).await;
+}
+
+/// Like [`keep_up`], for both lanes. The urgent lane is up only while the main lane is, so pulses never vouch for a broken link.
+pub(crate) async fn keep_lanes_up<F, E>(name: &str, outbox: &Outbox, connect: impl Fn(LaneKind) -> F)
+where
+    F: Future<Output = Result<Option<Connection>, E>>,
+    E: std::fmt::Display,
+{
     outbox.restart_grace();
     let mut backoff = Backoff::new(RECONNECT);
     let mut last_warning = String::new();
     loop {
-        match connect().await {
-            Ok(Some((stream, session))) => {
-                let stream = Arc::new(stream);
-                outbox.connect(Some(Arc::clone(&stream)), session);
-                let (error, was_stable) = run_connection(name, outbox, &stream, &mut last_warning).await;
-                outbox.connect(None, Session::default());
+        let connection = connect(LaneKind::Main).await.map_err(|error| error.to_string());
+        match connection {
+            Ok(Some(Connection { stream, session, round_trip, has_urgent_lane })) => {
+                let failed = outbox.main.connect(stream, session);
+                outbox.on_round_trip(round_trip);
+                let (error, was_stable) = tokio::select! {
+                    ended = run_connection(name, failed, &mut last_warning) => ended,
+                    never = keep_urgent_lane_up(name, outbox, &connect), if has_urgent_lane => match never {},
+                };
+                outbox.restart_grace();
                 if was_stable {
                     backoff.reset();
                     tracing::info!("lost the connection to {name}: {error}");
@@ -183,27 +184,44 @@ where
     }
 }
 
-/// Sends queued messages until the stream fails. Normally logs "connected" immediately. If the previous connection attempt logged a
+async fn keep_urgent_lane_up<F, E>(name: &str, outbox: &Outbox, connect: &impl Fn(LaneKind) -> F) -> Infallible
+where
+    F: Future<Output = Result<Option<Connection>, E>>,
+{
+    let mut backoff = Backoff::new(RECONNECT);
+    loop {
+        let connection = connect(LaneKind::Urgent).await.ok().flatten();
+        // The peer may have been replaced by an older release, which would take the connection for the main lane.
+        if let Some(Connection { stream, session, round_trip, has_urgent_lane: true }) = connection {
+            let failed = outbox.urgent.connect(stream, session);
+            outbox.on_round_trip(round_trip);
+            let error = failed.await;
+            tracing::debug!("lost the urgent connection to {name}: {error}");
+        }
+        backoff.wait().await;
+    }
+}
+
+/// Waits until the connection has `failed`. Normally logs "connected" immediately. If the previous connection attempt logged a
 /// warning, "connected" is logged only after this connection has lasted for `LINK_STABLE_AFTER`. The flag tells whether it did.
 async fn run_connection(
     name: &str,
-    outbox: &Outbox,
-    stream: &TcpStream,
+    failed: impl Future<Output = io::Error>,
     last_warning: &mut String,
 ) -> (io::Error, bool) {
-    let mut drained = pin!(outbox.drain_into(stream));
+    let mut failed = pin!(failed);
     let was_healthy = last_warning.is_empty();
     if was_healthy {
         tracing::info!("connected to {name}");
     }
-    if let Ok(Err(error)) = tokio::time::timeout(LINK_STABLE_AFTER, &mut drained).await {
+    if let Ok(error) = tokio::time::timeout(LINK_STABLE_AFTER, &mut failed).await {
         return (error, false);
     }
     if !was_healthy {
         tracing::info!("connected to {name}");
         last_warning.clear();
     }
-    (drained.await.unwrap_err(), true)
+    (failed.await, true)
 }
 
 fn warn_once(what: String, last_warning: &mut String) {
@@ -240,29 +258,54 @@ pub async fn receive<P>(
 where
     P: Protocol<Message: Wire>,
 {
-    receive_screened(from, connection, handle, Some).await
+    receive_lane(from, connection, LaneKind::Main, handle, Some, drop).await
+}
+
+/// What has arrived from a peer, apart from its messages.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Sign {
+    Pulse(Pulse),
+    PartOfLargeMessage,
 }
 
 /// Like [`receive`], but `screen` may replace or drop each encoded message.
-pub(crate) async fn receive_screened<P>(
+pub(crate) async fn receive_lane<P>(
     from: P::Peer,
     (mut stream, mut session): (impl AsyncRead + Unpin, Session),
+    lane: LaneKind,
     handle: &Handle<P>,
     mut screen: impl FnMut(Bytes) -> Option<Bytes>,
+    on_sign: impl Fn(Sign),
 ) -> Result<(), ReceiveError>
 where
     P: Protocol<Message: Wire>,
 {
+    let room = if lane == LaneKind::Main { 16 << 10 } else { 1 << 10 };
     // The session runs the scanner itself, not `FrameCodec`: it decrypts first, and rejects a wrong version before the frame is whole.
-    let mut buffer = BytesMut::with_capacity(64 << 10);
+    let mut buffer = BytesMut::with_capacity(4 * room);
+    let mut next_report = Instant::now();
     loop {
+        let mut latest_pulse = None; // the earlier ones have waited for this node
         while let Some(content) = session.open(&mut buffer)? {
-            // Copy the message, because one log entry would keep the whole buffer alive, with all the heartbeats around it.
-            if let Some(content) = screen(content).map(|content| Bytes::copy_from_slice(&content)) {
-                handle.received(from, P::Message::decode(content)?).await?;
+            let frame = if lane == LaneKind::Main { Urgent::Message(content) } else { Urgent::decode(content)? };
+            match frame {
+                Urgent::Pulse(pulse) => latest_pulse = Some(pulse),
+                // Copy the message, because one log entry would keep the whole buffer alive, with all the heartbeats around it.
+                Urgent::Message(content) => {
+                    if let Some(content) = screen(content).map(|content| Bytes::copy_from_slice(&content)) {
+                        handle.received(from, P::Message::decode(content)?).await?;
+                    }
+                }
             }
         }
-        buffer.reserve(16 << 10);
+        if let Some(pulse) = latest_pulse {
+            on_sign(Sign::Pulse(pulse));
+        }
+        if buffer.len() >= LARGE_BYTES && Instant::now() >= next_report {
+            next_report = Instant::now() + REPORT_INTERVAL;
+            on_sign(Sign::PartOfLargeMessage);
+        }
+        buffer.reserve(room);
         if stream.read_buf(&mut buffer).await? == 0 {
             return Ok(());
         }

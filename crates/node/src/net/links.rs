@@ -1,19 +1,39 @@
 //! Keeps one outgoing connection (a link) to each peer as the members of the cluster change.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::link::Outbox;
+use super::driver::Handle;
+use super::link::{Outbox, Sign};
 use super::transport::Transport;
-use netbelt_protocols::protocol::Protocol;
+use netbelt_protocols::protocol::{Audience, Observation, Protocol};
 use netbelt_protocols::wire::Wire;
 
+/// A driver that has not run for this time, beyond one heartbeat interval, is stuck. Its pulses then stop counting as contact.
+const DRIVER_STUCK: Duration = Duration::from_secs(1);
+
 /// A link to each peer whose address is known. Clones share the links.
-#[derive(Debug)]
-pub struct Links<P>(Arc<Mutex<BTreeMap<P, Link>>>);
+pub struct Links<P>(Arc<Shared<P>>);
+
+struct Shared<P> {
+    links: Mutex<BTreeMap<P, Link>>,
+    /// A lock of its own, because the driver holds `links` while it writes.
+    pulsing: Mutex<Pulsing<P>>,
+    observer: Mutex<Option<Observer<P>>>,
+}
+
+type Observer<P> = Box<dyn Fn(Observation<P>) + Send>;
+
+/// The input of the thread that sends the pulses.
+struct Pulsing<P> {
+    outboxes: Vec<(P, Arc<Outbox>)>,
+    audience: Audience<P>,
+    confirmed_at: Instant,
+}
 
 #[derive(Debug)]
 struct Link {
@@ -49,6 +69,61 @@ impl<P: Copy + Ord> Links<P> {
                 Link { addr: addr.clone(), outbox, _task_guard: up.drop_guard() }
             });
         }
+        lock(&self.0.pulsing).outboxes = links.iter().map(|(peer, link)| (*peer, Arc::clone(&link.outbox))).collect();
+    }
+
+    /// Passes the measurements of the links to the machine, and sends a pulse in each `heartbeat` interval until the links are dropped.
+    ///
+    /// The pulses have their own thread, so that a node that computes for a while does not look dead.
+    pub(crate) fn measure_for<M>(&self, machine: &Handle<M>, heartbeat: Duration)
+    where
+        M: Protocol<Peer = P, Message: Send, Command: Send, Timer: Send> + 'static,
+        P: Send + 'static,
+    {
+        let machine = machine.clone();
+        *lock(&self.0.observer) = Some(Box::new(move |observation| machine.observe(observation)));
+        let shared = Arc::downgrade(&self.0);
+        let send_pulses = move || {
+            while shared.upgrade().map(|shared| Self(shared).send_pulses(heartbeat)).is_some() {
+                std::thread::sleep(heartbeat);
+            }
+        };
+        if let Err(error) = std::thread::Builder::new().name("pulse".into()).stack_size(256 << 10).spawn(send_pulses) {
+            tracing::warn!("cannot start the thread for pulses: {error}. A slow network may cause elections");
+        }
+    }
+
+    fn send_pulses(&self, heartbeat: Duration) {
+        let pulsing = lock(&self.0.pulsing);
+        let is_stuck = pulsing.confirmed_at.elapsed() > heartbeat + DRIVER_STUCK;
+        let (outboxes, audience) = (pulsing.outboxes.clone(), pulsing.audience);
+        drop(pulsing);
+        for (peer, outbox) in outboxes {
+            outbox.send_pulse(!is_stuck && audience.contains(&peer));
+        }
+    }
+
+    pub(crate) fn observe(&self, observation: Observation<P>) {
+        if let Some(observer) = &*lock(&self.0.observer) {
+            observer(observation);
+        }
+    }
+
+    /// Reports a sign of life, unless this node cannot respond to it.
+    pub(crate) fn on_sign(&self, from: P, sign: Sign) {
+        let Some(outbox) = self.lock().get(&from).map(|link| Arc::clone(&link.outbox)) else { return };
+        match sign {
+            _ if !outbox.is_up() => {}
+            Sign::PartOfLargeMessage => self.observe(Observation::Receiving(from)),
+            Sign::Pulse(pulse) => {
+                if let Some(took) = outbox.on_pulse(pulse) {
+                    self.observe(Observation::RoundTrip(from, took));
+                }
+                if pulse.is_contact {
+                    self.observe(Observation::Pulse(from));
+                }
+            }
+        }
     }
 
     pub fn is_up(&self, peer: P) -> bool {
@@ -77,15 +152,19 @@ impl<P: Copy + Ord> Links<P> {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<P, Link>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.links)
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl<P: Protocol<Message: Wire>> Transport<P> for Links<P::Peer> {
     /// Queues the message, or drops it if there is no link to the peer.
     fn put(&mut self, to: P::Peer, message: &P::Message) {
         if let Some(link) = self.lock().get(&to) {
-            link.outbox.put(message);
+            if P::is_urgent(message) { link.outbox.put_urgent(message) } else { link.outbox.put(message) }
         }
     }
 
@@ -93,11 +172,23 @@ impl<P: Protocol<Message: Wire>> Transport<P> for Links<P::Peer> {
     fn flush(&mut self) {
         self.lock().values().for_each(|link| link.outbox.flush());
     }
+
+    fn confirm_audience(&mut self, audience: Audience<P::Peer>) {
+        let mut pulsing = lock(&self.0.pulsing);
+        (pulsing.audience, pulsing.confirmed_at) = (audience, Instant::now());
+    }
 }
 
 impl<P> Default for Links<P> {
     fn default() -> Self {
-        Self(Arc::default())
+        let pulsing = Pulsing { outboxes: Vec::new(), audience: Audience::Nobody, confirmed_at: Instant::now() };
+        Self(Arc::new(Shared { links: Mutex::default(), pulsing: Mutex::new(pulsing), observer: Mutex::default() }))
+    }
+}
+
+impl<P: fmt::Debug> fmt::Debug for Links<P> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Links").field(&self.0.links).finish()
     }
 }
 

@@ -7,7 +7,8 @@
 //!
 //! - [`driver`]: the task, and the [`driver::Handle`] through which other tasks reach it;
 //! - [`transport`]: the trait for sending messages;
-//! - [`links`]: the TCP transport, with one [`link`] per peer; [`session`]: framing and encryption;
+//! - [`links`]: the TCP transport, with one [`link`] per peer; `lane`: one of its two connections; `pulse`: signs of life and round trips;
+//!   [`session`]: framing and encryption;
 //! - [`fault_injection`]: a transport that drops and delays messages on request;
 //! - [`udp`]: the UDP transport, with one socket for all peers;
 //! - [`writer`]: the thread that makes records durable; [`disk`]: the durable log; [`full_disk`]: compaction on a full disk;
@@ -23,11 +24,13 @@ pub mod driver;
 pub mod fault_injection;
 pub mod full_disk;
 pub mod identity;
+pub(crate) mod lane;
 pub mod link;
 pub mod links;
 pub mod node;
 pub mod peer_addrs;
 pub(crate) mod private;
+mod pulse;
 pub mod session;
 pub(crate) mod system_memory;
 pub mod transport;

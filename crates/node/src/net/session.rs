@@ -15,8 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use netbelt_client::tls::Keyring;
 use netbelt_protocols::defaults::{CHUNK_BYTES, MAX_APPEND_BYTES, MAX_STORED_VALUE_BYTES, MAX_VALUE_BYTES};
-use netbelt_protocols::wire::Wire;
-use netbelt_protocols::wire::envelope;
+use netbelt_protocols::wire::{Wire, envelope};
 
 /// Maximum size of a frame from a peer. The largest message is a Raft append, which can exceed `MAX_APPEND_BYTES` by one log entry. An
 /// entry holds up to two values: the new value and the expected value. The remaining 256 KiB are for headers.
@@ -87,11 +86,15 @@ impl Session {
 
     /// Encodes `message` and appends it to `frames`. Encrypts the message unless this is a plain session.
     pub fn seal(&mut self, frames: &mut BytesMut, message: &impl Wire) {
+        self.seal_with(frames, |out| message.encode(out));
+    }
+
+    pub(super) fn seal_with(&mut self, frames: &mut BytesMut, encode: impl FnOnce(&mut BytesMut)) {
         match self {
-            Self::Plain => envelope::put(frames, |out| message.encode(out)),
-            Self::Noise(noise) => noise.seal(frames, message),
+            Self::Plain => envelope::put(frames, encode),
+            Self::Noise(noise) => noise.seal_with(frames, encode),
             Self::Tls(Tls { connection, plain, .. }) => {
-                envelope::put(plain, |out| message.encode(out));
+                envelope::put(plain, encode);
                 // An error means that the connection has sent a fatal alert. The peer then closes it, and the link reconnects.
                 let _ = connection.writer().write_all(plain);
                 plain.clear();

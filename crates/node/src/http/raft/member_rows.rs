@@ -24,9 +24,24 @@ pub(in crate::http) struct Member {
     /// Highest index known to be replicated on the member. Only the leader reports it.
     #[serde(skip_serializing_if = "Option::is_none")]
     match_index: Option<u64>,
+    /// The latest measured round trip to the member, while it is connected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    round_trip_ms: Option<f64>,
+    /// The progress of a snapshot to the member. The leader reports it, and so does the member itself.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    transfer: Option<Transfer>,
     /// The member's netbelt version, if known. This node does not remember it across restarts.
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     version: Option<Version>,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Transfer {
+    bytes: u64,
+    /// An upper bound, which only the leader has.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    total_bytes: Option<u64>,
 }
 
 impl Member {
@@ -53,7 +68,15 @@ pub(in crate::http) fn rows(machine: &Replicated<impl Served>, members: &Members
             None => MemberAddr::of(&member.addr).addr,
         };
         let version = if *id == members.id() { Some(Version::own()) } else { versions.remove(id) };
+        let transfer = if *id == members.id() {
+            machine.received_snapshot().map(|bytes| Transfer { bytes, total_bytes: None })
+        } else {
+            machine.sent_snapshot(*id).map(|(bytes, total)| Transfer { bytes, total_bytes: Some(total) })
+        };
+        let round_trip = raft.patience().round_trip(*id).filter(|_| link.is_some_and(|link| link.is_up));
         Member {
+            round_trip_ms: round_trip.map(|took| took.as_micros() as f64 / 1e3),
+            transfer,
             id: id.as_str().to_owned(),
             addr,
             voter: member.voter,

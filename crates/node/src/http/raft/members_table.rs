@@ -118,7 +118,7 @@ impl Members {
         &self.known_peers
     }
 
-    pub(super) const fn links(&self) -> &Links<NodeId> {
+    pub(crate) const fn links(&self) -> &Links<NodeId> {
         &self.links
     }
 

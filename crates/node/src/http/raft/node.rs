@@ -92,16 +92,17 @@ impl<A: Application> RaftApi<A> {
         origin::check(request, on_loopback, &self.info.addr, &self.info.names, self.info.members.protocol())
     }
 
-    /// Transfers the leadership to another voter if this node is the leader. Waits at most `timeout`.
-    pub(crate) async fn transfer_leadership(&self, timeout: Duration) {
+    /// Transfers the leadership to another voter if this node is the leader. By default, it waits as long as that can take.
+    pub(crate) async fn transfer_leadership(&self, timeout: Option<Duration>) {
         if self.machine.halted.get().is_some() {
             return; // a halted node is not a leader
         }
-        let can_transfer = self.machine.handle.inspect(|machine| {
-            let configuration = machine.raft().configuration();
-            machine.raft().role() == RoleName::Leader && configuration.voters().nth(1).is_some()
+        let timeout = self.machine.handle.inspect(move |machine| {
+            let raft = machine.raft();
+            let can_transfer = raft.role() == RoleName::Leader && raft.configuration().voters().nth(1).is_some();
+            can_transfer.then(|| timeout.unwrap_or_else(|| raft.handover_time()))
         });
-        if can_transfer.await.unwrap_or(false) {
+        if let Ok(Some(timeout)) = timeout.await {
             match self.request(Ask::Administer(Administration::Transfer(None)), timeout).await {
                 Ok(Ok(_)) => tracing::info!("transferred the leadership to another node"),
                 _ => tracing::warn!("no other node took over the leadership in time. The others will elect a leader"),

@@ -15,9 +15,12 @@ use crate::http::hello::{hello_in, supports_switch};
 use crate::http::peers::{self, Call, Verdict};
 use crate::http::quota::Quota;
 use crate::http::reply::{Reply, error};
-use crate::http::upgrade::{Admission, DialError, PeerProtocol, Version};
+use crate::http::upgrade::{Admission, DialError, PeerProtocol, Revoked, Version};
 use crate::net::advertise::ServerAddress;
 use crate::net::identity::known_peers::{Hello, PeerRejected};
+use crate::net::lane::LaneKind;
+use crate::net::link::{Connection, Outbox};
+use crate::net::links::Links;
 use crate::net::session::Session;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::replicated::PROTOCOL;
@@ -37,11 +40,21 @@ pub struct Dialler {
 /// # Errors
 /// Fails if no node responds, or if the responding node has another id or rejects this node.
 pub async fn dial(addr: &str, from: &Dialler, to: NodeId) -> Result<Option<(TcpStream, Session)>, DialError> {
+    let connection = dial_lane(addr, from, to, LaneKind::Main).await?;
+    Ok(connection.map(|connection| (connection.stream, connection.session)))
+}
+
+/// Keeps the link to the peer `to` at `addr` up.
+pub(crate) async fn keep_up(addr: &str, from: &Dialler, to: NodeId, outbox: &Outbox) {
+    let name = format!("{to} at {addr}");
+    peers::keep_up(&*from.members, to, &name, outbox, |lane| dial_lane(addr, from, to, lane)).await;
+}
+
+async fn dial_lane(addr: &str, from: &Dialler, to: NodeId, lane: LaneKind) -> Result<Option<Connection>, DialError> {
     let known = from.members.known_peers();
     let call = RaftCall { from, handshake: Handshake::new(known, to), to };
-    let dialled =
-        peers::dial(addr, from.members.protocol(), (from.id, &from.place, from.members.keyring.as_deref()), to, call)
-            .await;
+    let dialling = (from.id, &from.place, from.members.keyring.as_deref());
+    let dialled = peers::dial(addr, from.members.protocol(), dialling, to, lane, call).await;
     if handshake::record_dial(known, to, &dialled) { Ok(None) } else { dialled }
 }
 
@@ -97,6 +110,10 @@ impl Admission for Members {
         PeerProtocol { name: self.service.unwrap_or("netbelt-raft"), number: PROTOCOL }
     }
 
+    fn links(&self) -> &Links<NodeId> {
+        self.links()
+    }
+
     fn hello_in(headers: &HeaderMap) -> Result<Hello, &'static str> {
         hello_in(headers).ok_or(handshake::NO_HELLO)
     }
@@ -138,10 +155,10 @@ impl Admission for Members {
         Some
     }
 
-    async fn wait_until_revoked(&self, from: NodeId) {
+    async fn wait_until_revoked(&self, from: NodeId) -> Revoked {
         tokio::select! {
-            () = self.wait_until_cut(from) => tracing::info!("disconnected {from}, as POST /cut asks"),
-            () = self.wait_until_removed(from) => tracing::info!("disconnected {from}, which was removed from the cluster"),
+            () = self.wait_until_cut(from) => Revoked::Cut,
+            () = self.wait_until_removed(from) => Revoked::Removed,
         }
     }
 

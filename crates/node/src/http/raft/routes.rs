@@ -41,7 +41,7 @@ impl Api {
 
     /// Transfers the leadership to another voter if this node is the leader. Waits at most `timeout`.
     pub async fn transfer_leadership(&self, timeout: Duration) {
-        self.0.transfer_leadership(timeout).await;
+        self.0.transfer_leadership(Some(timeout)).await;
     }
 
     /// Makes the node write a snapshot into its log. Returns false if that is currently impossible.

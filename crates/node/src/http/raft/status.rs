@@ -20,6 +20,7 @@ use crate::net::identity::random_id::RandomId;
 use crate::net::link::UNREACHABLE_AFTER;
 use crate::net::writer::DiskMetrics;
 use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::raft::Raft;
 use netbelt_protocols::replicated::{PROTOCOL, Replicated};
 
 /// Node state that is kept outside the Raft state machine.
@@ -65,6 +66,8 @@ pub struct Status {
     cluster_id: Option<RandomId>,
     incarnation: RandomId,
     members: Vec<Member>,
+    /// The range that applies at the moment.
+    election_timeout_ms: [u128; 2],
     health: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     health_code: Option<&'static str>,
@@ -135,6 +138,7 @@ impl NodeInfo {
             cluster_id: machine.application().cluster().map(RandomId).or(self.members.known_peers().cluster()),
             incarnation: self.members.known_peers().incarnation(),
             members: rows(machine, &self.members, &self.addr),
+            election_timeout_ms: <[_; 2]>::from(raft.election_timeout().into_inner()).map(|end| end.as_millis()),
             health_code: health_code(&health),
             health,
             warnings: self.warnings(machine),
@@ -212,6 +216,7 @@ impl NodeInfo {
             }
         };
         let mut warnings: Vec<_> = rows(machine, &self.members, &self.addr).iter().filter_map(warning).collect();
+        warnings.extend(timeout_warning(machine.raft()));
         if self.reserve.bytes() == 0 {
             warnings.push("no space is reserved for a full disk: free some space".to_owned());
         }
@@ -243,6 +248,18 @@ impl NodeInfo {
             },
         }
     }
+}
+
+/// Returns a warning if the election timeout that the user has set is too short for the link to a voter.
+pub(crate) fn timeout_warning(raft: &Raft) -> Option<String> {
+    let advice = raft.configuration().voters().filter_map(|voter| Some((raft.patience().advice(voter)?, voter)));
+    let (enough, voter) = advice.max()?;
+    let ms = enough.as_millis().next_multiple_of(100);
+    Some(format!(
+        "the election timeout of {:?} is too short for the link to {voter}. Omit --election-timeout, or raise it to {ms}ms..{}ms",
+        raft.config().election_timeout.start(),
+        2 * ms
+    ))
 }
 
 pub(crate) fn usage<A: Served>(machine: &Replicated<A>, quota: &Quota) -> Usage {

@@ -23,7 +23,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
-use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -43,15 +42,15 @@ use super::hello::hello_in;
 use super::peers::{self, Call, Verdict};
 use super::quota::Quota;
 use super::reply::{Reply, error, json};
-use super::upgrade::{self, Admission, DialError, PeerProtocol, Version, parse_header};
+use super::upgrade::{self, Admission, DialError, PeerProtocol, Revoked, Version, parse_header};
 use crate::net::advertise::ServerAddress;
 use crate::net::identity::cluster::{Cluster, ClusterInfo};
 use crate::net::identity::known_peers::{Hello, KnownPeers};
 use crate::net::identity::random_id::{MemberAddr, RandomId};
-use crate::net::link::{self, Outbox};
+use crate::net::lane::LaneKind;
+use crate::net::link::{Connection, Outbox};
 use crate::net::links::Links;
 use crate::net::peer_addrs::PeerAddrs;
-use crate::net::session::Session;
 use netbelt_client::tls::Keyring;
 use netbelt_protocols::node_id::NodeId;
 
@@ -283,7 +282,8 @@ impl<S: RosterProtocol> Roster<S> {
                 let (roster, own_addr, to) = (Arc::clone(&self), own_addr.clone(), names[&peer]);
                 async move {
                     let name = format!("{to} at {addr}");
-                    link::keep_up(&name, &outbox, || dial(&addr, &roster, &own_addr, to)).await;
+                    let dial = |lane| dial(&addr, &roster, &own_addr, to, lane);
+                    peers::keep_up(&*roster, to, &name, &outbox, dial).await;
                 }
             });
             let _ = views.changed().await; // cannot fail: `self` owns the sender
@@ -471,10 +471,12 @@ async fn dial<S: RosterProtocol>(
     roster: &Roster<S>,
     own_addr: &ServerAddress,
     to: NodeId,
-) -> Result<Option<(TcpStream, Session)>, DialError> {
+    lane: LaneKind,
+) -> Result<Option<Connection>, DialError> {
     let handshake = roster.known.as_ref().map(|known| Handshake::new(known, to));
     let call = Caller { roster, to, handshake };
-    let dialled = peers::dial(addr, S::PROTOCOL, (roster.id, own_addr, roster.keyring.as_deref()), to, call).await;
+    let dialled =
+        peers::dial(addr, S::PROTOCOL, (roster.id, own_addr, roster.keyring.as_deref()), to, lane, call).await;
     let is_known_as_new = roster.known.as_ref().is_some_and(|known| handshake::record_dial(known, to, &dialled));
     let is_new = roster.known.as_ref().is_some_and(|known| known.is_new());
     let rejection = rejection_in(&dialled);
@@ -557,6 +559,10 @@ impl<S: RosterProtocol> Admission for Roster<S> {
 
     fn quota(&self) -> Option<&Quota> {
         self.quota.as_deref()
+    }
+
+    fn links(&self) -> &Links<S::Peer> {
+        &self.links
     }
 
     fn hello_in(headers: &HeaderMap) -> Result<Introduction, &'static str> {
@@ -652,7 +658,7 @@ impl<S: RosterProtocol> Admission for Roster<S> {
         move |content| self.screen_message(from, content, &mut is_ignored)
     }
 
-    async fn wait_until_revoked(&self, from: NodeId) {
+    async fn wait_until_revoked(&self, from: NodeId) -> Revoked {
         let incoming_boot = self.state().get(&from).and_then(|peer| peer.incoming_boot);
         let mut views = self.view.subscribe();
         let is_unwanted = |view: &View| {
@@ -661,10 +667,7 @@ impl<S: RosterProtocol> Admission for Roster<S> {
             view.addrs.is_cut(from) || is_other
         };
         let view = views.wait_for(is_unwanted).await.map(|view| view.addrs.is_cut(from)); // `self` owns the sender
-        match view {
-            Ok(true) => tracing::info!("disconnected {from}, as POST /cut asks"),
-            Ok(false) | Err(_) => tracing::warn!("disconnected {from}: another node answers at its place"),
-        }
+        if matches!(view, Ok(true)) { Revoked::Cut } else { Revoked::Replaced }
     }
 }
 

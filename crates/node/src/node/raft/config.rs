@@ -21,6 +21,8 @@ const COMMIT_RECORD_DELAY: Duration = Duration::from_millis(250);
 pub struct Config {
     /// The result of [`timing`].
     pub raft: raft::Config,
+    /// True if the user has set the election timeout, which then does not follow the network.
+    pub has_fixed_timeout: bool,
     /// The other members of a new cluster. In an existing cluster, only their addresses count.
     pub peers: BTreeMap<NodeId, String>,
     /// The address of a member of the cluster to join.

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use hyper::Method;
 use hyper::body::Bytes;
@@ -14,7 +15,7 @@ use crate::http::raft::{self, Dialler, Members, Served};
 use crate::net::driver::{Handle, Stopped};
 use crate::net::identity::data_dir::{self, STORE_FORMAT};
 use crate::net::identity::random_id::RandomId;
-use crate::net::link::{self, Outbox};
+use crate::net::link::Outbox;
 use crate::node::site::{SettingNames, Tasks};
 use crate::node::waiting::{ProgressLog, wait_for_founding};
 use netbelt_client::http::connection::Client;
@@ -22,6 +23,8 @@ use netbelt_protocols::defaults::{JOIN_PAUSE, REQUEST_TIMEOUT};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::Configuration;
 use netbelt_protocols::replicated::{Application, Replicated};
+
+const WARNING_CHECK: Duration = Duration::from_secs(1);
 
 /// Logs a membership change, and passes the new configuration to `members`.
 pub(super) fn on_members_changed(members: &Members, configuration: &Configuration) {
@@ -40,10 +43,7 @@ pub(super) fn on_members_changed(members: &Members, configuration: &Configuratio
 pub(super) async fn follow(dialler: Dialler, tasks: Tasks) {
     let keep_up = |to: NodeId, addr: String, outbox: Arc<Outbox>| {
         let dialler = dialler.clone();
-        tasks.until_end(async move {
-            let name = format!("{to} at {addr}");
-            link::keep_up(&name, &outbox, || raft::dial(&addr, &dialler, to)).await;
-        })
+        tasks.until_end(async move { raft::keep_up(&addr, &dialler, to, &outbox).await })
     };
     dialler.members.follow(keep_up).await;
 }
@@ -52,6 +52,17 @@ pub(super) async fn follow(dialler: Dialler, tasks: Tasks) {
 pub(super) async fn begin(machine: Handle<Replicated<impl Application>>, members: Arc<Members>) {
     wait_for_founding(members.known_peers()).await;
     let _ = machine.start().await; // fails only if the driver has stopped
+}
+
+/// Logs once that the election timeout is too short, when that shows.
+pub(super) async fn warn_of_short_timeout(node: Handle<Replicated<impl Application>>) -> Result<(), Stopped> {
+    loop {
+        tokio::time::sleep(WARNING_CHECK).await;
+        if let Some(warning) = node.inspect(|machine| raft::timeout_warning(machine.raft())).await? {
+            tracing::warn!("{warning}");
+            return Ok(());
+        }
+    }
 }
 
 /// Stores the cluster ID as soon as it appears in the replicated state.

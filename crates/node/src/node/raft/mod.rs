@@ -65,6 +65,9 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     let (mut log, mut machine, known) =
         loading::serve_during(&site, || recovery::recover::<A>(&site, &config, &mut dir))?;
     machine.set_limits(Budget::of_process().limits(u64::MAX));
+    if config.has_fixed_timeout {
+        machine.fix_timeouts();
+    }
     let quota = service.is_none().then(|| Arc::new(Quota::open(site.id, config.max_data, dir.path())));
     let reserve = reserve(&mut log, machine.application().snapshot_bytes());
     let path = quota.as_ref().map(|_| dir.path().to_owned());
@@ -91,6 +94,7 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
         }
     };
     let (driver, handle) = Driver::new(machine, entropy()?, site.busy_poll, writer, links, on_event);
+    members.links().measure_for(&handle, config.raft.heartbeat);
 
     let info = NodeInfo {
         id: site.id,
@@ -105,6 +109,9 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     tasks.spawn(warn_if_unreachable(config.place.clone(), config.peers.into_values().collect()));
     tasks.spawn(membership::begin(handle.clone(), Arc::clone(&members)));
     tasks.spawn(membership::learn_cluster(handle.clone(), Arc::clone(&members)));
+    if config.has_fixed_timeout {
+        tasks.spawn(membership::warn_of_short_timeout(handle.clone()));
+    }
     if let Some(path) = path {
         tasks.spawn(membership::record_switch(handle.clone(), path));
     }
@@ -132,7 +139,7 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     let (routes, watchers) = (routes(Arc::clone(&api), &listeners), listeners.clone());
     let on_stop = async move {
         watchers.dismiss_watchers();
-        api.transfer_leadership(*config.raft.election_timeout.end()).await;
+        api.transfer_leadership(None).await;
         if let Some(why) = disk.stall_reason() {
             tracing::warn!("{why}. Stopping without waiting for the disk");
             watchers.give_up();
