@@ -13,6 +13,8 @@ const MAX_ALLOWANCE: Duration = Duration::from_millis(650);
 const OUTAGE_MARGIN: Duration = Duration::from_millis(350);
 /// A large message fills the queues of a slow link, which then drops packets. The link counts as congested for this time.
 const CONGESTION: Duration = Duration::from_secs(2);
+/// A longer round trip is a fault of the measurement, or of the peer.
+const MAX_ROUND_TRIP: Duration = Duration::from_secs(5);
 /// Queues drain within seconds.
 const ROUND_TRIP_HALF_LIFE: u64 = 2;
 /// The longest silences of a lossy link are rare.
@@ -118,6 +120,7 @@ impl<P: Copy + Ord> Patience<P> {
             Observation::Receiving(peer) => self.links.entry(peer).or_default().congested_until = now + CONGESTION,
             Observation::RoundTrip(peer, took) => {
                 let link = self.links.entry(peer).or_default();
+                let took = took.min(MAX_ROUND_TRIP);
                 link.round_trips = [Some(took), link.round_trips[0]];
                 link.longest_round_trip.raise(now, took.min(link.round_trips[1].unwrap_or_default()));
             }
@@ -197,6 +200,7 @@ mod tests {
         assert_eq!(round_trips(&[400]).timeout(1), ms(850));
         assert_eq!(round_trips(&[400]).timeout(2), ms(150));
         assert_eq!(round_trips(&[1, 900, 1]).timeout(1), ms(150));
+        assert_eq!(round_trips(&[u64::MAX]).timeout(1), ms(10_050));
         let mut drained = round_trips(&[400, 400, 1, 1]);
         assert_eq!(drained.timeout(1), ms(850));
         drained.advance(Time::ZERO + ms(6000));

@@ -137,6 +137,17 @@ mod tests {
         assert_eq!(near.on_pulse(at(480), transmitted(far.next(at(350), true))), None);
     }
 
+    proptest::proptest! {
+        #[test]
+        fn any_frame_is_decoded_or_rejected(tag in 0..3_u8, rest in proptest::collection::vec(proptest::num::u8::ANY, 0..40)) {
+            let decoded = Urgent::decode([&[tag], &rest[..]].concat().into());
+            assert_eq!(decoded.is_ok(), tag == MESSAGE || tag == PULSE && rest.len() >= 25);
+            if let Ok(Urgent::Pulse(pulse)) = decoded {
+                assert_eq!(Exchange::default().on_pulse(Instant::now(), pulse), None);
+            }
+        }
+    }
+
     #[test]
     fn echo_for_earlier_process_is_no_round_trip() {
         let (mut peer, start) = (Exchange::default(), Instant::now());

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use super::{Effect, Effects, Input, Protocol, Time};
+use super::{Effect, Effects, Input, Observation, Protocol, Time};
 
 /// A state machine under test and its clock.
 pub(crate) struct Bench<P: Protocol> {
@@ -52,6 +52,12 @@ impl<P: Protocol> Bench<P> {
         effects
     }
 
+    pub(crate) fn observe(&mut self, observation: Observation<P::Peer>) -> StepEffects<P> {
+        let mut effects = Effects::new();
+        self.machine.observe(self.now, observation, &mut effects);
+        StepEffects::grouped(effects)
+    }
+
     pub(crate) fn fire(&mut self, timer: P::Timer) -> StepEffects<P> {
         self.step(Input::Elapsed(timer))
     }
@@ -65,6 +71,10 @@ impl<P: Protocol> StepEffects<P> {
     pub(crate) fn from_step(machine: &mut P, now: Time, input: Input<P>) -> Self {
         let mut effects = Effects::new();
         machine.step(now, input, &mut effects);
+        Self::grouped(effects)
+    }
+
+    fn grouped(mut effects: Effects<P>) -> Self {
         let mut did = Self::default();
         for effect in effects.drain() {
             match effect {

@@ -4,6 +4,7 @@
 
 mod applying;
 mod configuration;
+mod contact;
 mod elections;
 mod hostile_peers;
 mod members;

@@ -97,7 +97,8 @@ fn follower_resends_unanswered_read_index_request() {
     read(&mut node, 1);
     node.fire(Timer::Flush);
     node.advance_time(Duration::from_millis(200));
-    assert!(node.append(3, 2, (1, 1), &[], 0).timers.contains_key(&Timer::Flush));
-    let effects = node.fire(Timer::Flush);
-    assert_eq!(effects.sent, [(n(3), Message { term: Term(2), body: Body::ReadIndex { question: 1 } })]);
+    let again = (n(3), Message { term: Term(2), body: Body::ReadIndex { question: 0 } });
+    assert_eq!(node.append(3, 2, (1, 1), &[], 0).sent.last(), Some(&again));
+    let slow_answer = Body::ReadIndexIs { question: 0, index: Index(0) };
+    assert_eq!(ready_tickets(&node.receive(3, 2, slow_answer)), [1]);
 }

@@ -35,6 +35,14 @@ impl StepEffects {
         self.sent.iter().filter_map(next).collect()
     }
 
+    fn chunks_sent(&self) -> Vec<u64> {
+        let number = |(_, message): &(NodeId, Message)| match &message.body {
+            Body::InstallSnapshot(part) => Some(part.number),
+            _ => None,
+        };
+        self.sent.iter().filter_map(number).collect()
+    }
+
     fn chunks_wanted(&self) -> Vec<u64> {
         let wanted = |event: &Event| if let Event::ChunkWanted { number, .. } = event { Some(*number) } else { None };
         self.events.iter().filter_map(wanted).collect()
@@ -201,15 +209,6 @@ fn leader_sends_snapshot_if_follower_needs_compacted_entries() {
     assert!(
         matches!(&effects.sent[0].1.body, Body::InstallSnapshot(part) if part.last == at(2, 3) && part.number == 0)
     );
-    // The leader resends a lost chunk, and restarts at chunk 0 if the follower has lost all chunks.
-    for _ in 0..4 {
-        node.advance_time(Duration::from_millis(50));
-        node.matched(2, 2, 3);
-        node.receive(3, 2, Body::Appended { round: Round(0), outcome: AppendOutcome::Matched(Index(0)) });
-        let effects = node.fire(Timer::Heartbeat);
-        let again = effects.sent.iter().any(|(_, message)| matches!(message.body, Body::InstallSnapshot(_)));
-        assert_eq!(again, node.now.since_epoch() == Duration::from_millis(150), "at {:?}", node.now);
-    }
     let request_chunk = |next| Body::Installing { last: at(2, 3), next };
     assert_eq!(node.receive(3, 2, request_chunk(1)).chunks_wanted(), [1]);
     node.step(Input::Requested(offer(1, false)));
@@ -221,6 +220,53 @@ fn leader_sends_snapshot_if_follower_needs_compacted_entries() {
     let effects = node.matched(3, 2, 3);
     assert!(effects.events.iter().any(|event| matches!(event, Event::ChunksUnwanted { to } if *to == n(3))));
     assert_eq!(effects.appends()[0].1.prev, at(2, 3), "and then the entries that follow it");
+}
+
+/// Passes a message of n3 to the leader, and supplies the chunks that it wants. Returns the numbers of the chunks that it sends.
+fn supply(node: &mut TestNode, from_follower: Body) -> Vec<u64> {
+    let mut effects = node.receive(3, 2, from_follower);
+    let mut sent = effects.chunks_sent();
+    while let [number] = effects.chunks_wanted()[..] {
+        let offer = Command::OfferChunk { to: n(3), number, data: Bytes::from_static(b"x"), done: number == 9 };
+        effects = node.step(Input::Requested(offer));
+        sent.extend(effects.chunks_sent());
+    }
+    sent
+}
+
+fn wants(next: u64) -> Body {
+    Body::Installing { last: at(2, 3), next }
+}
+
+fn acknowledges(round: u64) -> Body {
+    Body::Appended { round: Round(round), outcome: AppendOutcome::Matched(Index(0)) }
+}
+
+#[test]
+fn window_of_chunks_grows_with_each_acknowledgement() {
+    let mut node = leader_with_compacted_log();
+    assert_eq!(supply(&mut node, empty_log()), [0]);
+    assert_eq!(supply(&mut node, wants(1)), [1, 2]);
+    assert_eq!(supply(&mut node, wants(3)), [3, 4, 5, 6]);
+    assert_eq!(supply(&mut node, wants(2)), [0; 0], "an overtaken response");
+    assert_eq!(supply(&mut node, wants(6)), [7, 8, 9]);
+    assert_eq!(node.machine.installed_bytes(n(3)), Some(6));
+}
+
+#[test]
+fn chunk_is_resent_only_if_later_append_is_acknowledged_first() {
+    let mut node = leader_with_compacted_log();
+    for message in [empty_log(), wants(1), wants(3)] {
+        supply(&mut node, message);
+    }
+    for _ in 0..30 {
+        node.advance_time(Duration::from_secs(1));
+        node.matched(2, 2, 3);
+        assert_eq!(node.fire(Timer::Heartbeat).chunks_sent(), [0; 0]);
+    }
+    assert_eq!(supply(&mut node, acknowledges(0)), [0; 0], "that append was ahead of the chunks");
+    assert_eq!(supply(&mut node, acknowledges(1)), [3]);
+    assert_eq!(supply(&mut node, wants(5)), [5, 6, 7, 8, 9], "chunk 4 had arrived");
 }
 
 /// A follower that cannot decode the snapshot acknowledges heartbeats but no chunks. It must not block the leader's log compaction.
@@ -281,6 +327,10 @@ fn slow_follower_gets_snapshot_after_log_compaction() {
     }
     assert_eq!(node.machine.progress().unwrap()[&n(2)].next_index, Index(5), "its window is full");
     node.snapshot();
+    assert_eq!(node.machine.log().first_index(), Index(3), "a reachable follower keeps its entries");
+    node.advance_time(Duration::from_millis(150));
+    node.matched(3, 2, 6);
+    node.fire(Timer::Heartbeat);
     let prev = node.fire(Timer::Heartbeat).appends()[0].1.prev;
     assert_eq!(prev, Position::ORIGIN, "what came before its next entry is gone");
     assert_eq!(node.matched(2, 2, 0).chunks_wanted(), [0]);
@@ -289,8 +339,8 @@ fn slow_follower_gets_snapshot_after_log_compaction() {
 #[test]
 fn unreachable_follower_gets_no_snapshot() {
     let mut node = leader_with_compacted_log();
-    assert_eq!(node.receive(3, 2, empty_log()).chunks_wanted(), [0]);
-    node.advance_time(Duration::from_millis(150));
+    assert_eq!(supply(&mut node, empty_log()), [0]);
+    node.advance_time(Duration::from_secs(60));
     node.matched(2, 2, 3);
     let effects = node.fire(Timer::Heartbeat);
     assert!(effects.events.iter().any(|event| matches!(event, Event::ChunksUnwanted { to } if *to == n(3))));

@@ -1,0 +1,98 @@
+//! Tests of timeouts and reads on slow and far links.
+
+use super::*;
+use crate::protocol::Observation;
+
+const MS: Duration = Duration::from_millis(1);
+
+/// Returns a follower of n3 in term 2.
+fn follower() -> TestNode {
+    let mut node = TestNode::with_log(2, &[1]);
+    node.advance_time(1000 * MS);
+    node.append(3, 2, (1, 1), &[], 0);
+    node
+}
+
+fn election_timer(effects: &StepEffects) -> Option<(u128, u128)> {
+    effects.timers.get(&Timer::Election).map(|range| (range.start().as_millis(), range.end().as_millis()))
+}
+
+#[test]
+fn follower_times_out_by_round_trip_to_its_leader_unless_fixed() {
+    let mut node = follower();
+    node.observe(Observation::RoundTrip(n(2), 400 * MS));
+    assert_eq!(election_timer(&node.append(3, 2, (1, 1), &[], 0)), Some((150, 300)));
+    node.observe(Observation::RoundTrip(n(3), 200 * MS));
+    assert_eq!(election_timer(&node.append(3, 2, (1, 1), &[], 0)), Some((450, 600)));
+    assert_eq!(election_timer(&node.fire(Timer::Election)), Some((850, 1400)), "an election waits for every voter");
+    node.machine.fix_timeouts();
+    assert_eq!(election_timer(&node.append(3, 2, (1, 1), &[], 0)), Some((150, 300)));
+}
+
+#[test]
+fn pulses_and_bytes_of_the_leader_are_contact() {
+    let mut node = follower();
+    node.advance_time(140 * MS);
+    assert_eq!(election_timer(&node.observe(Observation::Pulse(n(2)))), None);
+    assert_eq!(election_timer(&node.observe(Observation::Pulse(n(3)))), Some((150, 300)));
+    assert_eq!(election_timer(&node.observe(Observation::Receiving(n(3)))), Some((700, 850)));
+    node.advance_time(600 * MS);
+    assert_eq!(node.request_vote(2, 3, Ballot::PreVote, (1, 1)).votes(), []);
+}
+
+#[test]
+fn leader_stays_while_pulses_arrive_and_outlasts_its_own_pause() {
+    let mut node = TestNode::established_leader();
+    for observation in [Observation::Pulse(n(2)), Observation::Late(650 * MS), Observation::Pulse(n(2))] {
+        node.advance_time(650 * MS);
+        node.observe(observation);
+        node.fire(Timer::Heartbeat);
+        assert_eq!(node.machine.role(), RoleName::Leader, "{observation:?}");
+    }
+    node.advance_time(700 * MS);
+    node.fire(Timer::Heartbeat);
+    assert_eq!((node.machine.role(), node.machine.audience()), (RoleName::Follower, Audience::Nobody));
+}
+
+#[test]
+fn follower_does_not_wait_for_leader_whose_process_has_ended() {
+    let mut node = follower();
+    node.observe(Observation::Receiving(n(3)));
+    assert_eq!(election_timer(&node.observe(Observation::Refused(n(2)))), None);
+    assert_eq!(election_timer(&node.observe(Observation::Refused(n(3)))), Some((25, 175)));
+    assert_eq!(node.request_vote(2, 3, Ballot::PreVote, (1, 1)).votes(), [(n(2), true)]);
+}
+
+#[test]
+fn paused_follower_postpones_its_election_but_not_for_ever() {
+    let mut node = follower();
+    node.advance_time(5000 * MS);
+    assert_eq!(election_timer(&node.observe(Observation::Late(4800 * MS))), Some((100, 250)));
+    node.advance_time(300 * MS);
+    assert_eq!(election_timer(&node.observe(Observation::Late(50 * MS))), None);
+}
+
+#[test]
+fn pre_candidate_gives_way_to_better_rival_once() {
+    let mut node = follower();
+    node.observe(Observation::RoundTrip(n(2), MS));
+    for role in [RoleName::Follower, RoleName::PreCandidate] {
+        node.fire(Timer::Election);
+        assert_eq!(node.request_vote(2, 3, Ballot::PreVote, (1, 1)).votes(), [(n(2), true)]);
+        assert_eq!(node.machine.role(), role);
+    }
+}
+
+#[test]
+fn read_round_overtakes_large_entries() {
+    for (size, overtakes) in [(100, false), (100_000, true)] {
+        let mut node = TestNode::established_leader();
+        node.step(Input::Requested(Command::Propose { ticket: Ticket(1), command: vec![0; size].into() }));
+        node.fire(Timer::Flush);
+        node.step(Input::Requested(Command::Read { ticket: Ticket(2) }));
+        let urgent: Vec<_> =
+            node.fire(Timer::Flush).sent.into_iter().filter(|(_, sent)| Raft::is_urgent(sent)).collect();
+        let expected = (n(2), Message { term: Term(1), body: Body::Heartbeat { round: Round(1) } });
+        assert_eq!(urgent, Vec::from_iter(overtakes.then_some(expected)));
+    }
+}
