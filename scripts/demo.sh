@@ -108,7 +108,7 @@ show_when "replica-node dump ${replica}1" "\"$winner\""
 show 'netbelt cluster down'
 
 step "raft-node, raft-ctl: three clients count under a lock, and the count survives the leader"
-show "netbelt cluster up -q --port ${raft#*:}1 -- --election-timeout 500ms..1s" '^3 nodes'
+show "netbelt cluster up -q --port ${raft#*:}1" '^3 nodes'
 show 'export RAFT_NODES=$(netbelt cluster nodes)'
 show 'raft-ctl set count 0 --timeout 1m' '^ok'
 show "seq 3 | worker-pool -j 3 -- raft-ctl lock turn -q -- sh -c 'raft-ctl set count \$((\$(raft-ctl get count) + 1))'"

@@ -301,8 +301,6 @@ logged() {
     for log in "$@"; do eventually grep -q "$pattern" "$log" || fail "$log lacks '$pattern': $(tail -n 3 "$log")"; done
 }
 
-# With the default timeout, a busy machine causes elections that a script does not expect.
-steady=--election-timeout=500ms..1s
 # Chooses a temporary directory and ports for a Raft cluster. The cluster is stopped and deleted at exit.
 begin_cluster() {
     find_tools raft-node raft-ctl
@@ -311,7 +309,7 @@ begin_cluster() {
     end_with end_cluster
     chosen_port=${RAFT_PORT:-}
     reserve_ports
-    export RAFT_PORT="$port" RAFT_FLAGS="${RAFT_FLAGS:-$steady}"
+    export RAFT_PORT="$port"
 }
 end_cluster() {
     cluster down >/dev/null 2>&1 || true

@@ -18,7 +18,7 @@ show_everywhere() {
 }
 
 step "Three raft-node processes elect a leader"
-show "netbelt cluster up -q --port $port -- --election-timeout 500ms..1s" '^3 nodes'
+show "netbelt cluster up -q --port $port" '^3 nodes'
 show 'export RAFT_NODES=$(netbelt cluster nodes)'
 show_when 'raft-ctl status' ' leader '
 

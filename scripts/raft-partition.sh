@@ -56,7 +56,7 @@ up_in_namespaces() {
         done
         # shellcheck disable=SC2086  # one word a peer
         ip netns exec "$(ns n$number)" "$NETBELT_BIN/raft-node" --id n$number --listen "$subnet.$number:7001" --insecure \
-            $peers "$steady" --data-dir "$RAFT_DIR/n$number" >"$RAFT_DIR/n$number.log" 2>&1 </dev/null &
+            $peers --data-dir "$RAFT_DIR/n$number" >"$RAFT_DIR/n$number.log" 2>&1 </dev/null &
         echo $! >>"$RAFT_DIR/pids"
     done
     eventually ctl leader || fail "no leader within 30 s"

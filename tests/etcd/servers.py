@@ -105,8 +105,7 @@ class Cluster(Servers):
             run("raft-node", "keygen", "--etcd", self.key, "--out", self.certs)
             self.tls = {"ca": self.certs / "ca.crt", "identity": (self.certs / "client.crt", self.certs / "client.key")}
         with_key = ["--key-file", self.key] * key
-        # A busy machine must not cause an election.
-        self.options = [*options, *with_key, "--busy-poll=0s", *["--election-timeout=2s..3s", "--heartbeat=200ms"] * (size > 1)]
+        self.options = [*options, *with_key, "--busy-poll=0s"]
         self.ctl = ["raft-ctl", "--nodes", self.endpoints, "--timeout=30s", *with_key]
         for name in self.addrs:
             self.start(name)

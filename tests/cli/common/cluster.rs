@@ -52,15 +52,12 @@ fn is_free(port: u16) -> bool {
     probe.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, port)).into()).is_ok()
 }
 
-/// Election timeout that is long enough for a machine that is busy with other tests.
-const ELECTION_TIMEOUT: &str = "2s..3s";
-
 /// A cluster of nodes n1, n2, ... with their data in one temporary directory. The nodes are killed on drop.
 #[derive(Debug)]
 pub(crate) struct Cluster {
     members: Vec<Member>,
     dir: TempDir,
-    election_timeout: &'static str,
+    election_timeout: Option<&'static str>,
 }
 
 #[derive(Debug)]
@@ -73,17 +70,16 @@ impl Cluster {
     /// Starts three nodes and waits for a leader.
     #[track_caller]
     pub(crate) fn of_three() -> Self {
-        Self::with_election_timeout(ELECTION_TIMEOUT)
+        Self::of_three_not_started().started()
     }
 
-    /// Starts three nodes with the given election timeout, and waits until they have a leader and have stored the cluster's id.
+    /// Starts the nodes, and waits until they have a leader and have stored the cluster's id.
     #[track_caller]
-    pub(crate) fn with_election_timeout(election_timeout: &'static str) -> Self {
-        let mut cluster = Self::of_three_not_started().with_timeout(election_timeout);
-        (0..3).for_each(|number| cluster.restart(number));
-        (0..3).for_each(|number| cluster.wait_for_stored_id(number));
-        cluster.leader();
-        cluster
+    pub(crate) fn started(mut self) -> Self {
+        (0..3).for_each(|number| self.restart(number));
+        (0..3).for_each(|number| self.wait_for_stored_id(number));
+        self.leader();
+        self
     }
 
     /// The first leader commits the id only after its election.
@@ -101,12 +97,12 @@ impl Cluster {
     pub(crate) fn of_three_not_started() -> Self {
         let members = (0..3).map(|_| Member { addr: ([127, 0, 0, 1], reserve_port()).into(), node: None });
         let dir = super::data_dir();
-        Self { members: members.collect(), dir, election_timeout: ELECTION_TIMEOUT }
+        Self { members: members.collect(), dir, election_timeout: None }
     }
 
     /// Sets the election timeout of the nodes that are started later.
     pub(crate) fn with_timeout(self, election_timeout: &'static str) -> Self {
-        Self { election_timeout, ..self }
+        Self { election_timeout: Some(election_timeout), ..self }
     }
 
     pub(crate) fn command(&self, number: usize) -> Command {
@@ -131,7 +127,7 @@ impl Cluster {
     pub(crate) fn command_without_peers(&self, number: usize, listen: &str, data_dir: &Path) -> Command {
         let mut command = raft_node();
         command.args(["--id", &Self::id(number), "--listen", listen, "--json"]);
-        command.args(["--heartbeat", "50ms", "--election-timeout", self.election_timeout]);
+        command.args(self.election_timeout.map(|range| format!("--election-timeout={range}")));
         command.arg("--data-dir").arg(data_dir);
         command
     }
@@ -243,8 +239,9 @@ pub(crate) fn wait_for_health(cluster: &Cluster, number: usize, texts: &[&str]) 
 /// Watches the given nodes for twice the longest election timeout, and asserts that none of them ever reports a leader.
 #[track_caller]
 pub(crate) fn assert_no_leader(cluster: &Cluster, numbers: &[usize]) {
-    let (_, longest) = cluster.election_timeout.split_once("..").expect("a range");
-    throughout(2 * netbelt_base::duration::parse(longest).expect("a duration"), || {
+    let longest =
+        numbers.iter().filter_map(|number| status(cluster.addr(*number)).ok()?["electionTimeoutMs"][1].as_u64());
+    throughout(2 * Duration::from_millis(longest.max().expect("they run")), || {
         for number in numbers {
             let status = status(cluster.addr(*number)).expect("it runs");
             assert!(status["leaderId"].is_null(), "{status}");

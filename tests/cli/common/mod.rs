@@ -145,11 +145,10 @@ pub(crate) fn with_128_mib(command: &Command) -> Command {
     inside(shell, command)
 }
 
-/// Returns a `raft-node` command for node `id`, with a free port, data in `dir`, and timeouts that are long enough for a busy machine.
+/// Returns a `raft-node` command for node `id`, with a free port and data in `dir`.
 pub(crate) fn node_in(dir: &Path, id: &str) -> Command {
     let mut command = raft_node();
     command.args(["--id", id, "--listen", "127.0.0.1:0", "--json"]).arg("--data-dir").arg(dir.join(id));
-    command.args(["--heartbeat", "50ms", "--election-timeout", "1s..2s"]);
     command
 }
 

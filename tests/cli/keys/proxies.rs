@@ -144,7 +144,7 @@ fn wait_for_event(stream: &Process, text: &str) {
 #[test]
 #[ignore = "slow"]
 fn raft_node_is_watched_failed_over_and_scraped() {
-    let Some(mut site) = Site::start(raft_node, "n", &["--election-timeout", "1s..2s"]) else { return };
+    let Some(mut site) = Site::start(raft_node, "n", &[]) else { return };
     let set = |site: &Site, value| site.through_haproxy("/kv", &["-d", &http::set_body("colour", value)]);
     set(&site, "green");
     let watch = site.stream_through_nginx("/watch?after=0");

@@ -55,7 +55,6 @@ fn id(number: usize) -> NodeId {
 fn config(dir: &Path, number: usize) -> Config {
     let mut config =
         Config::new("list", id(number), format!("127.0.0.1:{}", reserve_port()), dir.join(format!("n{number}")));
-    config.election_timeout = Duration::from_secs(2)..=Duration::from_secs(3);
     config.request_timeout = WAIT_TIMEOUT;
     config
 }

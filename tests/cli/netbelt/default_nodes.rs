@@ -29,7 +29,6 @@ impl Machine {
         for variable in ["NETBELT_BIN", "RAFT_DIR", "RAFT_PORT", "REPLICA_DIR", "REPLICA_PORT"] {
             command.env_remove(variable);
         }
-        command.env("RAFT_FLAGS", "--election-timeout 1s..2s"); // a busy machine can stall a node for longer than the default
         self.net.on(1, &command)
     }
 

@@ -20,7 +20,7 @@ fn listing(dir: &Path) -> Vec<String> {
 fn script_stops_the_nodes_and_leaves_nothing() {
     for kind in ["raft", "replica"] {
         let place = Place::new(kind);
-        place.cluster("up 2 -- --heartbeat 50ms --election-timeout 1s..2s").expect(0);
+        place.cluster("up 2").expect(0);
         place.cluster("pause n2").expect(0);
         let mut command = place.command(Command::new(script(&format!("{kind}-cluster.sh"))), "destroy --json");
         command.env("NETBELT_BIN", Path::new(NETBELT).parent().unwrap());

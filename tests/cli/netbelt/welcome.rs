@@ -27,7 +27,7 @@ fn examples_write_and_read_on_every_node() {
     }
     for kind in ["raft", "replica"] {
         let place = Place::new(kind);
-        place.cluster("up 2 -- --heartbeat 50ms --election-timeout 1s..2s").expect(0);
+        place.cluster("up 2").expect(0);
         for (node, addr) in (1..).zip(place.line("nodes").split(',')) {
             eventually("a follower has a leader and the value", || {
                 let page = http::get(addr.parse().unwrap(), "/").unwrap().expect(200).text();

@@ -29,7 +29,7 @@ fn acknowledged_writes_survive_kill_of_all_nodes() {
 fn acknowledged_writes_survive_random_kills() {
     const SEED: u64 = 20_260_102;
     let mut rng = ChaCha8Rng::seed_from_u64(SEED);
-    let mut cluster = Cluster::with_election_timeout("200ms..400ms");
+    let mut cluster = Cluster::of_three();
     let writers = Writers::start(&cluster.addrs(), "chaos", 4);
     for round in 0..10 {
         writers.wait_for_more(20 + rng.next_u32() as usize % 30);

@@ -316,7 +316,7 @@ fn leader_transfers_leadership_if_its_disk_stalls() {
 #[test]
 #[ignore = "slow"]
 fn cluster_keeps_leader_when_each_sync_takes_250_ms() {
-    let cluster = Cluster::with_election_timeout("600ms..1200ms");
+    let cluster = Cluster::of_three_not_started().with_timeout("600ms..1200ms").started();
     cluster.leader();
     let mut saboteurs = Vec::new();
     for number in 0..3 {

@@ -108,7 +108,7 @@ fn run_random_operation(
 #[ignore = "slow"]
 fn history_is_linearizable_despite_leader_failures() {
     const SEED: u64 = 20_260_103;
-    let mut cluster = Cluster::with_election_timeout("200ms..400ms");
+    let mut cluster = Cluster::of_three();
     let (addrs, stop, count, epoch) = (cluster.addrs(), AtomicBool::new(false), AtomicUsize::new(0), Instant::now());
     let mut histories: Vec<Vec<Span<Op>>> = vec![Vec::new(); KEYS];
     std::thread::scope(|scope| {

@@ -130,7 +130,7 @@ fn new_node_receives_snapshot_after_log_compaction() {
             "--peer",
             &format!("{peer}={}", addrs[1 - number]),
         ]);
-        command.args(["--election-timeout", "2s..3s", "--data-dir"]).arg(dir.path().join(id));
+        command.arg("--data-dir").arg(dir.path().join(id));
         TestNode::start(command)
     });
     both.iter().for_each(TestNode::wait_healthy);

@@ -18,6 +18,7 @@ mod linearizability;
 mod locks;
 mod lost_majority;
 mod members;
+mod network;
 mod origin;
 mod partition;
 mod store;

@@ -45,6 +45,7 @@ fn status_endpoint_returns_all_documented_fields() {
         "nodeId": "n1", "state": "leader", "leaderId": "n1", "votedFor": "n1", "logLength": 5, "firstIndex": 1,
         "lastIndex": 5, "commitIndex": 5, "lastApplied": 5, "snapshotIndex": 0, "members": members, "health": "ok",
         "warnings": [], "keys": 2, "dataBytes": 644, "version": 2, "electionReason": "start",
+        "electionTimeoutMs": [150, 300],
     });
     assert_eq!(status, expected);
     for path in ["/health", "/readyz", "/livez"] {
