@@ -90,9 +90,11 @@ impl Raft {
     }
 
     /// Frees one batch of the obsolete entries, except those that a follower still needs. On a slow link, it would otherwise get one
-    /// snapshot after another.
+    /// snapshot after another. Without `retained_bytes`, nothing is kept for a lagging follower.
     pub(super) fn compact(&mut self, out: &mut Effects<Self>) {
-        let through = self.limit_to_installs(self.limit_to_followers(self.last_obsolete));
+        let retains = self.config.retained_bytes > 0;
+        let obsolete = if retains { self.limit_to_followers(self.last_obsolete) } else { self.last_obsolete };
+        let through = self.limit_to_installs(obsolete);
         let (base, batch) = (self.log.base().index, self.config.apply_batch.min(COMPACT_BATCH));
         let part = through.min(Index(base.0 + batch));
         if part > base {
