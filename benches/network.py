@@ -296,12 +296,13 @@ class Load:
     async def run(self) -> None:
         numbers = {size: itertools.count() for size in KEYS}
         sizes = random.Random(0).sample(SIZES, len(SIZES))
-        await asyncio.sleep(random.random())
+        began = time.monotonic() + random.random()
+        first = random.randrange(len(sizes))  # keeps the clusters from sending their large values at one moment
         async with background() as start:
-            # The random start keeps the clusters from sending their large values at one moment.
-            for node, size in zip(itertools.cycle(FOUNDERS), itertools.islice(itertools.cycle(sizes), random.randrange(len(sizes)), None)):
+            for count, node in enumerate(itertools.cycle(FOUNDERS)):
+                await asyncio.sleep(began + count / WRITES_PER_SECOND - time.monotonic())
+                size = sizes[(first + count) % len(sizes)]
                 start(self.write(node, size, next(numbers[size])))
-                await asyncio.sleep(1 / WRITES_PER_SECOND)
 
 
 async def measure_writes(cluster: Cluster, row: Json) -> None:
@@ -369,6 +370,7 @@ async def measure_failover(cluster: Cluster, row: Json) -> None:
         else:
             cluster.network.cut(leader)
         row.setdefault(f"{fault}_s", []).append(await first_write(cluster, [node for node in FOUNDERS if node != leader]))
+        await asyncio.sleep(2)  # a shorter fault would look like a bad link, and raise the timeouts of the next round
         cluster.network.cut(0)
         if fault == "kill":
             await kill(cluster.processes[leader])
