@@ -22,7 +22,7 @@ pub(crate) struct Budget(u64);
 
 impl Budget {
     pub(crate) fn of_process() -> Self {
-        static BUDGET: LazyLock<Budget> = LazyLock::new(|| Budget::of(system_memory::limit().unwrap_or(u64::MAX)));
+        static BUDGET: LazyLock<Budget> = LazyLock::new(|| Budget::of(system_memory::limit()));
         *BUDGET
     }
 
