@@ -167,6 +167,15 @@ fn leader_hands_over_immediately_on_shutdown() {
 }
 
 #[test]
+fn node_exits_if_its_directory_is_lost() {
+    let mut electors = Electors::of(1, &flags(&["--quorum"])).started();
+    std::fs::rename(electors.dir().join("1.bully"), electors.dir().join("gone")).unwrap();
+    let process = &mut electors.node_mut(1).process;
+    process.err.line_with("deleted, moved or replaced");
+    assert_eq!(process.wait_for_exit().code(), Some(6));
+}
+
+#[test]
 fn wiped_node_does_not_vote() {
     let mut electors = Electors::of(3, &flags(&["--quorum"])).started();
     let term = electors.wait_for(3);

@@ -20,6 +20,7 @@ mod lost_majority;
 mod members;
 mod network;
 mod origin;
+mod outages;
 mod partition;
 mod store;
 mod switch;

@@ -1,4 +1,4 @@
-//! Tests of `replica-node` on a full disk. They need root and `mount`, and are skipped with a message otherwise.
+//! Tests of `replica-node` on a full or lost disk. Those on a full disk need root and `mount`, and are skipped with a message otherwise.
 
 use std::fs;
 
@@ -7,7 +7,22 @@ use serde_json::json as object;
 use super::{command_in, get, json, put, send_request, wait_leader};
 use crate::common::http::Http;
 use crate::common::mount::Mount;
-use crate::common::{Server, data_dir, eventually};
+use crate::common::{Server, data_dir, eventually, replica_node, run};
+
+#[test]
+fn node_without_its_log_acknowledges_no_write_but_gives_a_dump() {
+    let dir = data_dir();
+    let node = Server::start(command_in(dir.path(), &[]));
+    wait_leader(&node);
+    put(&node, "/key/kept", "1").expect(200);
+    fs::rename(dir.path().join("node-1.replica/log"), dir.path().join("log")).unwrap();
+    let write = put(&node, "/key/other", "2");
+    assert!(matches!(write.status, 503 | 504) && write.error().contains("deleted, moved or replaced"), "{write:?}");
+    assert!(get(&node, "/health").expect(503).text().contains("deleted, moved or replaced"));
+    let mut dump = replica_node();
+    dump.args(["dump", "--local", &node.addr.to_string()]);
+    assert!(run(dump).expect(0).stdout.contains("kept"));
+}
 
 #[test]
 #[ignore = "slow"]

@@ -10,6 +10,8 @@ pub(super) const DUPLICATE: &str = "duplicate-id";
 pub(super) const OTHER_SETTINGS: &str = "other-settings";
 /// Error code: the dialling node is not in the receiver's list of peers.
 pub(super) const UNKNOWN_NODE: &str = "unknown-node";
+/// Error code: the dialling node was removed from the cluster. Its name may belong to a new member.
+pub(super) const REMOVED: &str = "removed";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum DialOutcome {
@@ -54,6 +56,7 @@ fn code_from_message(why: &str) -> Option<&'static str> {
         ("there are two nodes ", DUPLICATE),
         ("the settings of ", OTHER_SETTINGS),
         (" is none of the peers of ", UNKNOWN_NODE),
+        (" was removed from the cluster of ", REMOVED),
     ];
     words.into_iter().find(|(words, _)| why.contains(words)).map(|(_, code)| code)
 }

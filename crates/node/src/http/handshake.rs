@@ -12,9 +12,10 @@
 use hyper::StatusCode;
 use hyper::header::HeaderMap;
 
+use super::dial_outcome::{REMOVED, rejection_in};
 use super::hello::{hello_in, introduce};
 use super::peers::Verdict;
-use super::reply::{Reply, error};
+use super::reply::{Refusal, Reply, error};
 use super::upgrade::DialError;
 use crate::net::identity::known_peers::{Hello, KnownPeers, PeerRejected};
 use crate::net::identity::random_id::MemberAddr;
@@ -88,6 +89,9 @@ pub(super) fn record_dial<T>(known: &KnownPeers, to: NodeId, dialled: &Result<T,
             ..
         }) => {
             known.refused_by(to.as_str(), Some(reason));
+            if rejection_in(dialled).is_some_and(|rejection| rejection.code == Some(REMOVED)) {
+                known.record_removal(to.as_str());
+            }
             return known.is_new() && *status == StatusCode::CONFLICT;
         }
         Err(DialError::Refused { .. }) => {}
@@ -125,7 +129,13 @@ pub(super) fn reject(known: &KnownPeers, from: NodeId, hello: &Hello, rejected: 
         PeerRejected::Removed { .. } | PeerRejected::NotAMember { .. } => StatusCode::FORBIDDEN,
         PeerRejected::Forgetful { .. } => StatusCode::SERVICE_UNAVAILABLE,
     };
-    error_with_identity(known, from, hello, status, &known.rejection_message(rejected))
+    let why = known.rejection_message(rejected);
+    let reply = if known.is_removal(rejected) {
+        Refusal::with_code(status, REMOVED, &why).into_reply()
+    } else {
+        error(status, &why)
+    };
+    with_identity(known, from, hello, reply)
 }
 
 /// Accepts a verified peer, and returns this node's identity headers for the response. Fails with a 503 response if either node has a new,
@@ -134,15 +144,15 @@ pub(super) fn accept(known: &KnownPeers, id: NodeId, from: NodeId, hello: &Hello
     let new = if known.is_new() { Some(id) } else { (hello.has_begun == Some(false)).then_some(from) };
     if let Some(new) = new {
         let why = format!("{new} has a new, empty data directory and waits for its peers");
-        return Err(error_with_identity(known, from, hello, StatusCode::SERVICE_UNAVAILABLE, &why));
+        return Err(with_identity(known, from, hello, error(StatusCode::SERVICE_UNAVAILABLE, &why)));
     }
     let mut own = HeaderMap::new();
     introduce_to(known, from, hello, &mut own);
     Ok(own)
 }
 
-fn error_with_identity(known: &KnownPeers, from: NodeId, hello: &Hello, status: StatusCode, why: &str) -> Box<Reply> {
-    let mut refusal = Box::new(error(status, why));
+fn with_identity(known: &KnownPeers, from: NodeId, hello: &Hello, refusal: Reply) -> Box<Reply> {
+    let mut refusal = Box::new(refusal);
     introduce_to(known, from, hello, refusal.headers_mut());
     refusal
 }

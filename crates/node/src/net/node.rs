@@ -15,11 +15,11 @@ use netbelt_protocols::protocol::Protocol;
 /// 2. `server` gets up to [`DRAIN`] to finish its open requests.
 /// 3. The driver stops. This step is last, because the open requests need the driver.
 ///
-/// If the disk is full, this function calls `halt` and drops all further input. The node's state can still be inspected until `stop` is
-/// cancelled. Writes that did not reach the disk are never acknowledged.
+/// If the disk is full or the log is lost, this function calls `halt` and drops all further input. The node's state can still be inspected
+/// until `stop` is cancelled. Writes that did not reach the disk are never acknowledged.
 ///
 /// # Errors
-/// If the disk fails for another reason than lack of space, or stalls during shutdown.
+/// If the disk fails for another reason, or stalls during shutdown.
 pub async fn run<P, T, J, F>(
     mut driver: Driver<P, T, J, F>,
     server: JoinHandle<()>,
@@ -44,7 +44,7 @@ where
         drain.cancel();
     });
     match driver.run(drained.clone()).await {
-        Err(error @ disk::Error::NoSpace { .. }) => {
+        Err(error) if matches!(error, disk::Error::NoSpace { .. }) || error.is_loss() => {
             halt(&error);
             driver.only_inspect(drained).await;
             Ok(())

@@ -1,7 +1,7 @@
 //! Writes log records on a separate thread, so that the state machine keeps running. Each batch takes one write and one `fdatasync`.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
@@ -16,6 +16,9 @@ use netbelt_protocols::defaults::DISK_STALL_TIMEOUT;
 use netbelt_protocols::protocol::NoRecord;
 use netbelt_protocols::wire::Wire;
 
+/// Interval at which a node checks all files of its log. The current segment is also checked before each acknowledgement.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Makes the records of a protocol state machine durable, one batch at a time.
 pub trait Journal<R> {
     /// Starts to write a batch. Wait for [`Journal::done`] before writing the next batch.
@@ -27,7 +30,7 @@ pub trait Journal<R> {
     /// Returns true if [`Journal::done`] would return immediately.
     fn is_done(&self) -> bool;
 
-    /// Waits until the current batch is durable or has failed. Never returns if no batch is being written.
+    /// Waits until the current batch is durable or has failed. Without a batch, returns only if the journal fails.
     fn done(&mut self) -> impl Future<Output = Result<(), disk::Error>>;
 }
 
@@ -95,10 +98,16 @@ impl<R> Default for RecordKind<R> {
 #[derive(Debug)]
 pub struct Writer<R> {
     /// The queue to the disk thread. The standard library's channel is not used, because it wakes the receiver while holding a lock.
-    batches: mpsc::UnboundedSender<Vec<R>>,
+    jobs: mpsc::UnboundedSender<Job<R>>,
     done: mpsc::UnboundedReceiver<Result<(), disk::Error>>,
     is_writing: bool,
     metrics: DiskMetrics,
+}
+
+#[derive(Debug)]
+enum Job<R> {
+    Write(Vec<R>),
+    CheckFiles,
 }
 
 /// Metrics of the disk thread. Clones share the values.
@@ -116,6 +125,7 @@ pub struct DiskMetrics {
     busy_since: Arc<Mutex<Option<tokio::time::Instant>>>,
     /// Microseconds that the latest batch took to become durable. Zero before the first batch.
     last_fsync_us: Arc<AtomicU64>,
+    loss: Arc<OnceLock<String>>,
 }
 
 impl Default for DiskMetrics {
@@ -127,6 +137,7 @@ impl Default for DiskMetrics {
             snapshots: Counter::default(),
             busy_since: Arc::default(),
             last_fsync_us: Arc::default(),
+            loss: Arc::default(),
         }
     }
 }
@@ -150,6 +161,11 @@ impl DiskMetrics {
             .then(|| format!("the disk has not finished a write for {:.1} s", in_hand.as_secs_f64()))
     }
     netbelt_protocols::renamed!(stands_still(self: &Self) -> Option<String> => Self::stall_reason);
+
+    /// Returns an error message if the log was deleted, moved or replaced.
+    pub(crate) fn loss(&self) -> Option<&String> {
+        self.loss.get()
+    }
 
     fn busy_since(&self) -> MutexGuard<'_, Option<tokio::time::Instant>> {
         self.busy_since.lock().unwrap_or_else(PoisonError::into_inner)
@@ -176,7 +192,7 @@ impl<R: Wire + Send + 'static> Writer<R> {
         kind: RecordKind<R>,
         held: impl Send + 'static,
     ) -> std::io::Result<Self> {
-        let (batches, queue) = mpsc::unbounded_channel();
+        let (jobs, queue) = mpsc::unbounded_channel();
         let (report, done) = mpsc::unbounded_channel();
         let thread = Thread {
             log,
@@ -193,7 +209,17 @@ impl<R: Wire + Send + 'static> Writer<R> {
             thread.run(queue, &report, &counted);
             drop(held);
         })?;
-        Ok(Self { batches, done, is_writing: false, metrics })
+        Ok(Self { jobs, done, is_writing: false, metrics })
+    }
+
+    /// Starts a task that lets the disk thread check the files of the log, so that an idle node detects their loss too.
+    pub(crate) fn check_files_regularly(&self) {
+        let jobs = self.jobs.downgrade();
+        tokio::spawn(async move {
+            while jobs.upgrade().is_some_and(|jobs| jobs.send(Job::CheckFiles).is_ok()) {
+                tokio::time::sleep(CHECK_INTERVAL).await;
+            }
+        });
     }
 }
 
@@ -202,7 +228,7 @@ impl<R> Journal<R> for Writer<R> {
         assert!(!self.is_writing, "one batch at a time");
         self.is_writing = true;
         *self.metrics.busy_since() = Some(tokio::time::Instant::now());
-        self.batches.send(records).expect("the disk thread lives as long as its writer");
+        self.jobs.send(Job::Write(records)).expect("the disk thread lives as long as its writer");
     }
 
     fn is_writing(&self) -> bool {
@@ -214,9 +240,6 @@ impl<R> Journal<R> for Writer<R> {
     }
 
     async fn done(&mut self) -> Result<(), disk::Error> {
-        if !self.is_writing {
-            std::future::pending::<()>().await;
-        }
         let done = self.done.recv().await.expect("the disk thread answers every batch");
         self.is_writing = false;
         *self.metrics.busy_since() = None;
@@ -242,23 +265,41 @@ struct Thread<R> {
 impl<R: Wire> Thread<R> {
     fn run(
         mut self,
-        mut queue: mpsc::UnboundedReceiver<Vec<R>>,
+        mut queue: mpsc::UnboundedReceiver<Job<R>>,
         report: &mpsc::UnboundedSender<Result<(), disk::Error>>,
         metrics: &DiskMetrics,
     ) {
-        while let Some(records) = queue.blocking_recv() {
-            #[expect(clippy::disallowed_methods, reason = "a metric; nothing is decided by it")]
-            let started = Instant::now();
-            let result = self.write(&records, metrics);
-            let took = started.elapsed();
-            metrics.fsync_seconds.observe(took.as_secs_f64());
-            metrics.last_fsync_us.store((took.as_micros() as u64).max(1), Ordering::Relaxed);
-            metrics.segments.set(i64::try_from(self.log.segments()).unwrap_or(i64::MAX));
-            metrics.batch_entries.observe(records.iter().map(self.kind.entries).sum::<usize>() as f64);
+        while let Some(job) = queue.blocking_recv() {
+            let result = match job {
+                // The loss of the directory can also show as another error.
+                Job::Write(records) => {
+                    self.write_timed(&records, metrics).or_else(|error| self.log.check_files().and(Err(error)))
+                }
+                Job::CheckFiles if metrics.loss().is_some() => continue,
+                Job::CheckFiles => match self.log.check_files() {
+                    Ok(()) => continue,
+                    lost => lost,
+                },
+            };
+            if let Some(error) = result.as_ref().err().filter(|error| error.is_loss()) {
+                drop(metrics.loss.set(error.to_string()));
+            }
             if report.send(result).is_err() {
                 return;
             }
         }
+    }
+
+    fn write_timed(&mut self, records: &[R], metrics: &DiskMetrics) -> Result<(), disk::Error> {
+        #[expect(clippy::disallowed_methods, reason = "a metric; nothing is decided by it")]
+        let started = Instant::now();
+        let result = self.write(records, metrics);
+        let took = started.elapsed();
+        metrics.fsync_seconds.observe(took.as_secs_f64());
+        metrics.last_fsync_us.store((took.as_micros() as u64).max(1), Ordering::Relaxed);
+        metrics.segments.set(i64::try_from(self.log.segments()).unwrap_or(i64::MAX));
+        metrics.batch_entries.observe(records.iter().map(self.kind.entries).sum::<usize>() as f64);
+        result
     }
 
     /// Writes the records durably, normally as one batch. A new batch starts at each snapshot, and when a batch grows too large for a log

@@ -9,6 +9,7 @@ use netbelt_protocols::wire::Wire;
 use super::error::{Error, entropy};
 use crate::net::disk::{self, Log, Options, Reserve};
 use crate::net::identity::data_dir::DataDir;
+use crate::net::identity::files::IDENTITY;
 use crate::net::identity::known_peers::KnownPeers;
 use crate::net::writer::{DiskMetrics, RecordKind, Writer};
 
@@ -38,7 +39,7 @@ pub(super) fn reserve(log: &mut Log, snapshot_bytes: u64) -> Reserve {
 
 /// Starts the thread that writes `log`, and keeps `lock` until it ends. `known` gets the metrics, so that it saves nothing on a stalled disk.
 pub(super) fn start_writer<R: Wire + Send + 'static>(
-    log: Log,
+    mut log: Log,
     known: Option<&KnownPeers>,
     kind: RecordKind<R>,
     lock: impl Send + 'static,
@@ -47,8 +48,11 @@ pub(super) fn start_writer<R: Wire + Send + 'static>(
     if let Some(known) = known {
         known.watch(metrics.clone());
     }
+    log.require_files(IDENTITY);
     let writer = Writer::holding(log, metrics.clone(), kind, lock);
-    Ok((writer.map_err(|source| Error::Io { doing: "start the disk thread".to_owned(), source })?, metrics))
+    let writer = writer.map_err(|source| Error::Io { doing: "start the disk thread".to_owned(), source })?;
+    writer.check_files_regularly();
+    Ok((writer, metrics))
 }
 
 /// Stores a changed list of members. Fails if the node may have voted (`is_fixed`), because an old and a new majority might not overlap.

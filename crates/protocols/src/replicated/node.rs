@@ -158,7 +158,9 @@ impl<A: Application> Replicated<A> {
         &self.state
     }
 
-    pub(crate) const fn application_mut(&mut self) -> &mut A {
+    /// Outside this crate, use this only for views. Every other change must come from the log.
+    #[doc(hidden)]
+    pub const fn application_mut(&mut self) -> &mut A {
         &mut self.state
     }
 

@@ -19,6 +19,7 @@ use super::wire::Message;
 use crate::http::gate::{ReadOnly, Stranger};
 use crate::http::hangup::Vigil;
 use crate::http::memory::Memory;
+use crate::http::raft::outage;
 use crate::http::reply::{self, Body, BoxedReply, Reply};
 use crate::http::share::{Charge, Kind, Share};
 
@@ -83,6 +84,11 @@ impl Call {
     /// Returns true if the client prefers an error to waiting for a leader.
     pub(super) const fn requires_leader(&self) -> bool {
         self.requires_leader
+    }
+
+    /// Returns the mildest outage that ends the call, if it is a stream.
+    pub(super) const fn fatal_outage(&self) -> outage::Kind {
+        if self.requires_leader { outage::Kind::Starting } else { outage::Kind::Removed }
     }
 
     /// Returns true if the client has the read-only token.

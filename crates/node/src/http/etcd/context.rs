@@ -4,8 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{Either, FutureExt};
+use netbelt_protocols::defaults::REQUEST_TIMEOUT;
 use netbelt_protocols::kv::request::{OpResult, Rejection, Reply, Request};
 use netbelt_protocols::kv::txn::Txn;
+use tokio::time::{Instant, sleep};
 
 use super::call::Call;
 use super::messages::ResponseHeader;
@@ -13,17 +15,20 @@ use super::shared::Etcd;
 use super::status::{Code, Status};
 use crate::http::gate::Stranger;
 use crate::http::raft::Call as StoreCall;
+use crate::http::raft::outage::{Kind, Outage};
+use crate::http::reply::Refusal;
 use crate::http::share::Share;
 
 #[derive(Clone)]
 pub(super) struct Context {
     pub(super) etcd: Arc<Etcd>,
-    pub(super) timeout: Duration,
+    timeout: Duration,
     /// The time that the client waits.
     pub(super) deadline: Option<Duration>,
     /// The memory of the call's connection.
     pub(super) share: Arc<Share>,
     pub(super) stranger: Option<Stranger>,
+    pub(super) fatal_outage: Kind,
     is_read_only: bool,
 }
 
@@ -42,6 +47,7 @@ impl Context {
             deadline: call.deadline(),
             share: call.share(),
             stranger: call.stranger,
+            fatal_outage: call.fatal_outage(),
             is_read_only: call.is_read_only(),
         }
     }
@@ -58,18 +64,61 @@ impl Context {
         }
     }
 
+    /// Waits for the end of an election, and returns the rest of the timeout. Fails during an outage.
+    ///
+    /// A write waits here and not in the machine, so that the error can promise that it had no effect.
+    pub(super) async fn wait_for_leader(&self) -> Result<Duration, Status> {
+        let (node, start) = (&self.etcd.node, Instant::now());
+        if let Some(outage) = node.outage(Kind::CutOff).await {
+            return Err(outage.into());
+        }
+        // The peers of a starting node may be starting too. The client needs a part of its time for another node.
+        let starting = async {
+            sleep(self.deadline.map_or(REQUEST_TIMEOUT, |deadline| REQUEST_TIMEOUT.min(deadline / 2))).await;
+            node.outages.next(Kind::Starting).await
+        };
+        tokio::select! {
+            // If the node has stopped or halted, the request fails with the reason.
+            _ = node.machine.handle.until(|machine| machine.raft().leader()) => Ok(self.timeout.saturating_sub(start.elapsed())),
+            outage = node.outages.next(Kind::CutOff) => Err(outage.into()),
+            outage = starting => Err(outage.into()),
+            () = sleep(self.timeout) => Err(no_leader()),
+        }
+    }
+
     /// Never returns [`Reply::Rejected`].
     pub(super) fn execute(&self, request: Request, stale: bool) -> impl Future<Output = Result<Reply, Status>> {
-        if let Err(status) = self.require_writer()
-            && !request.is_read()
-        {
-            return Either::Left(std::future::ready(Err(status)));
+        let is_read = request.is_read();
+        let stale = stale && is_read;
+        if (is_read || !self.is_read_only) && self.etcd.has_leader() && !self.etcd.node.outages.is_reported() {
+            return Either::Left(self.submit(request, StoreCall { stale, ..StoreCall::within(self.timeout) }, is_read));
         }
-        let executing = self.etcd.node.execute(request, StoreCall { stale, ..StoreCall::within(self.timeout) });
-        Either::Right(executing.map(|reply| match reply? {
-            Reply::Rejected { why, .. } => Err(why.into()),
-            reply => Ok(reply),
+        Either::Right(Box::pin(async move {
+            if !is_read {
+                self.require_writer()?;
+            }
+            if let Some(removal) = self.etcd.node.outage(Kind::Removed).await {
+                return Err(removal.into());
+            }
+            let timeout = if stale { self.timeout } else { self.wait_for_leader().await? };
+            self.submit(request, StoreCall { stale, ..StoreCall::within(timeout) }, is_read).await
         }))
+    }
+
+    /// An outage ends a linearizable read. A write may still take effect, so it waits for its outcome.
+    fn submit(&self, request: Request, call: StoreCall, is_read: bool) -> impl Future<Output = Result<Reply, Status>> {
+        let (node, may_give_up) = (&self.etcd.node, is_read && !call.stale);
+        let executing = node.execute(request, call);
+        async move {
+            tokio::select! {
+                biased;
+                reply = executing => match reply? {
+                    Reply::Rejected { why, .. } => Err(Status::from(why)),
+                    reply => Ok(reply),
+                },
+                outage = node.outages.next(Kind::CutOff), if may_give_up => Err(outage.into()),
+            }
+        }
     }
 
     pub(super) fn transact(&self, txn: Txn, stale: bool) -> impl Future<Output = Result<Executed, Status>> {
@@ -95,6 +144,12 @@ pub(super) fn no_leader() -> Status {
 
 pub(super) fn invalid(message: &'static str) -> Status {
     Status::new(Code::InvalidArgument, message)
+}
+
+impl From<Outage> for Status {
+    fn from(outage: Outage) -> Self {
+        Refusal::from(outage).into()
+    }
 }
 
 impl From<Rejection> for Status {

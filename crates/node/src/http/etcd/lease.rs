@@ -52,7 +52,12 @@ pub(super) async fn keep_alive(
     mut requests: Receiver<LeaseKeepAliveRequest>,
     responses: Sender<LeaseResponse>,
 ) -> Result<(), Status> {
-    while let Some(first) = requests.next().await {
+    loop {
+        let first = tokio::select! {
+            first = requests.next() => first,
+            status = context.etcd.until_unavailable(context.fatal_outage) => return Err(status),
+        };
+        let Some(first) = first else { break };
         let mut ids = vec![first?.id];
         while ids.len() < BATCH
             && let Some(Some(request)) = requests.next().now_or_never()

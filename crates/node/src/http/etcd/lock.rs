@@ -13,7 +13,7 @@ use netbelt_protocols::kv::request::{OpResult, Rejection};
 use netbelt_protocols::kv::txn::{Compare, Delete, Get, Lifetime, Op, Put, Relation, Span, Target, Txn};
 
 use super::call::{Receiver, Sender};
-use super::context::{Context, invalid, no_leader, results_lost};
+use super::context::{Context, invalid, results_lost};
 use super::convert::{key_value, revision};
 use super::messages::{
     CampaignRequest, CampaignResponse, Done, KeyValue, LeaderKey, LeaderRequest, LeaderResponse, LeaseGrantRequest,
@@ -21,7 +21,8 @@ use super::messages::{
 };
 use super::status::{Code, Status};
 use super::{lease, operations};
-use crate::http::raft::locks::{Acquired, acquire, stop_waiting, until_cut_off};
+use crate::http::raft::locks::{Acquired, acquire, stop_waiting};
+use crate::http::raft::outage::Kind;
 use crate::http::reply::Refusal;
 
 /// The time of the lease that a contender without a lease gets, as in etcd.
@@ -87,7 +88,7 @@ pub(super) async fn observe(
         }
         at = tokio::select! {
             changed = node.machine.handle.until(next_change(name.clone(), version)) => changed.map_err(Refusal::from)?,
-            () = until_cut_off(node) => return Err(no_leader()),
+            status = context.etcd.until_unavailable(Kind::Starting) => return Err(status),
             () = responses.closed() => return Ok(()),
         };
     }
@@ -124,6 +125,7 @@ async fn contend(context: &Context, name: &Bytes, lease: i64, value: Option<Byte
     if name.len() > lock::MAX_NAME_BYTES {
         return Err(Rejection::KeySize.into());
     }
+    context.wait_for_leader().await?;
     let lease = match lease {
         0 => lease::grant(context, LeaseGrantRequest { ttl: DEFAULT_TTL_SECONDS, id: 0 }).await?.id,
         given => given,

@@ -83,7 +83,7 @@ pub(super) async fn status(context: &Context, _: Empty) -> Result<StatusResponse
 /// Only a client raises an alarm. A full store just rejects the writes that do not fit.
 pub(super) async fn alarm(context: &Context, request: AlarmRequest) -> Result<AlarmResponse, Status> {
     let (node, member) = (&context.etcd.node, request.member_id);
-    let version = node.latest_version(context.timeout).await?;
+    let version = node.latest_version(context.wait_for_leader().await?).await?;
     let read = move |machine: &StoreNode| {
         let is_member = machine.raft().configuration().members().keys().any(|id| member_id(id.as_str()) == member);
         (machine.store().alarms().clone(), is_member)
@@ -155,7 +155,7 @@ pub(super) async fn move_leader(context: &Context, request: MoveLeaderRequest) -
         None => Err(Status::new(Code::FailedPrecondition, "etcdserver: bad leader transferee")),
         Some((_, true)) => Ok(Done::default()),
         Some((target, false)) => {
-            administer(node, Administration::Transfer(Some(target)), context.timeout).await?;
+            administer(node, Administration::Transfer(Some(target)), context.wait_for_leader().await?).await?;
             Ok(Done { header: context.header(local_version(context)) })
         }
     }
@@ -168,7 +168,8 @@ pub(super) async fn snapshot(
     _: Receiver<Empty>,
     responses: Sender<SnapshotResponse>,
 ) -> Result<(), Status> {
-    let backup::Opened { header, mut parts, .. } = backup::open(&context.etcd.node, false, context.timeout).await?;
+    let timeout = context.wait_for_leader().await?;
+    let backup::Opened { header, mut parts, .. } = backup::open(&context.etcd.node, false, timeout).await?;
     let (mut digest, mut size) = (Sha256::new(), 0);
     let response =
         |blob, remaining_bytes| SnapshotResponse { header: context.header(header.version), remaining_bytes, blob };

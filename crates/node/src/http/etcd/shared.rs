@@ -7,9 +7,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use netbelt_protocols::kv::StoreNode;
 use tokio::sync::Semaphore;
 
+use super::context::no_leader;
 use super::messages::ResponseHeader;
+use super::status::Status;
 use super::watch::dispatcher::Dispatcher;
 use crate::http::raft::StoreApi;
+use crate::http::raft::outage::Kind;
 
 /// Maximum number of streams that observe elections. Each examines every change.
 const MAX_OBSERVERS: usize = 1000;
@@ -62,6 +65,21 @@ impl Etcd {
 
     pub(super) fn has_leader(&self) -> bool {
         self.raft.has_leader.load(Relaxed)
+    }
+
+    /// Waits until the node can no longer serve a stream, and returns the stream's status.
+    pub(super) async fn until_unavailable(&self, least: Kind) -> Status {
+        tokio::select! {
+            biased;
+            () = self.node.shutdown.cancelled() => match self.node.machine.halted.get() {
+                Some(why) => Status::unavailable(why),
+                None => Status::stopped(),
+            },
+            outage = self.node.outages.next(least) => match outage.kind {
+                Kind::Starting | Kind::CutOff => no_leader(),
+                Kind::Removed => Status::unavailable(&outage.why),
+            },
+        }
     }
 }
 

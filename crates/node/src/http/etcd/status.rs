@@ -82,6 +82,14 @@ impl Status {
         Self::new(Code::ResourceExhausted, "etcdserver: too many requests")
     }
 
+    pub(super) fn unavailable(why: &str) -> Self {
+        Self::new(Code::Unavailable, why.to_owned())
+    }
+
+    pub(super) fn stopped() -> Self {
+        Self::new(Code::Unavailable, "etcdserver: server stopped")
+    }
+
     pub(in crate::http) fn trailers(&self) -> HeaderMap {
         let mut trailers = HeaderMap::with_capacity(1);
         if self.code == Code::Ok {
@@ -121,6 +129,7 @@ impl Status {
 impl From<Refusal> for Status {
     fn from(refusal: Refusal) -> Self {
         let (status, message) = refusal.into_parts();
+        // etcd's client repeats no write after this error. After `DeadlineExceeded`, it would.
         let timed_out = || Self::new(Code::Unavailable, "etcdserver: request timed out");
         let code = match status {
             StatusCode::SERVICE_UNAVAILABLE if message == RequestError::NoLeader.to_string() => {

@@ -272,7 +272,7 @@ impl Outbox {
         self.ended.cancel();
         // A service cannot tell the server's stop from the client's last request.
         let is_cut_short = status.code == Code::Ok && self.share.pools.stopping.is_cancelled();
-        let status = if is_cut_short { Status::new(Code::Unavailable, "etcdserver: server stopped") } else { status };
+        let status = if is_cut_short { Status::stopped() } else { status };
         if self.encoding == Encoding::Json && status.code != Code::Ok {
             last.send(Ok(status.last_line()));
         }

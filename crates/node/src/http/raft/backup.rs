@@ -20,9 +20,11 @@ use crate::http::reply::{Body, BrokenOff, Refusal, Reply};
 use crate::http::request::Parameters;
 use netbelt_protocols::defaults::{CLIENT_STALL, REQUEST_TIMEOUT};
 use netbelt_protocols::kv::backup::{Header, Writer};
+use netbelt_protocols::kv::request::Reply as StoreReply;
 use netbelt_protocols::kv::view::ViewId;
+use netbelt_protocols::kv::{KeyValue, StoreNode};
 use netbelt_protocols::raft::Index;
-use netbelt_protocols::replicated::{Answer, Ask, OpenedView, RequestError};
+use netbelt_protocols::replicated::{Answer, Application, Ask, OpenedView, RequestError};
 
 pub use netbelt_client::http::{LAST, THROUGH};
 
@@ -62,16 +64,17 @@ pub(in crate::http) async fn open(
     // The backup reads from a frozen copy of the store. A separate task ensures that this copy is released even if the client disconnects.
     tokio::spawn(async move {
         let _slot: OwnedSemaphorePermit = slot;
-        match node.request(ask, open_timeout).await.and_then(|answered| Ok(answered?)) {
+        let was_halted = node.machine.halted.get().is_some();
+        match request(&node, ask, open_timeout).await {
             Ok(Answer::View(OpenedView { id, cluster: None, version: 0, .. })) => {
-                drop(node.request(Ask::CloseView(id), REQUEST_TIMEOUT).await);
+                drop(request(&node, Ask::CloseView(id), REQUEST_TIMEOUT).await);
                 drop(opened.send(Err(no_data_error())));
             }
             Ok(Answer::View(OpenedView { id, version, cluster, through, last })) => {
                 let header = Header { cluster, version };
                 drop(opened.send(Ok((header, through, last))));
-                let sent = send(&node, id, header, &parts).await;
-                drop(node.request(Ask::CloseView(id), REQUEST_TIMEOUT).await);
+                let sent = send(&node, id, header, was_halted, &parts).await;
+                drop(request(&node, Ask::CloseView(id), REQUEST_TIMEOUT).await);
                 if sent.is_none() {
                     let _ = timeout(CLIENT_STALL, parts.send(Err(BrokenOff))).await;
                 }
@@ -84,23 +87,57 @@ pub(in crate::http) async fn open(
     Ok(Opened { header, through, last, parts: body })
 }
 
+/// Passes a request for a view to the machine, even if the node has halted.
+async fn request(node: &StoreApi, ask: Ask<KeyValue>, timeout: Duration) -> Result<Answer<StoreReply>, Refusal> {
+    let Some(why) = node.machine.halted.get() else { return Ok(node.request(ask, timeout).await??) };
+    let answer = node.machine.handle.configure(move |machine| answer_while_halted(machine, &ask)).await?;
+    answer.ok_or_else(|| Refusal::unavailable(&format!("{why}. raft-ctl snapshot --stale saves the data of this node")))
+}
+
+/// A halted machine takes no input, but its state has every write that it has applied.
+fn answer_while_halted(machine: &mut StoreNode, ask: &Ask<KeyValue>) -> Option<Answer<StoreReply>> {
+    let raft = machine.raft();
+    let (through, last) = (raft.last_applied(), raft.log().last().index);
+    let is_alone = raft.configuration().members().keys().eq([&raft.config().id]);
+    let is_current = is_alone && machine.has_caught_up();
+    let state = machine.application_mut();
+    match *ask {
+        Ask::OpenView if !is_current => None,
+        Ask::OpenView | Ask::OpenStaleView => {
+            let (version, cluster) = (state.version(), state.cluster());
+            Some(Answer::View(OpenedView { id: state.open_backup()?, version, cluster, through, last }))
+        }
+        Ask::NextChunk(view) => Some(Answer::Chunk(state.next_chunk(view))),
+        Ask::CloseView(view) => {
+            state.close_view(view);
+            Some(Answer::Done)
+        }
+        Ask::Write(_) | Ask::Administer(_) | Ask::Read(_) | Ask::ReadStale(_) | Ask::Version | Ask::Snapshot => None,
+    }
+}
+
 /// Sends the whole backup. Returns `None` if the client disconnects or stops reading, or if the data can no longer be read.
 async fn send(
     node: &StoreApi,
     id: ViewId,
     header: Header,
+    was_halted: bool,
     parts: &mpsc::Sender<Result<Bytes, BrokenOff>>,
 ) -> Option<()> {
     let part = async |bytes| timeout(CLIENT_STALL, parts.send(Ok(bytes))).await.ok()?.ok();
     let (mut writer, begin) = Writer::begin(header);
     part(begin).await?;
     loop {
-        match node.request(Ask::NextChunk(id), REQUEST_TIMEOUT).await {
-            Ok(Ok(Answer::Chunk(Some(chunk)))) => {
+        // A halted node cannot tell the end of a view from a view that was closed before it halted.
+        if node.machine.halted.get().is_some() != was_halted {
+            return None;
+        }
+        match request(node, Ask::NextChunk(id), REQUEST_TIMEOUT).await {
+            Ok(Answer::Chunk(Some(chunk))) => {
                 part(writer.chunk(&chunk)).await?;
                 part(chunk).await?;
             }
-            Ok(Ok(Answer::Chunk(None))) => return part(writer.end()).await,
+            Ok(Answer::Chunk(None)) => return part(writer.end()).await,
             Ok(_) | Err(_) => return None,
         }
     }

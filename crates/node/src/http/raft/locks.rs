@@ -9,16 +9,16 @@
 //! The place in the queue is a key, and belongs to no request or node. It lasts until it is released or its lease ends, also after a 423.
 //! A client therefore repeats its request at any node.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use hyper::body::{Bytes, Incoming};
 use hyper::{Method, Request, StatusCode};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep_until};
 
 use super::answers::Accepted;
+use super::outage::Kind;
 use super::store::{Call, StoreApi};
 use crate::http::kv::binary;
 use crate::http::kv::keys::lease_id;
@@ -34,9 +34,6 @@ use netbelt_protocols::kv::lock::{self, MAX_NAME_BYTES, Place};
 use netbelt_protocols::kv::record::Item;
 use netbelt_protocols::kv::request::{OpResult, Rejection, Reply, Request as StoreRequest};
 use netbelt_protocols::kv::txn::{Compare, Delete, Get, Op, Relation, Span, Target, Txn};
-
-/// How often a waiter checks whether its node is cut off.
-const CUT_OFF_CHECK: Duration = Duration::from_millis(250);
 
 /// `item` is the contender's own key, and `version` that of the store.
 pub(in crate::http) enum Acquired {
@@ -91,9 +88,9 @@ pub(in crate::http) async fn acquire(
             tokio::select! {
                 biased;
                 () = node.shutdown.cancelled() => return Err(Stopped.into()),
+                outage = node.outages.next(Kind::Starting) => return Err(Refusal::unavailable(&outage.why)),
                 ended = until_either_ends(node, [&behind, &item]) => ended?,
                 () = or_never(end.map(sleep_until)) => return Ok(Acquired::Waiting { item, behind }),
-                () = until_cut_off(node) => return Err(Refusal::unavailable("this node is cut off from the leader")),
             }
         }
     };
@@ -129,13 +126,6 @@ async fn until_either_ends(node: &StoreApi, items: [&Item; 2]) -> Result<(), Sto
         (checked.replace(store.version()) != checked && keys.iter().any(is_gone)).then_some(())
     };
     node.machine.handle.until(has_ended).await
-}
-
-pub(in crate::http) async fn until_cut_off(node: &StoreApi) {
-    sleep(CUT_OFF_CHECK).await; // the flag can be older than the read that has just succeeded
-    while !node.is_cut_off.load(Ordering::Relaxed) {
-        sleep(CUT_OFF_CHECK).await;
-    }
 }
 
 async fn read(node: &StoreApi, get: Get, call: Call) -> Result<Reply, Refusal> {

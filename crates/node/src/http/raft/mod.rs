@@ -20,7 +20,8 @@
 //!
 //! A write can have one condition: `if_value` in the body, `If-Match: "VERSION"` or `If-None-Match: *`. If the condition fails, the 412
 //! response contains the current value. If the node lacks memory for that value, the response has `omitted` instead. `?timeout=` limits how
-//! long the node works on a request. `?consistency=stale` reads this node's local state.
+//! long the node works on a request, and makes it wait for a leader even during an `outage`. `?consistency=stale` reads this node's
+//! local state.
 //!
 //! Errors have the body `{"error": ...}`. After 4xx or 503, the request had no effect. The outcome is unknown after 504, and after a 409
 //! for an `Idempotency-Key` that the cluster no longer stores. Cross-origin browser requests are rejected, see `http::origin`.
@@ -39,6 +40,7 @@ mod member_rows;
 mod members;
 mod members_table;
 mod node;
+pub(super) mod outage;
 mod peers;
 mod routes;
 mod service;

@@ -13,7 +13,7 @@ use super::figures::Served;
 use super::listeners::Listeners;
 use super::node::RaftApi;
 use super::store::StoreApi;
-use super::{backup, keys, leases, locks, members, switch, versions, watch};
+use super::{backup, keys, leases, locks, members, outage, switch, versions, watch};
 use crate::http::etcd::{self, Etcd};
 use crate::http::hello::supports_switch;
 use crate::http::reply::{BoxedReply, Refusal, Reply, json};
@@ -35,7 +35,7 @@ impl Api {
     pub(crate) fn of_store(node: Arc<RaftApi<KeyValue>>, listeners: &Listeners<kv::request::Reply>) -> Self {
         tokio::spawn(listeners.shutdown.clone().run_until_cancelled_owned(switch::run(Arc::clone(&node))));
         let store = Arc::new(StoreApi::new(node, listeners));
-        tokio::spawn(listeners.shutdown.clone().run_until_cancelled_owned(watch::supervise(Arc::clone(&store))));
+        tokio::spawn(listeners.shutdown.clone().run_until_cancelled_owned(outage::supervise(Arc::clone(&store))));
         Self(Arc::clone(&store), Etcd::new(store))
     }
 
@@ -75,6 +75,11 @@ impl AsyncHandler for Api {
     async fn answer(&self, request: Request<Incoming>, on_loopback: bool) -> Reply {
         let Self(node, etcd) = self;
         if let Err(refusal) = node.check_origin(&request, on_loopback) {
+            return refusal.into_reply();
+        }
+        if node.outages.is_reported()
+            && let Some(refusal) = Box::pin(outage::screen(node, request.method(), request.uri())).await
+        {
             return refusal.into_reply();
         }
         // A read is rejected if the node lacks memory for the response. A write is not, because it has already taken effect by then.

@@ -270,7 +270,8 @@ pub(crate) fn usage<A: Served>(machine: &Replicated<A>, quota: &Quota) -> Usage 
 fn collect_metrics(info: &NodeInfo, machine: &Replicated<impl Served>) -> NodeMetrics {
     let figures = machine.application().figures();
     let raft = machine.raft();
-    let is_leader = raft.role() == netbelt_protocols::raft::RoleName::Leader;
+    let has_leader = raft.leader().is_some() && info.disk.loss().is_none();
+    let is_leader = has_leader && raft.role() == netbelt_protocols::raft::RoleName::Leader;
     let links = info.members.links().states();
     let links_up = links.values().filter(|link| link.is_up).count();
     let followers = raft.progress().into_iter().flatten();
@@ -278,7 +279,7 @@ fn collect_metrics(info: &NodeInfo, machine: &Replicated<impl Served>) -> NodeMe
         gauges: vec![
             ("term", "Current term", gauge(raft.hard_state().current_term.0)),
             ("is_leader", "1 on the leader, else 0", i64::from(is_leader)),
-            ("has_leader", "1 when a leader is known, else 0", i64::from(raft.leader().is_some())),
+            ("has_leader", "1 when a leader is known, else 0", i64::from(has_leader)),
             ("last_index", "Last entry of the log", gauge(raft.log().last().index.0)),
             ("commit_index", "Last entry known to be committed", gauge(raft.commit_index().0)),
             ("applied_index", "Last entry applied to the store", gauge(raft.last_applied().0)),

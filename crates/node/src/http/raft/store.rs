@@ -2,7 +2,6 @@
 
 use std::ops::Deref;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use futures_util::future::{Either, FutureExt};
@@ -17,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 use super::cost::{MAX_SCANNED_KEYS, collect_scans, has_too_many_keys, is_wide};
 use super::listeners::Listeners;
 use super::node::{RaftApi, is_stale};
+use super::outage::Outages;
 use super::switch;
 use crate::http::kv::items::session_refusal;
 use crate::http::kv::keys::session_of;
@@ -39,11 +39,10 @@ pub(super) fn no_data_error() -> Refusal {
 pub(in crate::http) struct StoreApi {
     node: Arc<RaftApi<KeyValue>>,
     pub(in crate::http) watchers: Watchers,
-    /// True while the node ends its watches, because it receives no changes.
-    pub(in crate::http) is_cut_off: AtomicBool,
+    pub(in crate::http) outages: Outages,
     pub(super) backups: Arc<Semaphore>,
     pub(super) lock_waiters: Semaphore,
-    pub(super) shutdown: CancellationToken,
+    pub(in crate::http) shutdown: CancellationToken,
     wide_requests: Semaphore,
 }
 
@@ -62,7 +61,7 @@ impl StoreApi {
         Self {
             node,
             watchers,
-            is_cut_off: AtomicBool::new(false),
+            outages: Outages::default(),
             backups: Arc::new(Semaphore::new(Budget::of_process().backups())),
             lock_waiters: Semaphore::new(MAX_LOCK_WAITERS),
             shutdown: listeners.shutdown.clone(),

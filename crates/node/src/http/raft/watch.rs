@@ -26,60 +26,22 @@
 //! automatically with the id `gone`, so the node responds with 204 to stop the browser. A client that falls behind in the middle of a large
 //! event is disconnected, and gets the `gone` event when it reconnects.
 //!
-//! A node that has had no leader for three election timeouts ends its streams with `event: unavailable` and `{"error"}`, and rejects new
-//! watches with 503. So does a node whose disk has stalled, if the cluster has other members. The client resumes at another node.
+//! During an [outage](super::outage), a node ends its streams with `event: unavailable` and `{"error"}`, and rejects new watches with 503.
+//! The client resumes at another node.
 //!
 //! Sending changes takes at most an eighth of the node's time (`http::kv::pace`). A watcher's memory is limited to three pages of
 //! events plus the kernel's send buffer (`WATCH_SEND_BUFFER` in `http::hangup`). A watcher counts against the limit on watchers until its
 //! connection closes. The node notices immediately if the client closes or half-closes the connection.
 
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
-
 use hyper::Request;
 use hyper::body::{Bytes, Incoming};
 
+use super::outage::Kind;
 use super::store::StoreApi;
 use crate::http::events;
 use crate::http::kv::pages::Filter;
-use crate::http::monitor::HEALTHY;
 use crate::http::reply::{Refusal, Reply, no_content};
 use crate::http::request::Parameters;
-use crate::net::driver::Stopped;
-
-/// A node ends its watches after this many of its longest election timeouts without access to changes. An election needs one or two.
-const CUT_OFF_TIMEOUTS: u32 = 3;
-const CHECKS_PER_TIMEOUT: u32 = 2;
-
-/// Ends the watches whenever this node has been cut off from the changes for longer than an election takes.
-pub(super) async fn supervise(node: Arc<StoreApi>) {
-    let timeout = node.machine.handle.inspect(|machine| *machine.raft().config().election_timeout.end());
-    let Ok(timeout) = timeout.await else { return };
-    // Count checks instead of time, so that a pause of the process does not count.
-    let mut failed_checks = 0_u32;
-    loop {
-        tokio::time::sleep(timeout / CHECKS_PER_TIMEOUT).await;
-        let Ok(why) = why_cut_off(&node).await else { return };
-        failed_checks = if why.is_some() { failed_checks.saturating_add(1) } else { 0 };
-        let why = why.filter(|_| failed_checks > CUT_OFF_TIMEOUTS * CHECKS_PER_TIMEOUT);
-        node.is_cut_off.store(why.is_some(), Ordering::Relaxed);
-        if let Some(why) = why {
-            node.watchers.end_all(&why);
-        }
-    }
-}
-
-/// Returns the reason why this node can publish no changes, although other nodes may.
-async fn why_cut_off(node: &StoreApi) -> Result<Option<String>, Stopped> {
-    let (info, is_stalled) = (node.info.clone(), node.info.disk.stall_reason().is_some());
-    let health = node.machine.handle.inspect(move |machine| {
-        let raft = machine.raft();
-        let is_cut_off = raft.leader().is_none_or(|leader| info.cannot_connect_to(leader))
-            || is_stalled && raft.configuration().members().len() > 1;
-        is_cut_off.then(|| info.health(machine, None))
-    });
-    Ok(health.await?.filter(|health| health != HEALTHY))
-}
 
 /// Handles `GET /watch`.
 pub(super) async fn start(node: &StoreApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
@@ -92,11 +54,8 @@ pub(super) async fn start(node: &StoreApi, request: &Request<Incoming>) -> Resul
         return Ok(no_content());
     }
     let after = events::resume_after(request.headers(), parameters.get("after"))?;
-    // Check again, because a leader may have appeared since the last check.
-    if node.is_cut_off.load(Ordering::Relaxed)
-        && let Some(why) = why_cut_off(node).await?
-    {
-        return Err(Refusal::unavailable(&why).retry_after(1));
+    if let Some(outage) = node.outage(Kind::Starting).await {
+        return Err(Refusal::unavailable(&outage.why).retry_after(1));
     }
     let after = match after {
         Some(version) => version,

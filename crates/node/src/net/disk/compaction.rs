@@ -66,6 +66,6 @@ fn parse_marker(dir: &Path, file: &Path) -> Option<LogOffset> {
     (named == file).then_some(at)
 }
 
-fn path(dir: &Path, LogOffset { segment, offset }: LogOffset) -> PathBuf {
+pub(super) fn path(dir: &Path, LogOffset { segment, offset }: LogOffset) -> PathBuf {
     dir.join(format!("{segment:020}-{offset:010}.{EXTENSION}"))
 }

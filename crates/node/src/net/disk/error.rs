@@ -20,10 +20,7 @@ pub enum Error {
         source: io::Error,
     },
     /// An I/O error other than lack of space. The process should exit.
-    #[error(
-        "cannot {doing} {}: {source}. Check the disk and the permissions, then restart this node",
-        path.display()
-    )]
+    #[error("cannot {doing} {}: {source}. {}", path.display(), remedy(source))]
     Io {
         /// The step that failed, as a verb.
         doing: &'static str,
@@ -91,7 +88,33 @@ pub enum Error {
     Failed { dir: PathBuf },
 }
 
+/// The cause of an [`Error::Io`] after which the only copy of the node's data is in its memory.
+#[derive(Debug, thiserror::Error)]
+#[error("it was deleted, moved or replaced while the node ran")]
+struct Lost;
+
+fn is_loss(source: &io::Error) -> bool {
+    matches!(source.get_ref(), Some(cause) if cause.is::<Lost>())
+}
+
+fn remedy(source: &io::Error) -> &'static str {
+    if is_loss(source) {
+        "Before a restart, see docs/operation.md, 'A lost data directory'"
+    } else {
+        "Check the disk and the permissions, then restart this node"
+    }
+}
+
 impl Error {
+    pub(super) fn lost(path: &Path) -> Error {
+        Error::Io { doing: "use", path: path.to_owned(), source: io::Error::new(io::ErrorKind::NotFound, Lost) }
+    }
+
+    /// Returns true if a file of the log was deleted, moved or replaced.
+    pub(crate) fn is_loss(&self) -> bool {
+        matches!(self, Error::Io { source, .. } if is_loss(source))
+    }
+
     /// Returns the error for a log file with an unexpected name. A valid name with an extra suffix, such as `00000000000000000007.log2` or
     /// `00000000000000000007-0000004096-2.first`, is reported as a file from a newer netbelt version.
     pub(super) fn unknown(file: PathBuf) -> Error {

@@ -10,6 +10,7 @@ use super::compaction;
 use super::error::Error;
 use super::frame::{self, LogOffset, padded};
 use super::options::Options;
+use super::presence::Presence;
 use super::reserve::{Reserve, ReserveFile};
 use super::segment::{self, Filling, Removing, Segment};
 
@@ -91,6 +92,8 @@ pub struct Log {
     pub(super) removing: Removing,
     /// The file that reserves space for a snapshot in case the disk fills up. `None` if no space is reserved.
     pub(super) reserve_file: Option<ReserveFile>,
+    /// `None` if the log does not check its files.
+    pub(super) presence: Option<Presence>,
     pub(super) failed: bool,
 }
 
@@ -100,6 +103,18 @@ impl Log {
         let mut keeper = ReserveFile::new(&self.dir, self.options.segment_bytes, reserve);
         keeper.resize_if_needed();
         self.reserve_file = Some(keeper);
+    }
+
+    /// Makes each later append fail if the log is no longer at its path. [`Log::check_files`] also requires the file `companion` beside the
+    /// log's directory.
+    pub(crate) fn require_files(&mut self, companion: &str) {
+        self.presence = Some(Presence::new(&self.segment.path, self.dir.with_file_name(companion)));
+    }
+
+    /// Checks that all files of the log exist. After an error, the log takes no more records.
+    pub(crate) fn check_files(&mut self) -> Result<(), Error> {
+        let Some(presence) = &mut self.presence else { return Ok(()) };
+        presence.check(&self.dir, self.first, &self.segment).inspect_err(|_| self.failed = true)
     }
 
     /// Makes `batch` durable with one write and one fdatasync, empties it and returns its position. Returns `None` for an empty batch.
@@ -173,6 +188,9 @@ impl Log {
         let crc = frame::seal(frame, body_len, self.segment.seal, self.offset, self.chain);
         let at = LogOffset { segment: self.segment.number, offset: self.offset };
         self.appender.append(&self.segment, frame, self.offset)?;
+        if let Some(presence) = &mut self.presence {
+            presence.on_write(&self.segment.path, self.offset)?;
+        }
         self.chain = crc;
         self.offset += size;
         // Preallocating a segment is slow, so a background thread prepares the next one early. In a new log, this starts only when the
@@ -189,11 +207,15 @@ impl Log {
 
     /// Switches to the next segment. Segments are preallocated, so this is the only step of an append that can run out of disk space.
     fn rotate(&mut self) -> Result<(), Error> {
+        self.check_files()?; // the next segment must not appear in another directory
         let filled = self.next_segment_file()?;
         self.segment = Segment::create(&self.dir, filled, self.segment.number + 1, self.options, self.chain)?;
         self.offset = segment::HEADER_BYTES as u64;
         self.appender = Appender::new(&self.segment, self.offset)?;
         self.reserve_file.iter_mut().for_each(ReserveFile::on_new_segment);
+        if let Some(presence) = &mut self.presence {
+            presence.on_new_segment(&self.segment.path);
+        }
         Ok(())
     }
 

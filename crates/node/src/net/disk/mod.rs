@@ -10,7 +10,8 @@
 //! - `appender`: one write and one fdatasync per frame;
 //! - `recovery`: reads the log back, truncates a torn tail and rejects corruption;
 //! - `compaction`: moves the start of the log to a later frame;
-//! - `reserve`: space reserved for compaction on a full disk.
+//! - `reserve`: space reserved for compaction on a full disk;
+//! - `presence`: detects that the files of an open log were deleted, moved or replaced.
 //!
 //! # Torn writes and corruption
 //!
@@ -41,6 +42,7 @@ mod error;
 mod frame;
 mod log;
 mod options;
+mod presence;
 mod recovery;
 mod reserve;
 mod segment;

@@ -163,6 +163,7 @@ impl Recovery {
             first: self.first,
             removing,
             reserve_file: None,
+            presence: None,
             failed: false,
         };
         Ok((log, cut))

@@ -14,7 +14,7 @@ use netbelt_base::atomic_file::AtomicFile;
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// File that records the tool and the node to which the data directory belongs. The other files are unusable without it.
-pub(super) const IDENTITY: &str = "netbelt.json";
+pub(crate) const IDENTITY: &str = "netbelt.json";
 /// File with the node's boot history.
 pub(super) const STARTS: &str = "starts.json";
 /// File with the names of the peers, keyed by address.

@@ -2,7 +2,6 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -11,10 +10,10 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
 
 use super::stream::Stream;
 use crate::http::etcd::call::{Call, Receiver, Sender};
-use crate::http::etcd::context::no_leader;
 use crate::http::etcd::messages::{ResponseHeader, WatchRequest, WatchResponse};
 use crate::http::etcd::shared::Etcd;
 use crate::http::etcd::status::{Code, Status};
+use crate::http::raft::outage::Kind;
 use crate::http::reply::Reply;
 
 /// The interval of `progress_notify`. It is much shorter than etcd's ten minutes, because a client can resume only within the history.
@@ -26,7 +25,10 @@ const READ_TIMEOUT: Duration = Duration::from_secs(1);
 const SLOW_CLIENT: Duration = Duration::from_secs(1);
 
 pub(in crate::http::etcd) fn serve(etcd: &Arc<Etcd>, call: Call) -> Reply {
-    let (bell, requires_leader) = (Arc::new(Notify::new()), call.requires_leader());
+    if let Some(removal) = etcd.node.outages.reported(Kind::Removed) {
+        return call.fail(removal.into());
+    }
+    let (bell, fatal_outage) = (Arc::new(Notify::new()), call.fatal_outage());
     let Some(id) = etcd.watches.engine.with_hub(|hub| hub.open(|id| Stream::new(id, Arc::clone(&bell)))) else {
         return call.fail(Status::overloaded());
     };
@@ -35,7 +37,7 @@ pub(in crate::http::etcd) fn serve(etcd: &Arc<Etcd>, call: Call) -> Reply {
     tokio::spawn(async move {
         let status = tokio::select! {
             Err(status) = session.run(requests, &bell) => status,
-            () = session.etcd.watches.cut_off.notified(), if requires_leader => no_leader(),
+            status = session.etcd.until_unavailable(fatal_outage) => status,
             () = session.responses.closed() => Status::OK,
         };
         session.responses.finish(status);
@@ -82,7 +84,7 @@ impl Session {
         let node = &self.etcd.node;
         // With a linearizable read, a watch "from now" never has an event that is older than the request, even on a node that is behind.
         // Without a leader the watch starts at the local version, as in etcd.
-        let is_cut_off = node.is_cut_off.load(Ordering::Relaxed);
+        let is_cut_off = node.outages.is_reported();
         let current = if is_cut_off { None } else { node.latest_version(READ_TIMEOUT).await.ok() };
         let published = node.watchers.published_version();
         let now = published.max(current.unwrap_or(0));

@@ -11,6 +11,7 @@ use super::frame::{self, Rest, Seal, padded};
 use super::*;
 
 mod damage;
+mod presence;
 mod removal;
 
 const SALT: u64 = 0x5eed_0f5a_1700_0001;

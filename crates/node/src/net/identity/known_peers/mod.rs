@@ -120,7 +120,8 @@ impl KnownPeers {
     }
 
     fn stall_reason(&self) -> Option<String> {
-        self.disk.get().and_then(DiskMetrics::stall_reason)
+        // The path of a lost directory may lead to the directory of another process.
+        self.disk.get().and_then(|disk| disk.loss().cloned().or_else(|| disk.stall_reason()))
     }
 
     /// Returns the random id of this node's data directory.
@@ -450,6 +451,22 @@ impl KnownPeers {
     /// Records why `peer` rejects this node. `None` clears the rejection.
     pub fn refused_by(&self, peer: &str, why: Option<&str>) {
         lock(&self.rejections).set_rejected_by(peer, why);
+    }
+
+    /// Returns true if `why` shows the rejected peer that it was removed from the members, or replaced.
+    pub(crate) fn is_removal(&self, why: &PeerRejected) -> bool {
+        self.membership == Membership::Changing
+            && matches!(why, PeerRejected::Removed { .. } | PeerRejected::OtherIncarnation { .. })
+    }
+
+    /// Records that the current rejection by `peer` is such a removal.
+    pub(crate) fn record_removal(&self, peer: &str) {
+        lock(&self.rejections).set_removed_by(peer);
+    }
+
+    /// Returns the message of a peer that rejects this node because it was removed.
+    pub(crate) fn removal(&self) -> Option<String> {
+        lock(&self.rejections).removal()
     }
 
     /// Returns the reason why this node cannot serve clients, if known. Either this node is new and waits for its peers, or a peer rejects

@@ -1,6 +1,6 @@
 //! Tracks rejections between this node and its peers. Each rejection is logged once, and appears in health checks while it lasts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::peer_rejected::PeerRejected;
 
@@ -12,6 +12,8 @@ const MAX_REJECTED_NAMES: usize = 1000;
 pub(super) struct Rejections {
     /// Messages from peers that currently reject this node.
     received: BTreeMap<String, String>,
+    /// The peers in `received` that have removed this node from the cluster.
+    removed_by: BTreeSet<String>,
     /// Messages to peers that this node currently rejects.
     sent: BTreeMap<String, String>,
     /// The subset of `sent` for members that are rejected because their data directories are empty.
@@ -29,10 +31,20 @@ impl Rejections {
 
     /// Records why `peer` rejects this node. `None` clears the rejection.
     pub(super) fn set_rejected_by(&mut self, peer: &str, why: Option<&str>) {
+        self.removed_by.remove(peer);
         match why {
             Some(why) => _ = self.received.insert(peer.to_owned(), why.to_owned()),
             None => _ = self.received.remove(peer),
         }
+    }
+
+    pub(super) fn set_removed_by(&mut self, peer: &str) {
+        self.removed_by.insert(peer.to_owned());
+    }
+
+    pub(super) fn removal(&self) -> Option<String> {
+        let peer = self.removed_by.first()?;
+        Some(format!("refused by {peer}: {}", self.received.get(peer)?))
     }
 
     pub(super) const fn received(&self) -> &BTreeMap<String, String> {
