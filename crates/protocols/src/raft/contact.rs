@@ -45,8 +45,9 @@ impl Raft {
         // An election must outlast the slowest vote, and two candidates must start at least half a round trip apart.
         let voters = || self.configuration().voters();
         let start = voters().map(|voter| self.patience.timeout(voter)).fold(shortest, Duration::max);
+        let is_extended = start > *self.config.election_timeout.start() && !self.patience.is_fixed();
         let round_trip = voters().filter_map(|voter| self.patience.round_trip(voter)).max();
-        start..=start + spread + round_trip.filter(|_| start > shortest).unwrap_or_default()
+        start..=start + spread + round_trip.filter(|_| is_extended).unwrap_or_default()
     }
 
     /// Returns the time within which `peer` can be expected to store an entry and respond. Its disk is assumed to be like this node's.
