@@ -3,7 +3,7 @@
 //! The same seed gives exactly the same simulation. All randomness comes from one seeded generator, and no code reads a real clock. Every
 //! event is hashed into the [`trace`]. The simulator has these modules:
 //!
-//! - [`world`]: simulated nodes, network, disks and crashes for any [`Protocol`](netbelt_protocols::protocol::Protocol);
+//! - [`world`]: simulated nodes, links, disks and crashes for any [`Protocol`](netbelt_protocols::protocol::Protocol);
 //! - [`faults`]: the kinds of faults and their rates; `firewall`: a one-way fault with a liveness check while it lasts;
 //! - [`scenario`]: the simulated test of a protocol, and [`run`], which injects faults and then checks the recovery;
 //! - [`sweep`](mod@sweep): runs many seeds in parallel, and `summary` reports them;

@@ -2,10 +2,15 @@
 //!
 //! [`Look`] documents the reserved names and how `netsim draw` shows the facts.
 
+use std::time::Duration;
+
+use bytes::BytesMut;
 use serde_json::{Map, Value};
 
+use netbelt_protocols::defaults::HEARTBEAT;
 use netbelt_protocols::protocol::Protocol;
 use netbelt_protocols::raft::Term;
+use netbelt_protocols::wire::Wire;
 
 /// Named values, in display order.
 pub type Facts = Map<String, Value>;
@@ -35,6 +40,24 @@ pub trait Observable: Protocol {
     fn event_text(event: &Self::Event) -> impl std::fmt::Debug {
         event
     }
+
+    /// Returns the size of a message on a simulated link.
+    #[doc(hidden)]
+    fn message_bytes(_message: &Self::Message) -> usize {
+        0
+    }
+
+    /// Returns the interval of the pulses on a simulated link.
+    #[doc(hidden)]
+    fn pulse_interval(&self) -> Duration {
+        HEARTBEAT
+    }
+}
+
+pub(crate) fn encoded_bytes(message: &impl Wire) -> usize {
+    let mut bytes = BytesMut::new();
+    message.encode(&mut bytes);
+    bytes.len()
 }
 
 /// Names of the built-in trace events. A [`Look`] must not use these names.

@@ -21,11 +21,13 @@ use super::faults::{Faults, Kind, Tally};
 use super::firewall::{self, FIREWALL, Leadership, Walled};
 use super::observe::Observable;
 use super::trace::{Keep, Moment};
-use super::world::{Occurrence, Spawn, World};
+use super::world::{Network, Occurrence, Spawn, World};
 use netbelt_protocols::protocol::{Protocol, Time};
 
 /// A livelock is reported if a node takes more steps than this per second of virtual time. Busy nodes take under a fifth as many.
 const MAX_STEPS_PER_SECOND: u64 = 20_000;
+/// On links, the nodes have this many times as long to recover.
+const RECOVERY_ON_LINKS: u32 = 4;
 
 /// The type that identifies a node in scenario `S`.
 pub type PeerOf<S> = <<S as Scenario>::Machine as Protocol>::Peer;
@@ -152,6 +154,11 @@ impl Plan {
         self.faults.as_ref().is_none_or(|kinds| kinds.contains(&kind))
     }
 
+    /// Returns true if the nodes are connected by slow and far links.
+    pub(crate) fn has_links(&self) -> bool {
+        self.choice("links") == Some("on")
+    }
+
     /// Returns the value that overrides the random parameter `name`, if any.
     pub fn choice(&self, name: &str) -> Option<&str> {
         self.choices.get(name).map(String::as_str)
@@ -251,7 +258,8 @@ impl<S: Scenario> Experiment for S {
     }
 
     fn draws(seed: u64, plan: &Plan) -> String {
-        draw::<S>(seed, plan).to_string()
+        let scenario = draw::<S>(seed, plan);
+        if plan.has_links() { format!("{scenario}; {}", Network::draw(seed)) } else { scenario.to_string() }
     }
 
     fn run(seed: u64, plan: &Plan) -> Result<Report<<S as Scenario>::Figures>, Violation> {
@@ -276,6 +284,9 @@ pub fn perform<S: Scenario>(seed: u64, plan: &Plan) -> Result<Report<S::Figures>
     let mut world = World::new(scenario.draws().seed, peers.clone(), scenario.spawn(), plan.keep);
     for (peer, sync) in peers.into_iter().zip(plan.disks.iter().cycle()) {
         world.set_disk(peer, sync.clone());
+    }
+    if plan.has_links() {
+        world.set_network(Network::draw(seed));
     }
     let mut run = Run { scenario, world };
     catch_panic(|| run.run_to_end(plan)).map_err(|what| Violation { what, trace: run.world.take_moments() })
@@ -326,17 +337,14 @@ impl<S: Scenario> Run<S> {
         self.world.heal();
         let healed = self.world.now();
         self.scenario.on_healed(&mut self.world);
-        if !self.run_until(healed + S::RECOVERY, |run| run.scenario.has_recovered(&run.world))? {
-            return Err(format!(
-                "liveness: {:?} after the last fault, {}",
-                S::RECOVERY,
-                self.scenario.missing(&self.world)
-            ));
+        let limit = S::RECOVERY * if plan.has_links() { RECOVERY_ON_LINKS } else { 1 };
+        if !self.run_until(healed + limit, |run| run.scenario.has_recovered(&run.world))? {
+            return Err(format!("liveness: {limit:?} after the last fault, {}", self.scenario.missing(&self.world)));
         }
         self.scenario.check_end(&self.world)?;
         let (recovery, figures) = (self.world.now().since(healed), self.scenario.figures());
         if plan.has(FIREWALL) && self.scenario.begin_firewall(&self.world) {
-            firewall::check(self, S::RECOVERY)?;
+            firewall::check(self, limit)?;
         }
         Ok(Report {
             faults: self.world.tally().clone(),

@@ -51,6 +51,7 @@ pub struct Args {
 enum Command {
     Raft(protocols::RaftOptions),
     Store(protocols::StoreOptions),
+    Progress(protocols::ProgressOptions),
     Bully(protocols::BullyOptions),
     Replica(protocols::ReplicaOptions),
     Dht(dht::Options),
@@ -71,6 +72,7 @@ impl Tool for Args {
         match self.what {
             Command::Raft(options) => protocols::raft(options, &self.common, output).await,
             Command::Store(options) => protocols::store(options, &self.common, output).await,
+            Command::Progress(options) => protocols::progress(options, &self.common, output).await,
             Command::Bully(options) => protocols::bully(options, &self.common, output).await,
             Command::Replica(options) => protocols::replica(options, &self.common, output).await,
             Command::Dht(options) => dht::run(options, &self.common, output).await,

@@ -1,4 +1,4 @@
-//! The options of `netsim raft`, `store`, `bully`, `replica` and `sync`.
+//! The options of `netsim raft`, `store`, `progress`, `bully`, `replica` and `sync`.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::sim::{scenario::Experiment, script::Scripted};
 #[derive(Debug, clap::Args)]
 struct Files {
     /// Run the commands of this script (- is stdin)
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["nodes", "seeds", "seed", "until", "faults", "check_determinism", "workers"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["nodes", "seeds", "seed", "until", "faults", "links", "check_determinism", "workers"])]
     script: Option<String>,
     /// Write all events to FILE as JSON lines, or to stdout instead of the results if FILE is -. With --seeds, only the first
     /// seed that fails has a trace
@@ -41,6 +41,20 @@ impl Files {
             Some(path) => script::run::<S>(path, &results),
             None => sweep::run(name, "--seeds 0..100, --seed 17 or --script FILE", seeds, choices, &results).await,
         }
+    }
+}
+
+#[derive(Debug, clap::Args)]
+struct Links {
+    /// Connect the nodes by links of 5 to 100 Mbit/s, with round trips of up to 400 ms and short silences. The nodes then have four
+    /// times as long to recover
+    #[arg(long, value_name = "on|off", num_args = 0..=1, require_equals = true, default_missing_value = "on", value_parser = ["on", "off"])]
+    links: Option<String>,
+}
+
+impl Links {
+    fn choice(self) -> (&'static str, Option<String>) {
+        ("links", self.links)
     }
 }
 
@@ -77,11 +91,13 @@ pub(super) struct RaftOptions {
     #[command(flatten)]
     sweep: SeedOptions<raft::cluster::TypedCluster>,
     #[command(flatten)]
+    links: Links,
+    #[command(flatten)]
     files: Files,
 }
 
 pub(super) async fn raft(options: RaftOptions, common: &Common, output: &Output) -> Result<(), Failure> {
-    options.files.run::<RaftScript, _>("raft", &options.sweep, &[], common, output).await
+    options.files.run::<RaftScript, _>("raft", &options.sweep, &[options.links.choice()], common, output).await
 }
 
 /// Simulate transactions, leases, locks and watches on a Raft cluster with random faults
@@ -96,6 +112,8 @@ pub(super) async fn raft(options: RaftOptions, common: &Common, output: &Output)
 pub(super) struct StoreOptions {
     #[command(flatten)]
     sweep: SeedOptions<store::cluster::Cluster>,
+    #[command(flatten)]
+    links: Links,
     /// Write all events to FILE as JSON lines, or to stdout instead of the results if FILE is -. With --seeds, only the first
     /// seed that fails has a trace
     #[arg(long, value_name = "FILE")]
@@ -104,7 +122,29 @@ pub(super) struct StoreOptions {
 
 pub(super) async fn store(options: StoreOptions, common: &Common, output: &Output) -> Result<(), Failure> {
     let results = Results { output, common, trace: options.trace.as_deref() };
-    sweep::run("store", "--seeds 0..100 or --seed 17", &options.sweep, &[], &results).await
+    sweep::run("store", "--seeds 0..100 or --seed 17", &options.sweep, &[options.links.choice()], &results).await
+}
+
+/// Check that a Raft cluster makes progress on slow and far links
+///
+/// Links have 5 to 100 Mbit/s, and round trips of up to 400 ms. Writes of up to 1 MB must succeed without an election. Then a new or
+/// lagging member must catch up within 1.5 times the link's time for the data plus 5 s, and a crashed leader must be replaced.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:\n  \
+    netsim progress --seeds 0..100\n  \
+    netsim progress --seeds 0..100 --nodes 5 --until 5m --faults silence,outage")]
+pub(super) struct ProgressOptions {
+    #[command(flatten)]
+    sweep: SeedOptions<raft::progress::Progress>,
+    /// Write all events to FILE as JSON lines, or to stdout instead of the results if FILE is -. With --seeds, only the first
+    /// seed that fails has a trace
+    #[arg(long, value_name = "FILE")]
+    trace: Option<String>,
+}
+
+pub(super) async fn progress(options: ProgressOptions, common: &Common, output: &Output) -> Result<(), Failure> {
+    let results = Results { output, common, trace: options.trace.as_deref() };
+    sweep::run("progress", "--seeds 0..100 or --seed 17", &options.sweep, &[], &results).await
 }
 
 const BULLY_EXAMPLES: &[&str] = &[
@@ -147,12 +187,14 @@ pub(super) struct BullyOptions {
     #[arg(long, value_name = "on|off", num_args = 0..=1, require_equals = true, default_missing_value = "on", value_parser = ["on", "off"], conflicts_with = "script")]
     sticky: Option<String>,
     #[command(flatten)]
+    links: Links,
+    #[command(flatten)]
     files: Files,
 }
 
 pub(super) async fn bully(options: BullyOptions, common: &Common, output: &Output) -> Result<(), Failure> {
     let rule = options.rule.map(|rule| if rule == Rule::Highest { "highest" } else { "lowest" }.to_owned());
-    let choices = [("rule", rule), ("quorum", options.quorum), ("sticky", options.sticky)];
+    let choices = [("rule", rule), ("quorum", options.quorum), ("sticky", options.sticky), options.links.choice()];
     options.files.run::<BullyScript, _>("bully", &options.sweep, &choices, common, output).await
 }
 
@@ -205,6 +247,8 @@ pub(super) struct ReplicaOptions {
     #[arg(long, value_name = "DURATION", conflicts_with = "script", value_parser = duration_or_zero)]
     lag_timeout: Option<Duration>,
     #[command(flatten)]
+    links: Links,
+    #[command(flatten)]
     files: Files,
 }
 
@@ -214,6 +258,7 @@ pub(super) async fn replica(options: ReplicaOptions, common: &Common, output: &O
         ("replication", options.replication),
         ("min-replicas", options.min_replicas.map(|replicas| replicas.to_string())),
         ("lag-timeout", options.lag_timeout.map(|lag| format!("{}ms", lag.as_millis()))),
+        options.links.choice(),
     ];
     options.files.run::<ReplicaScript, _>("replica", &options.sweep, &choices, common, output).await
 }

@@ -37,6 +37,26 @@ fn only_requested_faults_are_injected() {
 }
 
 #[test]
+fn links_are_used_only_on_request() {
+    let run = |more: &[&str]| {
+        sim(&[&["raft", "--seed", "3", "--nodes", "3", "--until", "1s"], more].concat()).expect(0).stdout
+    };
+    let (usual, on_links) = (run(&[]), run(&["--links"]));
+    assert!(
+        !usual.contains("Mbit/s") && on_links.contains("links of 20 Mbit/s, round trip 200ms"),
+        "{usual}{on_links}"
+    );
+    assert_ne!(usual.lines().last(), on_links.lines().last());
+}
+
+#[test]
+fn member_catches_up_on_slow_links() {
+    let result = sim(&["progress", "--seeds", "3..4", "--until", "1s", "--json"]).expect(0);
+    let summary = json_lines(&result).pop().unwrap();
+    assert!(summary["received_bytes"].as_u64().unwrap() > 5_000_000 && summary["faults"]["outage"] == 1, "{summary}");
+}
+
+#[test]
 fn trace_lines_are_sorted_by_time() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("run.jsonl");

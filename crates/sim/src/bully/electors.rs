@@ -115,6 +115,8 @@ impl Scenario for Electors {
         let mut one_in = |many: u64| rng.next_u64().is_multiple_of(many);
         let (lowest, quorum, sticky, max_command_lifetime) = (one_in(2), !one_in(4), one_in(2), !one_in(3));
         let timeout = draw_within(rng, &(Duration::from_millis(400)..=Duration::from_millis(1500)));
+        // The lease of a leader does not follow the network, so it must be long enough for the longest round trip.
+        let timeout = timeout + if plan.has_links() { Duration::from_secs(2) } else { Duration::ZERO };
         let heartbeat = draw_within(rng, &(timeout / 8..=timeout / 3));
         let grace = draw_within(rng, &(timeout / 20..=timeout / 2));
         let is = |name, drawn| plan.choice(name).map_or(drawn, |chosen| chosen == "on");

@@ -1,8 +1,10 @@
 //! Describes Bully machines and messages for traces.
 
+use std::time::Duration;
+
 use serde_json::json;
 
-use crate::observe::{Label, Look, Observable, facts};
+use crate::observe::{Label, Look, Observable, encoded_bytes, facts};
 use netbelt_protocols::bully::{Body, Bully, Id, Message};
 use netbelt_protocols::one_way::Pinging;
 
@@ -18,6 +20,14 @@ impl Observable for Bully {
             ("leader", json!(self.leader().map(number))),
         ];
         vec![Look::new("role", facts(role))]
+    }
+
+    fn message_bytes(message: &Message) -> usize {
+        encoded_bytes(message)
+    }
+
+    fn pulse_interval(&self) -> Duration {
+        self.config().heartbeat
     }
 
     fn label(message: &Message) -> Label {

@@ -274,6 +274,7 @@ impl<M: Machine> Clients<M> {
             Some(_) => draw_within(world.rng(), &(Duration::from_millis(1)..=SESSION_TIMEOUT)),
             None => CLIENT_TIMEOUT,
         };
+        let timeout = timeout + world.request_time();
         let is_accepted = world.request(request.node, M::command(Command { id, ask, timeout }));
         let client = &mut self.clients[request.client];
         if is_accepted {

@@ -7,7 +7,7 @@ use netbelt_protocols::raft_kv::{self, Query, RaftKv};
 use netbelt_protocols::replicated::{Ask, Command};
 
 use super::clients::Machine;
-use crate::observe::{Label, Look, Observable};
+use crate::observe::{Label, Look, Observable, encoded_bytes};
 
 impl Machine for RaftKv {
     fn wrap(node: StoreNode) -> Self {
@@ -33,6 +33,10 @@ impl Machine for RaftKv {
 impl Observable for RaftKv {
     fn looks(&self, number: impl Fn(NodeId) -> usize) -> Vec<Look> {
         self.raft().looks(number)
+    }
+
+    fn message_bytes(message: &raft_kv::Message) -> usize {
+        encoded_bytes(message)
     }
 
     fn label(message: &raft_kv::Message) -> Label {

@@ -4,6 +4,7 @@
 //! - `load`, [`service`]: the same scenario for a user's state machine;
 //! - `checker` and `kv_model`: check Raft's safety properties and linearizability;
 //! - [`wipes`]: checks that nodes cannot start a second cluster after losing their disks;
+//! - `progress`: checks that a cluster makes progress on slow and far links;
 //! - [`script`]: the Raft-specific part of scripts;
 //! - [`observe`]: describes machines and messages for traces.
 
@@ -15,6 +16,8 @@ mod kv_model;
 mod load;
 pub mod observe;
 mod operator;
+#[doc(hidden)]
+pub mod progress;
 pub mod script;
 #[warn(missing_docs)]
 pub mod service;

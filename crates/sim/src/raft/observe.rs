@@ -5,7 +5,7 @@ use std::fmt::{self, Debug};
 use serde::Serialize;
 use serde_json::json;
 
-use crate::observe::{Facts, Label, Look, Observable, facts};
+use crate::observe::{Facts, Label, Look, Observable, encoded_bytes, facts};
 use netbelt_protocols::kv::StoreNode;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{
@@ -167,6 +167,10 @@ impl Observable for StoreNode {
 
     fn label(message: &Self::Message) -> Label {
         label(message)
+    }
+
+    fn message_bytes(message: &Self::Message) -> usize {
+        encoded_bytes(message)
     }
 
     fn message_text(message: &Self::Message) -> impl Debug {

@@ -470,7 +470,7 @@ impl Cluster {
     /// Sends the next request that tests the recovery after the faults. The steps are a write to the leader, a read on every node, and a
     /// comparison of all states.
     fn probe(&mut self, world: &mut World<Replica>) {
-        self.probe_at = Some(world.now() + PROBE_INTERVAL);
+        self.probe_at = Some(world.now() + PROBE_INTERVAL + world.request_time());
         let leader = world.machines().find(|machine| machine.role() == RoleName::Leader).map(|m| m.config().id);
         let Some(leader) = leader else { return };
         let mut asks = Vec::new();
@@ -497,7 +497,8 @@ impl Cluster {
     fn send_probe(&mut self, world: &mut World<Replica>, node: NodeId, probe: Probe, ask: Ask) {
         let id = RequestId(self.next_request);
         self.next_request += 1;
-        if world.request(node, Command::Ask { id, ask, timeout: PROBE_TIMEOUT }) {
+        let timeout = PROBE_TIMEOUT + world.request_time();
+        if world.request(node, Command::Ask { id, ask, timeout }) {
             self.probes.insert(id, probe);
         }
     }
@@ -564,7 +565,7 @@ fn draw_config(rng: &mut ChaCha8Rng, plan: &Plan, peers: &[NodeId]) -> Config {
     let many = lower_bound + below((followers + 1).saturating_sub(lower_bound).max(1) as u64) as usize;
     let chosen = plan.choice("min-replicas").and_then(|text| text.parse().ok());
     let min_replicas = chosen.unwrap_or(many).min(followers);
-    let lag = Duration::from_millis(20 + below(400));
+    let lag = Duration::from_millis(20 + below(400) + if plan.has_links() { 1500 } else { 0 });
     let lags = below(2) == 0 && followers > 0 && replication != Replication::SemiSync;
     let chosen = plan.choice("lag-timeout").and_then(|text| text.strip_suffix("ms")?.parse().ok());
     let drawn = lags.then_some(lag);
@@ -572,6 +573,12 @@ fn draw_config(rng: &mut ChaCha8Rng, plan: &Plan, peers: &[NodeId]) -> Config {
     let sticky = below(2) == 0;
     let heartbeat = Duration::from_millis(30 + below(30));
     let latest = Duration::from_millis(if below(3) == 0 { 165 } else { 300 });
+    // The lease of a leader does not follow the network, so it must be long enough for the longest round trip.
+    let (heartbeat, election_timeout) = if plan.has_links() {
+        (5 * heartbeat, Duration::from_millis(1500)..=Duration::from_millis(2200))
+    } else {
+        (heartbeat, Duration::from_millis(150)..=latest)
+    };
     Config {
         rule,
         replication,
@@ -579,7 +586,7 @@ fn draw_config(rng: &mut ChaCha8Rng, plan: &Plan, peers: &[NodeId]) -> Config {
         lag_timeout,
         sticky,
         heartbeat,
-        election_timeout: Duration::from_millis(150)..=latest,
+        election_timeout,
         backlog: 8 * (500 + below(20) * below(1000)), // times 8, because this limits memory use, which far exceeds the data size
         hash_every: 1 + below(60),
         max_append_bytes: 100 + below(2000) as usize,

@@ -1,8 +1,10 @@
 //! Describes replica machines and messages for traces.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 
-use crate::observe::{Label, Look, Observable, facts};
+use crate::observe::{Label, Look, Observable, encoded_bytes, facts};
 use netbelt_protocols::kv::command::{Operation, SessionRequest};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::one_way::Pinging;
@@ -77,6 +79,14 @@ impl Observable for Replica {
             looks.push(Look::new("commit", facts([("commit", json!(commit))])));
         }
         looks
+    }
+
+    fn message_bytes(message: &Message) -> usize {
+        encoded_bytes(message)
+    }
+
+    fn pulse_interval(&self) -> Duration {
+        self.config().heartbeat
     }
 
     fn label(message: &Message) -> Label {

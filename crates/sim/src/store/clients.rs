@@ -61,9 +61,10 @@ impl Client {
             return;
         };
         let (version, is_switched) = (state.store().version(), state.is_switched());
+        let for_links = world.request_time();
         let mut dice = Dice { rng: world.rng(), version, serial: id };
         if self.call.is_none() {
-            journal.calls.push(self.new_call(now, journal.returns.len(), is_switched, &mut dice));
+            journal.calls.push(self.new_call(now, journal.returns.len(), is_switched, for_links, &mut dice));
         }
         let newest = journal.calls.len() - 1;
         let call = &mut journal.calls[*self.call.get_or_insert(newest)];
@@ -77,16 +78,16 @@ impl Client {
                 (write, _) => Ask::Write(write.clone().expect("a write has an encoding")),
             };
             let timeout = dice.millis(if call.has_session() || !call.question.is_write() { 600 } else { 3000 });
-            Command::Ask(replicated::Command { id: RequestId(id), ask, timeout })
+            Command::Ask(replicated::Command { id: RequestId(id), ask, timeout: timeout + for_links })
         };
         (self.next_at, self.attempt) = (None, Some((node, id)));
         world.request(node, command);
     }
 
-    fn new_call(&self, now: Time, follows: usize, is_switched: bool, dice: &mut Dice<'_>) -> Call {
+    fn new_call(&self, now: Time, follows: usize, is_switched: bool, for_links: Duration, dice: &mut Dice<'_>) -> Call {
         let question = match &self.role {
             Role::Watcher(after) => Question::Watch { after: *after },
-            Role::Contender(contender) => Question::Request(contender.request(now, dice)),
+            Role::Contender(contender) => Question::Request(contender.request(now, for_links, dice)),
             Role::User if dice.below(8) < if is_switched { 1 } else { 6 } => Question::Plain(dice.plain()),
             Role::User => match dice.request() {
                 request if request.is_read() && dice.one_in(3) => Question::Stale(request),

@@ -11,7 +11,7 @@
 //! | followers apply at once | while the run is calm |
 //! | liveness | after the faults end, all leases expire, and all nodes reach the same state |
 //!
-//! Half of the runs start calm, with one crash of the leader as their only fault. The others switch to data format 3 amid the faults.
+//! Without links, half of the runs start calm, with one crash of the leader as their only fault. The others switch to data format 3 amid the faults.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -98,7 +98,8 @@ impl Scenario for Cluster {
         let (shortest, longest) = storm.delay.into_inner();
         storm.delay = shortest..=shortest.max(longest / pick(rng, &[1, 4, 16]));
         let [is_calm, has_drift] = [(); 2].map(|()| happens(rng, 500_000));
-        let calm_until = Time::ZERO + if is_calm { CALM.min(plan.faults_for) } else { Duration::ZERO };
+        let calm_until =
+            Time::ZERO + if is_calm && !plan.has_links() { CALM.min(plan.faults_for) } else { Duration::ZERO };
         let moment = Time::ZERO + draw_within(rng, &(Duration::ZERO..=CALM * 2 / 3));
         let speeds: &[u32] = if has_drift && plan.has(DRIFT) { &[950, 990, 1010, 1050] } else { &[EXACT] };
         let peers = (1..=plan.nodes).map(NodeId::numbered);

@@ -46,9 +46,10 @@ impl Contender {
         matches!(self.stage, Stage::Reading | Stage::Writing(_)) && now < self.renewed + shortest(self.ttl)
     }
 
-    pub(super) fn request(&self, now: Time, dice: &mut Dice<'_>) -> Request {
+    /// `for_links` is the time that a request spends on the links.
+    pub(super) fn request(&self, now: Time, for_links: Duration, dice: &mut Dice<'_>) -> Request {
         let Some(lease) = self.lease else {
-            return Request::Grant { id: None, ttl: Duration::from_millis(100) + dice.millis(800) };
+            return Request::Grant { id: None, ttl: Duration::from_millis(100) + dice.millis(800) + 3 * for_links };
         };
         if now > self.renewed + self.ttl / 3 && dice.one_in(2) {
             return dice.keep_alive(lease);

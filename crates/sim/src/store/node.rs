@@ -6,13 +6,13 @@ use std::time::Duration;
 use netbelt_protocols::kv::request::Reply;
 use netbelt_protocols::kv::{KeyValue, StoreNode};
 use netbelt_protocols::node_id::NodeId;
-use netbelt_protocols::protocol::{Effect, Effects, Input, Protocol, Time};
+use netbelt_protocols::protocol::{Audience, Effect, Effects, Input, Observation, Protocol, Time};
 use netbelt_protocols::raft::{Entry, Position, Record, RoleName};
 use netbelt_protocols::replicated::{self, Message, Timer};
 
 use super::journal::{Seen, Sight};
 use super::model::{base_of, events_in};
-use crate::observe::{Label, Look, Observable};
+use crate::observe::{Label, Look, Observable, encoded_bytes};
 
 /// The speed of an exact clock.
 pub(super) const EXACT: u32 = 1000;
@@ -103,6 +103,23 @@ impl Node {
         None
     }
 
+    /// Calls the machine with the local time.
+    fn run(
+        &mut self,
+        now: Time,
+        out: &mut Effects<Self>,
+        call: impl FnOnce(&mut StoreNode, Time, &mut Effects<StoreNode>),
+    ) {
+        let (applied, mut last) = (self.machine.raft().last_applied(), self.machine.raft().log().last());
+        let (now, mut effects) = (self.read_clock(now), std::mem::take(&mut self.effects));
+        call(&mut self.machine, now, &mut effects);
+        effects.drain().for_each(|effect| self.pass_on(effect, &mut last, out));
+        self.effects = effects;
+        if self.machine.raft().last_applied() > applied {
+            out.emit(Report(Fact::Applied(self.applied())));
+        }
+    }
+
     /// `last` is the end of the log before `effect`.
     fn pass_on(&mut self, effect: Effect<StoreNode>, last: &mut Position, out: &mut Effects<Self>) {
         match effect {
@@ -148,18 +165,23 @@ impl Protocol for Node {
                 return out.emit(self.answered(id, Seen::Changes { through: self.published, events }));
             }
         };
-        let (applied, mut last) = (self.machine.raft().last_applied(), self.machine.raft().log().last());
-        let (now, mut effects) = (self.read_clock(now), std::mem::take(&mut self.effects));
-        self.machine.step(now, input, &mut effects);
-        effects.drain().for_each(|effect| self.pass_on(effect, &mut last, out));
-        self.effects = effects;
-        if self.machine.raft().last_applied() > applied {
-            out.emit(Report(Fact::Applied(self.applied())));
-        }
+        self.run(now, out, |machine, now, effects| machine.step(now, input, effects));
     }
 
     fn record_bytes(record: &Record) -> usize {
         StoreNode::record_bytes(record)
+    }
+
+    fn observe(&mut self, now: Time, observation: Observation<NodeId>, out: &mut Effects<Self>) {
+        self.run(now, out, |machine, now, effects| machine.observe(now, observation, effects));
+    }
+
+    fn audience(&self) -> Audience<NodeId> {
+        self.machine.audience()
+    }
+
+    fn is_urgent(message: &Self::Message) -> bool {
+        StoreNode::is_urgent(message)
     }
 }
 
@@ -170,6 +192,10 @@ impl Observable for Node {
 
     fn label(message: &Self::Message) -> Label {
         StoreNode::label(message)
+    }
+
+    fn message_bytes(message: &Self::Message) -> usize {
+        encoded_bytes(message)
     }
 
     fn message_text(message: &Self::Message) -> impl Debug {

@@ -8,6 +8,7 @@
 mod bully;
 mod dht;
 mod disks;
+mod links;
 mod replica;
 mod scripts;
 mod service;

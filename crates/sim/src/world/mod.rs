@@ -1,5 +1,7 @@
 //! The simulated world: nodes, their disks, the network and virtual time.
 
+mod links;
+
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -8,6 +10,9 @@ use std::time::Duration;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
+#[doc(hidden)]
+pub use self::links::Network;
+use self::links::{LinkEvent, Links};
 use super::faults::{Faults, Kind, TICK, Tally, draw_within, happens, pick};
 use super::observe::{Look, Observable, changed};
 use super::trace::{Flight, Keep, Loss, Moment, Trace, What};
@@ -38,6 +43,8 @@ pub struct World<P: Observable> {
     numbers: RefCell<Vec<P::Peer>>,
     nodes: BTreeMap<P::Peer, SimNode<P>>,
     cuts: BTreeSet<(P::Peer, P::Peer)>,
+    /// Without links, each message only takes a random time.
+    links: Option<Links<P>>,
     faults: Faults,
     /// Sync latencies of the nodes whose disks do not have the default speed.
     disks: BTreeMap<P::Peer, RangeInclusive<Duration>>,
@@ -86,6 +93,8 @@ struct SimNode<P: Protocol> {
     /// Incremented whenever the node starts or crashes, so that events scheduled before then can be recognised and ignored.
     boot: u64,
     paused_until: Time,
+    /// True from a pause until the node runs again.
+    is_late: bool,
     /// True if the node is stopped permanently.
     retired: bool,
     wake_at: Option<Time>,
@@ -100,6 +109,7 @@ enum SimEvent<P: Protocol> {
     Restart { node: P::Peer, boot: u64 },
     Joins { from: P::Peer, to: P::Peer },
     FaultTick,
+    Link(LinkEvent<P::Peer>),
 }
 
 impl<P: Observable> World<P> {
@@ -114,6 +124,7 @@ impl<P: Observable> World<P> {
             spawn,
             nodes: BTreeMap::new(),
             cuts: BTreeSet::new(),
+            links: None,
             faults: Faults::none(),
             disks: BTreeMap::new(),
             occurrences: Vec::new(),
@@ -206,6 +217,7 @@ impl<P: Observable> World<P> {
     pub fn heal(&mut self) {
         self.faults = Faults::none();
         self.cuts.clear();
+        self.end_silences();
         self.queue.retain(|_, event| !matches!(**event, SimEvent::Joins { .. })); // they would end a later cut
         self.trace.hash_in(self.now, format_args!("heal"));
         self.trace.moment(self.now, || What::Healed);
@@ -244,6 +256,7 @@ impl<P: Observable> World<P> {
         let number = self.number(node);
         self.trace.moment(self.now, || What::Crashed { node: number });
         self.occurrences.push(Occurrence::Crashed { node });
+        self.close_links(node);
     }
 
     /// Restarts `node` from its disk, unless the node is running or was stopped permanently.
@@ -259,6 +272,7 @@ impl<P: Observable> World<P> {
         let number = self.number(node);
         self.trace.moment(self.now, || What::Started { node: number, records });
         self.occurrences.push(Occurrence::Restarted { node });
+        self.open_links(node);
         self.input(node, Input::Started);
     }
 
@@ -292,6 +306,7 @@ impl<P: Observable> World<P> {
         let (a, b) = (self.number(from), self.number(to));
         if self.cuts.insert((from, to)) {
             self.trace.moment(self.now, || What::Cut { from: a, to: b });
+            self.break_link(from, to);
         }
     }
 
@@ -312,7 +327,8 @@ impl<P: Observable> World<P> {
         self.trace.hash_in(self.now, format_args!("{node:?} pauses for {duration:?}"));
         let number = self.number(node);
         self.trace.moment(self.now, || What::Paused { node: number, lasts: duration });
-        self.nodes.get_mut(&node).expect("a node").paused_until = self.now + duration;
+        let state = self.nodes.get_mut(&node).expect("a node");
+        (state.paused_until, state.is_late) = (self.now + duration, true);
     }
 
     /// Returns true if `node` is paused, or has not yet handled a timer that expired during a pause.
@@ -339,6 +355,7 @@ impl<P: Observable> World<P> {
             SimEvent::Restart { .. } => {}
             SimEvent::Joins { from, to } => self.join(from, to),
             SimEvent::FaultTick => self.draw_faults(),
+            SimEvent::Link(event) => self.on_link_event(event),
         }
         true
     }
@@ -396,6 +413,7 @@ impl<P: Observable> World<P> {
         if let Some(left) = self.remaining_pause(node) {
             return self.schedule(left, SimEvent::Wake { node, boot });
         }
+        self.report_lateness(node);
         let now = self.now;
         let state = self.nodes.get_mut(&node).expect("a node");
         if state.wake_at.is_some_and(|at| at <= now) {
@@ -406,6 +424,7 @@ impl<P: Observable> World<P> {
     }
 
     fn input(&mut self, node: P::Peer, input: Input<P>) {
+        self.report_lateness(node);
         let now = self.now;
         if let Some(host) = &mut self.nodes.get_mut(&node).expect("a node").host {
             host.step(now, input);
@@ -473,7 +492,11 @@ impl<P: Observable> World<P> {
             if delay > USUAL_DELAY {
                 self.tally.count(Kind::Delay);
             }
-            self.schedule(delay, SimEvent::Arrives { id, from, to, message: message.clone() });
+            if self.links.is_some() {
+                self.send_on_link(id, from, to, message, if delay > USUAL_DELAY { delay } else { Duration::ZERO });
+            } else {
+                self.schedule(delay, SimEvent::Arrives { id, from, to, message: message.clone() });
+            }
         }
     }
 
@@ -559,6 +582,7 @@ impl<P: Protocol> SimNode<P> {
             writing: None,
             boot: 0,
             paused_until: Time::ZERO,
+            is_late: false,
             retired: false,
             wake_at: None,
             last_looks: Vec::new(),

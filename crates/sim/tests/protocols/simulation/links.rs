@@ -1,0 +1,74 @@
+//! Simulates clusters on slow and far links.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use netbelt_sim::faults::Kind;
+use netbelt_sim::raft::cluster::TypedCluster;
+use netbelt_sim::raft::progress::Progress;
+use netbelt_sim::scenario::{Experiment, Plan};
+use netbelt_sim::trace::Keep;
+use netbelt_sim::{bully, replica, store};
+
+use super::{check_traces, seeds};
+
+fn plan(nodes: usize) -> Plan {
+    let choices = [("links", "on".to_owned())].into();
+    Plan { nodes, faults_for: Duration::from_secs(10), choices, keep: Keep::Nothing, ..Plan::default() }
+}
+
+fn run_seeds<E: Experiment>(command: &str, seeds: impl IntoIterator<Item = u64>) -> E::Figures {
+    let (mut sum, links) = (E::Figures::default(), if command == "progress" { "" } else { " --links" });
+    for seed in seeds {
+        let nodes = [3, 3, 5, 3, 2, 4][(seed % 6) as usize];
+        sum += E::run(seed, &plan(nodes))
+            .unwrap_or_else(|e| panic!("{e} (netsim {command} --seed {seed} --nodes {nodes} --until 10s{links})"))
+            .figures;
+    }
+    sum
+}
+
+#[test]
+fn chosen_seeds_make_progress() {
+    let sum = run_seeds::<Progress>("progress", [2, 3, 4, 6]);
+    assert!(sum.needed_bytes > 20_000_000 && sum.reads > 100, "the runs must do something: {sum}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn every_seed_makes_progress() {
+    println!("{} seeds: {}", seeds(), run_seeds::<Progress>("progress", 0..seeds()));
+}
+
+fn check_safety(seeds: &Range<u64>) {
+    let raft = run_seeds::<TypedCluster>("raft", seeds.clone());
+    let store = run_seeds::<store::cluster::Cluster>("store", seeds.clone());
+    assert!(raft.answered > 0 && store.leases_expired > 0, "the runs must do something: {raft}; {store}");
+    run_seeds::<bully::electors::Electors>("bully", seeds.clone());
+    run_seeds::<replica::cluster::Cluster>("replica", seeds.clone());
+}
+
+#[test]
+fn chosen_seeds_are_safe_on_links() {
+    check_safety(&(0..4));
+}
+
+#[test]
+#[ignore = "slow"]
+fn every_seed_is_safe_on_links() {
+    check_safety(&(0..seeds()));
+}
+
+/// Without pre-vote and with a narrow range of timeouts, the candidates of this seed collide unless the round trip spreads them.
+#[test]
+fn split_votes_end_on_far_links() {
+    run_seeds::<TypedCluster>("raft", [59]);
+}
+
+#[test]
+fn same_seed_gives_same_trace_on_links() {
+    check_traces::<TypedCluster>(
+        [2],
+        &Plan { keep: Keep::Hash, faults: Some(vec![Kind::Crash, Kind::Pause]), ..plan(3) },
+    );
+}
