@@ -82,7 +82,7 @@ impl Context {
             _ = node.machine.handle.until(|machine| machine.raft().leader()) => Ok(self.timeout.saturating_sub(start.elapsed())),
             outage = node.outages.next(Kind::CutOff) => Err(outage.into()),
             outage = starting => Err(outage.into()),
-            () = sleep(self.timeout) => Err(no_leader()),
+            () = sleep(self.timeout) => Err(Status::no_leader()),
         }
     }
 
@@ -136,10 +136,6 @@ impl Context {
 
 pub(super) fn results_lost() -> Status {
     Status::new(Code::Unknown, "the request was carried out, but this node does not have its results")
-}
-
-pub(super) fn no_leader() -> Status {
-    Status::new(Code::Unavailable, "etcdserver: no leader")
 }
 
 pub(super) fn invalid(message: &'static str) -> Status {

@@ -7,7 +7,7 @@ use hyper::{Method, Request, StatusCode};
 use serde_json::json;
 
 use super::call::{Call, Receiver, Sender, Serving};
-use super::context::{Context, no_leader};
+use super::context::Context;
 use super::framing::Encoding;
 use super::maintenance::ETCD_VERSION;
 use super::shared::Etcd;
@@ -78,7 +78,7 @@ pub(in crate::http) fn answer(etcd: &Arc<Etcd>, request: Request<Incoming>) -> B
     let handler = find(request.method(), request.uri().path());
     let call = Call::new(request, &etcd.node.memory);
     match handler {
-        Ok(_) if call.requires_leader() && !etcd.has_leader() => ready(call.fail(no_leader())),
+        Ok(_) if call.requires_leader() && !etcd.has_leader() => ready(call.fail(Status::no_leader())),
         Ok(Handler::Unary(serve)) => {
             let context = Context::new(etcd, &call);
             call.unary(move |encoding, bytes| serve(context, encoding, bytes))

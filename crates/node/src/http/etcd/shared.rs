@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use netbelt_protocols::kv::StoreNode;
 use tokio::sync::Semaphore;
 
-use super::context::no_leader;
 use super::messages::ResponseHeader;
 use super::status::Status;
 use super::watch::dispatcher::Dispatcher;
@@ -76,7 +75,7 @@ impl Etcd {
                 None => Status::stopped(),
             },
             outage = self.node.outages.next(least) => match outage.kind {
-                Kind::Starting | Kind::CutOff => no_leader(),
+                Kind::Starting | Kind::CutOff => Status::no_leader(),
                 Kind::Removed => Status::unavailable(&outage.why),
             },
         }

@@ -86,6 +86,10 @@ impl Status {
         Self::new(Code::Unavailable, why.to_owned())
     }
 
+    pub(super) fn no_leader() -> Self {
+        Self::new(Code::Unavailable, "etcdserver: no leader")
+    }
+
     pub(super) fn stopped() -> Self {
         Self::new(Code::Unavailable, "etcdserver: server stopped")
     }
@@ -133,7 +137,7 @@ impl From<Refusal> for Status {
         let timed_out = || Self::new(Code::Unavailable, "etcdserver: request timed out");
         let code = match status {
             StatusCode::SERVICE_UNAVAILABLE if message == RequestError::NoLeader.to_string() => {
-                return Self::new(Code::Unavailable, "etcdserver: no leader");
+                return Self::no_leader();
             }
             StatusCode::SERVICE_UNAVAILABLE if message == RequestError::TooLate.to_string() => return timed_out(),
             StatusCode::GATEWAY_TIMEOUT => return timed_out(),

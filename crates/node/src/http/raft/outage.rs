@@ -3,16 +3,17 @@
 //! An election is no outage: requests and streams wait for its end.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hyper::{Method, Uri};
-use netbelt_protocols::kv::StoreNode;
+use netbelt_protocols::kv::{KeyValue, StoreNode};
 use netbelt_protocols::replicated::RequestError;
 use tokio::sync::Notify;
 
+use super::node::RaftApi;
 use super::status::NodeInfo;
-use super::store::StoreApi;
+use crate::http::kv::watchers::Watchers;
 use crate::http::reply::Refusal;
 use crate::net::driver::Stopped;
 
@@ -72,6 +73,14 @@ impl Outages {
         self.latest().clone().filter(|outage| outage.kind >= least)
     }
 
+    /// Like [`Self::reported`], unless the outage has ended since the latest check.
+    pub(super) async fn confirmed(&self, node: &RaftApi<KeyValue>, least: Kind) -> Option<Outage> {
+        let reported = self.reported(least).filter(|_| node.machine.halted.get().is_none())?;
+        let info = node.info.clone();
+        let found = node.machine.inspect(move |machine| find(&info, machine)).await.ok()??;
+        (found.kind >= reported.kind).then_some(found)
+    }
+
     /// Waits until a later check finds an outage whose kind is at least `least`.
     pub(in crate::http) async fn next(&self, least: Kind) -> Outage {
         loop {
@@ -126,7 +135,7 @@ impl Grace {
 }
 
 /// Reports the outages of `node` until its driver stops.
-pub(super) async fn supervise(node: Arc<StoreApi>) -> Result<(), Stopped> {
+pub(super) async fn supervise(node: &RaftApi<KeyValue>, outages: &Outages, watchers: &Watchers) -> Result<(), Stopped> {
     let mut grace = Grace::default();
     loop {
         let info = node.info.clone();
@@ -134,9 +143,9 @@ pub(super) async fn supervise(node: Arc<StoreApi>) -> Result<(), Stopped> {
         let (found, election_timeout) = node.machine.handle.inspect(check).await?;
         let outage = grace.filter(found, election_timeout);
         if let Some(outage) = &outage {
-            node.watchers.end_all(&outage.why);
+            watchers.end_all(&outage.why);
         }
-        node.outages.report(outage);
+        outages.report(outage);
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
@@ -159,18 +168,8 @@ fn find(info: &NodeInfo, machine: &StoreNode) -> Option<Outage> {
     })
 }
 
-impl StoreApi {
-    /// Returns the reported outage if its kind is at least `least`, and it has not ended since the latest check.
-    pub(in crate::http) async fn outage(&self, least: Kind) -> Option<Outage> {
-        let reported = self.outages.reported(least).filter(|_| self.machine.halted.get().is_none())?;
-        let info = self.info.clone();
-        let found = self.machine.inspect(move |machine| find(&info, machine)).await.ok()??;
-        (found.kind >= reported.kind).then_some(found)
-    }
-}
-
 /// Returns the response to a request of the plain HTTP API that an outage prevents.
-pub(super) async fn screen(node: &StoreApi, method: &Method, uri: &Uri) -> Option<Refusal> {
+pub(super) async fn screen(node: &RaftApi<KeyValue>, outages: &Outages, method: &Method, uri: &Uri) -> Option<Refusal> {
     let has = |start: &str| uri.query().unwrap_or_default().split('&').any(|pair| pair.starts_with(start));
     let is_stale = has("consistency=stale");
     let route = uri.path().split('/').nth(1)?;
@@ -183,7 +182,8 @@ pub(super) async fn screen(node: &StoreApi, method: &Method, uri: &Uri) -> Optio
     if !needs_store {
         return None;
     }
-    let mut outage = node.outage(if is_stale || has("timeout=") { Kind::Removed } else { Kind::CutOff }).await?;
+    let least = if is_stale || has("timeout=") { Kind::Removed } else { Kind::CutOff };
+    let mut outage = outages.confirmed(node, least).await?;
     if route == "snapshot" {
         outage.why += ". raft-ctl snapshot --stale saves the data that it has";
     }

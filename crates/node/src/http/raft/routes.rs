@@ -35,7 +35,10 @@ impl Api {
     pub(crate) fn of_store(node: Arc<RaftApi<KeyValue>>, listeners: &Listeners<kv::request::Reply>) -> Self {
         tokio::spawn(listeners.shutdown.clone().run_until_cancelled_owned(switch::run(Arc::clone(&node))));
         let store = Arc::new(StoreApi::new(node, listeners));
-        tokio::spawn(listeners.shutdown.clone().run_until_cancelled_owned(outage::supervise(Arc::clone(&store))));
+        let supervised = Arc::clone(&store);
+        let supervising =
+            async move { outage::supervise(&supervised, &supervised.outages, &supervised.watchers).await };
+        tokio::spawn(listeners.shutdown.clone().run_until_cancelled_owned(supervising));
         Self(Arc::clone(&store), Etcd::new(store))
     }
 
@@ -78,7 +81,7 @@ impl AsyncHandler for Api {
             return refusal.into_reply();
         }
         if node.outages.is_reported()
-            && let Some(refusal) = Box::pin(outage::screen(node, request.method(), request.uri())).await
+            && let Some(refusal) = Box::pin(outage::screen(node, &node.outages, request.method(), request.uri())).await
         {
             return refusal.into_reply();
         }

@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 use super::cost::{MAX_SCANNED_KEYS, collect_scans, has_too_many_keys, is_wide};
 use super::listeners::Listeners;
 use super::node::{RaftApi, is_stale};
-use super::outage::Outages;
+use super::outage::{Kind, Outage, Outages};
 use super::switch;
 use crate::http::kv::items::session_refusal;
 use crate::http::kv::keys::session_of;
@@ -85,6 +85,11 @@ impl StoreApi {
             usage = if_full().await;
         }
         usage.map_or_else(Refusal::overloaded, |usage| usage.refusal())
+    }
+
+    /// Returns the current outage if its kind is at least `least`.
+    pub(in crate::http) async fn outage(&self, least: Kind) -> Option<Outage> {
+        self.outages.confirmed(self, least).await
     }
 
     /// Returns the version of the store, after all writes that were acknowledged before the call.
