@@ -13,7 +13,7 @@ use netbelt_protocols::protocol::{Observation, Protocol, Time};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
-use super::{SimEvent, World};
+use super::World;
 use crate::faults::{Kind, draw_within, happens, pick};
 use crate::observe::Observable;
 use crate::trace::{Loss, What};
@@ -196,7 +196,7 @@ impl<P: Observable> World<P> {
         for node in self.peers.clone() {
             self.open_links(node);
         }
-        self.schedule(*SILENCE_GAP.start(), SimEvent::Link(LinkEvent::Silence));
+        self.schedule_link_event(*SILENCE_GAP.start(), LinkEvent::Silence);
     }
 
     /// Returns the time that a forwarded write spends on the links. It is zero without links.
@@ -238,7 +238,7 @@ impl<P: Observable> World<P> {
                 self.dial(other, node, 2 * round_trip);
             }
         }
-        self.schedule(Duration::ZERO, SimEvent::Link(LinkEvent::Pulse { node, boot: self.nodes[&node].boot }));
+        self.schedule_link_event(Duration::ZERO, LinkEvent::Pulse { node, boot: self.nodes[&node].boot });
     }
 
     /// Ends the connections of a node that has crashed. Half of the crashes take the machine down, which then refuses no connection.
@@ -331,7 +331,7 @@ impl<P: Observable> World<P> {
 
     fn dial(&mut self, from: P::Peer, to: P::Peer, takes: Duration) {
         self.link(from, to).dialled_at = Some(self.now + takes);
-        self.schedule(takes, SimEvent::Link(LinkEvent::Dialled { from, to }));
+        self.schedule_link_event(takes, LinkEvent::Dialled { from, to });
     }
 
     fn on_dialled(&mut self, from: P::Peer, to: P::Peer) {
@@ -360,7 +360,7 @@ impl<P: Observable> World<P> {
     fn send_pulses(&mut self, node: P::Peer, boot: u64) {
         let machine = self.machine(node).expect("it is up");
         let (now, network, audience) = (self.now, self.network(), machine.audience());
-        self.schedule(machine.pulse_interval(), SimEvent::Link(LinkEvent::Pulse { node, boot }));
+        self.schedule_link_event(machine.pulse_interval(), LinkEvent::Pulse { node, boot });
         if self.remaining_pause(node).is_some() {
             return;
         }
@@ -382,7 +382,7 @@ impl<P: Observable> World<P> {
             && link.deliver_at.is_none_or(|earlier| at < earlier)
         {
             link.deliver_at = Some(at);
-            self.schedule(at.since(self.now), SimEvent::Link(LinkEvent::Deliver { from, to }));
+            self.schedule_link_event(at.since(self.now), LinkEvent::Deliver { from, to });
         }
     }
 
@@ -407,9 +407,7 @@ impl<P: Observable> World<P> {
         let (mut round_trip, mut contact) = (None, None);
         while let Some(parcel) = self.link(from, to).pop_due(now) {
             match parcel.content {
-                Content::Message { id, message, delay } => {
-                    self.schedule(delay, SimEvent::Arrives { id, from, to, message })
-                }
+                Content::Message { id, message, delay } => self.schedule_arrival(delay, id, from, to, message),
                 Content::Pulse { sent, is_contact, echo } => {
                     self.link(to, from).to_echo = Some(now.since(sent));
                     round_trip = echo.map(|there| Observation::RoundTrip(from, there + now.since(sent)));
@@ -431,6 +429,6 @@ impl<P: Observable> World<P> {
         self.tally.count(Network::SILENCE);
         self.silence(node, length);
         let gap = draw_within(&mut self.rng, &SILENCE_GAP);
-        self.schedule(length + gap, SimEvent::Link(LinkEvent::Silence));
+        self.schedule_link_event(length + gap, LinkEvent::Silence);
     }
 }

@@ -365,6 +365,14 @@ impl<P: Observable> World<P> {
         self.queue.insert((self.now + after, self.scheduled), Box::new(event));
     }
 
+    fn schedule_arrival(&mut self, after: Duration, id: u64, from: P::Peer, to: P::Peer, message: P::Message) {
+        self.schedule(after, SimEvent::Arrives { id, from, to, message });
+    }
+
+    fn schedule_link_event(&mut self, after: Duration, event: LinkEvent<P::Peer>) {
+        self.schedule(after, SimEvent::Link(event));
+    }
+
     /// Returns how much longer `node` stays paused, or `None` if it is not paused.
     fn remaining_pause(&self, node: P::Peer) -> Option<Duration> {
         let left = self.nodes[&node].paused_until.since(self.now);
@@ -378,7 +386,7 @@ impl<P: Observable> World<P> {
             return self.record(flight);
         }
         if let Some(left) = self.remaining_pause(to) {
-            return self.schedule(left, SimEvent::Arrives { id, from, to, message });
+            return self.schedule_arrival(left, id, from, to, message);
         }
         self.record(|world| What::Delivered(world.flight(id, from, to, &message)));
         self.trace.hash_in(self.now, format_args!("{to:?} <- {from:?} {:?}", P::message_text(&message)));
@@ -495,7 +503,7 @@ impl<P: Observable> World<P> {
             if self.links.is_some() {
                 self.send_on_link(id, from, to, message, if delay > USUAL_DELAY { delay } else { Duration::ZERO });
             } else {
-                self.schedule(delay, SimEvent::Arrives { id, from, to, message: message.clone() });
+                self.schedule_arrival(delay, id, from, to, message.clone());
             }
         }
     }
