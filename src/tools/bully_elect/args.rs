@@ -9,6 +9,7 @@ use clap::Parser;
 
 use crate::bully::{Bully, Config, Id, InvalidId, Rule};
 use crate::command::{Common, Failure, Kind, args, origin};
+use crate::defaults::BULLY_TIMEOUT;
 use crate::tools::key_options::Security;
 
 pub(super) const NAME: &str = "bully-elect";
@@ -79,9 +80,10 @@ pub(super) struct Args {
     /// Time between two heartbeats of a node
     #[arg(long, value_name = "DURATION", default_value = "500ms", value_parser = args::duration)]
     pub(super) heartbeat: Duration,
-    /// Time without a message after which a node counts as down; it must be longer than --heartbeat and --grace together
-    #[arg(long, value_name = "DURATION", default_value = "1500ms", value_parser = args::duration)]
-    pub(super) timeout: Duration,
+    /// Time without a message after which a node counts as down; it must be longer than --heartbeat and --grace together [default: 1500ms,
+    /// and longer on a slow network]
+    #[arg(long, value_name = "DURATION", value_parser = args::duration)]
+    pub(super) timeout: Option<Duration>,
     /// Time that CMD has to exit after its node stops being the leader. Shortly before the end of this time, CMD gets SIGKILL
     #[arg(long, value_name = "DURATION", default_value = "500ms", value_parser = args::duration_or_zero)]
     pub(super) grace: Duration,
@@ -146,7 +148,7 @@ impl Args {
             quorum: self.quorum,
             sticky: self.sticky,
             heartbeat: self.heartbeat,
-            timeout: self.timeout,
+            timeout: self.timeout.unwrap_or(BULLY_TIMEOUT),
             grace: self.grace,
             ..Config::new(self.id, self.others().map(|(id, _)| id))
         }

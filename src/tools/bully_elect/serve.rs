@@ -49,6 +49,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let peers = args.others().map(|(id, addr)| (id, addr.to_owned())).collect();
     let config = Config {
         machine: args.config(),
+        has_fixed_timeout: args.timeout.is_some(),
         peers,
         first_term: Term(args.first_term),
         faults: (args.delay, args.loss),

@@ -10,7 +10,7 @@ use netbelt_node::node::replica::default_backlog;
 
 use super::peer::{self, Peer};
 use crate::command::{Common, Failure, Kind, args, origin};
-use crate::defaults::{MIN_SNAPSHOT_EVERY, REPLICA_HASH_EVERY};
+use crate::defaults::{MIN_SNAPSHOT_EVERY, REPLICA_ELECTION_TIMEOUT, REPLICA_HASH_EVERY};
 use crate::node_id::NodeId;
 use crate::replica::{Config, ConfigError, Replication, Rule};
 use crate::tools::key_options::Security;
@@ -83,9 +83,9 @@ pub(super) struct Args {
     #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = args::duration)]
     pub(super) heartbeat: Duration,
     /// Time without a heartbeat after which a follower looks for a new leader. A follower waits up to 25 % longer, at random, unless
-    /// you give a range such as 6s..8s
-    #[arg(long, value_name = "DURATION", default_value = "6s", value_parser = election_timeout)]
-    pub(super) election_timeout: RangeInclusive<Duration>,
+    /// you give a range such as 6s..8s [default: 6s, and longer on a slow network]
+    #[arg(long, value_name = "DURATION", value_parser = election_timeout)]
+    pub(super) election_timeout: Option<RangeInclusive<Duration>>,
     /// Directory for the data of this node [default: ID.replica]
     #[arg(long, env = "DATA_DIR", value_name = "DIR")]
     pub(super) data_dir: Option<PathBuf>,
@@ -197,7 +197,7 @@ impl Args {
             min_replicas: self.min_replicas,
             lag_timeout: self.lag_timeout,
             heartbeat: self.heartbeat,
-            election_timeout: self.election_timeout.clone(),
+            election_timeout: self.election_timeout.clone().unwrap_or(REPLICA_ELECTION_TIMEOUT),
             backlog: self.backlog.unwrap_or_else(|| default_backlog(self.max_data)),
             hash_every: self.hash_every.unwrap_or(REPLICA_HASH_EVERY),
             ..Config::new(self.id, 0, self.named().into_keys())

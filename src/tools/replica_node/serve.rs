@@ -45,6 +45,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let config = Config {
         machine: args.config(),
         scaling: Scaling { hash_every: args.hash_every.is_none(), backlog: args.backlog.is_none() },
+        has_fixed_timeout: args.election_timeout.is_some(),
         named: args.named(),
         unnamed: args.unnamed(),
         advertise: args.advertise,

@@ -72,7 +72,7 @@ fn stale_follower_that_cannot_connect_does_not_depose_the_leader() {
     firewall.close();
     replicas.start(1);
     keeps_serving(&replicas, &term);
-    replicas.get(1, "/health").expect(503);
+    wait_until_unhealthy(&replicas, 1);
 }
 
 /// Checks that node-1 accepts writes in `term` for longer than the longest election timeout.

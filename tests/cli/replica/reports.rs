@@ -116,3 +116,16 @@ fn stdout_has_one_json_event_per_line() {
     assert!(node.stop().success());
     assert!(node.process.out.events().iter().all(Value::is_object));
 }
+
+#[test]
+fn status_has_round_trip_of_each_peer() {
+    let replicas = crate::common::replicas::Replicas::of_three(&[]);
+    eventually("round trips", || {
+        let peers = replicas.status(0)["peers"].take();
+        if [0, 1].iter().all(|peer: &usize| peers[peer]["roundTripMs"].is_f64()) {
+            Ok(())
+        } else {
+            Err(peers.to_string())
+        }
+    });
+}

@@ -73,6 +73,11 @@ pub(super) fn ms(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
+/// Returns milliseconds, to the microsecond.
+pub(super) fn fractional_ms(duration: Duration) -> f64 {
+    duration.as_micros() as f64 / 1e3
+}
+
 pub(super) const fn health_status(is_healthy: bool) -> StatusCode {
     if is_healthy { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
 }

@@ -14,8 +14,8 @@ use super::error::{Error, entropy};
 use super::reach::warn_if_unreachable;
 use super::site::{Node, Site};
 use super::storage::{open_log, replay, set_members, start_writer};
-use super::waiting::wait_until_admitted;
-use crate::http::bully::{Api, BullyProtocol, CommandState, NodeInfo, PROTOCOL, Publisher, name_of};
+use super::waiting::{wait_until_admitted, warn_once};
+use crate::http::bully::{Api, BullyProtocol, CommandState, NodeInfo, PROTOCOL, Publisher, name_of, timeout_warning};
 use crate::http::feed::Feed;
 use crate::http::roster::Settings;
 use crate::net::advertise::ServerAddress;
@@ -32,6 +32,8 @@ const RECORDS: RecordKind<Promise> = RecordKind { entries: |_| 1, begins: |_| tr
 
 pub struct Config {
     pub machine: bully::Config,
+    /// True if the user has set the timeout, which then does not follow the network.
+    pub has_fixed_timeout: bool,
     pub peers: BTreeMap<Id, String>,
     /// Lead only in terms above this one.
     pub first_term: Term,
@@ -48,7 +50,10 @@ pub fn start(
     mut on_event: Box<dyn FnMut(Event) + Send>,
     on_stop: impl Future<Output = ()> + Send + 'static,
 ) -> Result<(Node, Handle<Bully>, Instant), Error> {
-    let (machine, stored) = recover(&site, &config)?;
+    let (mut machine, stored) = recover(&site, &config)?;
+    if config.has_fixed_timeout {
+        machine.fix_timeouts();
+    }
     let Config { machine: settings, peers, faults: (delay, loss), command, .. } = config;
     let (mut known, mut writer) = (None, None);
     if let Some((dir, log, peers)) = stored {
@@ -68,8 +73,10 @@ pub fn start(
         on_event(event);
         publisher.on_event(event);
     };
-    let transport = FaultyTransport::new(links, delay, loss, entropy()?);
+    let transport = FaultyTransport::new(links.clone(), delay, loss, entropy()?);
     let (driver, handle) = Driver::new(machine, entropy()?, site.busy_poll, writer, transport, on_event);
+    links.measure_for(&handle, settings.heartbeat);
+    tasks.spawn(warn_once(handle.clone(), timeout_warning));
 
     let (addr, names, epoch) = (site.addr.to_string(), site.host_names(), driver.epoch());
     let info = NodeInfo {

@@ -1,17 +1,20 @@
-//! Holds a node back until it may take part in its cluster.
+//! Holds a node back until it may take part in its cluster, and waits for a warning about its timeouts.
 
 use std::time::Duration;
 
 use netbelt_protocols::defaults::JOIN_PAUSE;
+use netbelt_protocols::protocol::Protocol;
 use tokio::time::Instant;
 
 use super::error::Error;
 use crate::http::roster::{Roster, RosterProtocol};
+use crate::net::driver::{Handle, Stopped};
 use crate::net::identity::known_peers::KnownPeers;
 use netbelt_base::address::{LOOK_UP_TIMEOUT, look_up_ahead};
 
 /// How often a node logs why it is still waiting to join. A shorter interval would flood the log.
 pub(super) const JOIN_REMINDER: Duration = Duration::from_secs(10);
+const WARNING_CHECK: Duration = Duration::from_secs(1);
 
 /// Contacts the peers first, because a node whose settings they reject must not lead a separate cluster. Then waits for the founding.
 pub(super) async fn wait_until_admitted(roster: &Roster<impl RosterProtocol>, timeout: Duration) -> Result<(), Error> {
@@ -58,5 +61,19 @@ impl ProgressLog {
             Some((false, _)) | None => tracing::warn!("{message}"),
         }
         self.last_message = Some((message.to_owned(), Instant::now()));
+    }
+}
+
+/// Logs the first warning that `check` finds in the state of the machine.
+pub(super) async fn warn_once<P: Protocol + 'static>(
+    machine: Handle<P>,
+    check: fn(&P) -> Option<String>,
+) -> Result<(), Stopped> {
+    loop {
+        tokio::time::sleep(WARNING_CHECK).await;
+        if let Some(warning) = machine.inspect(move |machine| check(machine)).await? {
+            tracing::warn!("{warning}");
+            return Ok(());
+        }
     }
 }

@@ -65,7 +65,7 @@ impl Bully {
     /// Becomes a follower without a leader, and restarts the election timer.
     pub(super) fn wait_for_leader(&mut self, reason: Reason, out: &mut Effects<Self>) {
         self.role = Role::Follower { leader: None, reason };
-        out.set_timer(Timer::Silence, self.config.silence());
+        out.set_timer(Timer::Silence, self.election_timeout());
     }
 
     /// Starts an election at once if that is allowed. Otherwise sets the timer for the earliest allowed time.
@@ -98,7 +98,7 @@ impl Bully {
                 pending.insert(*id);
             }
         }
-        let timeout = if pending.is_empty() { self.config.heartbeat } else { self.config.timeout };
+        let timeout = if pending.is_empty() { self.config.heartbeat } else { self.peer_timeout() };
         out.set_timer(Timer::Silence, timeout..=timeout + self.config.heartbeat);
         self.role = Role::Candidate { reason, pending, grants: BTreeSet::new() };
         self.advance_election(now, out);
@@ -223,7 +223,9 @@ impl Bully {
         let is_majority = self.is_majority(votes.len()) || mutant!("bully_leads_without_majority");
         // Votes are valid only for the length of a lease. After that, the voters may vote for another node in a later term.
         let is_in_time = self.lease_end(&votes).is_none_or(|end| end > now);
-        if is_majority && is_in_time {
+        if is_majority && self.lease_end(&votes).is_some_and(|end| self.needs_fresh_votes(now, end)) {
+            self.broadcast(Body::Claim { sent: now }, out); // a repeated vote needs no disk write
+        } else if is_majority && is_in_time {
             self.become_leader(now, reason, votes, out);
         }
     }

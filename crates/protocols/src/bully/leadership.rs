@@ -43,13 +43,15 @@ impl Bully {
 
     /// Sends heartbeats to all peers, and marks timed-out peers as down (procedure Check in Garcia-Molina 1982).
     pub(super) fn on_heartbeat_timer(&mut self, now: Time, out: &mut Effects<Self>) {
-        out.set_timer(Timer::Heartbeat, self.config.heartbeat..=self.config.heartbeat);
+        self.patience.advance(now);
+        let interval = self.heartbeat_interval();
+        out.set_timer(Timer::Heartbeat, interval..=interval);
         self.review_links(now);
         if !self.config.quorum && matches!(self.role, Role::Leader { .. }) && self.one_way.is_cut_off(self.own_side()) {
             self.step_down(now, Reason::LostQuorum, out);
         }
         self.broadcast(self.heartbeat_body(now), out);
-        let timeout = self.config.timeout;
+        let timeout = self.peer_timeout();
         for (id, peer) in &mut self.peers {
             if peer.is_alive && now.since(peer.last_contact) >= timeout {
                 peer.is_alive = false;
@@ -180,7 +182,7 @@ impl Bully {
         }
         self.yield_backoff = None;
         self.role = Role::Follower { leader: Some((leader, term)), reason: Reason::HeartbeatTimeout };
-        out.set_timer(Timer::Silence, self.config.silence());
+        out.set_timer(Timer::Silence, self.election_timeout());
     }
 
     /// Extends the lease after a follower has acknowledged the heartbeat that was sent at `sent`.

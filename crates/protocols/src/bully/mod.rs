@@ -46,6 +46,7 @@
 #![warn(clippy::wildcard_enum_match_arm)] // inputs, messages and effects are matched exhaustively
 
 mod config;
+mod contact;
 mod election;
 pub mod invariants;
 mod leadership;

@@ -50,7 +50,8 @@ impl Bully {
 
     pub(super) fn review_links(&mut self, now: Time) {
         if !mutant!("bully_ignores_one_way_links") {
-            self.one_way.review(now, self.config.timeout, self.peers.iter().map(|(id, peer)| (*id, peer.last_contact)));
+            let timeout = self.peer_timeout();
+            self.one_way.review(now, timeout, self.peers.iter().map(|(id, peer)| (*id, peer.last_contact)));
         }
     }
 

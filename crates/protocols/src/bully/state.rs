@@ -9,6 +9,7 @@ use super::message::{Promise, Reason, RoleName};
 use super::types::{Id, Term};
 use crate::mutant;
 use crate::one_way::OneWay;
+use crate::patience::Patience;
 use crate::protocol::Time;
 use crate::quorum::{majority, reached_by_majority};
 
@@ -21,6 +22,7 @@ pub struct Bully {
     pub(super) role: Role,
     pub(super) peers: BTreeMap<Id, Peer>,
     pub(super) one_way: OneWay<Id>,
+    pub(super) patience: Patience<Id>,
     /// The node does not vote before this time, because the current leader's lease may still be valid (quorum mode only).
     pub(super) no_vote_until: Time,
     /// Peers that have not reported their term yet. In quorum mode, a node that starts with an empty disk may have lost its votes, so it
@@ -84,6 +86,7 @@ impl Bully {
             role: Role::Follower { leader: None, reason: Reason::Start },
             peers,
             one_way: OneWay::new(),
+            patience: Patience::new(config.heartbeat, config.timeout),
             no_vote_until: Time::ZERO,
             awaited_peers: BTreeSet::new(),
             no_election_until: Time::ZERO,
@@ -194,6 +197,6 @@ impl Bully {
 
     /// Returns true if no message has arrived from `peer` within the timeout.
     pub(super) fn has_timed_out(&self, now: Time, peer: &Peer) -> bool {
-        now.since(peer.last_contact) >= self.config.timeout
+        now.since(peer.last_contact) >= self.peer_timeout()
     }
 }

@@ -8,7 +8,7 @@ use super::message::{Body, Command, Event, Message, Promise, Reason, Timer};
 use super::state::{Bully, Role};
 use super::types::{Id, Term};
 use crate::one_way::Pinging;
-use crate::protocol::{Effects, Input, Protocol, Time};
+use crate::protocol::{Audience, Effects, Input, Observation, Protocol, Time};
 
 impl Protocol for Bully {
     type Peer = Id;
@@ -30,6 +30,14 @@ impl Protocol for Bully {
             Input::Synced { .. } => {}
         }
         invariants::check_local(self);
+    }
+
+    fn observe(&mut self, now: Time, observation: Observation<Id>, _: &mut Effects<Self>) {
+        self.patience.observe(now, observation);
+    }
+
+    fn audience(&self) -> Audience<Id> {
+        Audience::All
     }
 }
 

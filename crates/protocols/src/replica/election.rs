@@ -18,7 +18,7 @@ impl Replica {
         self.started_at = now;
         self.broadcast(&Body::Alive { last: self.election_position(), leader: None }, out);
         out.set_timer(Timer::Heartbeat, self.config.heartbeat..=self.config.heartbeat);
-        out.set_timer(Timer::Election, self.config.election_timeout.clone());
+        out.set_timer(Timer::Election, self.election_timeout());
         self.elect_if_all_peers_are_up(now, out);
     }
 
@@ -91,7 +91,7 @@ impl Replica {
 
     /// Forgets the current leader, and starts or retries an election if this node is eligible.
     pub(super) fn on_election_timeout(&mut self, now: Time, out: &mut Effects<Self>) {
-        out.set_timer(Timer::Election, self.config.election_timeout.clone());
+        out.set_timer(Timer::Election, self.election_timeout());
         let reason = match &mut self.role {
             Role::Follower(follower) => {
                 let reason = follower.reason;

@@ -1,6 +1,9 @@
 //! Sends a full copy of the leader's state, in chunks, to a follower that cannot catch up from the log. The follower keeps its old state
 //! until the copy is complete.
 
+use std::collections::VecDeque;
+use std::ops::RangeBounds;
+
 use bytes::Bytes;
 
 use super::log::split_by_size;
@@ -35,22 +38,64 @@ impl Replica {
         let base = self.log.base_at(self.applied);
         let data = self.state.next_chunk(view).unwrap_or_default();
         let chunk = Chunk { epoch, sent: now, base, later: Vec::new(), last, number: 0, data, done: false };
-        progress.flow = Flow::Install(Box::new(Install { view, chunk, since: now }));
+        progress.flow = Flow::Install(Box::new(Install {
+            view,
+            chunk,
+            later: VecDeque::new(),
+            has_resent: false,
+            acknowledged_bytes: 0,
+            total_bytes: self.state.snapshot_bytes(),
+            since: now,
+        }));
         progress.resend_timeout_start = now;
         progress.is_recovering = true;
         self.counters.whole_sent += 1;
-        self.send_chunk(now, to, out);
+        self.send_chunks(now, to, .., out);
         self.resend_soon(out);
     }
 
-    fn send_chunk(&self, now: Time, to: NodeId, out: &mut Effects<Self>) {
-        let Role::Leader(leader) = &self.role else { return };
-        if let Some(Flow::Install(install)) = leader.followers.get(&to).map(|progress| &progress.flow) {
-            let base = install.chunk.base.at.offset;
-            let later = self.log.histories().iter().filter(|(_, first)| *first > base).copied().collect();
-            let chunk = Chunk { sent: now, later, last: self.log.last().offset, ..install.chunk.clone() };
-            self.send(to, Body::Chunk(chunk), out);
+    /// Sends the unacknowledged chunks with these `numbers`.
+    fn send_chunks(&mut self, now: Time, to: NodeId, numbers: impl RangeBounds<u64>, out: &mut Effects<Self>) {
+        let Some(install) = self.install_of(to) else { return };
+        let base = install.chunk.base.at.offset;
+        let mut chunks = Vec::new();
+        for chunk in [&mut install.chunk].into_iter().chain(&mut install.later) {
+            if numbers.contains(&chunk.number) {
+                chunk.sent = now;
+                chunks.push(chunk.clone());
+            }
         }
+        for chunk in chunks {
+            let later = self.log.histories().iter().filter(|(_, first)| *first > base).copied().collect();
+            self.send(to, Body::Chunk(Chunk { later, last: self.log.last().offset, ..chunk }), out);
+        }
+    }
+
+    fn resend_oldest_chunk(&mut self, now: Time, to: NodeId, out: &mut Effects<Self>) {
+        let Some(install) = self.install_of(to) else { return };
+        install.has_resent = true;
+        let number = install.chunk.number;
+        self.send_chunks(now, to, ..=number, out);
+    }
+
+    /// Sends the oldest chunk again if the follower has responded to a message that was `sent` after it.
+    pub(super) fn resend_lost_chunk(&mut self, now: Time, to: NodeId, sent: Time, out: &mut Effects<Self>) {
+        if self.is_measured(to) && self.install_of(to).is_some_and(|install| sent > install.chunk.sent) {
+            self.resend_oldest_chunk(now, to, out);
+        }
+    }
+
+    fn install_of(&mut self, to: NodeId) -> Option<&mut Install> {
+        let Role::Leader(leader) = &mut self.role else { return None };
+        if let Flow::Install(install) = &mut leader.followers.get_mut(&to)?.flow { Some(install) } else { None }
+    }
+
+    /// Returns the bytes of a full copy that `follower` has acknowledged, and an upper bound of its size.
+    #[doc(hidden)]
+    pub fn sent_copy(&self, follower: NodeId) -> Option<(u64, u64)> {
+        let Role::Leader(leader) = &self.role else { return None };
+        let Flow::Install(install) = &leader.followers.get(&follower)?.flow else { return None };
+        Some((install.acknowledged_bytes, install.total_bytes))
     }
 
     pub(super) fn resend_soon(&mut self, out: &mut Effects<Self>) {
@@ -70,6 +115,12 @@ impl Replica {
         (at, next): (Position, u64),
         out: &mut Effects<Self>,
     ) {
+        let is_measured = self.is_measured(from);
+        let window = match (is_measured, self.sends_pulses(now, from)) {
+            (false, _) => 0,
+            (true, false) => self.config.window / 4, // all heartbeats wait behind the chunks
+            (true, true) => self.config.window,
+        };
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.followers.get_mut(&from) else { return };
         if !matches!(&progress.flow, Flow::Install(install) if install.chunk.base.at == at) {
@@ -78,21 +129,18 @@ impl Replica {
         progress.on_response(sent, now);
         progress.resend_timeout_start = now;
         let Flow::Install(install) = &mut progress.flow else { return };
-        if next == 0 && install.chunk.number > 0 {
+        let has_resent = install.has_resent;
+        // A request for an earlier chunk may just have been overtaken, unless it answers a chunk that was sent again.
+        if next < install.chunk.number && (next == 0 || is_measured && has_resent && sent >= install.chunk.sent) {
             return self.begin_install(now, from, out); // the follower has lost the earlier chunks
         }
         if next <= install.chunk.number || install.chunk.done {
-            return; // stale acknowledgement
+            return self.resend_lost_chunk(now, from, sent, out);
         }
-        // Skip the chunks that the follower has already received during an earlier transfer of the same state.
-        while install.chunk.number < next && !install.chunk.done {
-            install.chunk.number += 1;
-            match self.state.next_chunk(install.view) {
-                Some(data) => install.chunk.data = data,
-                None => (install.chunk.data, install.chunk.done) = (Default::default(), true),
-            }
-        }
-        self.send_chunk(now, from, out);
+        let first_unsent = if has_resent { next } else { install.newest().number + 1 };
+        install.has_resent = false;
+        install.advance(next, window, &mut self.state);
+        self.send_chunks(now, from, first_unsent.., out);
     }
 
     /// Resends the unacknowledged chunk of a full copy. Abandons the copy if the follower has not responded for an election timeout.
@@ -107,7 +155,7 @@ impl Replica {
             }
             return;
         }
-        self.send_chunk(now, to, out);
+        self.resend_oldest_chunk(now, to, out);
     }
 
     /// Returns the highest offset up to which the log may be compacted while followers receive a full copy of the state. Each of these
@@ -147,6 +195,13 @@ impl Replica {
 
 /// The follower's side: receives a full copy of the state.
 impl Replica {
+    /// Returns the bytes that this node has received of an incomplete full copy.
+    #[doc(hidden)]
+    pub fn received_copy(&self) -> Option<u64> {
+        let Role::Follower(follower) = &self.role else { return None };
+        follower.incoming.as_ref().map(|incoming| incoming.bytes)
+    }
+
     pub(super) fn on_chunk(&mut self, now: Time, from: NodeId, chunk: Chunk, out: &mut Effects<Self>) {
         if !self.follow(now, from, chunk.epoch, chunk.sent, out) {
             return;
@@ -186,6 +241,7 @@ impl Replica {
                 return self.send_chunk_taken(from, at, 0, out);
             }
             incoming.next_chunk += 1;
+            incoming.bytes += data.len() as u64;
             out.persist(Record::SnapshotChunk(data));
             if done {
                 return self.end_copy(now, from, epoch, out);
@@ -194,8 +250,8 @@ impl Replica {
         let next = match &self.role {
             Role::Follower(follower) => {
                 let same = follower.incoming.as_ref().filter(|incoming| incoming.base.at == at);
-                // If this chunk is later than the expected one, this node has lost chunks. It then requests all chunks again, from chunk 0.
-                same.map_or(0, |incoming| incoming.next_chunk).min(if number > expected { 0 } else { u64::MAX })
+                // With one chunk in flight, a gap means that this node has lost acknowledged chunks. It then requests all of them again.
+                same.filter(|_| number <= expected || self.is_measured(from)).map_or(0, |incoming| incoming.next_chunk)
             }
             Role::Candidate(_) | Role::Leader(_) => 0,
         };
@@ -224,7 +280,7 @@ impl Replica {
         if !has_no_diverged_entries && !is_kept {
             return self.diverge(now, common, out);
         }
-        let at = base.at;
+        let (at, bytes) = (base.at, data.len() as u64);
         let mut restorer = Restorer::default();
         if restorer.push(data.clone()).is_err() {
             self.counters.bad_messages += 1;
@@ -238,7 +294,7 @@ impl Replica {
         }
         out.emit(Event::Resync { at, done: false });
         let Role::Follower(follower) = &mut self.role else { return };
-        follower.incoming = Some(Box::new(Incoming { base, next_chunk: 1, restorer, complete_state: None }));
+        follower.incoming = Some(Box::new(Incoming { base, next_chunk: 1, bytes, restorer, complete_state: None }));
         self.send_chunk_taken(from, at, 1, out);
     }
 

@@ -81,7 +81,7 @@ impl Replica {
         self.lag.caught_up_at = Some(now); // a leader has no lag
         out.cancel_timer(Timer::Note);
         out.cancel_timer(Timer::Resend);
-        out.set_timer(Timer::Election, self.config.election_timeout.clone());
+        out.set_timer(Timer::Election, self.election_timeout());
         self.emit_role(reason, out);
     }
 
@@ -89,7 +89,7 @@ impl Replica {
     pub(super) fn wait_for_leader(&mut self, reason: Reason, out: &mut Effects<Self>) {
         let previous = (self.role(), self.leader());
         self.role = Role::follower(reason);
-        out.set_timer(Timer::Election, self.config.election_timeout.clone());
+        out.set_timer(Timer::Election, self.election_timeout());
         if previous != (self.role(), self.leader()) {
             self.emit_role(reason, out);
         }
@@ -133,7 +133,7 @@ impl Replica {
         } else {
             self.begin_to_follow(Leadership { leader: from, epoch, last_contact: now, sent }, out);
         }
-        out.set_timer(Timer::Election, self.config.election_timeout.clone());
+        out.set_timer(Timer::Election, self.election_timeout());
         true
     }
 
@@ -155,6 +155,7 @@ impl Replica {
     /// Sends heartbeats to all peers and runs the periodic checks.
     pub(super) fn on_heartbeat_timer(&mut self, now: Time, out: &mut Effects<Self>) {
         out.set_timer(Timer::Heartbeat, self.config.heartbeat..=self.config.heartbeat);
+        self.patience.advance(now);
         self.mark_timed_out_peers(now, out);
         if self.has_lost_its_majority(now) || self.one_way.is_cut_off(self.own_side()) {
             self.step_down(now, Reason::LostMajority, out);
@@ -171,7 +172,7 @@ impl Replica {
 
     pub(super) fn mark_timed_out_peers(&mut self, now: Time, out: &mut Effects<Self>) {
         self.review_links(now);
-        let timeout = self.config.timeout();
+        let timeout = self.peer_timeout();
         for (id, peer) in &mut self.peers {
             if peer.is_alive && peer.last_contact.is_none_or(|last_contact| now.since(last_contact) >= timeout) {
                 peer.is_alive = false;

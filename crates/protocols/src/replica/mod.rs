@@ -15,6 +15,7 @@
 //! | A leader needs a majority of durable votes. A node votes once per term, and never for an older log (Raft §5.2, §5.4.1) | [`election`](self) |
 //! | A leader steps down if it loses contact with the majority (Raft thesis §6.2) | `has_lost_its_majority` in [`leadership`](self) |
 //! | A link counts only if it works in both directions (OSPF's 2-Way state) | [`pings`](self) |
+//! | A slow peer is not a dead peer | [`contact`](self) |
 //! | Hashes detect a state that differs from the leader's state (etcd's consistency check) | [`hash`](self) |
 //!
 //! # Rules without votes
@@ -36,6 +37,7 @@
 mod bugs;
 mod commit;
 mod config;
+mod contact;
 mod election;
 mod following;
 mod hash;

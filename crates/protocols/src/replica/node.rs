@@ -20,6 +20,7 @@ use crate::kv::store::Store;
 use crate::memory::Limits;
 use crate::node_id::NodeId;
 use crate::one_way::OneWay;
+use crate::patience::Patience;
 use crate::protocol::Time;
 
 #[derive(Clone, Debug)]
@@ -43,6 +44,7 @@ pub struct Replica {
     pub(super) role: Role,
     pub(super) peers: BTreeMap<NodeId, Peer>,
     pub(super) one_way: OneWay<NodeId>,
+    pub(super) patience: Patience<NodeId>,
     /// Number of peers whose names are not known yet.
     pub(super) unnamed: usize,
     pub(super) lag: Lag,
@@ -62,6 +64,7 @@ pub struct Replica {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Peer {
     pub(super) last_contact: Option<Time>,
+    pub(super) last_pulse: Option<Time>,
     pub(super) is_alive: bool,
     pub(super) last: Position,
     pub(super) leader: Option<NodeId>,
@@ -150,6 +153,7 @@ impl Replica {
             role: Role::follower(super::message::Reason::Start),
             peers: config.peers.iter().map(|peer| (*peer, Peer::default())).collect(),
             one_way: OneWay::new(),
+            patience: Patience::new(config.heartbeat, config.timeout()),
             unnamed: config.unnamed,
             lag: Lag::default(),
             started_at: Time::ZERO,

@@ -55,8 +55,9 @@ impl Replica {
 
     pub(super) fn review_links(&mut self, now: Time) {
         if self.uses_pings() {
+            let timeout = self.peer_timeout();
             let contacts = self.peers.iter().map(|(id, peer)| (*id, peer.last_contact.unwrap_or(self.started_at)));
-            self.one_way.review(now, self.config.timeout(), contacts);
+            self.one_way.review(now, timeout, contacts);
         }
     }
 

@@ -9,6 +9,9 @@ use crate::mutant;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
+/// On a measured link, a probe carries no entries that are larger, because they might have to be sent again.
+const MAX_PROBE_BYTES: usize = 16 << 10;
+
 /// Summary of a follower's log: the first offset of each epoch, the last compacted offset and the last offset.
 pub(super) type LogSummary = (Vec<(Epoch, Offset)>, Offset, Offset);
 
@@ -74,6 +77,7 @@ impl Replica {
             return;
         }
         let (commit, last, bytes) = (self.commit, self.log.last().offset, self.log.bytes());
+        let is_measured = self.is_measured(to);
         let Role::Leader(leader) = &mut self.role else { return };
         let epoch = leader.epoch;
         let progress = leader.followers.entry(to).or_insert_with(|| Progress::new(last, now));
@@ -97,10 +101,15 @@ impl Replica {
             let entries = self.log.from(progress.next, self.config.max_append_bytes);
             let Some(end) = entries.last().map(|entry| entry.position.offset) else { break };
             let size = entries.iter().map(Entry::size).sum();
-            let entries =
+            let mut entries =
                 if mutant!("replica_deletes_not_sent") { super::bugs::without_deletes(entries) } else { entries };
             match &mut progress.flow {
-                Flow::Probe { sent } => *sent = true,
+                Flow::Probe { sent } => {
+                    *sent = true;
+                    if is_measured && size > MAX_PROBE_BYTES {
+                        entries.clear();
+                    }
+                }
                 Flow::Stream { in_flight } => {
                     in_flight.push((end, size));
                     progress.next = end.next();
@@ -122,7 +131,12 @@ impl Replica {
         let Role::Leader(leader) = &self.role else { return };
         let next = leader.followers.get(&to).map_or(self.log.last().offset.next(), |progress| progress.next);
         // If the previous entry was compacted, send `Position::ORIGIN` as its position. The follower cannot then check that the logs match.
-        let prev = self.log.position(next.prev()).unwrap_or(Position::ORIGIN);
+        let mut prev = self.log.position(next.prev()).unwrap_or(Position::ORIGIN);
+        if let Some(Progress { flow: Flow::Install(install), .. }) = leader.followers.get(&to)
+            && self.is_measured(to)
+        {
+            prev = install.chunk.base.at; // the follower rejects this until the copy is complete
+        }
         let append = Append {
             epoch: leader.epoch,
             sent: now,
@@ -215,7 +229,7 @@ impl Replica {
         let progress = leader.followers.entry(from).or_insert_with(|| Progress::new(last, now));
         progress.on_response(sent, now);
         if matches!(progress.flow, Flow::Install(_)) {
-            return;
+            return self.resend_lost_chunk(now, from, sent, out);
         }
         match common.filter(|at| self.log.contains(*at)) {
             // If several appends were in flight, the follower rejects each of them. Ignore the rejection if the entries were already
@@ -256,12 +270,13 @@ impl Replica {
         epoch == leader.epoch
     }
 
-    /// Resends the appends and chunks whose responses have timed out.
+    /// Resends the appends and chunks whose responses have timed out. On a measured link, a probe first shows whether they are lost.
     pub(super) fn resend(&mut self, now: Time, out: &mut Effects<Self>) {
         let (resend, longest) = (self.config.resend, self.config.timeout() / 2);
         let Role::Leader(leader) = &mut self.role else { return };
         leader.is_resend_timer_set = false;
         let mut late = Vec::new();
+        let mut to_probe = Vec::new();
         let mut is_timer_needed = false;
         for (id, progress) in &mut leader.followers {
             if !progress.has_in_flight() {
@@ -272,9 +287,13 @@ impl Replica {
             if !is_alive || now.since(progress.resend_timeout_start) < progress.resend_timeout(resend, longest) {
                 continue;
             }
-            late.push(*id);
             progress.resend_timeout_start = now;
             progress.resends += 1;
+            if self.patience.round_trip(*id).is_some() && !matches!(progress.flow, Flow::Probe { .. }) {
+                to_probe.push(*id);
+                continue;
+            }
+            late.push(*id);
             match &mut progress.flow {
                 Flow::Probe { sent } => *sent = false,
                 Flow::Stream { .. } => {
@@ -283,6 +302,9 @@ impl Replica {
                 }
                 Flow::Install(_) => {}
             }
+        }
+        for id in to_probe {
+            self.send_probe(now, id, out);
         }
         for id in late {
             self.resend_chunk(now, id, out);

@@ -1,6 +1,6 @@
 //! The roles of a node (follower, candidate, leader) and the data of each role.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use super::message::{Base, Chunk, Reason, RequestId, RoleName};
@@ -60,6 +60,7 @@ pub(super) struct Objection {
 pub(super) struct Incoming {
     pub(super) base: Base,
     pub(super) next_chunk: u64,
+    pub(super) bytes: u64,
     pub(super) restorer: Restorer,
     /// The leader's state, set once all chunks have arrived. It replaces the local state only after the local values that would be
     /// overwritten have been saved in a file.
@@ -159,16 +160,49 @@ pub(super) enum Flow {
     Probe { sent: bool },
     /// Sends appends without waiting, up to a byte limit. `in_flight` holds (last offset, size) for each unacknowledged append.
     Stream { in_flight: Vec<(Offset, usize)> },
-    /// Sends a full copy of the state, one chunk at a time.
+    /// Sends a full copy of the state, in chunks.
     Install(Box<Install>),
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct Install {
     pub(super) view: ViewId,
-    /// The chunk that is in flight.
+    /// The oldest unacknowledged chunk. Its `sent` is the time of its latest transmission.
     pub(super) chunk: Chunk,
+    /// The other chunks in flight. Only a measured link has any.
+    pub(super) later: VecDeque<Chunk>,
+    /// True if `chunk` was sent again. The response shows which of the later chunks the follower lacks.
+    pub(super) has_resent: bool,
+    pub(super) acknowledged_bytes: u64,
+    /// An upper bound.
+    pub(super) total_bytes: u64,
     pub(super) since: Time,
+}
+
+impl Install {
+    pub(super) fn newest(&self) -> &Chunk {
+        self.later.back().unwrap_or(&self.chunk)
+    }
+
+    /// Drops the chunks before `next`, also unread ones that the follower has from an earlier transfer of the same state. Then reads
+    /// further chunks until `window` bytes are unacknowledged.
+    pub(super) fn advance(&mut self, next: u64, window: usize, state: &mut State) {
+        while self.chunk.number < next && !self.chunk.done {
+            self.acknowledged_bytes += self.chunk.data.len() as u64;
+            self.chunk = self.later.pop_front().unwrap_or_else(|| self.read_next(state));
+        }
+        while !self.newest().done
+            && self.later.iter().chain([&self.chunk]).map(|chunk| chunk.data.len()).sum::<usize>() < window
+        {
+            let chunk = self.read_next(state);
+            self.later.push_back(chunk);
+        }
+    }
+
+    fn read_next(&self, state: &mut State) -> Chunk {
+        let (data, newest) = (state.next_chunk(self.view), self.newest());
+        Chunk { number: newest.number + 1, done: data.is_none(), data: data.unwrap_or_default(), ..newest.clone() }
+    }
 }
 
 impl Progress {

@@ -1,5 +1,6 @@
 //! Dispatches each input to its handler, and validates incoming messages.
 
+use super::contact::as_bare_heartbeat;
 use super::invariants;
 use super::message::{Body, Command, Event, Message, Timer};
 use super::node::{Peer, Replica};
@@ -8,7 +9,7 @@ use super::role::Role;
 use super::types::{Position, Rule, Term};
 use crate::node_id::NodeId;
 use crate::one_way::Pinging;
-use crate::protocol::{Effects, Input, Protocol, Time};
+use crate::protocol::{Audience, Effects, Input, Observation, Protocol, Time};
 
 impl Protocol for Replica {
     type Peer = NodeId;
@@ -47,6 +48,18 @@ impl Protocol for Replica {
     fn record_bytes(record: &Record) -> usize {
         record.bytes()
     }
+
+    fn observe(&mut self, now: Time, observation: Observation<NodeId>, out: &mut Effects<Self>) {
+        self.on_observation(now, observation, out);
+    }
+
+    fn audience(&self) -> Audience<NodeId> {
+        Audience::All
+    }
+
+    fn is_urgent(message: &Message) -> bool {
+        as_bare_heartbeat(message).is_some()
+    }
 }
 
 impl Replica {
@@ -55,6 +68,9 @@ impl Replica {
             && self.introduce(from)
         {
             return self.on_ping(now, from, ping, out);
+        }
+        if let Some(append) = as_bare_heartbeat(&message).filter(|append| is_well_formed(append)) {
+            return self.on_bare_heartbeat(now, from, append, out);
         }
         let Message { term, body } = message;
         if !self.introduce(from) || !self.is_plausible(term, &body) {
@@ -169,7 +185,10 @@ impl Replica {
     pub(super) fn send_heartbeat(&self, now: Time, to: NodeId, out: &mut Effects<Self>) {
         match &self.role {
             _ if self.one_way.is_silent(to) => out.send(to, Self::message_of(self.own_ping(now))),
-            Role::Leader(_) => self.send_probe(now, to, out),
+            Role::Leader(_) => {
+                self.send_bare_heartbeat(now, to, out);
+                self.send_probe(now, to, out);
+            }
             Role::Follower(_) | Role::Candidate(_) => {
                 // A node whose state hash is wrong reports an empty log, so that no peer expects this node to become the leader.
                 let last = if self.has_hash_mismatch { Position::ORIGIN } else { self.election_position() };

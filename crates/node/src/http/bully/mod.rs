@@ -20,6 +20,7 @@ mod status;
 pub use events::Publisher;
 pub use protocol::{BullyProtocol, PROTOCOL, name_of};
 pub use routes::Api;
+pub(crate) use status::timeout_warning;
 pub use status::{CommandState, NodeInfo};
 
 /// Deprecated: renamed to [`BullyProtocol`].

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::protocol::{BullyProtocol, PROTOCOL, name_of};
 use crate::http::leadership::{NO_LEADER, health_code};
 use crate::http::metrics::{self, NodeMetrics, gauge};
-use crate::http::monitor::{HEALTHY, Monitored, ms};
+use crate::http::monitor::{HEALTHY, Monitored, fractional_ms, ms};
 use crate::http::roster::Roster;
 use crate::net::identity::data_dir;
 use crate::net::writer::DiskMetrics;
@@ -75,6 +75,7 @@ pub(in crate::http) struct Status {
 }
 
 #[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
 struct PeerStatus {
     id: u64,
     /// Whether the peer sent a message within the timeout.
@@ -82,6 +83,8 @@ struct PeerStatus {
     addr: String,
     /// Whether this node's outgoing link to the peer is up.
     connected: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    round_trip_ms: Option<f64>,
 }
 
 #[derive(Debug, Serialize)]
@@ -98,11 +101,13 @@ impl Monitored<Bully> for NodeInfo {
         let reports = self.roster.reports();
         let peer = |(id, alive): (Id, bool)| {
             let report = reports.get(&name_of(id));
+            let connected = report.is_some_and(|report| report.is_connected);
             PeerStatus {
                 id: id.0,
                 alive,
                 addr: report.map_or_else(String::new, |report| report.addr.clone()),
-                connected: report.is_some_and(|report| report.is_connected),
+                connected,
+                round_trip_ms: machine.patience().round_trip(id).filter(|_| connected).map(fractional_ms),
             }
         };
         let health = self.health_of(machine, None);
@@ -124,7 +129,7 @@ impl Monitored<Bully> for NodeInfo {
             command: *self.command.borrow(),
             health_code: health_code(&health),
             health,
-            warnings: self.warnings(),
+            warnings: self.warnings(machine),
         }
     }
 
@@ -157,9 +162,23 @@ impl NodeInfo {
         machine.role() == RoleName::Leader && machine.leads_until().is_none_or(|until| now < until)
     }
 
-    fn warnings(&self) -> Vec<String> {
-        self.roster.reports().into_values().filter_map(|report| report.trouble).collect()
+    fn warnings(&self, machine: &Bully) -> Vec<String> {
+        self.roster
+            .reports()
+            .into_values()
+            .filter_map(|report| report.trouble)
+            .chain(timeout_warning(machine))
+            .collect()
     }
+}
+
+pub(crate) fn timeout_warning(machine: &Bully) -> Option<String> {
+    let (enough, peer) = machine.timeout_advice()?;
+    Some(format!(
+        "the timeout of {:?} is too short for the link to node {peer}. Raise --timeout to {}ms on all nodes",
+        machine.config().timeout,
+        ms(enough).next_multiple_of(100)
+    ))
 }
 
 fn collect_metrics(info: &NodeInfo, machine: &Bully) -> NodeMetrics {
@@ -173,7 +192,7 @@ fn collect_metrics(info: &NodeInfo, machine: &Bully) -> NodeMetrics {
             ("has_leader", "1 if this node knows the leader, else 0", i64::from(machine.leader().is_some())),
             ("command_runs", "1 while the command runs, else 0", i64::from(info.command.borrow().is_some())),
             ("links_up", "Peers to which this node is connected", gauge(links_up as u64)),
-            ("warnings", "Number of warnings in /status", gauge(info.warnings().len() as u64)),
+            ("warnings", "Number of warnings in /status", gauge(info.warnings(machine).len() as u64)),
         ],
         counters: vec![
             ("elections", "Elections that this node started", machine.counters().elections),

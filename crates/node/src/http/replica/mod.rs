@@ -37,8 +37,8 @@ pub use super::feed;
 pub use routes::Api;
 #[expect(deprecated, reason = "exports the old name")]
 pub use status::goes_on_alone;
-pub(crate) use status::usage;
 pub use status::{NodeInfo, SEMI_SYNC_WITHOUT_VOTE, minority_leader_warning};
+pub(crate) use status::{timeout_warning, usage};
 pub use subscribers::Subscribers;
 
 #[deprecated = "renamed to `event_json`"]

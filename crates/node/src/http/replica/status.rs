@@ -12,7 +12,7 @@ use super::rejected::RejectedFiles;
 use super::values::text;
 use crate::http::leadership::{NO_LEADER, health_code};
 use crate::http::metrics::{self, Metric, NodeMetrics, gauge};
-use crate::http::monitor::{HEALTHY, Monitored, ms};
+use crate::http::monitor::{HEALTHY, Monitored, fractional_ms, ms};
 use crate::http::quota::{Quota, Usage};
 use crate::http::roster::Roster;
 use crate::net::disk::Reserve;
@@ -84,6 +84,9 @@ pub(in crate::http) struct Status {
     /// This node's lag behind the leader. `None` on the leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     behind: Option<Behind>,
+    /// The progress of a full copy to this node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    transfer: Option<Transfer>,
     guarantee: String,
     /// The netbelt version.
     netbelt: &'static str,
@@ -135,6 +138,7 @@ struct Behind {
 }
 
 #[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
 struct PeerStatus {
     /// `None` if the peer has not reported its name yet.
     id: Option<String>,
@@ -143,6 +147,30 @@ struct PeerStatus {
     alive: bool,
     /// Whether this node's outgoing link to the peer is up.
     connected: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    round_trip_ms: Option<f64>,
+    /// The progress of a full copy to the peer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    transfer: Option<Transfer>,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Transfer {
+    bytes: u64,
+    /// An upper bound, which only the leader has.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    total_bytes: Option<u64>,
+}
+
+pub(crate) fn timeout_warning(machine: &Replica) -> Option<String> {
+    let advice = machine.peers().filter_map(|(peer, _)| Some((machine.patience().advice(peer)?, peer)));
+    let (enough, peer) = advice.max()?;
+    Some(format!(
+        "the election timeout of {:?} is too short for the link to {peer}. Omit --election-timeout on all nodes, or raise it to {}ms",
+        machine.config().timeout(),
+        ms(enough).next_multiple_of(100)
+    ))
 }
 
 pub(crate) fn usage(machine: &Replica, quota: &Quota) -> Usage {
@@ -178,7 +206,7 @@ impl Monitored<Replica> for NodeInfo {
     fn status_of(&self, machine: &Replica, halted: Option<&str>) -> Status {
         let (config, now) = (machine.config(), self.clock().read());
         let is_leader = machine.role() == RoleName::Leader;
-        let (start, end) = (ms(*config.election_timeout.start()), ms(*config.election_timeout.end()));
+        let (start, end) = machine.election_timeout().into_inner();
         // After a fatal error, the state machine still has its last role. Report "halted" instead of that outdated role.
         let (role, leader) =
             if halted.is_some() { ("halted", None) } else { (machine.role().as_str(), machine.leader()) };
@@ -208,6 +236,7 @@ impl Monitored<Replica> for NodeInfo {
             last_offset: machine.log().last().offset.0,
             lag: machine.followers(now).into_iter().map(lag).collect(),
             behind: (!is_leader).then(behind),
+            transfer: machine.received_copy().map(|bytes| Transfer { bytes, total_bytes: None }),
             guarantee: config.guarantee(),
             netbelt: data_dir::VERSION,
             protocol: PROTOCOL,
@@ -218,7 +247,7 @@ impl Monitored<Replica> for NodeInfo {
             min_replicas: config.min_replicas,
             lag_timeout_ms: config.lag_timeout.map(ms),
             heartbeat_ms: ms(config.heartbeat),
-            election_timeout_ms: [start, end],
+            election_timeout_ms: [ms(start), ms(end)],
             in_sync: (config.replication == Replication::Sync)
                 .then(|| machine.in_sync().iter().copied().map(name).collect()),
             peers: self.peers(machine),
@@ -288,9 +317,18 @@ impl NodeInfo {
             addr: report.addr.clone(),
             alive: alive(id),
             connected: report.is_connected,
+            round_trip_ms: machine.patience().round_trip(*id).filter(|_| report.is_connected).map(fractional_ms),
+            transfer: machine.sent_copy(*id).map(|(bytes, total)| Transfer { bytes, total_bytes: Some(total) }),
         });
         let unnamed = self.roster.unnamed().into_keys();
-        let unnamed = unnamed.map(|addr| PeerStatus { id: None, addr, alive: false, connected: false });
+        let unnamed = unnamed.map(|addr| PeerStatus {
+            id: None,
+            addr,
+            alive: false,
+            connected: false,
+            round_trip_ms: None,
+            transfer: None,
+        });
         named.chain(unnamed).collect()
     }
 
@@ -315,6 +353,7 @@ impl NodeInfo {
             None => format!("the node at {addr} has not reported its name yet"),
         });
         warnings.extend(unnamed);
+        warnings.extend(timeout_warning(machine));
         let config = machine.config();
         if config.replication == Replication::SemiSync && config.rule != Rule::Vote {
             warnings.push(SEMI_SYNC_WITHOUT_VOTE.to_owned());

@@ -14,6 +14,8 @@ pub struct Config {
     pub machine: replica::Config,
     /// Peers do not compare this, so a node with the default `hash_every` matches nodes of older releases.
     pub scaling: replica::Scaling,
+    /// True if the user has set the election timeout, which then does not follow the network.
+    pub has_fixed_timeout: bool,
     /// The peers whose ids are known.
     pub named: BTreeMap<NodeId, String>,
     /// The addresses of the other peers.

@@ -25,10 +25,11 @@ use super::error::{Error, entropy};
 use super::reach::{guess_advertised_addr, warn_if_unreachable};
 use super::site::{Node, Site};
 use super::storage::{first_request, reserve, start_writer};
+use super::waiting::warn_once;
 use super::{loading, upkeep};
 use crate::http::machine::Halted;
 use crate::http::quota::Quota;
-use crate::http::replica::{Api, NodeInfo, ReplicaProtocol, Subscribers, usage};
+use crate::http::replica::{Api, NodeInfo, ReplicaProtocol, Subscribers, timeout_warning, usage};
 use crate::net::advertise::ServerAddress;
 use crate::net::budget::Budget;
 use crate::net::driver::Driver;
@@ -72,8 +73,10 @@ pub fn start(site: Site, mut config: Config, print: Print) -> Result<Node, Error
             }
         }
     };
-    let transport = FaultyTransport::new(links, config.delay, 0.0, entropy()?);
+    let transport = FaultyTransport::new(links.clone(), config.delay, 0.0, entropy()?);
     let (driver, handle) = Driver::new(machine, entropy()?, site.busy_poll, writer, transport, on_event);
+    links.measure_for(&handle, config.machine.heartbeat);
+    tasks.spawn(warn_once(handle.clone(), timeout_warning));
 
     tasks.spawn(warn_if_unreachable(place.clone(), config.named.values().chain(&config.unnamed).cloned().collect()));
     let times = (driver.epoch(), config.machine.heartbeat);

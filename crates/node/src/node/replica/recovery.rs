@@ -49,7 +49,10 @@ pub(super) fn recover(site: &Site, config: &Config, own: &str) -> Result<Recover
         StartError::Config(error) => Error::config(error),
         StartError::Records(error) => Error::Inconsistent { doing: "start from", dir: path, source: error.into() },
     })?;
-    let machine = machine.with_scaling(config.scaling);
+    let mut machine = machine.with_scaling(config.scaling);
+    if config.has_fixed_timeout {
+        machine.fix_timeouts();
+    }
     let machine = if site.peers_have_no_data { machine } else { machine.without_memory() };
     let rejected = RejectedFiles::of(dir.path());
     let doing = format!("recover the files of rejected writes in {}", dir.path().display());

@@ -4,6 +4,7 @@
 
 mod copies;
 mod leaders;
+mod links;
 mod memory;
 mod node;
 mod rollback;

@@ -1,0 +1,106 @@
+//! Distinguishes a slow peer from a dead one, with the [observations](Observation) of the driver.
+//!
+//! - A pulse is no contact, because it shows nothing about [one-way links](crate::one_way), and no lease may rest on it.
+//! - A *bare heartbeat* overtakes the entries and chunks that wait for a slow link, and its response renews the leader's lease. It is
+//!   encoded as an append from an empty log, which no leader has. Only peers that send pulses get it, so older releases do not.
+//! - A measured link keeps the order of all other messages. Data is therefore sent again only if a later probe is answered first.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use super::message::{Append, Body, Message, Timer};
+use super::node::Replica;
+use super::role::{Follower, Progress, Role};
+use super::types::{Offset, Position};
+use crate::node_id::NodeId;
+use crate::patience::Patience;
+use crate::protocol::{Effects, Observation, Time};
+
+pub(super) const fn as_bare_heartbeat(message: &Message) -> Option<&Append> {
+    if let Body::Append(append @ Append { last: Offset(0), .. }) = &message.body { Some(append) } else { None }
+}
+
+impl Replica {
+    /// Returns the measurements of the links.
+    #[doc(hidden)]
+    pub const fn patience(&self) -> &Patience<NodeId> {
+        &self.patience
+    }
+
+    /// Keeps the election timeout from following the network.
+    #[doc(hidden)]
+    pub const fn fix_timeouts(&mut self) {
+        self.patience.fix();
+    }
+
+    /// Returns the election timeout, extended for the slowest link. A leader's lease is never extended.
+    #[doc(hidden)]
+    pub fn election_timeout(&self) -> RangeInclusive<Duration> {
+        let timeout = self.peer_timeout();
+        timeout..=self.config.election_timeout.end().saturating_add(timeout - self.config.timeout())
+    }
+
+    /// Returns the silence after which a peer counts as down.
+    pub(super) fn peer_timeout(&self) -> Duration {
+        self.peers.keys().map(|peer| self.patience.timeout(*peer)).fold(self.config.timeout(), Duration::max)
+    }
+
+    pub(super) fn is_measured(&self, peer: NodeId) -> bool {
+        self.patience.round_trip(peer).is_some()
+    }
+
+    /// Returns true if `peer` understands bare heartbeats.
+    pub(super) fn sends_pulses(&self, now: Time, peer: NodeId) -> bool {
+        let last_pulse = self.peers.get(&peer).and_then(|peer| peer.last_pulse);
+        last_pulse.is_some_and(|at| now.since(at) < self.config.timeout())
+    }
+
+    pub(super) fn on_observation(&mut self, now: Time, observation: Observation<NodeId>, out: &mut Effects<Self>) {
+        self.patience.observe(now, observation);
+        match observation {
+            Observation::Pulse(peer) => self.set_last_pulse(peer, Some(now)),
+            Observation::Refused(peer) => self.set_last_pulse(peer, None),
+            Observation::Receiving(peer) => self.prolong_contact(now, peer, out),
+            Observation::RoundTrip(..) | Observation::Late(_) => {}
+        }
+    }
+
+    fn set_last_pulse(&mut self, peer: NodeId, at: Option<Time>) {
+        if let Some(peer) = self.peers.get_mut(&peer) {
+            peer.last_pulse = at;
+        }
+    }
+
+    /// Keeps a live peer from timing out. Only a whole message brings back a peer that is down.
+    fn prolong_contact(&mut self, now: Time, from: NodeId, out: &mut Effects<Self>) {
+        if let Some(peer) = self.peers.get_mut(&from).filter(|peer| peer.is_alive) {
+            peer.last_contact = Some(now);
+        }
+        if let Role::Follower(Follower { leader: Some(leadership), .. }) = &mut self.role
+            && leadership.leader == from
+        {
+            leadership.last_contact = now;
+            out.set_timer(Timer::Election, self.election_timeout());
+        }
+    }
+
+    /// Sends a bare heartbeat if the usual one may have to wait behind data.
+    pub(super) fn send_bare_heartbeat(&self, now: Time, to: NodeId, out: &mut Effects<Self>) {
+        let Role::Leader(leader) = &self.role else { return };
+        if leader.followers.get(&to).is_some_and(Progress::has_in_flight) && self.sends_pulses(now, to) {
+            let (epoch, prev, zero) = (leader.epoch, Position::ORIGIN, Offset(0));
+            let append = Append { epoch, sent: now, prev, entries: Vec::new(), commit: zero, last: zero, bytes: 0 };
+            self.send(to, Body::Append(append), out);
+        }
+    }
+
+    /// Only this response echoes the heartbeat's time, so that the other responses show how far the ordered messages have come.
+    pub(super) fn on_bare_heartbeat(&mut self, now: Time, from: NodeId, append: &Append, out: &mut Effects<Self>) {
+        if let Role::Follower(Follower { leader: Some(leadership), .. }) = &self.role
+            && (leadership.leader, leadership.epoch) == (from, append.epoch)
+        {
+            self.prolong_contact(now, from, out);
+            self.send(from, Body::Appended { epoch: append.epoch, sent: append.sent, matched: Offset(0) }, out);
+        }
+    }
+}
