@@ -138,6 +138,25 @@ impl Status {
         self.last_term.zip(self.last_index)
     }
 
+    pub(super) fn round_trip_to_leader(&self) -> Option<Duration> {
+        let leader = self.rows().find(|row| self.leader.is_some() && text(&row["id"]) == self.leader)?;
+        Duration::try_from_secs_f64(leader["roundTripMs"].as_f64()? / 1e3).ok()
+    }
+
+    /// Returns a sentence about each full copy that this node sends. The names are not escaped.
+    #[doc(hidden)]
+    pub fn transfer_notes(&self) -> impl Iterator<Item = String> {
+        self.rows().filter_map(|row| {
+            let megabytes = |field: &str| row["transfer"][field].as_f64().map(|bytes| bytes / 1e6);
+            let (name, done, total) = (text(&row["id"])?, megabytes("bytes")?, megabytes("totalBytes")?);
+            Some(format!("{name} receives a full copy: {done:.1} of at most {total:.1} MB"))
+        })
+    }
+
+    fn rows(&self) -> impl Iterator<Item = &Value> {
+        list(&self.json["members"]).chain(list(&self.json["peers"]))
+    }
+
     /// Returns the status that names the leader of the highest term.
     pub fn with_newest_leader(statuses: &Statuses) -> Option<&Self> {
         statuses.values().flatten().filter(|status| status.leader.is_some()).max_by_key(|status| status.term)

@@ -13,7 +13,7 @@ use netbelt_client::view::{Frame, Health, Row, Watcher};
 
 /// Maximum number of events that the full-screen view keeps. No terminal has more rows.
 const MAX_EVENTS: usize = 200;
-const HEADINGS: [&str; 8] = ["NODE", "ADDRESS", "STATE", "TERM", "LEADER", "COMMIT", "LAG", "FSYNC"];
+const HEADINGS: [&str; 9] = ["NODE", "ADDRESS", "STATE", "TERM", "LEADER", "COMMIT", "LAG", "FSYNC", "RTT"];
 
 /// Shows the frames on the whole screen, until the user presses q or `end` has come.
 pub(super) async fn full_screen(mut watcher: Watcher, colours: bool, end: Option<Instant>) -> io::Result<()> {
@@ -74,9 +74,10 @@ pub(super) fn timed_line(ts: &str, text: &str) -> String {
     format!("{}  {text}", ts.split(['T', 'Z']).nth(1).unwrap_or(ts))
 }
 
-fn cells(row: &Row) -> [String; 8] {
+fn cells(row: &Row) -> [String; 9] {
     let or_dash = |cell: Option<String>| cell.unwrap_or_else(|| "-".to_owned());
     let number = |number: Option<u64>| or_dash(number.map(|number| number.to_string()));
+    let time = |us: Option<u64>| or_dash(us.map(|us| format!("{:.2} ms", us as f64 / 1000.0)));
     [
         row.name.clone(),
         row.addr.clone(),
@@ -85,7 +86,8 @@ fn cells(row: &Row) -> [String; 8] {
         or_dash(row.leader.clone()),
         number(row.commit),
         number(row.lag),
-        or_dash(row.last_fsync_us.map(|us| format!("{:.2} ms", us as f64 / 1000.0))),
+        time(row.last_fsync_us),
+        time(row.round_trip_us),
     ]
 }
 

@@ -174,7 +174,8 @@ fn warnings(nodes: &Statuses) -> Vec<String> {
         let verb = if ids.len() == 1 { " warns" } else { " warn" };
         format!("{}{}: {}", ids.join(", "), if warns { verb } else { "" }, escaped(text))
     });
-    lines.chain(survivor_hint(nodes)).collect()
+    let transfers = nodes.values().flatten().flat_map(Status::transfer_notes).map(|note| escaped(&note).into_owned());
+    lines.chain(transfers).chain(survivor_hint(nodes)).collect()
 }
 
 /// If the cluster has lost its majority and has no leader, returns a hint that names the reachable node with the newest data.

@@ -32,7 +32,7 @@ pub struct Frame {
     pub partition: Vec<Vec<String>>,
     /// True if several nodes report that they lead.
     pub has_rival_leaders: bool,
-    /// Sentences about the nodes that do not answer, disagree or warn.
+    /// Sentences about the nodes that do not answer, disagree, receive a full copy or warn.
     pub notes: Vec<String>,
     /// The events since the previous frame.
     #[serde(skip)]
@@ -63,6 +63,8 @@ pub struct Row {
     /// Number of committed entries that the node lacks.
     pub lag: Option<u64>,
     pub last_fsync_us: Option<u64>,
+    /// The round trip between the node and its leader.
+    pub round_trip_us: Option<u64>,
     /// Time since the last answer of a node that is down.
     pub silent_ms: Option<u64>,
     pub disagrees: bool,
@@ -205,6 +207,7 @@ impl Row {
             commit: last.and_then(|report| report.commit_index),
             lag: None,
             last_fsync_us: last.and_then(|report| report.last_fsync_us),
+            round_trip_us: node.report().and_then(Status::round_trip_to_leader).map(|took| took.as_micros() as u64),
             silent_ms: silence.filter(|_| state == DOWN).map(|silence| silence.as_millis() as u64),
             disagrees,
             is_member,
@@ -294,7 +297,8 @@ fn notes(nodes: &[&Node], rows: &[Row], partition: &[Vec<String>]) -> Vec<String
     let problems = problems.into_iter().map(|(problem, ids)| {
         format!("{} {}: {problem}", ids.join(", "), if ids.len() == 1 { "warns" } else { "warn" })
     });
-    summary.into_iter().chain(states).chain(problems).take(MAX_NOTES).collect()
+    let transfers = nodes.iter().filter_map(|node| node.report()).flat_map(Status::transfer_notes);
+    summary.into_iter().chain(states).chain(transfers).chain(problems).take(MAX_NOTES).collect()
 }
 
 fn state_note(node: &Node, row: &Row) -> Option<String> {

@@ -208,3 +208,14 @@ fn node_that_is_down_from_the_start_gets_its_name() {
     answer(&mut cluster, &addr(2), &raft(2, 2, Some(2)));
     assert_eq!(cluster.take_events(NOW)[0].node, "n1");
 }
+
+#[test]
+fn round_trips_and_transfers_are_shown() {
+    let [mut leader, mut follower] = [1, 2].map(|number| raft(number, 6, Some(1)));
+    leader["members"][2]["transfer"] = json!({ "bytes": 1_500_000, "totalBytes": 6_000_000 });
+    follower["members"][0]["roundTripMs"] = json!(250.0);
+    follower["members"][2]["roundTripMs"] = json!(1.0);
+    let frame = frame(&mut cluster_of(&[leader, follower, raft(3, 6, Some(1))]));
+    assert_eq!(frame.nodes.iter().map(|row| row.round_trip_us).collect::<Vec<_>>(), [None, Some(250_000), None]);
+    assert_eq!(frame.notes, ["n3 receives a full copy: 1.5 of at most 6.0 MB"]);
+}

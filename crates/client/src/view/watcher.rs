@@ -58,8 +58,8 @@ impl Watcher {
             tokio::select! {
                 biased;
                 _ = self.frames.tick() => {
-                    // The first round has two steps: the given nodes, and then the members that they report.
-                    if self.cluster.is_fully_polled() || self.elapsed() > 2 * POLL_TIMEOUT {
+                    // The first round has two steps: the given nodes, and then the members that they report. Far nodes take longer.
+                    if self.cluster.is_fully_polled() || self.elapsed() > 4 * POLL_TIMEOUT {
                         let events = self.cluster.take_events(self.now());
                         return Frame::of(&self.cluster, self.now(), events);
                     }
