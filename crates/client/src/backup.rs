@@ -5,17 +5,18 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use tokio::time::Instant;
 
 use crate::backup_file::{is_other_file, may_have_keys};
 use crate::error::Cause;
 use crate::http::connection::{ClientError, Stream};
 use crate::http::{LAST, THROUGH};
-use crate::request::timeout_parameter;
+use crate::request::{has_time_for_round, may_pass_soon, timeout_parameter};
 use crate::{Client, Error};
 use netbelt_base::atomic_file::AtomicFile;
 use netbelt_base::threads;
 use netbelt_wire::backup::{Part, Reader, key_count};
-use netbelt_wire::defaults::{CLIENT_STALL, STATUS_TIMEOUT};
+use netbelt_wire::defaults::{CLIENT_STALL, RECONNECT, STATUS_TIMEOUT};
 
 /// The reason why a backup failed.
 #[derive(Debug, thiserror::Error)]
@@ -106,8 +107,14 @@ impl Client {
             nodes.push((status.and_then(|status| status.last_entry()), node));
         }
         nodes.sort_by_key(|(newest, _)| Reverse(*newest));
-        let mut last = None;
-        for (_, node) in nodes {
+        let (mut last, mut may_pass, end) = (None, false, Instant::now() + self.timeout);
+        for (turn, (_, node)) in nodes.iter().cycle().enumerate() {
+            if turn % nodes.len() == 0 && turn > 0 {
+                if !(std::mem::take(&mut may_pass) && has_time_for_round(end, self.timeout)) {
+                    break;
+                }
+                tokio::time::sleep(*RECONNECT.end()).await;
+            }
             let wait = self.timeout + self.timeout_share();
             match async { self.connect(node).await?.open(&path, &[], wait).await }.await {
                 Ok(stream) if stream.status.is_success() => return Ok(Download::new(stream)),
@@ -116,7 +123,10 @@ impl Client {
                     last = Some(answer.map_or_else(Error::from, |answer| Error::of_store(&answer, "the backup")));
                 }
                 Err(error @ ClientError::Protocol { .. }) => return Err(error.into()),
-                Err(error) => last = last.or(Some(error.into())),
+                Err(error) => {
+                    may_pass |= may_pass_soon(&error);
+                    last = last.or(Some(error.into()));
+                }
             }
         }
         Err(last.expect("there is a node to ask"))

@@ -47,6 +47,7 @@ mod error;
 #[doc(hidden)]
 pub mod http;
 mod lease;
+mod liveness;
 mod lock;
 mod name;
 mod queue;
@@ -92,7 +93,8 @@ pub use tls::{KeyError, KeyFileError, Keyring};
 pub use txn::{Field, Op, OpResult, Relation, Span, Txn, TxnResult};
 pub use watch::{Change, Watch};
 
-/// A client of a cluster. It tries the nodes in turn until one gives a definite response. The next request starts with that node.
+/// A client of a cluster. It tries the nodes in turn until one gives a definite response, the time ends, or all refuse the connection.
+/// The next request starts with the node that responded.
 ///
 /// Each write has an `Idempotency-Key`, so the cluster applies it at most once, however many nodes receive it. Keep or clone one client,
 /// because the cluster remembers a limited number of them.
@@ -109,9 +111,9 @@ pub use watch::{Change, Watch};
 /// leader has no idempotency key, so it always gets a new connection.
 #[derive(Clone, Debug)]
 pub struct Client {
-    /// Time for a request, which the nodes share. The default is 5 s.
+    /// Time for a request, which the nodes share. The default is 5 s. Large values have longer on a slow link.
     pub timeout: Duration,
-    /// Time for the status of one node. The default is 1 s.
+    /// Time for the status of one node. The default is 1 s. A far node also has the round trips of its handshakes.
     pub status_timeout: Duration,
     /// The keys of the cluster, if its nodes require TLS.
     pub keyring: Option<Arc<Keyring>>,

@@ -1,6 +1,7 @@
 //! Sends a request to one node, or to the nodes of a cluster in turn.
 
 use std::io;
+use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -14,11 +15,16 @@ use tokio::time::Instant;
 use crate::http::IDEMPOTENCY_KEY;
 use crate::http::connection::{Client as Connection, ClientError, Response, Reusable, not_connected};
 use crate::http::pool::Route;
+use crate::liveness::upload_time;
 use crate::queue::Queue;
 use crate::{Client, Error};
+use netbelt_base::backoff::Backoff;
+use netbelt_wire::defaults::RECONNECT;
 
 /// A client waits this much longer than the timeout that it gives a node, so that the node can report why it timed out.
 pub const ANSWER_MARGIN: Duration = Duration::from_millis(500);
+/// The round trips of TCP, TLS and a request, and one for a lost packet.
+const ROUND_TRIPS: u32 = 4;
 
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
@@ -107,12 +113,19 @@ impl Client {
         Connection::connect_with(node, self.server, self.keyring.as_deref()).await
     }
 
-    /// Sends the request to `node` only. `timeout` includes the time to connect.
+    /// Sends the request to `node` only. `timeout` includes the time to connect, apart from the round trips to a far node.
     #[doc(hidden)]
     pub async fn ask(&self, node: &str, request: &Request, timeout: Duration) -> Result<Response, Error> {
-        match tokio::time::timeout(timeout, self.attempt(node, request, timeout, Limit::Local, &mut None)).await {
+        let (route, mut lost) = (self.pool.route(node, self.keyring.as_ref()), None);
+        let mut attempt = pin!(self.attempt(node, request, timeout, Limit::Local, &mut lost));
+        let result =
+            match tokio::time::timeout(timeout.saturating_add(upload_time(request.body.len())), &mut attempt).await {
+                Err(_) => tokio::time::timeout(ROUND_TRIPS * route.round_trip(), attempt).await,
+                result => result,
+            };
+        match result {
             Ok(Err(ClientError::TimedOut { .. })) | Err(_) => {
-                self.pool.route(node, self.keyring.as_ref()).clear();
+                route.clear();
                 Err(Error::Silent(node.to_owned(), timeout))
             }
             Ok(result) => Ok(result?),
@@ -136,13 +149,24 @@ impl Client {
 
     /// Sends the request to each node in turn, and returns the first definite response. Tries the next node if a node is unreachable, has
     /// no leader, or cannot tell if a write succeeded. The idempotency key ensures that a retried write is applied only once.
+    ///
+    /// Starts another round if a failure may pass and a repetition is safe. Nodes that refuse the connection do not run, and are not awaited.
     pub(super) async fn send_in_turn(&self, request: &Request, timeout: Duration) -> Result<Response, Error> {
         let (mut last, mut unknown) = (None, None);
         let (end, is_write) = (Instant::now() + timeout, request.is_write());
         let in_turn = self.nodes.iter().enumerate().cycle().skip(self.preferred.load(Ordering::Relaxed));
-        for (place, (index, node)) in in_turn.take(self.nodes.len()).enumerate() {
+        let (mut may_pass, mut backoff) = (false, Backoff::new(RECONNECT));
+        for (turn, (index, node)) in in_turn.enumerate() {
+            let place = turn % self.nodes.len();
+            if place == 0 && turn > 0 {
+                let is_safe = unknown.is_none() || request.is_safe_to_repeat();
+                if !(std::mem::take(&mut may_pass) && is_safe && has_time_for_round(end, timeout)) {
+                    break;
+                }
+                backoff.wait().await;
+            }
             let left = end.saturating_duration_since(Instant::now());
-            if left.is_zero() && place > 0 {
+            if left.is_zero() && turn > 0 {
                 break;
             }
             // Split the remaining time among the remaining nodes, so that a partitioned node cannot use all of it.
@@ -152,6 +176,8 @@ impl Client {
             unknown = unknown.or(lost.filter(|_| is_write).map(|error| Err(Error::Unanswered(error))));
             // If the time ends here, the next request must not wait for the same node again.
             self.preferred.store((index + 1) % self.nodes.len(), Ordering::Relaxed);
+            may_pass |=
+                result.as_ref().map_or_else(may_pass_soon, |answer| matches!(answer.status.as_u16(), 503 | 504));
             match result {
                 Ok(answer) if is_too_old(&request.path, &answer) => last = Some(Err(Error::too_old(node))),
                 Ok(answer) if answer.status == StatusCode::SERVICE_UNAVAILABLE => last = Some(Ok(answer)),
@@ -224,15 +250,33 @@ impl Client {
         if limit == Limit::AtNode && request.takes_timeout() {
             request = request.with_parameter(&timeout_parameter(timeout));
         }
-        let timeout = if limit == Limit::AtNode { timeout + ANSWER_MARGIN } else { timeout };
-        let result =
-            Box::pin(connection.ask(self.server, request.method, &request.path, request.body, &headers, timeout)).await;
+        let margin = if limit == Limit::AtNode { ANSWER_MARGIN } else { Duration::ZERO };
+        let (bytes, timeout) = (request.body.len(), timeout.saturating_add(margin + 2 * route.round_trip()));
+        let exchange =
+            |timeout| connection.ask(self.server, request.method, &request.path, request.body, &headers, timeout);
+        let result = Box::pin(self.upload(&route.addr, bytes, timeout, exchange)).await;
         match result {
             Ok(_) => route.keep(connection),
             Err(_) => route.clear(),
         }
         result
     }
+}
+
+/// Returns true if the failure is typical of a bad network.
+pub(super) fn may_pass_soon(error: &ClientError) -> bool {
+    match error {
+        ClientError::Connect { source, .. } => {
+            matches!(source.kind(), io::ErrorKind::TimedOut | io::ErrorKind::ConnectionReset)
+        }
+        ClientError::Lost { .. } | ClientError::TimedOut { .. } => true,
+        ClientError::Protocol { .. } => false,
+    }
+}
+
+/// A round with less time would only replace the real error by a timeout.
+pub(super) fn has_time_for_round(end: Instant, timeout: Duration) -> bool {
+    end.saturating_duration_since(Instant::now()) > *RECONNECT.end() + timeout / 4
 }
 
 /// Returns true if the node does not know a route, a parameter or a field of the request. Such a node has no error codes, so its words decide.

@@ -5,10 +5,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::Value;
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::binary::{bytes, field, optional_bytes};
-use crate::http::connection::Stream;
+use crate::http::connection::{Stream, timed_out};
+use crate::liveness::PROBE_INTERVAL;
 use crate::request::{ANSWER_MARGIN, encoded, is_too_old, timeout_parameter};
 use crate::{Client, Error, Item, LeaseId};
 use netbelt_base::backoff::Backoff;
@@ -72,6 +74,9 @@ pub struct Watch {
     parser: Parser,
     /// The start of the wait for the stream's next part. It outlasts a cancelled call of `next`.
     waits_since: Option<Instant>,
+    /// A task that probes the node of a quiet stream, and ends if the node is silent.
+    probe: JoinSet<()>,
+    pub(crate) probe_after: Duration,
     pub(crate) idle_timeout: Duration,
 }
 
@@ -101,6 +106,8 @@ impl Watch {
             stream: None,
             parser: Parser::new(MAX_EVENT_LINE),
             waits_since: None,
+            probe: JoinSet::new(),
+            probe_after: PROBE_INTERVAL,
             idle_timeout: IDLE_TIMEOUT,
         };
         watch.connect(Some(Instant::now() + client.timeout)).await.map(|()| watch)
@@ -112,7 +119,9 @@ impl Watch {
         self.after
     }
 
-    /// Waits for the next change. Reconnects without a time limit, and leaves a node that is silent for 40 s. Cancel safe.
+    /// Waits for the next change. Reconnects without a time limit. Cancel safe.
+    ///
+    /// While the stream is quiet, the watch probes its node every 3 s, and leaves it if it does not respond within [`Client::timeout`].
     pub async fn next(&mut self) -> Result<Change, Error> {
         loop {
             while let Some(message) = self.parser.next_message().map_err(foreign)? {
@@ -144,7 +153,23 @@ impl Watch {
                 continue;
             };
             let waited = self.waits_since.get_or_insert_with(Instant::now).elapsed();
-            let part = stream.next(self.idle_timeout.saturating_sub(waited)).await;
+            let (client, probe, node) = (&self.client, &mut self.probe, &self.client.nodes[self.next_node - 1]);
+            let quiet = self.probe_after.saturating_sub(waited);
+            let silence = async {
+                tokio::time::sleep(quiet).await;
+                if probe.is_empty() {
+                    let (client, node) = (client.clone(), node.clone());
+                    probe.spawn(async move { client.until_silent(&node, client.timeout).await });
+                }
+                probe.join_next().await
+            };
+            let part = tokio::select! {
+                biased;
+                part = stream.next(self.idle_timeout.saturating_sub(waited)) => part,
+                _ = silence => Err(timed_out(node, client.timeout)),
+            };
+            self.probe.abort_all();
+            self.probe.detach_all();
             self.waits_since = None;
             match part {
                 Ok(Some(part)) => self.parser.push(&part),

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
+use http_body_util::{BodyExt, Full};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderMap, HeaderValue};
@@ -28,6 +28,14 @@ use netbelt_wire::defaults::{MAX_LIST_BYTES, MAX_VALUE_BYTES};
 
 /// Maximum response size that a client accepts. One page of a key listing fits, even if JSON escapes every byte as `\u0000`.
 pub const MAX_ANSWER_BYTES: usize = 8 * (MAX_LIST_BYTES + MAX_VALUE_BYTES);
+
+/// The slowest link that a transfer waits for, in bytes per second. TCP achieves six times that at 400 ms and 2 % loss.
+const SLOWEST_LINK: u64 = 4 << 10;
+
+/// Returns the longest time that `bytes` take on a working link, in whole seconds.
+pub const fn transmission_time(bytes: usize) -> Duration {
+    Duration::from_secs(bytes as u64 / SLOWEST_LINK)
+}
 
 #[derive(Debug)]
 pub struct Client {
@@ -124,7 +132,7 @@ impl Client {
 
     #[doc(hidden)]
     pub async fn connect_with(addr: &str, server: &'static str, keys: Option<&Keyring>) -> Result<Self, ClientError> {
-        let Reusable { stream, addr, host, authorization, ends, .. } = Reusable::connect(addr, keys).await?;
+        let Reusable { stream, addr, host, authorization, ends, .. } = Reusable::connect(addr, keys, drop).await?;
         let (sender, connection) =
             handshake(TokioIo::new(stream)).await.map_err(|error| not_connected(&addr, io::Error::other(error)))?;
         tokio::spawn(connection);
@@ -136,7 +144,8 @@ impl Client {
         self.ends
     }
 
-    /// Sends a request with the additional `headers`, and waits up to `timeout` for the complete response.
+    /// Sends a request with the additional `headers`, and waits up to `timeout` for the response. A large response has longer
+    /// while it keeps arriving.
     ///
     /// # Errors
     /// Fails if no complete response arrives in time. The connection is then unusable.
@@ -148,8 +157,9 @@ impl Client {
         headers: &[(&str, String)],
         timeout: Duration,
     ) -> Result<Response, ClientError> {
-        let exchange = async { self.send(method, path, body, headers).await?.collect().await };
-        tokio::time::timeout(timeout, exchange).await.map_err(|_| timed_out(&self.addr, timeout))?
+        let start = Instant::now();
+        let head = tokio::time::timeout(timeout, self.send(method, path, body, headers)).await;
+        head.map_err(|_| timed_out(&self.addr, timeout))??.collect(start, timeout).await
     }
 
     /// Sends a GET request and returns the response as a stream.
@@ -193,10 +203,14 @@ impl Client {
 }
 
 impl Reusable {
-    pub(super) async fn connect(addr: &str, keys: Option<&Keyring>) -> Result<Self, ClientError> {
+    pub(super) async fn connect(
+        addr: &str,
+        keys: Option<&Keyring>,
+        on_open: impl FnOnce(Duration),
+    ) -> Result<Self, ClientError> {
         let (start, failed) = (Instant::now(), |source| not_connected(addr, source));
         let Dialled { stream, ends, host, authorization, key, .. } =
-            dial::as_client(addr, keys).await.map_err(failed)?;
+            dial::measuring(addr, keys, on_open).await.map_err(failed)?;
         let header = |text| HeaderValue::try_from(text).map_err(|_| failed(io::ErrorKind::InvalidInput.into()));
         let (host, mut authorization) = (header(host)?, authorization.map(header).transpose()?);
         authorization.iter_mut().for_each(|header| header.set_sensitive(true));
@@ -286,16 +300,27 @@ impl Stream {
     /// # Errors
     /// Fails if the body is too large or does not arrive within `timeout`.
     pub async fn whole(self, timeout: Duration) -> Result<Response, ClientError> {
-        let addr = Arc::clone(&self.addr);
-        tokio::time::timeout(timeout, self.collect()).await.map_err(|_| timed_out(&addr, timeout))?
+        self.collect(Instant::now(), timeout).await
     }
 
-    async fn collect(self) -> Result<Response, ClientError> {
-        match Limited::new(self.body, MAX_ANSWER_BYTES).collect().await {
-            Ok(body) => Ok(Response { status: self.status, body: body.to_bytes() }),
-            Err(error) if error.is::<LengthLimitError>() => Err(protocol(&self.addr, self.server, &error)),
-            Err(error) => Err(lost(&self.addr, error)),
+    /// Fails after a silence of `timeout`, or if the body arrives slower than over any working link.
+    async fn collect(mut self, start: Instant, timeout: Duration) -> Result<Response, ClientError> {
+        let (mut parts, mut size) = (Vec::new(), 0);
+        loop {
+            let left = timeout.saturating_add(transmission_time(size)).saturating_sub(start.elapsed());
+            let part = self.next(left.min(timeout)).await.map_err(|error| match error {
+                ClientError::TimedOut { .. } => timed_out(&self.addr, timeout),
+                error => error,
+            })?;
+            let Some(part) = part else { break };
+            size += part.len();
+            if size > MAX_ANSWER_BYTES {
+                return Err(protocol(&self.addr, self.server, &"length limit exceeded"));
+            }
+            parts.push(part);
         }
+        let body = if parts.len() == 1 { parts.swap_remove(0) } else { parts.concat().into() };
+        Ok(Response { status: self.status, body })
     }
 }
 

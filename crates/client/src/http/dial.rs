@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
+use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
@@ -16,6 +17,9 @@ use crate::tls::{self, ForeignCertificate, Keyring, TrustedKey, key_list};
 use netbelt_base::tcp;
 use netbelt_wire::defaults::{CLIENT_STALL, CONNECT_TIMEOUT};
 use netbelt_wire::node_id::NodeId;
+
+/// A TLS handshake takes one round trip, and TCP needs further ones to replace lost packets.
+const HANDSHAKE_ROUND_TRIPS: u32 = 6;
 
 pub type ClientStream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
@@ -44,16 +48,36 @@ impl KeyMismatch {
     }
 }
 
-/// Connects to `addr` as a client, within [`CONNECT_TIMEOUT`].
+/// Connects to `addr` as a client. A near node has [`CONNECT_TIMEOUT`] for each handshake.
 pub async fn as_client(addr: &str, keys: Option<&Keyring>) -> io::Result<Dialled> {
-    let dialled = tokio::time::timeout(CONNECT_TIMEOUT, dial(addr, CLIENT_STALL, keys)).await;
-    dialled.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+    measuring(addr, keys, drop).await
+}
+
+/// Like [`as_client`]. Passes the time of TCP's handshake, which is at least one round trip, to `on_open`.
+pub(super) async fn measuring(
+    addr: &str,
+    keys: Option<&Keyring>,
+    on_open: impl FnOnce(Duration),
+) -> io::Result<Dialled> {
+    let start = Instant::now();
+    let plain = within(CONNECT_TIMEOUT, open(addr, CLIENT_STALL)).await?;
+    let round_trip = start.elapsed();
+    on_open(round_trip);
+    within(CONNECT_TIMEOUT + HANDSHAKE_ROUND_TRIPS * round_trip, secure(plain, addr, CLIENT_STALL, keys)).await
+}
+
+async fn within(limit: Duration, step: impl Future<Output = io::Result<Dialled>>) -> io::Result<Dialled> {
+    tokio::time::timeout(limit, step).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 
 /// Connects to `addr`. `stall` is the longest time for which the node may accept no data.
 pub async fn dial(addr: &str, stall: Duration, keys: Option<&Keyring>) -> io::Result<Dialled> {
-    let Some(keyring) = keys else { return open(addr, stall).await };
-    match Box::pin(encrypt(open(addr, stall).await?, keyring)).await {
+    secure(open(addr, stall).await?, addr, stall, keys).await
+}
+
+async fn secure(plain: Dialled, addr: &str, stall: Duration, keys: Option<&Keyring>) -> io::Result<Dialled> {
+    let Some(keyring) = keys else { return Ok(plain) };
+    match Box::pin(encrypt(plain, keyring)).await {
         Err(error) if keyring.allows_plain && is_not_tls(&error) => open(addr, stall).await,
         result => result.map_err(|error| explain(error, keyring)),
     }

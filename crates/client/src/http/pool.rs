@@ -22,7 +22,7 @@ pub(crate) const SPARE_CONNECTIONS: usize = 4;
 /// kernel acknowledges such a request, however busy the node is.
 const MAX_SILENCE: Duration = Duration::from_secs(1);
 /// A larger body can fill the receive window of a busy node, which the kernel counts as silence too.
-const SMALL_BODY: usize = 32 << 10;
+pub(crate) const SMALL_BODY: usize = 32 << 10;
 
 #[derive(Clone, Copy)]
 pub(crate) struct Limits {
@@ -41,13 +41,15 @@ pub(crate) struct Pool {
 
 /// The connections that can replace each other.
 pub(crate) struct Route {
-    addr: String,
+    pub(crate) addr: String,
     /// A connection carries the token of its keyring.
     keyring: Option<Arc<Keyring>>,
     /// A socket works only while the runtime that has opened it is driven.
     runtime: Id,
     /// Oldest first. Requests take the newest, so that surplus connections expire.
     idle: Mutex<VecDeque<Idle>>,
+    /// The time of the latest TCP handshake.
+    round_trip: Mutex<Duration>,
     _stops_reaper: DropGuard,
 }
 
@@ -79,6 +81,7 @@ impl Pool {
             keyring: keyring.cloned(),
             runtime: runtime.id(),
             idle: Mutex::default(),
+            round_trip: Mutex::default(),
             _stops_reaper: dropped.clone().drop_guard(),
         });
         routes.push(Arc::clone(&route));
@@ -127,7 +130,11 @@ impl fmt::Debug for Pool {
 
 impl Route {
     pub(crate) async fn connect(&self) -> Result<Reusable, ClientError> {
-        Box::pin(Reusable::connect(&self.addr, self.keyring.as_deref())).await
+        Box::pin(Reusable::connect(&self.addr, self.keyring.as_deref(), |took| *lock(&self.round_trip) = took)).await
+    }
+
+    pub(crate) fn round_trip(&self) -> Duration {
+        *lock(&self.round_trip)
     }
 
     /// Keeps the connection if it can carry another request.

@@ -34,6 +34,8 @@ pub(super) enum Act {
     Reply(u16, Vec<u8>),
     /// Starts a response, and never sends its body.
     Stall,
+    /// Waits for this time before it answers.
+    Slow(Duration),
 }
 
 #[derive(Default)]
@@ -172,6 +174,10 @@ impl Mock {
                 Act::Stall => {
                     stream.get_mut().write_all(b"HTTP/1.1 200 X\r\ncontent-length: 1\r\n\r\n")?;
                     continue;
+                }
+                Act::Slow(pause) => {
+                    thread::sleep(*pause);
+                    (200, "", body.to_string().into_bytes())
                 }
                 Act::Answer | Act::Delay => (200, "", body.to_string().into_bytes()),
                 Act::AnnounceClose => (200, "connection: close\r\n", body.to_string().into_bytes()),

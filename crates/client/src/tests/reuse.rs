@@ -101,7 +101,7 @@ async fn request_on_dying_connection_is_repeated_at_the_same_node_with_the_same_
 
 #[tokio::test]
 async fn outcome_is_unknown_if_the_repetition_of_a_write_is_turned_away() {
-    for second in [Act::Reply(503, Vec::new()), Act::Reply(409, Vec::new()), Act::Reply(401, Vec::new()), Act::Close] {
+    for second in [Act::Reply(409, Vec::new()), Act::Reply(401, Vec::new())] {
         let mock = Mock::start();
         let client = warm(&mock).await;
         mock.script([Act::Close, second]);

@@ -15,11 +15,12 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use hyper::{Method, StatusCode};
 use serde_json::json;
-use tokio::sync::{Mutex, mpsc};
+use tokio::sync::{Mutex, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::backup::{Backup, RestoreError};
+use super::pace::Pace;
 use netbelt_base::backoff::Backoff;
 use netbelt_base::escape::{escaped, escaped_bytes};
 use netbelt_base::helpers::unix_time;
@@ -224,37 +225,65 @@ async fn replica_skip(client: &Client) -> Result<String, Error> {
     Ok(format!("?min-version={}", skip_target(0, unix_time())))
 }
 
+struct Job {
+    /// For the error message of a replica-node.
+    key: String,
+    request: Request,
+    /// The bytes of this request, and of those that it waits behind.
+    in_flight: usize,
+}
+
+/// The bytes of the submitted writes that are not done, and their limit.
+struct Window {
+    used: usize,
+    pace: Pace,
+}
+
 /// Concurrent writers, each with its own connection.
 struct Writers {
-    /// Each request has the key for the error message of a replica-node.
-    queue: mpsc::Sender<(String, Request)>,
+    queue: mpsc::Sender<Job>,
+    window: watch::Sender<Window>,
     tasks: JoinSet<Result<(), Error>>,
 }
 
 impl Writers {
     fn start(client: &Client, on_done: &OnDone) -> Self {
-        let (queue, work) = mpsc::channel::<(String, Request)>(RESTORE_WRITERS);
+        let (queue, work) = mpsc::channel::<Job>(RESTORE_WRITERS);
+        let window = watch::Sender::new(Window { used: 0, pace: Pace::new() });
         let (work, mut tasks) = (Arc::new(Mutex::new(work)), JoinSet::new());
         for node in 0..RESTORE_WRITERS {
             let (client, work, on_done) = (client.clone(), Arc::clone(&work), Arc::clone(on_done));
+            let window = window.clone();
             tasks.spawn(async move {
                 let name = if client.server == RAFT { Some(client.lease_name().await?) } else { None };
                 let mut writer = Writer { client, connection: None, node, name };
                 loop {
-                    let Some((key, request)) = work.lock().await.recv().await else { return Ok(()) };
+                    let Some(Job { key, request, in_flight }) = work.lock().await.recv().await else { return Ok(()) };
+                    let (bytes, start) = (request.body.len(), Instant::now());
                     on_done(writer.write(&key, request).await?);
+                    window.send_modify(|window| {
+                        window.used -= bytes;
+                        window.pace.record(in_flight, start.elapsed());
+                    });
                 }
             });
         }
-        Self { queue, tasks }
+        Self { queue, window, tasks }
     }
 
-    /// Queues a write for the next idle writer. Fails as soon as any writer has failed.
+    /// Queues a write for the next idle writer, once the window has room. Fails as soon as any writer has failed.
     async fn submit(&mut self, key: String, request: Request) -> Result<(), Error> {
+        let (window, queue) = (&self.window, &self.queue);
+        let queued = async {
+            drop(window.subscribe().wait_for(|window| window.used < window.pace.bytes()).await);
+            window.send_modify(|window| window.used += request.body.len());
+            let in_flight = window.borrow().used;
+            queue.send(Job { key, request, in_flight }).await
+        };
         tokio::select! {
             biased;
             Some(result) = self.tasks.join_next() => result.expect("a writer does not panic"),
-            Ok(()) = self.queue.send((key, request)) => Ok(()),
+            Ok(()) = queued => Ok(()),
         }
     }
 
@@ -269,7 +298,8 @@ impl Writers {
 
 struct Writer {
     client: Client,
-    connection: Option<Connection>,
+    /// With the address of its node.
+    connection: Option<(String, Connection)>,
     /// Index of the node that receives the writes or names their leader, modulo the number of nodes.
     node: usize,
     /// `None` for a replica-node, which has no idempotency keys.
@@ -327,12 +357,15 @@ impl Writer {
     async fn send(&mut self, request: &Request) -> Result<Response, Error> {
         let Self { client, connection, node, name } = self;
         let node = &client.nodes()[*node % client.nodes().len()];
-        let connection = match connection {
-            Some(connection) => connection,
-            None if name.is_some() => connection.insert(client.connect(node).await?),
-            None => connection.insert(client.connect(&client.leader_known_to(node).await?).await?),
+        let (addr, connection) = if let Some(connection) = connection {
+            connection
+        } else {
+            let addr = if name.is_some() { node.clone() } else { client.leader_known_to(node).await? };
+            let opened = client.connect(&addr).await?;
+            connection.insert((addr, opened))
         };
         let request = request.clone().with_parameter(&timeout_parameter(client.timeout));
-        Ok(request.send(connection, client.timeout + ANSWER_MARGIN).await?)
+        let timeout = client.timeout + ANSWER_MARGIN;
+        Ok(client.upload(addr, request.body.len(), timeout, |timeout| request.send(connection, timeout)).await?)
     }
 }

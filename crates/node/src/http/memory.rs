@@ -19,15 +19,17 @@ use http_body_util::BodyExt;
 use hyper::StatusCode;
 use hyper::body::{Body as _, Bytes, Incoming};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::reply::{Body, Refusal, Reply};
 use super::request::MAX_HEADER_BYTES;
 use super::share::Pools;
 use crate::net::budget::Budget;
+use netbelt_client::http::connection::transmission_time;
 use netbelt_protocols::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 
-/// Timeout for the body of a request. This is enough for 1 MiB over a slow link.
+/// Timeout for the body of a request. A large body has longer while it keeps arriving.
 const BODY_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a large body waits for its turn on a node with little memory.
 const TURN_TIMEOUT: Duration = Duration::from_secs(3);
@@ -227,12 +229,17 @@ impl Upload<'_> {
     }
 
     async fn read(&mut self, mut body: Incoming) -> Result<(), Refusal> {
-        let announced = body.size_hint().lower() as usize;
+        let (announced, start) = (body.size_hint().lower() as usize, Instant::now());
         loop {
+            let deadline = Instant::now().min(start + transmission_time(self.bytes.len())) + BODY_TIMEOUT;
             let frame = tokio::select! {
                 biased;
                 () = wait_for_eviction(self.eviction.as_ref()) => return Err(evicted()),
                 frame = body.frame() => frame,
+                () = tokio::time::sleep_until(deadline) => {
+                    let message = format!("the body did not arrive within {BODY_TIMEOUT:?}");
+                    return Err(Refusal::new(StatusCode::REQUEST_TIMEOUT, &message));
+                }
             };
             let Some(frame) = frame else { return Ok(()) };
             let frame = frame.map_err(|error| unreadable(&error))?;
@@ -308,11 +315,7 @@ impl Bodies {
         }
         let mut arriving = self.begin(self.next_id.fetch_add(1, Ordering::Relaxed));
         arriving.bytes = start;
-        let read = tokio::time::timeout(BODY_TIMEOUT, arriving.read(body)).await;
-        read.unwrap_or_else(|_| {
-            let message = format!("the body did not arrive within {BODY_TIMEOUT:?}");
-            Err(Refusal::new(StatusCode::REQUEST_TIMEOUT, &message))
-        })?;
+        arriving.read(body).await?;
         arriving.unregister();
         Ok((std::mem::take(&mut arriving.bytes), arriving.reservation.take()))
     }

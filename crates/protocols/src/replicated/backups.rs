@@ -9,8 +9,10 @@ use crate::defaults::MAX_BACKUPS;
 use crate::protocol::{Effects, Time};
 use crate::snapshot::ViewId;
 
-/// A backup is closed if its client reads nothing for this time.
+/// A backup is closed if its client reads nothing for this time, beyond what its latest chunk takes on the slowest link.
 const BACKUP_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// In bytes per second.
+const SLOWEST_LINK: u64 = 4 << 10;
 
 impl<A: Application> Replicated<A> {
     pub(super) fn open_backup(&mut self, now: Time, out: &mut Effects<Self>) -> Result<Answer<A::Reply>, RequestError> {
@@ -28,8 +30,9 @@ impl<A: Application> Replicated<A> {
 
     pub(super) fn next_chunk(&mut self, now: Time, id: RequestId, view: ViewId, out: &mut Effects<Self>) {
         let answer = if let Some(deadline) = self.snapshots.backups.get_mut(&view) {
-            *deadline = now + BACKUP_IDLE_TIMEOUT; // the running timer fires early, and is then set to this deadline
             let chunk = self.state.next_chunk(view);
+            let sending = Duration::from_secs(chunk.as_ref().map_or(0, |chunk| chunk.len() as u64) / SLOWEST_LINK);
+            *deadline = now + BACKUP_IDLE_TIMEOUT + sending; // the running timer fires early, and is then set to this deadline
             if chunk.is_none() {
                 self.forget_backup(view);
             }

@@ -6,6 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use http_body_util::{BodyExt, Full};
@@ -32,6 +33,8 @@ const PREFIX_BYTES: usize = 5;
 const MAX_MESSAGE_BYTES: usize = 256 << 20;
 /// HTTP/2's window for each call. That of the connection is larger, so that a watch that is not read does not block other calls.
 const WINDOW_BYTES: u32 = 4 << 20;
+/// A call fails if no byte of its response arrives for this time.
+const MAX_SILENCE: Duration = Duration::from_secs(20);
 const UNAVAILABLE: u8 = 14;
 
 /// The address of a member: `HOST:PORT`, optionally after `http://` or `https://`.
@@ -139,8 +142,8 @@ impl Connection {
     }
 
     pub(super) async fn call<R: Message>(&mut self, method: &str, request: &impl Message) -> Result<R, ImportError> {
-        let call = async { self.start(method, request).await?.next().await };
-        tokio::time::timeout(4 * REQUEST_TIMEOUT, call).await.map_err(|late| lost(&self.addr, &late))?
+        let started = tokio::time::timeout(MAX_SILENCE, self.start(method, request)).await;
+        started.map_err(|late| lost(&self.addr, &late))??.next(MAX_SILENCE).await
     }
 }
 
@@ -152,8 +155,8 @@ pub(super) struct Responses {
 }
 
 impl Responses {
-    /// The end of the call is an error. Cancelling the future loses nothing.
-    pub(super) async fn next<R: Message>(&mut self) -> Result<R, ImportError> {
+    /// The end of the call is an error, and so is a longer `silence`. Cancelling the future loses nothing.
+    pub(super) async fn next<R: Message>(&mut self, silence: Duration) -> Result<R, ImportError> {
         loop {
             if let Some(&[_, length @ ..]) = self.buffer.first_chunk::<PREFIX_BYTES>() {
                 let length = u32::from_be_bytes(length) as usize;
@@ -164,7 +167,8 @@ impl Responses {
                     return R::decode(self.buffer.split_to(length).freeze()).map_err(|why| foreign(&self.addr, &why));
                 }
             }
-            let frame = self.body.frame().await;
+            let frame =
+                tokio::time::timeout(silence, self.body.frame()).await.map_err(|late| lost(&self.addr, &late))?;
             let frame = frame.ok_or_else(|| lost(&self.addr, &io::Error::from(io::ErrorKind::UnexpectedEof)))?;
             let frame = frame.map_err(|error| lost(&self.addr, &error))?;
             self.buffer.extend_from_slice(frame.data_ref().map_or(&[], |data| data));

@@ -1,12 +1,13 @@
 //! Copies a running etcd into a cluster at one revision, and can follow it afterwards.
 //!
-//! The keys are read twice. The first pass checks that all of them fit, so that a failure of that kind changes nothing. Before the first key
+//! The keys take two passes. The first pass checks that all of them fit, so that a failure of that kind changes nothing. Before the first key
 //! is written, the cluster [skips](netbelt_protocols::kv::versions) the revisions of etcd, which its clients then find compacted.
 
 mod error;
 mod grpc;
 mod leases;
 mod source;
+mod spool;
 mod target;
 
 use std::mem;
@@ -22,6 +23,7 @@ use leases::Leases;
 use netbelt_client::Client;
 pub use source::Access;
 use source::Source;
+use spool::{Spool, Spooled};
 use target::{Batch, Target, check_size, lock_of};
 
 #[derive(Clone, Copy, Debug, Default, Serialize)]
@@ -53,7 +55,8 @@ pub async fn run(
     } else if has_keys && !force {
         return Err(ImportError::NotEmpty);
     }
-    let progress = Progress { total: check(client, &source, start.revision).await?, ..Progress::default() };
+    let (total, spooled) = check(client, &source, start.revision).await?;
+    let progress = Progress { total, ..Progress::default() };
     let skipped = client.skip_versions(start.revision.cast_unsigned()).await?;
     report(progress);
     if has_keys {
@@ -62,7 +65,7 @@ pub async fn run(
     let leases = Leases::new(&source, client);
     let mut import = Import { source: &source, leases: &leases, target, batch: Batch::default(), progress, report };
     let work = async {
-        import.copy(start.revision).await?;
+        import.copy(start.revision, spooled).await?;
         if let Some(switch) = switch {
             tokio::select! {
                 result = import.follow(start.revision, switch) => result?,
@@ -83,18 +86,23 @@ pub async fn run(
     Ok(import.progress)
 }
 
-/// Returns the number of keys at `revision`. Fails if they do not fit into the cluster.
-async fn check(client: &Client, source: &Source, revision: i64) -> Result<u64, ImportError> {
+/// Returns the number of keys at `revision`, and their pages if there is room for them. Fails if they do not fit into the cluster.
+async fn check(client: &Client, source: &Source, revision: i64) -> Result<(u64, Option<Spooled>), ImportError> {
+    let mut spool = Spool::new();
     let (mut pages, mut count, mut needed) = (source.pages(revision), 0, 0);
     while let Some(page) = pages.next().await? {
         page.iter().try_for_each(check_size)?;
         count += page.len() as u64;
         needed += page.iter().map(|kv| (KEY_MEMORY + kv.key.len() + kv.value.len()) as u64).sum::<u64>();
+        spool = spool.and_then(|spool| spool.with(page));
     }
+    let spooled = spool.and_then(Spool::into_pages);
+    let spooled =
+        spooled.inspect_err(|error| tracing::debug!("cannot keep the keys, so they are read again: {error}")).ok();
     let statuses = client.statuses().await;
     match statuses.values().flatten().filter_map(|status| status.json["maxDataBytes"].as_u64()).max() {
         Some(limit) if needed > limit => Err(ImportError::TooLarge { needed, limit }),
-        Some(_) | None => Ok(count),
+        Some(_) | None => Ok((count, spooled)),
     }
 }
 
@@ -109,10 +117,19 @@ struct Import<'a> {
 }
 
 impl Import<'_> {
-    async fn copy(&mut self, revision: i64) -> Result<(), ImportError> {
+    async fn copy(&mut self, revision: i64, mut spooled: Option<Spooled>) -> Result<(), ImportError> {
         let (mut pages, mut contenders) = (self.source.pages(revision), Vec::new());
-        while let Some(page) = pages.next().await? {
+        let unreadable = |error: std::io::Error| ImportError::File(std::env::temp_dir(), error.to_string());
+        loop {
+            let page = match &mut spooled {
+                Some(spooled) => spooled.next_page().map_err(unreadable)?,
+                None => pages.next().await?,
+            };
+            let Some(page) = page else { break };
             for kv in page {
+                if self.target.is_enough(&self.batch) {
+                    self.flush().await?;
+                }
                 if lock_of(&kv).is_some() {
                     contenders.push(kv);
                 } else {
@@ -156,7 +173,7 @@ impl Import<'_> {
         let (kinds, kvs): (Vec<_>, Vec<_>) =
             events.into_iter().map(|event| (event.r#type, event.kv.unwrap_or_default())).unzip();
         let checked = kvs.iter().try_for_each(check_size);
-        if checked.is_err() || !self.batch.has_room_for(kvs.iter()) {
+        if checked.is_err() || self.target.is_enough(&self.batch) || !self.batch.has_room_for(kvs.iter()) {
             self.flush().await?;
             checked?;
         }

@@ -1,6 +1,7 @@
 //! Reads an etcd cluster, and moves to another member when one fails.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -12,6 +13,7 @@ use tokio_rustls::TlsConnector;
 
 use super::error::ImportError;
 use super::grpc::{Connection, Endpoint, Responses, tls_config};
+use crate::admin::pace::Pace;
 use crate::http::etcd::messages::{
     AuthenticateRequest, AuthenticateResponse, Empty, Event, KeyValue, LeaseLeasesResponse, LeaseTimeToLiveRequest,
     LeaseTimeToLiveResponse, RangeRequest, RangeResponse, ResponseHeader, WatchCreateRequest, WatchRequest,
@@ -23,7 +25,8 @@ use netbelt_protocols::defaults::RECONNECT;
 
 /// How long a cluster that has answered before may be unavailable.
 const PATIENCE: Duration = Duration::from_secs(30);
-const PAGE_KEYS: i64 = 2000;
+/// etcd limits a page only by keys. The first page is small, because its values may be large.
+const PAGE_KEYS: RangeInclusive<i64> = 4..=2000;
 /// As a key and as the end of a range, this selects all keys.
 const ALL: Bytes = Bytes::from_static(&[0]);
 const FAILED_PRECONDITION: u8 = 9;
@@ -125,8 +128,9 @@ impl Source {
     }
 
     pub(super) fn pages(&self, revision: i64) -> Pages<'_> {
-        let request = RangeRequest { key: ALL, range_end: ALL, limit: PAGE_KEYS, revision, ..RangeRequest::default() };
-        Pages { source: self, request: Some(request) }
+        let request =
+            RangeRequest { key: ALL, range_end: ALL, limit: *PAGE_KEYS.start(), revision, ..RangeRequest::default() };
+        Pages { source: self, request: Some(request), pace: Pace::new() }
     }
 
     pub(super) const fn revisions_after(&self, revision: i64) -> Revisions<'_> {
@@ -143,15 +147,21 @@ async fn header(connection: &mut Connection) -> Result<ResponseHeader, ImportErr
 pub(super) struct Pages<'a> {
     source: &'a Source,
     request: Option<RangeRequest>,
+    pace: Pace,
 }
 
 impl Pages<'_> {
     pub(super) async fn next(&mut self) -> Result<Option<Vec<KeyValue>>, ImportError> {
         while let Some(mut request) = self.request.take() {
+            let start = Instant::now();
             match self.source.call("KV/Range", &request).await {
                 Ok(RangeResponse { kvs, more, .. }) => {
+                    let bytes: usize = kvs.iter().map(Message::encoded_len).sum();
+                    self.pace.record(bytes, start.elapsed());
+                    let fitting = (self.pace.bytes() * kvs.len() / bytes.max(1)) as u64;
+                    let limit = fitting.cast_signed().clamp(1, (8 * request.limit).min(*PAGE_KEYS.end()));
                     let next = kvs.last().filter(|_| more).map(|last| [&last.key[..], &[0]].concat());
-                    self.request = next.map(|key| RangeRequest { key: key.into(), ..request });
+                    self.request = next.map(|key| RangeRequest { key: key.into(), limit, ..request });
                     return Ok(Some(kvs));
                 }
                 Err(ImportError::ResponseSize(_)) if request.limit > 1 => request.limit = (request.limit / 8).max(1),
@@ -198,7 +208,7 @@ impl Revisions<'_> {
             let request = WatchRequest { create_request, ..WatchRequest::default() };
             self.watch.insert(connection.start("Watch/Watch", &request).await?)
         };
-        let (response, addr) = (watch.next::<WatchResponse>().await, watch.addr.to_string());
+        let (response, addr) = (watch.next::<WatchResponse>(Duration::MAX).await, watch.addr.to_string());
         let response = response.inspect_err(|_| self.watch = None)?;
         if response.compact_revision > 0 {
             return Err(ImportError::Compacted(start_revision));

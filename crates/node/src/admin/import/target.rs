@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::error::ImportError;
+use crate::admin::pace::Pace;
 use crate::http::etcd::messages::KeyValue;
 use netbelt_base::backoff::Backoff;
 use netbelt_client::http::connection::Response;
@@ -72,11 +73,17 @@ pub(super) struct Target<'a> {
     client: &'a Client,
     name: Option<ClientName>,
     node: usize,
+    pace: Pace,
 }
 
 impl<'a> Target<'a> {
     pub(super) const fn new(client: &'a Client) -> Self {
-        Self { client, name: None, node: 0 }
+        Self { client, name: None, node: 0, pace: Pace::new() }
+    }
+
+    /// Returns true if a larger batch would take too long on the link.
+    pub(super) const fn is_enough(&self, batch: &Batch) -> bool {
+        batch.bytes >= self.pace.bytes()
     }
 
     /// Repeats `request` until the timeout has passed and every node has been tried.
@@ -126,7 +133,10 @@ impl<'a> Target<'a> {
             }
             json!({ "put": fields })
         };
-        self.commit(&batch.writes.iter().map(operation).collect::<Vec<_>>()).await
+        let start = Instant::now();
+        self.commit(&batch.writes.iter().map(operation).collect::<Vec<_>>()).await?;
+        self.pace.record(batch.bytes, start.elapsed());
+        Ok(())
     }
 
     /// The idempotency key keeps an attempt that was given up from overwriting a later transaction.

@@ -28,6 +28,9 @@ use netbelt_protocols::replicated::{Answer, Application, Ask, OpenedView, Reques
 
 pub use netbelt_client::http::{LAST, THROUGH};
 
+/// A client that takes no part of this size for `CLIENT_STALL` has stopped reading. A whole chunk may take longer on a slow link.
+const PART_BYTES: usize = 64 << 10;
+
 /// Handles `GET /snapshot`.
 pub(super) async fn start(node: &Arc<StoreApi>, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["consistency", "timeout"])?;
@@ -135,7 +138,9 @@ async fn send(
         match request(node, Ask::NextChunk(id), REQUEST_TIMEOUT).await {
             Ok(Answer::Chunk(Some(chunk))) => {
                 part(writer.chunk(&chunk)).await?;
-                part(chunk).await?;
+                for start in (0..chunk.len()).step_by(PART_BYTES) {
+                    part(chunk.slice(start..chunk.len().min(start + PART_BYTES))).await?;
+                }
             }
             Ok(Answer::Chunk(None)) => return part(writer.end()).await,
             Ok(_) | Err(_) => return None,
