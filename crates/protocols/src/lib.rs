@@ -36,6 +36,8 @@ pub mod raft_kv;
 pub mod replica;
 #[doc(hidden)]
 pub mod replicated;
+#[doc(hidden)]
+pub mod serial_map;
 mod snapshot;
 #[warn(missing_docs)]
 pub mod state_machine;

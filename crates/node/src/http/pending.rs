@@ -1,18 +1,19 @@
 //! Tracks the requests that wait for a response from the state machine.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use netbelt_protocols::serial_map::SerialMap;
+
 /// Extra time that the server waits after a request's timeout, because a slow disk can delay the state machine's response.
 pub(super) const ANSWER_GRACE: Duration = Duration::from_millis(100);
 
 /// Requests in flight, by request id.
 #[derive(Debug)]
-pub(super) struct PendingRequests<A>(Mutex<BTreeMap<u64, Pending<A>>>);
+pub(super) struct PendingRequests<A>(Mutex<SerialMap<u64, Pending<A>>>);
 
 #[derive(Debug)]
 struct Pending<A> {
@@ -36,7 +37,7 @@ impl<A> PendingRequests<A> {
 
     /// Drops all pending requests, so their receivers get an error.
     pub(super) fn abandon_all(&self) {
-        self.lock().clear();
+        self.lock().retain(|_| false);
     }
 
     /// Registers request `id`, which expires shortly after `deadline`.
@@ -46,7 +47,7 @@ impl<A> PendingRequests<A> {
         Waiting { answer: answered, requests: self, id }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Pending<A>>> {
+    fn lock(&self) -> MutexGuard<'_, SerialMap<u64, Pending<A>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -59,7 +60,7 @@ impl<A: Send + 'static> PendingRequests<A> {
         tokio::spawn(async move {
             while let Some(requests) = of_this.upgrade() {
                 let now = Instant::now();
-                requests.lock().retain(|_, pending| now < pending.deadline);
+                requests.lock().retain(|pending| now < pending.deadline);
                 drop(requests);
                 tokio::time::sleep(ANSWER_GRACE).await;
             }

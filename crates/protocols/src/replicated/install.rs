@@ -105,9 +105,9 @@ impl<A: Application> Replicated<A> {
         // Abort all outgoing snapshots and backups, because they were reading the replaced state.
         self.snapshots.installs.clear();
         self.snapshots.backups.clear();
-        let later = self.proposed.split_off(&last.index.next());
-        for (_, (_, origin)) in std::mem::replace(&mut self.proposed, later) {
-            if let Origin::Local(id) = origin {
+        let covered = self.proposed.iter().map(|(index, _)| *index).take_while(|index| *index <= last.index);
+        for index in covered.collect::<Vec<_>>() {
+            if let Some((_, Origin::Local(id))) = self.proposed.remove(&index) {
                 self.on_unknown_outcome(id, out);
             }
         }

@@ -12,6 +12,7 @@ use crate::memory::Limits;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 use crate::raft::{Index, Position, Raft, RoleName, Term, Ticket};
+use crate::serial_map::SerialMap;
 
 /// Statistics since the node started, for operators.
 #[derive(Clone, Copy, Debug, Default)]
@@ -29,12 +30,12 @@ pub struct Counters {
 pub struct Replicated<A: Application> {
     pub(super) raft: Raft,
     pub(super) state: A,
-    pub(super) requests: BTreeMap<RequestId, Request<A>>,
+    pub(super) requests: SerialMap<RequestId, Request<A>>,
     /// Maps each request that waits for a result from Raft to its sender. A write moves to the field `proposed` once it is in the log.
-    pub(super) tickets: BTreeMap<Ticket, Origin>,
+    pub(super) tickets: SerialMap<Ticket, Origin>,
     pub(super) next_ticket: u64,
     /// Uncommitted writes that this node appended as the leader. A write is removed when any entry at its index is committed.
-    pub(super) proposed: BTreeMap<Index, (Position, Origin)>,
+    pub(super) proposed: SerialMap<Index, (Position, Origin)>,
     pub(super) forwards: ForwardsSeen,
     pub(super) snapshots: Snapshots<A>,
     pub(super) deadlines: Deadlines<Timer>,
@@ -132,10 +133,10 @@ impl<A: Application> Replicated<A> {
             raft,
             state,
             snapshots,
-            requests: BTreeMap::new(),
-            tickets: BTreeMap::new(),
+            requests: SerialMap::default(),
+            tickets: SerialMap::default(),
             next_ticket: 0,
-            proposed: BTreeMap::new(),
+            proposed: SerialMap::default(),
             deadlines: Deadlines::on(Timer::Deadline),
             raft_effects: Effects::new(),
             counters: Counters::default(),

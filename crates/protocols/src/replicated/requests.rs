@@ -172,9 +172,9 @@ impl<A: Application> Replicated<A> {
         };
         let ids: Vec<_> = self.requests.iter().filter(|(_, request)| lost(request)).map(|(id, _)| *id).collect();
         for id in ids {
-            match (&self.requests[&id].work, leader) {
+            match (self.requests.get(&id).map(|request| &request.work), leader) {
                 // A leadership transfer succeeded if the requested node is the new leader, or if no particular node was requested.
-                (Work::Administer(Administration::Transfer(to)), Some(leader)) => {
+                (Some(Work::Administer(Administration::Transfer(to))), Some(leader)) => {
                     let taken_over = to.is_none_or(|to| to == leader);
                     let error = RequestError::Refused(Refusal::NotTakenOver);
                     self.answer(id, if taken_over { Ok(Answer::Done) } else { Err(error) }, out);
