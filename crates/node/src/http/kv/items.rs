@@ -7,21 +7,44 @@ use serde::Serialize;
 
 use super::binary::Named;
 use crate::http::memory::Memory;
-use crate::http::reply::{Refusal, Reply, json};
+use crate::http::reply::{Refusal, Reply, json, of_type};
 use netbelt_protocols::kv::command::{Outcome, Versioned};
 use netbelt_protocols::kv::leases::LeaseId;
 use netbelt_protocols::kv::record;
 
 /// Returns a response with a key and its value. The version is also sent as the `ETag`, for use in `If-Match`.
 pub(in crate::http) fn item(key: &Bytes, current: &Versioned, lease: Option<LeaseId>) -> Reply {
-    with_tag(json(StatusCode::OK, &Item::new(key, current, lease)), current.version)
+    let Versioned { value, version } = current;
+    if lease.is_some() || !is_plain(key) || !is_plain(value) {
+        return with_tag(json(StatusCode::OK, &Item::new(key, current, lease)), *version);
+    }
+    // The same bytes, without serde's search for escapes, which would be a tenth of the work for a request.
+    let tag = tag_of(*version);
+    let digits = &tag.as_bytes()[1..tag.len() - 1];
+    let parts: [&[u8]; 7] = [br#"{"key":""#, key, br#"","value":""#, value, br#"","version":"#, digits, b"}\n"];
+    let mut reply = of_type("application/json", Bytes::from(parts.concat()).into());
+    reply.headers_mut().insert(ETAG, tag);
+    reply
+}
+
+/// Returns true for ASCII text that needs no escapes in JSON. The loop never ends early, so that it checks many bytes at once.
+fn is_plain(text: &[u8]) -> bool {
+    text.iter().fold(true, |plain, byte| plain & (b' '..=b'~').contains(byte) & (*byte != b'"') & (*byte != b'\\'))
 }
 
 /// Sets the `ETag` header to `version`.
 pub(in crate::http) fn with_tag(mut reply: Reply, version: u64) -> Reply {
-    let tag = HeaderValue::try_from(format!("\"{version}\"")).expect("digits in quotes");
-    reply.headers_mut().insert(ETAG, tag);
+    reply.headers_mut().insert(ETAG, tag_of(version));
     reply
+}
+
+/// Returns `version` in quotes.
+fn tag_of(version: u64) -> HeaderValue {
+    let mut tag = [b'"'; 22];
+    let mut unused = &mut tag[1..21];
+    serde_json::to_writer(&mut unused, &version).expect("a version has at most 20 digits");
+    let unused = unused.len();
+    HeaderValue::from_bytes(&tag[..tag.len() - unused]).expect("digits in quotes")
 }
 
 /// `version` is the version at which the items were read.
@@ -164,4 +187,26 @@ struct ConditionFailed<'a> {
     /// True if the write is a retry, and its condition had already failed in an earlier attempt. The key's value is then left out.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     earlier: bool,
+}
+
+#[cfg(test)]
+mod tests {
+    use http_body_util::BodyExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn item_has_the_bytes_that_serde_writes() {
+        let plain = Bytes::from("plain");
+        for (byte, version) in (0..=u8::MAX).zip([0, 10, u64::MAX].into_iter().cycle()) {
+            let other = Bytes::from(vec![b'a', byte]);
+            for (key, value) in [(&plain, other.clone()), (&other, Bytes::new())] {
+                let current = Versioned { value, version };
+                let (head, body) = item(key, &current, None).into_parts();
+                let expected = serde_json::to_string(&Item::new(key, &current, None)).unwrap() + "\n";
+                assert_eq!(body.collect().await.unwrap().to_bytes(), expected);
+                assert_eq!(head.headers[ETAG], format!("\"{version}\""));
+            }
+        }
+    }
 }
