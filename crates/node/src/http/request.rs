@@ -1,6 +1,5 @@
 //! Parses query parameters and JSON request bodies.
 
-use std::borrow::Cow;
 use std::fmt::Display;
 use std::time::Duration;
 
@@ -21,12 +20,12 @@ const MIN_REQUEST_TIMEOUT: Duration = Duration::from_millis(1);
 pub(super) struct Parameters<'a>(Vec<(&'a str, Vec<u8>)>);
 
 impl<'a> Parameters<'a> {
-    pub(super) fn parse(query: Option<&'a str>, known: &[&'a str]) -> Result<Self, Refusal> {
+    pub(super) fn parse(query: Option<&str>, known: &[&'a str]) -> Result<Self, Refusal> {
         Self::parse_binary(query, known, &[])
     }
 
     /// Like `parse`, but the parameters in `binary` need not be UTF-8.
-    pub(super) fn parse_binary(query: Option<&'a str>, known: &[&'a str], binary: &[&str]) -> Result<Self, Refusal> {
+    pub(super) fn parse_binary(query: Option<&str>, known: &[&'a str], binary: &[&str]) -> Result<Self, Refusal> {
         let mut parameters = Vec::new();
         for pair in query.unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
@@ -75,13 +74,16 @@ pub(super) fn percent_decode(what: &str, encoded: &str) -> Result<String, Refusa
 pub(super) fn percent_bytes(what: &str, encoded: &str) -> Result<Vec<u8>, Refusal> {
     let refuse = |why: &str| Refusal::bad_request(&format!("{what} {why}"));
     let is_byte = |after: &str| after.len() >= 2 && after.bytes().take(2).all(|digit| digit.is_ascii_hexdigit());
-    if let Some((at, _)) = encoded.match_indices('%').find(|(at, _)| !is_byte(&encoded[at + 1..])) {
+    if let Some((at, _)) = encoded.bytes().enumerate().find(|(at, byte)| *byte == b'%' && !is_byte(&encoded[at + 1..]))
+    {
         let wrong: String = encoded[at..].chars().take(3).collect();
         return Err(refuse(&format!(
             "contains {wrong:?}, which is not a valid percent code. Write a percent sign as %25"
         )));
     }
-    Ok(Cow::from(percent_decode_str(encoded)).into_owned())
+    let mut bytes = Vec::with_capacity(encoded.len());
+    bytes.extend(percent_decode_str(encoded));
+    Ok(bytes)
 }
 
 pub(super) fn node_id(text: &str) -> Result<NodeId, Refusal> {

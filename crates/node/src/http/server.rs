@@ -8,8 +8,10 @@ use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::task::Poll;
 use std::time::Duration;
 
+use futures_util::future::poll_immediate;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -267,8 +269,9 @@ async fn serve_connection<H: AsyncHandler>(
         .with_upgrades();
     tokio::pin!(connection);
     let result = tokio::select! {
+        biased;
         result = events.run(connection.as_mut()) => result,
-        () = stop.cancelled() => {
+        () = cancelled(&stop) => {
             connection.as_mut().graceful_shutdown();
             events.run(connection.as_mut()).await
         }
@@ -278,6 +281,13 @@ async fn serve_connection<H: AsyncHandler>(
         Some(Err(error)) => tracing::debug!("a connection ended: {error}"),
         None => tracing::debug!("broke off a connection on which nothing was taken"),
     }
+}
+
+/// Like `stop.cancelled()`, but cheaper to poll again, because it registers its waker only once. So it must stay in one task.
+async fn cancelled(stop: &CancellationToken) {
+    let mut registration = std::pin::pin!(stop.cancelled());
+    poll_immediate(registration.as_mut()).await;
+    std::future::poll_fn(|_| if stop.is_cancelled() { Poll::Ready(()) } else { Poll::Pending }).await;
 }
 
 /// Sends a 503 "too many connections" response and closes the connection.

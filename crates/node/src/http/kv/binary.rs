@@ -29,11 +29,11 @@ impl Serialize for Named<'_> {
 /// Returns the bytes of the field `name`, which a request has given in at most one form.
 pub(in crate::http) fn optional(
     name: &str,
-    text: Option<String>,
+    text: Option<impl Into<Bytes>>,
     base64: Option<String>,
 ) -> Result<Option<Bytes>, Refusal> {
     match (text, base64) {
-        (text, None) => Ok(text.map(Bytes::from)),
+        (text, None) => Ok(text.map(Into::into)),
         (None, Some(base64)) => match STANDARD.decode(base64) {
             Ok(bytes) => Ok(Some(bytes.into())),
             Err(error) => Err(Refusal::bad_request(&format!("{name}_base64 is not base64: {error}"))),
@@ -42,6 +42,10 @@ pub(in crate::http) fn optional(
     }
 }
 
-pub(in crate::http) fn required(name: &str, text: Option<String>, base64: Option<String>) -> Result<Bytes, Refusal> {
+pub(in crate::http) fn required(
+    name: &str,
+    text: Option<impl Into<Bytes>>,
+    base64: Option<String>,
+) -> Result<Bytes, Refusal> {
     optional(name, text, base64)?.ok_or_else(|| Refusal::bad_request(&format!("bad JSON: missing field `{name}`")))
 }

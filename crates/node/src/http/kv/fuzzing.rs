@@ -77,7 +77,7 @@ fn check_write(request: &Request<&[u8]>) {
         assert_eq!(accepted(key_in_path(&percent_encode(&key, NON_ALPHANUMERIC).to_string())).as_ref(), Some(&key));
         Operation::Delete { key, condition: condition.clone() }
     });
-    let set = accepted(parse_set_body(request.body(), condition));
+    let set = accepted(parse_set_body(&Bytes::copy_from_slice(request.body()), condition));
     let set = set.map(|Set { key, value, condition, .. }| Operation::Set { key, value, condition });
     let txn = accepted(super::txn::parse(request.body())).map(kv::request::Request::Txn).filter(|txn| !txn.is_read());
     if let Some((txn, Ok(entry))) = txn.as_ref().map(|txn| (txn, txn.encode(session.as_ref()))) {

@@ -1,5 +1,6 @@
 //! Parses the keys, values, conditions and idempotency keys of requests.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use hyper::StatusCode;
@@ -24,9 +25,10 @@ pub(in crate::http) struct Set {
     pub(in crate::http) lifetime: Lifetime,
 }
 
-/// `in_headers` is the condition from the headers, if any.
-pub(in crate::http) fn parse_set_body(body: &[u8], in_headers: Option<Condition>) -> Result<Set, Refusal> {
+/// `in_headers` is the condition from the headers, if any. The result can keep `body` in memory.
+pub(in crate::http) fn parse_set_body(body: &Bytes, in_headers: Option<Condition>) -> Result<Set, Refusal> {
     let SetBody { key, key_base64, value, value_base64, if_value, if_value_base64, ttl, lease } = from_json(body)?;
+    let [key, value] = [key, value].map(|text| text.map(|text| text.into_bytes(body)));
     let (key, value) = (required("key", key, key_base64)?, required("value", value, value_base64)?);
     let (key, value) = (checked_key(key)?, checked_value(value)?);
     let absent = (if_value == Some(None)).then_some(Condition::Absent);
@@ -42,12 +44,12 @@ fn two_conditions() -> Refusal {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct SetBody {
-    #[serde(default, deserialize_with = "present")]
-    key: Option<String>,
+struct SetBody<'a> {
+    #[serde(borrow, default, deserialize_with = "present")]
+    key: Option<Text<'a>>,
     key_base64: Option<String>,
-    #[serde(default, deserialize_with = "present")]
-    value: Option<String>,
+    #[serde(borrow, default, deserialize_with = "present")]
+    value: Option<Text<'a>>,
     value_base64: Option<String>,
     /// If this field is missing, the write is unconditional. If it is null, the key must not exist.
     #[serde(default, deserialize_with = "present")]
@@ -55,6 +57,21 @@ struct SetBody {
     if_value_base64: Option<String>,
     ttl: Option<String>,
     lease: Option<String>,
+}
+
+/// A JSON string, which is copied only if it has escapes.
+#[derive(Deserialize)]
+#[serde(transparent)]
+struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
+
+impl Text<'_> {
+    /// `body` is the JSON that the text was parsed from.
+    fn into_bytes(self, body: &Bytes) -> Bytes {
+        match self.0 {
+            Cow::Borrowed(text) => body.slice_ref(text.as_bytes()),
+            Cow::Owned(text) => text.into(),
+        }
+    }
 }
 
 /// Distinguishes a JSON null from a missing field.
@@ -119,8 +136,8 @@ pub(in crate::http) fn binary_key_in_path(encoded: &str) -> Result<Bytes, Refusa
 /// Parses the condition in `If-Match` or `If-None-Match` (RFC 9110 §13.1). A key's version serves as its strong entity tag (ETag).
 pub(in crate::http) fn condition_of(headers: &HeaderMap) -> Result<Option<Condition>, Refusal> {
     let refuse = |message| Err(Refusal::bad_request(message));
-    let all = |name| headers.get_all(name).iter().map(move |value| (name, value));
-    let mut conditions = all(&IF_MATCH).chain(all(&IF_NONE_MATCH));
+    // A request has few headers, so a scan is faster than a lookup.
+    let mut conditions = headers.iter().filter(|(name, _)| **name == IF_MATCH || **name == IF_NONE_MATCH);
     let (first, second) = (conditions.next(), conditions.next());
     match first {
         _ if second.is_some() => Err(two_conditions()),
@@ -144,7 +161,7 @@ pub(in crate::http) fn condition_of(headers: &HeaderMap) -> Result<Option<Condit
 
 /// Parses the header `Idempotency-Key: CLIENT:SEQ`, if present.
 pub(in crate::http) fn session_of(headers: &HeaderMap) -> Result<Option<SessionId>, Refusal> {
-    let mut values = headers.get_all(IDEMPOTENCY_KEY).iter();
+    let mut values = headers.iter().filter(|(name, _)| name.as_str() == IDEMPOTENCY_KEY).map(|(_, value)| value);
     let Some(value) = values.next() else { return Ok(None) };
     let value = if values.next().is_none() { value.to_str() } else { Ok("") }; // a repeated header is invalid
     let parts = value.ok().and_then(|text| text.trim().rsplit_once(':'));

@@ -1,6 +1,7 @@
 //! Handlers for `/kv` and `/txn`.
 
 use hyper::body::{Bytes, Incoming};
+use hyper::http::request::Parts;
 use hyper::{Request, StatusCode};
 
 use super::answers::{Accepted, rejection};
@@ -13,35 +14,37 @@ use crate::http::kv::txn::{self, TxnReply};
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::Parameters;
 use crate::net::budget::Budget;
-use netbelt_protocols::kv::command::{Condition, EncodedRequest, Operation, Outcome, SessionRequest, Versioned};
+use netbelt_protocols::kv::command::{EncodedRequest, Operation, Outcome, SessionRequest, Versioned};
 use netbelt_protocols::kv::leases::LeaseId;
 use netbelt_protocols::kv::request::{self as store, OpResult, Read};
 use netbelt_protocols::kv::txn::{Delete, Op, Span, Txn};
 use netbelt_protocols::replicated::Ask;
 
-/// Keeps the head of the request out of the future.
+/// Keeps the head of the request out of the future, except for its headers. These are freed just before those of the response are
+/// allocated, which is the allocator's fastest case.
 pub(super) fn set(
     node: &StoreApi,
     request: Request<Incoming>,
 ) -> Result<impl Future<Output = Result<Reply, Refusal>>, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["timeout"])?;
     let (condition, call) = (condition_of(request.headers())?, Call::of(&parameters, request.headers())?);
-    Ok(set_from(node, request.into_body(), condition, call))
-}
-
-async fn set_from(node: &StoreApi, body: Incoming, condition: Option<Condition>, call: Call) -> Result<Reply, Refusal> {
-    let (body, reservation) = node.memory.body(body).await?;
-    let Set { key, value, condition, lifetime } = parse_set_body(&body, condition)?;
-    if str::from_utf8(&key).and(str::from_utf8(&value)).is_err() {
-        Box::pin(switch::wait(node, call.timeout)).await?; // an older member would serve other bytes
-    }
-    let write = EncodedRequest::set(key.clone(), value.clone(), lifetime, condition, call.session);
-    let write = write.map_err(|why| rejection(why, 0, 0))?;
-    Ok(match written(node.write(write, call.timeout).await?)? {
-        (Outcome::Set { version }, lease) => {
-            node.memory.reserve_or_reuse(reservation, item(&key, &Versioned { value, version }, lease))
+    let (Parts { headers, .. }, body) = request.into_parts();
+    Ok(async move {
+        let (body, reservation) = node.memory.body(body).await?;
+        let Set { key, value, condition, lifetime } = parse_set_body(&body, condition)?;
+        if str::from_utf8(&key).and(str::from_utf8(&value)).is_err() {
+            Box::pin(switch::wait(node, call.timeout)).await?; // an older member would serve other bytes
         }
-        (other, _) => not_written(&node.memory, &key, &other),
+        let write = EncodedRequest::set(key.clone(), value.clone(), lifetime, condition, call.session);
+        let write = write.map_err(|why| rejection(why, 0, 0))?;
+        let reply = node.write(write, call.timeout).await?;
+        drop(headers);
+        Ok(match written(reply)? {
+            (Outcome::Set { version }, lease) => {
+                node.memory.reserve_or_reuse(reservation, item(&key, &Versioned { value, version }, lease))
+            }
+            (other, _) => not_written(&node.memory, &key, &other),
+        })
     })
 }
 

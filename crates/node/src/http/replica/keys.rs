@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use hyper::body::{Bytes, Incoming};
+use hyper::http::request::Parts;
 use hyper::{Request, StatusCode};
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -19,21 +20,31 @@ use netbelt_protocols::kv::command::{EncodedRequest, Operation, Outcome, Session
 use netbelt_protocols::kv::versions::MAX_SKIP;
 use netbelt_protocols::replica::{Answer, Ask, Offset, Term};
 
-pub(super) async fn put(node: &ReplicaApi, request: Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
-    let (head, body) = request.into_parts();
-    let parameters = Parameters::parse(head.uri.query(), &["term", "min-version", "timeout"])?;
-    let (key, term, condition) = (key_in_path(key)?, term_of(&parameters)?, condition_of(&head.headers)?);
-    let (body, reservation) = node.memory.body(body).await?;
-    let value = value_in(&body)?;
-    let stored = body.slice_ref(value.get().as_bytes());
-    skip_versions(node, term, &parameters).await?;
-    let operation = Operation::Set { key: key.clone(), value: stored, condition };
-    let Write { outcome, term, offset, acks } =
-        write(node, SessionRequest::once(operation).encode(), term, &parameters).await?;
-    let Outcome::Set { version } = outcome else { return Ok(condition_failed(&key, &outcome)) };
-    let (key, leader_id) = (text(&key), node.info.id.as_str());
-    let written = Written { success: true, key, value: Some(value), leader_id, term, offset, acks };
-    Ok(node.memory.reserve_or_reuse(reservation, with_tag(json(StatusCode::OK, &written), version)))
+/// The path must start with `/key/`. Keeps the head of the request out of the future, except for its headers. These are freed just before
+/// those of the response are allocated, which is the allocator's fastest case.
+pub(super) fn put(
+    node: &ReplicaApi,
+    request: Request<Incoming>,
+) -> Result<impl Future<Output = Result<Reply, Refusal>>, Refusal> {
+    let (Parts { uri, headers, .. }, body) = request.into_parts();
+    let parameters = Parameters::parse(uri.query(), &["term", "min-version", "timeout"])?;
+    let key = key_in_path(&uri.path()["/key/".len()..])?;
+    let (term, condition) = (term_of(&parameters)?, condition_of(&headers)?);
+    Ok(async move {
+        let (body, reservation) = node.memory.body(body).await?;
+        let value = value_in(&body)?;
+        if let Some(min) = number(&parameters, "min-version", "a version")? {
+            Box::pin(skip_versions(node, min, term, &parameters)).await?;
+        }
+        let operation = Operation::Set { key: key.clone(), value: body.slice_ref(value.get().as_bytes()), condition };
+        let request = SessionRequest::once(operation).encode();
+        let Write { outcome, term, offset, acks } = write(node, request, term, &parameters).await?;
+        drop(headers);
+        let Outcome::Set { version } = outcome else { return Ok(condition_failed(&key, &outcome)) };
+        let (key, leader_id) = (text(&key), node.info.id.as_str());
+        let written = Written { success: true, key, value: Some(value), leader_id, term, offset, acks };
+        Ok(node.memory.reserve_or_reuse(reservation, with_tag(json(StatusCode::OK, &written), version)))
+    })
 }
 
 pub(super) async fn delete(node: &ReplicaApi, request: &Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
@@ -70,14 +81,18 @@ pub(super) async fn get(node: &ReplicaApi, request: &Request<Incoming>, key: &st
     Ok(with_tag(json(StatusCode::OK, &found), version))
 }
 
-/// Raises the version of the store to the parameter `min-version`. Each write of a restore has it, because a failover can lose a skip.
-async fn skip_versions(node: &ReplicaApi, term: Option<Term>, parameters: &Parameters<'_>) -> Result<(), Refusal> {
-    let Some(min) = number(parameters, "min-version", "a version")? else { return Ok(()) };
+/// Raises the version of the store to `min`. Each write of a restore asks for that, because a failover can lose a skip.
+async fn skip_versions(
+    node: &ReplicaApi,
+    min: u64,
+    term: Option<Term>,
+    parameters: &Parameters<'_>,
+) -> Result<(), Refusal> {
     if min > MAX_SKIP {
         return Err(Refusal::bad_request(&format!("min-version can be at most {MAX_SKIP}")));
     }
     if node.machine.inspect(|machine| machine.store().version()).await? < min {
-        Box::pin(write(node, EncodedRequest::skip_to(min), term, parameters)).await?;
+        write(node, EncodedRequest::skip_to(min), term, parameters).await?;
     }
     Ok(())
 }

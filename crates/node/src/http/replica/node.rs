@@ -25,18 +25,21 @@ pub(super) struct ReplicaApi {
 }
 
 impl ReplicaApi {
-    /// Sends a request to the state machine, and converts a failure into an error response.
-    pub(super) async fn request(&self, ask: Ask, timeout: Duration) -> Result<Answer, Refusal> {
+    /// Sends a request to the state machine at once, and converts a failure into an error response.
+    pub(super) fn request(&self, ask: Ask, timeout: Duration) -> impl Future<Output = Result<Answer, Refusal>> {
         let side_effect = match ask {
             Ask::Write { .. } | Ask::StepDown { .. } | Ask::Promote { .. } => SideEffect::StateChange,
             Ask::Snapshot => SideEffect::DiskWrite,
             Ask::Read { .. } | Ask::Verify => SideEffect::ReadOnly,
         };
         let write = if let Ask::Write { request, .. } = &ask { Some(request.clone()) } else { None };
-        let command = |id| Command::Ask { id: RequestId(id), ask, timeout };
-        match (self.machine.request(command, side_effect, timeout).await?, write) {
-            (Err(RequestError::Overloaded), Some(write)) => Err(Box::pin(self.explain_rejection(write)).await),
-            (result, _) => result.map_err(|error| self.refusal(&error)),
+        let command = move |id| Command::Ask { id: RequestId(id), ask, timeout };
+        let answer = self.machine.request(command, side_effect, timeout);
+        async move {
+            match (answer.await?, write) {
+                (Err(RequestError::Overloaded), Some(write)) => Err(Box::pin(self.explain_rejection(write)).await),
+                (result, _) => result.map_err(|error| self.refusal(&error)),
+            }
         }
     }
 

@@ -91,8 +91,14 @@ impl AsyncHandler for Api {
         let checked = check(&request, on_loopback, &info.addr, &info.names, ReplicaProtocol::PROTOCOL);
         // If the response does not fit in the memory limit, a read is rejected. A write is not, because it has already taken effect.
         let may_refuse = matches!(*request.method(), Method::GET | Method::HEAD);
-        // hyper copies this future for each request, so the routes are boxed.
+        // hyper copies this future for each request, so the routes are boxed. A write has its own box, which is much smaller.
         let reply = match checked {
+            Ok(()) if request.method() == Method::PUT && request.uri().path().starts_with("/key/") => {
+                match keys::put(node, request).map(Box::pin) {
+                    Ok(putting) => putting.await.unwrap_or_else(Refusal::into_reply),
+                    Err(refusal) => refusal.into_reply(),
+                }
+            }
             Ok(()) => Box::pin(route(node, request)).await.unwrap_or_else(Refusal::into_reply),
             Err(refusal) => refusal.into_reply(),
         };
@@ -108,6 +114,7 @@ impl AsyncHandler for Api {
     }
 }
 
+/// Handles every request except the write of a key.
 async fn route(node: &Arc<ReplicaApi>, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (method, uri) = (monitor::method_of(&request), request.uri().clone());
     match (&method, uri.path()) {
@@ -116,7 +123,6 @@ async fn route(node: &Arc<ReplicaApi>, request: Request<Incoming>) -> Result<Rep
             None => Err(Refusal::new(StatusCode::NOT_FOUND, "Not found")),
         },
         (&Method::GET, path) if let Some(key) = path.strip_prefix("/key/") => keys::get(node, &request, key).await,
-        (&Method::PUT, path) if let Some(key) = path.strip_prefix("/key/") => keys::put(node, request, key).await,
         (&Method::DELETE, path) if let Some(key) = path.strip_prefix("/key/") => {
             keys::delete(node, &request, key).await
         }
