@@ -45,7 +45,7 @@ fn run_seeds(seeds: impl IntoIterator<Item = u64>) -> Figures {
 
 #[test]
 fn chosen_seeds_of_raft_simulation_are_safe() {
-    let sum = run_seeds([0, 1, 2, 3, 5, 9, 10, 33, 35, 82]);
+    let sum = run_seeds([0, 1, 2, 3, 5, 9, 10, 30, 33, 35, 82]);
     assert!(sum.answered > 40, "the runs must do something: {sum}");
 }
 
