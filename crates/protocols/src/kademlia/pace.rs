@@ -3,7 +3,7 @@
 //! libtorrent bans an address that sends 50 datagrams within ten seconds, even on a private network. Any node might run libtorrent, so this
 //! node stays below that rate by default. If a response shows that the other node runs netbelt, the limit is relaxed.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use super::endpoint::{Endpoint, Source};
@@ -30,8 +30,8 @@ struct Account {
     paid_at: Duration,
     /// Queries that the rate limit delays.
     queue: VecDeque<Transaction>,
-    /// The port from which a netbelt node last responded. Queries to this port are not rate-limited. Set only for private addresses.
-    exempt_port: Option<u16>,
+    /// The ports from which a netbelt node has responded. Queries to them are not rate-limited. Empty for public addresses.
+    exempt_ports: BTreeSet<u16>,
 }
 
 impl Pace {
@@ -50,12 +50,12 @@ impl Pace {
         if let Some(account) = self.accounts.get_mut(&from.source()) {
             let refund = if from.is_local() { CHARGE } else { CHARGE - PUBLIC_CHARGE };
             account.paid_at = account.paid_at.saturating_sub(refund);
-            account.exempt_port = from.is_local().then_some(from.port());
+            account.exempt_ports.extend(from.is_local().then_some(from.port()));
         }
     }
 
     pub(super) fn is_exempt(&self, to: Endpoint) -> bool {
-        self.accounts.get(&to.source()).is_some_and(|account| account.exempt_port == Some(to.port()))
+        self.accounts.get(&to.source()).is_some_and(|account| account.exempt_ports.contains(&to.port()))
     }
 
     pub(super) fn enqueue(&mut self, to: Source, transaction: Transaction) {
@@ -112,5 +112,14 @@ mod tests {
         let [private, public] = [[10, 0, 0, 1], [203, 0, 113, 1]].map(|ip| Endpoint::new(ip.into(), 1));
         assert_eq!([private, public].map(|to| queries_in_ten_seconds(to, false)), [43, 43]);
         assert_eq!([private, public].map(|to| queries_in_ten_seconds(to, true)), [10_000, 336]);
+    }
+
+    #[test]
+    fn all_netbelt_nodes_at_one_private_address_are_exempt() {
+        let (mut pace, port) = (Pace::default(), |port| Endpoint::new([10, 0, 0, 1].into(), port));
+        pace.try_charge(Time::ZERO, port(1).source());
+        pace.refund(port(1));
+        pace.refund(port(2));
+        assert_eq!([1, 2, 3].map(|number| pace.is_exempt(port(number))), [true, true, false]);
     }
 }
