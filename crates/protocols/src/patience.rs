@@ -146,6 +146,10 @@ impl<P: Copy + Ord> Patience<P> {
         self.links.get(&peer)?.round_trip()
     }
 
+    pub fn has_pulses(&self, peer: P) -> bool {
+        self.links.get(&peer).is_some_and(|link| link.last_pulse.is_some())
+    }
+
     /// Returns the time within which `peer` can be expected to respond, even if the timeout is fixed.
     pub fn response_time(&self, peer: P) -> Duration {
         let link = self.links.get(&peer).filter(|_| !mutant!("timeouts_ignore_the_network"));

@@ -39,7 +39,9 @@ impl Raft {
         let usual = self.timeouts.election_timeout(&self.config.election_timeout);
         let (shortest, spread) = (*usual.start(), *usual.end() - *usual.start());
         if let Role::Follower(Follower { leader: Some((leader, _)), .. }) = self.role {
-            let start = shortest.max(self.patience.timeout(leader));
+            // Pulses do not wait for a disk.
+            let has_pulses = self.patience.has_pulses(leader) && !self.patience.is_fixed();
+            let start = self.patience.timeout(leader).max(if has_pulses { Duration::ZERO } else { shortest });
             return start..=start + spread;
         }
         // An election must outlast the slowest vote, and two candidates must start at least half a round trip apart.

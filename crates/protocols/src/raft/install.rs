@@ -44,13 +44,15 @@ impl Raft {
         self.request_chunk(to, out);
     }
 
-    /// Asks the application for the next chunk, if the window has room. The window starts with one chunk and doubles in each round trip.
+    /// Asks the application for the next chunk, if the window has room. The window grows by one chunk with each acknowledgement.
     fn request_chunk(&mut self, to: NodeId, out: &mut Effects<Self>) {
         let window = self.config.window;
+        // A measured link runs TCP, which has a slow start of its own.
+        let head_start = if self.patience.round_trip(to).is_some() { window.appends as u64 } else { 0 };
         let Some((install, pipeline)) = self.install_of(to) else { return };
         let in_flight = || install.unanswered.iter().map(|oldest| &oldest.part).chain(&pipeline.later);
         let count = in_flight().count() as u64;
-        let has_room = count <= install.number
+        let has_room = count <= head_start + install.number
             && count < 2 * window.appends as u64
             && in_flight().map(|part| part.data.len()).sum::<usize>() < window.bytes;
         if has_room && pipeline.wanted.is_none() && !in_flight().any(|part| part.done) {

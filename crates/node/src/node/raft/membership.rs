@@ -101,17 +101,22 @@ impl Joiner {
         let is_member =
             move |node: &Replicated<A>| node.raft().leader().is_some() && node.raft().configuration().contains(id);
         if !node.inspect(is_member).await? {
-            self.retry(node.until(move |machine| is_member(machine).then_some(()))).await?;
+            self.retry(&node, node.until(move |machine| is_member(machine).then_some(()))).await?;
         }
         known.refused_by(&self.at, None);
         Ok(Notice::Joined { cluster: known.cluster() })
     }
 
     /// Repeats the join request until the future `joined` completes. That happens when the node has joined or has stopped.
-    async fn retry(&self, joined: impl Future<Output = Result<(), Stopped>>) -> Result<(), Stopped> {
+    async fn retry<A: Application>(
+        &self,
+        node: &Handle<Replicated<A>>,
+        joined: impl Future<Output = Result<(), Stopped>>,
+    ) -> Result<(), Stopped> {
         let (mut joined, mut progress) = (pin!(joined), ProgressLog::default());
         loop {
-            let mut attempt = pin!(self.attempt(&mut progress));
+            let is_receiving = node.inspect(|machine| machine.raft().leader().is_some()).await?;
+            let mut attempt = pin!(self.attempt(is_receiving, &mut progress));
             tokio::select! {
                 biased;
                 () = &mut attempt => {}
@@ -128,8 +133,11 @@ impl Joiner {
     }
 
     /// Sends one join request, unless this node already knows the members. Logs the outcome.
-    async fn attempt(&self, progress: &mut ProgressLog) {
+    async fn attempt(&self, is_receiving: bool, progress: &mut ProgressLog) {
         let (at, id, known) = (&self.at, self.dialler.id, self.dialler.members.known_peers());
+        if is_receiving && known.cluster().is_some() {
+            return; // the data can take minutes, and the member list comes with them
+        }
         if !self.dialler.members.is_empty() {
             known.refused_by(at, None);
             let why = known.refusal().map(|why| format!(": {why}")).unwrap_or_default();

@@ -41,6 +41,16 @@ fn pulses_and_bytes_of_the_leader_are_contact() {
 }
 
 #[test]
+fn slow_disk_extends_elections_but_not_the_wait_for_pulses() {
+    let mut node = follower();
+    for _ in 0..2 {
+        node.step_with_busy_disk(Input::Synced { took: 250 * MS, more: false });
+    }
+    assert_eq!(election_timer(&node.observe(Observation::Pulse(n(3)))), Some((150, 300)));
+    assert_eq!(election_timer(&node.fire(Timer::Election)), Some((1000, 1150)));
+}
+
+#[test]
 fn leader_stays_while_pulses_arrive_and_outlasts_its_own_pause() {
     let mut node = TestNode::established_leader();
     for observation in [Observation::Pulse(n(2)), Observation::Late(650 * MS), Observation::Pulse(n(2))] {

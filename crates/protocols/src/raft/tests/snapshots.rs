@@ -251,6 +251,10 @@ fn window_of_chunks_grows_with_each_acknowledgement() {
     assert_eq!(supply(&mut node, wants(2)), [0; 0], "an overtaken response");
     assert_eq!(supply(&mut node, wants(6)), [7, 8, 9]);
     assert_eq!(node.machine.installed_bytes(n(3)), Some(6));
+
+    let mut node = leader_with_compacted_log();
+    node.observe(Observation::RoundTrip(n(3), Duration::from_millis(400)));
+    assert_eq!(supply(&mut node, empty_log()), Vec::from_iter(0..10), "a measured link starts with a large window");
 }
 
 #[test]
@@ -316,7 +320,8 @@ fn node_frees_old_entries_if_log_exceeds_memory_limit() {
 /// Based on the etcd-io/raft test `slow_follower_after_compaction`. Unlike in etcd, a heartbeat response does not free the send window.
 #[test]
 fn slow_follower_gets_snapshot_after_log_compaction() {
-    let mut node = without_retained_entries(TestNode::leader(2, &[1]));
+    let mut node = TestNode::leader(2, &[1]);
+    node.machine.config.retained_bytes = 1;
     node.machine.config.window.appends = 2;
     node.matched(2, 2, 2);
     node.matched(3, 2, 2);
