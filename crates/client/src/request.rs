@@ -246,9 +246,10 @@ impl Client {
         timeout: Duration,
         limit: Limit,
     ) -> Result<Response, ClientError> {
-        let (mut request, headers) = (request.clone(), request.headers());
+        let (mut request, mut headers) = (request.clone(), request.headers());
         if limit == Limit::AtNode && request.takes_timeout() {
             request = request.with_parameter(&timeout_parameter(timeout));
+            headers.extend((self.nodes.len() > 1).then(|| (crate::http::HAS_OTHER_NODES, "1".to_owned())));
         }
         let margin = if limit == Limit::AtNode { ANSWER_MARGIN } else { Duration::ZERO };
         let (bytes, timeout) = (request.body.len(), timeout.saturating_add(margin + 2 * route.round_trip()));

@@ -67,7 +67,7 @@ fn assert_backup_has_key(node: &TestNode, options: &[&str]) {
 
 #[test]
 fn node_that_is_cut_off_fails_requests_early_unless_they_ask_to_wait() {
-    let (cluster, _, follower) = cluster_with_key();
+    let (cluster, leader, follower) = cluster_with_key();
     let node = cluster.node(follower);
     let mut keep_alive = open_keep_alive(node, HAS_LEADER);
     cut_off(node, true);
@@ -82,6 +82,10 @@ fn node_that_is_cut_off_fails_requests_early_unless_they_ask_to_wait() {
     assert_eq!(node.request("DELETE", "/kv/k", "").expect(503).error(), "no leader");
     node.get("/kv/k?consistency=stale").expect(200);
     node.request("POST", "/v3/kv/range", r#"{"key":"aw==","serializable":true}"#).expect(200);
+    // Its first node would have it wait for five minutes.
+    let mut command = raft_ctl();
+    command.args(["--nodes", &format!("{},{}", node.addr, cluster.addr(leader)), "--timeout", "10m", "get", "k"]);
+    assert_eq!(run(command).expect(0).stdout.trim(), "old");
 
     cut_off(node, false);
     patient.read_response(false).unwrap().expect(200);

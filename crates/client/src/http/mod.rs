@@ -11,6 +11,8 @@ pub mod socket;
 
 use hyper::header::HeaderName;
 
+/// Marks a request whose client can ask another node. A node that is cut off then fails it at once, whatever its `?timeout=`.
+pub const HAS_OTHER_NODES: &str = "netbelt-has-other-nodes";
 /// Marks the response of a node with a key to a request without TLS. Its value is the explanation.
 pub const NEEDS_KEY: HeaderName = HeaderName::from_static("netbelt-needs-key");
 /// Response header with the index of the last log entry that the backup includes.

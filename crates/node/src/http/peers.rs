@@ -76,7 +76,7 @@ pub(super) async fn dial(
                 headers.insert(LANE, HeaderValue::from_static(URGENT));
             }
         };
-        let Answered { response, advertised, took } =
+        let Answered { response, advertised, connected_in, took } =
             upgrade::send_request(addr, protocol, from, Some(to), introduce).await?;
         let status = response.status();
         if let Some(own) = advertised
@@ -87,8 +87,10 @@ pub(super) async fn dial(
         return match call.judge(status, response.headers()) {
             Verdict::Accept => {
                 let has_urgent_lane = response.headers().contains_key(LANES);
+                // No pulses will correct the measurement of an older peer.
+                let round_trip = if has_urgent_lane { took } else { took.min(connected_in) };
                 let (stream, session) = upgrade::into_stream(addr, response).await?;
-                Ok(Some(Connection { stream, session: session.tied_to(from.2), round_trip: took, has_urgent_lane }))
+                Ok(Some(Connection { stream, session: session.tied_to(from.2), round_trip, has_urgent_lane }))
             }
             Verdict::Skip => Ok(None),
             Verdict::RejectedByPeer => Err(upgrade::read_rejection(addr, response).await),

@@ -241,6 +241,8 @@ pub(super) struct Answered {
     pub(super) response: Response<Incoming>,
     /// The address that this node has advertised, if any.
     pub(super) advertised: Option<String>,
+    /// The time to connect, which includes no work of the peer's disk. A proxy may shorten it.
+    pub(super) connected_in: Duration,
     /// The time from the request to the response.
     pub(super) took: Duration,
 }
@@ -261,12 +263,14 @@ pub(super) async fn send_request(
 ) -> Result<Answered, DialError> {
     let (from, own_addr, keys) = from;
     let http = |source| DialError::Http { addr: addr.to_owned(), source };
+    let began = Instant::now();
     let Dialled { stream, ends, node, .. } = in_time(addr, dial::dial(addr, CONNECT_TIMEOUT, keys)).await?.map_err(
         |source| match KeyMismatch::in_error(&source) {
             Some(why) => key_refusal(addr, why.to_string()),
             None => DialError::Connect { addr: addr.to_owned(), source },
         },
     )?;
+    let connected_in = began.elapsed();
     let own = ends.map(|(local, remote)| own_addr.toward(local, remote));
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(http)?;
     tokio::spawn(async move {
@@ -296,7 +300,7 @@ pub(super) async fn send_request(
         Some((proved, stated)) if proved != stated => {
             Err(key_refusal(addr, format!("the certificate of {proved} cannot act as {stated}. Check --peer")))
         }
-        Some(_) | None => Ok(Answered { response, advertised: own, took: sent.elapsed() }),
+        Some(_) | None => Ok(Answered { response, advertised: own, connected_in, took: sent.elapsed() }),
     }
 }
 

@@ -96,7 +96,6 @@ impl Raft {
 
     /// A follower does not wait for a leader whose process has ended. If it has not, the other followers reject the pre-vote.
     fn on_peer_gone(&mut self, peer: NodeId, out: &mut Effects<Self>) {
-        self.abort_install(peer, out);
         if let Role::Follower(Follower { leader: Some((leader, last_contact)), .. }) = &mut self.role
             && *leader == peer
             && !self.patience.is_fixed()

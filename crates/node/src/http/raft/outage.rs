@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use hyper::{Method, Uri};
+use hyper::{HeaderMap, Method, Uri};
+use netbelt_client::http::HAS_OTHER_NODES;
 use netbelt_protocols::kv::{KeyValue, StoreNode};
 use netbelt_protocols::replicated::RequestError;
 use tokio::sync::Notify;
@@ -155,10 +156,13 @@ fn find(info: &NodeInfo, machine: &StoreNode) -> Option<Outage> {
     let (leader, members) = (machine.raft().leader(), machine.raft().configuration().members());
     let is_stalled = members.len() > 1 && info.disk.stall_reason().is_some();
     if leader.is_some_and(|leader| !info.cannot_connect_to(leader)) && !is_stalled {
+        info.members.known_peers().forget_removal(); // it came from a lagging peer
         return None;
     }
     // The leader stops sending to a removed member, so the member's log often lacks the removal.
-    let log_has_removal = leader.is_none() && !members.is_empty() && !members.contains_key(&info.id);
+    // A joining member passes through older configurations without it.
+    let was_member = machine.raft().log().earlier_configuration().is_none_or(|earlier| earlier.contains(info.id));
+    let log_has_removal = leader.is_none() && was_member && !members.is_empty() && !members.contains_key(&info.id);
     let removal = log_has_removal.then(|| format!("{} was removed from the cluster", info.id));
     Some(if let Some(why) = removal.or_else(|| info.members.known_peers().removal()) {
         Outage { kind: Kind::Removed, why, lacks_only_leader: false }
@@ -169,7 +173,13 @@ fn find(info: &NodeInfo, machine: &StoreNode) -> Option<Outage> {
 }
 
 /// Returns the response to a request of the plain HTTP API that an outage prevents.
-pub(super) async fn screen(node: &RaftApi<KeyValue>, outages: &Outages, method: &Method, uri: &Uri) -> Option<Refusal> {
+pub(super) async fn screen(
+    node: &RaftApi<KeyValue>,
+    outages: &Outages,
+    method: &Method,
+    uri: &Uri,
+    headers: &HeaderMap,
+) -> Option<Refusal> {
     let has = |start: &str| uri.query().unwrap_or_default().split('&').any(|pair| pair.starts_with(start));
     let is_stale = has("consistency=stale");
     let route = uri.path().split('/').nth(1)?;
@@ -182,7 +192,8 @@ pub(super) async fn screen(node: &RaftApi<KeyValue>, outages: &Outages, method: 
     if !needs_store {
         return None;
     }
-    let least = if is_stale || has("timeout=") { Kind::Removed } else { Kind::CutOff };
+    let asks_for_wait = has("timeout=") && !headers.contains_key(HAS_OTHER_NODES);
+    let least = if is_stale || asks_for_wait { Kind::Removed } else { Kind::CutOff };
     let mut outage = outages.confirmed(node, least).await?;
     if route == "snapshot" {
         outage.why += ". raft-ctl snapshot --stale saves the data that it has";

@@ -81,7 +81,8 @@ impl AsyncHandler for Api {
             return refusal.into_reply();
         }
         if node.outages.is_reported()
-            && let Some(refusal) = Box::pin(outage::screen(node, &node.outages, request.method(), request.uri())).await
+            && let Some(refusal) =
+                Box::pin(outage::screen(node, &node.outages, request.method(), request.uri(), request.headers())).await
         {
             return refusal.into_reply();
         }

@@ -464,6 +464,10 @@ impl KnownPeers {
         lock(&self.rejections).set_removed_by(peer);
     }
 
+    pub(crate) fn forget_removal(&self) {
+        lock(&self.rejections).forget_removal();
+    }
+
     /// Returns the message of a peer that rejects this node because it was removed.
     pub(crate) fn removal(&self) -> Option<String> {
         lock(&self.rejections).removal()

@@ -42,6 +42,10 @@ impl Rejections {
         self.removed_by.insert(peer.to_owned());
     }
 
+    pub(super) fn forget_removal(&mut self) {
+        self.removed_by.clear();
+    }
+
     pub(super) fn removal(&self) -> Option<String> {
         let peer = self.removed_by.first()?;
         Some(format!("refused by {peer}: {}", self.received.get(peer)?))
