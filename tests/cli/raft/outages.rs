@@ -1,6 +1,7 @@
 //! A node that cannot serve its clients sends them elsewhere: it is cut off, was removed, or has lost its directory.
 
 use std::fs;
+use std::time::{Duration, Instant};
 
 use serde_json::json;
 
@@ -82,10 +83,10 @@ fn node_that_is_cut_off_fails_requests_early_unless_they_ask_to_wait() {
     assert_eq!(node.request("DELETE", "/kv/k", "").expect(503).error(), "no leader");
     node.get("/kv/k?consistency=stale").expect(200);
     node.request("POST", "/v3/kv/range", r#"{"key":"aw==","serializable":true}"#).expect(200);
-    // Its first node would have it wait for five minutes.
-    let mut command = raft_ctl();
-    command.args(["--nodes", &format!("{},{}", node.addr, cluster.addr(leader)), "--timeout", "10m", "get", "k"]);
+    let (mut command, asked) = (raft_ctl(), Instant::now());
+    command.args(["--nodes", &format!("{},{}", node.addr, cluster.addr(leader)), "--timeout", "60s", "get", "k"]);
     assert_eq!(run(command).expect(0).stdout.trim(), "old");
+    assert!(asked.elapsed() < Duration::from_secs(30), "it has spent half of its time at the first node");
 
     cut_off(node, false);
     patient.read_response(false).unwrap().expect(200);
