@@ -67,6 +67,7 @@ fn assert_backup_has_key(node: &TestNode, options: &[&str]) {
 }
 
 #[test]
+#[expect(clippy::disallowed_methods, reason = "the client must not wait for its deadline")]
 fn node_that_is_cut_off_fails_requests_early_unless_they_ask_to_wait() {
     let (cluster, leader, follower) = cluster_with_key();
     let node = cluster.node(follower);
@@ -124,6 +125,9 @@ fn member_that_missed_its_removal_ends_streams_and_rejects_stale_reads() {
     ] {
         assert!(response.clone().expect(503).error().contains(&removal), "{response:?}");
     }
+    let mut grpc = Http::connect(node.addr).unwrap();
+    grpc.send("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").unwrap();
+    assert_eq!(grpc.until_closed().unwrap_or_default(), b"", "a gRPC client would take the node for ready");
     node.get("/status").expect(200);
     node.request("POST", "/v3/maintenance/status", "{}").expect(200);
     assert_backup_has_key(node, &["--stale"]);

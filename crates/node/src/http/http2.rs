@@ -4,6 +4,7 @@
 //! raised here. Instead, each stream counts against the memory of the node ([`super::share`]), and [`super::paced`] limits the reading.
 
 use std::convert::Infallible;
+use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -52,6 +53,9 @@ type Answer = Box<dyn Fn(Request<Incoming>) -> BoxedReply + Send>;
 
 /// Serves requests until the client leaves, idles or stalls, or the server stops. `answer` gets those that pass `refuse`.
 pub(super) async fn serve(stream: ServerStream, pools: Arc<Pools>, refuse: Refuse, answer: Answer) {
+    if pools.is_closed.load(Relaxed) {
+        return;
+    }
     let [share, stranger] = [false, true].map(|is_stranger| Share::new(Arc::clone(&pools), is_stranger));
     let activity = Arc::new(Activity::default());
     let (own_share, own_activity) = (Arc::clone(&share), Arc::clone(&activity));
@@ -109,7 +113,9 @@ pub(super) async fn serve(stream: ServerStream, pools: Arc<Pools>, refuse: Refus
                 idle == IDLE_TIMEOUT
             }
             () = &mut stopping, if !is_closing => true,
-            result = std::future::poll_fn(|context| socket.turn(connection.as_mut(), context)) => {
+            // Needs no waker: a request, the end of a stream or the next check polls it.
+            () = poll_fn(|_| if pools.is_closed.load(Relaxed) { Poll::Ready(()) } else { Poll::Pending }), if !is_closing => true,
+            result = poll_fn(|context| socket.turn(connection.as_mut(), context)) => {
                 if let Err(error) = result.and_then(|result| result.map_err(std::io::Error::other)) {
                     tracing::debug!("a connection ended: {error}");
                 }

@@ -4,8 +4,8 @@
 //! most half of a pool. The last message that fits this rule may exceed the pool, because it is in memory already.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 
 use bytes::Bytes;
 use tokio_util::sync::CancellationToken;
@@ -28,6 +28,8 @@ pub struct Pools {
     strangers: Pool,
     /// Cancelled when the server stops.
     pub(super) stopping: CancellationToken,
+    /// True if the node takes no HTTP/2 connections. A gRPC client does not repeat a failed write, but avoids an endpoint that is down.
+    pub(super) is_closed: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -51,6 +53,7 @@ impl Pools {
             messages: pool(messages),
             strangers: pool(STRANGER_MEMORY),
             stopping: CancellationToken::new(),
+            is_closed: AtomicBool::new(false),
         }
     }
 }

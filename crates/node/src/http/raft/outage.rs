@@ -16,6 +16,7 @@ use super::node::RaftApi;
 use super::status::NodeInfo;
 use crate::http::kv::watchers::Watchers;
 use crate::http::reply::Refusal;
+use crate::http::share::Pools;
 use crate::net::driver::Stopped;
 
 /// An outage begins after this many of the longest election timeouts. An election needs one or two.
@@ -31,7 +32,7 @@ pub(in crate::http) enum Kind {
     Starting,
     /// The node has lost its leader, or its disk stalls. Requests that need a leader fail, unless their `?timeout=` asks for a wait.
     CutOff,
-    /// The node will never receive another change. All streams end, and stale reads fail.
+    /// The node will never receive another change. All streams end, stale reads fail, and gRPC connections are closed.
     Removed,
 }
 
@@ -136,7 +137,12 @@ impl Grace {
 }
 
 /// Reports the outages of `node` until its driver stops.
-pub(super) async fn supervise(node: &RaftApi<KeyValue>, outages: &Outages, watchers: &Watchers) -> Result<(), Stopped> {
+pub(super) async fn supervise(
+    node: &RaftApi<KeyValue>,
+    outages: &Outages,
+    watchers: &Watchers,
+    pools: &Pools,
+) -> Result<(), Stopped> {
     let mut grace = Grace::default();
     loop {
         let info = node.info.clone();
@@ -146,6 +152,7 @@ pub(super) async fn supervise(node: &RaftApi<KeyValue>, outages: &Outages, watch
         if let Some(outage) = &outage {
             watchers.end_all(&outage.why);
         }
+        pools.is_closed.store(outage.as_ref().is_some_and(|outage| outage.kind == Kind::Removed), Ordering::Relaxed);
         outages.report(outage);
         tokio::time::sleep(CHECK_INTERVAL).await;
     }

@@ -36,8 +36,9 @@ impl Api {
         tokio::spawn(listeners.shutdown.clone().run_until_cancelled_owned(switch::run(Arc::clone(&node))));
         let store = Arc::new(StoreApi::new(node, listeners));
         let supervised = Arc::clone(&store);
-        let supervising =
-            async move { outage::supervise(&supervised, &supervised.outages, &supervised.watchers).await };
+        let supervising = async move {
+            outage::supervise(&supervised, &supervised.outages, &supervised.watchers, &supervised.memory.pools).await
+        };
         tokio::spawn(listeners.shutdown.clone().run_until_cancelled_owned(supervising));
         Self(Arc::clone(&store), Etcd::new(store))
     }
