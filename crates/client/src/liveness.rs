@@ -18,6 +18,11 @@ pub(crate) const fn upload_time(bytes: usize) -> Duration {
     if bytes > SMALL_BODY { transmission_time(bytes) } else { Duration::ZERO }
 }
 
+/// Returns the part of [`upload_time`] that a node gets to pass the body on to the leader and the followers: 8 s for each MiB.
+pub(crate) fn replication_time(bytes: usize) -> Duration {
+    upload_time(bytes) / 32
+}
+
 impl Client {
     /// Runs `exchange`, which sends `bytes` to `node` within the time that it is given. A large body has more than `timeout` as long as
     /// the node is alive.

@@ -15,11 +15,11 @@ use tokio::time::Instant;
 use crate::http::IDEMPOTENCY_KEY;
 use crate::http::connection::{Client as Connection, ClientError, Response, Reusable, not_connected};
 use crate::http::pool::Route;
-use crate::liveness::upload_time;
+use crate::liveness::{replication_time, upload_time};
 use crate::queue::Queue;
 use crate::{Client, Error};
 use netbelt_base::backoff::Backoff;
-use netbelt_wire::defaults::RECONNECT;
+use netbelt_wire::defaults::{MAX_REQUEST_TIMEOUT, RECONNECT};
 
 /// A client waits this much longer than the timeout that it gives a node, so that the node can report why it timed out.
 pub const ANSWER_MARGIN: Duration = Duration::from_millis(500);
@@ -248,7 +248,9 @@ impl Client {
     ) -> Result<Response, ClientError> {
         let (mut request, mut headers) = (request.clone(), request.headers());
         if limit == Limit::AtNode && request.takes_timeout() {
-            request = request.with_parameter(&timeout_parameter(timeout));
+            let at_node =
+                timeout.max(MAX_REQUEST_TIMEOUT.min(timeout.saturating_add(replication_time(request.body.len()))));
+            request = request.with_parameter(&timeout_parameter(at_node));
             headers.extend((self.nodes.len() > 1).then(|| (crate::http::HAS_OTHER_NODES, "1".to_owned())));
         }
         let margin = if limit == Limit::AtNode { ANSWER_MARGIN } else { Duration::ZERO };

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::common::cluster::{Cluster, status};
-use crate::common::{TestNode, data_dir, eventually};
+use crate::common::cluster::{Cluster, reserve_port, status};
+use crate::common::{TestNode, data_dir, eventually, raft_ctl, run_with};
 
 /// A TCP proxy that delays both directions, and limits the rate of each connection.
 #[derive(Debug)]
@@ -43,6 +43,7 @@ impl Link {
         result
     }
 
+    #[expect(clippy::disallowed_methods, reason = "the link takes time")]
     fn carry(self: &Arc<Self>, mut from: TcpStream, mut to: TcpStream) {
         let (link, (on_wire, arriving)) = (Arc::clone(self), mpsc::channel::<(Instant, Vec<u8>)>());
         let _ = to.set_nodelay(true);
@@ -115,7 +116,13 @@ fn large_value_on_slow_link_causes_no_election() {
     let leader = &nodes[cluster.leader_among(&[0, 1, 2])];
     leader.set("small", "v");
     let elected = term(leader);
-    leader.set("large", &"v".repeat(1_000_000));
+    // A follower comes first, whose third of the timeout is shorter than the way of the value.
+    let follower = nodes.iter().find(|node| node.id != leader.id).unwrap();
+    let mut set = raft_ctl();
+    set.args(["--nodes", &format!("{},127.0.0.1:{},127.0.0.1:{}", follower.addr, reserve_port(), reserve_port())])
+        .args(["set", "large", "-"]);
+    run_with(set, "v".repeat(1_000_000)).expect(0);
+    assert_eq!(status(leader.addr).unwrap()["keys"], 2);
     assert!(nodes.iter().all(|node| term(node) == elected));
 }
 
