@@ -1,6 +1,8 @@
 //! Slow, silent and failing nodes.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use super::mock::{Act, Mock, PATIENCE};
 use crate::{Client, Request};

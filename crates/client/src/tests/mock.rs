@@ -176,6 +176,7 @@ impl Mock {
                     continue;
                 }
                 Act::Slow(pause) => {
+                    #[expect(clippy::disallowed_methods, reason = "the mock is slow on purpose")]
                     thread::sleep(*pause);
                     (200, "", body.to_string().into_bytes())
                 }

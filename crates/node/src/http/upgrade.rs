@@ -23,7 +23,7 @@
 //! The response names the selected version, or has status 426.
 
 use std::str::FromStr;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{fmt, io};
 
 use http_body_util::{BodyExt, Collected, Empty, Limited};
@@ -35,6 +35,7 @@ use hyper_util::rt::TokioIo;
 use serde::Serialize;
 use thiserror::Error;
 use tokio::net::TcpStream;
+use tokio::time::Instant;
 use tokio_util::either::Either;
 
 use super::quota::Quota;

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::driver::Handle;
@@ -85,6 +86,7 @@ impl<P: Copy + Ord> Links<P> {
         let shared = Arc::downgrade(&self.0);
         let send_pulses = move || {
             while shared.upgrade().map(|shared| Self(shared).send_pulses(heartbeat)).is_some() {
+                #[expect(clippy::disallowed_methods, reason = "this thread has no runtime")]
                 std::thread::sleep(heartbeat);
             }
         };

@@ -71,7 +71,7 @@ pub(super) async fn warn_once<P: Protocol + 'static>(
 ) -> Result<(), Stopped> {
     loop {
         tokio::time::sleep(WARNING_CHECK).await;
-        if let Some(warning) = machine.inspect(move |machine| check(machine)).await? {
+        if let Some(warning) = machine.inspect(check).await? {
             tracing::warn!("{warning}");
             return Ok(());
         }

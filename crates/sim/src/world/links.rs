@@ -71,9 +71,13 @@ impl fmt::Display for Network {
 
 pub(super) struct Links<P: Protocol> {
     network: Network,
-    by_direction: BTreeMap<(P::Peer, P::Peer), Link<P::Message>>,
+    by_direction: BTreeMap<Direction<P::Peer>, Link<P::Message>>,
 }
 
+/// The sender and the receiver.
+type Direction<Peer> = (Peer, Peer);
+
+#[derive(Clone, Copy)]
 pub(super) enum LinkEvent<Peer> {
     Deliver {
         from: Peer,
