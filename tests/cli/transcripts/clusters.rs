@@ -20,10 +20,10 @@ fn belt_view_manual_matches_real_output() {
     let varies = &[
         "^n([0-9]) leads term ([0-9]+);",
         r"^n([0-9]) has led for ([0-9]+) s\. It was elected because ([a-z ]+)",
-        r"^n([0-9]) 127\.0\.0\.1:700([0-9]) (?:follower|leader) ([0-9]+) n([0-9]) ([0-9]+) ([0-9]+) ([0-9.]+) ms",
+        r"^n([0-9]) 127\.0\.0\.1:700([0-9]) (?:follower|leader) ([0-9]+) n([0-9]) ([0-9]+) ([0-9]+) ([0-9.]+) ms (-|[0-9.]+ ms)",
     ];
     let after =
-        &[("up 3", r"until says '1 more may fail.*\(ms.*\)\{3\}' belt-view --once 127.0.0.1:7001; do sleep .1; done")];
+        &[("up 3", r"until says '1 more may fail.*\(ms.*\)\{5\}' belt-view --once 127.0.0.1:7001; do sleep .1; done")];
     runs_as_written(&Page { path: "docs/belt-view.md", varies, after, ..Page::default() });
 }
 
