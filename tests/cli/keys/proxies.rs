@@ -75,7 +75,7 @@ impl Site {
             for other in (0..3).filter(|other| *other != own) {
                 command.args(["--peer", &format!("{prefix}{}={}", other + 1, addrs[other])]);
             }
-            command.args(["--server-name", NAME, "--heartbeat", "100ms"]).args(flags).current_dir(&keys.0);
+            command.args(["--server-name", NAME]).args(flags).current_dir(&keys.0);
             Server::start(command)
         });
         Some(Self { nodes, nginx, haproxy, prometheus, _programs: programs, keys })
@@ -163,9 +163,8 @@ fn raft_node_is_watched_failed_over_and_scraped() {
 #[test]
 #[ignore = "slow"]
 fn replica_node_is_failed_over_and_scraped() {
-    let Some(mut site) = Site::start(replica_node, "n", &["--rule", "vote", "--election-timeout", "1s..2s"]) else {
-        return;
-    };
+    let flags = ["--rule", "vote", "--heartbeat", "100ms", "--election-timeout", "1s..2s"];
+    let Some(mut site) = Site::start(replica_node, "n", &flags) else { return };
     site.fail_over();
     site.through_haproxy("/key/colour", &["-X", "PUT", "-d", "1"]);
     // A dump has no end marker, so nginx must be able to tell its end from the death of the node.
