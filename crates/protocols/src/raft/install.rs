@@ -48,8 +48,10 @@ impl Raft {
     fn request_chunk(&mut self, to: NodeId, out: &mut Effects<Self>) {
         let window = self.config.window;
         // A measured link runs TCP, which has a slow start of its own.
-        let head_start = if self.patience.round_trip(to).is_some() { window.appends as u64 } else { 0 };
+        let is_measured = self.patience.round_trip(to).is_some();
         let Some((install, pipeline)) = self.install_of(to) else { return };
+        // Chunk 0 travels alone, because a second copy makes the follower discard the chunks behind it.
+        let head_start = if is_measured && install.number > 0 { window.appends as u64 } else { 0 };
         let in_flight = || install.unanswered.iter().map(|oldest| &oldest.part).chain(&pipeline.later);
         let count = in_flight().count() as u64;
         let has_room = count <= head_start + install.number

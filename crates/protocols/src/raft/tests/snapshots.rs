@@ -254,7 +254,8 @@ fn window_of_chunks_grows_with_each_acknowledgement() {
 
     let mut node = leader_with_compacted_log();
     node.observe(Observation::RoundTrip(n(3), Duration::from_millis(400)));
-    assert_eq!(supply(&mut node, empty_log()), Vec::from_iter(0..10), "a measured link starts with a large window");
+    assert_eq!(supply(&mut node, empty_log()), [0]);
+    assert_eq!(supply(&mut node, wants(1)), Vec::from_iter(1..10), "a measured link starts with a large window");
 }
 
 #[test]

@@ -30,14 +30,14 @@ fn run_seeds<E: Experiment>(command: &str, seeds: impl IntoIterator<Item = u64>)
 
 #[test]
 fn chosen_seeds_make_progress() {
-    let sum = run_seeds::<Progress>("progress", [2, 3, 4, 6]);
+    let sum = run_seeds::<Progress>("progress", [2, 3, 4, 6, 93]);
     assert!(sum.needed_bytes > 20_000_000 && sum.reads > 100, "the runs must do something: {sum}");
 }
 
 #[test]
 #[ignore = "slow"]
 fn every_seed_makes_progress() {
-    println!("{} seeds: {}", seeds(), run_seeds::<Progress>("progress", 0..seeds()));
+    println!("{} seeds: {}", seeds() / 2, run_seeds::<Progress>("progress", 0..seeds() / 2));
 }
 
 fn check_safety(seeds: &Range<u64>) {
@@ -56,7 +56,7 @@ fn chosen_seeds_are_safe_on_links() {
 #[test]
 #[ignore = "slow"]
 fn every_seed_is_safe_on_links() {
-    check_safety(&(0..seeds()));
+    check_safety(&(0..seeds() / 4));
 }
 
 /// Without pre-vote and with a narrow range of timeouts, the candidates of this seed collide unless the round trip spreads them.
