@@ -132,7 +132,8 @@ struct SmallLog {
 
 impl SmallLog {
     fn new() -> SmallLog {
-        let root = tempfile::tempdir().unwrap();
+        // Each of the thousands of kinds of damage would take several flushes of a disk.
+        let root = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
         let dir = root.path().join("log");
         let options = options(384);
         let batches = sample(9, 2, 30);
