@@ -141,6 +141,7 @@ impl Recovery {
         let (segment, offset, cut) = match self.segment {
             Some(read) => {
                 let cut = repair_tail(&read, &self.buffer)?;
+                segment::sync_dir(&dir)?; // the previous process may have died after the rename of this segment
                 (read.segment, read.end as u64, cut)
             }
             None => {
@@ -148,7 +149,6 @@ impl Recovery {
                 (Segment::create(&dir, filled, 1, self.options, 0)?, segment::HEADER_BYTES as u64, None)
             }
         };
-        segment::sync_dir(&dir)?;
         let appender = Appender::new(&segment, offset)?;
         let mut removing = Removing::default();
         removing.start(&dir, self.unneeded);
