@@ -45,7 +45,7 @@ pub(super) fn padded(len: usize) -> usize {
 
 /// The seed of all checksums in one segment file. The seed is unpredictable and differs between segments. A frame therefore fails its
 /// checksum if it was copied from another segment or forged by a client.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Seal(u32);
 
 impl Seal {

@@ -10,7 +10,7 @@ use super::compaction;
 use super::error::Error;
 use super::frame::{self, LogOffset, padded};
 use super::options::Options;
-use super::presence::Presence;
+use super::presence::{Extent, Presence};
 use super::reserve::{Reserve, ReserveFile};
 use super::segment::{self, Filling, Removing, Segment};
 
@@ -108,13 +108,23 @@ impl Log {
     /// Makes each later append fail if the log is no longer at its path. [`Log::check_files`] also requires the file `companion` beside the
     /// log's directory.
     pub(crate) fn require_files(&mut self, companion: &str) {
-        self.presence = Some(Presence::new(&self.segment.path, self.dir.with_file_name(companion)));
+        self.presence = Some(Presence::new(self.extent(), self.dir.with_file_name(companion)));
     }
 
     /// Checks that all files of the log exist. After an error, the log takes no more records.
     pub(crate) fn check_files(&mut self) -> Result<(), Error> {
-        let Some(presence) = &mut self.presence else { return Ok(()) };
-        presence.check(&self.dir, self.first, &self.segment).inspect_err(|_| self.failed = true)
+        self.with_presence(Presence::check).unwrap_or(Ok(())).inspect_err(|_| self.failed = true)
+    }
+
+    fn extent(&self) -> Extent<'_> {
+        Extent { dir: &self.dir, first: self.first, current: &self.segment, chain: self.chain }
+    }
+
+    fn with_presence<T>(&mut self, call: impl FnOnce(&mut Presence, Extent<'_>) -> T) -> Option<T> {
+        let mut presence = self.presence.take();
+        let result = presence.as_mut().map(|presence| call(presence, self.extent()));
+        self.presence = presence;
+        result
     }
 
     /// Makes `batch` durable with one write and one fdatasync, empties it and returns its position. Returns `None` for an empty batch.
@@ -188,10 +198,8 @@ impl Log {
         let crc = frame::seal(frame, body_len, self.segment.seal, self.offset, self.chain);
         let at = LogOffset { segment: self.segment.number, offset: self.offset };
         self.appender.append(&self.segment, frame, self.offset)?;
-        if let Some(presence) = &mut self.presence {
-            presence.on_write(&self.segment.path, self.offset)?;
-        }
         self.chain = crc;
+        self.with_presence(|presence, log| presence.on_write(log, at.offset, frame)).transpose()?;
         self.offset += size;
         // Preallocating a segment is slow, so a background thread prepares the next one early. In a new log, this starts only when the
         // first segment is half full. If the thread cannot be spawned, `rotate` preallocates the segment itself.
@@ -209,13 +217,14 @@ impl Log {
     fn rotate(&mut self) -> Result<(), Error> {
         self.check_files()?; // the next segment must not appear in another directory
         let filled = self.next_segment_file()?;
-        self.segment = Segment::create(&self.dir, filled, self.segment.number + 1, self.options, self.chain)?;
+        let next = Segment::create(&self.dir, filled, self.segment.number + 1, self.options, self.chain)?;
+        let appender = Appender::new(&next, segment::HEADER_BYTES as u64)?;
+        self.with_presence(|presence, log| presence.on_own_change(log, next.number));
+        self.segment = next;
+        self.appender = appender;
         self.offset = segment::HEADER_BYTES as u64;
-        self.appender = Appender::new(&self.segment, self.offset)?;
+        self.with_presence(Presence::on_new_segment);
         self.reserve_file.iter_mut().for_each(ReserveFile::on_new_segment);
-        if let Some(presence) = &mut self.presence {
-            presence.on_new_segment(&self.segment.path);
-        }
         Ok(())
     }
 

@@ -11,7 +11,7 @@
 //! - `recovery`: reads the log back, truncates a torn tail and rejects corruption;
 //! - `compaction`: moves the start of the log to a later frame;
 //! - `reserve`: space reserved for compaction on a full disk;
-//! - `presence`: detects that the files of an open log were deleted, moved or replaced.
+//! - `presence`, `overwrites`: detect that the files of an open log were deleted, moved, replaced or overwritten.
 //!
 //! # Torn writes and corruption
 //!
@@ -42,6 +42,7 @@ mod error;
 mod frame;
 mod log;
 mod options;
+mod overwrites;
 mod presence;
 mod recovery;
 mod reserve;

@@ -1,5 +1,6 @@
-//! Checks that a restart would find the log. A write to an open file succeeds even if the file was deleted, moved or replaced.
+//! Checks that a restart would find the log. A write to an open file succeeds even if the file was deleted, moved, replaced or overwritten.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -10,8 +11,9 @@ use rustix::io::Errno;
 
 use super::compaction;
 use super::error::Error;
-use super::frame::{self, LogOffset};
-use super::segment::{self, Segment};
+use super::frame::{self, LogOffset, Rest};
+use super::overwrites::Overwrites;
+use super::segment::{self, Access, Segment};
 
 /// What the files of a log must be.
 #[derive(Debug)]
@@ -20,45 +22,109 @@ pub(super) struct Presence {
     companion: PathBuf,
     /// The device and inode of the current segment, or `None` if they could not be read.
     inode: Option<(u64, u64)>,
-    /// The offset of the last frame in the current segment, or of the segment's header.
-    last_write: u64,
-    /// Bytes that the previous full check has read, and their offset. A copy onto the segment keeps its inode, but changes them.
+    overwrites: Option<Overwrites>,
+    /// The segments that must be read again, because another program may have changed them.
+    suspects: BTreeSet<u64>,
+    /// The offset and the header of the last frame in the current segment.
+    last_frame: Option<(u64, [u8; frame::HEADER_BYTES])>,
+    /// The last frame at the previous full check. Its loss shows an older copy where no event does, as on a network file system.
     sample: Option<(u64, [u8; frame::HEADER_BYTES])>,
 }
 
+/// Where a log is, and how it ends.
+#[derive(Clone, Copy)]
+pub(super) struct Extent<'a> {
+    pub(super) dir: &'a Path,
+    pub(super) first: LogOffset,
+    pub(super) current: &'a Segment,
+    /// The checksum of the last frame.
+    pub(super) chain: u32,
+}
+
 impl Presence {
-    pub(super) fn new(segment: &Path, companion: PathBuf) -> Self {
-        Self { companion, inode: inode(segment).ok(), last_write: 0, sample: None }
+    pub(super) fn new(log: Extent<'_>, companion: PathBuf) -> Self {
+        let overwrites = Overwrites::watch(log.dir)
+            .inspect_err(|error| tracing::info!("cannot watch {} for other writers: {error}", log.dir.display()));
+        Self {
+            companion,
+            inode: inode(&log.current.path).ok(),
+            overwrites: overwrites.ok(),
+            suspects: BTreeSet::new(),
+            last_frame: None,
+            sample: None,
+        }
     }
 
-    pub(super) fn on_new_segment(&mut self, path: &Path) {
-        (self.inode, self.last_write, self.sample) = (inode(path).ok(), 0, None);
+    /// Discards the new events of segment `number`, which the log itself has just renamed or closed.
+    pub(super) fn on_own_change(&mut self, log: Extent<'_>, number: u64) {
+        let was_suspect = self.suspects.contains(&number);
+        self.collect_suspects(log);
+        self.suspects.retain(|suspect| was_suspect || *suspect != number);
     }
 
-    /// Checks that `path` still names the segment that has the new frame at `offset`. This takes one system call.
-    pub(super) fn on_write(&mut self, path: &Path, offset: u64) -> Result<(), Error> {
-        self.last_write = offset;
-        require(path, self.inode)
+    pub(super) fn on_new_segment(&mut self, log: Extent<'_>) {
+        self.on_own_change(log, log.current.number - 1);
+        self.inode = inode(&log.current.path).ok();
+        self.last_frame = None;
+        self.sample = None;
     }
 
-    /// Checks all files of the log in `dir`, which begins at `first`.
-    pub(super) fn check(&mut self, dir: &Path, first: LogOffset, current: &Segment) -> Result<(), Error> {
+    /// Checks that a restart would find the new `frame` at `offset`. This usually takes two system calls.
+    pub(super) fn on_write(&mut self, log: Extent<'_>, offset: u64, frame: &[u8]) -> Result<(), Error> {
+        self.last_frame = frame.first_chunk().map(|header| (offset, *header));
+        require(&log.current.path, self.inode)?;
+        self.check_suspects(log)
+    }
+
+    /// Checks all files of the log.
+    pub(super) fn check(&mut self, log: Extent<'_>) -> Result<(), Error> {
+        let Extent { dir, first, current, .. } = log;
         require(&current.path, self.inode)?;
         require(&self.companion, None)?;
         (first.segment..current.number).try_for_each(|number| require(&segment::path(dir, number), None))?;
         if first.segment > 1 && matches!(compaction::find(dir), Ok(None)) {
             return Err(Error::lost(&compaction::path(dir, first)));
         }
-        let read = |offset| {
-            let mut bytes = [0; frame::HEADER_BYTES];
-            current.file.read_at(&mut bytes, offset).ok().map(|_| (offset, bytes))
-        };
-        if self.sample.is_some_and(|sample| read(sample.0).is_some_and(|now| now != sample)) {
-            return Err(Error::lost(&current.path));
+        if let Some((offset, written)) = std::mem::replace(&mut self.sample, self.last_frame) {
+            let mut found = [0; frame::HEADER_BYTES];
+            if current.file.read_at(&mut found, offset).is_ok() && found != written {
+                self.suspects.insert(current.number);
+            }
         }
-        self.sample = read(self.last_write);
+        self.check_suspects(log)
+    }
+
+    fn collect_suspects(&mut self, log: Extent<'_>) {
+        if let Some(overwrites) = &self.overwrites {
+            overwrites.collect(log.first.segment..=log.current.number, &mut self.suspects);
+        }
+    }
+
+    fn check_suspects(&mut self, log: Extent<'_>) -> Result<(), Error> {
+        self.collect_suspects(log);
+        self.suspects.retain(|number| (log.first.segment..=log.current.number).contains(number));
+        for number in std::mem::take(&mut self.suspects) {
+            match is_whole(log, number) {
+                Ok(true) => {}
+                Err(Error::Io { .. }) => _ = self.suspects.insert(number), // proves no loss, as in `require`
+                Ok(false) | Err(_) => return Err(Error::lost(&segment::path(log.dir, number))),
+            }
+        }
         Ok(())
     }
+}
+
+/// Returns true if segment `number` has exactly the frames that the log wrote. Flushes it, because a copy may be only in the page cache.
+fn is_whole(log: Extent<'_>, number: u64) -> Result<bool, Error> {
+    let found = Segment::open(log.dir, number, Access::Read)?;
+    let is_current = number == log.current.number;
+    let chain = if is_current { log.chain } else { Segment::open(log.dir, number + 1, Access::Read)?.chain };
+    let mut content = Vec::new();
+    let size = found.read(&mut content)?;
+    let scan = frame::scan(&content, segment::HEADER_BYTES, found.seal, found.chain);
+    found.file.sync_all().map_err(Error::io("make durable", &found.path))?;
+    let has_own_header = !is_current || found.seal == log.current.seal;
+    Ok(has_own_header && size == found.size && scan.chain == chain && scan.rest == Rest::Zeros)
 }
 
 /// Fails if `path` is missing, or has another inode than `expected`. Other errors, such as a lack of memory, prove no loss.

@@ -5,6 +5,15 @@ use std::{fs, io};
 
 use crate::net::disk::{Batch, Error, Log, Options, compaction, frame, segment};
 
+fn open(dir: &Path, segment_bytes: u64, salt: u64) -> Log {
+    fs::create_dir(dir).unwrap();
+    fs::write(dir.join("companion"), "").unwrap();
+    let options = Options { segment_bytes, ..Options::new(salt) };
+    let (mut log, _) = Log::open(&dir.join("log"), options).unwrap().finish().unwrap();
+    log.require_files("companion");
+    log
+}
+
 fn append(log: &mut Log) -> Result<(), Error> {
     let mut batch = Batch::new();
     batch.push(&[7; 200]);
@@ -14,7 +23,7 @@ fn append(log: &mut Log) -> Result<(), Error> {
 #[test]
 fn log_fails_if_a_file_is_deleted_moved_or_replaced() {
     type Fault = fn(&Path, &Log) -> io::Result<()>;
-    let faults: [(bool, Fault); 8] = [
+    let faults: [(bool, Fault); 7] = [
         (true, |dir, _| fs::remove_dir_all(dir)),
         (true, |dir, _| fs::rename(dir, dir.with_extension("moved"))),
         (true, |_, log| fs::remove_file(&log.segment.path)),
@@ -22,7 +31,6 @@ fn log_fails_if_a_file_is_deleted_moved_or_replaced() {
             fs::copy(&log.segment.path, dir.join("copy"))?;
             fs::rename(dir.join("copy"), &log.segment.path)
         }),
-        (false, |dir, log| fs::copy(dir.join("older"), &log.segment.path).map(drop)),
         (false, |_, log| fs::remove_file(segment::path(&log.dir, 2))),
         (false, |_, log| fs::remove_file(compaction::path(&log.dir, log.first))),
         (false, |dir, _| fs::remove_file(dir.join("companion"))),
@@ -30,14 +38,9 @@ fn log_fails_if_a_file_is_deleted_moved_or_replaced() {
     for (number, (is_found_by_append, fault)) in faults.into_iter().enumerate() {
         let root = tempfile::tempdir().unwrap();
         let dir = root.path().join("node");
-        fs::create_dir(&dir).unwrap();
-        fs::write(dir.join("companion"), "").unwrap();
-        let options = Options { segment_bytes: 1024, ..Options::new(7) };
-        let (mut log, _) = Log::open(&dir.join("log"), options).unwrap().finish().unwrap();
-        log.require_files("companion");
+        let mut log = open(&dir, 1024, 7);
         (0..9).for_each(|_| append(&mut log).unwrap());
         log.compact_to(frame::LogOffset { segment: 2, offset: segment::HEADER_BYTES as u64 }).unwrap();
-        fs::copy(&log.segment.path, dir.join("older")).unwrap();
         append(&mut log).unwrap();
         log.check_files().unwrap();
         log.removing.finish();
@@ -48,4 +51,54 @@ fn log_fails_if_a_file_is_deleted_moved_or_replaced() {
         assert!(found.is_err_and(|error| error.is_loss()), "fault {number}");
         assert!(matches!(append(&mut log), Err(Error::Failed { .. })), "fault {number}");
     }
+}
+
+/// A segment of 16 KiB takes 72 frames, and the appender rewrites the last block of 4 KiB.
+#[test]
+fn append_after_overwrite_succeeds_only_if_a_restart_finds_all_records() {
+    for (before, after) in [0, 1, 18, 40, 72].into_iter().flat_map(|before| [0, 1, 20, 80].map(|after| (before, after)))
+    {
+        for is_renamed in [false, true] {
+            let root = tempfile::tempdir().unwrap();
+            let mut log = open(&root.path().join("node"), 16 << 10, 7);
+            let (first, copy) = (log.segment.path.clone(), root.path().join("copy"));
+            (0..before).for_each(|_| append(&mut log).unwrap());
+            fs::copy(&first, &copy).unwrap();
+            (0..after).for_each(|_| append(&mut log).unwrap());
+            let is_harmless = !is_renamed && fs::read(&first).unwrap() == fs::read(&copy).unwrap();
+
+            if is_renamed { fs::rename(&copy, &first) } else { fs::copy(&copy, &first).map(drop) }.unwrap();
+            let case = format!("{before} frames, {after} more, renamed: {is_renamed}");
+            match append(&mut log) {
+                Ok(()) => {
+                    let records: Result<Vec<_>, _> = Log::read(&log.dir).unwrap().collect();
+                    assert_eq!(records.map(|records| records.len()).ok(), Some(before + after + 1), "{case}");
+                }
+                Err(error) => assert!(error.is_loss() && !is_harmless, "{case}: {error}"),
+            }
+        }
+    }
+}
+
+#[test]
+fn idle_log_fails_if_a_segment_of_another_log_overwrites_its_own() {
+    for frames in [0, 3] {
+        let root = tempfile::tempdir().unwrap();
+        let mut logs = [7, 8].map(|salt| open(&root.path().join(salt.to_string()), 1024, salt));
+        logs.iter_mut().for_each(|log| (0..frames).for_each(|_| append(log).unwrap()));
+        let [mut log, other] = logs;
+        fs::copy(&other.segment.path, &log.segment.path).unwrap();
+        assert!(log.check_files().is_err_and(|error| error.is_loss()), "{frames} frames");
+    }
+}
+
+/// No event arrives while the other writer has the file open.
+#[test]
+fn log_fails_if_an_open_writer_truncates_its_segment() {
+    let root = tempfile::tempdir().unwrap();
+    let mut log = open(&root.path().join("node"), 1024, 7);
+    append(&mut log).unwrap();
+    log.check_files().unwrap();
+    let _writer = fs::File::create(&log.segment.path).unwrap();
+    assert!(log.check_files().is_err_and(|error| error.is_loss()));
 }
