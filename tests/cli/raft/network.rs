@@ -151,3 +151,15 @@ fn snapshot_goes_on_after_broken_connection_and_shows_progress() {
     let carried = link.carried.load(Ordering::Relaxed) as u64;
     assert!(total > 9_000_000 && carried < total + 1_500_000, "{carried} bytes for {total}");
 }
+
+#[test]
+fn joiner_accepts_a_dial_that_overtakes_the_response_to_its_request() {
+    let (dir, cluster) = (data_dir(), Cluster::of_three_not_started());
+    let leader = TestNode::alone(dir.path());
+    leader.set("k", "v");
+    let mut command = cluster.joining(1);
+    command.args(["--join", &Link::to(leader.addr, 200, 100).1.to_string()]);
+    let _joiner = TestNode::start(command);
+    let first = leader.process.err.line_with(" to n2 at ");
+    assert!(first.contains("connected to n2"), "{first}");
+}

@@ -20,6 +20,8 @@ use netbelt_protocols::raft::Configuration;
 /// How long the members stay connected to a node that is being removed. This leaves time to commit the removal and, if that node is the
 /// leader, to transfer the leadership.
 const LEAVE_PAUSE: Duration = Duration::from_secs(2);
+/// How long a joining node holds a peer's dial. This is half of the peer's timeout.
+const JOIN_RESPONSE_WAIT: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub struct Members {
@@ -29,6 +31,8 @@ pub struct Members {
     /// This node's own address, as it was last sent to a peer.
     advertised_addr: Mutex<Option<String>>,
     view: watch::Sender<View>,
+    /// Locked while this node's request to join is in flight.
+    pub(crate) joining: tokio::sync::Mutex<()>,
     /// The name of a user's service, or `None` for the key-value store.
     pub(crate) service: Option<&'static str>,
     pub(crate) keyring: Option<Arc<Keyring>>,
@@ -72,8 +76,17 @@ impl Members {
             has_switch: false,
         });
         let (service, keyring) = (None, Keyring::share_installed());
-        let members =
-            Self { id, known_peers, links, advertised_addr: Mutex::default(), view, service, keyring, quota: None };
+        let members = Self {
+            id,
+            known_peers,
+            links,
+            advertised_addr: Mutex::default(),
+            view,
+            joining: tokio::sync::Mutex::default(),
+            service,
+            keyring,
+            quota: None,
+        };
         members.set_configuration(configuration)?;
         Ok(members)
     }
@@ -216,6 +229,11 @@ impl Members {
             let is_present = |view: &View| view.configuration.contains(id) || view.leaving.contains_key(&id);
             let _ = views.wait_for(|view| is_present(view) == expected).await; // cannot fail: `self` owns the sender
         }
+    }
+
+    /// The leader's dial can overtake the response that names the cluster. Rejecting it would cost two round trips.
+    pub(super) async fn wait_for_join_response(&self) {
+        drop(tokio::time::timeout(JOIN_RESPONSE_WAIT, self.joining.lock()).await);
     }
 
     /// Returns true if the configuration has no members, as on a node that has not joined a cluster yet.

@@ -166,6 +166,7 @@ pub(super) async fn route(node: &RaftApi<impl Served>, request: Request<Incoming
         }
         (&Method::GET, upgrade::PATH) => {
             let (from, is_current) = (upgrade::dialler(&request), supports_switch(request.headers()));
+            node.info.members.wait_for_join_response().await;
             let reply = peers::accept(request, &node.info.members, &node.peer_streams, &node.machine.handle);
             // A founder may have received its peers' calls without having dialled them, and can lead at once.
             if let Some(from) = from.filter(|_| !reply.status().is_client_error() && supports_switch(reply.headers())) {

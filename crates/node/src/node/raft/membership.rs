@@ -143,6 +143,7 @@ impl Joiner {
             let why = known.refusal().map(|why| format!(": {why}")).unwrap_or_default();
             return progress.report(&format!("{id} waits for the leader of its cluster{why}"), why.is_empty());
         }
+        let _joining = self.dialler.members.joining.lock().await;
         match self.request().await {
             Ok((cluster, addr)) => {
                 known.refused_by(at, None);
