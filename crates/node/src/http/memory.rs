@@ -30,7 +30,7 @@ use netbelt_client::http::connection::transmission_time;
 use netbelt_protocols::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 
 /// Timeout for the body of a request. A large body has longer while it keeps arriving.
-const BODY_TIMEOUT: Duration = Duration::from_secs(20);
+pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a large body waits for its turn on a node with little memory.
 const TURN_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum size of a request body. It fits a key and a value of `MAX_VALUE_BYTES`, even if JSON escapes every byte as `\u0000`.
@@ -43,6 +43,11 @@ pub(crate) const MAX_BODY_MEMORY: usize = 128 << 20;
 pub(crate) const MAX_ANSWER_MEMORY: usize = 128 << 20;
 /// A response above this size counts against the memory limit for large responses.
 pub(super) const LARGE_ANSWER: usize = 64 << 10;
+
+/// Returns the deadline for the next part of a body that began at `start`. It fails after a silence, or below the rate of any working link.
+pub(super) fn body_deadline(start: Instant, received: usize) -> Instant {
+    Instant::now().min(start + transmission_time(received)) + BODY_TIMEOUT
+}
 
 /// Memory reserved for a body. `None` if the body is too small to need a reservation.
 pub(super) type Reservation = Option<OwnedSemaphorePermit>;
@@ -231,7 +236,7 @@ impl Upload<'_> {
     async fn read(&mut self, mut body: Incoming) -> Result<(), Refusal> {
         let (announced, start) = (body.size_hint().lower() as usize, Instant::now());
         loop {
-            let deadline = Instant::now().min(start + transmission_time(self.bytes.len())) + BODY_TIMEOUT;
+            let deadline = body_deadline(start, self.bytes.len());
             let frame = tokio::select! {
                 biased;
                 () = wait_for_eviction(self.eviction.as_ref()) => return Err(evicted()),

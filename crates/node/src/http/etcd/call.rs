@@ -8,7 +8,7 @@ use futures_util::future::{BoxFuture, TryFutureExt};
 use hyper::body::Incoming;
 use hyper::header::HeaderName;
 use hyper::{Request, Version};
-use netbelt_protocols::defaults::{CLIENT_STALL, MAX_REQUEST_TIMEOUT, REQUEST_TIMEOUT};
+use netbelt_protocols::defaults::{MAX_REQUEST_TIMEOUT, REQUEST_TIMEOUT};
 use tokio::time::Instant;
 
 use super::framing::{Encoding, PREFIX_BYTES};
@@ -153,8 +153,7 @@ impl Drop for InFlight {
 }
 
 async fn read_one(inbox: &mut Inbox) -> Result<streams::Arrived, Status> {
-    let deadline = Some(Instant::now() + CLIENT_STALL);
-    match (inbox.next(deadline).await?, inbox.next(deadline).await?) {
+    match (inbox.next(Some(Instant::now())).await?, inbox.next(Some(Instant::now())).await?) {
         (Some(request), None) => Ok(request),
         _ => Err(Status::new(Code::InvalidArgument, "this method takes exactly one request")),
     }

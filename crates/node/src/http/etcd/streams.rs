@@ -17,6 +17,7 @@ use super::framing::{Encoding, PREFIX_BYTES, Splitter};
 use super::status::{Code, Ending, Status};
 use super::wire::Message;
 use crate::http::hangup::Vigil;
+use crate::http::memory::{BODY_TIMEOUT, body_deadline};
 use crate::http::reply::BrokenOff;
 use crate::http::share::{Charge, Kind, Share};
 
@@ -76,15 +77,18 @@ impl Inbox {
         Self { body, share, splitter, unread: Bytes::new(), implies_message }
     }
 
-    /// Returns the next message, or `None` at the end of the body. A message that has begun must end in time.
-    pub(super) async fn next(&mut self, mut deadline: Option<Instant>) -> Result<Option<Arrived>, Status> {
+    /// Returns the next message, or `None` at the end of the body. The time limit of a body applies from `start`, or else
+    /// from the first byte of the message.
+    pub(super) async fn next(&mut self, mut start: Option<Instant>) -> Result<Option<Arrived>, Status> {
         let mut charge = self.share.open(Kind::Message);
+        let mut received = 0;
         loop {
             if !self.unread.is_empty() {
                 let mut rest = &self.unread[..];
                 let message = self.splitter.next(&mut rest)?;
                 let taken = self.unread.len() - rest.len();
                 self.unread.advance(taken);
+                received += taken;
                 if self.unread.is_empty() {
                     self.unread = Bytes::new(); // releases the connection's buffer
                 }
@@ -97,12 +101,13 @@ impl Inbox {
                 }
             }
             if !self.splitter.is_between_messages() {
-                deadline.get_or_insert_with(|| Instant::now() + CLIENT_STALL);
+                start.get_or_insert_with(Instant::now);
             }
+            let deadline = start.map(|start| body_deadline(start, received));
             let frame = match (poll_immediate(self.body.frame()).await, deadline) {
                 (Some(arrived), _) => arrived,
                 (None, Some(deadline)) => Box::pin(timeout_at(deadline, self.body.frame())).await.map_err(|_| {
-                    Status::new(Code::DeadlineExceeded, format!("the request did not arrive within {CLIENT_STALL:?}"))
+                    Status::new(Code::DeadlineExceeded, format!("the request did not arrive within {BODY_TIMEOUT:?}"))
                 })?,
                 (None, None) => self.body.frame().await,
             };
@@ -283,5 +288,42 @@ impl Outbox {
 impl Drop for Outbox {
     fn drop(&mut self) {
         self.finish(Status::OK);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use http_body_util::Empty;
+    use hyper_util::rt::TokioIo;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    use super::*;
+
+    /// Reads a message that began just over the timeout ago, and whose last byte follows the others after a pause.
+    async fn read_late(size: u32) -> Result<usize, Code> {
+        let (near, mut far) = tokio::io::duplex(1 << 20);
+        let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(near)).await.unwrap();
+        tokio::spawn(connection);
+        tokio::spawn(async move {
+            far.read_u8().await?;
+            far.write_all(
+                &[&b"HTTP/1.1 200 OK\r\n\r\n\0"[..], &size.to_be_bytes(), &vec![0; size as usize - 1]].concat(),
+            )
+            .await?;
+            tokio::time::sleep(Duration::from_millis(200)).await;
+            far.write_u8(0).await
+        });
+        let body = sender.send_request(hyper::Request::new(Empty::<Bytes>::new())).await.unwrap().into_body();
+        let mut inbox = Inbox::new(body, Encoding::Grpc, Share::new(Arc::default(), false));
+        // The bytes that the connection has read so far.
+        inbox.unread = inbox.body.frame().await.unwrap().unwrap().into_data().unwrap();
+        let message = inbox.next(Some(Instant::now() - BODY_TIMEOUT - Duration::from_millis(10))).await;
+        message.map(|message| message.unwrap().0.len()).map_err(|status| status.code)
+    }
+
+    #[tokio::test]
+    async fn message_outlasts_the_timeout_only_if_enough_of_it_has_arrived() {
+        assert_eq!(read_late(500_000).await, Ok(500_000));
+        assert_eq!(read_late(100).await, Err(Code::DeadlineExceeded));
     }
 }
