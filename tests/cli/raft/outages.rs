@@ -67,6 +67,13 @@ fn assert_backup_has_key(node: &TestNode, options: &[&str]) {
     assert_eq!(run(command).expect(0).json()["keys"], 1);
 }
 
+/// The last message of an intact backup has no `remaining_bytes`.
+fn assert_etcd_backup_ends(node: &TestNode) {
+    let mut stream = send(node, "/v3/maintenance/snapshot", "{}");
+    let last = std::iter::repeat_with(|| next_message(&mut stream)).find(|line| !line.contains("remaining_bytes"));
+    assert!(last.as_ref().unwrap().contains("blob"), "{last:?}");
+}
+
 #[test]
 #[expect(clippy::disallowed_methods, reason = "the client must not wait for its deadline")]
 fn node_that_is_cut_off_fails_requests_early_unless_they_ask_to_wait() {
@@ -132,6 +139,7 @@ fn member_that_missed_its_removal_ends_streams_and_rejects_stale_reads() {
     node.get("/status").expect(200);
     node.request("POST", "/v3/maintenance/status", "{}").expect(200);
     assert_backup_has_key(node, &["--stale"]);
+    assert_etcd_backup_ends(node);
 }
 
 #[test]
@@ -178,5 +186,6 @@ fn idle_leader_whose_directory_was_moved_gives_way() {
     let node = cluster.node(leader);
     assert_eq!(node.get("/status").json()["state"], "halted");
     assert!(node.get("/snapshot").expect(503).error().contains("--stale"));
+    assert_etcd_backup_ends(node);
     assert_backup_has_key(node, &["--stale"]);
 }

@@ -1,6 +1,7 @@
 //! The Maintenance service, and the supported methods of Cluster and Auth.
 
 use bytes::{Bytes, BytesMut};
+use netbelt_protocols::defaults::REQUEST_TIMEOUT;
 use netbelt_protocols::kv::StoreNode;
 use netbelt_protocols::kv::backup::etcd_padding;
 use netbelt_protocols::kv::record::Record;
@@ -23,6 +24,7 @@ use super::shared::member_id;
 use super::status::{Code, Status};
 use super::wire::Message;
 use crate::http::monitor::HEALTHY;
+use crate::http::raft::outage::Kind;
 use crate::http::raft::{administer, backup, member_rows};
 use crate::http::refusal_log;
 
@@ -168,8 +170,11 @@ pub(super) async fn snapshot(
     _: Receiver<Empty>,
     responses: Sender<SnapshotResponse>,
 ) -> Result<(), Status> {
-    let timeout = context.wait_for_leader().await?;
-    let backup::Opened { header, mut parts, .. } = backup::open(&context.etcd.node, false, timeout).await?;
+    let node = &context.etcd.node;
+    // Such a node never has a leader again, and etcd's clients cannot ask for a stale backup.
+    let is_stale = node.machine.halted.get().is_some() || node.outage(Kind::Removed).await.is_some();
+    let timeout = if is_stale { REQUEST_TIMEOUT } else { context.wait_for_leader().await? };
+    let backup::Opened { header, mut parts, .. } = backup::open(node, is_stale, timeout).await?;
     let (mut digest, mut size) = (Sha256::new(), 0);
     let response =
         |blob, remaining_bytes| SnapshotResponse { header: context.header(header.version), remaining_bytes, blob };
