@@ -54,6 +54,11 @@ impl<'a> BackupTarget<'a> {
         written.or_local(|| failed(&self.path))
     }
 
+    /// Returns true if dropping the target discards its bytes.
+    pub(super) const fn is_atomic(&self) -> bool {
+        matches!(self.destination, Destination::File(_))
+    }
+
     /// Finishes a backup with the given number of `keys`. Unless `force` is true, an empty backup may not replace a non-empty one.
     pub(super) fn finish(self, keys: u64, force: bool) -> Result<(), Failure> {
         let Destination::File(file) = self.destination else { return Ok(()) };

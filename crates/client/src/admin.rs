@@ -1,12 +1,15 @@
 //! Requests of an operator. The changes are idempotent, so they go to the next node if one fails.
 
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use bytes::Bytes;
 use hyper::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use crate::http::connection::{Response, Stream};
+use crate::http::connection::Response;
 use crate::request::{Request, encoded, parse};
 use crate::status::text;
-use crate::{Client, Error, Member};
+use crate::{Client, Error, Member, Transfer};
 use netbelt_base::escape::escaped;
 use netbelt_base::helpers::unix_time;
 use netbelt_wire::versions::skip_target;
@@ -113,6 +116,18 @@ impl Client {
         }
     }
 
+    /// Returns up to `limit` keys that follow `after`, and whether there are more. Only etcd's API lists keys without their values.
+    pub async fn keys_after(&self, after: &[u8], limit: usize) -> Result<(Vec<Bytes>, bool), Error> {
+        let from = BASE64_STANDARD.encode([after, &[0]].concat());
+        let range = json!({ "key": from, "range_end": "AA==", "limit": limit, "keys_only": true });
+        let request = Request { only_reads: true, ..Request::post("/v3/kv/range", &range) };
+        let page: Value = parse(&self.send(&request).await?, "the keys")?;
+        let key = |kv: &Value| Some(BASE64_STANDARD.decode(kv["key"].as_str()?).ok()?.into());
+        let keys: Option<_> = page["kvs"].as_array().into_iter().flatten().map(key).collect();
+        let keys = keys.ok_or_else(|| Error::Foreign("the listing has an invalid key".to_owned(), None))?;
+        Ok((keys, page["more"] == true))
+    }
+
     /// Makes a node write a snapshot and shorten its log.
     pub async fn compact(&self) -> Result<Value, Error> {
         parse(&self.send(&Request::new(Method::POST, "/snapshot")).await?, "the snapshot")
@@ -131,11 +146,11 @@ impl Client {
     }
 
     /// Streams the keys of a replica-node that start with `prefix`, as JSON lines.
-    pub async fn replica_dump(&self, node: &str, prefix: &str) -> Result<Stream, Error> {
+    pub async fn replica_dump(&self, node: &str, prefix: &str) -> Result<Transfer, Error> {
         let path = format!("/keys?prefix={}", encoded(prefix));
         let stream = self.connect(node).await?.open(&path, &[], self.timeout).await?;
         if stream.status.is_success() {
-            return Ok(stream);
+            return Ok(Transfer::new(self, node, "/keys", stream));
         }
         let (status, body) = (stream.status, stream.whole(self.timeout).await?.json());
         let why = body["error"].as_str().map_or_else(|| status.to_string(), |why| escaped(why).into_owned());

@@ -12,11 +12,14 @@ use crate::error::Cause;
 use crate::http::connection::{ClientError, Stream};
 use crate::http::{LAST, THROUGH};
 use crate::request::{has_time_for_round, may_pass_soon, timeout_parameter};
-use crate::{Client, Error};
+use crate::{Client, Error, Transfer};
 use netbelt_base::atomic_file::AtomicFile;
 use netbelt_base::threads;
 use netbelt_wire::backup::{Part, Reader, key_count};
-use netbelt_wire::defaults::{CLIENT_STALL, RECONNECT, STATUS_TIMEOUT};
+use netbelt_wire::defaults::{RECONNECT, STATUS_TIMEOUT};
+
+/// How often a backup that cannot be resumed starts again.
+const MAX_RESTARTS: u32 = 3;
 
 /// The reason why a backup failed.
 #[derive(Debug, thiserror::Error)]
@@ -60,7 +63,7 @@ pub struct BackupInfo {
 /// A backup that arrives from a node, from [`Client::backup`]. Its checksums are verified on the way.
 #[derive(Debug)]
 pub struct Download {
-    stream: Stream,
+    transfer: Transfer,
     reader: Reader,
     info: BackupInfo,
     has_chunk: bool,
@@ -71,7 +74,8 @@ impl Client {
     /// Saves the keys at one version, except those with a lease, as `raft-ctl snapshot --out` does. Only the owner can read the file.
     ///
     /// The backup replaces the file at `path` atomically, once it is complete, verified and on the disk. After an error or a cancellation,
-    /// `path` has its earlier content or the whole new backup.
+    /// `path` has its earlier content or the whole new backup. A download that cannot be [resumed](Download::next) starts again, up to
+    /// three times.
     ///
     /// # Errors
     /// Keeps a file that is [no backup](BackupError::OtherFile), and a backup [with keys](BackupError::WouldLoseKeys) if the store has none.
@@ -85,8 +89,16 @@ impl Client {
         }
         let mut file = AtomicFile::create(&path, 0o600).map_err(failed)?;
         let mut download = self.backup().await?;
-        while let Some(part) = download.next().await? {
-            file.write_all(&part).map_err(failed)?;
+        let mut restarts = 0;
+        loop {
+            match download.next().await {
+                Ok(Some(part)) => file.write_all(&part).map_err(failed)?,
+                Ok(None) => break,
+                Err(error) => {
+                    download = self.restart_backup(error, &mut restarts).await?;
+                    file = AtomicFile::create(&path, 0o600).map_err(failed)?;
+                }
+            }
         }
         let info = download.finish()?;
         if info.keys == 0 && may_have_keys(&path) {
@@ -117,7 +129,7 @@ impl Client {
             }
             let wait = self.timeout + self.timeout_share();
             match async { self.connect(node).await?.open(&path, &[], wait).await }.await {
-                Ok(stream) if stream.status.is_success() => return Ok(Download::new(stream)),
+                Ok(stream) if stream.status.is_success() => return Ok(Download::new(self, node, stream)),
                 Ok(stream) => {
                     let answer = stream.whole(self.timeout).await;
                     last = Some(answer.map_or_else(Error::from, |answer| Error::of_store(&answer, "the backup")));
@@ -131,18 +143,34 @@ impl Client {
         }
         Err(last.expect("there is a node to ask"))
     }
+
+    /// Starts a new backup if `error` is that of a connection. The caller must discard the bytes of the earlier one.
+    #[doc(hidden)]
+    pub async fn restart_backup(&self, error: BackupError, restarts: &mut u32) -> Result<Download, BackupError> {
+        if *restarts == MAX_RESTARTS || !matches!(&error, BackupError::Interrupted(cause) if cause.is::<ClientError>())
+        {
+            return Err(error);
+        }
+        *restarts += 1;
+        let Ok(download) = self.backup().await else { return Err(error) };
+        tracing::warn!("{error}. It cannot be resumed, and starts again");
+        Ok(download)
+    }
 }
 
 impl Download {
-    fn new(stream: Stream) -> Self {
+    fn new(client: &Client, node: &str, stream: Stream) -> Self {
         let index = |name| stream.headers.get(name)?.to_str().ok()?.parse().ok();
         let [included_index, last_index] = [THROUGH, LAST].map(|name| index(name).unwrap_or_default());
         let info = BackupInfo { included_index, last_index, ..BackupInfo::default() };
-        Self { stream, reader: Reader::default(), info, has_chunk: false, has_failed: false }
+        let transfer = Transfer::new(client, node, "/snapshot", stream);
+        Self { transfer, reader: Reader::default(), info, has_chunk: false, has_failed: false }
     }
 
-    /// Returns the next bytes of the file, or `None` after the last byte of an intact backup. Discard all bytes after an error. The node
-    /// ends the download if its reader pauses for 20 s. Cancel safe.
+    /// Returns the next bytes of the file, or `None` after the last byte of an intact backup. Discard all bytes after an error. Cancel
+    /// safe.
+    ///
+    /// The download resumes after a broken connection, and after a silence or a pause of its reader of up to a minute.
     pub async fn next(&mut self) -> Result<Option<Bytes>, BackupError> {
         self.next_checked(|_| Ok(())).await
     }
@@ -171,7 +199,7 @@ impl Download {
     }
 
     async fn read(&mut self, mut check: impl FnMut(Bytes) -> Result<(), Cause>) -> Result<Option<Bytes>, Cause> {
-        let Some(bytes) = self.stream.next(CLIENT_STALL).await? else { return self.check_complete().map(|()| None) };
+        let Some(bytes) = self.transfer.next().await? else { return self.check_complete().map(|()| None) };
         self.info.bytes += bytes.len() as u64;
         self.reader.push(&bytes);
         while let Some(part) = self.reader.next_part()? {

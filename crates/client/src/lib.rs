@@ -60,6 +60,7 @@ mod tests;
 #[doc(hidden)]
 #[allow(missing_docs, reason = "the crate exports what a program needs")]
 pub mod tls;
+mod transfer;
 mod txn;
 #[doc(hidden)]
 pub mod view;
@@ -90,6 +91,8 @@ pub use status::{Member, Status, Statuses};
 pub use store::{Condition, Current, Item, Lifetime, Page};
 #[doc(inline)]
 pub use tls::{KeyError, KeyFileError, Keyring};
+#[doc(hidden)]
+pub use transfer::Transfer;
 pub use txn::{Field, Op, OpResult, Relation, Span, Txn, TxnResult};
 pub use watch::{Change, Watch};
 

@@ -43,8 +43,17 @@ pub(super) async fn run(mut client: Client, options: &Options, output: &Output) 
     let (file, mut bytes) = (out.display().to_string(), 0);
     let result = interruptible(async {
         let mut target = BackupTarget::open(out, output)?;
-        let info = copy(client.backup().await?, |part| target.write(part).map(|()| bytes += part.len())).await?;
-        target.finish(info.keys, options.force).map(|()| info)
+        let mut download = client.backup().await?;
+        let mut restarts = 0;
+        loop {
+            download = match copy(download, |part| target.write(part).map(|()| bytes += part.len())).await? {
+                Ok(info) => return target.finish(info.keys, options.force).map(|()| info),
+                Err(error) if target.is_atomic() => client.restart_backup(error, &mut restarts).await?,
+                Err(error) => return Err(error.into()),
+            };
+            target = BackupTarget::open(out, output)?;
+            bytes = 0;
+        }
     });
     let result = result.await;
     if matches!(result, Err(Failure { kind: Kind::Interrupted { .. }, .. })) && output.is_json() && !is_stdout(out) {

@@ -3,7 +3,6 @@
 use super::args::NAME;
 use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind, Output, args};
-use crate::defaults::CLIENT_STALL;
 use crate::tools::client::{self, status_failure};
 use crate::tools::key_options::KeyFiles;
 use netbelt_client::Error;
@@ -40,7 +39,7 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
             _ => status_failure(error),
         })?;
         let mut keys = client.replica_dump(&addr, &options.prefix).await.map_err(failed)?;
-        while let Some(part) = keys.next(CLIENT_STALL).await.map_err(|error| failed(error.into()))? {
+        while let Some(part) = keys.next().await.map_err(|error| failed(error.into()))? {
             output.bytes(&part)?;
         }
         Ok(())

@@ -268,7 +268,7 @@ fn interrupted_restore_can_be_rerun() {
     ctl(&node, &["snapshot", "--out", &file]).expect(0);
     let (other, _other_dir) = alone();
     let mut restore = Process::start(command(&other, &["restore", &file, "--timeout", "20s"]));
-    // Wait until `raft-ctl` has received a response to a write. `raft-ctl` has at most `RESTORE_WRITERS` writes in flight. So once the node
+    // Wait until `raft-ctl` has received a response to a write. Until then, it has fewer than `RESTORE_WRITERS` keys in flight. So once the node
     // has more keys than that, at least one response has arrived.
     crate::common::eventually("an answered write", || match other.get("/status").json()["keys"].as_u64() {
         Some(keys) if keys > RESTORE_WRITERS as u64 => Ok(()),
@@ -286,7 +286,7 @@ fn interrupted_restore_can_be_rerun() {
     assert_eq!(values(&other), values(&node));
 }
 
-/// Starts a fake node that lists no keys, and gives `status` to every other request. With `None`, it never responds.
+/// Starts a fake leader that lists no keys, and gives `status` to every other request. With `None`, it never responds.
 fn start_faulty_node(status: Option<&'static str>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap().to_string();
@@ -296,6 +296,9 @@ fn start_faulty_node(status: Option<&'static str>) -> String {
         if let Some(status) = status {
             let (status, body) = match &request[..] {
                 text if text.starts_with(b"GET /kv?") => ("200 OK", r#"{"items":[]}"#),
+                text if text.starts_with(b"GET /status") => {
+                    ("200 OK", r#"{"nodeId":"n9","role":"leader","commitIndex":1}"#)
+                }
                 _ => (status, r#"{"error":"the reason"}"#),
             };
             let length = body.len();
@@ -312,10 +315,9 @@ fn start_faulty_node(status: Option<&'static str>) -> String {
 #[test]
 fn restore_succeeds_although_one_node_fails() {
     let (node, _dir, file) = backed_up(100);
-    for (status, is_first) in [(Some("503 No"), true), (Some("504 No"), false), (None, true)] {
+    for status in [Some("503 No"), Some("504 No"), None] {
         let (other, _other_dir) = alone();
-        let (bad, good) = (start_faulty_node(status), other.addr.to_string());
-        let nodes = if is_first { [bad, good] } else { [good, bad] }.join(",");
+        let nodes = format!("{},{}", start_faulty_node(status), other.addr);
         let timeout = if status.is_some() { "60s" } else { "6s" };
         ctl(&other, &["--nodes", &nodes, "--timeout", timeout, "restore", &file]).expect(0);
         assert_eq!(values(&other), values(&node), "{status:?}");
@@ -325,7 +327,7 @@ fn restore_succeeds_although_one_node_fails() {
 #[test]
 fn restore_stops_at_first_507() {
     let (node, _dir, file) = backed_up(300);
-    let nodes = format!("{},{}", node.addr, start_faulty_node(Some("507 Insufficient Storage")));
+    let nodes = format!("{},{}", start_faulty_node(Some("507 Insufficient Storage")), node.addr);
     ctl(&node, &["--nodes", &nodes, "restore", "--force", &file]).expect(5).expect_stderr(&["507", "the reason"]);
 }
 

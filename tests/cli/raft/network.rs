@@ -7,10 +7,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::common::cluster::{Cluster, reserve_port, status};
-use crate::common::{TestNode, data_dir, eventually, raft_ctl, run_with};
+use crate::common::http::listing;
+use crate::common::{Process, TestNode, data_dir, eventually, raft_ctl, run, run_with};
 
 /// A TCP proxy that delays both directions, and limits the rate of each connection.
 #[derive(Debug)]
@@ -63,6 +64,15 @@ impl Link {
             });
             let _ = to.shutdown(Shutdown::Both);
         });
+    }
+
+    fn carried(&self) -> usize {
+        self.carried.load(Ordering::Relaxed)
+    }
+
+    fn break_after(&self, bytes: usize) {
+        eventually("a transfer under way", || (self.carried() > bytes).then_some(()).ok_or("too few bytes"));
+        self.break_connections();
     }
 
     fn break_connections(&self) {
@@ -162,4 +172,67 @@ fn joiner_accepts_a_dial_that_overtakes_the_response_to_its_request() {
     let _joiner = TestNode::start(command);
     let first = leader.process.err.line_with(" to n2 at ");
     assert!(first.contains("connected to n2"), "{first}");
+}
+
+fn ctl(addr: SocketAddr, arguments: &[&str]) -> Command {
+    let mut command = raft_ctl();
+    command.args(["--nodes", &addr.to_string(), "--timeout", "60s"]).args(arguments);
+    command
+}
+
+/// Starts a node with 2 MB in 2,000 keys, and saves them. Returns the path of the backup, too.
+fn backed_up(dir: &std::path::Path) -> (TestNode, String) {
+    let node = TestNode::alone(dir);
+    for start in (0..2000).step_by(125) {
+        let put = |key: usize| json!({ "put": { "key": key.to_string(), "value": "v".repeat(1000) } });
+        let puts: Vec<_> = (start..start + 125).map(put).collect();
+        node.request("POST", "/txn?timeout=60s", &json!({ "then": puts }).to_string()).expect(200);
+    }
+    let file = dir.join("backup").to_str().unwrap().to_owned();
+    run(ctl(node.addr, &["snapshot", "--out", &file])).expect(0);
+    (node, file)
+}
+
+#[test]
+fn backup_goes_on_after_broken_connections_with_the_same_image() {
+    let dir = data_dir();
+    let (node, file) = backed_up(dir.path());
+    let (link, addr) = Link::to(node.addr, 0, 12);
+    let resumed = format!("{file}.resumed");
+    let mut download = Process::start(ctl(addr, &["snapshot", "--out", &resumed]));
+    for bytes in [600_000, 1_200_000] {
+        link.break_after(bytes);
+        node.set("999", &bytes.to_string());
+    }
+    assert!(download.wait_for_exit().success(), "{}", download.err.text());
+    assert!(std::fs::read(resumed).unwrap() == std::fs::read(file).unwrap());
+}
+
+#[test]
+fn forced_restore_sends_each_byte_about_once() {
+    let dir = data_dir();
+    let (node, file) = backed_up(dir.path());
+    node.set("999 is in the second page", "");
+    node.set("7", "changed");
+    let (link, addr) = Link::to(node.addr, 0, 1000);
+    assert_eq!(
+        run(ctl(addr, &["restore", "--force", &file])).expect(0).stdout,
+        "2000 keys restored, 1 others deleted\n"
+    );
+    assert!(link.carried() < 2_600_000, "{} bytes", link.carried());
+    let items = listing(node.addr, "").unwrap();
+    assert!(items.len() == 2000 && items.values().all(|(value, _)| value.len() == 1000));
+}
+
+#[test]
+fn import_has_several_transactions_in_flight_and_survives_broken_connections() {
+    let dirs = [data_dir(), data_dir()];
+    let (source, _) = backed_up(dirs[0].path());
+    let target = TestNode::alone(dirs[1].path());
+    let (link, addr) = Link::to(target.addr, 50, 8);
+    let mut import = Process::start(ctl(addr, &["import", &source.addr.to_string()]));
+    eventually("concurrent writes", || (link.connections.lock().unwrap().len() > 20).then_some(()).ok_or("too few"));
+    link.break_after(300_000);
+    assert!(import.wait_for_exit().success(), "{}", import.err.text());
+    assert_eq!(status(target.addr).unwrap()["keys"], 2000);
 }

@@ -95,6 +95,29 @@ fn cluster_switches_when_its_last_member_is_upgraded() {
 }
 
 #[test]
+fn own_backup_is_restored_before_the_switch() {
+    let dir = data_dir();
+    let addrs = [free_addr(), free_addr()];
+    let nodes = [("n1", "n2", 0), ("n2", "n1", 1)].map(|(id, other, number)| {
+        let peer = format!("{other}={}", hiding_proxy(addrs[1 - number]));
+        TestNode::start(node(id, addrs[number], dir.path(), &["--peer", &peer]))
+    });
+    nodes.iter().for_each(TestNode::wait_healthy);
+    let ctl = |arguments: &[&str]| {
+        let mut command = raft_ctl();
+        command.args(["--nodes", &addrs[0].to_string(), "--timeout", "60s"]).args(arguments);
+        command.arg(dir.path().join("backup"));
+        run(command).expect(0).stdout
+    };
+    nodes[0].set("a", "1");
+    ctl(&["snapshot", "--out"]);
+    nodes[0].set("a", "2");
+    nodes[0].set("b", "2");
+    assert_eq!(ctl(&["restore", "--force"]), "1 keys restored, 1 others deleted\n");
+    assert_eq!(nodes[1].value("a").as_deref(), Some("1"));
+}
+
+#[test]
 fn older_node_cannot_join_after_the_switch() {
     let dir = data_dir();
     let first = TestNode::alone(dir.path());

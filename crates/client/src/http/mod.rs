@@ -9,6 +9,8 @@ pub mod dial;
 pub(crate) mod pool;
 pub mod socket;
 
+use std::time::Duration;
+
 use hyper::header::HeaderName;
 
 /// Marks a request whose client can ask another node. A node that is cut off then fails it at once, whatever its `?timeout=`.
@@ -19,5 +21,9 @@ pub const NEEDS_KEY: HeaderName = HeaderName::from_static("netbelt-needs-key");
 pub const THROUGH: HeaderName = HeaderName::from_static("netbelt-through");
 /// Response header with the last log index of the node that made the backup.
 pub const LAST: HeaderName = HeaderName::from_static("netbelt-last");
+/// Response header with the id by which a client can resume a backup or a dump.
+pub const TRANSFER: HeaderName = HeaderName::from_static("netbelt-transfer");
+/// How long both sides keep a transfer whose connection has failed.
+pub const RESUME_TIME: Duration = Duration::from_secs(60);
 /// The header that identifies a write, so that a client can retry the write safely.
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";

@@ -32,6 +32,8 @@ pub(super) enum Act {
     /// Answers with `Connection: close`, but leaves the connection open.
     AnnounceClose,
     Reply(u16, Vec<u8>),
+    /// Sends these bytes in place of a response, and closes the connection.
+    Raw(Vec<u8>),
     /// Starts a response, and never sends its body.
     Stall,
     /// Waits for this time before it answers.
@@ -171,6 +173,7 @@ impl Mock {
             self.shared.1.notify_all();
             let (status, header, body) = match &act {
                 Act::Close => return Ok(()),
+                Act::Raw(bytes) => return stream.get_mut().write_all(bytes),
                 Act::Stall => {
                     stream.get_mut().write_all(b"HTTP/1.1 200 X\r\ncontent-length: 1\r\n\r\n")?;
                     continue;

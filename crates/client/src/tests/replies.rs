@@ -39,6 +39,32 @@ async fn invalid_backup_leaves_the_earlier_file() {
     assert_eq!((fs::read(&path).unwrap(), fs::read_dir(&dir).unwrap().count()), (backup(1), 1));
 }
 
+#[tokio::test]
+async fn interrupted_backup_is_resumed_only_by_its_own_transfer() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("backup");
+    let response = |header: &str, length: usize, body: &[u8]| {
+        Act::Raw([format!("HTTP/1.1 200 X\r\n{header}content-length: {length}\r\n\r\n").as_bytes(), body].concat())
+    };
+    let first = backup(1);
+    let start = |header| response(header, first.len(), &first[..40]);
+    let rest = |header| response(header, first.len() - 40, &first[40..]);
+    let own = "netbelt-transfer: a\r\n";
+    for (script, keys) in [
+        (vec![start(own), Act::Close, Act::Reply(503, Vec::new()), rest(own)], 1),
+        (vec![start(own), rest("netbelt-transfer: b\r\n")], 2),
+        (vec![start(own), Act::Reply(410, Vec::new())], 2),
+        (vec![start("")], 2),
+    ] {
+        let mock = Mock::start();
+        let resumes = script.len() - 1;
+        mock.script(script.into_iter().chain([Act::Reply(200, backup(2))]));
+        mock.client().save_backup(&path).await.unwrap();
+        assert_eq!(fs::read(&path).unwrap(), backup(keys));
+        assert_eq!(mock.heads("GET /snapshot?resume=a&offset=40 ").len(), resumes);
+    }
+}
+
 /// Returns a backup with valid checksums, whose only chunk announces `keys`.
 fn backup(keys: u64) -> Vec<u8> {
     let step = |crc: u32, _| (crc >> 1) ^ ((crc & 1) * 0x82f6_3b78);

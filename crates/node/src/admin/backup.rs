@@ -39,18 +39,21 @@ pub enum RestoreError {
     },
 }
 
-/// Passes a download to `write`, and also verifies the order and the sizes of its keys.
-pub async fn copy<E: From<BackupError>>(
+/// Passes a download to `write`, and also verifies the order and the sizes of its keys. The outer error is that of `write`.
+pub async fn copy<E>(
     mut download: Download,
     mut write: impl FnMut(&[u8]) -> Result<(), E>,
-) -> Result<BackupInfo, E> {
+) -> Result<Result<BackupInfo, BackupError>, E> {
     let mut content = snapshot::Reader::default();
     download.set_crc(crc32c::crc32c_append);
-    while let Some(part) = download.next_checked(|chunk| Ok(content.read(chunk, |_, _| {})?)).await? {
-        write(&part)?;
+    loop {
+        match download.next_checked(|chunk| Ok(content.read(chunk, |_, _| {})?)).await {
+            Ok(Some(part)) => write(&part)?,
+            Ok(None) => break,
+            Err(error) => return Ok(Err(error)),
+        }
     }
-    content.finish().map_err(|error| BackupError::Interrupted(error.into()))?;
-    Ok(download.finish()?)
+    Ok(content.finish().map_err(|error| BackupError::Interrupted(error.into())).and_then(|_| download.finish()))
 }
 
 /// Parses a backup incrementally, and verifies its checksums, key order and size limits.

@@ -2,7 +2,9 @@
 //! and the load of [`bench`](mod@bench).
 
 pub mod backup;
+mod batch;
 pub mod bench;
 pub mod import;
 mod pace;
 pub mod restore;
+mod writers;

@@ -1,6 +1,6 @@
 //! Writes many keys into a cluster of raft-node or replica-node.
 //!
-//! The keys are sent as ordinary concurrent writes, so the cluster keeps serving clients and assigns new versions. Each write is safe to
+//! The keys are sent as ordinary concurrent transactions, so the cluster keeps serving clients and assigns new versions. Each is safe to
 //! retry after a lost connection or a leader change. A whole restore is also safe to repeat.
 //!
 //! Before the first key is written, the cluster [skips](netbelt_protocols::kv::versions) the versions that earlier clusters can have issued.
@@ -9,42 +9,30 @@ use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
-use base64::Engine;
-use base64::prelude::BASE64_STANDARD;
+use hyper::body::Bytes;
 use hyper::{Method, StatusCode};
-use serde_json::json;
-use tokio::sync::{Mutex, mpsc, watch};
-use tokio::task::JoinSet;
-use tokio::time::Instant;
 
 use super::backup::{Backup, RestoreError};
-use super::pace::Pace;
-use netbelt_base::backoff::Backoff;
+use super::batch;
+use super::writers::{Batches, Writers, leader_first};
+pub use super::writers::{Done, OnDone};
+use crate::net::identity::data_dir::STORE_FORMAT;
 use netbelt_base::escape::{escaped, escaped_bytes};
 use netbelt_base::helpers::unix_time;
 use netbelt_base::threads;
-use netbelt_client::http::connection::{Client as Connection, Response};
-use netbelt_client::request::{ANSWER_MARGIN, Request, encoded, is_idempotency_key_rejected, timeout_parameter};
-use netbelt_client::{Client, ClientName, Error, Lifetime, RAFT, Status};
-use netbelt_protocols::defaults::{MAX_LIST_LIMIT, MAX_VALUE_BYTES, RECONNECT, RESTORE_WRITERS, WAIT_PAUSE};
+use netbelt_client::request::{Request, encoded};
+use netbelt_client::{Client, Error, Lifetime, Status, Statuses};
+use netbelt_protocols::defaults::{MAX_LIST_LIMIT, MAX_VALUE_BYTES};
 use netbelt_protocols::kv::backup::Header;
 use netbelt_protocols::kv::store::KEY_MEMORY;
 use netbelt_protocols::kv::versions::skip_target;
 
-/// How long a write to a replica-node is retried. This is longer than a failover, which takes about one election timeout.
-const REPLICA_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// What has happened to one key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Done {
-    Written,
-    Deleted,
-    Kept,
-}
-
-pub type OnDone = Arc<dyn Fn(Done) + Send + Sync>;
+/// The keys in the first page of a listing. Later pages follow the measured size of the keys.
+const FIRST_PAGE_KEYS: usize = 1000;
+const PAGE_BYTES: usize = 1 << 20;
+/// The JSON around a listed key.
+const LISTED_BYTES: usize = 128;
 
 /// The settings of [`restore_backup`].
 #[derive(Clone, Debug, Default)]
@@ -91,33 +79,69 @@ pub async fn raft(client: &Client, backup: &mut Backup, force: bool, on_done: &O
     if !force && let Some(item) = client.page("", None, 1, None).await?.items.pop() {
         return Err(RestoreError::NotEmpty(escaped_bytes(&item.key)));
     }
-    check_items(client, backup).await?;
+    let statuses = client.statuses().await;
+    let client = &leader_first(client, &statuses);
+    check_items(client, &statuses, backup).await?;
     let header = backup.header()?;
-    if !is_own_backup(client, header).await {
+    if !is_own_backup(&statuses, header) {
         client.skip_versions(header.version).await?;
     }
+    let mut formats = statuses.values().flatten().map(|status| status.json["dataFormat"].as_u64());
+    let has_transactions = formats.any(|format| format >= Some(STORE_FORMAT.into()));
+    let start = |done| Sink::start(client, has_transactions, done, on_done);
     if force {
-        delete_others(client, backup, on_done).await?; // first, because a full store has no room for both
+        delete_others(client, backup, start(Done::Deleted)).await?; // first, because a full store has no room for both
     }
     backup.rewind()?;
-    let mut writers = Writers::start(client, on_done);
+    let mut sink = start(Done::Written);
     while let Some((key, value)) = backup.next_item()? {
-        writers.submit(String::new(), put(&key, &value)).await?;
+        sink.put(&key, &value).await?;
     }
-    Ok(writers.finish().await?)
+    Ok(sink.finish().await?)
 }
 
-/// Only a transaction takes the largest values, and only in base64 do they always fit into a body.
-fn put(key: &[u8], value: &[u8]) -> Request {
-    if value.len() <= MAX_VALUE_BYTES {
-        return Request::post("/kv", &Lifetime::Unlimited.put(key, value));
+/// A cluster with an older member has no transactions, and takes one request for each key.
+enum Sink {
+    Transactions(Batches),
+    Keys(Writers),
+}
+
+impl Sink {
+    fn start(client: &Client, has_transactions: bool, done: Done, on_done: &OnDone) -> Self {
+        let writers = Writers::start(client, done, on_done);
+        if has_transactions { Self::Transactions(Batches::new(writers)) } else { Self::Keys(writers) }
     }
-    let put = json!({ "key_base64": BASE64_STANDARD.encode(key), "value_base64": BASE64_STANDARD.encode(value) });
-    Request::post("/txn", &json!({ "then": [{ "put": put }] }))
+
+    async fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), Error> {
+        match self {
+            Self::Transactions(batches) => batches.add(batch::put(key, value, 0)).await,
+            Self::Keys(writers) if value.len() <= MAX_VALUE_BYTES => {
+                writers.submit(String::new(), Request::post("/kv", &Lifetime::Unlimited.put(key, value))).await
+            }
+            // Only a transaction takes such a value. The cluster may have switched since it reported its format.
+            Self::Keys(writers) => {
+                writers.submit(String::new(), batch::transaction(&[batch::put(key, value, 0)])).await
+            }
+        }
+    }
+
+    async fn delete(&mut self, key: &[u8]) -> Result<(), Error> {
+        match self {
+            Self::Transactions(batches) => batches.add(batch::delete(key)).await,
+            Self::Keys(writers) => writers.submit(String::new(), Request::on_key(Method::DELETE, key)).await,
+        }
+    }
+
+    async fn finish(self) -> Result<(), Error> {
+        match self {
+            Self::Transactions(batches) => batches.finish().await,
+            Self::Keys(writers) => writers.finish().await,
+        }
+    }
 }
 
 /// Fails if the backup does not fit into the cluster, or is binary and a node is too old for that.
-async fn check_items(client: &Client, backup: &mut Backup) -> Result<(), RestoreError> {
+async fn check_items(client: &Client, statuses: &Statuses, backup: &mut Backup) -> Result<(), RestoreError> {
     backup.rewind()?;
     let (mut needed, mut is_binary) = (0, false);
     while let Some((key, value)) = backup.next_item()? {
@@ -127,7 +151,6 @@ async fn check_items(client: &Client, backup: &mut Backup) -> Result<(), Restore
     if is_binary {
         check_binary(client).await?;
     }
-    let statuses = client.statuses().await;
     let limits = statuses.values().flatten().filter_map(|status| status.json["maxDataBytes"].as_u64());
     // 0 is an alarm, which a lagging node does not show yet.
     match limits.max_by_key(|limit| (*limit == 0, *limit)) {
@@ -136,7 +159,7 @@ async fn check_items(client: &Client, backup: &mut Backup) -> Result<(), Restore
     }
 }
 
-/// Fails if a node is too old for binary data, because the writers use all nodes.
+/// Fails if a node is too old for binary data, because the writers may use any node.
 async fn check_binary(client: &Client) -> Result<(), Error> {
     for node in client.nodes() {
         let mut one = client.for_nodes(vec![node.clone()]);
@@ -150,32 +173,40 @@ async fn check_binary(client: &Client) -> Result<(), Error> {
 }
 
 /// Returns true if the backup is from this cluster's past. Its versions then continue, and its watchers receive the restored keys.
-async fn is_own_backup(client: &Client, backup: Header) -> bool {
+fn is_own_backup(statuses: &Statuses, backup: Header) -> bool {
     let Some(cluster) = backup.cluster.map(|cluster| format!("{cluster:016x}")) else { return false };
     let has_passed =
         |status: &Status| status.cluster_id.as_ref() == Some(&cluster) && status.version >= Some(backup.version);
-    client.statuses().await.values().flatten().any(has_passed)
+    statuses.values().flatten().any(has_passed)
 }
 
 /// Deletes the cluster's keys that are not in the backup, by comparing the two sorted key lists.
-async fn delete_others(client: &Client, backup: &mut Backup, on_done: &OnDone) -> Result<(), RestoreError> {
+async fn delete_others(client: &Client, backup: &mut Backup, mut sink: Sink) -> Result<(), RestoreError> {
     backup.rewind()?;
-    let (mut kept, mut after) = (backup.next_item()?, None);
-    let mut writers = Writers::start(client, on_done);
+    let mut kept = backup.next_item()?;
+    let mut after: Option<Bytes> = None;
+    let mut limit = FIRST_PAGE_KEYS;
     loop {
-        let page = client.page("", after.as_deref(), MAX_LIST_LIMIT, None).await?;
-        for item in page.items {
-            while kept.as_ref().is_some_and(|(kept, _)| *kept < item.key) {
+        let (keys, has_more) = match sink {
+            Sink::Transactions(_) => client.keys_after(after.as_deref().unwrap_or_default(), limit).await?,
+            Sink::Keys(_) => {
+                let page = client.page("", after.as_deref(), MAX_LIST_LIMIT, None).await?;
+                (page.items.into_iter().map(|item| item.key).collect(), page.next.is_some())
+            }
+        };
+        for key in &keys {
+            while kept.as_ref().is_some_and(|(kept, _)| kept < key) {
                 kept = backup.next_item()?;
             }
-            if kept.as_ref().is_none_or(|(kept, _)| *kept != item.key) {
-                writers.submit(String::new(), Request::on_key(Method::DELETE, &item.key)).await?;
+            if kept.as_ref().is_none_or(|(kept, _)| kept != key) {
+                sink.delete(key).await?;
             }
         }
-        after = page.next;
+        after = keys.last().filter(|_| has_more).cloned();
         if after.is_none() {
-            return Ok(writers.finish().await?);
+            return Ok(sink.finish().await?);
         }
+        limit = PAGE_BYTES * keys.len() / keys.iter().map(|key| LISTED_BYTES + key.len()).sum::<usize>();
     }
 }
 
@@ -193,7 +224,7 @@ pub async fn replica(
     let peers = client.status(first).await?.peers.into_iter().filter_map(|peer| peer.addr);
     let client = &client.for_nodes([first.clone()].into_iter().chain(peers).collect());
     let skip = if is_dump { replica_skip(client).await? } else { String::new() };
-    let mut writers = Writers::start(client, on_done);
+    let mut writers = Writers::start(client, Done::Written, on_done);
     for (key, value) in writes {
         let (path, condition) = (format!("/key/{}", encoded(&key)), (!force).then(|| ("if-none-match", "*".into())));
         match value {
@@ -223,149 +254,4 @@ async fn replica_skip(client: &Client) -> Result<String, Error> {
         }
     }
     Ok(format!("?min-version={}", skip_target(0, unix_time())))
-}
-
-struct Job {
-    /// For the error message of a replica-node.
-    key: String,
-    request: Request,
-    /// The bytes of this request, and of those that it waits behind.
-    in_flight: usize,
-}
-
-/// The bytes of the submitted writes that are not done, and their limit.
-struct Window {
-    used: usize,
-    pace: Pace,
-}
-
-/// Concurrent writers, each with its own connection.
-struct Writers {
-    queue: mpsc::Sender<Job>,
-    window: watch::Sender<Window>,
-    tasks: JoinSet<Result<(), Error>>,
-}
-
-impl Writers {
-    fn start(client: &Client, on_done: &OnDone) -> Self {
-        let (queue, work) = mpsc::channel::<Job>(RESTORE_WRITERS);
-        let window = watch::Sender::new(Window { used: 0, pace: Pace::new() });
-        let (work, mut tasks) = (Arc::new(Mutex::new(work)), JoinSet::new());
-        for node in 0..RESTORE_WRITERS {
-            let (client, work, on_done) = (client.clone(), Arc::clone(&work), Arc::clone(on_done));
-            let window = window.clone();
-            tasks.spawn(async move {
-                let name = if client.server == RAFT { Some(client.lease_name().await?) } else { None };
-                let mut writer = Writer { client, connection: None, node, name };
-                loop {
-                    let Some(Job { key, request, in_flight }) = work.lock().await.recv().await else { return Ok(()) };
-                    let (bytes, start) = (request.body.len(), Instant::now());
-                    on_done(writer.write(&key, request).await?);
-                    window.send_modify(|window| {
-                        window.used -= bytes;
-                        window.pace.record(in_flight, start.elapsed());
-                    });
-                }
-            });
-        }
-        Self { queue, window, tasks }
-    }
-
-    /// Queues a write for the next idle writer, once the window has room. Fails as soon as any writer has failed.
-    async fn submit(&mut self, key: String, request: Request) -> Result<(), Error> {
-        let (window, queue) = (&self.window, &self.queue);
-        let queued = async {
-            drop(window.subscribe().wait_for(|window| window.used < window.pace.bytes()).await);
-            window.send_modify(|window| window.used += request.body.len());
-            let in_flight = window.borrow().used;
-            queue.send(Job { key, request, in_flight }).await
-        };
-        tokio::select! {
-            biased;
-            Some(result) = self.tasks.join_next() => result.expect("a writer does not panic"),
-            Ok(()) = queued => Ok(()),
-        }
-    }
-
-    async fn finish(mut self) -> Result<(), Error> {
-        drop(self.queue);
-        while let Some(result) = self.tasks.join_next().await {
-            result.expect("a writer does not panic")?;
-        }
-        Ok(())
-    }
-}
-
-struct Writer {
-    client: Client,
-    /// With the address of its node.
-    connection: Option<(String, Connection)>,
-    /// Index of the node that receives the writes or names their leader, modulo the number of nodes.
-    node: usize,
-    /// `None` for a replica-node, which has no idempotency keys.
-    name: Option<ClientName>,
-}
-
-impl Writer {
-    /// Sends a write, and retries it with the same idempotency key until the timeout has passed and every node has been tried.
-    async fn write(&mut self, key: &str, mut request: Request) -> Result<Done, Error> {
-        let is_raft = self.name.is_some();
-        let (timeout, pauses) =
-            if is_raft { (self.client.timeout, RECONNECT) } else { (REPLICA_TIMEOUT, WAIT_PAUSE..=WAIT_PAUSE) };
-        let (end, mut backoff) = (Instant::now() + timeout, Backoff::new(pauses));
-        let done = if request.method == Method::DELETE { Done::Deleted } else { Done::Written };
-        // The first error that left the outcome of the write unknown. This error is reported if all attempts fail.
-        let mut unknown = None;
-        request.idempotency_key = self.name.as_mut().map(ClientName::next_key);
-        let last_node = self.node + self.client.nodes().len() - 1;
-        loop {
-            let result = self.send(&request).await;
-            if !result.as_ref().is_ok_and(|answer| answer.status.as_u16() < 500) {
-                (self.connection, self.node) = (None, self.node + 1);
-            }
-            let (is_answered, error) = match (result, &mut self.name) {
-                (Ok(answer), _) if answer.status.is_success() => return Ok(done),
-                (Ok(answer), None) if answer.status == StatusCode::NOT_FOUND && done == Done::Deleted => {
-                    return Ok(done);
-                }
-                (Ok(answer), None) if answer.status == StatusCode::PRECONDITION_FAILED => return Ok(Done::Kept),
-                // The cluster rejected the idempotency key, so retry under a new client name. The write may then be applied twice, which is
-                // harmless because it is unconditional.
-                (Ok(answer), Some(name)) if is_idempotency_key_rejected(&answer) && Instant::now() < end => {
-                    self.client.renew_name(name).await?;
-                    request.idempotency_key = Some(name.next_key());
-                    continue;
-                }
-                (Ok(answer), Some(_)) => (true, Error::of_store(&answer, &request.path)),
-                (Ok(answer), None) => {
-                    (true, Error::of(&answer, |why| format!("the leader rejected the key {}: {why}", escaped(key))))
-                }
-                (Err(Error::Connection(error)), Some(_)) => (false, Error::of_write(error)),
-                (Err(error), _) => (false, error),
-            };
-            if is_answered && !error.is_temporary() {
-                return Err(error);
-            } else if Instant::now() >= end && self.node > last_node {
-                return Err(unknown.unwrap_or(error));
-            } else if is_raft && error.is_outcome_unknown() && error.is_temporary() {
-                unknown.get_or_insert(error);
-            }
-            backoff.wait().await;
-        }
-    }
-
-    async fn send(&mut self, request: &Request) -> Result<Response, Error> {
-        let Self { client, connection, node, name } = self;
-        let node = &client.nodes()[*node % client.nodes().len()];
-        let (addr, connection) = if let Some(connection) = connection {
-            connection
-        } else {
-            let addr = if name.is_some() { node.clone() } else { client.leader_known_to(node).await? };
-            let opened = client.connect(&addr).await?;
-            connection.insert((addr, opened))
-        };
-        let request = request.clone().with_parameter(&timeout_parameter(client.timeout));
-        let timeout = client.timeout + ANSWER_MARGIN;
-        Ok(client.upload(addr, request.body.len(), timeout, |timeout| request.send(connection, timeout)).await?)
-    }
 }

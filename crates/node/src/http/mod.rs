@@ -10,6 +10,7 @@
 //! - `request`, `json_scan`, [`reply`], `memory`: parse requests, build responses, and limit the memory of their bodies.
 //! - [`machine`], `pending`: send requests to the machine, and track the requests in flight.
 //! - `monitor`, `probe`, `loading`: the routes for monitoring, the checks of load balancers, and the responses before the data is loaded.
+//! - `transfers`: lets a client resume a backup or a dump.
 //! - `welcome`: describes a node at `GET /`.
 //! - `quota`: agrees with the peers on the limit of the data.
 //! - `partition`: simulates a network partition.
@@ -63,6 +64,7 @@ pub mod roster;
 pub mod server;
 mod share;
 mod tether;
+mod transfers;
 pub mod upgrade;
 mod watch;
 mod welcome;

@@ -12,15 +12,19 @@ mod target;
 
 use std::mem;
 use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use netbelt_protocols::kv::store::KEY_MEMORY;
 use serde::Serialize;
 
+use super::batch;
+use super::writers::{Batches, Done, OnDone, Writers, leader_first};
 use crate::http::etcd::messages::{Event, EventType, KeyValue};
 pub use error::ImportError;
 pub use grpc::Endpoint;
 use leases::Leases;
-use netbelt_client::Client;
+use netbelt_client::{Client, Statuses};
 pub use source::Access;
 use source::Source;
 use spool::{Spool, Spooled};
@@ -48,14 +52,17 @@ pub async fn run(
     switch: Option<impl Future<Output = ()>>,
     report: &dyn Fn(Progress),
 ) -> Result<Progress, ImportError> {
-    let (source, mut target) = (Source::new(access)?, Target::new(client));
+    let source = Source::new(access)?;
+    let statuses = client.statuses().await;
+    let client = &leader_first(client, &statuses);
+    let mut target = Target::new(client);
     let ((cluster_id, has_keys), start) = (target.inspect().await?, source.header().await?);
     if cluster_id == start.cluster_id {
         return Err(ImportError::SameCluster);
     } else if has_keys && !force {
         return Err(ImportError::NotEmpty);
     }
-    let (total, spooled) = check(client, &source, start.revision).await?;
+    let (total, spooled) = check(&statuses, &source, start.revision).await?;
     let progress = Progress { total, ..Progress::default() };
     let skipped = client.skip_versions(start.revision.cast_unsigned()).await?;
     report(progress);
@@ -65,7 +72,7 @@ pub async fn run(
     let leases = Leases::new(&source, client);
     let mut import = Import { source: &source, leases: &leases, target, batch: Batch::default(), progress, report };
     let work = async {
-        import.copy(start.revision, spooled).await?;
+        import.copy(client, start.revision, spooled).await?;
         if let Some(switch) = switch {
             tokio::select! {
                 result = import.follow(start.revision, switch) => result?,
@@ -87,7 +94,7 @@ pub async fn run(
 }
 
 /// Returns the number of keys at `revision`, and their pages if there is room for them. Fails if they do not fit into the cluster.
-async fn check(client: &Client, source: &Source, revision: i64) -> Result<(u64, Option<Spooled>), ImportError> {
+async fn check(statuses: &Statuses, source: &Source, revision: i64) -> Result<(u64, Option<Spooled>), ImportError> {
     let mut spool = Spool::new();
     let (mut pages, mut count, mut needed) = (source.pages(revision), 0, 0);
     while let Some(page) = pages.next().await? {
@@ -99,7 +106,6 @@ async fn check(client: &Client, source: &Source, revision: i64) -> Result<(u64, 
     let spooled = spool.and_then(Spool::into_pages);
     let spooled =
         spooled.inspect_err(|error| tracing::debug!("cannot keep the keys, so they are read again: {error}")).ok();
-    let statuses = client.statuses().await;
     match statuses.values().flatten().filter_map(|status| status.json["maxDataBytes"].as_u64()).max() {
         Some(limit) if needed > limit => Err(ImportError::TooLarge { needed, limit }),
         Some(_) | None => Ok((count, spooled)),
@@ -117,27 +123,35 @@ struct Import<'a> {
 }
 
 impl Import<'_> {
-    async fn copy(&mut self, revision: i64, mut spooled: Option<Spooled>) -> Result<(), ImportError> {
+    /// Writes the keys concurrently. Only the contenders for locks need an order.
+    async fn copy(&mut self, client: &Client, revision: i64, mut spooled: Option<Spooled>) -> Result<(), ImportError> {
         let (mut pages, mut contenders) = (self.source.pages(revision), Vec::new());
         let unreadable = |error: std::io::Error| ImportError::File(std::env::temp_dir(), error.to_string());
+        let copied = Arc::new(AtomicU64::new(0));
+        let counter = Arc::clone(&copied);
+        let on_done: OnDone = Arc::new(move |_| _ = counter.fetch_add(1, Ordering::Relaxed));
+        let mut batches = Batches::new(Writers::start(client, Done::Written, &on_done));
         loop {
             let page = match &mut spooled {
                 Some(spooled) => spooled.next_page().map_err(unreadable)?,
                 None => pages.next().await?,
             };
             let Some(page) = page else { break };
+            self.leases.copy(page.iter().map(|kv| kv.lease)).await?;
             for kv in page {
-                if self.target.is_enough(&self.batch) {
-                    self.flush().await?;
-                }
                 if lock_of(&kv).is_some() {
                     contenders.push(kv);
                 } else {
-                    self.add(kv, false).await?;
-                    self.progress.keys += 1;
+                    batches.add(batch::put(&kv.key, &kv.value, kv.lease)).await?;
+                }
+                let keys = copied.load(Ordering::Relaxed);
+                if mem::replace(&mut self.progress.keys, keys) != keys {
+                    (self.report)(self.progress);
                 }
             }
         }
+        batches.finish().await?;
+        self.progress.keys = copied.load(Ordering::Relaxed);
         contenders.sort_by_key(|kv| kv.create_revision);
         for kv in contenders {
             self.add(kv, false).await?;

@@ -26,7 +26,7 @@ use netbelt_protocols::defaults::RECONNECT;
 /// How long a cluster that has answered before may be unavailable.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// etcd limits a page only by keys. The first page is small, because its values may be large.
-const PAGE_KEYS: RangeInclusive<i64> = 4..=2000;
+const PAGE_KEYS: RangeInclusive<i64> = 4..=10_000;
 /// As a key and as the end of a range, this selects all keys.
 const ALL: Bytes = Bytes::from_static(&[0]);
 const FAILED_PRECONDITION: u8 = 9;

@@ -1,22 +1,22 @@
 //! Writes keys and leases into the cluster.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use hyper::{Method, StatusCode};
 use netbelt_protocols::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES, RECONNECT};
 use netbelt_protocols::kv::request::MAX_REQUEST_BYTES;
-use netbelt_protocols::kv::txn::MAX_OPERATIONS;
 use netbelt_protocols::kv::{leases::LeaseId, lock};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::error::ImportError;
+use crate::admin::batch::{self, MAX_WRITES};
 use crate::admin::pace::Pace;
 use crate::http::etcd::messages::KeyValue;
 use netbelt_base::backoff::Backoff;
+use netbelt_client::http::RESUME_TIME;
 use netbelt_client::http::connection::Response;
 use netbelt_client::request::{Request, is_idempotency_key_rejected, parse};
 use netbelt_client::{Client, ClientName, Error};
@@ -37,7 +37,7 @@ impl Batch {
     /// Each contender for a lock needs a version of its own, because that is its place in the queue.
     pub(super) fn has_room_for<'a>(&self, more: impl ExactSizeIterator<Item = &'a KeyValue> + Clone) -> bool {
         let has_rival = |name| self.writes.keys().any(|key| lock::name_of(key) == Some(name));
-        self.writes.len() + more.len() <= MAX_OPERATIONS
+        self.writes.len() + more.len() <= MAX_WRITES
             && !more.clone().filter_map(lock_of).any(has_rival)
             && self.bytes + more.map(size).sum::<usize>() <= MAX_REQUEST_BYTES
     }
@@ -86,11 +86,16 @@ impl<'a> Target<'a> {
         batch.bytes >= self.pace.bytes()
     }
 
-    /// Repeats `request` until the timeout has passed and every node has been tried.
     async fn send(&mut self, request: &Request) -> Result<Response, Error> {
+        self.send_within(request, RESUME_TIME).await
+    }
+
+    /// Repeats `request` until the timeout has passed and every node has been tried. A broken or silent link has `link_timeout`.
+    async fn send_within(&mut self, request: &Request, link_timeout: Duration) -> Result<Response, Error> {
         let Self { client, node, .. } = self;
         let request = &Request { is_repeatable: true, ..request.clone() };
-        let (end, last_node) = (Instant::now() + client.timeout, *node + client.nodes().len());
+        let start = Instant::now();
+        let last_node = *node + client.nodes().len();
         let mut backoff = Backoff::new(RECONNECT);
         loop {
             let addr = &client.nodes()[*node % client.nodes().len()];
@@ -100,7 +105,10 @@ impl<'a> Target<'a> {
                 Err(error) => error,
             };
             *node += 1;
-            if !error.is_temporary() || Instant::now() >= end && *node > last_node {
+            let is_link_down = matches!(&error, Error::Connection(error) if error.is_link_failure())
+                || matches!(error, Error::Silent(..));
+            let timeout = if is_link_down { client.timeout.max(link_timeout) } else { client.timeout };
+            if !error.is_temporary() || start.elapsed() >= timeout && *node > last_node {
                 return Err(error);
             }
             backoff.wait().await;
@@ -110,7 +118,7 @@ impl<'a> Target<'a> {
     /// Returns the cluster's id as etcd's API shows it, and whether the cluster has a key.
     pub(super) async fn inspect(&mut self) -> Result<(u64, bool), Error> {
         let request = json!({ "key": "AA==", "range_end": "AA==", "limit": 1, "keys_only": true });
-        let response = self.send(&Request::post("/v3/kv/range", &request)).await?;
+        let response = self.send_within(&Request::post("/v3/kv/range", &request), Duration::ZERO).await?;
         if response.status == StatusCode::NOT_FOUND {
             return Err(Error::Rejected(404, "a node is too old for an import. Upgrade all nodes first".to_owned()));
         }
@@ -120,18 +128,13 @@ impl<'a> Target<'a> {
     }
 
     pub(super) async fn delete_all(&mut self) -> Result<(), Error> {
-        self.commit(&[json!({ "delete": { "from_base64": "AA==" } })]).await
+        self.commit(&[json!({ "delete": { "from_base64": "AA==" } }).to_string()]).await
     }
 
     pub(super) async fn write(&mut self, batch: &Batch) -> Result<(), Error> {
-        let operation = |(key, kv): (&Bytes, &Option<KeyValue>)| {
-            let mut fields = json!({ "key_base64": STANDARD.encode(key) });
-            let Some(kv) = kv else { return json!({ "delete": fields }) };
-            fields["value_base64"] = STANDARD.encode(&kv.value).into();
-            if kv.lease != 0 {
-                fields["lease"] = format!("{:016x}", kv.lease).into();
-            }
-            json!({ "put": fields })
+        let operation = |(key, kv): (&Bytes, &Option<KeyValue>)| match kv {
+            Some(kv) => batch::put(key, &kv.value, kv.lease),
+            None => batch::delete(key),
         };
         let start = Instant::now();
         self.commit(&batch.writes.iter().map(operation).collect::<Vec<_>>()).await?;
@@ -140,8 +143,8 @@ impl<'a> Target<'a> {
     }
 
     /// The idempotency key keeps an attempt that was given up from overwriting a later transaction.
-    async fn commit(&mut self, operations: &[Value]) -> Result<(), Error> {
-        let mut request = Request::post("/txn", &json!({ "then": operations }));
+    async fn commit(&mut self, operations: &[String]) -> Result<(), Error> {
+        let mut request = batch::transaction(operations);
         let mut name = match self.name.take() {
             Some(name) => name,
             None => self.client.lease_name().await?,

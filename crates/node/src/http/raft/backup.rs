@@ -3,22 +3,22 @@
 //! headers show how current the backup is.
 //!
 //! The backup is read from a frozen copy of the store (a view), so the node keeps serving writes. Each chunk is read only after the client
-//! has consumed the previous chunk. If the client stops reading, it is disconnected and the view is closed.
+//! has consumed the previous chunk. The view is closed when the [transfer](crate::http::transfers) ends.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyper::body::{Bytes, Incoming};
-use hyper::header::{CONTENT_DISPOSITION, CONTENT_TYPE, HeaderValue};
-use hyper::{Request, Response};
-use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
-use tokio::time::timeout;
+use hyper::Request;
+use hyper::body::Incoming;
+use hyper::header::{CONTENT_DISPOSITION, HeaderValue};
+use tokio::sync::{mpsc, oneshot};
 
 use super::node::is_stale;
 use super::store::{StoreApi, no_data_error};
-use crate::http::reply::{Body, BrokenOff, Refusal, Reply};
+use crate::http::reply::{BrokenOff, Refusal, Reply};
 use crate::http::request::Parameters;
-use netbelt_protocols::defaults::{CLIENT_STALL, REQUEST_TIMEOUT};
+use crate::http::transfers::{PART_BYTES, Part, Slot};
+use netbelt_protocols::defaults::{CHUNK_BYTES, REQUEST_TIMEOUT};
 use netbelt_protocols::kv::backup::{Header, Writer};
 use netbelt_protocols::kv::request::Reply as StoreReply;
 use netbelt_protocols::kv::view::ViewId;
@@ -28,29 +28,29 @@ use netbelt_protocols::replicated::{Answer, Application, Ask, OpenedView, Reques
 
 pub use netbelt_client::http::{LAST, THROUGH};
 
-/// A client that takes no part of this size for `CLIENT_STALL` has stopped reading. A whole chunk may take longer on a slow link.
-const PART_BYTES: usize = 64 << 10;
-
 /// Handles `GET /snapshot`.
 pub(super) async fn start(node: &Arc<StoreApi>, request: &Request<Incoming>) -> Result<Reply, Refusal> {
-    let parameters = Parameters::parse(request.uri().query(), &["consistency", "timeout"])?;
+    let parameters = Parameters::parse(request.uri().query(), &["consistency", "timeout", "resume", "offset"])?;
+    if let Some(rest) = node.backups.resume(&parameters).await? {
+        return Ok(rest);
+    }
     let open_timeout = parameters.timeout()?;
-    let Opened { header, through, last, parts } = open(node, is_stale(&parameters)?, open_timeout).await?;
-    let mut reply = Response::new(Body::Stream(parts));
+    let Opened { header, through, last, parts, slot } = open(node, is_stale(&parameters)?, open_timeout).await?;
+    let mut reply = node.backups.start(slot, parts)?;
     let name = format!("attachment; filename=\"netbelt-{}.backup\"", header.version);
     reply.headers_mut().insert(THROUGH, HeaderValue::from(through.0));
     reply.headers_mut().insert(LAST, HeaderValue::from(last.0));
-    reply.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
     reply.headers_mut().insert(CONTENT_DISPOSITION, HeaderValue::try_from(name).expect("a number is a header"));
     Ok(reply)
 }
 
-/// A backup that has begun.
+/// A backup that has begun. It keeps its view until `parts` is read or dropped.
 pub(in crate::http) struct Opened {
     pub(in crate::http) header: Header,
     through: Index,
     last: Index,
-    pub(in crate::http) parts: mpsc::Receiver<Result<Bytes, BrokenOff>>,
+    pub(in crate::http) parts: mpsc::Receiver<Part>,
+    slot: Slot,
 }
 
 pub(in crate::http) async fn open(
@@ -59,14 +59,14 @@ pub(in crate::http) async fn open(
     open_timeout: Duration,
 ) -> Result<Opened, Refusal> {
     let ask = if stale { Ask::OpenStaleView } else { Ask::OpenView };
-    let slot = Arc::clone(&node.backups).try_acquire_owned();
-    let slot = slot.map_err(|_| Refusal::unavailable("too many backups").retry_after(5))?;
+    let slot = node.backups.slot().await.ok_or_else(|| Refusal::unavailable("too many backups").retry_after(5))?;
+    let slot_of_view = Arc::clone(&slot);
     let (opened, open_result) = oneshot::channel();
     let (parts, body) = mpsc::channel(1);
     let node = Arc::clone(node);
     // The backup reads from a frozen copy of the store. A separate task ensures that this copy is released even if the client disconnects.
     tokio::spawn(async move {
-        let _slot: OwnedSemaphorePermit = slot;
+        let _slot = slot_of_view;
         let was_halted = node.machine.halted.get().is_some();
         match request(&node, ask, open_timeout).await {
             Ok(Answer::View(OpenedView { id, cluster: None, version: 0, .. })) => {
@@ -79,7 +79,7 @@ pub(in crate::http) async fn open(
                 let sent = send(&node, id, header, was_halted, &parts).await;
                 drop(request(&node, Ask::CloseView(id), REQUEST_TIMEOUT).await);
                 if sent.is_none() {
-                    let _ = timeout(CLIENT_STALL, parts.send(Err(BrokenOff))).await;
+                    drop(parts.send(Err(BrokenOff)).await);
                 }
             }
             Ok(_) => unreachable!("each kind of request has its kind of answer"),
@@ -87,7 +87,7 @@ pub(in crate::http) async fn open(
         }
     });
     let (header, through, last) = open_result.await.unwrap_or_else(|_| Err(RequestError::NoLeader.into()))?;
-    Ok(Opened { header, through, last, parts: body })
+    Ok(Opened { header, through, last, parts: body, slot })
 }
 
 /// Passes a request for a view to the machine, even if the node has halted.
@@ -119,31 +119,29 @@ fn answer_while_halted(machine: &mut StoreNode, ask: &Ask<KeyValue>) -> Option<A
     }
 }
 
-/// Sends the whole backup. Returns `None` if the client disconnects or stops reading, or if the data can no longer be read.
-async fn send(
-    node: &StoreApi,
-    id: ViewId,
-    header: Header,
-    was_halted: bool,
-    parts: &mpsc::Sender<Result<Bytes, BrokenOff>>,
-) -> Option<()> {
-    let part = async |bytes| timeout(CLIENT_STALL, parts.send(Ok(bytes))).await.ok()?.ok();
+/// Sends the whole backup. Returns `None` if the transfer has ended, or if the data can no longer be read.
+async fn send(node: &StoreApi, id: ViewId, header: Header, was_halted: bool, parts: &mpsc::Sender<Part>) -> Option<()> {
     let (mut writer, begin) = Writer::begin(header);
-    part(begin).await?;
+    let mut unsent = vec![begin];
     loop {
         // A halted node cannot tell the end of a view from a view that was closed before it halted.
         if node.machine.halted.get().is_some() != was_halted {
             return None;
         }
-        match request(node, Ask::NextChunk(id), REQUEST_TIMEOUT).await {
-            Ok(Answer::Chunk(Some(chunk))) => {
-                part(writer.chunk(&chunk)).await?;
-                for start in (0..chunk.len()).step_by(PART_BYTES) {
-                    part(chunk.slice(start..chunk.len().min(start + PART_BYTES))).await?;
-                }
+        let Ok(Answer::Chunk(chunk)) = request(node, Ask::NextChunk(id), REQUEST_TIMEOUT).await else { return None };
+        let Some(chunk) = chunk else { break };
+        unsent.push(writer.chunk(&chunk));
+        let starts = (0..chunk.len()).step_by(PART_BYTES);
+        unsent.extend(starts.map(|start| chunk.slice(start..chunk.len().min(start + PART_BYTES))));
+        // The machine keeps an idle view longer after a larger chunk. Only after a full one does the view outlast a parked transfer.
+        if chunk.len() >= CHUNK_BYTES {
+            for part in unsent.drain(..) {
+                parts.send(Ok(part)).await.ok()?;
             }
-            Ok(Answer::Chunk(None)) => return part(writer.end()).await,
-            Ok(_) | Err(_) => return None,
         }
     }
+    for part in unsent.into_iter().chain([writer.end()]) {
+        parts.send(Ok(part)).await.ok()?;
+    }
+    Some(())
 }

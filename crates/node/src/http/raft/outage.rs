@@ -193,7 +193,7 @@ pub(super) async fn screen(
     let needs_store = match route {
         "kv" | "txn" | "leases" | "locks" => true,
         "version" => method == Method::POST,
-        "snapshot" => method != Method::POST && !is_stale,
+        "snapshot" => method != Method::POST && !is_stale && !has("resume="),
         _ => false,
     };
     if !needs_store {

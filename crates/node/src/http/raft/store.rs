@@ -23,6 +23,7 @@ use crate::http::kv::keys::session_of;
 use crate::http::kv::watchers::Watchers;
 use crate::http::reply::Refusal;
 use crate::http::request::Parameters;
+use crate::http::transfers::Transfers;
 use crate::net::budget::Budget;
 
 /// How long the response to a rejected write can wait for the exact reason.
@@ -40,7 +41,7 @@ pub(in crate::http) struct StoreApi {
     node: Arc<RaftApi<KeyValue>>,
     pub(in crate::http) watchers: Watchers,
     pub(in crate::http) outages: Outages,
-    pub(super) backups: Arc<Semaphore>,
+    pub(super) backups: Transfers,
     pub(super) lock_waiters: Semaphore,
     pub(in crate::http) shutdown: CancellationToken,
     wide_requests: Semaphore,
@@ -62,7 +63,7 @@ impl StoreApi {
             node,
             watchers,
             outages: Outages::default(),
-            backups: Arc::new(Semaphore::new(Budget::of_process().backups())),
+            backups: Transfers::new("application/octet-stream"),
             lock_waiters: Semaphore::new(MAX_LOCK_WAITERS),
             shutdown: listeners.shutdown.clone(),
             wide_requests: Semaphore::new(Budget::of_process().wide_requests()),

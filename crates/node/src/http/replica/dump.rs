@@ -1,19 +1,17 @@
 //! `GET /keys?prefix=` streams a point-in-time copy of the keys and values, with one line of JSON per key.
 
-use std::sync::Arc;
-
 use hyper::Request;
 use hyper::body::{Bytes, Incoming};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use tokio::sync::mpsc;
-use tokio::time::timeout;
 
 use super::node::ReplicaApi;
 use super::values::{json_of, text};
-use crate::http::reply::{Body, BrokenOff, Refusal, Reply, of_type};
+use crate::http::reply::{Refusal, Reply};
 use crate::http::request::Parameters;
-use netbelt_protocols::defaults::{CHUNK_BYTES, CLIENT_STALL};
+use crate::http::transfers::Part;
+use netbelt_protocols::defaults::CHUNK_BYTES;
 use netbelt_protocols::replica::{Replica, RequestError};
 
 #[derive(Serialize)]
@@ -23,10 +21,12 @@ struct Item<'a> {
 }
 
 pub(super) async fn start(node: &ReplicaApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
-    let parameters = Parameters::parse(request.uri().query(), &["prefix"])?;
+    let parameters = Parameters::parse(request.uri().query(), &["prefix", "resume", "offset"])?;
+    if let Some(rest) = node.dumps.resume(&parameters).await? {
+        return Ok(rest);
+    }
     let prefix = parameters.get("prefix").unwrap_or_default().to_owned();
-    let slot = Arc::clone(&node.dumps).try_acquire_owned();
-    let slot = slot.map_err(|_| Refusal::unavailable("too many dumps").retry_after(5))?;
+    let slot = node.dumps.slot().await.ok_or_else(|| Refusal::unavailable("too many dumps").retry_after(5))?;
     // Collect all items in one step. This is cheap, because the values are reference-counted and not copied.
     let items = node.machine.inspect(move |machine: &Replica| {
         let items = machine.store().with_prefix(prefix.as_bytes(), None);
@@ -34,15 +34,12 @@ pub(super) async fn start(node: &ReplicaApi, request: &Request<Incoming>) -> Res
     });
     let items = items.await?.ok_or_else(|| node.refusal(&RequestError::Resyncing))?;
     let (parts, body) = mpsc::channel(1);
-    tokio::spawn(async move {
-        let _slot = slot;
-        send(items, &parts).await;
-    });
-    Ok(of_type("application/jsonl", Body::Stream(body)))
+    tokio::spawn(send(items, parts));
+    node.dumps.start(slot, body)
 }
 
-/// Sends all `items` as JSON lines. Aborts if the client stops reading.
-async fn send(items: Vec<(Bytes, Bytes)>, parts: &mpsc::Sender<Result<Bytes, BrokenOff>>) {
+/// Sends all `items` as JSON lines, unless the transfer ends.
+async fn send(items: Vec<(Bytes, Bytes)>, parts: mpsc::Sender<Part>) {
     let mut lines = Vec::new();
     let mut items = items.into_iter().peekable();
     while let Some((key, value)) = items.next() {
@@ -55,13 +52,8 @@ async fn send(items: Vec<(Bytes, Bytes)>, parts: &mpsc::Sender<Result<Bytes, Bro
         if lines.len() < CHUNK_BYTES && items.peek().is_some() {
             continue;
         }
-        match timeout(CLIENT_STALL, parts.send(Ok(std::mem::take(&mut lines).into()))).await {
-            Ok(Ok(())) => {}
-            Ok(Err(_)) => return,
-            Err(_) => {
-                let _ = timeout(CLIENT_STALL, parts.send(Err(BrokenOff))).await;
-                return;
-            }
+        if parts.send(Ok(std::mem::take(&mut lines).into())).await.is_err() {
+            return;
         }
     }
 }

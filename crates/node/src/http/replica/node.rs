@@ -3,14 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::Semaphore;
-
 use super::status::NodeInfo;
 use super::subscribers::{RequestResult, Subscribers};
 use crate::http::machine::{Machine, SideEffect};
 use crate::http::memory::Memory;
 use crate::http::peers::Streams;
 use crate::http::reply::Refusal;
+use crate::http::transfers::Transfers;
 use netbelt_protocols::kv::EncodedRequest;
 use netbelt_protocols::replica::{Answer, Ask, Command, Replica, RequestError, RequestId};
 
@@ -20,8 +19,8 @@ pub(super) struct ReplicaApi {
     pub(super) subscribers: Subscribers,
     pub(super) memory: Memory,
     pub(super) streams: Arc<Streams>,
-    /// Limits the number of concurrent `GET /keys` responses.
-    pub(super) dumps: Arc<Semaphore>,
+    /// The responses to `GET /keys`.
+    pub(super) dumps: Transfers,
 }
 
 impl ReplicaApi {

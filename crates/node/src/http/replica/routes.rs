@@ -7,7 +7,6 @@ use hyper::body::Incoming;
 use hyper::header::ORIGIN;
 use hyper::{Method, Request, StatusCode};
 use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -20,8 +19,8 @@ use crate::http::memory::Memory;
 use crate::http::reply::{Refusal, Reply};
 use crate::http::roster::RosterProtocol;
 use crate::http::server::{self, AsyncHandler};
+use crate::http::transfers::Transfers;
 use crate::http::{monitor, origin, partition, peers, replace, upgrade, welcome};
-use crate::net::budget::Budget;
 use crate::net::driver::{Handle, Stopped};
 use netbelt_protocols::defaults::REQUEST_TIMEOUT;
 use netbelt_protocols::replica::{Ask, Command, Replica, RequestId, RoleName};
@@ -40,7 +39,7 @@ impl Api {
         halted: Halted,
     ) -> Self {
         let machine = Machine::new(node, Arc::clone(&subscribers.requests), first_request, halted, info.disk.clone());
-        let (memory, dumps) = (Memory::default(), Arc::new(Semaphore::new(Budget::of_process().backups())));
+        let (memory, dumps) = (Memory::default(), Transfers::new("application/jsonl"));
         Self(Arc::new(ReplicaApi { machine, info, subscribers, memory, streams: Arc::default(), dumps }))
     }
 

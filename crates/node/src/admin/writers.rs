@@ -1,0 +1,249 @@
+//! Sends many independent writes concurrently, with as many bytes in flight as the link carries.
+
+use std::mem;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::{Method, StatusCode};
+use tokio::sync::{Mutex, mpsc, watch};
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::batch::{self, MAX_WRITES};
+use super::pace::Pace;
+use netbelt_base::backoff::Backoff;
+use netbelt_base::escape::escaped;
+use netbelt_client::http::RESUME_TIME;
+use netbelt_client::http::connection::{Client as Connection, Response};
+use netbelt_client::request::{ANSWER_MARGIN, Request, is_idempotency_key_rejected, timeout_parameter};
+use netbelt_client::{Client, ClientError, ClientName, Error, RAFT, Statuses};
+use netbelt_protocols::defaults::{RECONNECT, RESTORE_WRITERS, WAIT_PAUSE};
+
+/// Maximum size of a transaction with several writes. Those of all writers together fill 100 Mbit/s at 400 ms.
+const MAX_BATCH_BYTES: usize = 128 << 10;
+/// The window holds at least this many transactions. They then grow with the TCP windows of the writers, which start small.
+const MIN_BATCHES: usize = 32;
+/// How long a write to a replica-node is retried. This is longer than a failover, which takes about one election timeout.
+const REPLICA_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// What has happened to one key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Done {
+    Written,
+    Deleted,
+    Kept,
+}
+
+pub type OnDone = Arc<dyn Fn(Done) + Send + Sync>;
+
+/// Returns a client that tries the leader first. The writes would cross another link if a follower forwarded them.
+pub(super) fn leader_first(client: &Client, statuses: &Statuses) -> Client {
+    let mut nodes = client.nodes().to_vec();
+    nodes.sort_by_key(|node| match statuses.get(node) {
+        Some(Ok(status)) => u8::from(status.role != "leader"),
+        Some(Err(_)) | None => 2,
+    });
+    client.for_nodes(nodes)
+}
+
+/// Packs operations on distinct keys into concurrent transactions.
+pub(super) struct Batches {
+    writers: Writers,
+    operations: Vec<String>,
+    bytes: usize,
+}
+
+impl Batches {
+    pub(super) const fn new(writers: Writers) -> Self {
+        Self { writers, operations: Vec::new(), bytes: 0 }
+    }
+
+    /// Takes an operation from [`batch`].
+    pub(super) async fn add(&mut self, operation: String) -> Result<(), Error> {
+        let limit = MAX_BATCH_BYTES.min(self.writers.window.borrow().pace.bytes() / MIN_BATCHES);
+        if self.operations.len() == MAX_WRITES || self.bytes + operation.len() > limit {
+            self.flush().await?;
+        }
+        self.bytes += operation.len();
+        self.operations.push(operation);
+        Ok(())
+    }
+
+    async fn flush(&mut self) -> Result<(), Error> {
+        let operations = mem::take(&mut self.operations);
+        self.bytes = 0;
+        if operations.is_empty() {
+            return Ok(());
+        }
+        self.writers.queue(String::new(), batch::transaction(&operations), operations.len()).await
+    }
+
+    pub(super) async fn finish(mut self) -> Result<(), Error> {
+        self.flush().await?;
+        self.writers.finish().await
+    }
+}
+
+struct Job {
+    /// For the error message of a replica-node.
+    key: String,
+    request: Request,
+    /// The number of keys that the request changes.
+    keys: usize,
+    /// The bytes of this request, and of those that it waits behind.
+    in_flight: usize,
+}
+
+/// The bytes of the submitted writes that are not done, and their limit.
+struct Window {
+    used: usize,
+    pace: Pace,
+}
+
+/// Concurrent writers, each with its own connection.
+pub(super) struct Writers {
+    queue: mpsc::Sender<Job>,
+    window: watch::Sender<Window>,
+    tasks: JoinSet<Result<(), Error>>,
+}
+
+impl Writers {
+    /// Calls `on_done` for each key. A write that succeeds counts as `done`, unless it is a `DELETE`.
+    pub(super) fn start(client: &Client, done: Done, on_done: &OnDone) -> Self {
+        let (queue, work) = mpsc::channel::<Job>(RESTORE_WRITERS);
+        let window = watch::Sender::new(Window { used: 0, pace: Pace::new() });
+        let (work, mut tasks) = (Arc::new(Mutex::new(work)), JoinSet::new());
+        for _ in 0..RESTORE_WRITERS {
+            let (client, work, on_done) = (client.clone(), Arc::clone(&work), Arc::clone(on_done));
+            let window = window.clone();
+            tasks.spawn(async move {
+                let name = if client.server == RAFT { Some(client.lease_name().await?) } else { None };
+                let mut writer = Writer { client, connection: None, node: 0, name };
+                loop {
+                    let Some(Job { key, request, keys, in_flight }) = work.lock().await.recv().await else {
+                        return Ok(());
+                    };
+                    let (bytes, start) = (request.body.len(), Instant::now());
+                    let outcome = writer.write(&key, request, done).await?;
+                    (0..keys).for_each(|_| on_done(outcome));
+                    window.send_modify(|window| {
+                        window.used -= bytes;
+                        window.pace.record(in_flight, start.elapsed());
+                    });
+                }
+            });
+        }
+        Self { queue, window, tasks }
+    }
+
+    /// Queues a write for the next idle writer, once the window has room. Fails as soon as any writer has failed.
+    pub(super) async fn submit(&mut self, key: String, request: Request) -> Result<(), Error> {
+        self.queue(key, request, 1).await
+    }
+
+    async fn queue(&mut self, key: String, request: Request, keys: usize) -> Result<(), Error> {
+        let (window, queue) = (&self.window, &self.queue);
+        let queued = async {
+            drop(window.subscribe().wait_for(|window| window.used < window.pace.bytes()).await);
+            window.send_modify(|window| window.used += request.body.len());
+            let in_flight = window.borrow().used;
+            queue.send(Job { key, request, keys, in_flight }).await
+        };
+        tokio::select! {
+            biased;
+            Some(result) = self.tasks.join_next() => result.expect("a writer does not panic"),
+            Ok(()) = queued => Ok(()),
+        }
+    }
+
+    pub(super) async fn finish(mut self) -> Result<(), Error> {
+        drop(self.queue);
+        while let Some(result) = self.tasks.join_next().await {
+            result.expect("a writer does not panic")?;
+        }
+        Ok(())
+    }
+}
+
+struct Writer {
+    client: Client,
+    /// With the address of its node.
+    connection: Option<(String, Connection)>,
+    /// Index of the node that receives the writes or names their leader, modulo the number of nodes.
+    node: usize,
+    /// `None` for a replica-node, which has no idempotency keys.
+    name: Option<ClientName>,
+}
+
+impl Writer {
+    /// Sends a write, and retries it with the same idempotency key until every node has been tried and the timeout has passed
+    /// since the first failure. A broken or silent link has [`RESUME_TIME`].
+    async fn write(&mut self, key: &str, mut request: Request, done: Done) -> Result<Done, Error> {
+        let is_raft = self.name.is_some();
+        let (timeout, pauses) =
+            if is_raft { (self.client.timeout, RECONNECT) } else { (REPLICA_TIMEOUT, WAIT_PAUSE..=WAIT_PAUSE) };
+        let mut backoff = Backoff::new(pauses);
+        let mut first_failure = None;
+        let done = if request.method == Method::DELETE { Done::Deleted } else { done };
+        // The first error that left the outcome of the write unknown. This error is reported if all attempts fail.
+        let mut unknown = None;
+        request.idempotency_key = self.name.as_mut().map(ClientName::next_key);
+        let last_node = self.node + self.client.nodes().len() - 1;
+        loop {
+            let was_connected = self.connection.is_some();
+            let result = self.send(&request).await;
+            if !result.as_ref().is_ok_and(|answer| answer.status.as_u16() < 500) {
+                // A broken connection says nothing about its node, which is probably the leader.
+                let is_broken = was_connected && matches!(result, Err(Error::Connection(ClientError::Lost { .. })));
+                self.connection = None;
+                self.node += usize::from(!is_broken);
+            }
+            let is_link_down = matches!(&result, Err(Error::Connection(error)) if error.is_link_failure());
+            let patience = if is_link_down { timeout.max(RESUME_TIME) } else { timeout };
+            let end = *first_failure.get_or_insert_with(Instant::now) + patience;
+            let (is_answered, error) = match (result, &mut self.name) {
+                (Ok(answer), _) if answer.status.is_success() => return Ok(done),
+                (Ok(answer), None) if answer.status == StatusCode::NOT_FOUND && done == Done::Deleted => {
+                    return Ok(done);
+                }
+                (Ok(answer), None) if answer.status == StatusCode::PRECONDITION_FAILED => return Ok(Done::Kept),
+                // The cluster rejected the idempotency key, so retry under a new client name. The write may then be applied twice, which is
+                // harmless because it is unconditional.
+                (Ok(answer), Some(name)) if is_idempotency_key_rejected(&answer) && Instant::now() < end => {
+                    self.client.renew_name(name).await?;
+                    request.idempotency_key = Some(name.next_key());
+                    continue;
+                }
+                (Ok(answer), Some(_)) => (true, Error::of_store(&answer, &request.path)),
+                (Ok(answer), None) => {
+                    (true, Error::of(&answer, |why| format!("the leader rejected the key {}: {why}", escaped(key))))
+                }
+                (Err(Error::Connection(error)), Some(_)) => (false, Error::of_write(error)),
+                (Err(error), _) => (false, error),
+            };
+            if is_answered && !error.is_temporary() {
+                return Err(error);
+            } else if Instant::now() >= end && self.node > last_node {
+                return Err(unknown.unwrap_or(error));
+            } else if is_raft && error.is_outcome_unknown() && error.is_temporary() {
+                unknown.get_or_insert(error);
+            }
+            backoff.wait().await;
+        }
+    }
+
+    async fn send(&mut self, request: &Request) -> Result<Response, Error> {
+        let Self { client, connection, node, name } = self;
+        let node = &client.nodes()[*node % client.nodes().len()];
+        let (addr, connection) = if let Some(connection) = connection {
+            connection
+        } else {
+            let addr = if name.is_some() { node.clone() } else { client.leader_known_to(node).await? };
+            let opened = client.connect(&addr).await?;
+            connection.insert((addr, opened))
+        };
+        let request = request.clone().with_parameter(&timeout_parameter(client.timeout));
+        let timeout = client.timeout + ANSWER_MARGIN;
+        Ok(client.upload(addr, request.body.len(), timeout, |timeout| request.send(connection, timeout)).await?)
+    }
+}
