@@ -45,6 +45,14 @@ impl Replica {
         self.peers.keys().map(|peer| self.patience.timeout(*peer)).fold(self.config.timeout(), Duration::max)
     }
 
+    /// Returns the wait of a candidate. It outlasts the slowest vote, and spreads the rivals by a round trip.
+    pub(super) fn retry_delay(&self) -> RangeInclusive<Duration> {
+        let (start, end) = self.config.retry().into_inner();
+        let round_trip = self.peers.keys().filter_map(|peer| self.patience.round_trip(*peer)).max().unwrap_or_default();
+        let start = start.max(2 * round_trip);
+        start..=end.max(start.saturating_add(round_trip))
+    }
+
     pub(super) fn is_measured(&self, peer: NodeId) -> bool {
         self.patience.round_trip(peer).is_some()
     }

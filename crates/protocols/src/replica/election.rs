@@ -95,10 +95,8 @@ impl Replica {
         let reason = match &mut self.role {
             Role::Follower(follower) => {
                 let reason = follower.reason;
-                if follower.leader.take().is_some() {
-                    follower.diverged = None;
-                    follower.resync_fork = None;
-                    follower.incoming = None;
+                if follower.leader.is_some() {
+                    follower.silent_leader = follower.leader.take();
                     self.emit_role(reason, out);
                 }
                 reason
@@ -107,6 +105,11 @@ impl Replica {
             Role::Leader(_) => return out.cancel_timer(Timer::Election),
         };
         self.mark_timed_out_peers(now, out);
+        // An election would end the copy. A leader whose process has ended is not measured.
+        let sender = self.review_interrupted_copy(now);
+        if sender.is_some_and(|sender| self.is_measured(sender)) && !self.has_pending_promotion() {
+            return;
+        }
         if self.is_losing_all_peers(now) {
             return out.set_timer(Timer::Election, self.config.heartbeat..=self.config.heartbeat);
         }
@@ -171,7 +174,7 @@ impl Replica {
             self.counters.elections += 1;
             self.emit_role(reason, out);
         }
-        out.set_timer(Timer::Election, self.config.retry());
+        out.set_timer(Timer::Election, self.retry_delay());
         self.broadcast(&Body::Canvass { last: self.log.last() }, out);
         self.count_pre_vote_grants(now, out);
     }
@@ -207,7 +210,7 @@ impl Replica {
         if !was_candidate {
             self.emit_role(reason, out);
         }
-        out.set_timer(Timer::Election, self.config.retry());
+        out.set_timer(Timer::Election, self.retry_delay());
         self.broadcast(&Body::Claim { last: self.log.last(), transfer }, out);
         self.count_votes(now, out);
     }

@@ -1,8 +1,9 @@
 //! Sends a full copy of the leader's state, in chunks, to a follower that cannot catch up from the log. The follower keeps its old state
-//! until the copy is complete.
+//! until the copy is complete. Both sides keep an incomplete copy through a silence, as long as the leadership lasts.
 
 use std::collections::VecDeque;
 use std::ops::RangeBounds;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -11,7 +12,7 @@ use super::message::{Base, Body, Chunk, Event, Rejected, RejectedWrite};
 use super::node::Replica;
 use super::parts::UndoList;
 use super::record::Record;
-use super::role::{Flow, Follower, Incoming, Install, Progress, Role};
+use super::role::{Flow, Follower, Incoming, Install, Leadership, Progress, Role};
 use super::types::{Entry, Epoch, Offset, Position};
 use crate::kv::command::{Operation, Versioned};
 use crate::kv::restore::Restorer;
@@ -20,8 +21,16 @@ use crate::mutant;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
+/// A copy goes on after a silence of up to this time. Meanwhile, the leader keeps its view of the state and all later entries.
+const MAX_SILENCE: Duration = Duration::from_secs(60);
+
 /// The leader's side: sends a full copy of the state.
 impl Replica {
+    /// Returns the time without contact after which a copy is abandoned. The election timeout allows for a new connection.
+    fn copy_timeout(&self) -> Duration {
+        MAX_SILENCE.saturating_add(self.config.timeout())
+    }
+
     /// Starts to send a full copy of the state to the follower `to`. Does nothing if the follower is down.
     pub(super) fn begin_install(&mut self, now: Time, to: NodeId, out: &mut Effects<Self>) {
         let last = self.log.last().offset;
@@ -71,7 +80,7 @@ impl Replica {
         }
     }
 
-    fn resend_oldest_chunk(&mut self, now: Time, to: NodeId, out: &mut Effects<Self>) {
+    pub(super) fn resend_oldest_chunk(&mut self, now: Time, to: NodeId, out: &mut Effects<Self>) {
         let Some(install) = self.install_of(to) else { return };
         install.has_resent = true;
         let number = install.chunk.number;
@@ -143,19 +152,20 @@ impl Replica {
         self.send_chunks(now, from, first_unsent.., out);
     }
 
-    /// Resends the unacknowledged chunk of a full copy. Abandons the copy if the follower has not responded for an election timeout.
-    pub(super) fn resend_chunk(&mut self, now: Time, to: NodeId, out: &mut Effects<Self>) {
+    /// Abandons the copies to the followers that have been silent for too long, so that the log can be compacted.
+    pub(super) fn abandon_silent_copies(&mut self, now: Time) {
+        let timeout = self.copy_timeout();
         let Role::Leader(leader) = &mut self.role else { return };
-        let Some(progress) = leader.followers.get_mut(&to) else { return };
-        let Flow::Install(install) = &progress.flow else { return };
-        let is_unresponsive = progress.acked_send_time.is_none_or(|sent| now.since(sent) >= self.config.timeout());
-        if is_unresponsive && now.since(install.since) >= self.config.timeout() {
-            if let Some(view) = progress.abandon_copy() {
+        for progress in leader.followers.values_mut() {
+            let silence = now.since(progress.acked_send_time.unwrap_or(progress.created_at));
+            let is_new = matches!(&progress.flow, Flow::Install(install) if now.since(install.since) < timeout);
+            if silence >= timeout
+                && !is_new
+                && let Some(view) = progress.abandon_copy()
+            {
                 self.state.close_view(view);
             }
-            return;
         }
-        self.resend_oldest_chunk(now, to, out);
     }
 
     /// Returns the highest offset up to which the log may be compacted while followers receive a full copy of the state. Each of these
@@ -200,6 +210,23 @@ impl Replica {
     pub fn received_copy(&self) -> Option<u64> {
         let Role::Follower(follower) = &self.role else { return None };
         follower.incoming.as_ref().map(|incoming| incoming.bytes)
+    }
+
+    /// Returns the silent leader if it may still complete its copy. Otherwise forgets that leader, with its copy and its rollback.
+    pub(super) fn review_interrupted_copy(&mut self, now: Time) -> Option<NodeId> {
+        let timeout = self.copy_timeout();
+        let Role::Follower(follower) = &mut self.role else { return None };
+        let Leadership { leader, last_contact, .. } = follower.silent_leader?;
+        let has_resigned = self.peers.get(&leader).is_some_and(|peer| peer.is_alive && peer.leader != Some(leader));
+        let is_incomplete = follower.incoming.is_some() && follower.diverged.is_none();
+        if is_incomplete && !has_resigned && now.since(last_contact) < timeout {
+            return Some(leader);
+        }
+        follower.silent_leader = None;
+        follower.diverged = None;
+        follower.resync_fork = None;
+        follower.incoming = None;
+        None
     }
 
     pub(super) fn on_chunk(&mut self, now: Time, from: NodeId, chunk: Chunk, out: &mut Effects<Self>) {

@@ -138,9 +138,13 @@ impl Replica {
     }
 
     fn begin_to_follow(&mut self, leadership: Leadership, out: &mut Effects<Self>) {
-        self.role = Role::follower(Reason::HeartbeatTimeout);
+        let is_same = |silent: Leadership| (silent.leader, silent.epoch) == (leadership.leader, leadership.epoch);
+        if !matches!(&self.role, Role::Follower(follower) if follower.silent_leader.is_some_and(is_same)) {
+            self.role = Role::follower(Reason::HeartbeatTimeout);
+        }
         if let Role::Follower(follower) = &mut self.role {
             follower.leader = Some(leadership);
+            follower.silent_leader = None;
         }
         if mutant!("replica_cut_by_commit") {
             self.log.cut_after(self.commit);
@@ -178,16 +182,9 @@ impl Replica {
                 peer.is_alive = false;
                 peer.leader = None;
                 out.emit(Event::PeerDown { peer: *id });
-                // Abort any full copy of the state that is being sent to this peer. If the peer still needs a copy when it returns, the
-                // transfer starts again.
-                if let Role::Leader(leader) = &mut self.role
-                    && let Some(progress) = leader.followers.get_mut(id)
-                    && let Some(view) = progress.abandon_copy()
-                {
-                    self.state.close_view(view);
-                }
             }
         }
+        self.abandon_silent_copies(now);
     }
 
     /// Returns true if no majority has responded to this leader within the election timeout, for example because the leader was paused.

@@ -225,6 +225,7 @@ impl Replica {
         }
         let last = self.log.last().offset;
         let common = if whole { None } else { self.log.common(histories, *theirs).filter(|at| at.offset >= *base) };
+        let resend = self.config.resend + self.patience.round_trip(from).unwrap_or_default();
         let Role::Leader(leader) = &mut self.role else { return };
         let progress = leader.followers.entry(from).or_insert_with(|| Progress::new(last, now));
         progress.on_response(sent, now);
@@ -239,7 +240,7 @@ impl Replica {
             // such rejection per resend interval, because each one causes many entries to be resent.
             Some(at)
                 if at.offset < progress.matched
-                    && progress.last_regression.is_some_and(|then| now.since(then) < self.config.resend) => {}
+                    && progress.last_regression.is_some_and(|then| now.since(then) < resend) => {}
             Some(at) => {
                 if at.offset < progress.matched {
                     progress.last_regression = Some(now);
@@ -284,12 +285,14 @@ impl Replica {
             }
             is_timer_needed = true; // keep the timer even if the follower is down, because it may return
             let is_alive = self.peers.get(id).is_some_and(|peer| peer.is_alive);
-            if !is_alive || now.since(progress.resend_timeout_start) < progress.resend_timeout(resend, longest) {
+            let round_trip = self.patience.round_trip(*id);
+            let timeout = progress.resend_timeout(resend, longest) + round_trip.unwrap_or_default();
+            if !is_alive || now.since(progress.resend_timeout_start) < timeout {
                 continue;
             }
             progress.resend_timeout_start = now;
             progress.resends += 1;
-            if self.patience.round_trip(*id).is_some() && !matches!(progress.flow, Flow::Probe { .. }) {
+            if round_trip.is_some() && !matches!(progress.flow, Flow::Probe { .. }) {
                 to_probe.push(*id);
                 continue;
             }
@@ -307,7 +310,7 @@ impl Replica {
             self.send_probe(now, id, out);
         }
         for id in late {
-            self.resend_chunk(now, id, out);
+            self.resend_oldest_chunk(now, id, out);
             self.send_entries(now, id, out);
         }
         self.review_followers(now, out);

@@ -36,6 +36,8 @@ pub(super) struct Follower {
     pub(super) has_unsaved_writes: bool,
     /// The full copy of the leader's state that this node is receiving.
     pub(super) incoming: Option<Box<Incoming>>,
+    /// The leader that has timed out. If it returns, `incoming` goes on.
+    pub(super) silent_leader: Option<Leadership>,
 }
 
 /// A follower's information about its current leader.
@@ -298,6 +300,7 @@ impl Role {
             resync_fork: None,
             has_unsaved_writes: false,
             incoming: None,
+            silent_leader: None,
         })
     }
 

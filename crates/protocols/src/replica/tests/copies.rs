@@ -48,11 +48,11 @@ fn leader_stops_sending_snapshot_if_follower_catches_up() {
 }
 
 #[test]
-fn leader_resends_snapshot_when_follower_reconnects() {
+fn leader_resends_snapshot_when_follower_returns_after_long_silence() {
     let mut leader = leader(config(1));
     leader.write(1, "a", "1");
     begin_copy(&mut leader);
-    leader.advance_time(leader.machine.config().timeout() * 2);
+    leader.advance_time(leader.machine.config().timeout() * 12);
     leader.fire(Timer::Heartbeat);
     assert!(leader.machine.peers().all(|(_, alive)| !alive));
     leader.fire(Timer::Resend);

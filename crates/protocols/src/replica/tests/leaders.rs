@@ -59,7 +59,7 @@ fn leader_stops_sending_snapshot_if_follower_times_out() {
     assert_eq!(chunks_to(&effects, 2), 1);
     assert_eq!(bench.machine.state().open_views(), 1);
 
-    bench.advance_time(Duration::from_secs(60));
+    bench.advance_time(Duration::from_secs(70));
     bench.fire(Timer::Heartbeat);
     assert_eq!(bench.machine.state().open_views(), 0, "nothing is kept for one that is gone");
 

@@ -7,18 +7,14 @@ use bytes::BytesMut;
 
 use super::node::{TestNode, at, config, entries, leader, n, sent_to};
 use crate::protocol::testing::StepEffects;
-use crate::protocol::{Effects, Input, Observation, Protocol, Time};
-use crate::replica::{Config, Message, Position, Replica, Rule, Timer};
+use crate::protocol::{Input, Observation, Protocol, Time};
+use crate::replica::{Body, Config, Message, Position, Replica, RoleName, Rule, Timer};
 use crate::wire::Wire;
 
 const TICK: Duration = Duration::from_millis(50);
 const DELAY: Duration = Duration::from_millis(200);
 const VALUE_BYTES: usize = 200_000;
 const VALUES: usize = 30;
-
-fn observe(node: &mut TestNode, observation: Observation<crate::node_id::NodeId>) {
-    node.machine.observe(node.now, observation, &mut Effects::new());
-}
 
 #[derive(Default)]
 struct Link {
@@ -74,14 +70,14 @@ fn check_transfer(is_full_copy: bool, bytes_per_second: u32, lose: fn(&mut Link)
     let mut follower = TestNode::new(voting(2));
     (0..VALUES as u64).for_each(|id| drop(leader.write(id, &format!("k{id}"), &"x".repeat(VALUE_BYTES))));
     (0..100).for_each(|_| drop(leader.fire(Timer::Snapshot)));
-    observe(&mut leader, Observation::RoundTrip(n(2), 2 * DELAY));
-    observe(&mut follower, Observation::RoundTrip(n(1), 2 * DELAY));
+    leader.observe(Observation::RoundTrip(n(2), 2 * DELAY));
+    follower.observe(Observation::RoundTrip(n(1), 2 * DELAY));
     let (data, end) = (VALUES * VALUE_BYTES, leader.machine.applied());
     let limit = Duration::from_secs(data as u64) / bytes_per_second * 3 / 2 + Duration::from_secs(5);
     let (mut link, mut lose) = (Link { bytes_per_second, ..Link::default() }, Some(lose));
     for tick in 0.. {
         if tick % 40 == 0 {
-            observe(&mut leader, Observation::Pulse(n(2)));
+            leader.observe(Observation::Pulse(n(2)));
             link.send(leader.now, leader.fire(Timer::Heartbeat));
             link.send(leader.now, leader.write(1000 + tick, "small", "1"));
         }
@@ -120,14 +116,100 @@ fn transfer_goes_on_after_broken_connection() {
     }
 }
 
+/// Returns a leader and a follower in the middle of a full copy, after a silence of `seconds` that has lost all messages in flight.
+fn interrupted_copy(rule: Rule, seconds: u64) -> (TestNode, TestNode) {
+    let mut leader = leader(Config { rule, backlog: 1 << 20, ..config(1) });
+    let mut follower = TestNode::new(Config { rule, ..config(2) });
+    (0..VALUES as u64).for_each(|id| drop(leader.write(id, &format!("k{id}"), &"x".repeat(VALUE_BYTES))));
+    (0..100).for_each(|_| drop(leader.fire(Timer::Snapshot)));
+    leader.observe(Observation::RoundTrip(n(2), 2 * DELAY));
+    follower.observe(Observation::RoundTrip(n(1), 2 * DELAY));
+    run_until(&mut leader, &mut follower, |follower| follower.received_copy() > Some(4_000_000));
+    for second in 1..=seconds {
+        leader.advance_time(Duration::from_secs(1));
+        follower.advance_time(Duration::from_secs(1));
+        leader.appended(3, leader.machine.applied().0);
+        leader.fire(Timer::Heartbeat);
+        follower.fire(Timer::Heartbeat);
+        if second % 7 == 0 {
+            follower.fire(Timer::Election);
+        }
+    }
+    (leader, follower)
+}
+
+/// Connects the nodes until the follower `is_done`. Returns the bytes that it has received.
+fn run_until(leader: &mut TestNode, follower: &mut TestNode, is_done: impl Fn(&Replica) -> bool) -> usize {
+    let mut link = Link { bytes_per_second: 2_000_000, ..Link::default() };
+    for tick in 0..1000 {
+        if tick % 10 == 0 {
+            leader.appended(3, leader.machine.applied().0);
+            link.send(leader.now, leader.fire(Timer::Heartbeat));
+            let heartbeats = follower.fire(Timer::Heartbeat).sent.into_iter().filter(|(to, _)| *to == n(1));
+            link.back.extend(heartbeats.map(|(_, message)| (leader.now + DELAY, message)));
+        }
+        link.tick(leader, follower);
+        if is_done(&follower.machine) {
+            return link.delivered;
+        }
+    }
+    panic!("no progress after {} bytes", link.delivered)
+}
+
+#[test]
+fn copy_goes_on_after_silence_of_a_minute() {
+    for rule in [Rule::Lowest, Rule::Vote] {
+        let (mut leader, mut follower) = interrupted_copy(rule, 60);
+        assert_eq!((follower.machine.role(), follower.machine.leader()), (RoleName::Follower, None));
+        let end = leader.machine.applied();
+        let bytes = run_until(&mut leader, &mut follower, |follower| follower.applied() == end);
+        assert!(bytes < VALUES * VALUE_BYTES / 2, "{bytes} bytes with {rule:?}");
+        assert_eq!(TestNode::restarted(config(2), follower.records).machine.store().len(), VALUES);
+    }
+}
+
+#[test]
+fn both_sides_abandon_copy_after_longer_silence() {
+    let (leader, follower) = interrupted_copy(Rule::Vote, 70);
+    assert_eq!((leader.machine.sent_copy(n(2)), follower.machine.role()), (None, RoleName::Candidate));
+}
+
+#[test]
+fn follower_does_not_wait_for_sender_that_has_ended_or_resigned() {
+    let ends: [fn(&mut TestNode); 2] = [
+        |follower| drop(follower.observe(Observation::Refused(n(1)))),
+        |follower| drop(follower.receive(1, 1, Body::Alive { last: Position::ORIGIN, leader: None })),
+    ];
+    for end in ends {
+        let (_, mut follower) = interrupted_copy(Rule::Vote, 7);
+        end(&mut follower);
+        follower.fire(Timer::Election);
+        assert_eq!(follower.machine.role(), RoleName::Candidate);
+    }
+}
+
+#[test]
+fn retries_wait_for_the_round_trip() {
+    let narrow = Duration::from_secs(6)..=Duration::from_millis(6100);
+    let mut candidate = TestNode::new(Config { rule: Rule::Vote, election_timeout: narrow, ..config(2) });
+    candidate.observe(Observation::RoundTrip(n(1), 2 * DELAY));
+    assert_eq!(candidate.fire(Timer::Election).timers[&Timer::Election], 4 * DELAY..=6 * DELAY);
+    let mut leader = leader(config(1));
+    leader.observe(Observation::RoundTrip(n(2), 2 * DELAY));
+    for is_resent in [false, true] {
+        leader.advance_time(2 * DELAY);
+        assert_eq!(!sent_to(&leader.fire(Timer::Resend), 2).is_empty(), is_resent);
+    }
+}
+
 #[test]
 fn lease_rests_on_no_pulse_and_does_not_grow() {
     let mut node = leader(Config { rule: Rule::Vote, ..config(1) });
     node.appended(2, 1);
     node.advance_time(node.machine.config().timeout());
-    observe(&mut node, Observation::RoundTrip(n(2), Duration::from_secs(4)));
-    observe(&mut node, Observation::Pulse(n(2)));
-    observe(&mut node, Observation::Receiving(n(2)));
+    node.observe(Observation::RoundTrip(n(2), Duration::from_secs(4)));
+    node.observe(Observation::Pulse(n(2)));
+    node.observe(Observation::Receiving(n(2)));
     assert_eq!(*node.machine.election_timeout().start(), Duration::from_secs(10));
     assert!(!node.machine.leads(node.now));
     node.machine.fix_timeouts();
@@ -140,7 +222,7 @@ fn part_of_message_is_contact_and_pulse_is_not() {
         let mut follower = TestNode::new(config(2));
         follower.append(1, Position::ORIGIN, entries(1, 1..=1, "a"), 1);
         follower.advance_time(follower.machine.config().timeout());
-        observe(&mut follower, observation);
+        follower.observe(observation);
         assert_eq!(follower.machine.has_live_leader(follower.now), is_contact);
     }
 }
