@@ -1,18 +1,38 @@
 //! Adapts the timing to the [measured links](crate::patience).
 //!
 //! The wait for a peer can grow, but a lease cannot: it rests on the configured timeout, which a restarted voter also waits for. On a far
-//! link, a leader renews its lease more often instead. A pulse is no contact, because it shows nothing about [one-way links](crate::one_way).
+//! link, a leader renews its lease more often instead, and on both lanes, because a lost packet delays only its own connection. An odd
+//! number of nanoseconds in `sent` selects the urgent lane, so the acknowledgement takes the same lane.
+//!
+//! A pulse is no contact, because it shows nothing about [one-way links](crate::one_way).
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use super::state::{Bully, Role};
-use super::types::Id;
+use super::message::{Body, Message};
+use super::state::{Bully, Peer, Role};
+use super::types::{Id, Term};
 use crate::patience::Patience;
-use crate::protocol::Time;
+use crate::protocol::{Effects, Time};
 
-/// On a far link, a leader with a lease sends this many heartbeats in each interval.
-const FAR_HEARTBEATS: u32 = 4;
+/// On a far link, a leader with a lease sends this many heartbeats in each interval. TCP detects a loss by the packets that follow it.
+const FAR_HEARTBEATS: u32 = 6;
+/// How long a node reports that a lease was too short.
+const ADVICE_LIFETIME: Duration = Duration::from_mins(10);
+
+pub(super) fn is_urgent(message: &Message) -> bool {
+    let (Body::Coordinator { sent, .. } | Body::Following { sent }) = message.body else { return false };
+    message.term > Term(0) && sent != for_main_lane(sent)
+}
+
+/// Rounds down to an even number of nanoseconds. An earlier time can only shorten a lease.
+pub(super) fn for_main_lane(now: Time) -> Time {
+    earlier_by_nanos(now, now.since_epoch().subsec_nanos() % 2)
+}
+
+fn earlier_by_nanos(time: Time, nanos: u32) -> Time {
+    Time::after_epoch(time.since_epoch().saturating_sub(Duration::from_nanos(nanos.into())))
+}
 
 impl Bully {
     /// Returns the measurements of the links.
@@ -30,14 +50,28 @@ impl Bully {
     /// If the timeout is too short for the link to a peer and cannot grow, returns one that is long enough, and that peer.
     #[doc(hidden)]
     pub fn timeout_advice(&self) -> Option<(Duration, Id)> {
-        let advice = |peer: &Id| {
+        let advice = |(id, peer): (&Id, &Peer)| {
             // A lease should outlast the replacement of a lost heartbeat.
-            let round_trip =
-                self.patience.round_trip(*peer).filter(|took| self.config.quorum && 3 * *took > self.config.lease());
+            let round_trip = peer.last_late_response.and(self.patience.round_trip(*id));
             let for_lease = round_trip.map(|took| self.config.heartbeat + self.config.grace + 3 * took);
-            Some((self.patience.advice(*peer).max(for_lease)?, *peer))
+            Some((self.patience.advice(*id).max(for_lease.filter(|enough| *enough > self.config.timeout))?, *id))
         };
-        self.peers.keys().filter_map(advice).max()
+        self.peers.iter().filter_map(advice).max()
+    }
+
+    /// Records that a vote or an acknowledgement has arrived after the end of the lease that needed it.
+    pub(super) fn on_late_response(&mut self, now: Time, from: Id) {
+        if let Some(peer) = self.peers.get_mut(&from).filter(|_| self.patience.round_trip(from).is_some()) {
+            peer.last_late_response = Some(now);
+        }
+    }
+
+    /// Lets old measurements fade.
+    pub(super) fn age_measurements(&mut self, now: Time) {
+        self.patience.advance(now);
+        for peer in self.peers.values_mut() {
+            peer.last_late_response.take_if(|at| now.since(*at) >= ADVICE_LIFETIME);
+        }
     }
 
     /// Returns the silence after which a peer counts as down.
@@ -51,12 +85,25 @@ impl Bully {
         *usual.start() + growth..=*usual.end() + growth
     }
 
-    /// TCP needs up to two further round trips to replace a lost heartbeat, and the lease should outlast that.
-    pub(super) fn heartbeat_interval(&self) -> Duration {
-        let heartbeat = self.config.heartbeat;
+    /// Returns true if this node has a lease that might not outlast a lost heartbeat. TCP needs up to two round trips to replace it.
+    fn has_tight_lease(&self) -> bool {
         let has_lease = self.config.quorum && matches!(self.role, Role::Leader { .. });
-        let is_far = self.longest_round_trip().is_some_and(|took| heartbeat + 3 * took > self.config.lease());
-        if has_lease && is_far { heartbeat / FAR_HEARTBEATS } else { heartbeat }
+        has_lease
+            && self.longest_round_trip().is_some_and(|took| self.config.heartbeat + 3 * took > self.config.lease())
+    }
+
+    pub(super) fn heartbeat_interval(&self) -> Duration {
+        self.config.heartbeat / if self.has_tight_lease() { FAR_HEARTBEATS } else { 1 }
+    }
+
+    pub(super) fn broadcast_heartbeat(&self, now: Time, out: &mut Effects<Self>) {
+        let body = self.heartbeat_body(now);
+        self.broadcast(body, out);
+        if let Body::Coordinator { sent, reason } = body
+            && self.has_tight_lease()
+        {
+            self.broadcast(Body::Coordinator { sent: earlier_by_nanos(sent, 1), reason }, out);
+        }
     }
 
     /// Returns true if slow disks have used up so much of a first lease that it would end before a heartbeat is acknowledged.

@@ -209,6 +209,9 @@ impl Bully {
 
     pub(super) fn on_vote(&mut self, now: Time, from: Id, term: Term, sent: Time, out: &mut Effects<Self>) {
         let is_current_term = term == self.term();
+        if self.leader().is_none() && now.since(sent) >= self.config.lease() {
+            self.on_late_response(now, from);
+        }
         if let Role::AwaitingVotes { votes, .. } = &mut self.role
             && is_current_term
         {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::contact::for_main_lane;
 use super::message::{Body, Event, Promise, Reason, Timer};
 use super::state::{Bully, Role};
 use super::types::{Id, Term};
@@ -29,7 +30,7 @@ impl Bully {
         }
         self.role = Role::Leader { term, reason, acks };
         out.emit(Event::Leader { leader: self.config.id, term, reason });
-        self.broadcast(self.heartbeat_body(now), out);
+        self.broadcast_heartbeat(now, out);
         self.reset_lease_timer(now, out);
     }
 
@@ -43,14 +44,14 @@ impl Bully {
 
     /// Sends heartbeats to all peers, and marks timed-out peers as down (procedure Check in Garcia-Molina 1982).
     pub(super) fn on_heartbeat_timer(&mut self, now: Time, out: &mut Effects<Self>) {
-        self.patience.advance(now);
+        self.age_measurements(now);
         let interval = self.heartbeat_interval();
         out.set_timer(Timer::Heartbeat, interval..=interval);
         self.review_links(now);
         if !self.config.quorum && matches!(self.role, Role::Leader { .. }) && self.one_way.is_cut_off(self.own_side()) {
             self.step_down(now, Reason::LostQuorum, out);
         }
-        self.broadcast(self.heartbeat_body(now), out);
+        self.broadcast_heartbeat(now, out);
         let timeout = self.peer_timeout();
         for (id, peer) in &mut self.peers {
             if peer.is_alive && now.since(peer.last_contact) >= timeout {
@@ -63,9 +64,9 @@ impl Bully {
         }
     }
 
-    pub(super) const fn heartbeat_body(&self, now: Time) -> Body {
+    pub(super) fn heartbeat_body(&self, now: Time) -> Body {
         match self.role {
-            Role::Leader { reason, .. } => Body::Coordinator { sent: now, reason },
+            Role::Leader { reason, .. } => Body::Coordinator { sent: for_main_lane(now), reason },
             Role::Follower { .. } | Role::Candidate { .. } | Role::AwaitingVotes { .. } | Role::Leaving { .. } => {
                 Body::Alive
             }
@@ -194,6 +195,10 @@ impl Bully {
             let latest = acks.entry(from).or_insert(sent);
             *latest = sent.max(*latest);
             self.reset_lease_timer(now, out);
+        } else if let Role::Leaving { reason, .. } | Role::Follower { reason, .. } = self.role
+            && reason == Reason::LostQuorum
+        {
+            self.on_late_response(now, from);
         }
     }
 

@@ -43,6 +43,8 @@ pub(super) struct Peer {
     /// Arrival time of the peer's last message. Initially the start time of this node.
     pub(super) last_contact: Time,
     pub(super) is_alive: bool,
+    /// When a response of the peer last came too late for a lease.
+    pub(super) last_late_response: Option<Time>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -78,7 +80,7 @@ impl Bully {
     pub fn recover(config: Config, records: impl IntoIterator<Item = Promise>) -> Result<Self, ConfigError> {
         config.validate()?;
         let vote = records.into_iter().max_by_key(|vote| vote.term);
-        let unheard = Peer { last_contact: Time::ZERO, is_alive: false };
+        let unheard = Peer { last_contact: Time::ZERO, is_alive: false, last_late_response: None };
         let peers = config.peers.iter().map(|peer| (*peer, unheard)).collect();
         Ok(Self {
             highest_term: vote.map_or(Term(0), |vote| vote.term),

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use super::config::Config;
-use super::invariants;
 use super::message::{Body, Command, Event, Message, Promise, Reason, Timer};
 use super::state::{Bully, Role};
 use super::types::{Id, Term};
+use super::{contact, invariants};
 use crate::one_way::Pinging;
 use crate::protocol::{Audience, Effects, Input, Observation, Protocol, Time};
 
@@ -38,6 +38,10 @@ impl Protocol for Bully {
 
     fn audience(&self) -> Audience<Id> {
         Audience::All
+    }
+
+    fn is_urgent(message: &Message) -> bool {
+        contact::is_urgent(message)
     }
 }
 
