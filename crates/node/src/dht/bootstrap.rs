@@ -94,10 +94,10 @@ pub(super) async fn stay_joined(
                 .bootstrap
                 .send_modify(|state| (state.has_addresses, state.bypassed_nodes) = (true, Some(endpoints)));
         }
-        // Warn only from the second failed attempt on. During the first attempt, the other nodes may still be starting.
-        // On a far link, joining takes longer than two attempts, although a node has responded.
+        // Warn only from the third attempt on. The other nodes may still be starting, and a lost query is repeated after a second.
+        // On a far link, joining takes longer than that, although a node has responded.
         let has_never_joined = state.borrow().known.is_empty();
-        if pause > RETRY && last_warning != problem && has_never_joined && knows_none().await.unwrap_or(false) {
+        if pause > 2 * RETRY && last_warning != problem && has_never_joined && knows_none().await.unwrap_or(false) {
             tracing::warn!("{problem}. Retrying until a node answers");
             last_warning = problem;
         }

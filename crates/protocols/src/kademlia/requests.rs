@@ -70,7 +70,7 @@ impl Kademlia {
             if skip_crowds(searching, |family| self.networks.get(&family).map(Box::as_ref)) || searching.widen() {
                 continue;
             }
-            searching.wait_ends = searching.waits_until().filter(|until| *until > now);
+            searching.wait_ends = searching.waits_until(self.round_trips.holder_timeout()).filter(|until| *until > now);
             let Some(until) = searching.wait_ends else { return self.end_search(id, false, out) };
             for next in searching.take_repeats() {
                 self.start_query(now, next.at, next.id, Purpose::Search { search: id, next, wants_both: false }, out);

@@ -11,6 +11,9 @@ const INITIAL_TIMEOUT: Duration = Duration::from_secs(1);
 const MIN_TIMEOUT: Duration = Duration::from_millis(100);
 /// Upper limit of the query timeout. Instead of waiting longer, a search can query other nodes.
 const MAX_TIMEOUT: Duration = Duration::from_secs(2);
+/// Limits of the wait for a slow node that is close to the target and may have the newest version of an item.
+const MIN_HOLDER_TIMEOUT: Duration = Duration::from_secs(1);
+const MAX_HOLDER_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Default)]
 pub(super) struct RoundTrips {
@@ -35,11 +38,25 @@ impl RoundTrips {
         let own = last.map_or(MAX_TIMEOUT, |last| last * 2 + MIN_TIMEOUT / 2);
         usual.min(own).clamp(MIN_TIMEOUT, MAX_TIMEOUT)
     }
+
+    /// Returns the wait for a close node. It outlasts the timeout of a lost query, the fallback query, and the repeat.
+    pub(super) fn holder_timeout(&self) -> Duration {
+        (5 * self.smoothed.unwrap_or_default()).clamp(MIN_HOLDER_TIMEOUT, MAX_HOLDER_TIMEOUT)
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn wait_for_holder_on_far_link_outlasts_repeat() {
+        let round_trip = Duration::from_millis(400);
+        let mut trips = RoundTrips::default();
+        assert_eq!(trips.holder_timeout(), MIN_HOLDER_TIMEOUT);
+        trips.on_response(round_trip);
+        assert!(trips.holder_timeout() >= trips.timeout(None) + 2 * round_trip);
+    }
 
     #[test]
     fn fast_node_gets_shorter_timeout() {

@@ -16,8 +16,6 @@ use crate::protocol::Time;
 /// Number of nodes that must respond without the item before a search reports the item as missing. The closest nodes alone are not enough,
 /// because they may have joined the network after the item was stored.
 const WIDE_SEARCH_NODES: usize = 3 * K;
-/// How long a search waits for a slow node that is close to the target and may have the newest version of the item.
-const SLOW_HOLDER_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct SearchState {
@@ -181,9 +179,9 @@ impl SearchState {
     }
 
     /// Returns the time until which the search must wait for close nodes that have not responded, because they may have the item.
-    pub(super) fn waits_until(&self) -> Option<Time> {
+    pub(super) fn waits_until(&self, timeout: Duration) -> Option<Time> {
         let latest = self.overdue_holders().iter().map(|node| self.overdue[node].sent_at).max();
-        latest.map(|sent| sent + SLOW_HOLDER_TIMEOUT).filter(|_| !mutant!("dht_slow_holder_ignored"))
+        latest.map(|sent| sent + timeout).filter(|_| !mutant!("dht_slow_holder_ignored"))
     }
 
     /// Returns the timed-out queries to send again, because a query or its response may have been lost. Each is repeated only once.
