@@ -136,7 +136,7 @@ fn row(addr: &str, status: &Result<Status, Error>, nodes: &Statuses) -> String {
             "{:<12} {:<22} {:<10} {:>6} {:<12} {:>10} {:>10} {:>8}  {}",
             cell(Some(&status.id)),
             escaped(addr),
-            cell(Some(&status.role)),
+            cell(Some(state(status))),
             cell(status.program.map(|_| status.term)),
             cell(status.leader.as_ref()),
             cell(status.last_index),
@@ -151,6 +151,11 @@ fn row(addr: &str, status: &Result<Status, Error>, nodes: &Statuses) -> String {
             format!("{:<12} {:<22} {state:<10} {}", cell(id), escaped(addr), cell(Some(error)))
         }
     }
+}
+
+/// Returns the role for people, who would take a learner for a follower, and a removed member for a candidate.
+fn state(status: &Status) -> &str {
+    status.json["nonVoter"].as_str().filter(|_| status.role != "halted").unwrap_or(&status.role)
 }
 
 /// Returns true if a health message does not fit into the table.
@@ -227,6 +232,14 @@ mod tests {
             |id: &str, health: &str| json!({ "nodeId": id, "leaderId": "n1", "health": health, "members": [] });
         let lines = warnings(&nodes(&[status("n1", &long), status("n2", short), status("n3", &long)]));
         assert_eq!(lines, [format!("n1, n3: {long}")]);
+    }
+
+    #[test]
+    fn learner_is_not_shown_as_follower() {
+        for (role, shown) in [("follower", "learner"), ("halted", "halted")] {
+            let status = Status::from_json(json!({ "nodeId": "n4", "state": role, "nonVoter": "learner" }));
+            assert_eq!(state(&status), shown);
+        }
     }
 
     #[test]

@@ -157,7 +157,7 @@ fn node_rejects_writes_while_disk_is_full() {
         assert!(response.clone().expect(503).error().contains("no space left"), "{response:?}");
         assert!(response.header("retry-after").is_some());
     }
-    node.get("/metrics").expect(200);
+    assert!(node.get("/metrics").expect(200).text().contains("netbelt_raft_has_leader 0"));
     node.process.err.line_with("no space left");
 
     // The node can start on a full disk. After the disk grows, the node has all its data and accepts writes again.

@@ -117,6 +117,13 @@ fn configured_timeout_stays_and_warning_names_a_longer_one() {
     let advice = logged.split_once("Omit --election-timeout, or raise it to ").unwrap().1;
     assert!(advice.split_once("ms..").unwrap().0.parse::<u32>().unwrap() >= 500, "{logged}");
     assert!(status(nodes[0].addr).unwrap()["warnings"].to_string().contains("Omit --election-timeout"));
+    let [node, mut second, mut third] = nodes;
+    second.stop();
+    third.stop();
+    eventually("the advice in place of a leader", || {
+        let health = node.get("/health").text();
+        if health.contains("no leader: the election timeout of 150ms") { Ok(()) } else { Err(health) }
+    });
 }
 
 #[test]

@@ -136,7 +136,7 @@ fn member_that_missed_its_removal_ends_streams_and_rejects_stale_reads() {
     let mut grpc = Http::connect(node.addr).unwrap();
     grpc.send("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").unwrap();
     assert_eq!(grpc.until_closed().unwrap_or_default(), b"", "a gRPC client would take the node for ready");
-    node.get("/status").expect(200);
+    assert_eq!(node.get("/status").expect(200).json()["nonVoter"], "removed");
     node.request("POST", "/v3/maintenance/status", "{}").expect(200);
     assert_backup_has_key(node, &["--stale"]);
     assert_etcd_backup_ends(node);
@@ -185,6 +185,7 @@ fn idle_leader_whose_directory_was_moved_gives_way() {
     cluster.node(follower).set("k", "new");
     let node = cluster.node(leader);
     assert_eq!(node.get("/status").json()["state"], "halted");
+    assert!(node.get("/metrics").text().contains("role{role=\"leader\"} 0"));
     assert!(node.get("/snapshot").expect(503).error().contains("--stale"));
     assert_etcd_backup_ends(node);
     assert_backup_has_key(node, &["--stale"]);

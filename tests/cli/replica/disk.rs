@@ -19,6 +19,11 @@ fn node_without_its_log_acknowledges_no_write_but_gives_a_dump() {
     let write = put(&node, "/key/other", "2");
     assert!(matches!(write.status, 503 | 504) && write.error().contains("deleted, moved or replaced"), "{write:?}");
     assert!(get(&node, "/health").expect(503).text().contains("deleted, moved or replaced"));
+    let metrics = get(&node, "/metrics").text();
+    assert!(
+        ["has_leader 0", "is_leader 0", "{role=\"leader\"} 0"].iter().all(|line| metrics.contains(line)),
+        "{metrics}"
+    );
     let mut dump = replica_node();
     dump.args(["dump", "--local", &node.addr.to_string()]);
     assert!(run(dump).expect(0).stdout.contains("kept"));

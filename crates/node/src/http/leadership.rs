@@ -34,6 +34,11 @@ pub(super) struct TimedStatus<S> {
 /// The start of the health message of a node that lacks nothing but a leader.
 pub(super) const NO_LEADER: &str = "no leader";
 
+/// Returns that health message, with the warning about a timeout that is too short for an election.
+pub(super) fn no_leader(timeout_warning: Option<String>) -> String {
+    timeout_warning.map_or_else(|| NO_LEADER.to_owned(), |warning| format!("{NO_LEADER}: {warning}"))
+}
+
 /// Returns the field `healthCode`, by which clients recognise that state.
 pub(super) fn health_code(health: &str) -> Option<&'static str> {
     health.starts_with(NO_LEADER).then_some("no_leader")

@@ -29,8 +29,18 @@ pub(super) trait Monitored<P>: Clone + Send + Sync + 'static {
         true
     }
     /// Returns the metrics in the OpenMetrics text format.
-    fn metrics_of(&self, machine: &P) -> String;
+    fn metrics_of(&self, machine: &P, is_halted: bool) -> String;
     fn disk(&self) -> Option<&DiskMetrics>;
+}
+
+/// The progress of a full copy.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Transfer {
+    pub(super) bytes: u64,
+    /// An upper bound, which only the leader has.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) total_bytes: Option<u64>,
 }
 
 pub(super) fn handles_path(path: &str) -> bool {
@@ -48,7 +58,7 @@ pub(super) async fn get<P: Protocol>(
     let health = match request.uri().path() {
         "/events" => return feed.start(request),
         "/metrics" => {
-            let text = inspect_with_timeout(handle, move |machine| own.metrics_of(machine)).await?;
+            let text = inspect_with_timeout(handle, move |machine| own.metrics_of(machine, halted.is_some())).await?;
             return Ok(of_type("application/openmetrics-text; version=1.0.0; charset=utf-8", Bytes::from(text).into()));
         }
         "/status" => {

@@ -50,6 +50,9 @@ fn node_rejects_membership_requests_before_it_has_joined() {
         assert!(response.header("retry-after").is_some(), "{method} {path}");
     }
     assert_eq!(node.get("/members?consistency=stale").expect(200).json(), json!({ "members": [] }));
+    node.process.err.line_with("cannot join the cluster");
+    let health = node.get("/readyz").expect(503).json()["status"].to_string();
+    assert!(health.contains("cannot connect to 127.0.0.1:1") && !health.contains("refused by"), "{health}");
 }
 
 #[test]

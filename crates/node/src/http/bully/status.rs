@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::protocol::{BullyProtocol, PROTOCOL, name_of};
-use crate::http::leadership::{NO_LEADER, health_code};
+use crate::http::leadership::{health_code, no_leader};
 use crate::http::metrics::{self, NodeMetrics, gauge};
 use crate::http::monitor::{HEALTHY, Monitored, fractional_ms, ms};
 use crate::http::roster::Roster;
@@ -138,11 +138,11 @@ impl Monitored<Bully> for NodeInfo {
         match (machine.leader(), stands_still) {
             (_, Some(why)) => why,
             (Some(_), None) => HEALTHY.to_owned(),
-            (None, None) => self.roster.refusal().unwrap_or_else(|| NO_LEADER.to_owned()),
+            (None, None) => self.roster.refusal().unwrap_or_else(|| no_leader(timeout_warning(machine))),
         }
     }
 
-    fn metrics_of(&self, machine: &Bully) -> String {
+    fn metrics_of(&self, machine: &Bully, _: bool) -> String {
         let mut registry = Registry::with_prefix("netbelt_bully");
         if let Some(disk) = &self.disk {
             metrics::register_disk(&mut registry, "promise", disk);

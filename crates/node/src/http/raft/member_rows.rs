@@ -4,6 +4,7 @@ use serde::Serialize;
 
 use super::figures::Served;
 use super::members_table::Members;
+use crate::http::monitor::{Transfer, fractional_ms};
 use crate::http::upgrade::Version;
 use crate::net::identity::data_dir::{FORMAT, STORE_FORMAT};
 use crate::net::identity::random_id::MemberAddr;
@@ -33,15 +34,6 @@ pub(in crate::http) struct Member {
     /// The member's netbelt version, if known. This node does not remember it across restarts.
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     version: Option<Version>,
-}
-
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct Transfer {
-    bytes: u64,
-    /// An upper bound, which only the leader has.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    total_bytes: Option<u64>,
 }
 
 impl Member {
@@ -75,7 +67,7 @@ pub(in crate::http) fn rows(machine: &Replicated<impl Served>, members: &Members
         };
         let round_trip = raft.patience().round_trip(*id).filter(|_| link.is_some_and(|link| link.is_up));
         Member {
-            round_trip_ms: round_trip.map(|took| took.as_micros() as f64 / 1e3),
+            round_trip_ms: round_trip.map(fractional_ms),
             transfer,
             id: id.as_str().to_owned(),
             addr,

@@ -33,6 +33,8 @@ pub struct Members {
     view: watch::Sender<View>,
     /// Locked while this node's request to join is in flight.
     pub(crate) joining: tokio::sync::Mutex<()>,
+    /// Why the latest request to join has failed.
+    pub(crate) join_failure: watch::Sender<Option<String>>,
     /// The name of a user's service, or `None` for the key-value store.
     pub(crate) service: Option<&'static str>,
     pub(crate) keyring: Option<Arc<Keyring>>,
@@ -83,6 +85,7 @@ impl Members {
             advertised_addr: Mutex::default(),
             view,
             joining: tokio::sync::Mutex::default(),
+            join_failure: watch::Sender::default(),
             service,
             keyring,
             quota: None,

@@ -166,12 +166,7 @@ fn find(info: &NodeInfo, machine: &StoreNode) -> Option<Outage> {
         info.members.known_peers().forget_removal(); // it came from a lagging peer
         return None;
     }
-    // The leader stops sending to a removed member, so the member's log often lacks the removal.
-    // A joining member passes through older configurations without it.
-    let was_member = machine.raft().log().earlier_configuration().is_none_or(|earlier| earlier.contains(info.id));
-    let log_has_removal = leader.is_none() && was_member && !members.is_empty() && !members.contains_key(&info.id);
-    let removal = log_has_removal.then(|| format!("{} was removed from the cluster", info.id));
-    Some(if let Some(why) = removal.or_else(|| info.members.known_peers().removal()) {
+    Some(if let Some(why) = info.removal(machine.raft()) {
         Outage { kind: Kind::Removed, why, lacks_only_leader: false }
     } else {
         let lacks_only_leader = leader.is_none() && !is_stalled;

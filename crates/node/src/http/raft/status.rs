@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::figures::Served;
 use super::member_rows::{Member, data_format, rows};
 use super::members_table::Members;
-use crate::http::leadership::{NO_LEADER, health_code};
+use crate::http::leadership::{health_code, no_leader};
 use crate::http::metrics::{self, NodeMetrics, gauge};
 use crate::http::monitor::{HEALTHY, Monitored};
 use crate::http::quota::{Quota, Usage};
@@ -51,6 +51,9 @@ pub struct Status {
     data_format: u32,
     protocol: u32,
     state: &'static str,
+    /// `learner` or `removed`. The `state` of these nodes is that of Raft's state machine.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    non_voter: Option<&'static str>,
     term: u64,
     leader_id: Option<String>,
     voted_for: Option<String>,
@@ -99,8 +102,20 @@ impl<A: Served> Monitored<Replicated<A>> for NodeInfo {
         machine.has_caught_up()
     }
 
-    fn metrics_of(&self, machine: &Replicated<A>) -> String {
-        self.metrics(machine)
+    fn metrics_of(&self, machine: &Replicated<A>, is_halted: bool) -> String {
+        let mut registry = Registry::with_prefix("netbelt_raft");
+        let disk = self.disk.clone();
+        metrics::register_disk(&mut registry, "batch", &disk);
+        registry.register("log_segments", "Segment files that the log has", disk.segments);
+        registry.register(
+            "snapshots",
+            "Snapshots that this node has made durable, its own and its leader's",
+            disk.snapshots,
+        );
+        registry.register("fsync_entries", "Log entries made durable by one fdatasync", disk.batch_entries);
+        let mut numbers = collect_metrics(self, machine, is_halted);
+        numbers.gauges.extend(self.usage(machine).into_iter().flat_map(Usage::gauges));
+        metrics::text(registry, numbers)
     }
 
     fn disk(&self) -> Option<&DiskMetrics> {
@@ -125,6 +140,7 @@ impl NodeInfo {
             data_format: data_format(machine),
             protocol: PROTOCOL,
             state,
+            non_voter: self.non_voter(raft),
             term: raft.hard_state().current_term.0,
             leader_id: leader.map(name),
             voted_for: raft.hard_state().voted_for.map(name),
@@ -152,19 +168,25 @@ impl NodeInfo {
 
     /// Returns the metrics in the OpenMetrics text format.
     pub fn metrics<A: Served>(&self, machine: &Replicated<A>) -> String {
-        let mut registry = Registry::with_prefix("netbelt_raft");
-        let disk = self.disk.clone();
-        metrics::register_disk(&mut registry, "batch", &disk);
-        registry.register("log_segments", "Segment files that the log has", disk.segments);
-        registry.register(
-            "snapshots",
-            "Snapshots that this node has made durable, its own and its leader's",
-            disk.snapshots,
-        );
-        registry.register("fsync_entries", "Log entries made durable by one fdatasync", disk.batch_entries);
-        let mut numbers = collect_metrics(self, machine);
-        numbers.gauges.extend(self.usage(machine).into_iter().flat_map(Usage::gauges));
-        metrics::text(registry, numbers)
+        self.metrics_of(machine, self.disk.loss().is_some())
+    }
+
+    /// Returns a message if this node was removed from its cluster.
+    pub(super) fn removal(&self, raft: &Raft) -> Option<String> {
+        let members = raft.configuration().members();
+        // The leader stops sending to a removed member, so the member's log often lacks the removal.
+        // A joining member passes through older configurations without it.
+        let was_member = raft.log().earlier_configuration().is_none_or(|earlier| earlier.contains(self.id));
+        let is_in_log = raft.leader().is_none() && was_member && !members.is_empty() && !members.contains_key(&self.id);
+        let removal = is_in_log.then(|| format!("{} was removed from the cluster", self.id));
+        removal.or_else(|| self.members.known_peers().removal())
+    }
+
+    fn non_voter(&self, raft: &Raft) -> Option<&'static str> {
+        if raft.leader().is_none() && self.removal(raft).is_some() {
+            return Some("removed");
+        }
+        raft.configuration().members().get(&self.id).filter(|member| !member.voter).map(|_| "learner")
     }
 
     pub(super) fn usage<A: Served>(&self, machine: &Replicated<A>) -> Option<Usage> {
@@ -190,6 +212,9 @@ impl NodeInfo {
 
     /// Returns a hint for the operator of a node that has not received the cluster's member list yet.
     fn join_hint(&self) -> String {
+        if let Some(failure) = self.members.join_failure.borrow().as_ref() {
+            return failure.clone();
+        }
         match self.members.known_peers().cluster() {
             Some(cluster) => format!(
                 "the leader of cluster {cluster} has not connected to {}. If the others cannot reach this address, start the node \
@@ -244,7 +269,7 @@ impl NodeInfo {
                     format!("not a member of a cluster yet: {}", self.join_hint())
                 }
                 None if !configuration.contains(self.id) => format!("{} was removed from the cluster", self.id),
-                None => NO_LEADER.to_owned(),
+                None => no_leader(timeout_warning(machine.raft())),
             },
         }
     }
@@ -267,10 +292,10 @@ pub(crate) fn usage<A: Served>(machine: &Replicated<A>, quota: &Quota) -> Usage 
     quota.usage(bytes, |id| machine.raft().configuration().contains(id))
 }
 
-fn collect_metrics(info: &NodeInfo, machine: &Replicated<impl Served>) -> NodeMetrics {
+fn collect_metrics(info: &NodeInfo, machine: &Replicated<impl Served>, is_halted: bool) -> NodeMetrics {
     let figures = machine.application().figures();
     let raft = machine.raft();
-    let has_leader = raft.leader().is_some() && info.disk.loss().is_none();
+    let has_leader = raft.leader().is_some() && !is_halted;
     let is_leader = has_leader && raft.role() == netbelt_protocols::raft::RoleName::Leader;
     let links = info.members.links().states();
     let links_up = links.values().filter(|link| link.is_up).count();
@@ -312,7 +337,7 @@ fn collect_metrics(info: &NodeInfo, machine: &Replicated<impl Served>) -> NodeMe
                 links.values().map(|link| link.dropped).sum(),
             ),
         ],
-        role: raft.role().as_str(),
+        role: if is_halted { "halted" } else { raft.role().as_str() },
         peer_gauges: vec![(
             "match_index",
             "How far a follower's log is known to match, on the leader",

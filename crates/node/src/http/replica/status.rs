@@ -10,9 +10,9 @@ use tokio::time::Instant;
 use super::ReplicaProtocol;
 use super::rejected::RejectedFiles;
 use super::values::text;
-use crate::http::leadership::{NO_LEADER, health_code};
+use crate::http::leadership::{NO_LEADER, health_code, no_leader};
 use crate::http::metrics::{self, Metric, NodeMetrics, gauge};
-use crate::http::monitor::{HEALTHY, Monitored, fractional_ms, ms};
+use crate::http::monitor::{HEALTHY, Monitored, Transfer, fractional_ms, ms};
 use crate::http::quota::{Quota, Usage};
 use crate::http::roster::Roster;
 use crate::net::disk::Reserve;
@@ -154,15 +154,6 @@ struct PeerStatus {
     transfer: Option<Transfer>,
 }
 
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct Transfer {
-    bytes: u64,
-    /// An upper bound, which only the leader has.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    total_bytes: Option<u64>,
-}
-
 pub(crate) fn timeout_warning(machine: &Replica) -> Option<String> {
     let advice = machine.peers().filter_map(|(peer, _)| Some((machine.patience().advice(peer)?, peer)));
     let (enough, peer) = advice.max()?;
@@ -270,7 +261,8 @@ impl Monitored<Replica> for NodeInfo {
             }
             Some(_) => HEALTHY.to_owned(),
             None => {
-                self.roster.refusal().or_else(|| self.unnamed_peers_message()).unwrap_or_else(|| NO_LEADER.to_owned())
+                let cause = self.roster.refusal().or_else(|| self.unnamed_peers_message());
+                cause.unwrap_or_else(|| no_leader(timeout_warning(machine)))
             }
         }
     }
@@ -279,14 +271,14 @@ impl Monitored<Replica> for NodeInfo {
         machine.lag(self.clock().read()).is_some() && !machine.is_resyncing()
     }
 
-    fn metrics_of(&self, machine: &Replica) -> String {
+    fn metrics_of(&self, machine: &Replica, is_halted: bool) -> String {
         let mut registry = Registry::with_prefix("netbelt_replica");
         let disk = self.disk.clone();
         metrics::register_disk(&mut registry, "batch", &disk);
         registry.register("fsync_entries", "Log entries that one fdatasync made durable", disk.batch_entries);
         registry.register("log_segments", "Segment files of the log", disk.segments);
         registry.register("snapshots", "Snapshots that this node has made durable", disk.snapshots);
-        let mut numbers = collect_metrics(self, machine);
+        let mut numbers = collect_metrics(self, machine, is_halted);
         numbers.gauges.extend(self.usage(machine).into_iter().flat_map(Usage::gauges));
         metrics::text(registry, numbers)
     }
@@ -372,11 +364,12 @@ type PeerGauge = fn(&FollowerStatus) -> u64;
 pub const SEMI_SYNC_WITHOUT_VOTE: &str = "--replication semi-sync can lose acknowledged writes without --rule vote: a node \
                                           that does not have such a write can become the leader";
 
-fn collect_metrics(info: &NodeInfo, machine: &Replica) -> NodeMetrics {
+fn collect_metrics(info: &NodeInfo, machine: &Replica, is_halted: bool) -> NodeMetrics {
     let reports = info.roster.reports();
     let links_up = reports.values().filter(|report| report.is_connected).count();
     let (counters, now) = (machine.counters(), info.clock().read());
-    let is_leader = machine.role() == RoleName::Leader;
+    let has_leader = machine.leader().is_some() && !is_halted;
+    let is_leader = has_leader && machine.role() == RoleName::Leader;
     let lag_ms = machine.lag(now).map_or(-1, |lag| gauge(ms(lag)));
     let of_followers: [Metric<PeerGauge>; 4] = [
         ("follower_lag_entries", "On the leader: log entries that a follower does not have", |follower| {
@@ -400,7 +393,7 @@ fn collect_metrics(info: &NodeInfo, machine: &Replica) -> NodeMetrics {
         gauges: vec![
             ("term", "Current term", gauge(machine.term().0)),
             ("is_leader", "1 if this node is the leader, else 0", i64::from(is_leader)),
-            ("has_leader", "1 if this node knows the leader, else 0", i64::from(machine.leader().is_some())),
+            ("has_leader", "1 if this node knows the leader, else 0", i64::from(has_leader)),
             ("last_offset", "Offset of the last log entry", gauge(machine.log().last().offset.0)),
             (
                 "commit_offset",
@@ -461,7 +454,7 @@ fn collect_metrics(info: &NodeInfo, machine: &Replica) -> NodeMetrics {
         ],
         peer_gauges: of_peers.into_iter().chain(of_followers).collect(),
         roles: [RoleName::Follower, RoleName::Candidate, RoleName::Leader].map(RoleName::as_str).to_vec(),
-        role: machine.role().as_str(),
+        role: if is_halted { "halted" } else { machine.role().as_str() },
     }
 }
 

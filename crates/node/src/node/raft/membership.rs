@@ -83,6 +83,11 @@ pub(super) async fn record_switch(node: Handle<Replicated<impl Served>>, dir: Pa
     }
 }
 
+/// The reason with which a member has rejected a request to join.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct Refused(String);
+
 /// Joins a cluster through the node with the address `at`.
 pub(super) struct Joiner {
     pub(super) at: String,
@@ -144,9 +149,13 @@ impl Joiner {
             return progress.report(&format!("{id} waits for the leader of its cluster{why}"), why.is_empty());
         }
         let _joining = self.dialler.members.joining.lock().await;
-        match self.request().await {
+        let outcome = self.request().await;
+        let refusal = outcome.as_ref().err().and_then(|error| error.downcast_ref::<Refused>());
+        known.refused_by(at, refusal.map(|refusal| refusal.0.as_str()));
+        let failure = outcome.as_ref().err().map(|why| format!("cannot join the cluster of {at}: {why}"));
+        self.dialler.members.join_failure.send_replace(failure);
+        match outcome {
             Ok((cluster, addr)) => {
-                known.refused_by(at, None);
                 if let Err(error) = known.set_cluster(cluster) {
                     tracing::error!("{error}");
                 }
@@ -158,10 +167,7 @@ impl Joiner {
                     true,
                 );
             }
-            Err(why) => {
-                known.refused_by(at, Some(&why.to_string()));
-                progress.report(&format!("cannot join the cluster of {at}, trying again: {why}"), false);
-            }
+            Err(why) => progress.report(&format!("cannot join the cluster of {at}, trying again: {why}"), false),
         }
     }
 
@@ -187,7 +193,7 @@ impl Joiner {
             .await?;
         let json: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
         if !answer.status.is_success() {
-            return Err(json["error"].as_str().unwrap_or("no reason given").into());
+            return Err(Refused(json["error"].as_str().unwrap_or("no reason given").to_owned()).into());
         }
         let cluster =
             json["cluster"].as_str().and_then(|cluster| cluster.parse().ok()).ok_or("its cluster has no leader yet")?;
