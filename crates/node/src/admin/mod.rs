@@ -7,4 +7,5 @@ pub mod bench;
 pub mod import;
 mod pace;
 pub mod restore;
+mod retries;
 mod writers;

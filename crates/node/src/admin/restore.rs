@@ -12,18 +12,21 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use hyper::body::Bytes;
 use hyper::{Method, StatusCode};
+use tokio::time::sleep;
 
 use super::backup::{Backup, RestoreError};
 use super::batch;
+use super::retries::{Retries, may_pass};
 use super::writers::{Batches, Writers, leader_first};
 pub use super::writers::{Done, OnDone};
 use crate::net::identity::data_dir::STORE_FORMAT;
 use netbelt_base::escape::{escaped, escaped_bytes};
 use netbelt_base::helpers::unix_time;
 use netbelt_base::threads;
+use netbelt_client::http::RESUME_TIME;
 use netbelt_client::request::{Request, encoded};
 use netbelt_client::{Client, Error, Lifetime, Status, Statuses};
-use netbelt_protocols::defaults::{MAX_LIST_LIMIT, MAX_VALUE_BYTES};
+use netbelt_protocols::defaults::{MAX_LIST_LIMIT, MAX_VALUE_BYTES, RECONNECT};
 use netbelt_protocols::kv::backup::Header;
 use netbelt_protocols::kv::store::KEY_MEMORY;
 use netbelt_protocols::kv::versions::skip_target;
@@ -187,13 +190,7 @@ async fn delete_others(client: &Client, backup: &mut Backup, mut sink: Sink) -> 
     let mut after: Option<Bytes> = None;
     let mut limit = FIRST_PAGE_KEYS;
     loop {
-        let (keys, has_more) = match sink {
-            Sink::Transactions(_) => client.keys_after(after.as_deref().unwrap_or_default(), limit).await?,
-            Sink::Keys(_) => {
-                let page = client.page("", after.as_deref(), MAX_LIST_LIMIT, None).await?;
-                (page.items.into_iter().map(|item| item.key).collect(), page.next.is_some())
-            }
-        };
+        let (keys, has_more) = list(client, &sink, after.as_deref(), limit).await?;
         for key in &keys {
             while kept.as_ref().is_some_and(|(kept, _)| kept < key) {
                 kept = backup.next_item()?;
@@ -207,6 +204,24 @@ async fn delete_others(client: &Client, backup: &mut Backup, mut sink: Sink) -> 
             return Ok(sink.finish().await?);
         }
         limit = PAGE_BYTES * keys.len() / keys.iter().map(|key| LISTED_BYTES + key.len()).sum::<usize>();
+    }
+}
+
+/// Returns the next keys of the cluster, and whether there are more. Outlasts a silence, as the writes do.
+async fn list(client: &Client, sink: &Sink, after: Option<&[u8]>, limit: usize) -> Result<(Vec<Bytes>, bool), Error> {
+    let mut retries = Retries::start(client.timeout, RESUME_TIME);
+    loop {
+        let listed = match sink {
+            Sink::Transactions(_) => client.keys_after(after.unwrap_or_default(), limit).await,
+            Sink::Keys(_) => {
+                let page = client.page("", after, MAX_LIST_LIMIT, None).await;
+                page.map(|page| (page.items.into_iter().map(|item| item.key).collect(), page.next.is_some()))
+            }
+        };
+        match listed {
+            Err(error) if may_pass(&error) && retries.has_time_after(&error) => sleep(*RECONNECT.end()).await,
+            listed => return listed,
+        }
     }
 }
 

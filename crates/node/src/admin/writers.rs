@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use super::batch::{self, MAX_WRITES};
 use super::pace::Pace;
+use super::retries::{Retries, may_pass};
 use netbelt_base::backoff::Backoff;
 use netbelt_base::escape::escaped;
 use netbelt_client::http::RESUME_TIME;
@@ -183,7 +184,7 @@ impl Writer {
         let (timeout, pauses) =
             if is_raft { (self.client.timeout, RECONNECT) } else { (REPLICA_TIMEOUT, WAIT_PAUSE..=WAIT_PAUSE) };
         let mut backoff = Backoff::new(pauses);
-        let mut first_failure = None;
+        let mut retries = None;
         let done = if request.method == Method::DELETE { Done::Deleted } else { done };
         // The first error that left the outcome of the write unknown. This error is reported if all attempts fail.
         let mut unknown = None;
@@ -192,15 +193,13 @@ impl Writer {
         loop {
             let was_connected = self.connection.is_some();
             let result = self.send(&request).await;
-            if !result.as_ref().is_ok_and(|answer| answer.status.as_u16() < 500) {
+            if result.as_ref().map_or(true, |answer| matches!(answer.status.as_u16(), 408 | 500..)) {
                 // A broken connection says nothing about its node, which is probably the leader.
                 let is_broken = was_connected && matches!(result, Err(Error::Connection(ClientError::Lost { .. })));
                 self.connection = None;
                 self.node += usize::from(!is_broken);
             }
-            let is_link_down = matches!(&result, Err(Error::Connection(error)) if error.is_link_failure());
-            let patience = if is_link_down { timeout.max(RESUME_TIME) } else { timeout };
-            let end = *first_failure.get_or_insert_with(Instant::now) + patience;
+            let retries = retries.get_or_insert_with(|| Retries::start(timeout, RESUME_TIME));
             let (is_answered, error) = match (result, &mut self.name) {
                 (Ok(answer), _) if answer.status.is_success() => return Ok(done),
                 (Ok(answer), None) if answer.status == StatusCode::NOT_FOUND && done == Done::Deleted => {
@@ -209,7 +208,10 @@ impl Writer {
                 (Ok(answer), None) if answer.status == StatusCode::PRECONDITION_FAILED => return Ok(Done::Kept),
                 // The cluster rejected the idempotency key, so retry under a new client name. The write may then be applied twice, which is
                 // harmless because it is unconditional.
-                (Ok(answer), Some(name)) if is_idempotency_key_rejected(&answer) && Instant::now() < end => {
+                (Ok(answer), Some(name))
+                    if is_idempotency_key_rejected(&answer)
+                        && retries.has_time_after(&Error::of(&answer, str::to_owned)) =>
+                {
                     self.client.renew_name(name).await?;
                     request.idempotency_key = Some(name.next_key());
                     continue;
@@ -221,9 +223,9 @@ impl Writer {
                 (Err(Error::Connection(error)), Some(_)) => (false, Error::of_write(error)),
                 (Err(error), _) => (false, error),
             };
-            if is_answered && !error.is_temporary() {
+            if is_answered && !may_pass(&error) {
                 return Err(error);
-            } else if Instant::now() >= end && self.node > last_node {
+            } else if !retries.has_time_after(&error) && self.node > last_node {
                 return Err(unknown.unwrap_or(error));
             } else if is_raft && error.is_outcome_unknown() && error.is_temporary() {
                 unknown.get_or_insert(error);

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use super::error::ImportError;
 use crate::admin::batch::{self, MAX_WRITES};
 use crate::admin::pace::Pace;
+use crate::admin::retries::{Retries, may_pass};
 use crate::http::etcd::messages::KeyValue;
 use netbelt_base::backoff::Backoff;
 use netbelt_client::http::RESUME_TIME;
@@ -94,21 +95,18 @@ impl<'a> Target<'a> {
     async fn send_within(&mut self, request: &Request, link_timeout: Duration) -> Result<Response, Error> {
         let Self { client, node, .. } = self;
         let request = &Request { is_repeatable: true, ..request.clone() };
-        let start = Instant::now();
+        let mut retries = Retries::start(client.timeout, link_timeout);
         let last_node = *node + client.nodes().len();
         let mut backoff = Backoff::new(RECONNECT);
         loop {
             let addr = &client.nodes()[*node % client.nodes().len()];
             let error = match client.ask(addr, request, client.timeout).await {
-                Ok(response) if !matches!(response.status.as_u16(), 503 | 504) => return Ok(response),
+                Ok(response) if !matches!(response.status.as_u16(), 408 | 503 | 504) => return Ok(response),
                 Ok(response) => Error::of(&response, str::to_owned),
                 Err(error) => error,
             };
             *node += 1;
-            let is_link_down = matches!(&error, Error::Connection(error) if error.is_link_failure())
-                || matches!(error, Error::Silent(..));
-            let timeout = if is_link_down { client.timeout.max(link_timeout) } else { client.timeout };
-            if !error.is_temporary() || start.elapsed() >= timeout && *node > last_node {
+            if !may_pass(&error) || !retries.has_time_after(&error) && *node > last_node {
                 return Err(error);
             }
             backoff.wait().await;
