@@ -104,27 +104,29 @@ impl Presence {
         self.collect_suspects(log);
         self.suspects.retain(|number| (log.first.segment..=log.current.number).contains(number));
         for number in std::mem::take(&mut self.suspects) {
-            match is_whole(log, number) {
-                Ok(true) => {}
+            match open_if_whole(log, number) {
+                Ok(Some(segment)) => {
+                    // The copy may be only in the page cache.
+                    segment.file.sync_all().map_err(Error::io("make durable", &segment.path))?;
+                }
                 Err(Error::Io { .. }) => _ = self.suspects.insert(number), // proves no loss, as in `require`
-                Ok(false) | Err(_) => return Err(Error::lost(&segment::path(log.dir, number))),
+                Ok(None) | Err(_) => return Err(Error::lost(&segment::path(log.dir, number))),
             }
         }
         Ok(())
     }
 }
 
-/// Returns true if segment `number` has exactly the frames that the log wrote. Flushes it, because a copy may be only in the page cache.
-fn is_whole(log: Extent<'_>, number: u64) -> Result<bool, Error> {
+/// Returns segment `number` if it has exactly the frames that the log wrote.
+fn open_if_whole(log: Extent<'_>, number: u64) -> Result<Option<Segment>, Error> {
     let found = Segment::open(log.dir, number, Access::Read)?;
     let is_current = number == log.current.number;
     let chain = if is_current { log.chain } else { Segment::open(log.dir, number + 1, Access::Read)?.chain };
     let mut content = Vec::new();
     let size = found.read(&mut content)?;
     let scan = frame::scan(&content, segment::HEADER_BYTES, found.seal, found.chain);
-    found.file.sync_all().map_err(Error::io("make durable", &found.path))?;
     let has_own_header = !is_current || found.seal == log.current.seal;
-    Ok(has_own_header && size == found.size && scan.chain == chain && scan.rest == Rest::Zeros)
+    Ok((has_own_header && size == found.size && scan.chain == chain && scan.rest == Rest::Zeros).then_some(found))
 }
 
 /// Fails if `path` is missing, or has another inode than `expected`. Other errors, such as a lack of memory, prove no loss.
