@@ -40,7 +40,16 @@ struct Open(Arc<Mutex<BTreeMap<String, Entry>>>);
 /// A transfer ends when its entry is removed.
 struct Entry {
     resumes: mpsc::Sender<Resume>,
-    is_parked: bool,
+    state: State,
+}
+
+/// A new transfer takes the slot of the greatest, unless that is connected.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum State {
+    Connected,
+    Interrupted,
+    /// The last byte was sent, and has probably arrived.
+    Sent,
 }
 
 struct Resume {
@@ -54,10 +63,16 @@ impl Open {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn set_parked(&self, id: &str, is_parked: bool) {
+    fn set_state(&self, id: &str, state: State) {
         if let Some(entry) = self.lock().get_mut(id) {
-            entry.is_parked = is_parked;
+            entry.state = state;
         }
+    }
+
+    fn evict(&self) -> Option<Entry> {
+        let mut open = self.lock();
+        let state = open.values().map(|entry| entry.state).max().filter(|state| *state != State::Connected)?;
+        open.extract_if(.., |_, entry| entry.state == state).next().map(|(_, entry)| entry)
     }
 }
 
@@ -73,7 +88,7 @@ impl Transfers {
         if let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() {
             return Some(Arc::new(slot));
         }
-        self.open.lock().extract_if(.., |_, entry| entry.is_parked).next()?;
+        self.open.evict()?;
         timeout(REQUEST_TIMEOUT, Arc::clone(&self.slots).acquire_owned()).await.ok()?.ok().map(Arc::new)
     }
 
@@ -87,9 +102,9 @@ impl Transfers {
         let reply = self.reply(&id, body);
         let tail = Tail { source, parts: VecDeque::new(), start: 0, end: 0, limit: self.tail_bytes as u64 };
         let open = self.open.clone();
-        open.lock().insert(id.clone(), Entry { resumes, is_parked: false });
+        open.lock().insert(id.clone(), Entry { resumes, state: State::Connected });
         tokio::spawn(async move {
-            serve(tail, outlet, requests, |is_parked| open.set_parked(&id, is_parked)).await;
+            serve(tail, outlet, requests, |state| open.set_state(&id, state)).await;
             open.lock().remove(&id);
             drop(slot);
         });
@@ -118,17 +133,18 @@ impl Transfers {
 }
 
 /// Serves one connection at a time. A new one replaces the old one, whose loss the node may not have noticed.
-async fn serve(mut tail: Tail, first: Outlet, mut requests: mpsc::Receiver<Resume>, set_parked: impl Fn(bool)) {
+async fn serve(mut tail: Tail, first: Outlet, mut requests: mpsc::Receiver<Resume>, set_state: impl Fn(State)) {
     let mut connected = Some(first);
     loop {
         let mut request = None;
         if let Some(mut outlet) = connected.take() {
-            set_parked(false);
+            set_state(State::Connected);
             tokio::select! {
                 next = requests.recv() => request = next,
                 sent = outlet.send(&mut tail) => if sent.is_err() { return },
             }
-            set_parked(true); // before the response ends, because its client may start the next transfer at once
+            // Before the response ends, because its client may start the next transfer at once.
+            set_state(if outlet.abort.is_none() { State::Sent } else { State::Interrupted });
         }
         if request.is_none() {
             request = timeout(RESUME_TIME, requests.recv()).await.ok().flatten();
@@ -249,5 +265,15 @@ mod tests {
         first.collect().await.unwrap();
         let _second = start(&transfers).await;
         assert_eq!(rest(&transfers, &id, 200).await, None);
+    }
+
+    #[tokio::test]
+    async fn finished_transfer_loses_its_slot_before_an_interrupted_one() {
+        let transfers = Transfers { slots: Arc::new(Semaphore::new(2)), ..transfers() };
+        let id = start(&transfers).await.headers()[TRANSFER].clone();
+        for _ in 0..20 {
+            start(&transfers).await.collect().await.unwrap();
+        }
+        assert_eq!(rest(&transfers, &id, 0).await, Some((0..250).collect()));
     }
 }
