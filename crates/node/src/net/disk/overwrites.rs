@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::mem::MaybeUninit;
+use std::ops::RangeInclusive;
 use std::os::fd::OwnedFd;
 use std::path::Path;
 
@@ -22,7 +23,7 @@ impl Overwrites {
     }
 
     /// Adds the segments that were renamed, or closed by a writer, since the previous call. After lost events, that is `all` of them.
-    pub(super) fn collect(&self, all: impl Iterator<Item = u64> + Clone, numbers: &mut BTreeSet<u64>) {
+    pub(super) fn collect(&self, all: &RangeInclusive<u64>, numbers: &mut BTreeSet<u64>) {
         let mut buffer = [MaybeUninit::uninit(); BUFFER_BYTES];
         let mut reader = inotify::Reader::new(&self.0, &mut buffer);
         while let Ok(event) = reader.next() {

@@ -96,7 +96,7 @@ impl Presence {
 
     fn collect_suspects(&mut self, log: Extent<'_>) {
         if let Some(overwrites) = &self.overwrites {
-            overwrites.collect(log.first.segment..=log.current.number, &mut self.suspects);
+            overwrites.collect(&(log.first.segment..=log.current.number), &mut self.suspects);
         }
     }
 
