@@ -154,9 +154,11 @@ impl Replica {
 
     /// Abandons the copies to the followers that have been silent for too long, so that the log can be compacted.
     pub(super) fn abandon_silent_copies(&mut self, now: Time) {
-        let timeout = self.copy_timeout();
+        let longest = self.copy_timeout();
         let Role::Leader(leader) = &mut self.role else { return };
-        for progress in leader.followers.values_mut() {
+        for (id, progress) in &mut leader.followers {
+            // A follower whose process has ended is not measured, and has lost its chunks.
+            let timeout = if self.patience.round_trip(*id).is_some() { longest } else { self.config.timeout() };
             let silence = now.since(progress.acked_send_time.unwrap_or(progress.created_at));
             let is_new = matches!(&progress.flow, Flow::Install(install) if now.since(install.since) < timeout);
             if silence >= timeout
@@ -215,11 +217,13 @@ impl Replica {
     /// Returns the silent leader if it may still complete its copy. Otherwise forgets that leader, with its copy and its rollback.
     pub(super) fn review_interrupted_copy(&mut self, now: Time) -> Option<NodeId> {
         let timeout = self.copy_timeout();
+        let has_leaderless_peer = self.peers.values().any(|peer| peer.is_alive && peer.leader.is_none());
+        let must_campaign = has_leaderless_peer && self.is_best_candidate();
         let Role::Follower(follower) = &mut self.role else { return None };
         let Leadership { leader, last_contact, .. } = follower.silent_leader?;
         let has_resigned = self.peers.get(&leader).is_some_and(|peer| peer.is_alive && peer.leader != Some(leader));
         let is_incomplete = follower.incoming.is_some() && follower.diverged.is_none();
-        if is_incomplete && !has_resigned && now.since(last_contact) < timeout {
+        if is_incomplete && !has_resigned && !must_campaign && now.since(last_contact) < timeout {
             return Some(leader);
         }
         follower.silent_leader = None;

@@ -189,6 +189,25 @@ fn follower_does_not_wait_for_sender_that_has_ended_or_resigned() {
 }
 
 #[test]
+fn follower_gives_up_its_copy_only_if_a_leaderless_peer_depends_on_it() {
+    for (leader, role) in [(Some(n(1)), RoleName::Follower), (None, RoleName::Leader)] {
+        let (_, mut follower) = interrupted_copy(Rule::Lowest, 7);
+        follower.receive(3, 1, Body::Alive { last: Position::ORIGIN, leader });
+        follower.fire(Timer::Election);
+        assert_eq!(follower.machine.role(), role);
+    }
+}
+
+#[test]
+fn leader_abandons_copy_to_follower_that_has_ended() {
+    let (mut leader, _) = interrupted_copy(Rule::Lowest, 7);
+    assert!(leader.machine.sent_copy(n(2)).is_some());
+    leader.observe(Observation::Refused(n(2)));
+    leader.fire(Timer::Heartbeat);
+    assert_eq!(leader.machine.sent_copy(n(2)), None);
+}
+
+#[test]
 fn retries_wait_for_the_round_trip() {
     let narrow = Duration::from_secs(6)..=Duration::from_millis(6100);
     let mut candidate = TestNode::new(Config { rule: Rule::Vote, election_timeout: narrow, ..config(2) });
