@@ -156,6 +156,9 @@ impl Bully {
         if term < self.term() && !mutant!("bully_follows_a_lower_term") {
             return self.send(from, Body::Alive, out); // informs the stale leader of the current term
         }
+        if self.released_term == Some(term) {
+            return;
+        }
         if !self.awaited_peers.is_empty() {
             return self.follow(from, term, reason, out); // no acknowledgement: this node started with an empty disk and may have lost votes
         }
@@ -244,6 +247,9 @@ impl Bully {
         let Role::Follower { leader, .. } = self.role else { return };
         if leader.map_or(term == self.term(), |leader| leader == (from, term)) {
             self.no_vote_until = now;
+            // Without a known leader, the term may be a later one than the sender has led.
+            self.released_term =
+                leader.map(|(_, term)| term).filter(|_| self.config.quorum && self.patience.round_trip(from).is_some());
             self.schedule_election(now, reason, out);
         }
     }

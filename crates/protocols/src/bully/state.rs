@@ -35,6 +35,8 @@ pub struct Bully {
     /// The time at which this node last stepped down for a higher-ranked node, and how long it must wait before it does so again. Used only
     /// in quorum mode. Cleared when this node follows another leader.
     pub(super) yield_backoff: Option<(Time, Duration)>,
+    /// The latest term whose leader has stepped down, on a link with two lanes. Its last urgent heartbeat may still arrive.
+    pub(super) released_term: Option<Term>,
     pub(super) counters: Counters,
 }
 
@@ -94,6 +96,7 @@ impl Bully {
             no_election_until: Time::ZERO,
             last_election: None,
             yield_backoff: None,
+            released_term: None,
             counters: Counters::default(),
             config,
         })

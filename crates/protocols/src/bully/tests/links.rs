@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::bully::{Body, Bully, Config, Id, Message, RoleName, Term, Timer};
+use crate::bully::{Body, Bully, Config, Id, Message, Reason, RoleName, Term, Timer};
 use crate::protocol::testing::{Bench, StepEffects};
 use crate::protocol::{Effects, Input, Observation, Protocol, Time};
 
@@ -101,4 +101,17 @@ fn advice_follows_vote_that_is_later_than_a_lease() {
     node.advance_time(ms(1100));
     receive(&mut node, 1, Body::Promise { sent: Time::ZERO });
     assert_eq!(node.machine.timeout_advice(), Some((ms(4300), Id(2))));
+}
+
+#[test]
+fn heartbeat_that_arrives_after_the_release_is_ignored() {
+    let mut node = node(true, ms(400));
+    let heartbeat = Body::Coordinator { sent: Time::ZERO, reason: Reason::Start };
+    receive(&mut node, 1, heartbeat);
+    assert!(node.machine.leader().is_some());
+    receive(&mut node, 1, Body::Released { reason: Reason::Resigned });
+    receive(&mut node, 1, heartbeat);
+    assert!(node.machine.leader().is_none());
+    receive(&mut node, 2, heartbeat);
+    assert!(node.machine.leader().is_some());
 }
