@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::common::cluster::{Cluster, wait_for_health};
 use crate::common::http::{Http, request, set_body};
-use crate::common::{TestNode, data_dir, eventually, raft_ctl, run, run_with};
+use crate::common::{TestNode, data_dir, eventually, node_in, raft_ctl, run, run_with};
 
 const LOSS: &str = "deleted, moved or replaced";
 const HAS_LEADER: &str = "Grpc-Metadata-hasleader: true\r\n";
@@ -160,20 +160,27 @@ fn node_without_its_directory_acknowledges_no_write_but_gives_a_backup() {
 }
 
 #[test]
-fn node_whose_log_was_overwritten_with_an_older_copy_acknowledges_no_write() {
-    let dir = data_dir();
-    let node = TestNode::alone(dir.path());
-    node.set("k", "old");
-    let segment = dir.path().join("n1/log/00000000000000000001.log");
-    let older = fs::read(&segment).unwrap();
-    node.set("k", &"v".repeat(10_000));
-    // A child that another test starts could inherit a file of this process, and delay its close.
-    let mut overwrite = Command::new("dd");
-    overwrite.arg(format!("of={}", segment.display())).args(["bs=1M", "conv=notrunc"]);
-    run_with(overwrite, older).expect(0);
-    let next = node.request("POST", "/kv?timeout=60s", &set_body("k", "new"));
-    assert!(matches!(next.status, 503 | 504) && next.error().contains(LOSS), "{next:?}");
-    assert_backup_has_key(&node, &[]);
+fn node_whose_log_was_overwritten_acknowledges_no_write_and_does_not_restart() {
+    for is_stopped_at_once in [false, true] {
+        let dir = data_dir();
+        let mut node = TestNode::alone(dir.path());
+        node.set("k", "old");
+        let segment = dir.path().join("n1/log/00000000000000000001.log");
+        let older = fs::read(&segment).unwrap();
+        node.set("k", &"v".repeat(10_000));
+        // A child that another test starts could inherit a file of this process, and delay its close.
+        let mut overwrite = Command::new("dd");
+        overwrite.arg(format!("of={}", segment.display())).args(["bs=1M", "conv=notrunc"]);
+        run_with(overwrite, older).expect(0);
+        if !is_stopped_at_once {
+            let next = node.request("POST", "/kv?timeout=60s", &set_body("k", "new"));
+            assert!(matches!(next.status, 503 | 504) && next.error().contains(LOSS), "{next:?}");
+            assert_backup_has_key(&node, &[]);
+        }
+        assert_eq!(node.stop().code(), Some(0));
+        node.process.err.line_with(LOSS);
+        run(node_in(dir.path(), "n1")).expect_stderr(&["is a copy of the data directory"]);
+    }
 }
 
 #[test]

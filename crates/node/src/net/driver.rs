@@ -204,6 +204,9 @@ where
             self.on_write_done(done.map_err(|_| disk::Error::StandsStill)?)?;
             self.apply_effects();
         }
+        if let Ok(Err(error)) = tokio::time::timeout(DISK_STALL_TIMEOUT, self.journal.check_files()).await {
+            tracing::error!("{error}");
+        }
         Ok(())
     }
 

@@ -32,6 +32,12 @@ pub trait Journal<R> {
 
     /// Waits until the current batch is durable or has failed. Without a batch, returns only if the journal fails.
     fn done(&mut self) -> impl Future<Output = Result<(), disk::Error>>;
+
+    /// Checks that a restart would find all records. No batch may be in flight.
+    #[doc(hidden)]
+    fn check_files(&mut self) -> impl Future<Output = Result<(), disk::Error>> {
+        async { Ok(()) }
+    }
 }
 
 /// A stand-in for the disk, for state machines that store no records.
@@ -73,6 +79,13 @@ impl<R, J: Journal<R>> Journal<R> for Option<J> {
         match self {
             Some(journal) => journal.done().await,
             None => std::future::pending().await,
+        }
+    }
+
+    async fn check_files(&mut self) -> Result<(), disk::Error> {
+        match self {
+            Some(journal) => journal.check_files().await,
+            None => Ok(()),
         }
     }
 }
@@ -244,6 +257,13 @@ impl<R> Journal<R> for Writer<R> {
         self.is_writing = false;
         *self.metrics.busy_since() = None;
         done
+    }
+
+    /// The empty batch is answered after the check, which answers only if it fails.
+    async fn check_files(&mut self) -> Result<(), disk::Error> {
+        drop(self.jobs.send(Job::CheckFiles));
+        self.write(Vec::new());
+        self.done().await
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
@@ -14,6 +14,8 @@ use super::error::Error;
 use super::frame::{self, LogOffset, Rest};
 use super::overwrites::Overwrites;
 use super::segment::{self, Access, Segment};
+use crate::net::private;
+use netbelt_base::atomic_file::AtomicFile;
 
 /// What the files of a log must be.
 #[derive(Debug)]
@@ -110,11 +112,23 @@ impl Presence {
                     segment.file.sync_all().map_err(Error::io("make durable", &segment.path))?;
                 }
                 Err(Error::Io { .. }) => _ = self.suspects.insert(number), // proves no loss, as in `require`
-                Ok(None) | Err(_) => return Err(Error::lost(&segment::path(log.dir, number))),
+                Ok(None) | Err(_) => {
+                    if let Err(error) = renew(&self.companion) {
+                        tracing::warn!("cannot mark {} as a copy: {error}", log.dir.display());
+                    }
+                    return Err(Error::lost(&segment::path(log.dir, number)));
+                }
             }
         }
         Ok(())
     }
+}
+
+/// Gives the file a new inode, so that the next start rejects the directory as a copy. An older log would otherwise open without an error.
+fn renew(path: &Path) -> io::Result<()> {
+    let mut file = AtomicFile::in_own_directory(path, private::FILE_MODE)?;
+    file.write_all(&fs::read(path)?)?;
+    file.commit().map(drop)
 }
 
 /// Returns segment `number` if it has exactly the frames that the log wrote.
