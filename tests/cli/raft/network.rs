@@ -243,3 +243,26 @@ fn import_has_several_transactions_in_flight_and_survives_broken_connections() {
     assert!(import.wait_for_exit().success(), "{}", import.err.text());
     assert_eq!(status(target.addr).unwrap()["keys"], 2000);
 }
+
+#[test]
+fn learner_that_is_removed_during_its_copy_stays_removed() {
+    let (dir, cluster) = (data_dir(), Cluster::of_three_not_started());
+    let leader = TestNode::alone(dir.path());
+    (0..20).for_each(|key| leader.set(&key.to_string(), &"v".repeat(250_000)));
+    leader.request("POST", "/snapshot?timeout=60s", "").expect(200);
+    let (link, addr) = Link::to(cluster.addr(1), 0, 1);
+    let mut command = cluster.joining(1);
+    command.args(["--advertise", &addr.to_string(), "--join", &leader.addr.to_string()]);
+    let joiner = TestNode::start(command);
+    let wait_for = |role: &str| {
+        eventually(role, || {
+            let status = status(joiner.addr).map_err(|error| error.to_string())?;
+            (status["nonVoter"] == role).then_some(()).ok_or(status.to_string())
+        });
+    };
+    wait_for("learner");
+    leader.request("DELETE", "/members/n2", "").expect(200);
+    link.break_connections();
+    wait_for("removed");
+    assert_eq!(status(leader.addr).unwrap()["members"].as_array().unwrap().len(), 1);
+}

@@ -186,7 +186,9 @@ impl NodeInfo {
         if raft.leader().is_none() && self.removal(raft).is_some() {
             return Some("removed");
         }
-        raft.configuration().members().get(&self.id).filter(|member| !member.voter).map(|_| "learner")
+        // The member list that names a joining node arrives with its data.
+        let own = raft.configuration().members().get(&self.id);
+        own.map_or(raft.leader().is_some_and(|leader| leader != self.id), |member| !member.voter).then_some("learner")
     }
 
     pub(super) fn usage<A: Served>(&self, machine: &Replicated<A>) -> Option<Usage> {

@@ -5,8 +5,8 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyper::Method;
 use hyper::body::Bytes;
+use hyper::{Method, StatusCode};
 use serde_json::{Value, json};
 
 use super::config::Notice;
@@ -88,6 +88,15 @@ pub(super) async fn record_switch(node: Handle<Replicated<impl Served>>, dir: Pa
 #[error("{0}")]
 struct Refused(String);
 
+/// The response to a join request.
+struct Accepted {
+    cluster: RandomId,
+    /// The address that this node has advertised.
+    addr: String,
+    /// False if the member list had this node before, which a new leader could still roll back.
+    is_committed: bool,
+}
+
 /// Joins a cluster through the node with the address `at`.
 pub(super) struct Joiner {
     pub(super) at: String,
@@ -119,9 +128,10 @@ impl Joiner {
         joined: impl Future<Output = Result<(), Stopped>>,
     ) -> Result<(), Stopped> {
         let (mut joined, mut progress) = (pin!(joined), ProgressLog::default());
+        let mut added = None;
         loop {
             let is_receiving = node.inspect(|machine| machine.raft().leader().is_some()).await?;
-            let mut attempt = pin!(self.attempt(is_receiving, &mut progress));
+            let mut attempt = pin!(self.attempt(is_receiving, &mut added, &mut progress));
             tokio::select! {
                 biased;
                 () = &mut attempt => {}
@@ -137,8 +147,9 @@ impl Joiner {
         }
     }
 
-    /// Sends one join request, unless this node already knows the members. Logs the outcome.
-    async fn attempt(&self, is_receiving: bool, progress: &mut ProgressLog) {
+    /// Sends one join request, unless this node already knows the members. Logs the outcome. `added` gets the message of a request that
+    /// was committed. A further request could only undo a removal.
+    async fn attempt(&self, is_receiving: bool, added: &mut Option<String>, progress: &mut ProgressLog) {
         let (at, id, known) = (&self.at, self.dialler.id, self.dialler.members.known_peers());
         if is_receiving && known.cluster().is_some() {
             return; // the data can take minutes, and the member list comes with them
@@ -148,6 +159,11 @@ impl Joiner {
             let why = known.refusal().map(|why| format!(": {why}")).unwrap_or_default();
             return progress.report(&format!("{id} waits for the leader of its cluster{why}"), why.is_empty());
         }
+        if let Some(removal) = known.removal() {
+            return progress.report(&removal, false);
+        } else if let Some(message) = added {
+            return progress.report(message, true);
+        }
         let _joining = self.dialler.members.joining.lock().await;
         let outcome = self.request().await;
         let refusal = outcome.as_ref().err().and_then(|error| error.downcast_ref::<Refused>());
@@ -155,24 +171,22 @@ impl Joiner {
         let failure = outcome.as_ref().err().map(|why| format!("cannot join the cluster of {at}: {why}"));
         self.dialler.members.join_failure.send_replace(failure);
         match outcome {
-            Ok((cluster, addr)) => {
+            Ok(Accepted { cluster, addr, is_committed }) => {
                 if let Err(error) = known.set_cluster(cluster) {
                     tracing::error!("{error}");
                 }
                 let hint = format!("{} sets another address", self.names.advertise);
-                progress.report(
-                    &format!(
-                        "{at} adds {id} to cluster {cluster}. Waiting for its leader to connect to {addr} ({hint})"
-                    ),
-                    true,
+                let message = format!(
+                    "{at} adds {id} to cluster {cluster}. Waiting for its leader to connect to {addr} ({hint})"
                 );
+                progress.report(&message, true);
+                *added = is_committed.then_some(message);
             }
             Err(why) => progress.report(&format!("cannot join the cluster of {at}, trying again: {why}"), false),
         }
     }
 
-    /// Returns the cluster id, and the address that this node advertised in the request.
-    async fn request(&self) -> Result<(RandomId, String), Box<dyn std::error::Error + Send + Sync>> {
+    async fn request(&self) -> Result<Accepted, Box<dyn std::error::Error + Send + Sync>> {
         let Dialler { id, place, members } = &self.dialler;
         let mut client = Client::connect_with(&self.at, self.program, members.keyring.as_deref()).await?;
         let (local, remote) = client.ends().ok_or("the connection was closed at once")?;
@@ -198,6 +212,6 @@ impl Joiner {
         let cluster =
             json["cluster"].as_str().and_then(|cluster| cluster.parse().ok()).ok_or("its cluster has no leader yet")?;
         members.reached_at(addr.clone());
-        Ok((cluster, addr))
+        Ok(Accepted { cluster, addr, is_committed: answer.status == StatusCode::CREATED })
     }
 }
