@@ -3,7 +3,7 @@
 //! headers show how current the backup is.
 //!
 //! The backup is read from a frozen copy of the store (a view), so the node keeps serving writes. Each chunk is read only after the client
-//! has consumed the previous chunk. The view is closed when the [transfer](crate::http::transfers) ends.
+//! has consumed the previous chunk. The view is closed when the transfer (`http::transfers`) ends.
 
 use std::sync::Arc;
 use std::time::Duration;
