@@ -112,6 +112,18 @@ fn request_of_etcd_waits_for_an_election() {
 }
 
 #[test]
+fn watch_that_requires_a_leader_opens_during_an_election() {
+    let mut cluster = Cluster::of_three_not_started().with_timeout("1s..2s").started();
+    let leader = cluster.leader();
+    let survivor = (leader + 1) % 3;
+    cluster.kill((leader + 2) % 3);
+    cluster.kill(leader);
+    let node = cluster.node(survivor);
+    eventually("no leader", || node.get("/status").json()["leaderId"].is_null().then_some(()).ok_or("a leader"));
+    open_stream(node, "/v3/watch", HAS_LEADER, r#"{"create_request":{"key":"aw==","start_revision":"1"}}"#);
+}
+
+#[test]
 fn member_that_missed_its_removal_ends_streams_and_rejects_stale_reads() {
     let (cluster, leader, follower) = cluster_with_key();
     let node = cluster.node(follower);

@@ -77,8 +77,10 @@ pub(in crate::http) fn handles<B>(request: &Request<B>) -> bool {
 pub(in crate::http) fn answer(etcd: &Arc<Etcd>, request: Request<Incoming>) -> BoxedReply {
     let handler = find(request.method(), request.uri().path());
     let call = Call::new(request, &etcd.node.memory);
+    // A client gives up a stream that fails for want of a leader, and reopens its streams just when the leader's death causes an election.
+    let may_wait = matches!(handler, Ok(Handler::Streaming(_))) && !etcd.node.outages.is_reported();
     match handler {
-        Ok(_) if call.requires_leader() && !etcd.has_leader() => ready(call.fail(Status::no_leader())),
+        Ok(_) if call.requires_leader() && !etcd.has_leader() && !may_wait => ready(call.fail(Status::no_leader())),
         Ok(Handler::Unary(serve)) => {
             let context = Context::new(etcd, &call);
             call.unary(move |encoding, bytes| serve(context, encoding, bytes))
