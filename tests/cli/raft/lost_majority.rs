@@ -58,13 +58,18 @@ fn forcing_new_cluster_keeps_all_acknowledged_keys() {
     let (id, dir) = (Cluster::id(survivor), cluster.dir().join(Cluster::id(survivor)));
     let old_cluster = status(cluster.addr(survivor)).unwrap()["clusterId"].clone();
     let others = [(survivor + 1) % 3, (survivor + 2) % 3];
+    // The write must reach the leader before that steps down, so the slower kills follow it.
+    for other in others {
+        cluster.node(other).process.signal("STOP");
+    }
+    let response =
+        cluster.node(survivor).request("POST", "/kv?timeout=500ms", &set_body("doubtful", "nobody was told"));
+    assert!(matches!(response.status, 503 | 504), "{response:?}");
     for other in others {
         cluster.kill(other);
         fs::remove_dir_all(cluster.dir().join(Cluster::id(other))).unwrap();
     }
     let node = cluster.node(survivor);
-    let response = node.request("POST", "/kv?timeout=500ms", &set_body("doubtful", "nobody was told"));
-    assert!(matches!(response.status, 503 | 504), "{response:?}");
     eventually("no leader", || match node.get("/health") {
         health if health.status == 503 => Ok(()),
         health => Err(format!("{health:?}")),
