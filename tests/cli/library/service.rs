@@ -97,6 +97,8 @@ async fn cluster_forwards_compacts_grows_shrinks_and_restarts() {
     let mut nodes = Vec::new();
     for config in &mut configs[..3] {
         (config.peers, config.snapshot_every) = (peers.clone(), 4096);
+        // A starved debug build can compute on these snapshots for longer than pulses cover, and an election leaves a write undecided.
+        config.election_timeout = Duration::from_secs(2)..=Duration::from_secs(3);
         nodes.push(start(config).await);
     }
     assert_eq!(first(&nodes[0], 1).await, "");
