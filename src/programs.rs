@@ -33,7 +33,7 @@ programs! {
     "dht-put" => dht_put::Args,
     "netsim" => netsim::Args,
     "raft-ctl" => raft_ctl::Args,
-    "raft-node" => raft_node::Invocation,
+    "raft-node" => raft_node::CommandLine,
     "replica-node" => replica_node::Invocation,
     "sync-peer" => sync_peer::Args,
     "tcp-echo" => tcp_echo::Args,

@@ -102,6 +102,7 @@ def main():
     print("two of three upgraded, after one rollback:", reply.get("error", "a lease is granted"))
     restart(NEW, 2)
     assert [grant(number)[0] for number in range(3)] == [200] * 3
+    until(lambda: all(call(number, "GET", "/status")[1].get("dataFormat") == 4 for number in range(3)))
     restart(NEW, 0)
     stop.set()
     for writer in writers:
@@ -121,10 +122,6 @@ def main():
 
     joiner = [*command(OLD, 3), "--join", f"127.0.0.1:{PORTS[0]}"]
     processes[3] = subprocess.Popen(joiner, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
-    if not NEEDS_SWITCH:
-        until(lambda: call(3, "GET", "/kv/0%2F1")[0] == 200)
-        print("an older node joins, and serves the data")
-        return
     signal.signal(signal.SIGALRM, lambda *_: sys.exit("the older node was not refused"))
     signal.alarm(30)
     print("an older node:", next(line for line in processes[3].stderr if "too old" in line).split(": ", 1)[1], end="")

@@ -1,6 +1,7 @@
 //! The command-line tools. Each tool has one module, which parses its arguments and calls the rest of the library.
 
 mod append;
+mod backup_source;
 mod backup_target;
 pub mod belt_view;
 pub mod bully_elect;

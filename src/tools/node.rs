@@ -4,6 +4,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use netbelt_node::net::identity::data_dir::Fresh;
 use netbelt_node::node::{Error, SettingNames, Site};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -117,7 +118,7 @@ impl Listen<'_> {
     }
 }
 
-/// Parses `--max-data`. Rejects tiny values, because 0 elsewhere means "no limit", and a small number probably lacks its unit.
+/// Parses `--max-data` and `--max-history`. Rejects tiny values, because 0 elsewhere means "no limit", and a small number probably lacks its unit.
 pub(super) fn max_data(text: &str) -> Result<u64, String> {
     let size = args::size(text)? as u64;
     if size >= 64 << 10 { Ok(size) } else { Err("the limit must be at least 64KiB".to_owned()) }
@@ -158,6 +159,9 @@ pub(super) fn node_failure(error: Error) -> Failure {
 pub(super) fn data_dir_failure(error: DataDirError) -> Failure {
     let remedy = match &error {
         DataDirError::InUse(_) => ". Stop that process, or choose another --data-dir".to_owned(),
+        DataDirError::Foreign(dir) if Fresh::is_unfinished(dir) => {
+            ". Its restore has not finished: run raft-node restore again".to_owned()
+        }
         DataDirError::Foreign(_) => ". Choose an empty --data-dir".to_owned(),
         DataDirError::Other { id, .. } => format!(". Choose another --data-dir, or start the node as {id}"),
         DataDirError::Copied { id, .. } => format!(

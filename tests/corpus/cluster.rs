@@ -13,6 +13,7 @@ use netbelt_node::net::disk::Log;
 use netbelt_protocols::kv::backup::{BackupError, Header, Part, Reader, Writer};
 use netbelt_protocols::kv::entry::Entry;
 use netbelt_protocols::kv::request::Request;
+use netbelt_protocols::kv::staging::{Plan, Restore, Scope};
 use netbelt_protocols::kv::{Operation, Outcome, Restorer, SessionId, SessionRequest, SnapshotError, State};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::wire::{Wire, envelope};
@@ -220,13 +221,17 @@ pub(crate) fn etcd_message(bytes: &[u8]) {
     netbelt_node::http::check_etcd_message(bytes);
 }
 
-/// Applies the pieces of `bytes` as entries of raft-node. The state must not depend on whether a node builds the replies.
+/// Applies the pieces of `bytes` as entries of raft-node, and the first one as a restore. The state must not depend on whether a node builds the replies.
 pub(crate) fn store_entry(bytes: &[u8]) {
     let [answering, silent] = [true, false].map(|is_awaited| {
         let mut state = State::default();
-        let start = [Entry::Request(None, Request::Switch), Entry::LimitHistory(4096)];
+        let start = [Entry::Request(None, Request::SwitchTo4), Entry::LimitHistory(4096)];
         let entries = pieces(bytes).into_iter().flat_map(|piece| Entry::decode(Bytes::copy_from_slice(piece)));
-        start.into_iter().chain(entries).for_each(|entry| drop(state.apply_entry(entry, is_awaited)));
+        let plan = Plan { scope: Scope::Permanent, memory: 1 << 20, ranks: 256, skip_to: None };
+        let part = Restore::Part { id: 1, number: 0, bytes: Bytes::copy_from_slice(pieces(bytes)[0]) };
+        let restoring = [Restore::Begin { id: 1, plan }, part, Restore::Commit { id: 1, parts: 1 }];
+        let restoring = restoring.map(|step| Entry::Request(None, Request::Restore(step)));
+        start.into_iter().chain(entries).chain(restoring).for_each(|entry| drop(state.apply_entry(entry, is_awaited)));
         state
     });
     assert_eq!(answering, silent);

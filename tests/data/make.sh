@@ -10,6 +10,7 @@
 #   raft-node-2        raft     7e886a0
 #   raft-node-3        switched the first with data format 3
 #   raft-node-3-alarms alarms   the first with etcd's alarms
+#   raft-node-4        restored the first with data format 4
 #   replica-node       replica  7e886a0
 #   bully-elect        bully    7e886a0
 #   sync-peer          peers    7e886a0
@@ -107,6 +108,26 @@ switched() {
     rctl snapshot --out "$sample/whole.backup"
     http "http://$nodes/v3/maintenance/snapshot" -d {} | jq -r .result.blob | base64 -d >"$sample/etcd.backup"
     cp netbelt/raft-ctl/0 "$sample/client-name"
+    stop n1
+    pack n1
+}
+
+# A restore and a trimmed deletion in a snapshot, the same in the log after it, and a backup with leases.
+restored() {
+    nodes=127.0.0.1:21911
+    rctl() { raft-ctl --nodes "$nodes" -q --timeout 60s "$@"; }
+    start n1 raft-node --id n1 --listen "$nodes" --data-dir n1 --snapshot-every 1GiB --max-history 64KiB
+    for part in snapshot log; do
+        for value in 1 2; do rctl set "$part/twice" $value; done
+        rctl set "$part/leased" 3 --lease "$(rctl lease grant 50years)"
+        rctl set "$part/ttl" 4 --ttl 50years
+        rctl snapshot --out "$sample/whole.backup"
+        rctl del "$part/ttl"
+        rctl set "$part/later" "$(printf %070000d 5)"
+        rctl restore --force "$sample/whole.backup"
+        [ $part = log ] || rctl snapshot
+    done
+    rctl list --json >"$sample/list.jsonl"
     stop n1
     pack n1
 }

@@ -3,9 +3,12 @@
 import contextlib
 import itertools
 import json
+import random
 import signal
+import struct
 import threading
 import time
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -71,12 +74,62 @@ def test_copy_shows_one_revision(etcd, node):
     assert "compacted" in target.call("kv/range", {"key": b"a", "revision": summary["revision"]})["message"]
 
 
-def test_contenders_keep_their_order(etcd, node):
-    source, order = Gateway(etcd.addr), [3, 1, 2]
-    for lease in order:
-        source.put(b"l/%x" % lease, lease=source.grant(ID=lease))
-    node.json("import", etcd.addr)
-    assert [int(lease) for _, lease in Gateway(node.addr).items(sort_target="CREATE").values()] == order
+def history(client):
+    """Returns each key's count of writes, and the ranks of its creation and of its last write."""
+    kvs = client.ok("kv/range", key=b"\0", range_end=b"\0")["kvs"]
+    revisions = sorted({kv[field] for kv in kvs for field in ("create_revision", "mod_revision")}, key=int)
+    return {kv["key"]: (kv["version"], revisions.index(kv["create_revision"]), revisions.index(kv["mod_revision"])) for kv in kvs}
+
+
+def shuffle(client, seed):
+    choice = random.Random(seed)
+    for _ in range(60):
+        keys = [b"k%d" % n for n in choice.sample(range(12), choice.choice([1, 1, 3]))]
+        if choice.random() < 0.2:
+            client.ok("kv/deleterange", key=keys[0])
+        else:
+            put_all(client, [(key, b"v") for key in keys])
+
+
+def test_keys_keep_their_counts_of_writes_and_their_order(etcd, node):
+    source, target = Grpc(etcd.addr), Grpc(node.addr)
+    shuffle(source, 1)
+    with Process(*node.ctl, "import", etcd.addr, "--follow") as follow:
+        assert "Following" in follow.line()
+        assert history(target) == history(source)
+        follow.send_signal(signal.SIGSTOP)  # the revisions arrive together
+        shuffle(source, 2)
+        follow.send_signal(signal.SIGINT)
+        follow.send_signal(signal.SIGCONT)
+        assert follow.wait(60) == 0
+    assert history(target) == history(source)
+
+
+@pytest.mark.parametrize("follows", [False, True])
+def test_lease_keeps_its_remaining_time_and_at_least_30_seconds(node, follows):
+    """The source is a raft-node, because only its leases can be aged without waiting."""
+    month, day = 30 * 86400, 86400
+    with Cluster(size=1) as old:
+        source, target = Gateway(old.addr), Gateway(node.addr)
+
+        def age(lease, ttl, remaining):
+            body = struct.pack(">BIqQQ?I", 3, 1, lease, ttl * 10**6, remaining * 10**6, False, 0)  # Restore::Follow
+            urllib.request.urlopen(f"http://{old.addr}/restore", body, 60).close()
+
+        age(1, month, day)
+        age(2, month, 20)
+        age(3, 25, 20)
+        if follows:
+            with Process(*node.ctl, "import", old.addr, "--follow") as follow:
+                assert "Following" in follow.line()
+                age(1, month, 2 * day)
+                follow.terminate()
+                assert follow.wait(60) == 0
+        else:
+            node.json("import", old.addr)
+        assert leases(target) == leases(source)
+    for lease, expected in enumerate([2 * day if follows else day, 30, 25], 1):
+        assert expected - 5 < int(target.ok("lease/timetolive", ID=lease)["TTL"]) <= expected
 
 
 def test_follow_survives_failures_until_the_switch(etcd):
@@ -101,6 +154,7 @@ def test_follow_survives_failures_until_the_switch(etcd):
         assert follow.wait(60) == 0
         assert json.loads(follow.stdout.readlines()[-1])["revision"] == last
         assert target.items() == source.items()
+        assert history(target) == history(source)
         assert leases(target) == leases(source)
 
 
@@ -137,15 +191,22 @@ def test_bad_input_changes_nothing(etcd):
         for key, size, status, text in (
             (b"k" * 1025, 0, 1, "1025 bytes"),
             (b"k", 1510 << 10, 1, "value of k"),
-            (b"k", 1 << 20, 5, "--max-data"),
+            (b"k", 1200 << 10, 5, "--max-data"),
         ):
             source.put(key, bytes(size))
             fails(status, text, etcd.addr, "--force")
             source.ok("kv/deleterange", key=key)
-        assert target.put(b"own") == revision + 1
+        lease = source.grant()
+        source.ok("kv/txn", success=[{"request_put": {"key": b"%0500d" % n, "lease": lease}} for n in range(1000)])
+        fails(5, "--max-data", etcd.addr, "--force")  # they would fit without the lease
+        source.ok("lease/revoke", ID=lease)
+        assert target.put(b"own", lease=target.grant()) == revision + 1
         source.put(b"theirs")
         node.json("import", etcd.addr, "--force")
-        assert list(target.items()) == [b"theirs"]
+        assert (list(target.items()), leases(target)) == ([b"theirs"], {})
+        target.ok("kv/deleterange", key=b"theirs")
+        target.grant(ID=source.grant())
+        fails(1, "--force", etcd.addr)
 
 
 def test_source_can_require_tls_and_a_user(node, tmp_path, monkeypatch):

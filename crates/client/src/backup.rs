@@ -71,7 +71,7 @@ pub struct Download {
 }
 
 impl Client {
-    /// Saves the keys at one version, except those with a lease, as `raft-ctl snapshot --out` does. Only the owner can read the file.
+    /// Saves the keys and leases at one version, as `raft-ctl snapshot --out` does. Only the owner can read the file.
     ///
     /// The backup replaces the file at `path` atomically, once it is complete, verified and on the disk. After an error or a cancellation,
     /// `path` has its earlier content or the whole new backup. A download that cannot be [resumed](Download::next) starts again, up to
@@ -113,6 +113,8 @@ impl Client {
     pub async fn backup(&self) -> Result<Download, Error> {
         let consistency = if self.stale { "&consistency=stale" } else { "" };
         let path = format!("/snapshot?{}{consistency}", timeout_parameter(self.timeout_share()));
+        // A node sends an older format to a client without a name.
+        let headers = [("user-agent", concat!("netbelt/", env!("CARGO_PKG_VERSION")).to_owned())];
         let mut nodes = Vec::new();
         for node in &self.nodes {
             let status = if self.stale { self.any_status(node, STATUS_TIMEOUT).await.ok() } else { None };
@@ -128,7 +130,7 @@ impl Client {
                 tokio::time::sleep(*RECONNECT.end()).await;
             }
             let wait = self.timeout + self.timeout_share();
-            match async { self.connect(node).await?.open(&path, &[], wait).await }.await {
+            match async { self.connect(node).await?.open(&path, &headers, wait).await }.await {
                 Ok(stream) if stream.status.is_success() => return Ok(Download::new(self, node, stream)),
                 Ok(stream) => {
                     let answer = stream.whole(self.timeout).await;

@@ -207,6 +207,7 @@ impl<S: JsonMachine> Service<S> {
             place,
             snapshot_every: config.snapshot_every,
             max_data: None,
+            max_history: None,
         };
         let (node, api) =
             raft::start(site, raft, Some(released.clone().drop_guard()), Arc::new(|_| ()), |api, _| ServiceApi(api))?;

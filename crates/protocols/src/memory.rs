@@ -3,7 +3,7 @@
 use crate::defaults::{CHUNK_BYTES, MAX_UNCOMMITTED_BYTES};
 use crate::host::MAX_BATCH_BYTES;
 
-/// Default limit of the changes that are kept for watchers.
+/// Limit of the changes that are kept for watchers, until a node sets one that follows from its memory.
 pub const MAX_HISTORY_BYTES: u64 = 32 << 20;
 
 /// The limits of one node, in bytes. They do not affect the replicated state, so the nodes of a cluster can have different ones.

@@ -54,6 +54,8 @@ pub const NAMES: &[&str] = &[
     "history_splits_version",
     "history_drops_newest",
     "history_not_in_snapshot",
+    "history_ignores_holds",
+    "history_forgets_deletions",
     "compaction_drops_own_version",
     "lease_clock_of_follower",
     "lease_tick_forwarded",

@@ -44,8 +44,7 @@ impl From<RestoreError> for Failure {
             RestoreError::TooLarge { .. } => {
                 Self::of(Kind::Peer, error).remedy(". Give the nodes more memory, or raise --max-data")
             }
-            RestoreError::NotEmpty(_) => Self::of(Kind::No, error)
-                .remedy(". --force overwrites them and deletes those that are not in the backup"),
+            RestoreError::NotEmpty(_) => Self::of(Kind::No, error).remedy(". --force replaces them"),
             _ => Self::of(Kind::Peer, error),
         }
     }

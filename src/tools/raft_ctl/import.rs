@@ -24,7 +24,7 @@ pub(super) struct Options {
     /// Then apply the changes of etcd; SIGINT or SIGTERM applies the rest and exits with 0
     #[arg(long)]
     follow: bool,
-    /// Delete the keys of the cluster first
+    /// Replace all keys and leases of the cluster
     #[arg(long)]
     force: bool,
     /// Use TLS, and verify etcd with these CA certificates
@@ -91,12 +91,15 @@ pub(super) async fn run(client: &Client, options: Options, output: &Output) -> R
     if matches!(result, Err(Failure { kind: Kind::Interrupted { .. }, .. })) && output.is_json() {
         output.line(&summary(latest.get().unwrap_or_default(), true).to_string())?;
     }
-    let has = match latest.get() {
+    let state = match latest.get() {
         None => return result.map(drop),
-        Some(Progress { revision: Some(revision), .. }) => format!("has reached revision {revision}"),
-        Some(Progress { keys, total, .. }) => format!("has copied {keys} of {total} keys"),
+        Some(Progress { revision: Some(revision), .. }) => {
+            format!(". The import has reached revision {revision}; repeat it with --force")
+        }
+        Some(Progress { keys, total, .. }) if keys < total => ". The cluster is unchanged".to_owned(),
+        Some(_) => ". The cluster has its old keys or all new ones; repeat the import with --force".to_owned(),
     };
-    let progress = result.map_err(|failure| failure.remedy(format!(". The import {has}; repeat it with --force")))?;
+    let progress = result.map_err(|failure| failure.remedy(state))?;
     print(&summary(progress, switch.is_cancelled()), progress, "", output)
 }
 
@@ -129,7 +132,7 @@ fn failure(error: ImportError, has_begun: bool) -> Failure {
         ImportError::Unreachable(..) => {
             (Kind::Unreachable, ". Check the address; TLS needs version 1.3, --cacert, and perhaps --cert")
         }
-        ImportError::NotEmpty => (Kind::No, ". --force deletes its keys"),
+        ImportError::NotEmpty => (Kind::No, ". --force replaces its keys and leases"),
         ImportError::KeySize(_) | ImportError::ValueSize(..) => (Kind::No, ". Delete or shorten it in etcd"),
         ImportError::TooLarge { .. } => (Kind::Peer, ". Give the nodes more memory, or raise --max-data"),
         ImportError::Compacted(_)

@@ -99,6 +99,8 @@ enum Command {
     Snapshot(backup::Options),
     /// Write a backup into an empty cluster, or with --force into any
     Restore(restore::Options),
+    /// Check a backup file and print what it contains; exit 1 if it is damaged
+    Verify(restore::Verify),
     /// Copy the keys and leases of a running etcd into an empty cluster, and optionally follow its changes
     Import(import::Options),
     /// Skip all versions that may have been issued before; for a cluster that was started from old copies of its directories
@@ -176,6 +178,7 @@ impl Tool for Args {
     async fn run(self, output: &Output) -> Result<(), Failure> {
         match self.command {
             Command::Keygen(options) => return keygen::run(&options, output),
+            Command::Verify(options) => return interruptible(restore::verify(&options, output)).await,
             Command::Guard(options) => return guard::run(Self::NAME, options).await,
             Command::Launch(options) => return Err(guard::launch(&options)),
             Command::Lock(_) => {}
@@ -202,7 +205,9 @@ impl Tool for Args {
             Command::Del(options) => interruptible(keys::delete(&client, &options, output)).await,
             Command::List(options) => interruptible(keys::list(client, &options, output)).await,
             Command::Txn(options) => interruptible(txn::run(client, options, output)).await,
-            Command::Keygen(_) | Command::Guard(_) | Command::Launch(_) => unreachable!("these need no client"),
+            Command::Keygen(_) | Command::Verify(_) | Command::Guard(_) | Command::Launch(_) => {
+                unreachable!("these need no client")
+            }
             Command::SkipVersions => interruptible(restore::skip_versions(&client, output)).await,
             Command::Leader => interruptible(status::print_leader(&client, output)).await,
             Command::Members(options) => interruptible(members::members(client, options, output)).await,

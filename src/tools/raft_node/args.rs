@@ -87,10 +87,14 @@ pub struct Args {
     /// a slow network]
     #[arg(long, value_name = "MIN..MAX", value_parser = args::duration_range)]
     pub(super) election_timeout: Option<RangeInclusive<Duration>>,
-    /// Reject writes that grow the data beyond this size; a key counts 256 bytes more than it has. The smallest value in the cluster
+    /// Reject writes that grow the data beyond this size; a key counts 320 bytes more than it has. The smallest value in the cluster
     /// applies [default: about a quarter of the memory of the smallest node]
     #[arg(long, env = "MAX_DATA", value_name = "SIZE", value_parser = node::max_data)]
     pub(super) max_data: Option<u64>,
+    /// Memory for past versions, which watches and paged lists read. The leader's value applies [default: a quarter of --max-data, at most
+    /// 512MiB]
+    #[arg(long, env = "MAX_HISTORY", value_name = "SIZE", value_parser = node::max_data)]
+    pub(super) max_history: Option<u64>,
     /// Write a snapshot and shorten the log after this many bytes of log [default: 64MiB]
     #[arg(long, value_name = "SIZE", value_parser = snapshot_every)]
     pub(super) snapshot_every: Option<u64>,

@@ -17,13 +17,15 @@ use netbelt_node::net::identity::random_id::RandomId;
 
 /// Back up the data directory of a stopped node
 #[derive(Clone, Debug, clap::Args)]
-#[command(after_help = "The command only reads the directory. raft-ctl restore writes the backup into a cluster.\n\n\
+#[command(
+    after_help = "The command only reads the directory. raft-node restore creates a new cluster from the backup.\n\n\
     Examples:\n  \
     raft-node dump --data-dir n1.raft --out n1.backup\n  \
     raft-node dump --data-dir n1.raft | zstd > n1.backup.zst\n  \
     raft-node dump --data-dir n1.raft --committed-only --json --out n1.backup\n\n\
     Exit codes: 0 done, 2 wrong command line, 6 the directory is in use or damaged, or the\n\
-    backup cannot be written")]
+    backup cannot be written"
+)]
 pub struct Options {
     /// Data directory of a stopped node, or a copy of one
     #[arg(long, value_name = "DIR")]
@@ -51,7 +53,7 @@ async fn dump(options: &Options, output: &Output) -> Result<(), Failure> {
     let owned = options.clone();
     let read = tokio::task::spawn_blocking(move || read(&owned));
     let read = read.await.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()));
-    let Dump { id, mut state, through, committed, last } = read?;
+    let Dump { id, mut state, may_be_stale, through, committed, last } = read?;
     let mut target = BackupTarget::open(&options.out, output)?;
     let header = Header { cluster: state.cluster(), version: state.store().version() };
     let (mut writer, begin) = Writer::begin(header);
@@ -61,14 +63,14 @@ async fn dump(options: &Options, output: &Output) -> Result<(), Failure> {
         target.write(part)
     };
     write(&begin)?;
-    let view = state.open_backup();
+    let view = state.open_backup(may_be_stale);
     while let Some(chunk) = state.next_chunk(view) {
         write(&writer.chunk(&chunk))?;
         write(&chunk)?;
         tokio::task::yield_now().await; // lets a signal interrupt the loop
     }
     write(&writer.end())?;
-    let (keys, version) = (state.store().len() - state.store().leases().key_count(), header.version);
+    let (keys, version) = (state.store().len(), header.version);
     target.finish(keys as u64, options.force)?;
 
     if committed < last {
@@ -97,6 +99,8 @@ async fn dump(options: &Options, output: &Output) -> Result<(), Failure> {
 struct Dump {
     id: String,
     state: State,
+    /// False for the only member of a cluster.
+    may_be_stale: bool,
     /// Index of the last entry that was applied to `state`.
     through: Index,
     /// Index of the last entry that is known to be committed.
@@ -116,8 +120,9 @@ fn read(options: &Options) -> Result<Dump, Failure> {
     let LogContents { machine, committed } = raft::read(&remains).map_err(node_failure)?;
     let last = machine.raft().log().last().index;
     let through = if options.committed_only { committed } else { last };
+    let may_be_stale = !machine.raft().configuration().voters().eq([machine.raft().config().id]);
     let state = machine.into_state(through).or_fail(Kind::Local)?;
-    Ok(Dump { id: remains.id().to_owned(), state, through, committed, last })
+    Ok(Dump { id: remains.id().to_owned(), state, may_be_stale, through, committed, last })
 }
 
 /// Formats the range of entries from `after` (exclusive) to `last` (inclusive).

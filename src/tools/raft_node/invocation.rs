@@ -3,7 +3,7 @@
 use clap::{ArgMatches, Args as _, Command, FromArgMatches};
 
 use super::args::Args;
-use super::dump;
+use super::{dump, restore};
 use crate::command::{Common, Failure, Output, Tool};
 use crate::tools::invocation::{impl_parser, node_command};
 use crate::tools::{health, keygen};
@@ -55,6 +55,48 @@ impl Tool for Invocation {
             Self::Dump(options, _) => dump::run(&options, output).await,
             Self::Keygen(options, _) => keygen::run(&options, output),
             Self::Health(options, _) => health::run(Args::NAME, &options, output).await,
+        }
+    }
+}
+
+/// The whole command line. [`Invocation`] was released without `restore`, and cannot grow.
+#[derive(Debug)]
+pub(crate) enum CommandLine {
+    Restore(restore::Options, Common),
+    Other(Invocation),
+}
+
+impl_parser!(CommandLine);
+
+impl CommandLine {
+    fn definition() -> Command {
+        Invocation::definition().subcommand(restore::Options::augment_args(Command::new("restore")))
+    }
+
+    fn read(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        Ok(match matches.subcommand_matches("restore") {
+            Some(options) => {
+                Self::Restore(restore::Options::from_arg_matches(options)?, Common::from_arg_matches(matches)?)
+            }
+            None => Self::Other(Invocation::read(matches)?),
+        })
+    }
+}
+
+impl Tool for CommandLine {
+    const NAME: &'static str = Args::NAME;
+
+    fn common(&self) -> &Common {
+        match self {
+            Self::Restore(_, common) => common,
+            Self::Other(invocation) => invocation.common(),
+        }
+    }
+
+    async fn run(self, output: &Output) -> Result<(), Failure> {
+        match self {
+            Self::Restore(options, _) => restore::run(options, output).await,
+            Self::Other(invocation) => invocation.run(output).await,
         }
     }
 }

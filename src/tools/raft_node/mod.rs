@@ -17,8 +17,10 @@ mod dump;
 mod force_new_cluster;
 mod invocation;
 mod peer;
+mod restore;
 
 pub use args::Args;
+pub(crate) use invocation::CommandLine;
 pub use invocation::Invocation;
 
 impl Tool for Args {
@@ -44,6 +46,7 @@ impl Tool for Args {
             place: self.server_address(addr).await,
             snapshot_every: self.snapshot_every.unwrap_or(SNAPSHOT_EVERY),
             max_data: self.max_data,
+            max_history: self.max_history,
         };
         site.given_addrs.extend(config.advertised());
         self.security.apply(&mut site)?;

@@ -97,7 +97,7 @@ pub(super) struct Args {
     /// acknowledged writes are lost
     #[arg(long)]
     pub(super) peers_have_no_data: bool,
-    /// Reject writes that grow the data beyond this size; a key counts 256 bytes more than it has. The smallest value in the cluster
+    /// Reject writes that grow the data beyond this size; a key counts 320 bytes more than it has. The smallest value in the cluster
     /// applies [default: about a quarter of the memory of the smallest node]
     #[arg(long, env = "MAX_DATA", value_name = "SIZE", value_parser = node::max_data)]
     pub(super) max_data: Option<u64>,

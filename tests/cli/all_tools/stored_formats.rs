@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use netbelt::kv::backup;
 use netbelt::service::{Config, Service, StateMachine};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -83,6 +84,23 @@ fn raft_node_opens_format_3_with_sessions_and_removed_member() {
     assert_raft_node_opens("0.2.0/raft", 3);
 }
 
+/// The samples have backups of format 2, also for a directory of format 3.
+fn in_format_2(file: Vec<u8>, format: u64) -> Vec<u8> {
+    if format < 3 {
+        return file;
+    }
+    let (mut reader, mut downgrade) = (backup::Reader::default(), backup::Downgrade::default());
+    reader.push(&file);
+    let Ok(Some(backup::Part::Header(header))) = reader.next_part() else { panic!("no header") };
+    let (mut writer, begin) = backup::Writer::begin(header);
+    let mut out = begin.to_vec();
+    while let Ok(Some(backup::Part::Chunk(chunk))) = reader.next_part() {
+        let chunk = downgrade.convert(chunk).unwrap();
+        out.extend([writer.chunk(&chunk), chunk].concat());
+    }
+    [&out[..], &writer.end()].concat()
+}
+
 fn assert_raft_node_opens(sample: &str, format: u64) {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("n1");
@@ -96,7 +114,7 @@ fn assert_raft_node_opens(sample: &str, format: u64) {
     dump.args(["dump", "--data-dir"]).arg(&data).arg("--out").arg(&dumped);
     run(dump).expect(0);
     assert!(
-        fs::read(&dumped).unwrap() == fs::read(sample_path(sample, "whole.backup")).unwrap(),
+        in_format_2(fs::read(&dumped).unwrap(), format) == fs::read(sample_path(sample, "whole.backup")).unwrap(),
         "the same state, byte for byte"
     );
 
@@ -199,6 +217,28 @@ fn assert_store_opens(sample: &str) {
             Http::connect(node.addr).unwrap().request("POST", "/txn", &[&key], txn.to_string().as_bytes()).unwrap();
         assert_eq!(retried.text(), sample_text(sample, &format!("{part}.json")));
     }
+}
+
+#[test]
+fn raft_node_opens_format_4_and_its_backup() {
+    let (sample, dirs) = ("raft-node-4", [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()]);
+    unpack(sample, dirs[0].path());
+    let mut start = node_in(dirs[0].path(), "n1");
+    start.arg("--moved");
+    let (node, other) = (TestNode::start(start), TestNode::alone(dirs[1].path()));
+    node.wait_healthy();
+    let ctl = |node: &TestNode, arguments: &[&str]| {
+        let mut ctl = raft_ctl();
+        ctl.args(["--nodes", &node.addr.to_string(), "--json"]).args(arguments);
+        json_lines(&run(ctl).expect(0).stdout)
+    };
+    let saved = json_lines(&sample_text(sample, "list.jsonl"));
+    assert_eq!(ctl(&node, &["list"]), saved);
+    ctl(&other, &["restore", sample_path(sample, "whole.backup").to_str().unwrap()]);
+    let contents = |list: Vec<Value>| -> Vec<_> {
+        list.into_iter().map(|item| ["key", "value", "writes", "lease"].map(|field| item[field].clone())).collect()
+    };
+    assert_eq!(contents(ctl(&other, &["list"])), contents(saved));
 }
 
 #[test]

@@ -502,7 +502,9 @@ impl TestNode {
     pub(crate) fn alone(dir: &Path) -> Self {
         let node = Self::start(node_in(dir, "n1"));
         node.wait_healthy();
-        eventually("the switch", || (node.get("/status").json()["dataFormat"] == 3).then_some(()).ok_or("format 2"));
+        eventually("the switch", || {
+            (node.get("/status").json()["dataFormat"] == 4).then_some(()).ok_or("an older format")
+        });
         node
     }
 

@@ -92,6 +92,34 @@ fn directory_above_the_limit_opens_whole_and_can_shrink() {
 }
 
 #[test]
+fn concurrent_writers_stay_within_the_limit_and_leave_room_for_a_lock() {
+    let dir = data_dir();
+    let mut node = node_in(dir.path(), "n1");
+    node.args(["--max-data", "100KiB"]);
+    let node = TestNode::start(node);
+    node.wait_healthy();
+    let addr = node.addr;
+    std::thread::scope(|scope| {
+        for writer in 0..32 {
+            scope.spawn(move || Store::Raft.put(addr, &format!("w{writer}"), 3 * VALUE));
+        }
+    });
+    assert!(metric(addr, "data_bytes") <= LIMIT);
+    Store::Raft.fill(addr, 1);
+    let mut lock = raft_ctl();
+    lock.args(["--nodes", &addr.to_string(), "lock", "clean", "--no-wait", "--", "true"]);
+    run(lock).expect(0);
+}
+
+#[test]
+fn help_states_the_memory_of_a_key() {
+    let mut node = raft_node();
+    node.arg("--help");
+    let help = run(node).expect(0).stdout.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(help.contains(&format!("a key counts {} bytes", netbelt::kv::store::KEY_MEMORY)));
+}
+
+#[test]
 fn limit_of_zero_is_a_usage_error() {
     let mut node = raft_node();
     node.args(["--id", "n1", "--listen", "127.0.0.1:0", "--max-data", "0"]);

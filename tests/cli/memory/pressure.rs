@@ -4,6 +4,8 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Barrier;
 
+use serde_json::{Value, json};
+
 use super::{MIB, Store, metric};
 use crate::common::cluster::Cluster;
 use crate::common::replicas::Replicas;
@@ -86,4 +88,30 @@ fn concurrent_large_writes_take_turns() {
         client.send(rest).and_then(|()| client.read_response(false)).unwrap().expect(200);
     };
     std::thread::scope(|scope| (0..6).for_each(|_| drop(scope.spawn(write))));
+}
+
+#[test]
+fn escapes_and_quoted_input_stay_within_the_memory() {
+    let dir = data_dir();
+    let node = start_limited(&node_in(dir.path(), "n1"));
+    wait_until_ready(&node);
+    let send = |method, path, body: Value| http::send_request(node.addr, method, path, &body.to_string()).unwrap();
+    let zeros = "A".repeat(1_000_000);
+    for key in ["a", "b", "c"] {
+        send("POST", "/txn", json!({ "then": [{ "put": { "key": key, "value_base64": zeros } }] })).expect(200);
+    }
+    let page = http::get(node.addr, "/kv").unwrap().expect(200);
+    assert!(page.body.len() < 5_000_000 && page.text().contains(r#""more":true,"next":"a""#));
+    let (get, put) = (json!({ "get": { "prefix": "" } }), json!({ "put": { "key": "d", "value": "" } }));
+    assert_eq!(send("POST", "/txn", json!({ "then": [get] })).expect(413).json()["code"], "too_large");
+    let written = send("POST", "/txn", json!({ "then": [put, get] })).expect(200).json();
+    assert_eq!(written, json!({ "succeeded": true, "version": 4, "results": null }));
+
+    for (path, body) in [
+        ("/kv", json!("\x7f".repeat(60_000))),
+        ("/leases", json!("\x7f".repeat(6_000_000))),
+        ("/leader", json!({ "to": "\x7f".repeat(100_000) })),
+    ] {
+        assert!(send("POST", path, body).expect(400).body.len() < 4000, "{path}");
+    }
 }

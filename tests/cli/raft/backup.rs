@@ -7,7 +7,6 @@ use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::Command;
 
-use netbelt::defaults::RESTORE_WRITERS;
 use serde_json::json;
 
 use crate::common::http::{Http, listing, set_body};
@@ -148,7 +147,7 @@ fn forced_restore_replaces_all_data_with_backup() {
         node.set(key, "new");
     }
     let result = ctl(&node, &["restore", &file, "--force", "--json"]).expect(0);
-    let summary = json!({ "event": "summary", "keys": 30, "of": 30, "deleted": 3, "interrupted": false });
+    let summary = json!({ "event": "summary", "keys": 30, "of": 30, "deleted": 3, "kept": 0, "interrupted": false });
     assert_eq!(result.json(), summary);
     assert_eq!(values(&node), before);
 }
@@ -254,36 +253,6 @@ fn backup_does_not_overwrite_unrelated_file() {
     for _ in 0..2 {
         ctl(&node, &["snapshot", "--out", out]).expect(0);
     }
-}
-
-#[test]
-#[ignore = "slow"]
-fn interrupted_restore_can_be_rerun() {
-    let (node, dir) = alone();
-    let value = "v".repeat(30_000);
-    for number in 0..300 {
-        node.set(&format!("k{number}"), &value);
-    }
-    let file = dir.path().join("large.backup").to_str().unwrap().to_owned();
-    ctl(&node, &["snapshot", "--out", &file]).expect(0);
-    let (other, _other_dir) = alone();
-    let mut restore = Process::start(command(&other, &["restore", &file, "--timeout", "20s"]));
-    // Wait until `raft-ctl` has received a response to a write. Until then, it has fewer than `RESTORE_WRITERS` keys in flight. So once the node
-    // has more keys than that, at least one response has arrived.
-    crate::common::eventually("an answered write", || match other.get("/status").json()["keys"].as_u64() {
-        Some(keys) if keys > RESTORE_WRITERS as u64 => Ok(()),
-        keys => Err(format!("{keys:?} keys")),
-    });
-    restore.signal("INT");
-    let code = restore.wait_for_exit().code();
-    if code == Some(130) {
-        let stderr = restore.err.text();
-        assert!(stderr.contains("of 300 keys have been restored") && stderr.contains("--force"), "{stderr}");
-    } else {
-        assert_eq!(code, Some(0), "it was quicker than the signal: {}", restore.err.text());
-    }
-    ctl(&other, &["restore", &file, "--force", "--timeout", "20s"]).expect(0);
-    assert_eq!(values(&other), values(&node));
 }
 
 /// Starts a fake leader that lists no keys, and gives `status` to every other request. With `None`, it never responds.

@@ -88,11 +88,30 @@ fn routes_keep_the_order_and_fence_an_earlier_holder() {
 #[test]
 fn lock_is_independent_of_longer_names_and_other_keys() {
     let (node, _dir) = one_node();
-    node.set("a/owner", "ada");
+    for key in ["a/owner", "a/17", "a/17", "a/abc"] {
+        node.set(key, "ada");
+    }
     take(&node, "a/b", &grant(&node, "1h")).expect(200);
     assert_eq!(node.get("/locks/a").json()["holder"], Value::Null);
-    take(&node, "a", &grant(&node, "1h")).expect(200);
+    let lease = grant(&node, "1h");
+    let held = take(&node, "a", &lease).expect(200).json();
+    node.set(held["key"].as_str().unwrap(), "without the lease");
+    assert_eq!(take(&node, "a", &lease).expect(200).json()["token"], held["token"]);
     assert!(take(&node, "%FF", &grant(&node, "1h")).expect(200).json()["key_base64"].is_string());
+}
+
+#[test]
+fn holder_that_overwrites_its_key_holds_until_its_lease_ends() {
+    let (node, _dir) = one_node();
+    node.request("POST", "/v3/lease/grant", r#"{"ID":"23","TTL":"3600"}"#).expect(200);
+    take(&node, "a", "0000000000000017").expect(200);
+    node.set("a/17", "without the lease");
+    assert_eq!(take(&node, "a", "0000000000000017").expect(400).json()["code"], "key_exists");
+    let mut waiter = wait_at(&node, &grant(&node, "1h"));
+    assert_eq!(node.get("/locks/a").json()["holder"]["key"], "a/17");
+    take(&node, "a/b", &grant(&node, "1h")).expect(200);
+    node.request("DELETE", "/leases/0000000000000017", "").expect(200);
+    waiter.read_response(false).unwrap().expect(200);
 }
 
 #[test]

@@ -85,6 +85,7 @@ fn forcing_new_cluster_keeps_all_acknowledged_keys() {
         (&json!(before.len()), &json!(true), &old_cluster)
     );
     assert!(stale["through"].as_u64() < stale["last"].as_u64(), "{stale}");
+    assert!(ctl(node, &["verify", name]).expect(0).stdout.contains("possibly stale"));
     dump(&dir, &file, &[]).expect(6).expect_stderr(&["a node uses", "snapshot --out", "--stale"]);
     force_new_cluster(cluster.command(survivor)).expect(6).expect_stderr(&["another process uses"]);
     cluster.kill(survivor);

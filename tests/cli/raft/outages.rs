@@ -75,6 +75,14 @@ fn assert_etcd_backup_ends(node: &TestNode) {
 }
 
 #[test]
+fn node_without_a_majority_gives_etcd_clients_a_backup() {
+    let (cluster, _, follower) = cluster_with_key();
+    cut_off(cluster.node(follower), true);
+    assert_etcd_backup_ends(cluster.node(follower));
+    cluster.node(follower).process.err.line_with("sending a backup without a leader");
+}
+
+#[test]
 #[expect(clippy::disallowed_methods, reason = "the client must not wait for its deadline")]
 fn node_that_is_cut_off_fails_requests_early_unless_they_ask_to_wait() {
     let (cluster, leader, follower) = cluster_with_key();

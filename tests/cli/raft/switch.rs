@@ -1,4 +1,4 @@
-//! Tests of the switch to data format 3. A proxy makes a node look older, by hiding its support for that format.
+//! Tests of the switches of the data format. A proxy makes a node look older, by hiding its support for a format.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -12,11 +12,16 @@ use crate::common::{TestNode, data_dir, eventually, raft_ctl, raft_node, run};
 
 /// Returns the address of a proxy for `to`.
 fn hiding_proxy(to: SocketAddr) -> SocketAddr {
-    fn pump(mut from: TcpStream, mut to: TcpStream) {
+    proxy_stating(b'2', to)
+}
+
+/// Both sides appear to apply only the data format with the digit `format`.
+fn proxy_stating(format: u8, to: SocketAddr) -> SocketAddr {
+    fn pump(format: u8, mut from: TcpStream, mut to: TcpStream) {
         let mut buffer = [0; 16 << 10];
         while let Ok(len @ 1..) = from.read(&mut buffer) {
-            if let Some(at) = buffer[..len].windows(15).position(|text| text == b"netbelt-applies") {
-                buffer[at] = b'x';
+            if let Some(at) = buffer[..len].windows(18).position(|text| text == b"netbelt-applies: 4") {
+                if format == b'2' { buffer[at] = b'x' } else { buffer[at + 17] = format }
             }
             if to.write_all(&buffer[..len]).is_err() {
                 break;
@@ -30,8 +35,8 @@ fn hiding_proxy(to: SocketAddr) -> SocketAddr {
         for near in proxy.incoming().map_while(Result::ok) {
             let Ok(far) = TcpStream::connect(to) else { continue };
             let (near_again, far_again) = (near.try_clone().unwrap(), far.try_clone().unwrap());
-            std::thread::spawn(move || pump(near, far));
-            std::thread::spawn(move || pump(far_again, near_again));
+            std::thread::spawn(move || pump(format, near, far));
+            std::thread::spawn(move || pump(format, far_again, near_again));
         }
     });
     addr
@@ -89,8 +94,8 @@ fn cluster_switches_when_its_last_member_is_upgraded() {
     let txn = r#"{"then":[{"put":{"key":"a","value":"3","previous":true}}]}"#;
     let previous = &nodes[1].request("POST", "/txn", txn).expect(200).json()["results"][0]["put"]["previous"];
     assert_eq!([&previous["version"], &previous["created"], &previous["writes"]], [2, 2, 1]);
-    eventually("format 3", || {
-        ["n1", "n2"].iter().all(|id| format_on_disk(dir.path(), id) == 3).then_some(()).ok_or("2")
+    eventually("format 4", || {
+        ["n1", "n2"].iter().all(|id| format_on_disk(dir.path(), id) == 4).then_some(()).ok_or("older")
     });
 }
 
@@ -115,6 +120,26 @@ fn own_backup_is_restored_before_the_switch() {
     nodes[0].set("b", "2");
     assert_eq!(ctl(&["restore", "--force"]), "1 keys restored, 1 others deleted\n");
     assert_eq!(nodes[1].value("a").as_deref(), Some("1"));
+}
+
+#[test]
+fn cluster_with_a_member_of_format_3_restores_no_backup_over_a_lease() {
+    let dir = data_dir();
+    let addrs = [free_addr(), free_addr()];
+    let nodes = [("n1", "n2", 0), ("n2", "n1", 1)].map(|(id, other, number)| {
+        let peer = format!("{other}={}", proxy_stating(b'3', addrs[1 - number]));
+        TestNode::start(node(id, addrs[number], dir.path(), &["--peer", &peer]))
+    });
+    nodes.iter().for_each(TestNode::wait_healthy);
+    nodes[0].request("POST", "/kv", r#"{"key":"lock","value":"","ttl":"1h"}"#).expect(200);
+    let mut restore = raft_ctl();
+    let backup = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/raft-node-2/whole.backup");
+    restore.args(["--nodes", &addrs[0].to_string(), "--timeout", "60s", "restore", "--force"]).arg(backup);
+    run(restore).expect(5).expect_stderr(&["Upgrade all nodes first"]);
+    assert_eq!(
+        (nodes[1].value("lock").as_deref(), &nodes[1].get("/status").json()["dataFormat"]),
+        (Some(""), &3.into())
+    );
 }
 
 #[test]

@@ -124,7 +124,7 @@ fn node_upgrades_old_data_directory_at_startup() {
     let stopped = StoppedNode::new();
     let file = stopped.dir.join("netbelt.json");
     let mut identity: serde_json::Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
-    let (format, incarnation) = (json!(3), identity["incarnation"].clone());
+    let (format, incarnation) = (json!(4), identity["incarnation"].clone());
     identity["format"] = json!(1);
     for field in ["netbelt", "protocol"] {
         identity.as_object_mut().unwrap().remove(field).unwrap();

@@ -17,11 +17,11 @@ fn alone() -> (TestNode, tempfile::TempDir) {
     (TestNode::alone(dir.path()), dir)
 }
 
-/// Starts a node whose history holds fewer than [`BEYOND_HISTORY`] values of 1 MiB.
+/// Starts a node that keeps, even for a watcher, fewer than [`BEYOND_HISTORY`] values of 1 MiB.
 fn with_short_history() -> (TestNode, tempfile::TempDir) {
     let dir = data_dir();
     let mut command = node_in(dir.path(), "n1");
-    command.args(["--max-data", "4MiB"]);
+    command.args(["--max-data", "4MiB", "--max-history", "4MiB"]);
     let node = TestNode::start(command);
     node.wait_healthy();
     (node, dir)
@@ -382,6 +382,7 @@ fn node_closes_watch_streams_at_shutdown() {
     let mut stream = Stream::open(&node, "/watch", "");
     stream.next();
     assert_eq!(node.stop().code(), Some(0));
+    assert_eq!(stream.next(), ["id: 0"]);
     assert!(!node.process.err.text().contains("not finished"), "{}", node.process.err.text());
     assert_eq!(stream.0.until_closed().unwrap(), b"");
 }

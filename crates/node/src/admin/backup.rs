@@ -1,14 +1,17 @@
 //! Reads the keys in a backup, which needs the formats of the store.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::fs::File;
 use std::io::{self, Read, Seek};
 
 use hyper::body::Bytes;
 
+use super::upload::Census;
 use netbelt_client::{BackupError, BackupInfo, Download, Error};
 use netbelt_protocols::kv::backup::{self, Header, Part};
-use netbelt_protocols::kv::snapshot;
+use netbelt_protocols::kv::leases::SavedLease;
+use netbelt_protocols::kv::record::Item;
+use netbelt_protocols::kv::{Restorer, State, snapshot};
 
 type Cause = Box<dyn std::error::Error + Send + Sync>;
 
@@ -16,7 +19,7 @@ type Cause = Box<dyn std::error::Error + Send + Sync>;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RestoreError {
-    /// A request failed. Some keys may have been restored, so repeat the restore with `force`.
+    /// A request failed. If its [outcome is unknown](Error::is_outcome_unknown), the cluster may have the restored keys.
     #[error(transparent)]
     Client(#[from] Error),
     /// The file with this name cannot be read.
@@ -56,87 +59,119 @@ pub async fn copy<E>(
     Ok(content.finish().map_err(|error| BackupError::Interrupted(error.into())).and_then(|_| download.finish()))
 }
 
-/// Parses a backup incrementally, and verifies its checksums, key order and size limits.
+/// What a backup contains.
 #[derive(Debug)]
-struct Checker {
-    file: backup::Reader,
-    content: snapshot::Reader,
-    header: Option<Header>,
+pub struct Contents {
+    pub header: Header,
+    /// True if the node may have lacked acknowledged writes.
+    pub may_be_stale: bool,
+    pub(super) leases: Vec<SavedLease>,
+    pub(super) census: Census,
 }
 
-impl Default for Checker {
-    fn default() -> Self {
-        Self {
-            file: backup::Reader::with_crc(crc32c::crc32c_append),
-            content: snapshot::Reader::default(),
-            header: None,
-        }
+impl Contents {
+    pub const fn keys(&self) -> u64 {
+        self.census.keys
+    }
+
+    pub const fn leases(&self) -> usize {
+        self.leases.len()
+    }
+
+    /// Returns what the backup counts against `--max-data`.
+    pub const fn memory(&self) -> u64 {
+        self.census.memory(self.leases.len())
     }
 }
 
-impl Checker {
-    /// Parses more bytes, and calls `take` for each complete key and value.
-    fn push(&mut self, bytes: &[u8], mut take: impl FnMut((Bytes, Bytes))) -> Result<(), Cause> {
-        self.file.push(bytes);
-        while let Some(part) = self.file.next_part()? {
-            match part {
-                Part::Header(header) => self.header = Some(header),
-                Part::Chunk(chunk) => self.content.read(chunk, |key, versioned| take((key, versioned.value)))?,
-                Part::End => {}
-            }
-        }
-        Ok(())
-    }
-
-    /// Checks that the backup is complete.
-    fn finish(&self) -> Result<(), Cause> {
-        self.file.finish()?;
-        Ok(self.content.finish().map(drop)?)
-    }
-}
-
-/// Reads the keys of a backup file in order.
+/// Reads a backup file, and verifies its checksums, key order and size limits.
 #[derive(Debug)]
 pub struct Backup {
     name: String,
     file: File,
-    checker: Checker,
-    ready: VecDeque<(Bytes, Bytes)>,
+    frames: backup::Reader,
+    header: Option<Header>,
+    content: snapshot::Reader,
+    ready: VecDeque<Item>,
 }
 
 impl Backup {
     pub fn new(name: String, file: File) -> Self {
-        Self { name, file, checker: Checker::default(), ready: VecDeque::new() }
+        let (frames, content) = (backup::Reader::default(), snapshot::Reader::default());
+        Self { name, file, frames, header: None, content, ready: VecDeque::new() }
     }
 
-    /// Verifies the whole backup, and returns its number of keys.
-    pub fn verify(&mut self) -> Result<u64, RestoreError> {
+    /// Reads the whole backup.
+    pub fn verify(&mut self) -> Result<Contents, RestoreError> {
         self.rewind()?;
-        std::iter::from_fn(|| self.next_item().transpose()).try_fold(0, |count, item| item.map(|_| count + 1))
+        let mut census = Census::default();
+        let mut used_leases = BTreeSet::new();
+        while let Some(Item { key, record }) = self.next_item()? {
+            census.count(&key, &record);
+            used_leases.extend(record.lease);
+        }
+        let leases: Vec<_> = self.content.leases().collect();
+        if !used_leases.iter().all(|id| leases.binary_search_by_key(id, |lease| lease.id).is_ok()) {
+            return Err(self.invalid(snapshot::SnapshotError::Bad("lease of a key")));
+        }
+        let header = self.header.expect("the header precedes the chunks");
+        Ok(Contents { header, may_be_stale: self.content.may_be_stale(), leases, census })
     }
 
-    /// Returns the cluster id and the version of the backup.
-    pub(super) fn header(&mut self) -> Result<Header, RestoreError> {
+    /// Reads the whole backup into memory.
+    pub fn load(&mut self) -> Result<State, RestoreError> {
         self.rewind()?;
-        self.next_item()?;
-        Ok(self.checker.header.expect("the header precedes the keys"))
+        let mut restorer = Restorer::default();
+        while let Some(chunk) = self.next_chunk()? {
+            restorer.push(chunk).map_err(|error| self.invalid(error))?;
+        }
+        self.warn_if(restorer.may_be_stale());
+        restorer.finish().map_err(|error| self.invalid(error))
+    }
+
+    pub(super) fn warn_if(&self, may_be_stale: bool) {
+        if may_be_stale {
+            tracing::warn!("{} was taken without a leader's confirmation, and may lack acknowledged writes", self.name);
+        }
     }
 
     pub(super) fn rewind(&mut self) -> Result<(), RestoreError> {
-        (self.checker, self.ready) = Default::default();
+        self.frames = backup::Reader::with_crc(crc32c::crc32c_append);
+        self.content = snapshot::Reader::default();
+        self.ready.clear();
         self.file.rewind().map_err(|error| RestoreError::Read(self.name.clone(), error))
     }
 
-    /// Returns the next key and its value, or `None` at the end.
-    pub fn next_item(&mut self) -> Result<Option<(Bytes, Bytes)>, RestoreError> {
-        let invalid = |cause| RestoreError::Invalid(self.name.clone(), cause);
+    /// Returns the next key, or `None` at the end.
+    pub(super) fn next_item(&mut self) -> Result<Option<Item>, RestoreError> {
         while self.ready.is_empty() {
-            let mut buffer = [0; 64 << 10];
-            match self.file.read(&mut buffer).map_err(|error| RestoreError::Read(self.name.clone(), error))? {
-                0 => return self.checker.finish().map(|()| None).map_err(invalid),
-                count => self.checker.push(&buffer[..count], |item| self.ready.push_back(item)).map_err(invalid)?,
-            }
+            let Some(chunk) = self.next_chunk()? else {
+                return self.content.finish().map(|_| None).map_err(|error| self.invalid(error));
+            };
+            let read = self.content.read_records(chunk, |key, record| self.ready.push_back(Item { key, record }));
+            read.map_err(|error| self.invalid(error))?;
         }
         Ok(self.ready.pop_front())
+    }
+
+    fn next_chunk(&mut self) -> Result<Option<Bytes>, RestoreError> {
+        let mut buffer = [0; 64 << 10];
+        loop {
+            match self.frames.next_part().map_err(|error| self.invalid(error))? {
+                Some(Part::Header(header)) => self.header = Some(header),
+                Some(Part::Chunk(chunk)) => return Ok(Some(chunk)),
+                Some(Part::End) => {}
+                None => {
+                    match self.file.read(&mut buffer).map_err(|error| RestoreError::Read(self.name.clone(), error))? {
+                        0 => return self.frames.finish().map(|()| None).map_err(|error| self.invalid(error)),
+                        count => self.frames.push(&buffer[..count]),
+                    }
+                }
+            }
+        }
+    }
+
+    fn invalid(&self, cause: impl Into<Cause>) -> RestoreError {
+        RestoreError::Invalid(self.name.clone(), cause.into())
     }
 }

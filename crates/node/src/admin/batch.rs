@@ -12,10 +12,8 @@ use netbelt_protocols::kv::txn::MAX_OPERATIONS;
 /// Maximum number of writes in a transaction. A node runs few transactions with more at once.
 pub(super) const MAX_WRITES: usize = MAX_LIST_LIMIT;
 
-/// Returns the JSON of a put. A `lease` of 0 stands for none.
-pub(super) fn put(key: &[u8], value: &[u8], lease: i64) -> String {
-    let lease = if lease == 0 { String::new() } else { format!(r#","lease":"{lease:016x}""#) };
-    format!(r#"{{"put":{{{},{}{lease}}}}}"#, field("key", key), field("value", value))
+pub(super) fn put(key: &[u8], value: &[u8]) -> String {
+    format!(r#"{{"put":{{{},{}}}}}"#, field("key", key), field("value", value))
 }
 
 pub(super) fn delete(key: &[u8]) -> String {

@@ -6,6 +6,8 @@ mod batch;
 pub mod bench;
 pub mod import;
 mod pace;
+mod plain_restore;
 pub mod restore;
 mod retries;
+mod upload;
 mod writers;

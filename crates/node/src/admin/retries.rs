@@ -4,7 +4,13 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use netbelt_client::Error;
+use netbelt_base::backoff::Backoff;
+use netbelt_client::http::connection::Response;
+use netbelt_client::request::Request;
+use netbelt_client::{Client, Error};
+use netbelt_protocols::defaults::RECONNECT;
+
+pub(super) const RESTORE: &str = "/restore";
 
 pub(super) struct Retries {
     timeout: Duration,
@@ -28,6 +34,38 @@ impl Retries {
         }
         self.cluster_deadline = now.min(self.link_deadline) + self.timeout;
         now < self.link_deadline
+    }
+}
+
+/// Repeats `request` until `retries` has no time left and every node has been tried. `node` counts through the nodes of `client`.
+pub(super) async fn send(
+    client: &Client,
+    node: &mut usize,
+    request: &Request,
+    mut retries: Retries,
+) -> Result<Response, Error> {
+    let is_write = request.path == RESTORE;
+    let request = &Request { is_repeatable: true, ..request.clone() };
+    let last_node = *node + client.nodes().len();
+    let mut backoff = Backoff::new(RECONNECT);
+    // A later rejection must not claim that nothing has changed.
+    let mut unknown = None;
+    loop {
+        let addr = &client.nodes()[*node % client.nodes().len()];
+        let error = match client.ask(addr, request, client.timeout).await {
+            Ok(response) if !matches!(response.status.as_u16(), 408 | 503 | 504) => return Ok(response),
+            Ok(response) if response.json()["code"] == "old_member" => return Ok(response),
+            Ok(response) => Error::of(&response, str::to_owned),
+            Err(Error::Connection(error)) if is_write => Error::of_write(error),
+            Err(error) => error,
+        };
+        *node += 1;
+        if !may_pass(&error) || !retries.has_time_after(&error) && *node > last_node {
+            return Err(unknown.unwrap_or(error));
+        } else if is_write && error.is_outcome_unknown() {
+            unknown.get_or_insert(error);
+        }
+        backoff.wait().await;
     }
 }
 

@@ -61,8 +61,7 @@ impl Batches {
 
     /// Takes an operation from [`batch`].
     pub(super) async fn add(&mut self, operation: String) -> Result<(), Error> {
-        let limit = MAX_BATCH_BYTES.min(self.writers.window.borrow().pace.bytes() / MIN_BATCHES);
-        if self.operations.len() == MAX_WRITES || self.bytes + operation.len() > limit {
+        if self.operations.len() == MAX_WRITES || self.bytes + operation.len() > self.writers.batch_bytes() {
             self.flush().await?;
         }
         self.bytes += operation.len();
@@ -142,7 +141,13 @@ impl Writers {
         self.queue(key, request, 1).await
     }
 
-    async fn queue(&mut self, key: String, request: Request, keys: usize) -> Result<(), Error> {
+    /// Returns the size up to which a request should combine several writes.
+    pub(super) fn batch_bytes(&self) -> usize {
+        MAX_BATCH_BYTES.min(self.window.borrow().pace.bytes() / MIN_BATCHES)
+    }
+
+    /// Like [`Self::submit`], for a request with this many `keys`.
+    pub(super) async fn queue(&mut self, key: String, request: Request, keys: usize) -> Result<(), Error> {
         let (window, queue) = (&self.window, &self.queue);
         let queued = async {
             drop(window.subscribe().wait_for(|window| window.used < window.pace.bytes()).await);

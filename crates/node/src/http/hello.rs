@@ -7,7 +7,7 @@
 //! netbelt-state: begun          "begun" if the sender has data, or "new" if it has none yet, see founding
 //! netbelt-knows: 70.. 17        the receiver's data directory id and latest boot number, if the sender has stored them
 //! netbelt-start: 9 d4..         the number and id of the sender's last boot that the receiver saw, if that is an older boot
-//! netbelt-applies: 3            the newest data format whose log the sender can apply, see http::raft::switch
+//! netbelt-applies: 4            the newest data format whose log the sender can apply, see http::raft::switch
 //! ```
 //!
 //! Older versions do not send `state`, `knows`, `start` or `applies`.
@@ -17,7 +17,7 @@ use std::str::FromStr;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 
 use super::upgrade::{Version, parse_header};
-use crate::net::identity::data_dir::STORE_FORMAT;
+use crate::net::identity::data_dir::{FORMAT, STORE_FORMAT};
 use crate::net::identity::known_peers::Hello;
 
 const CLUSTER: HeaderName = HeaderName::from_static("netbelt-cluster");
@@ -49,9 +49,9 @@ pub(super) fn introduce(hello: &Hello, headers: &mut HeaderMap) {
     }
 }
 
-/// Returns true if the sender of `headers` can apply the log of a store that has switched.
-pub(super) fn supports_switch(headers: &HeaderMap) -> bool {
-    parse_header(headers, &HeaderName::from_static(APPLIES)) >= Some(STORE_FORMAT)
+/// Returns the newest data format whose log the sender of `headers` can apply.
+pub(super) fn applied_format(headers: &HeaderMap) -> u32 {
+    parse_header(headers, &HeaderName::from_static(APPLIES)).unwrap_or(FORMAT)
 }
 
 /// Parses a peer's identity. Returns `None` if a required header is missing or any header is invalid.

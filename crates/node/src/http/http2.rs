@@ -30,13 +30,10 @@ use super::memory::LARGE_ANSWER;
 use super::paced::Paced;
 use super::reply::{Body, BoxedReply, BrokenOff, Refusal, Reply};
 use super::request::MAX_HEADER_BYTES;
-use super::share::{Charge, GUARANTEED, Kind, Pools, Share};
+use super::share::{CONNECTION_WINDOW, Charge, GUARANTEED, Kind, Pools, STREAM_WINDOW, Share};
 
 /// Maximum number of open streams per connection.
 const MAX_STREAMS: u32 = 10_000;
-const STREAM_WINDOW: u32 = 256 << 10;
-/// h2 also derives from this window how many small frames may wait.
-const CONNECTION_WINDOW: u32 = 8 << 20;
 /// A streamed response pauses while this much of it is unsent.
 const SEND_BUFFER: usize = 64 << 10;
 /// The memory of a stream with its task, a small request and a small response.

@@ -4,7 +4,7 @@
 //! largest unfinished upload. If that upload is larger than the new body, it is aborted (evicted). So stalled uploads never block smaller
 //! ones.
 //!
-//! A read is rejected if there is no memory for its response. A write has already been applied at that point and cannot be undone, so it
+//! A read waits a while if there is no memory for its response. A write has already been applied at that point and cannot be undone, so it
 //! always gets a response. That response echoes the request, so it can reuse the request's memory. The response to a failed conditional
 //! write normally has the key's current value, but omits the value if no memory is free.
 
@@ -18,7 +18,7 @@ use futures_util::future::poll_immediate;
 use http_body_util::BodyExt;
 use hyper::StatusCode;
 use hyper::body::{Body as _, Bytes, Incoming};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -31,7 +31,7 @@ use netbelt_protocols::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 
 /// Timeout for the body of a request. A large body has longer while it keeps arriving.
 pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long a large body waits for its turn on a node with little memory.
+/// How long a large body or response waits for its turn.
 const TURN_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum size of a request body. It fits a key and a value of `MAX_VALUE_BYTES`, even if JSON escapes every byte as `\u0000`.
 const MAX_BODY_BYTES: usize = 6 * (MAX_VALUE_BYTES + MAX_KEY_BYTES) + 1024;
@@ -58,6 +58,7 @@ pub(super) struct Memory {
     bodies: Bodies,
     responses: Arc<Semaphore>,
     response_bytes: usize,
+    copying: Semaphore,
     pub(super) pools: Arc<Pools>,
 }
 
@@ -78,7 +79,13 @@ impl Default for Memory {
         let budget = Budget::of_process();
         let bodies = Bodies::new(budget.bodies().min(MAX_BODY_MEMORY), budget.is_small());
         let response_bytes = budget.responses().min(MAX_ANSWER_MEMORY);
-        Self { bodies, responses: Arc::new(Semaphore::new(response_bytes)), response_bytes, pools: Arc::default() }
+        Self {
+            bodies,
+            responses: Arc::new(Semaphore::new(response_bytes)),
+            response_bytes,
+            copying: Semaphore::new(1),
+            pools: Arc::default(),
+        }
     }
 }
 
@@ -109,8 +116,37 @@ impl Memory {
         Some(attach_reservation(reply, reservation))
     }
 
-    /// Reserves memory for a response that repeats the data of its request. Such a response is at most a few bytes larger than the request.
-    /// So if no memory is free, the response takes over the request's reservation.
+    /// Returns the response of `read`, with its memory. If none is free, it drops the response, waits for room, and reads again.
+    pub(super) async fn read<F: Future<Output = Result<Reply, Refusal>>>(
+        &self,
+        read: impl Fn() -> F,
+    ) -> Result<Reply, Refusal> {
+        let mut room: Reservation = None;
+        loop {
+            let reply = read().await?;
+            let (permits, held) =
+                (self.permits_for(&reply), room.as_ref().map_or(0, OwnedSemaphorePermit::num_permits));
+            if permits <= held {
+                return Ok(attach_reservation(reply, room));
+            } else if room.take().is_some() {
+                return self.try_reserve(reply).ok_or_else(Refusal::overloaded); // the data has grown meanwhile
+            } else if let Some(reply) = self.try_reserve(reply) {
+                return Ok(reply);
+            }
+            let turn = Arc::clone(&self.responses).acquire_many_owned(permits as u32);
+            let turn = Box::pin(tokio::time::timeout(TURN_TIMEOUT, turn)).await;
+            room = Some(turn.ok().and_then(Result::ok).ok_or_else(Refusal::overloaded)?);
+        }
+    }
+
+    /// Waits for the turn to build a response from a copy of the data, which counts only when the response is complete.
+    pub(super) async fn turn_to_copy(&self) -> Result<SemaphorePermit<'_>, Refusal> {
+        let turn = tokio::time::timeout(TURN_TIMEOUT, self.copying.acquire()).await;
+        turn.ok().and_then(Result::ok).ok_or_else(Refusal::overloaded)
+    }
+
+    /// Reserves memory for a response that repeats the data of its request. If no memory is free, the response takes over the request's
+    /// reservation. It is at most 4.5 times as large as the request, if that had control characters in base64.
     pub(super) fn reserve_or_reuse(&self, request: Reservation, reply: Reply) -> Reply {
         let reservation = self.reservation_for(&reply).unwrap_or(request);
         attach_reservation(reply, reservation)
@@ -118,12 +154,20 @@ impl Memory {
 
     /// Reserves memory for `reply` if it is large. Returns `None` if the budget is exhausted.
     fn reservation_for(&self, reply: &Reply) -> Option<Reservation> {
-        let size = reply.body().size_hint().exact().unwrap_or_default() as usize;
-        if size <= LARGE_ANSWER {
-            return Some(None);
+        match self.permits_for(reply) {
+            0 => Some(None),
+            permits => Arc::clone(&self.responses).try_acquire_many_owned(permits as u32).ok().map(Some),
         }
-        // A response that exceeds the whole budget is sent alone.
-        Arc::clone(&self.responses).try_acquire_many_owned(size.min(self.response_bytes) as u32).ok().map(Some)
+    }
+
+    /// A response that exceeds the whole budget is sent alone.
+    fn permits_for(&self, reply: &Reply) -> usize {
+        let size = reply.body().size_hint().exact().unwrap_or_default() as usize;
+        if size <= LARGE_ANSWER || reply.extensions().get::<Reserved>().is_some() {
+            0
+        } else {
+            size.min(self.response_bytes)
+        }
     }
 }
 
@@ -224,9 +268,9 @@ impl Upload<'_> {
         }
     }
 
-    /// Waits a while for the memory of a whole body of the `announced` size, or of one large value if that is less.
+    /// Waits a while for the memory of a whole body of the `announced` size.
     async fn take_turn(&mut self, announced: usize) {
-        let bytes = (announced - SMALL_BODY).min(MAX_VALUE_BYTES);
+        let bytes = (announced - SMALL_BODY).min(self.bodies.total);
         let turn = Arc::clone(&self.bodies.memory).acquire_many_owned(bytes as u32);
         if let Ok(Ok(reservation)) = tokio::time::timeout(TURN_TIMEOUT, turn).await {
             self.add_reservation(reservation);
@@ -334,6 +378,10 @@ fn too_large(size: &str) -> Refusal {
     Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, &message)
 }
 
+/// Marks a response that has its memory.
+#[derive(Clone)]
+struct Reserved;
+
 struct Accounted {
     bytes: Bytes,
     _room: OwnedSemaphorePermit,
@@ -346,8 +394,9 @@ impl AsRef<[u8]> for Accounted {
 }
 
 /// Attaches a memory reservation to `reply`. The memory is released when the last byte has been sent.
-fn attach_reservation(reply: Reply, reservation: Reservation) -> Reply {
+fn attach_reservation(mut reply: Reply, reservation: Reservation) -> Reply {
     let Some(reservation) = reservation else { return reply };
+    reply.extensions_mut().insert(Reserved);
     reply.map(|body| {
         let Body::Whole(full) = body else { return body };
         let bytes = full.into_inner().unwrap_or_default();
@@ -358,6 +407,21 @@ fn attach_reservation(reply: Reply, reservation: Reservation) -> Reply {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn large_read_waits_for_room_and_reads_again() {
+        let (memory, reads) = (Memory::default(), AtomicU64::new(0));
+        let all = memory.responses.try_acquire_many(memory.response_bytes as u32).unwrap();
+        let mut reading = Box::pin(memory.read(|| async {
+            reads.fetch_add(1, Ordering::Relaxed);
+            Ok(Reply::new(Bytes::from(vec![0; 2 * LARGE_ANSWER]).into()))
+        }));
+        assert!(poll_immediate(&mut reading).await.is_none());
+        drop(all);
+        let _reply = memory.try_reserve(reading.await.ok().unwrap()).unwrap();
+        let reserved = memory.response_bytes - memory.responses.available_permits();
+        assert_eq!((reads.load(Ordering::Relaxed), reserved), (2, 2 * LARGE_ANSWER));
+    }
 
     /// An upload that needs memory must not abort another upload if enough memory is already being freed.
     #[tokio::test]

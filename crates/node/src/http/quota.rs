@@ -15,6 +15,7 @@ use std::{fmt, fs};
 
 use hyper::StatusCode;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
+use netbelt_protocols::memory::Limits;
 use netbelt_protocols::node_id::NodeId;
 use serde::Serialize;
 use tokio::sync::watch;
@@ -69,6 +70,7 @@ pub(crate) struct Quota {
     own: Stated,
     peers: watch::Sender<BTreeMap<NodeId, Stated>>,
     file: PathBuf,
+    max_history: Option<u64>,
 }
 
 impl Quota {
@@ -90,7 +92,22 @@ impl Quota {
             own: given.map_or(Stated::FromMemory(default), Stated::Given),
             peers: watch::Sender::new(peers),
             file,
+            max_history: None,
         }
+    }
+
+    /// Replaces the limit of the history that follows from the memory. It applies while this node leads.
+    pub(crate) fn with_max_history(self, max_history: Option<u64>) -> Self {
+        if let Some(given) = max_history.filter(|given| *given > Budget::of_process().data()) {
+            tracing::warn!("{} of history can exhaust the memory of this node. Lower --max-history", size(given));
+        }
+        Self { max_history, ..self }
+    }
+
+    /// Returns the limits of this node's machine, if its store may take `data`.
+    pub(crate) fn limits(&self, data: u64) -> Limits {
+        let limits = Budget::of_process().limits(data);
+        Limits { history: self.max_history.unwrap_or(limits.history), ..limits }
     }
 
     pub(super) fn introduce(&self, headers: &mut HeaderMap) {

@@ -1,6 +1,8 @@
 //! HTTP responses: complete bodies, streams and errors.
 
+use std::borrow::Cow;
 use std::convert::Infallible;
+use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 
@@ -11,7 +13,10 @@ use hyper::{Response, StatusCode};
 use serde::Serialize;
 use tokio::sync::mpsc;
 
+use crate::net::budget::Budget;
 use crate::net::driver::Stopped;
+
+const MAX_ERROR_BYTES: usize = 2000;
 
 pub type Reply = Response<Body>;
 pub(super) type BoxedReply = Pin<Box<dyn Future<Output = Reply> + Send>>;
@@ -93,7 +98,7 @@ impl Refusal {
 
     /// Returns an error that programs recognise by its `code`.
     pub(super) fn with_code(status: StatusCode, code: &str, message: &str) -> Self {
-        Self::with_body(status, &serde_json::json!({ "error": message, "code": code }))
+        Self::with_body(status, &serde_json::json!({ "error": shortened(message), "code": code }))
     }
 
     /// Returns an error with a custom JSON body.
@@ -139,19 +144,83 @@ impl From<Stopped> for Refusal {
 
 /// Returns a response with status `code` and body `{"error": message}`.
 pub(super) fn error(code: StatusCode, message: &str) -> Reply {
-    json(code, &serde_json::json!({ "error": message }))
+    json(code, &serde_json::json!({ "error": shortened(message) }))
+}
+
+/// Leaves out the middle of a message that quotes a long input.
+fn shortened(message: &str) -> Cow<'_, str> {
+    if message.len() <= MAX_ERROR_BYTES {
+        return message.into();
+    }
+    let boundary = |at| (at..).find(|at| message.is_char_boundary(*at)).unwrap_or(message.len());
+    let [head, tail] = [MAX_ERROR_BYTES / 4, message.len() - MAX_ERROR_BYTES / 4].map(boundary);
+    format!("{} ... {}", &message[..head], &message[tail..]).into()
 }
 
 /// Initial buffer size for JSON responses. A typical response fits, so it needs only one allocation.
 const TYPICAL_RESPONSE_BYTES: usize = 512;
 
+/// Larger JSON is measured first, because a growing buffer would take up to three times its size.
+const MEASURED_ABOVE: usize = 2 << 20;
+
+/// Counts all bytes, but keeps them only up to a limit.
+struct Measuring {
+    bytes: Vec<u8>,
+    size: usize,
+    limit: usize,
+}
+
+impl Measuring {
+    fn of(body: &impl Serialize, capacity: usize, limit: usize) -> Self {
+        let mut this = Self { bytes: Vec::with_capacity(capacity), size: 0, limit };
+        serde_json::to_writer(&mut this, body).expect("answers have string keys");
+        this
+    }
+
+    fn into_reply(mut self, code: StatusCode, body: &impl Serialize) -> Reply {
+        if self.size > self.limit {
+            self = Self::of(body, self.size + 1, self.size);
+        }
+        self.bytes.push(b'\n');
+        let mut reply = of_type("application/json", Body::from(Bytes::from(self.bytes)));
+        *reply.status_mut() = code;
+        reply
+    }
+}
+
+impl io::Write for Measuring {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.write_all(bytes).map(|()| bytes.len())
+    }
+
+    #[inline]
+    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.size += bytes.len();
+        if self.size <= self.limit {
+            self.bytes.extend_from_slice(bytes);
+        }
+        Ok(())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 pub(super) fn json(code: StatusCode, body: &impl Serialize) -> Reply {
-    let mut bytes = Vec::with_capacity(TYPICAL_RESPONSE_BYTES);
-    serde_json::to_writer(&mut bytes, body).expect("answers have string keys");
-    bytes.push(b'\n');
-    let mut reply = of_type("application/json", Body::from(Bytes::from(bytes)));
-    *reply.status_mut() = code;
-    reply
+    Measuring::of(body, TYPICAL_RESPONSE_BYTES, MEASURED_ABOVE).into_reply(code, body)
+}
+
+/// Like [`json`] with status 200, for a body that its escapes can make too large for the node. One value always fits.
+pub(super) fn json_if_it_fits(body: &impl Serialize) -> Result<Reply, Refusal> {
+    let measured = Measuring::of(body, TYPICAL_RESPONSE_BYTES, MEASURED_ABOVE);
+    let (size, limit) = (measured.size, 2 * Budget::of_process().results());
+    if size > limit {
+        let why =
+            format!("the response would have {size} bytes, and this node's memory allows {limit}. Read fewer keys");
+        return Err(Refusal::with_code(StatusCode::PAYLOAD_TOO_LARGE, "too_large", &why));
+    }
+    Ok(measured.into_reply(StatusCode::OK, body))
 }
 
 #[inline] // so that the header is checked at compile time

@@ -6,6 +6,7 @@ use std::time::Duration;
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 
+use super::json_scan;
 use super::reply::Refusal;
 use netbelt_protocols::defaults::{MAX_REQUEST_TIMEOUT, REQUEST_TIMEOUT};
 use netbelt_protocols::node_id::{InvalidNodeId, NodeId};
@@ -97,6 +98,7 @@ pub(super) fn from_json<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Ref
     if body.trim_ascii_start().first() == Some(&b'[') {
         return Err(refuse(&"expected an object, but this is an array"));
     }
+    json_scan::check_size(body).map_err(|why| refuse(&why))?;
     serde_json::from_slice(body).map_err(|error| refuse(&error))
 }
 

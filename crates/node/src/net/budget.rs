@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use netbelt_protocols::defaults::{MAX_BACKUPS, MAX_UNCOMMITTED_BYTES, REPLICA_BACKLOG};
-use netbelt_protocols::memory::{Limits, MAX_HISTORY_BYTES};
+use netbelt_protocols::memory::Limits;
 
 use super::system_memory;
 
@@ -11,6 +11,8 @@ use super::system_memory;
 const BASE: u64 = 64 << 20;
 /// Memory for recent writes that even a small node or a small `max_data` leaves.
 const MIN_RECENT: u64 = 8 << 20;
+/// The highest default limit of the history. Every snapshot carries the history.
+const MAX_HISTORY: u64 = 512 << 20;
 /// Memory for requests in flight that is enough for one large value.
 const MIN_IN_FLIGHT: u64 = 1 << 20;
 /// One connection is allowed for each such amount of memory. A busy connection takes about a quarter of it.
@@ -46,7 +48,7 @@ impl Budget {
             data,
             uncommitted: MAX_UNCOMMITTED_BYTES.min(MIN_RECENT.max(self.0 / 16)),
             log: self.0 / 4,
-            history: MAX_HISTORY_BYTES.min(self.0 / 16).min(MIN_RECENT.max(data / 4)),
+            history: MAX_HISTORY.min(self.0 / 16).min(MIN_RECENT.max(data / 4)),
         }
     }
 
@@ -67,6 +69,11 @@ impl Budget {
 
     pub(crate) fn responses(self) -> usize {
         saturated(self.0 / 16)
+    }
+
+    /// Limits the responses that cannot wait for room. Their values take memory only if the store drops them meanwhile.
+    pub(crate) fn overdraft(self) -> usize {
+        saturated(self.data())
     }
 
     /// Limits the keys and values in one message, which take several times their size while they are encoded. A page always fits.
@@ -108,7 +115,7 @@ mod tests {
         let limits = budget.limits(budget.data());
         assert_eq!(
             [limits.uncommitted, limits.history, budget.backlog(budget.data())],
-            [256 << 20, 32 << 20, 128 << 20]
+            [256 << 20, 508 << 20, 128 << 20]
         );
     }
 }

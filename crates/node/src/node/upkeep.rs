@@ -31,7 +31,7 @@ pub(super) async fn run<P: Protocol + 'static>(
         let (changed, quota) = (quota.changed(), Arc::clone(&quota));
         let update = handle.configure(move |machine| {
             let usage = usage(machine, &quota);
-            set_limits(machine, Budget::of_process().limits(usage.max_data_bytes));
+            set_limits(machine, quota.limits(usage.max_data_bytes));
             usage.data_bytes
         });
         let bytes = update.await?;

@@ -1,6 +1,5 @@
 //! Code that only [known bugs](crate::mutants) run.
 
-use super::changes::{Changes, Position, Step};
 use super::command::EncodedRequest;
 use super::entry::Entry;
 use super::leases::MAX_TICK;
@@ -11,19 +10,15 @@ use super::txn::{Op, Txn};
 use crate::raft::Raft;
 use crate::replicated::Agenda;
 
-impl Changes {
-    /// `history_splits_version`
-    pub(super) fn drop_one_step(&mut self, version: u64, on_drop: &mut impl FnMut(Position, &Step)) {
-        self.base_version = version - 1;
-        self.pop(on_drop);
-    }
-}
-
 impl State {
     /// `txn_compare_sees_own_writes`
     pub(super) fn run_lazily(&mut self, txn: &Txn, version: u64) {
         for op in if Past::present(&self.store).satisfies(txn) { &txn.success } else { &txn.failure } {
-            if let Op::Txn(txn) = op { self.run_lazily(txn, version) } else { self.run(op, version) }
+            if let Op::Txn(txn) = op {
+                self.run_lazily(txn, version);
+            } else {
+                self.run(op, version, &mut { usize::MAX });
+            }
         }
     }
 

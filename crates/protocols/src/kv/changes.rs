@@ -1,4 +1,6 @@
 //! The history of the store: its latest changes, each with the record that it replaced. Watchers and reads of the past both use it.
+//!
+//! Its floor is replicated. The steps below the floor are trimmed, and each node frees them when its [readers](super::holds) are done.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -97,10 +99,16 @@ pub struct Changes {
     /// A segment ends before each position that is a multiple of `SEGMENT`.
     segments: VecDeque<Arc<VecDeque<Step>>>,
     first: Position,
+    /// The first step that is not trimmed.
+    floor: Position,
     end: Position,
+    /// The memory of the steps from the floor on, and that of the others.
     memory: u64,
-    /// All changes after this version are here.
-    pub(super) base_version: u64,
+    trimmed_memory: u64,
+    /// The history has the changes after this version. The floor follows it step by step.
+    base_version: u64,
+    /// No step after this version is freed.
+    kept_version: u64,
     latest: u64,
 }
 
@@ -121,14 +129,25 @@ impl Default for Changes {
 impl Changes {
     /// Creates an empty list for a store that is at `version`.
     pub const fn starting_after(version: u64) -> Self {
-        Self { segments: VecDeque::new(), first: 1, end: 1, memory: 0, base_version: version, latest: version }
+        Self {
+            segments: VecDeque::new(),
+            first: 1,
+            floor: 1,
+            end: 1,
+            memory: 0,
+            trimmed_memory: 0,
+            base_version: version,
+            kept_version: version,
+            latest: version,
+        }
     }
 
     /// Appends a change, which must have the latest or the next version. Discards the oldest changes if the list exceeds its limit.
     pub fn push(&mut self, Change { version, key, value }: Change) {
         assert!(matches!(version.checked_sub(self.latest), Some(0 | 1)), "versions have no gaps");
         self.push_step(Step::new(version, key, value.map(|value| Versioned { value, version }.into()), None, 0));
-        self.trim(MAX_HISTORY_BYTES, |_, _| {});
+        while self.trim_step(MAX_HISTORY_BYTES).is_some() {}
+        while self.free_step().is_some() {}
     }
 
     pub(super) fn push_step(&mut self, step: Step) {
@@ -139,35 +158,52 @@ impl Changes {
         Arc::make_mut(self.segments.back_mut().expect("a segment has room")).push_back(step);
     }
 
-    /// Drops the oldest versions while the history exceeds `limit`.
-    pub(super) fn trim(&mut self, limit: u64, mut on_drop: impl FnMut(Position, &Step)) {
-        while self.memory > limit
-            && let Some(oldest) = self.get(self.first).map(|step| step.change.version)
-            && (oldest < self.latest || mutant!("history_drops_newest"))
-        {
-            if mutant!("history_splits_version") {
-                self.drop_one_step(oldest, &mut on_drop);
-            } else {
-                self.drop_through(oldest, &mut on_drop);
-            }
-        }
+    /// Returns true if the step at the floor must be trimmed, given the `limit` of the history.
+    pub(super) fn must_trim(&self, limit: u64) -> bool {
+        self.get(self.floor).map(|step| step.change.version).is_some_and(|oldest| {
+            oldest <= self.base_version
+                || self.memory > limit && (oldest < self.latest || mutant!("history_drops_newest"))
+        })
     }
 
-    /// Drops the steps up to `version`, which can be ahead of the history.
-    pub(super) fn drop_through(&mut self, version: u64, mut on_drop: impl FnMut(Position, &Step)) {
-        while self.get(self.first).is_some_and(|step| step.change.version <= version) {
-            self.pop(&mut on_drop);
-        }
+    /// Moves the floor past one step if that is due, and returns the step.
+    pub(super) fn trim_step(&mut self, limit: u64) -> Option<&Step> {
+        let step = self.get(self.floor).filter(|_| self.must_trim(limit))?;
+        let (version, memory) = (step.change.version, step.memory());
+        self.trim_through(if mutant!("history_splits_version") { version - 1 } else { version });
+        self.floor += 1;
+        self.memory -= memory;
+        self.trimmed_memory += memory;
+        self.get(self.floor - 1)
+    }
+
+    /// Ends the history after `version`. [`Self::trim_step`] then passes the steps up to there.
+    pub(super) fn trim_through(&mut self, version: u64) {
         self.base_version = self.base_version.max(version);
     }
 
-    pub(super) fn pop(&mut self, on_drop: &mut impl FnMut(Position, &Step)) {
-        let Some(step) = self.segments.front_mut().and_then(|segment| Arc::make_mut(segment).pop_front()) else {
-            return;
-        };
+    /// Returns the version of the step that can be freed next. There is none while the floor moves.
+    pub(super) fn next_to_free(&self) -> Option<u64> {
+        let is_ready = self.first < self.floor && !self.must_trim(u64::MAX);
+        is_ready.then(|| self.get(self.first).map(|step| step.change.version))?
+    }
+
+    /// Removes the oldest step if it is trimmed.
+    pub(super) fn free_step(&mut self) -> Option<(Position, Step)> {
+        let segment = self.segments.front_mut().filter(|_| self.first < self.floor)?;
+        let step = Arc::make_mut(segment).pop_front()?;
         self.segments.pop_front_if(|segment| segment.is_empty());
-        on_drop(self.first, &step);
-        (self.first, self.memory) = (self.first + 1, self.memory - step.memory());
+        self.first += 1;
+        self.trimmed_memory -= step.memory();
+        self.kept_version = self.kept_version.max(step.change.version.min(self.base_version));
+        Some((self.first - 1, step))
+    }
+
+    /// Trims all steps at once, and lets no reader cross `version`.
+    pub(super) fn cut_at(&mut self, version: u64) {
+        self.trim_through(version);
+        self.trimmed_memory += std::mem::take(&mut self.memory);
+        (self.floor, self.kept_version) = (self.end, self.base_version);
     }
 
     /// Drops the segments that end before `position`. Afterwards, only [`Self::get`] is valid.
@@ -227,6 +263,24 @@ impl Changes {
         self.memory
     }
 
+    /// Like [`Self::base_version`], with the trimmed steps that this node still has.
+    #[doc(hidden)]
+    pub const fn kept_version(&self) -> u64 {
+        self.kept_version
+    }
+
+    /// Returns the memory of the trimmed steps that this node still has.
+    #[doc(hidden)]
+    pub const fn trimmed_memory(&self) -> u64 {
+        self.trimmed_memory
+    }
+
+    /// Returns the error for a reader that is too far behind.
+    #[doc(hidden)]
+    pub const fn gone(&self) -> Gone {
+        Gone { oldest: self.base_version + 1 }
+    }
+
     /// Returns the version of the latest change.
     pub fn latest(&self) -> u64 {
         self.latest
@@ -240,14 +294,14 @@ impl Changes {
     /// Like [`Self::after`], with the records.
     #[doc(hidden)]
     pub fn steps_after(&self, after: u64) -> Result<impl Iterator<Item = &Step>, Gone> {
-        self.steps_from(after, 0)
+        if after < self.base_version { Err(self.gone()) } else { self.steps_from(after, 0) }
     }
 
-    /// Like [`Self::steps_after`], without the first `skip` steps.
+    /// Like [`Self::steps_after`], without the first `skip` steps. It also reads the trimmed steps that this node still has.
     #[doc(hidden)]
     pub fn steps_from(&self, after: u64, skip: u64) -> Result<impl Iterator<Item = &Step>, Gone> {
-        if after < self.base_version {
-            return Err(Gone { oldest: self.base_version + 1 });
+        if after < self.kept_version {
+            return Err(self.gone());
         }
         Ok((self.position_after(after) + skip..self.end).map_while(|position| self.get(position)))
     }

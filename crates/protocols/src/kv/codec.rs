@@ -7,9 +7,11 @@ use std::time::Duration;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::command::Versioned;
-use super::leases::{Lease, LeaseId};
+use super::follow::{Changed, Update};
+use super::leases::{Lease, LeaseId, SavedLease};
 use super::record::{Item, Record};
 use super::request::{LeaseInfo, OpResult, Rejection, Reply, Request};
+use super::staging::{Part, Plan, Restore, Scope, Staged, Staging, Summary};
 use super::store::Page;
 use super::txn::{Compare, Delete, Get, Lifetime, MAX_OPERATIONS, Op, Order, Put, Relation, Span, Target, Txn};
 use crate::wire::{WireError, at_end, put_sized, take_bool, take_sized};
@@ -182,14 +184,24 @@ structs! {
     Item { key, record }
     Page { items, more }
     Lease { ttl, end, ends_with_keys }
+    SavedLease { id, ttl, remaining, ends_with_keys }
+    Plan { scope, memory, ranks, skip_to }
+    Part { leases, items }
+    Update { leases, changes }
+    Changed { revision, key, value, writes, lease }
+    Summary { written, deleted, kept }
+    Staged { id, plan, end, parts }
     LeaseInfo { id, ttl, remaining, keys }
 }
 
 enums! {
     Request {
         0 Txn(txn), 1 Grant { id, ttl }, 2 KeepAlive(ids), 3 Revoke(id), 4 Lease { id, with_keys }, 5 Leases { after, limit },
-        6 Compact(version), 7 Switch, 8 Alarm { member, is_active }
+        6 Compact(version), 7 Switch, 8 Alarm { member, is_active }, 9 SwitchTo4, 10 Restore(restore)
     }
+    Restore { 0 Begin { id, plan }, 1 Part { id, number, bytes }, 2 Commit { id, parts }, 3 Follow(update) }
+    Scope { 0 Empty, 1 Permanent, 2 All }
+    Staging { 0 None, 1 Open(staged), 2 Committed(id, summary) }
     Op { 0 Put(put), 1 Delete(delete), 2 Get(get), 3 Txn(txn) }
     Span { 0 Key(key), 1 Between(start, end), 2 From(start) }
     Relation { 0 Equal, 1 NotEqual, 2 Greater, 3 Less }
@@ -198,7 +210,7 @@ enums! {
     Order { 0 Key, 1 Version, 2 Created, 3 Writes, 4 Value }
     Reply {
         0 Txn { version, succeeded, results }, 1 Leases { version, leases }, 2 Done { version }, 3 Rejected { version, oldest, why },
-        4 Record(record), 5 Page(page); Outcome, Skipped
+        4 Record(record), 5 Page(page), 6 Restored { version, summary }; Outcome, Skipped
     }
     OpResult {
         0 Put { version, lease, items, more }, 1 Delete { version, deleted, items, more }, 2 Get { version, count, items, more },
@@ -206,6 +218,6 @@ enums! {
     }
     Rejection {
         0 KeySize, 1 ValueSize, 2 RequestSize, 3 TooManyOperations, 4 DuplicateKey, 5 TtlRange, 6 NoLease, 7 LeaseExists, 8 NoKey,
-        9 Compacted, 10 Future, 11 NotSwitched
+        9 Compacted, 10 Future, 11 NotSwitched, 12 NotEmpty, 13 NoRestore, 14 BadRestore
     }
 }

@@ -1,28 +1,58 @@
 //! Applies the [entries](Entry) of raft-node to the state, and answers [requests](Request).
 
-use std::ops::ControlFlow;
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::command::{EncodedRequest, Operation, Outcome, SessionId, SessionRequest};
+use super::command::{Outcome, SessionId};
 use super::entry::Entry;
-use super::leases::{ATTACHMENT_MEMORY, LEASE_MEMORY, Lease, LeaseId, MAX_ENDS_PER_TICK};
+use super::leases::{Lease, LeaseId};
 use super::past::Past;
 use super::request::{LeaseInfo, MAX_REPLY_ITEMS, Rejection, Reply, Request};
 use super::results;
 use super::sessions::{Effect, Known};
+use super::slices::Task;
+use super::staging::{Restore, Staging};
 use super::state::State;
-use super::store::{KEY_MEMORY, Switch};
+use super::store::Switch;
 use super::txn::{Get, Lifetime, Op, Put, Txn};
 use crate::mutant;
+
+/// An entry whose tasks are not all done.
+#[derive(Clone, Debug)]
+pub(super) struct Job {
+    tasks: VecDeque<Task>,
+    /// The version of the store before the entry.
+    before: u64,
+    /// `None` for a tick.
+    call: Option<Call>,
+}
+
+#[derive(Clone, Debug)]
+struct Call {
+    session: Option<(SessionId, u32)>,
+    request: Request,
+    /// Its version is filled in after the tasks.
+    effect: Effect,
+    is_awaited: bool,
+}
 
 /// Writes.
 impl State {
     /// Applies an entry. The reply to a [`Request`] is built only if it `is_awaited`, and the entries of a leader have none.
     #[doc(hidden)]
     pub fn apply_entry(&mut self, entry: Entry, is_awaited: bool) -> Option<Reply> {
-        let mut reply = None;
+        let mut reply = self.begin_entry(entry, is_awaited, usize::MAX);
+        while self.is_busy() || self.has_chores() {
+            reply = self.resume(usize::MAX).or(reply);
+        }
+        reply
+    }
+
+    /// Like [`Self::apply_entry`], but stops after about `budget` keys. The reply can then come from [`Self::resume`].
+    pub(super) fn begin_entry(&mut self, entry: Entry, is_awaited: bool, mut budget: usize) -> Option<Reply> {
+        let mut job = Job { tasks: VecDeque::new(), before: self.store.version(), call: None };
         match entry {
             Entry::Plain(request) => return Some(Reply::Outcome(self.apply(request).0)),
             Entry::Skip(version) => {
@@ -30,73 +60,147 @@ impl State {
                 return Some(Reply::Skipped);
             }
             Entry::Request(session, request) => {
-                let effect = self.execute_once(session, &request);
-                reply = is_awaited.then(|| effect.map_or_else(Reply::Outcome, |effect| self.reply(&request, effect)));
+                let session = session.filter(|_| self.is_switched() && !mutant!("txn_retry_runs_again"));
+                if let Some(known) = session.as_ref().and_then(|(id, checksum)| self.first_attempt(id, *checksum)) {
+                    let reply =
+                        is_awaited.then(|| known.map_or_else(Reply::Outcome, |first| self.reply(&request, first)));
+                    self.store.end_command();
+                    return reply;
+                }
+                let effect =
+                    self.execute_request(&request, &mut job.tasks, &mut budget).unwrap_or_else(Effect::Rejected);
+                job.call = Some(Call { session, request, effect, is_awaited });
             }
-            Entry::Tick(elapsed) => self.tick(elapsed),
+            Entry::Tick(elapsed) => {
+                self.store.leases.advance(elapsed);
+                if self.store.staging.open().is_some_and(|staged| staged.end <= self.store.leases.clock()) {
+                    self.replace_staging(Staging::None);
+                }
+                job.tasks.push_back(Task::EndLeases(0, None));
+            }
             Entry::LimitHistory(bytes) => self.store.history_limit = Some(bytes),
         }
+        self.work_on(job, budget)
+    }
+
+    /// Returns true while an entry is applied only in part. The next entry must wait.
+    pub(super) const fn is_busy(&self) -> bool {
+        self.job.is_some() || self.store.is_unsettled
+    }
+
+    /// Returns true if [`Self::resume`] has memory to free.
+    pub(super) fn has_chores(&self) -> bool {
+        !self.litter.is_empty() || self.store.has_chores()
+    }
+
+    /// Returns the version of the store, without an entry whose writes are incomplete.
+    pub(super) fn complete_version(&self) -> u64 {
+        self.job.as_ref().map_or(self.store.version(), |job| job.before)
+    }
+
+    /// Runs the next slice of an entry, or else of the chores.
+    pub(super) fn resume(&mut self, budget: usize) -> Option<Reply> {
+        /// Number of staged parts that are freed at once.
+        const LITTER_SLICE: usize = 64;
+        if let Some(job) = self.job.take() {
+            return self.work_on(*job, budget);
+        } else if self.store.is_unsettled {
+            self.store.end_command();
+        } else {
+            self.litter.truncate(self.litter.len().saturating_sub(LITTER_SLICE));
+            self.store.tidy();
+        }
+        None
+    }
+
+    fn work_on(&mut self, mut job: Job, mut budget: usize) -> Option<Reply> {
+        self.advance(&mut job.tasks, &mut budget);
+        if !job.tasks.is_empty() {
+            self.job = Some(Box::new(job));
+            return None;
+        }
+        let version = self.store.version();
+        let reply = job.call.and_then(|Call { session, request, effect, is_awaited }| {
+            let effect = match effect {
+                Effect::Txn { succeeded, .. } => Effect::Txn { version, succeeded, has_changed: version > job.before },
+                Effect::Done { .. } => Effect::Done { version },
+                Effect::Granted(_) | Effect::Rejected(_) => effect,
+            };
+            if let Some((id, checksum)) = &session {
+                self.sessions.remember_effect(id, *checksum, effect, version);
+            }
+            is_awaited.then(|| self.reply(&request, effect))
+        });
         self.store.end_command(); // after the reply, which may read the oldest version
         reply
     }
 
-    /// Executes `request`, or returns the effect of its first attempt. Fails if its session is unusable.
-    fn execute_once(&mut self, session: Option<(SessionId, u32)>, request: &Request) -> Result<Effect, Outcome> {
-        let session = session.filter(|_| self.is_switched() && !mutant!("txn_retry_runs_again"));
-        if let Some((id, checksum)) = &session {
-            if let Some(effect) = self.sessions.effect_of(id, *checksum) {
-                return Ok(effect);
-            }
-            match self.sessions.look_up(id, *checksum, self.store.version()) {
-                Known::New => {}
-                Known::Forgotten => return Err(Outcome::Forgotten),
-                Known::NameForgotten => return Err(Outcome::NameForgotten),
-                Known::Answered(_) | Known::Failed | Known::Taken => return Err(Outcome::NameTaken),
-            }
+    /// Returns the effect of an earlier attempt, or why the session is unusable. Returns `None` for a new request.
+    fn first_attempt(&mut self, id: &SessionId, checksum: u32) -> Option<Result<Effect, Outcome>> {
+        if let Some(effect) = self.sessions.effect_of(id, checksum) {
+            return Some(Ok(effect));
         }
-        let effect = self.execute_request(request).unwrap_or_else(Effect::Rejected);
-        if let Some((id, checksum)) = &session {
-            self.sessions.remember_effect(id, *checksum, effect, self.store.version());
+        match self.sessions.look_up(id, checksum, self.store.version()) {
+            Known::New => None,
+            Known::Forgotten => Some(Err(Outcome::Forgotten)),
+            Known::NameForgotten => Some(Err(Outcome::NameForgotten)),
+            Known::Answered(_) | Known::Failed | Known::Taken => Some(Err(Outcome::NameTaken)),
         }
-        Ok(effect)
     }
 
-    fn execute_request(&mut self, request: &Request) -> Result<Effect, Rejection> {
+    /// Leaves in `tasks` what may exceed `budget`.
+    fn execute_request(
+        &mut self,
+        request: &Request,
+        tasks: &mut VecDeque<Task>,
+        budget: &mut usize,
+    ) -> Result<Effect, Rejection> {
+        let version = self.store.version();
         match request {
-            Request::Switch => {
+            Request::Switch | Request::SwitchTo4 => {
                 self.sessions.keep_forgotten();
                 self.store.switch();
+                if *request == Request::SwitchTo4 {
+                    self.store.switch_to_4();
+                }
             }
             _ if !self.is_switched() => return Err(Rejection::NotSwitched),
-            Request::Txn(txn) => return self.execute_txn(txn),
+            Request::Txn(txn) => {
+                let succeeded = self.execute_txn(txn, tasks, budget)?;
+                return Ok(Effect::Txn { version, succeeded, has_changed: false });
+            }
             Request::Grant { id: Some(id), .. } if self.store.leases.contains(*id) => {
                 return Err(Rejection::LeaseExists);
             }
             Request::Grant { id, ttl } => return Ok(Effect::Granted(self.grant(*id, *ttl, false))),
             Request::KeepAlive(ids) => ids.iter().for_each(|id| self.store.leases.renew(*id)),
             Request::Revoke(id) if !self.store.leases.contains(*id) => return Err(Rejection::NoLease),
-            Request::Revoke(id) => _ = self.revoke(*id),
+            Request::Revoke(id) => tasks.push_back(Task::Revoke(*id, version + 1)),
             Request::Compact(version) => self.compact(*version)?,
             Request::Alarm { member, is_active: true } => _ = self.store.alarms.insert(*member),
             Request::Alarm { member, is_active: false } => _ = self.store.alarms.remove(member),
+            Request::Restore(_) if !self.store.has_format_4() => return Err(Rejection::NotSwitched),
+            Request::Restore(restore) => tasks.extend(self.stage(restore)?.map(|commit| Task::Commit(commit.into()))),
             Request::Lease { .. } | Request::Leases { .. } => {}
         }
-        Ok(Effect::Done { version: self.store.version() })
+        Ok(Effect::Done { version })
     }
 
-    fn execute_txn(&mut self, txn: &Txn) -> Result<Effect, Rejection> {
+    /// Returns whether the compares hold.
+    fn execute_txn(&mut self, txn: &Txn, tasks: &mut VecDeque<Task>, budget: &mut usize) -> Result<bool, Rejection> {
         let before = self.store.version();
         let (succeeded, ops) = self.choose(txn, before, self.store.shared_base())?;
         if mutant!("txn_compare_sees_own_writes") {
             self.run_lazily(txn, before + 1);
         } else {
-            ops.into_iter().for_each(|op| self.run(op, before + 1));
+            let rest = ops.into_iter().skip_while(|op| self.run(op, before + 1, budget));
+            rest.for_each(|op| tasks.push_back(Task::Run(op.clone(), before + 1)));
         }
-        let version = self.store.version();
-        Ok(Effect::Txn { version, succeeded, has_changed: version > before })
+        Ok(succeeded)
     }
 
-    pub(super) fn run(&mut self, op: &Op, version: u64) {
+    /// Returns false if `op` has exceeded `budget`, and must run again.
+    pub(super) fn run(&mut self, op: &Op, version: u64, budget: &mut usize) -> bool {
         match op {
             Op::Put(Put { key, value, lifetime, .. }) => {
                 let lease = match *lifetime {
@@ -109,22 +213,10 @@ impl State {
                 let value = value.as_deref().map(Bytes::copy_from_slice);
                 let value = value.or_else(|| Some(self.store.get(key)?.value.clone())).unwrap_or_default();
                 self.change(key, |store| store.put(version, key, value, lease));
+                true
             }
-            Op::Delete(delete) => {
-                let mut keys = Vec::new();
-                Past::present(&self.store).visit(&delete.span, false, |key, _| {
-                    keys.push(key.clone());
-                    ControlFlow::Continue(())
-                });
-                self.remove_all(keys, version);
-            }
-            Op::Get(_) | Op::Txn(_) => {}
-        }
-    }
-
-    fn remove_all(&mut self, keys: Vec<Bytes>, version: u64) {
-        for key in keys {
-            self.change(&key, |store| store.remove(version, &key));
+            Op::Delete(delete) => self.delete_span(&delete.span, version, budget),
+            Op::Get(_) | Op::Txn(_) => true,
         }
     }
 
@@ -133,28 +225,6 @@ impl State {
         let id = id.unwrap_or_else(|| self.store.leases.choose_id(cluster));
         self.store.leases.grant(id, ttl, ends_with_keys);
         id
-    }
-
-    /// Returns the number of deleted keys.
-    fn revoke(&mut self, id: LeaseId) -> usize {
-        let (keys, version): (Vec<_>, _) = (self.store.leases.keys_of(id).cloned().collect(), self.store.version() + 1);
-        let count = keys.len();
-        self.remove_all(keys, version);
-        self.store.leases.remove(id);
-        if mutant!("lease_end_takes_version") {
-            self.store.skip_to(version);
-        }
-        count
-    }
-
-    fn tick(&mut self, elapsed: Duration) {
-        self.store.leases.advance(elapsed);
-        let mut work = 0;
-        while work < MAX_ENDS_PER_TICK
-            && let Some(id) = self.store.leases.first_due()
-        {
-            work += 1 + self.revoke(id);
-        }
     }
 
     /// Succeeds even if the history has trimmed `version` by itself, because a client cannot know that.
@@ -168,51 +238,6 @@ impl State {
         self.store.drop_history_before(version);
         Ok(())
     }
-
-    /// Returns true if `request` would grow the memory of the store beyond `limit`. The retry of an applied request never does.
-    #[doc(hidden)]
-    pub fn would_exceed(&self, request: &EncodedRequest, limit: u64) -> bool {
-        /// A put takes at least 12 bytes of a request, and its key counts twice if it has a lease.
-        const MOST_PER_BYTE: usize = (KEY_MEMORY + ATTACHMENT_MEMORY + LEASE_MEMORY) / 12 + 2;
-        let limit = if self.store.alarms.is_empty() { limit } else { 0 };
-        let (bytes, room) = (request.as_bytes(), limit.saturating_sub(self.store.memory()));
-        if (bytes.len() * MOST_PER_BYTE) as u64 <= room {
-            return false;
-        }
-        let is_new = |id: &SessionId, checksum| self.sessions.look_up(id, checksum, self.store.version()) == Known::New;
-        match Entry::decode(bytes.clone()) {
-            Ok(Entry::Plain(SessionRequest {
-                session,
-                operation: ref operation @ Operation::Set { ref key, ref value, .. },
-            })) => {
-                self.store.growth(key, value.len()) > room && session.is_none_or(|id| is_new(&id, operation.checksum()))
-            }
-            Ok(Entry::Request(session, request)) => {
-                self.growth(&request) > room && session.is_none_or(|(id, checksum)| is_new(&id, checksum))
-            }
-            Ok(Entry::Plain(_) | Entry::Skip(_) | Entry::Tick(_) | Entry::LimitHistory(_)) | Err(_) => false,
-        }
-    }
-
-    /// Returns the memory that `request` adds, regardless of what it deletes.
-    fn growth(&self, request: &Request) -> u64 {
-        let of_put = |op: &Op| {
-            let Op::Put(Put { key, value, lifetime, .. }) = op else { return 0 };
-            let of_lease = match lifetime {
-                Lifetime::Unlimited | Lifetime::Unchanged => 0,
-                _ if self.store.record(key).is_some_and(|record| record.lease.is_some()) => 0,
-                Lifetime::Lease(_) => ATTACHMENT_MEMORY + key.len(),
-                Lifetime::Ttl(_) => ATTACHMENT_MEMORY + key.len() + LEASE_MEMORY,
-            };
-            self.store.growth(key, value.as_ref().map_or(0, Bytes::len)) + of_lease as u64
-        };
-        if let Request::Txn(txn) = request {
-            let mut ops = Vec::new();
-            flatten(txn, Past::present(&self.store), &mut ops);
-            return ops.into_iter().map(of_put).sum();
-        }
-        if matches!(request, Request::Grant { .. }) { LEASE_MEMORY as u64 } else { 0 }
-    }
 }
 
 /// Reads and replies.
@@ -220,6 +245,12 @@ impl State {
     #[doc(hidden)]
     pub const fn is_switched(&self) -> bool {
         self.store.switch.is_some()
+    }
+
+    /// Returns the data format whose entries the store accepts.
+    #[doc(hidden)]
+    pub const fn format(&self) -> u32 {
+        2 + self.is_switched() as u32 + self.store.has_format_4() as u32
     }
 
     /// Answers a request that [only reads](Request::is_read).
@@ -284,6 +315,10 @@ impl State {
                 let results = results::of(txn, &self.store, version.saturating_sub(has_changed.into()), version);
                 Reply::Txn { version, succeeded, results: results.map(|(_, results)| results) }
             }
+            (Effect::Done { version }, Request::Restore(Restore::Commit { id, .. })) => match self.store.staging {
+                Staging::Committed(latest, summary) if latest == *id => Reply::Restored { version, summary },
+                Staging::Committed(..) | Staging::Open(_) | Staging::None => Reply::Done { version },
+            },
             (_, Request::KeepAlive(ids)) => existing(ids, false),
             (_, Request::Lease { id, with_keys }) => existing(&[*id], *with_keys),
             (_, Request::Leases { after, limit }) => {
@@ -304,7 +339,7 @@ impl State {
 }
 
 /// Appends the operations of the branches that `past` selects. Returns whether the outermost compares hold.
-fn flatten<'t>(txn: &'t Txn, past: Past<'_>, ops: &mut Vec<&'t Op>) -> bool {
+pub(super) fn flatten<'t>(txn: &'t Txn, past: Past<'_>, ops: &mut Vec<&'t Op>) -> bool {
     let succeeded = past.satisfies(txn);
     for op in if succeeded { &txn.success } else { &txn.failure } {
         if let Op::Txn(txn) = op { _ = flatten(txn, past, ops) } else { ops.push(op) }

@@ -1,6 +1,9 @@
 //! What format 3 adds to a [snapshot](super::snapshot): an [`Extension`] of the header, then the leases and the steps of the history before
 //! the keys. All are in the encoding of [`codec`](super::codec).
 //!
+//! Format 4 adds the latest restore to the header, and its staged parts after the leases. The ranges of
+//! [trimmed deletions](super::deletions) follow. A key has no record if the snapshot has its latest step.
+//!
 //! A step has its key, its version, its new record, and its previous record unless an earlier step of the snapshot has that.
 
 use std::collections::BTreeMap;
@@ -10,9 +13,11 @@ use bytes::{Bytes, BytesMut};
 
 use super::changes::{Changes, Position, Step};
 use super::codec::Field;
+use super::deletions::{Deletions, Range};
 use super::key::{Key, Keyed, Probe};
-use super::leases::{Lease, LeaseId, Leases, check_ttl};
-use super::record::{Item, Record};
+use super::leases::{Lease, LeaseId, Leases, SavedLease, check_ttl};
+use super::record::Record;
+use super::staging::Staging;
 use super::store::{Store, Switch};
 use crate::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 use crate::mutant;
@@ -21,10 +26,12 @@ use crate::wire::WireError;
 /// Encoded size of a lease.
 pub(super) const LEASE_BYTES: usize = 8 + 8 + 8 + 1;
 /// By how much a key is larger than in format 2, at most.
-pub(super) const EXTRA_ITEM_BYTES: usize = 2 + 8 + 8 + 9;
-pub(super) const EXTENSION_BYTES: usize = 8 * 7 + 1 + 4;
+pub(super) const EXTRA_ITEM_BYTES: usize = 2 + 8 + 8 + 9 + 1;
+pub(super) const EXTENSION_BYTES: usize = 8 * 7 + 1 + 4 + 64 + 16;
 /// Set in the number of leases if a list of alarms follows.
 const HAS_ALARMS: u64 = 1 << 63;
+/// A backup has no history. This value in place of its limit shows that the node may have lacked acknowledged writes.
+const MAY_BE_STALE: u64 = 1;
 
 #[derive(Clone, Debug)]
 pub(super) struct Extension {
@@ -37,6 +44,11 @@ pub(super) struct Extension {
     chosen_ids: u64,
     leases: u64,
     alarms: Vec<u64>,
+    /// `None` in format 3.
+    staging: Option<Staging>,
+    /// The version after which the trimmed deletions are recorded, and the number of their ranges.
+    deletions_since: u64,
+    ranges: u64,
 }
 
 impl Extension {
@@ -51,7 +63,31 @@ impl Extension {
             chosen_ids: store.leases.chosen(),
             leases: store.leases.count() as u64,
             alarms: store.alarms.iter().copied().collect(),
+            staging: store.has_format_4().then(|| store.staging.clone()),
+            deletions_since: store.deletions.since(),
+            ranges: if store.has_format_4() { store.deletions.len() as u64 } else { 0 },
         }
+    }
+
+    /// A backup has format 3, so that the clients of an earlier release can verify their download.
+    pub(super) fn of_backup(store: &Store, may_be_stale: bool) -> Self {
+        Self {
+            base: store.version(),
+            compacted: None,
+            history_limit: if may_be_stale { MAY_BE_STALE } else { 0 },
+            steps: 0,
+            clock: store.leases.clock(),
+            chosen_ids: store.leases.chosen(),
+            leases: store.leases.count() as u64,
+            alarms: Vec::new(),
+            staging: None,
+            deletions_since: store.version(),
+            ranges: 0,
+        }
+    }
+
+    pub(super) const fn format(&self) -> u8 {
+        if self.staging.is_some() { 4 } else { 3 }
     }
 
     pub(super) fn put(&self, out: &mut BytesMut) {
@@ -61,21 +97,40 @@ impl Extension {
         if flag != 0 {
             self.alarms.put(out);
         }
+        if let Some(staging) = &self.staging {
+            staging.put(out);
+            (self.deletions_since, self.ranges).put(out);
+        }
     }
 
-    pub(super) fn take(from: &mut Bytes, version: u64) -> Result<Self, WireError> {
+    pub(super) fn take(from: &mut Bytes, format: u8, version: u64) -> Result<Self, WireError> {
         let (((base, compacted), (history_limit, steps)), (clock, chosen_ids)) = Field::take(from, 0)?;
         let leases = <u64 as Field>::take(from, 0)?;
         let alarms = if leases & HAS_ALARMS == 0 { Vec::new() } else { Field::take(from, 0)? };
-        let extension =
-            Self { base, compacted, history_limit, steps, clock, chosen_ids, leases: leases & !HAS_ALARMS, alarms };
+        let staging = (format >= 4).then(|| Field::take(from, 0)).transpose()?;
+        let (deletions_since, ranges) = if format >= 4 { Field::take(from, 0)? } else { (base, 0) };
+        let leases = leases & !HAS_ALARMS;
+        let extension = Self {
+            base,
+            compacted,
+            history_limit,
+            steps,
+            clock,
+            chosen_ids,
+            leases,
+            alarms,
+            staging,
+            deletions_since,
+            ranges,
+        };
         if base <= version && compacted <= Some(version) { Ok(extension) } else { Err(WireError::Bad("history")) }
     }
 }
 
-/// The steps that a view still has to encode.
+/// The ranges of deletions and the steps that a view still has to encode.
 #[derive(Clone, Debug)]
 pub(super) struct FrozenSteps {
+    ranges: std::vec::IntoIter<Range>,
     changes: Changes,
     first: Position,
     next: Position,
@@ -84,11 +139,23 @@ pub(super) struct FrozenSteps {
 impl FrozenSteps {
     pub(super) fn of(store: &Store, extension: &Extension) -> Self {
         let first = store.changes.end() - extension.steps;
-        Self { changes: store.changes.clone(), first, next: first }
+        let mut changes = store.changes.clone();
+        changes.release_before(first);
+        let ranges = store.deletions.ranges().take(extension.ranges as usize).collect::<Vec<_>>().into_iter();
+        Self { ranges, changes, first, next: first }
     }
 
-    /// Appends the next step. Returns false at the end.
+    /// Returns the version from which on each key has its record in one of these steps.
+    pub(super) fn first_version(&self) -> u64 {
+        self.changes.get(self.first).map_or(u64::MAX, |step| step.change().version)
+    }
+
+    /// Appends the next range or step. Returns false at the end.
     pub(super) fn put_next(&mut self, out: &mut BytesMut) -> bool {
+        if let Some(range) = self.ranges.next() {
+            range.put(out);
+            return true;
+        }
         let Some(step) = self.changes.get(self.next) else { return false };
         step.change().key.put(out);
         step.change().version.put(out);
@@ -105,6 +172,7 @@ pub(super) struct ExtensionReader {
     extension: Extension,
     version: u64,
     leases: Vec<(LeaseId, Lease)>,
+    deletions: Deletions,
     changes: Changes,
     latest_steps: BTreeMap<Bytes, Position>,
 }
@@ -112,17 +180,34 @@ pub(super) struct ExtensionReader {
 impl ExtensionReader {
     pub(super) const fn new(extension: Extension, version: u64) -> Self {
         let changes = Changes::starting_after(extension.base);
-        Self { extension, version, leases: Vec::new(), changes, latest_steps: BTreeMap::new() }
+        let deletions = Deletions::starting_after(extension.deletions_since);
+        Self { extension, version, leases: Vec::new(), deletions, changes, latest_steps: BTreeMap::new() }
     }
 
-    pub(super) const fn is_complete(&self) -> bool {
-        self.leases.len() as u64 == self.extension.leases && self.changes.end() > self.extension.steps
+    pub(super) fn is_complete(&self) -> bool {
+        self.leases.len() as u64 == self.extension.leases
+            && !self.extension.staging.as_ref().is_some_and(Staging::lacks_chunks)
+            && self.deletions.len() as u64 == self.extension.ranges
+            && self.changes.end() > self.extension.steps
     }
 
-    /// Decodes the next lease or step.
+    pub(super) const fn may_be_stale(&self) -> bool {
+        self.extension.history_limit == MAY_BE_STALE
+    }
+
+    /// Returns the leases that were read so far, in the order of their ids.
+    pub(super) fn leases(&self) -> impl Iterator<Item = SavedLease> {
+        self.leases.iter().map(|(id, lease)| lease.saved(*id, self.extension.clock))
+    }
+
+    /// Decodes the next lease, staged part, range or step.
     pub(super) fn take_next(&mut self, from: &mut Bytes) -> Result<(), WireError> {
         if self.leases.len() as u64 == self.extension.leases {
-            return self.take_step(from);
+            return match self.extension.staging.as_mut().filter(|staging| staging.lacks_chunks()) {
+                Some(staging) => staging.take_chunk(from),
+                None if (self.deletions.len() as u64) < self.extension.ranges => self.take_range(from),
+                None => self.take_step(from),
+            };
         }
         let (id, lease): (LeaseId, Lease) = Field::take(from, 0)?;
         if check_ttl(lease.ttl).is_err() || self.leases.last().is_some_and(|(before, _)| *before >= id) {
@@ -130,6 +215,23 @@ impl ExtensionReader {
         }
         self.leases.push((id, lease));
         Ok(())
+    }
+
+    fn take_range(&mut self, from: &mut Bytes) -> Result<(), WireError> {
+        let (last, (first, version)): Range = Field::take(from, 0)?;
+        let range = (own_key(&last)?, (own_key(&first)?, version));
+        self.deletions.push(range).then_some(()).ok_or(WireError::Bad("range of deletions"))
+    }
+
+    pub(super) fn take_item(&self, from: &mut Bytes) -> Result<(Bytes, Record), WireError> {
+        let key = own_key(&<Bytes as Field>::take(from, 0)?)?;
+        let record = if self.extension.format() == 3 || <bool as Field>::take(from, 0)? {
+            own_record(Field::take(from, 0)?, self.version)?
+        } else {
+            let step = self.latest_steps.get(&key).and_then(|position| self.changes.get(*position));
+            step.and_then(Step::record).ok_or(WireError::Bad("latest step of a key"))?
+        };
+        Ok((key, record))
     }
 
     fn take_step(&mut self, from: &mut Bytes) -> Result<(), WireError> {
@@ -150,7 +252,7 @@ impl ExtensionReader {
 
     /// Adds the leases and the history to `store`, which has the keys of the same snapshot.
     pub(super) fn finish(mut self, store: &mut Store) -> Result<(), WireError> {
-        let Extension { base, compacted, history_limit, clock, chosen_ids, alarms, .. } = self.extension;
+        let Extension { base, compacted, history_limit, clock, chosen_ids, alarms, staging, .. } = self.extension;
         store.alarms = alarms.into_iter().collect();
         store.leases = Leases::restore(clock, chosen_ids, self.leases);
         for (key, slot) in &store.map {
@@ -169,19 +271,20 @@ impl ExtensionReader {
         }
         self.changes.skip_to(self.version);
         (store.changes, store.history_limit) = (self.changes, Some(history_limit));
-        store.switch = Some(Switch { version: base, compacted });
+        store.switch = Some(Switch { version: base, compacted, has_format_4: staging.is_some() });
+        store.staging = staging.unwrap_or_default();
+        store.deletions = self.deletions;
         Ok(())
     }
 }
 
-pub(super) fn put_item(out: &mut BytesMut, key: &Bytes, record: &Record) {
+/// `first_step` is the [first version](FrozenSteps::first_version) of the steps, or `None` in format 3.
+pub(super) fn put_item(out: &mut BytesMut, key: &Bytes, record: &Record, first_step: Option<u64>) {
     key.put(out);
-    record.put(out);
-}
-
-pub(super) fn take_item(from: &mut Bytes, latest: u64) -> Result<(Bytes, Record), WireError> {
-    let Item { key, record } = Field::take(from, 0)?;
-    Ok((own_key(&key)?, own_record(record, latest)?))
+    let has_record = first_step.map(|first| record.current.version < first).inspect(|has_record| has_record.put(out));
+    if has_record != Some(false) {
+        record.put(out);
+    }
 }
 
 /// Validates and copies a key. Without the copy, it would keep the buffer of a whole chunk alive.

@@ -19,6 +19,7 @@ impl Reply {
             Self::Txn { .. }
             | Self::Leases { .. }
             | Self::Done { .. }
+            | Self::Restored { .. }
             | Self::Rejected { .. }
             | Self::Record(_)
             | Self::Page(_) => {

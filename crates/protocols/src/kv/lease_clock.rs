@@ -53,7 +53,9 @@ impl LeaseClock {
             self.proposed_limit = Some(limits.history);
             agenda.writes.push(Entry::limit_history(limits.history));
         }
-        if let Some(until_end) = store.leases().until_first_end() {
+        let until_expiry = store.staging.open().map(|staged| staged.end.saturating_sub(self.clock));
+        // The clock stands still while a large entry delays the responses to keep-alives.
+        if let Some(until_end) = store.leases().until_first_end().or(until_expiry).filter(|_| !state.is_busy()) {
             self.tick_if_due(until_end, standing, &mut agenda);
         }
         agenda

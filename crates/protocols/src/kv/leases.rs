@@ -30,6 +30,10 @@ pub(super) const LEASE_MEMORY: usize = 128;
 /// Memory that a key with a lease takes in addition, beyond a copy of its bytes.
 pub(super) const ATTACHMENT_MEMORY: usize = 112;
 
+const ID_FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
+/// Its product with `ID_FACTOR` is 1.
+const INVERSE_ID_FACTOR: u64 = 0xf1de_83e1_9937_733d;
+
 /// Is displayed as 16 hexadecimal digits, like etcdctl does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LeaseId(pub NonZeroI64);
@@ -73,6 +77,23 @@ pub(super) struct Lease {
     pub(super) ends_with_keys: bool,
 }
 
+/// A lease as it moves to another cluster, which has another clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SavedLease {
+    pub id: LeaseId,
+    pub ttl: Duration,
+    pub remaining: Duration,
+    /// True for the lease of a put with a time to live.
+    pub ends_with_keys: bool,
+}
+
+impl Lease {
+    pub(super) fn saved(self, id: LeaseId, clock: Duration) -> SavedLease {
+        let remaining = self.end.saturating_sub(clock + MAX_TICK).min(self.ttl);
+        SavedLease { id, ttl: self.ttl, remaining, ends_with_keys: self.ends_with_keys }
+    }
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Leases {
     clock: Duration,
@@ -97,16 +118,31 @@ impl Leases {
         loop {
             self.chosen = self.chosen.wrapping_add(1);
             // The odd factor makes the low 60 bits a permutation. The bit above them gives every id 16 digits.
-            let id = cluster.wrapping_add(self.chosen).wrapping_mul(0x9e37_79b9_7f4a_7c15) % (1 << 60) + (1 << 60);
+            let id = cluster.wrapping_add(self.chosen).wrapping_mul(ID_FACTOR) % (1 << 60) + (1 << 60);
             if let Some(id) = LeaseId::new(id.cast_signed()).filter(|id| !self.contains(*id)) {
                 return id;
             }
         }
     }
 
+    /// Returns true if [`Self::choose_id`] has returned `id`.
+    pub(super) fn has_chosen(&self, id: LeaseId, cluster: u64) -> bool {
+        let id = id.get().cast_unsigned();
+        let number = id.wrapping_mul(INVERSE_ID_FACTOR).wrapping_sub(cluster) % (1 << 60);
+        id >> 60 == 1 && (1..=self.chosen).contains(&number)
+    }
+
     pub(super) fn grant(&mut self, id: LeaseId, ttl: Duration, ends_with_keys: bool) {
         let margin = if mutant!("lease_ignores_tick_margin") { Duration::ZERO } else { MAX_TICK };
         let end = self.clock + ttl + margin;
+        self.by_id.insert(id, Lease { ttl, end, ends_with_keys });
+        self.by_end.insert((end, id));
+    }
+
+    /// Grants a lease with its remaining time, or replaces the times of an existing one.
+    pub(super) fn revive(&mut self, SavedLease { id, ttl, remaining, ends_with_keys }: SavedLease) {
+        self.remove(id);
+        let end = self.clock + remaining + MAX_TICK;
         self.by_id.insert(id, Lease { ttl, end, ends_with_keys });
         self.by_end.insert((end, id));
     }
@@ -134,7 +170,9 @@ impl Leases {
         if let Some(id) = from {
             self.key_bytes -= key.len();
             self.keys.remove(&(id, key.clone()));
-            self.detached.push(id);
+            if self.detached.last() != Some(&id) {
+                self.detached.push(id);
+            }
         }
         if let Some(id) = to {
             self.key_bytes += key.len();
@@ -142,13 +180,16 @@ impl Leases {
         }
     }
 
-    /// Removes the leases that end with their keys, and have lost the last one.
-    pub(super) fn end_command(&mut self) {
-        for id in std::mem::take(&mut self.detached) {
+    /// Removes the leases that end with their keys, and have lost the last one. Returns false if that has exceeded `budget`.
+    pub(super) fn end_command(&mut self, budget: &mut usize) -> bool {
+        while let Some(id) = self.detached.pop_if(|_| *budget > 0) {
+            *budget -= 1;
             if self.by_id.get(&id).is_some_and(|lease| lease.ends_with_keys) && self.keys_of(id).next().is_none() {
                 self.remove(id);
             }
         }
+        self.detached.shrink_to(2 * self.detached.len().max(64));
+        self.detached.is_empty()
     }
 
     pub(super) fn advance(&mut self, elapsed: Duration) {
@@ -202,9 +243,9 @@ impl Leases {
         self.by_id.len()
     }
 
-    /// Returns the number of keys that have a lease.
-    pub fn key_count(&self) -> usize {
-        self.keys.len()
+    /// Returns true if a key has a lease.
+    pub fn has_keys(&self) -> bool {
+        !self.keys.is_empty()
     }
 
     pub(super) fn memory(&self) -> usize {

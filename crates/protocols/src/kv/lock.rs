@@ -3,13 +3,17 @@
 //! A contender creates the key `NAME/LEASE` with its lease. The key with the lowest `created` holds the lock, and that version is the
 //! fencing token. Each other contender waits for the end of the key before its own, and then looks again.
 //!
-//! Unlike in etcd, only keys of that form are in the queue. So the lock `a` waits neither for the lock `a/b` nor for the key `a/owner`.
+//! Unlike in etcd, only [such keys](State::is_contender) are in the queue. So the lock `a` waits neither for the lock `a/b` nor for the keys
+//! `a/owner` and `a/17`.
+
+use std::ops::ControlFlow;
 
 use bytes::Bytes;
 
 use super::leases::LeaseId;
-use super::record::Item;
+use super::record::{Item, Record};
 use super::request::{OpResult, Reply};
+use super::state::State;
 use super::txn::{Compare, Get, Lifetime, Op, Order, Put, Relation, Span, Target, Txn};
 use crate::defaults::MAX_KEY_BYTES;
 use crate::mutant;
@@ -21,7 +25,7 @@ pub const MAX_NAME_BYTES: usize = MAX_KEY_BYTES - MAX_DIGITS - 2;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Place {
     Holds,
-    /// The key just before the contender's own, without its value.
+    /// The key just before the contender's own. Its value can be missing.
     Behind(Item),
     /// The contender's key is gone.
     Lost,
@@ -32,7 +36,7 @@ pub fn key(name: &[u8], lease: LeaseId) -> Bytes {
     [name, format!("/{sign}{:x}", lease.get().unsigned_abs()).as_bytes()].concat().into()
 }
 
-/// Returns the name of the lock in whose queue `key` is. The key needs no lease, so that a holder that overwrites it stays the holder.
+/// Returns the name of the lock, if `key` has the form of a contender's key.
 pub fn name_of(key: &[u8]) -> Option<&[u8]> {
     let slash = key.iter().rposition(|byte| *byte == b'/')?;
     let lease = &key[slash + 1..];
@@ -41,9 +45,58 @@ pub fn name_of(key: &[u8]) -> Option<&[u8]> {
     (is_hex && (1..=MAX_DIGITS).contains(&digits.len())).then_some(&key[..slash])
 }
 
-/// Reads the keys under `NAME/` without values, oldest first. [`name_of`] shows which of them are in the queue.
-pub fn queue(name: &[u8]) -> Get {
-    Get { keys_only: true, order: Order::Created, ..Get::new(Span::prefix([name, b"/"].concat().into())) }
+/// Returns the lease that `key` names, if it has the form of a contender's key.
+pub(super) fn lease_in(key: &[u8]) -> Option<LeaseId> {
+    let text = std::str::from_utf8(&key[name_of(key)?.len() + 1..]).ok()?;
+    let magnitude = u64::from_str_radix(text.trim_start_matches('-'), 16).ok()?.cast_signed();
+    LeaseId::new(if text.starts_with('-') { magnitude.wrapping_neg() } else { magnitude })
+}
+
+/// Returns true if `key` has the lease that it names, so that it is certainly a contender.
+pub fn is_attached(key: &[u8], record: &Record) -> bool {
+    record.lease.is_some() && record.lease == lease_in(key)
+}
+
+fn span(name: &[u8]) -> Span {
+    Span::prefix([name, b"/"].concat().into())
+}
+
+impl State {
+    /// Returns true if `key` is in the queue of a lock.
+    ///
+    /// A holder that overwrites its key without its lease stays the holder. Such a key differs from a plain one in that it names a real lease.
+    /// If a client has chosen the id, the store knows that only until the lease ends.
+    #[doc(hidden)]
+    pub fn is_contender(&self, key: &[u8], record: &Record) -> bool {
+        let (leases, cluster) = (self.store().leases(), self.cluster().unwrap_or_default());
+        let is_real = |id| leases.contains(id) || leases.has_chosen(id, cluster);
+        is_attached(key, record) || (record.writes > 1 && lease_in(key).is_some_and(is_real))
+    }
+
+    /// Returns the holder and the waiters of a lock at `version`, or `None` if the history lacks that version.
+    #[doc(hidden)]
+    pub fn contenders(&self, name: &[u8], version: u64) -> Option<Vec<Item>> {
+        let mut queue = Vec::new();
+        let exists = self.store().visit_at(&span(name), version, &mut |key, record| {
+            if name_of(key) == Some(name) && self.is_contender(key, record) {
+                queue.push(Item { key: key.clone(), record: record.clone() });
+            }
+            ControlFlow::Continue(())
+        });
+        queue.sort_by_key(|item| item.record.created);
+        exists.then_some(queue)
+    }
+
+    /// Returns the exact place of a contender, for which [`place`] has named a key that is not [attached](is_attached).
+    #[doc(hidden)]
+    pub fn place_of(&self, own: &Item) -> Place {
+        let queue =
+            name_of(&own.key).and_then(|name| self.contenders(name, self.store().version())).unwrap_or_default();
+        if !queue.iter().any(|item| item.key == own.key && item.record.created == own.record.created) {
+            return Place::Lost;
+        }
+        queue.into_iter().rfind(|item| item.record.created < own.record.created).map_or(Place::Holds, Place::Behind)
+    }
 }
 
 /// Joins the queue. If the lease is in it already, its place and its value stay. [`entered`] reads the reply.
@@ -55,6 +108,19 @@ pub fn enter(name: &[u8], lease: LeaseId, value: Bytes) -> Txn {
     Txn { compares: vec![is_absent], success: vec![put, own.clone()], failure: vec![own] }
 }
 
+/// Returns the contender's value if `txn` joins a queue, like [`enter`] and the locks and elections of etcd's clients.
+pub(super) fn entering(txn: &Txn) -> Option<&Bytes> {
+    let (
+        [Compare { span: Span::Key(key), relation: Relation::Equal, target: Target::Created(0) }],
+        [Op::Put(put), rest @ ..],
+    ) = (&txn.compares[..], &txn.success[..])
+    else {
+        return None;
+    };
+    let is_own = put.key == key && lease_in(key).is_some_and(|id| put.lifetime == Lifetime::Lease(id));
+    put.value.as_ref().filter(|_| is_own && rest.iter().chain(&txn.failure).all(|op| matches!(op, Op::Get(_))))
+}
+
 /// Returns the contender's key, or `None` if the reply is a rejection or has no results.
 pub fn entered(reply: &Reply) -> Option<Item> {
     gets(reply).next()?.0.first().cloned()
@@ -63,12 +129,14 @@ pub fn entered(reply: &Reply) -> Option<Item> {
 /// Reads the key of a contender and the keys before it, at one version. [`place`] reads the reply.
 pub fn look(name: &[u8], lease: LeaseId, created: u64) -> Txn {
     let own = Get { keys_only: true, ..Get::new(Span::Key(key(name, lease))) };
-    let before = Get { created: (0, created.saturating_sub(1)), descending: true, ..queue(name) };
+    let created = (0, created.saturating_sub(1));
+    let before = Get { created, order: Order::Created, descending: true, keys_only: true, ..Get::new(span(name)) };
     let by_key = || Get::new(Span::Between(Bytes::copy_from_slice(name), key(name, lease)));
     let before = if mutant!("lock_ordered_by_key") { by_key() } else { before };
     Txn { success: vec![Op::Get(own), Op::Get(before)], ..Txn::default() }
 }
 
+/// Judges the other keys only by their form, and so can name a key that is no rival.
 pub fn place(reply: &Reply, created: u64) -> Place {
     let mut gets = gets(reply);
     let (Some((own, _)), Some((before, more))) = (gets.next(), gets.next()) else { return Place::Lost };
@@ -110,7 +178,7 @@ mod tests {
     fn key_has_the_lease_as_etcd_prints_it() {
         for (lease, text) in [(0x1f, "a/b/1f"), (-0x1f, "a/b/-1f"), (i64::MIN, "a/b/-8000000000000000")] {
             assert_eq!(key(b"a/b", LeaseId::new(lease).unwrap()), text);
-            assert_eq!(name_of(text.as_bytes()), Some(&b"a/b"[..]));
+            assert_eq!((name_of(text.as_bytes()), lease_in(text.as_bytes())), (Some(&b"a/b"[..]), LeaseId::new(lease)));
         }
         assert_eq!(key(&[b'a'; MAX_NAME_BYTES], LeaseId::new(i64::MIN).unwrap()).len(), MAX_KEY_BYTES);
     }

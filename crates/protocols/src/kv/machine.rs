@@ -9,7 +9,7 @@ use super::lease_clock::LeaseClock;
 use super::request::{Read, Rejection, Reply, Request};
 use super::restore::Restorer;
 use super::state::State;
-use super::store::Store;
+use super::store::{SLICE, Store};
 use super::upgrade::{self, Upgrade};
 use crate::memory::{Limits, MAX_HISTORY_BYTES};
 use crate::mutant;
@@ -68,7 +68,19 @@ impl Application for KeyValue {
     }
 
     fn apply(&mut self, entry: Entry, is_awaited: bool) -> Option<Reply> {
-        self.state.apply_entry(entry, is_awaited)
+        self.state.begin_entry(entry, is_awaited, SLICE)
+    }
+
+    fn is_busy(&self) -> bool {
+        self.state.is_busy()
+    }
+
+    fn has_chores(&self) -> bool {
+        self.state.has_chores()
+    }
+
+    fn resume(&mut self) -> Option<Reply> {
+        self.state.resume(SLICE)
     }
 
     fn read(&self, read: &Read) -> Reply {
@@ -86,7 +98,7 @@ impl Application for KeyValue {
     }
 
     fn version(&self) -> u64 {
-        self.state.store().version()
+        self.state.complete_version()
     }
 
     /// Rejects a write that an older member could not apply.
@@ -95,11 +107,11 @@ impl Application for KeyValue {
             return mutant!("lease_keep_alive_without_quorum").then(|| self.state.confirm_keep_alive(write, raft))?;
         }
         let Ok(Entry::Request(_, request)) = Entry::decode(write.as_bytes().clone()) else { return None };
-        (request != Request::Switch).then(|| self.state.rejection(Rejection::NotSwitched))
+        (!matches!(request, Request::Switch | Request::SwitchTo4)).then(|| self.state.rejection(Rejection::NotSwitched))
     }
 
-    fn would_exceed(&self, write: &EncodedRequest, limit: u64) -> bool {
-        self.state.would_exceed(write, limit)
+    fn admit(&self, write: &EncodedRequest, limit: u64, in_flight: u64) -> Option<u64> {
+        self.state.admit(write, limit, in_flight)
     }
 
     fn has_session(write: &EncodedRequest) -> bool {
@@ -157,6 +169,8 @@ impl Application for KeyValue {
 
     fn set_limits(&mut self, limits: &Limits) {
         self.state.keep_history(limits.history);
+        // The limit of the log follows this node's memory, which a given limit of the data can exceed.
+        self.state.allow_holds(limits.data.min(limits.log.saturating_mul(2)));
     }
 
     fn snapshot_bytes(&self) -> u64 {
@@ -168,7 +182,11 @@ impl Application for KeyValue {
     }
 
     fn open_backup(&mut self) -> Option<ViewId> {
-        Some(self.state.open_backup())
+        Some(self.state.open_backup(false))
+    }
+
+    fn open_stale_backup(&mut self) -> Option<ViewId> {
+        Some(self.state.open_backup(true))
     }
 
     fn next_chunk(&mut self, view: ViewId) -> Option<Bytes> {
@@ -217,7 +235,8 @@ impl StoreNode {
 
     /// Applies all entries up to `through`, even uncommitted ones, and returns the resulting state. This rescues the data of a cluster that
     /// has lost its majority and cannot determine which entries are committed.
-    pub fn into_state(self, through: Index) -> Result<State, DecodeError> {
+    pub fn into_state(mut self, through: Index) -> Result<State, DecodeError> {
+        self.finish_applying();
         let (raft, KeyValue { mut state, .. }) = self.into_parts();
         for entry in raft.log().between(raft.last_applied(), through.max(raft.last_applied())) {
             if let Payload::Command(bytes) = entry.payload {

@@ -4,8 +4,11 @@
 //! - [`state`]: the deterministic replicated state. It consists of the [`store`] and the [`sessions`], which detect retried requests.
 //! - [`forgotten`]: the names of clients whose sessions were evicted.
 //! - [`view`]: a point-in-time view of the state while writes continue. [`snapshot`] encodes a view, and [`restore`] decodes it.
-//! - [`changes`]: the history, for watchers and for reads of the `past`.
+//! - [`changes`]: the history, for watchers and for reads of the `past`. `history` trims it, `holds` delay the freeing of its steps, and
+//!   `deletions` lets a quiet watch resume below its floor.
 //! - `request`, `txn`, `leases`: what data format 3 adds. `entry` and `codec` encode it, `execute` applies it, and `results` answers it.
+//! - `slices`: applies a large entry in parts.
+//! - `staging`, `commit`, `follow`: a restore or an import through the log, in data format 4.
 //! - `lock`: fair locks, as transactions.
 //! - `versions`: skips versions when the data moves to another cluster.
 //! - `machine`: the store as the state of a `replicated` node, with the `lease_clock` and the `upgrade` of old clusters. `forwarded`
@@ -18,12 +21,19 @@ mod bugs;
 pub mod changes;
 mod codec;
 pub mod command;
+mod commit;
+mod deletions;
 #[doc(hidden)]
 pub mod entry;
 mod execute;
 mod extension;
+#[doc(hidden)]
+pub mod follow;
 pub mod forgotten;
 mod forwarded;
+mod history;
+#[doc(hidden)]
+pub mod holds;
 mod key;
 mod lease_clock;
 #[doc(hidden)]
@@ -39,8 +49,13 @@ mod rejection;
 pub mod request;
 pub mod restore;
 mod results;
+#[doc(hidden)]
+pub mod room;
 pub mod sessions;
+mod slices;
 pub mod snapshot;
+#[doc(hidden)]
+pub mod staging;
 pub mod state;
 pub mod store;
 #[cfg(test)]
@@ -56,6 +71,8 @@ pub use command::{Condition, EncodedRequest, Operation, Outcome, SessionId, Sess
 pub use machine::{KeyValue, StoreNode};
 #[doc(hidden)]
 pub use netbelt_wire::versions;
+#[doc(hidden)]
+pub use past::Proof;
 pub use restore::Restorer;
 pub use snapshot::SnapshotError;
 pub use state::State;

@@ -5,12 +5,13 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 
-use super::changes::Position;
+use super::changes::{Gone, Position};
 use super::key::{Key, Keyed, Probe};
 use super::leases::LeaseId;
 use super::record::Record;
 use super::store::Store;
 use super::txn::{Compare, Relation, Span, Target, Txn};
+use crate::mutant;
 
 /// The store before the step at `position`. The history must have all steps from there on.
 #[derive(Clone, Copy)]
@@ -67,6 +68,18 @@ impl<'a> Past<'a> {
         record
     }
 
+    /// Returns true if a key of `span` may be missing here because of a deletion after the version `after`.
+    fn may_have_lost_key(self, span: &Span, after: u64) -> bool {
+        let mut exists = false;
+        if matches!(span, Span::Key(_)) {
+            self.visit(span, false, |_, _| {
+                exists = true;
+                ControlFlow::Break(())
+            });
+        }
+        !exists && self.store.deletions.may_include(span, after) && !mutant!("history_forgets_deletions")
+    }
+
     /// Returns true if all compares of `txn` hold.
     pub(super) fn satisfies(self, txn: &Txn) -> bool {
         txn.compares.iter().all(|compare| {
@@ -83,8 +96,50 @@ impl<'a> Past<'a> {
     }
 }
 
+/// How far [`Store::prove_unchanged`] has come.
+#[derive(Debug)]
+pub struct Proof {
+    version: u64,
+    /// The keys that are not checked yet.
+    rest: Span,
+}
+
 impl Store {
-    /// Passes the records of `span` at `version` to `take`, in the order of their keys. Returns false if the history lacks that version.
+    /// Proves that no key of `span` has changed between the version `after` and the oldest steps of this node. Returns the version that
+    /// precedes those steps.
+    ///
+    /// Each key takes a unit of `work`. If that runs out, it returns `None`, and the next call continues `proof`.
+    #[doc(hidden)]
+    pub fn prove_unchanged(
+        &self,
+        span: &Span,
+        after: u64,
+        proof: &mut Option<Proof>,
+        work: &mut usize,
+    ) -> Result<Option<u64>, Gone> {
+        let (version, gone) = (self.changes.kept_version(), self.changes.gone());
+        let past = Past::at_version(self, version);
+        let rest = match proof.take() {
+            Some(proof) if proof.version == version => proof.rest,
+            None if after >= self.deletions.since() && !past.may_have_lost_key(span, after) => span.clone(),
+            Some(_) | None => return Err(gone),
+        };
+        let live = range(&self.map, &rest).map(|(key, slot)| (key, Some(&slot.record), slot.step));
+        let deleted = range(&self.deleted, &rest).map(|(key, step)| (key, None, *step));
+        for (key, record, step) in merge(live, deleted, |live, deleted| live < deleted) {
+            if past.trace_back(record, step).is_some_and(|record| record.current.version > after) {
+                return Err(gone);
+            }
+            *work = work.saturating_sub(1);
+            if *work == 0 {
+                *proof = Some(Proof { version, rest: rest.after(key.get()) });
+                return Ok(None);
+            }
+        }
+        Ok(Some(version))
+    }
+
+    /// Passes the records of `span` at `version` to `take`, in the order of their keys. Returns false if this node lacks that version.
     #[doc(hidden)]
     pub fn visit_at(
         &self,
@@ -92,7 +147,7 @@ impl Store {
         version: u64,
         take: &mut dyn FnMut(&Bytes, &Record) -> ControlFlow<()>,
     ) -> bool {
-        let exists = (self.changes.base_version()..=self.version()).contains(&version);
+        let exists = (self.changes.kept_version()..=self.version()).contains(&version);
         if exists {
             Past::at_version(self, version).visit(span, false, take);
         }

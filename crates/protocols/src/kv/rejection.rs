@@ -36,4 +36,10 @@ pub enum Rejection {
     Future,
     #[error("the cluster has not switched to data format 3")]
     NotSwitched,
+    #[error("the store has keys")]
+    NotEmpty,
+    #[error("the restore has expired, or another one has replaced it")]
+    NoRestore,
+    #[error("the restore is malformed or incomplete")]
+    BadRestore,
 }

@@ -8,6 +8,7 @@ use super::command::Outcome;
 use super::leases::{LeaseId, check_ttl};
 use super::record::{Item, Record};
 pub use super::rejection::{MAX_REQUEST_BYTES, Rejection};
+use super::staging::{Restore, Summary};
 use super::store::Page;
 use super::txn::Txn;
 
@@ -36,6 +37,10 @@ pub enum Request {
     Switch,
     /// Raises or clears etcd's alarm NOSPACE for a member id. With any alarm, the store counts as full. Gets [`Reply::Done`].
     Alarm { member: u64, is_active: bool },
+    /// Turns the store to format 4, from any earlier one. Gets [`Reply::Done`].
+    SwitchTo4,
+    /// Needs format 4. Gets [`Reply::Done`], except for the commit.
+    Restore(Restore),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,6 +68,10 @@ pub enum Reply {
     },
     Done {
         version: u64,
+    },
+    Restored {
+        version: u64,
+        summary: Summary,
     },
     /// Nothing has changed. `oldest` is the oldest version that can be read.
     Rejected {
@@ -124,6 +133,7 @@ impl Reply {
             Self::Txn { version, .. }
             | Self::Leases { version, .. }
             | Self::Done { version }
+            | Self::Restored { version, .. }
             | Self::Rejected { version, .. } => Some(*version),
             Self::Record(_) | Self::Page(_) | Self::Outcome(_) | Self::Skipped => None,
         }
@@ -153,6 +163,7 @@ impl Reply {
             }
             Self::Leases { .. }
             | Self::Done { .. }
+            | Self::Restored { .. }
             | Self::Rejected { .. }
             | Self::Record(_)
             | Self::Page(_)
@@ -172,6 +183,8 @@ impl Request {
             | Self::Revoke(_)
             | Self::Compact(_)
             | Self::Switch
+            | Self::SwitchTo4
+            | Self::Restore(_)
             | Self::Alarm { .. } => false,
         }
     }
@@ -180,6 +193,7 @@ impl Request {
     pub(super) fn check(&self) -> Result<(), Rejection> {
         match self {
             Self::Txn(txn) => txn.check(),
+            Self::Restore(restore) => restore.check(),
             Self::Grant { ttl, .. } => check_ttl(*ttl),
             Self::KeepAlive(_)
             | Self::Revoke(_)
@@ -187,6 +201,7 @@ impl Request {
             | Self::Leases { .. }
             | Self::Compact(_)
             | Self::Switch
+            | Self::SwitchTo4
             | Self::Alarm { .. } => Ok(()),
         }
     }

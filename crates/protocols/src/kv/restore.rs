@@ -23,6 +23,12 @@ impl Restorer {
         self.reader.read_records(chunk, |key, record| self.items.push((Key::new(key), record)))
     }
 
+    /// See [`Reader::may_be_stale`].
+    #[doc(hidden)]
+    pub fn may_be_stale(&self) -> bool {
+        self.reader.may_be_stale()
+    }
+
     /// Returns the restored state. Fails if chunks are missing, or if two clients have the same name.
     pub fn finish(self) -> Result<State, SnapshotError> {
         let header = self.reader.check_complete()?;

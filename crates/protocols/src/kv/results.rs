@@ -92,13 +92,23 @@ impl<'a> Replay<'a> {
 
     fn delete(&mut self, delete: &Delete) -> OpResult {
         let first = self.now.position;
-        while self
-            .next_step_if(|step| step.change().value.is_none() && delete.span.contains(&step.change().key))
-            .is_some()
-        {}
+        // The steps of a delete are adjacent, and no later operation finds a key in its span. So a binary search finds their end.
+        let mut high = self.end;
+        while self.now.position < high {
+            let middle = self.now.position.midpoint(high);
+            match self.now.store.changes.get(middle).map(Step::change) {
+                Some(change) if change.value.is_none() && delete.span.contains(&change.key) => {
+                    self.now.position = middle + 1;
+                }
+                Some(_) | None => high = middle,
+            }
+        }
         let (version, Past { store, position }, mut found) = (self.version(), self.now, self.items());
         for step in (first..position).take_while(|_| delete.previous).filter_map(|at| store.changes.get(at)) {
             step.previous().inspect(|record| found.push(&step.change().key, record));
+            if found.more {
+                break;
+            }
         }
         OpResult::Delete { version, deleted: position - first, items: found.items, more: found.more }
     }

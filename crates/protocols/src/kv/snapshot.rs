@@ -4,7 +4,7 @@
 //!
 //! | bytes | meaning |
 //! |---|---|
-//! | 1 | format: 3 after the switch, otherwise 2, or 1 if the names of evicted clients are not recorded |
+//! | 1 | format: 3 or 4 after a switch, otherwise 2, or 1 if the names of evicted clients are not recorded |
 //! | 8 | version of the store |
 //! | 1 or 9 | optional cluster id |
 //! | 8 | logical clock of the sessions |
@@ -40,16 +40,16 @@ use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
 
 use super::codec::{self, Field};
 use super::command::Versioned;
-use super::extension::{self, Extension, ExtensionReader};
+use super::extension::{Extension, ExtensionReader};
 use super::forgotten::{FORGOTTEN_GENERATION, FORGOTTEN_GENERATIONS};
-use super::leases::LeaseId;
+use super::leases::{LeaseId, SavedLease};
 use super::record::Record;
 use super::sessions::{AppliedRequest, Client, Effect, MAX_CLIENTS, SESSION_WINDOW, Sessions, StoredOutcome};
 use crate::defaults::{MAX_CLIENT_BYTES, MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 pub use crate::snapshot::{FORMAT, SnapshotError};
 use crate::wire::{WireError, put_sized, take};
 
-/// The format of replica-node, of backups, and of raft-node before the switch.
+/// The format of replica-node, and of raft-node before the switch.
 const WITHOUT_HISTORY: u8 = 2;
 
 /// The older snapshot format, which does not record the names of evicted clients.
@@ -79,7 +79,7 @@ pub(super) fn damage(error: WireError) -> SnapshotError {
 /// A decoder that reads a snapshot chunk by chunk. It collects the client sessions, but passes each key-value pair to a callback.
 #[derive(Clone, Debug, Default)]
 pub struct Reader {
-    header: Option<Header>,
+    pub(super) header: Option<Header>,
     pub(super) clients: Vec<(Bytes, Client)>,
     pub(super) forgotten: Vec<u64>,
     pub(super) extension: Option<ExtensionReader>,
@@ -93,7 +93,7 @@ pub(super) struct Header {
     pub(super) cluster: Option<u64>,
     pub(super) clock: u64,
     pub(super) clients: usize,
-    keys: u64,
+    pub(super) keys: u64,
     pub(super) forgotten: Option<ForgottenHeader>,
 }
 
@@ -115,17 +115,28 @@ impl Reader {
         self.read_records(chunk, |key, record| take(key, record.current))
     }
 
-    pub(super) fn read_records(
-        &mut self,
-        mut chunk: Bytes,
-        mut take: impl FnMut(Bytes, Record),
-    ) -> Result<(), SnapshotError> {
+    /// Returns true if the chunks are of a backup from a node that may have lacked acknowledged writes.
+    #[doc(hidden)]
+    pub fn may_be_stale(&self) -> bool {
+        self.extension.as_ref().is_some_and(ExtensionReader::may_be_stale)
+    }
+
+    /// Returns the leases in the order of their ids. All of them precede the first key.
+    #[doc(hidden)]
+    pub fn leases(&self) -> impl Iterator<Item = SavedLease> {
+        self.extension.iter().flat_map(ExtensionReader::leases)
+    }
+
+    /// Like [`Self::read`], with the whole records.
+    #[doc(hidden)]
+    pub fn read_records(&mut self, mut chunk: Bytes, mut take: impl FnMut(Bytes, Record)) -> Result<(), SnapshotError> {
         let header = match self.header {
             Some(header) => header,
             None => {
-                let (is_extended, header) = (chunk.first() == Some(&FORMAT), take_header(&mut chunk)?);
-                let extension =
-                    is_extended.then(|| Extension::take(&mut chunk, header.version)).transpose().map_err(damage)?;
+                let format = chunk.first().copied().filter(|format| *format > WITHOUT_HISTORY);
+                let header = take_header(&mut chunk)?;
+                let extension = format.map(|format| Extension::take(&mut chunk, format, header.version));
+                let extension = extension.transpose().map_err(damage)?;
                 self.extension = extension.map(|extension| ExtensionReader::new(extension, header.version));
                 *self.header.insert(header)
             }
@@ -147,8 +158,8 @@ impl Reader {
             } else if let Some(extension) = self.extension.as_mut().filter(|extension| !extension.is_complete()) {
                 extension.take_next(&mut chunk).map_err(damage)?;
             } else if self.keys < header.keys {
-                let (key, record) = match self.extension {
-                    Some(_) => extension::take_item(&mut chunk, header.version).map_err(damage)?,
+                let (key, record) = match &self.extension {
+                    Some(extension) => extension.take_item(&mut chunk).map_err(damage)?,
                     None => take_item(&mut chunk, header.version).map(|(key, versioned)| (key, versioned.into()))?,
                 };
                 if *key <= *self.last_key {
@@ -188,7 +199,7 @@ pub(super) fn put_header(
     extension: Option<&Extension>,
 ) {
     let older = if sessions.keeps_forgotten() { WITHOUT_HISTORY } else { WITHOUT_FORGOTTEN };
-    out.put_u8(extension.map_or(older, |_| FORMAT));
+    out.put_u8(extension.map_or(older, Extension::format));
     out.put_u64(version);
     put_option(out, cluster);
     out.put_u64(sessions.clock());

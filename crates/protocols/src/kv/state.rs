@@ -7,12 +7,14 @@ use bytes::Bytes;
 
 use super::changes::Change;
 use super::command::{Operation, Outcome, SessionRequest, Versioned};
+use super::execute::Job;
 use super::extension::{EXTENSION_BYTES, EXTRA_ITEM_BYTES, LEASE_BYTES};
 use super::sessions::{Known, Sessions};
 use super::snapshot::{CLIENT_BYTES, HEADER_BYTES, ITEM_BYTES};
 use super::store::Store;
 use super::versions::GAP;
-use super::view::{View, ViewId};
+use super::view::{Purpose, View, ViewId};
+use crate::defaults::MAX_KEY_BYTES;
 use crate::mutant;
 
 /// The replicated state, and this node's open views of it. A view freezes the state while a snapshot or backup is written.
@@ -23,11 +25,14 @@ pub struct State {
     cluster: Option<u64>,
     views: BTreeMap<ViewId, View>,
     next_view: u64,
+    pub(super) job: Option<Box<Job>>,
+    /// The parts of an abandoned restore. Freeing them at once would pause the node.
+    pub(super) litter: Vec<Bytes>,
 }
 
 impl State {
     pub(super) const fn restore(store: Store, sessions: Sessions, cluster: Option<u64>) -> Self {
-        Self { store, sessions, cluster, views: BTreeMap::new(), next_view: 0 }
+        Self { store, sessions, cluster, views: BTreeMap::new(), next_view: 0, job: None, litter: Vec::new() }
     }
 
     /// Applies a request unless it is a retry. Returns the outcome and the change to the store, if any.
@@ -122,8 +127,9 @@ impl State {
             let bytes = EXTENSION_BYTES
                 + self.store.len() * EXTRA_ITEM_BYTES
                 + self.store.leases.count() * LEASE_BYTES
+                + self.store.deletions.len() * 2 * (MAX_KEY_BYTES + 8)
                 + self.store.alarms.len() * size_of::<u64>();
-            bytes as u64 + self.store.changes.memory()
+            bytes as u64 + self.store.changes.memory() + self.store.staging.memory()
         });
         (items + self.sessions.len() * CLIENT_BYTES + names + HEADER_BYTES) as u64 + extension
     }
@@ -145,15 +151,23 @@ impl State {
         Self { cluster: Some(cluster), ..self }
     }
 
-    /// Opens a point-in-time view of the state, which later writes do not affect. The view uses memory until it is closed.
-    pub fn open_view(&mut self) -> ViewId {
-        self.insert_view(View::open(&self.store, &self.sessions, self.cluster, false))
+    /// Turns the state from a backup into that of a new cluster, whose keys have the versions after `base`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn restored_as(mut self, cluster: u64, base: u64) -> Self {
+        self.store.renumber(base);
+        Self::restore(self.store, Sessions::default(), Some(cluster))
     }
 
-    /// Like [`Self::open_view`], without the history, the leases and their keys.
+    /// Opens a point-in-time view of the state, which later writes do not affect. The view uses memory until it is closed.
+    pub fn open_view(&mut self) -> ViewId {
+        self.insert_view(View::open(&self.store, &self.sessions, self.cluster, Purpose::Snapshot))
+    }
+
+    /// Like [`Self::open_view`], with only the keys and the leases.
     #[doc(hidden)]
-    pub fn open_backup(&mut self) -> ViewId {
-        self.insert_view(View::open(&self.store, &self.sessions, self.cluster, true))
+    pub fn open_backup(&mut self, may_be_stale: bool) -> ViewId {
+        self.insert_view(View::open(&self.store, &self.sessions, self.cluster, Purpose::Backup { may_be_stale }))
     }
 
     fn insert_view(&mut self, view: View) -> ViewId {
@@ -175,6 +189,12 @@ impl State {
         self.store.keep_history(limit);
     }
 
+    /// Lets [holds](Store::hold) use the memory that the data leaves free of `data_limit`.
+    #[doc(hidden)]
+    pub const fn allow_holds(&mut self, data_limit: u64) {
+        self.store.data_limit = Some(data_limit);
+    }
+
     pub(crate) const fn limit_clients(&mut self, max_clients: usize) {
         self.sessions.set_max_clients(max_clients);
     }
@@ -182,7 +202,7 @@ impl State {
     /// Replaces this state with `restored`. All open views are closed, and their ids are not reused.
     pub fn replace(&mut self, mut restored: Self) {
         restored.limit_clients(self.sessions.max_clients());
-        self.store.history_limit.inspect(|limit| restored.keep_history(*limit));
+        restored.store.succeed(&self.store);
         *self = Self { next_view: self.next_view, views: BTreeMap::new(), ..restored };
     }
 

@@ -7,16 +7,21 @@ use bytes::Bytes;
 
 use super::changes::{Change, Changes, Position, Step};
 use super::command::{Condition, Outcome, Versioned};
+use super::deletions::Deletions;
+use super::holds::Holds;
 use super::key::{Key, Keyed, Probe};
 use super::leases::{LeaseId, Leases};
 use super::record::Record;
+use super::staging::{Ranks, Staging};
 use crate::defaults::MAX_LIST_BYTES;
 use crate::memory::MAX_HISTORY_BYTES;
-use crate::mutant;
 
 /// Memory of a key beyond its bytes and those of its value: its share of a half-full tree node, and three small allocations.
 #[doc(hidden)]
 pub const KEY_MEMORY: usize = 320;
+
+/// The number of keys that a node changes between two other inputs, which takes about two milliseconds.
+pub(super) const SLICE: usize = 4096;
 
 #[derive(Clone, Debug, Default)]
 pub struct Store {
@@ -26,14 +31,21 @@ pub struct Store {
     /// Total length of all keys and values.
     bytes: usize,
     pub(super) changes: Changes,
-    /// The latest step of each deleted key, while that step is in the history.
+    /// The latest step of each deleted key, until that step is freed.
     pub(super) deleted: BTreeMap<Key, Position>,
+    pub(super) deletions: Deletions,
+    pub(super) holds: Holds,
+    /// The memory that this node has for its data. Without it, trimmed steps are freed at once.
+    pub(super) data_limit: Option<u64>,
     /// The memory for the history. `None` in replica-node, which has no history.
     pub(super) history_limit: Option<u64>,
     /// `None` until the store has switched to data format 3.
     pub(super) switch: Option<Switch>,
     pub(super) leases: Leases,
     pub(super) alarms: BTreeSet<u64>,
+    pub(super) staging: Staging,
+    /// True if [`Self::end_command`] must be called again before the next command.
+    pub(super) is_unsettled: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -50,6 +62,7 @@ pub(super) struct Switch {
     pub(super) version: u64,
     /// The version of the latest compaction by a client.
     pub(super) compacted: Option<u64>,
+    pub(super) has_format_4: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,7 +79,8 @@ impl Store {
     pub(super) fn restore(version: u64, items: Vec<(Key, Record)>) -> Self {
         let bytes = items.iter().map(|(key, record)| key.get().len() + record.current.value.len()).sum();
         let map = items.into_iter().map(|(key, record)| (key, Slot { record, step: 0 })).collect();
-        Self { map, version, bytes, changes: Changes::starting_after(version), ..Self::default() }
+        let (changes, deletions) = (Changes::starting_after(version), Deletions::starting_after(version));
+        Self { map, version, bytes, changes, deletions, ..Self::default() }
     }
 
     /// Sets a key if the condition holds. Returns the outcome and the change, if any.
@@ -94,11 +108,20 @@ impl Store {
 
     /// Writes a key as a part of `version`.
     pub(super) fn put(&mut self, version: u64, key: &[u8], value: Bytes, lease: Option<LeaseId>) {
-        (self.version, self.bytes) = (version, self.bytes + value.len());
-        let mut record = Record { lease, ..Versioned { value, version }.into() };
+        self.write(key, Record { lease, ..Versioned { value, version }.into() }, self.switch.is_some());
+    }
+
+    /// Like [`Self::put`], with the version, the creation and the count of writes of `record`.
+    pub(super) fn put_as_is(&mut self, key: &[u8], record: Record) {
+        self.write(key, record, false);
+    }
+
+    fn write(&mut self, key: &[u8], mut record: Record, continues_previous: bool) {
+        let (version, lease) = (record.current.version, record.lease);
+        (self.version, self.bytes) = (version, self.bytes + record.current.value.len());
         let (probe, step) = (Probe::new(key), self.changes.end());
         let (previous, earlier) = if let Some(slot) = self.map.get_mut::<dyn Keyed>(&probe) {
-            if self.switch.is_some() {
+            if continues_previous {
                 (record.created, record.writes) = (slot.record.created, slot.record.writes + 1);
             }
             let old = std::mem::replace(slot, Slot { record: record.clone(), step });
@@ -127,26 +150,25 @@ impl Store {
         Some(key.into_bytes())
     }
 
-    /// Must follow the writes of each command.
-    pub(super) fn end_command(&mut self) {
-        self.leases.end_command();
-        if let Some(limit) = self.history_limit {
-            self.changes.trim(limit, |position, step| forget_deletion(&mut self.deleted, position, step));
-        }
-    }
-
-    /// Discards the steps before `version`. Those of `version` stay, because a watch can start with them.
-    pub(super) fn drop_history_before(&mut self, version: u64) {
-        let through = if mutant!("compaction_drops_own_version") { version } else { version.saturating_sub(1) };
-        self.changes.drop_through(through, |position, step| forget_deletion(&mut self.deleted, position, step));
+    /// Sets or deletes a key without a step or a new version. No earlier version may be readable, so this must follow a skip.
+    pub(super) fn load(&mut self, key: &[u8], record: Option<Record>) {
+        let size = |record: &Record| key.len() + record.current.value.len();
+        let lease = record.as_ref().and_then(|record| record.lease);
+        self.bytes += record.as_ref().map_or(0, size);
+        self.deleted.remove::<dyn Keyed>(&Probe::new(key));
+        let old = match record {
+            Some(record) => self.map.insert(Key::new(Bytes::copy_from_slice(key)), Slot { record, step: 0 }),
+            None => self.map.remove::<dyn Keyed>(&Probe::new(key)),
+        };
+        self.bytes -= old.as_ref().map_or(0, |slot| size(&slot.record));
+        self.leases.move_key(key, old.and_then(|slot| slot.record.lease), lease);
     }
 
     /// Raises the version to at least `version`, without changing any key. That is a gap for every watcher.
     pub(super) fn skip_to(&mut self, version: u64) {
         if version > self.version {
             self.version = version;
-            self.drop_history_before(version);
-            self.changes.skip_to(version);
+            self.restart_history(version);
         }
     }
 
@@ -159,7 +181,34 @@ impl Store {
 
     pub(super) fn switch(&mut self) {
         self.keep_history(MAX_HISTORY_BYTES);
-        self.switch.get_or_insert(Switch { version: self.version, compacted: None });
+        self.switch.get_or_insert(Switch { version: self.version, compacted: None, has_format_4: false });
+    }
+
+    /// Must follow [`Self::switch`]. From here on, the record of deletions is replicated.
+    pub(super) fn switch_to_4(&mut self) {
+        if !self.has_format_4() {
+            self.deletions = Deletions::starting_after(self.shared_base());
+        }
+        self.switch = self.switch.map(|switch| Switch { has_format_4: true, ..switch });
+    }
+
+    pub(super) const fn has_format_4(&self) -> bool {
+        matches!(self.switch, Some(Switch { has_format_4: true, .. }))
+    }
+
+    /// Moves the keys to the versions after `base`, in the same order. The history ends, and so do the alarms.
+    pub(super) fn renumber(&mut self, base: u64) {
+        let records = self.map.values().map(|slot| &slot.record);
+        let ranks = Ranks::of(records.flat_map(|record| [record.created, record.current.version]).collect());
+        let base = base.max(self.version);
+        for slot in self.map.values_mut() {
+            ranks.renumber(&mut slot.record, base);
+            slot.step = 0;
+        }
+        let version = base + ranks.highest() + 1;
+        let (map, leases) = (std::mem::take(&mut self.map), std::mem::take(&mut self.leases));
+        *self = Self { map, leases, bytes: self.bytes, ..Self::restore(version, Vec::new()) };
+        self.switch();
     }
 
     /// Undoes the latest change of a store without a history: restores `key` to `before`, and resets the store to `version`.
@@ -173,13 +222,6 @@ impl Store {
 
     pub(super) const fn take_back_skip(&mut self, version: u64) {
         self.version = version;
-    }
-}
-
-fn forget_deletion(deleted: &mut BTreeMap<Key, Position>, position: Position, step: &Step) {
-    let Change { key, value: None, .. } = step.change() else { return };
-    if deleted.get::<dyn Keyed>(&Probe::new(key)) == Some(&position) {
-        deleted.remove::<dyn Keyed>(&Probe::new(key));
     }
 }
 
@@ -269,11 +311,6 @@ impl Store {
         (self.bytes + self.map.len() * KEY_MEMORY + self.leases.memory()) as u64
     }
 
-    /// Returns by how much [`Self::memory`] grows if `key` is set to a value of `len` bytes.
-    pub(super) fn growth(&self, key: &[u8], len: usize) -> u64 {
-        self.get(key).map_or(KEY_MEMORY + key.len() + len, |old| len.saturating_sub(old.value.len())) as u64
-    }
-
     pub const fn version(&self) -> u64 {
         self.version
     }
@@ -294,7 +331,8 @@ impl Store {
         &self.alarms
     }
 
-    pub(crate) const fn history_limit(&self) -> Option<u64> {
+    #[doc(hidden)]
+    pub const fn history_limit(&self) -> Option<u64> {
         self.history_limit
     }
 
@@ -321,7 +359,9 @@ impl PartialEq for Store {
         scalars(self) == scalars(other)
             && self.after(None).eq(other.after(None))
             && own_steps.eq(other_steps)
-            && (&self.leases, &self.alarms) == (&other.leases, &other.alarms)
+            && (&self.leases, &self.alarms, &self.staging) == (&other.leases, &other.alarms, &other.staging)
+            && self.has_format_4() == other.has_format_4()
+            && (!self.has_format_4() || self.deletions == other.deletions)
     }
 }
 

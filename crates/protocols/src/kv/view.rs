@@ -24,8 +24,10 @@ pub(super) struct View {
     /// The unread chunks that precede the keys. They have the header, the sessions, the names of evicted clients and the leases.
     head: VecDeque<Bytes>,
     steps: Option<FrozenSteps>,
-    /// True for format 3. The older formats have no keys with a lease.
+    /// True from format 3 on.
     is_extended: bool,
+    /// In format 4, the version from which on the steps have the records.
+    first_step: Option<u64>,
     cursor: Cursor,
     /// Original values of the keys that changed after the view was opened, but before its reader reached them. `None` means that the key
     /// did not exist.
@@ -40,15 +42,26 @@ enum Cursor {
     End,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Snapshot,
+    /// A backup has only what a restore uses.
+    Backup {
+        may_be_stale: bool,
+    },
+}
+
 impl View {
-    /// A backup has only what a restore uses. It needs no format 3, so every release can read it.
-    pub(super) fn open(store: &Store, sessions: &Sessions, cluster: Option<u64>, is_backup: bool) -> Self {
+    pub(super) fn open(store: &Store, sessions: &Sessions, cluster: Option<u64>, purpose: Purpose) -> Self {
         let (none, is_switched) = (Sessions::default(), store.switch.is_some());
+        let is_backup = purpose != Purpose::Snapshot;
         let sessions = if is_backup && is_switched || mutant!("snapshot_forgets_sessions") { &none } else { sessions };
-        let extension = (is_switched && !is_backup).then(|| Extension::of(store));
-        let keys = store.len() - if is_backup { store.leases.key_count() } else { 0 };
+        let extension = is_switched.then(|| match purpose {
+            Purpose::Snapshot => Extension::of(store),
+            Purpose::Backup { may_be_stale } => Extension::of_backup(store, may_be_stale),
+        });
         let (mut head, mut chunk) = (VecDeque::new(), BytesMut::new());
-        put_header(&mut chunk, (store.version(), keys), sessions, cluster, extension.as_ref());
+        put_header(&mut chunk, (store.version(), store.len()), sessions, cluster, extension.as_ref());
         for (name, client) in sessions.by_age() {
             if chunk.len() >= CHUNK_BYTES {
                 head.push_back(chunk.split().freeze());
@@ -76,8 +89,17 @@ impl View {
             (*id, *lease).put(&mut chunk);
         }
         head.extend(Some(chunk.freeze()).filter(|chunk| !chunk.is_empty()));
+        head.extend(store.staging.chunks().take_while(|_| !is_backup));
         let steps = extension.as_ref().map(|extension| FrozenSteps::of(store, extension));
-        Self { head, steps, is_extended: extension.is_some(), cursor: Cursor::Start, old_values: BTreeMap::new() }
+        let first_step = steps.as_ref().filter(|_| !is_backup && store.has_format_4()).map(FrozenSteps::first_version);
+        Self {
+            head,
+            steps,
+            is_extended: extension.is_some(),
+            first_step,
+            cursor: Cursor::Start,
+            old_values: BTreeMap::new(),
+        }
     }
 
     /// Saves the value of `key` if the view's reader has not reached this key yet. Must be called before the key changes in `store`.
@@ -111,11 +133,13 @@ impl View {
                 self.steps = None;
             }
         }
-        let is_extended = self.is_extended;
-        let put = |chunk: &mut BytesMut, key: &Bytes, record: &Record| match record.lease {
-            _ if is_extended => extension::put_item(chunk, key, record),
-            None => put_item(chunk, key, &record.current),
-            Some(_) => {}
+        let (is_extended, first_step) = (self.is_extended, self.first_step);
+        let put = |chunk: &mut BytesMut, key: &Bytes, record: &Record| {
+            if is_extended {
+                extension::put_item(chunk, key, record, first_step)
+            } else {
+                put_item(chunk, key, &record.current)
+            }
         };
         let after = match &self.cursor {
             Cursor::Start => None,

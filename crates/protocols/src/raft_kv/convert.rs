@@ -39,9 +39,11 @@ pub(super) fn answer(reply: Reply) -> Answer {
         Reply::Page(page) => Answer::Page(page),
         Reply::Txn { version, .. } => Answer::Version(version),
         Reply::Outcome(outcome) => Answer::Written(outcome),
-        Reply::Leases { .. } | Reply::Done { .. } | Reply::Rejected { .. } | Reply::Skipped => {
-            Answer::Written(reply.as_sent())
-        }
+        Reply::Leases { .. }
+        | Reply::Done { .. }
+        | Reply::Restored { .. }
+        | Reply::Rejected { .. }
+        | Reply::Skipped => Answer::Written(reply.as_sent()),
     }
 }
 

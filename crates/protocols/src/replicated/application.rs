@@ -30,6 +30,24 @@ pub trait Application: Default + Debug + Send + 'static {
     /// Applies a committed entry. Must return the reply to a client's write if that `is_awaited`.
     fn apply(&mut self, entry: Self::Entry, is_awaited: bool) -> Option<Self::Reply>;
 
+    /// Returns true while the latest entry is applied only in part. The node then calls [`Self::resume`], and delays entries and reads.
+    #[doc(hidden)]
+    fn is_busy(&self) -> bool {
+        false
+    }
+
+    /// Returns true if [`Self::resume`] has work that delays nothing.
+    #[doc(hidden)]
+    fn has_chores(&self) -> bool {
+        false
+    }
+
+    /// Works for a few milliseconds. Returns the reply that [`Self::apply`] has left open, once it is known.
+    #[doc(hidden)]
+    fn resume(&mut self) -> Option<Self::Reply> {
+        None
+    }
+
     fn read(&self, read: &Self::Read) -> Self::Reply;
 
     fn cluster(&self) -> Option<u64>;
@@ -44,9 +62,10 @@ pub trait Application: Default + Debug + Send + 'static {
         None
     }
 
-    /// Returns true if `write` would grow the state beyond `limit` bytes.
-    fn would_exceed(&self, _write: &Self::Write, _limit: u64) -> bool {
-        false
+    /// Returns the room that `write` takes until it is applied, or `None` if a state of at most `limit` bytes has none for it. `in_flight`
+    /// is the room that earlier writes take.
+    fn admit(&self, _write: &Self::Write, _limit: u64, _in_flight: u64) -> Option<u64> {
+        Some(0)
     }
 
     /// Returns true if `write` takes effect only once, however often it is in the log.
@@ -121,6 +140,12 @@ pub trait Application: Default + Debug + Send + 'static {
     /// Like `open_view`, for a backup.
     fn open_backup(&mut self) -> Option<ViewId> {
         self.open_view()
+    }
+
+    /// Like `open_backup`, on a node that may lack acknowledged writes.
+    #[doc(hidden)]
+    fn open_stale_backup(&mut self) -> Option<ViewId> {
+        self.open_backup()
     }
 
     /// Returns `None` at the end of the view.

@@ -15,11 +15,17 @@ const BACKUP_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 const SLOWEST_LINK: u64 = 4 << 10;
 
 impl<A: Application> Replicated<A> {
-    pub(super) fn open_backup(&mut self, now: Time, out: &mut Effects<Self>) -> Result<Answer<A::Reply>, RequestError> {
+    pub(super) fn open_backup(
+        &mut self,
+        now: Time,
+        is_stale: bool,
+        out: &mut Effects<Self>,
+    ) -> Result<Answer<A::Reply>, RequestError> {
         if self.snapshots.backups.len() >= MAX_BACKUPS {
             return Err(RequestError::Overloaded);
         }
-        let id = self.state.open_backup().ok_or(RequestError::Overloaded)?;
+        let id = if is_stale { self.state.open_stale_backup() } else { self.state.open_backup() };
+        let id = id.ok_or(RequestError::Overloaded)?;
         let deadline = now + BACKUP_IDLE_TIMEOUT;
         self.snapshots.backups.insert(id, deadline);
         self.deadlines.set(now, deadline, out);

@@ -26,6 +26,7 @@ impl<A: Application> Replicated<A> {
         let applied = self.raft.last_applied();
         let is_done = match self.catch_up {
             CatchUp::Done => return,
+            _ if self.state.is_busy() => false,
             _ if self.raft.role() == RoleName::Leader => {
                 self.raft.log().position(applied).is_some_and(|last| last.term == self.raft.hard_state().current_term)
             }

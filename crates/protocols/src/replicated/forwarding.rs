@@ -34,7 +34,7 @@ impl<A: Application> Replicated<A> {
         } else {
             // Record the request id even if the leader is overloaded. Otherwise it could reject the request, but apply a duplicate later.
             self.forwards.insert(term, node, id);
-            if self.accepts_writes(now) && !self.state.would_exceed(&write, self.limits.data) {
+            if self.accepts_writes(now) && self.admit(&write) {
                 return self.propose(now, Origin::Peer { node, id, term }, write, out);
             }
             Forwarding::Overloaded

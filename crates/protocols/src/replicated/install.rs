@@ -19,6 +19,10 @@ impl<A: Application> Replicated<A> {
     pub(super) fn offer_chunk(&mut self, now: Time, to: NodeId, number: u64, out: &mut Effects<Self>) {
         if number == 0 {
             self.close_install(to);
+            if self.state.is_busy() {
+                self.backlog.installs.insert(to);
+                return;
+            }
             let Some(view) = self.state.open_view() else { return };
             let data = self.state.next_chunk(view);
             self.snapshots.installs.insert(to, Install { view, number: 0, data, size: self.state.snapshot_bytes() });
@@ -41,6 +45,7 @@ impl<A: Application> Replicated<A> {
     }
 
     pub(super) fn close_install(&mut self, to: NodeId) {
+        self.backlog.installs.remove(&to);
         if let Some(install) = self.snapshots.installs.remove(&to) {
             self.state.close_view(install.view);
         }
@@ -105,6 +110,10 @@ impl<A: Application> Replicated<A> {
         // Abort all outgoing snapshots and backups, because they were reading the replaced state.
         self.snapshots.installs.clear();
         self.snapshots.backups.clear();
+        self.backlog.entries.clear();
+        if let Some(Origin::Local(id)) = self.backlog.origin.take() {
+            self.on_unknown_outcome(id, out);
+        }
         let covered = self.proposed.iter().map(|(index, _)| *index).take_while(|index| *index <= last.index);
         for index in covered.collect::<Vec<_>>() {
             if let Some((_, Origin::Local(id))) = self.proposed.remove(&index) {

@@ -88,11 +88,15 @@ impl<A: Application> Protocol for Replicated<A> {
                 self.snapshots.own.iter_mut().for_each(|own| own.written.on_synced());
                 self.step_raft(now, Input::Synced { took, more }, out);
             }
-            Input::Elapsed(Timer::Deadline) => self.on_deadline(now, out),
+            Input::Elapsed(Timer::Deadline) => {
+                self.resume(now, out);
+                self.on_deadline(now, out);
+            }
             Input::Elapsed(Timer::Snapshot) => self.continue_snapshot(now, out),
             Input::Requested(command) => self.on_request(now, command, out),
         }
         self.do_duties(now, out);
+        self.check_backlog(now, out);
         self.check_catch_up();
         self.drop_abandoned_snapshot();
         self.begin_snapshot_if_due(now, out);
@@ -105,6 +109,7 @@ impl<A: Application> Protocol for Replicated<A> {
     fn observe(&mut self, now: Time, observation: Observation<NodeId>, out: &mut Effects<Self>) {
         self.raft.observe(now, observation, &mut self.raft_effects);
         self.pass_on_effects(now, out);
+        self.check_backlog(now, out);
     }
 
     fn audience(&self) -> Audience<NodeId> {

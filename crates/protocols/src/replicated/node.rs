@@ -1,17 +1,18 @@
 //! The state of a replicated node and its accessors.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::application::{Application, Standing};
 use super::forwards::ForwardsSeen;
-use super::message::{Administration, RequestId, Timer};
+use super::limits::InFlight;
+use super::message::{Administration, Command, RequestId, Timer};
 use super::snapshots::Snapshots;
 use crate::deadlines::Deadlines;
 use crate::defaults::MAX_REQUESTS;
 use crate::memory::Limits;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
-use crate::raft::{Index, Position, Raft, RoleName, Term, Ticket};
+use crate::raft::{Entry, Index, Position, Raft, RoleName, Term, Ticket};
 use crate::serial_map::SerialMap;
 
 /// Statistics since the node started, for operators.
@@ -42,8 +43,23 @@ pub struct Replicated<A: Application> {
     pub(super) raft_effects: Effects<Raft>,
     pub(super) counters: Counters,
     pub(super) limits: Limits,
+    pub(super) in_flight: InFlight,
     pub(super) catch_up: CatchUp,
     pub(super) duties: Duties,
+    pub(super) backlog: Backlog<A>,
+}
+
+/// What waits while the state [is busy](Application::is_busy). Raft counts the entries as applied.
+#[derive(Debug, Default)]
+pub(super) struct Backlog<A: Application> {
+    /// The sender of the entry in progress, until it has its reply.
+    pub(super) origin: Option<Origin>,
+    pub(super) entries: VecDeque<Entry>,
+    pub(super) reads: Vec<Ticket>,
+    /// The requests that read the state without Raft.
+    pub(super) commands: Vec<Command<A>>,
+    /// The followers that need the first chunk of a snapshot.
+    pub(super) installs: BTreeSet<NodeId>,
 }
 
 /// How far a node must apply the log before it is ready for clients.
@@ -141,8 +157,10 @@ impl<A: Application> Replicated<A> {
             raft_effects: Effects::new(),
             counters: Counters::default(),
             limits: Limits::default(),
+            in_flight: InFlight::default(),
             catch_up: CatchUp::Unknown,
             duties: Duties::default(),
+            backlog: Backlog::default(),
         }
     }
 
@@ -180,7 +198,8 @@ impl<A: Application> Replicated<A> {
 
     /// Returns true if too many requests are pending. Requests that have timed out still count while they are pending in Raft.
     pub(super) fn is_overloaded(&self) -> bool {
-        self.requests.len().max(self.tickets.len() + self.proposed.len()) >= MAX_REQUESTS
+        let local = self.requests.len() + self.backlog.commands.len();
+        local.max(self.tickets.len() + self.proposed.len()) >= MAX_REQUESTS
     }
 
     pub(super) fn leads_in(&self, term: Term) -> bool {

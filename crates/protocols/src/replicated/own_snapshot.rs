@@ -11,7 +11,7 @@ use crate::raft;
 
 impl<A: Application> Replicated<A> {
     pub(super) fn begin_snapshot_if_due(&mut self, now: Time, out: &mut Effects<Self>) {
-        if self.snapshots.is_due(&self.limits) && !self.raft.is_taking_snapshot() {
+        if self.snapshots.is_due(&self.limits) && !self.raft.is_taking_snapshot() && !self.state.is_busy() {
             self.begin_snapshot(now, Vec::new(), out);
         }
     }

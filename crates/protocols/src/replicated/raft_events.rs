@@ -1,13 +1,21 @@
 //! Handles Raft's effects and events: applies committed entries to the state, and responds to requests.
 
+use std::collections::VecDeque;
+use std::mem::take;
+use std::time::Duration;
+
 use bytes::Bytes;
 
 use super::application::Application;
+use super::limits::InFlight;
 use super::message::{Answer, Event, Forwarding, Message, RequestError, RequestId, Timer};
 use super::node::{Origin, Replicated, Request, Stage, Work};
 use crate::node_id::NodeId;
 use crate::protocol::{Effect, Effects, Input, Protocol, Time};
 use crate::raft::{self, Body, Entry, Payload, Position, Raft, Refusal, Term, Ticket};
+
+/// Lets the host pass other inputs between two slices of a large entry.
+const SLICE_PAUSE: Duration = Duration::from_micros(100);
 
 /// Work that is deferred until all effects of one Raft step have been handled.
 struct DeferredWork<W> {
@@ -25,7 +33,7 @@ impl<A: Application> Replicated<A> {
     }
 
     pub(super) fn pass_on_effects(&mut self, now: Time, out: &mut Effects<Self>) {
-        let mut effects = std::mem::take(&mut self.raft_effects);
+        let mut effects = take(&mut self.raft_effects);
         let mut next = DeferredWork { first_write: None, submit: false, chunks: Vec::new() };
         for effect in effects.drain() {
             match effect {
@@ -45,6 +53,10 @@ impl<A: Application> Replicated<A> {
             }
         }
         self.raft_effects = effects;
+        self.do_deferred(now, next, out);
+    }
+
+    fn do_deferred(&mut self, now: Time, next: DeferredWork<A::Write>, out: &mut Effects<Self>) {
         for (to, number) in next.chunks {
             self.offer_chunk(now, to, number, out);
         }
@@ -56,6 +68,50 @@ impl<A: Application> Replicated<A> {
         }
     }
 
+    /// Lets the state do one slice of its work, and then applies the entries that have waited for it.
+    pub(super) fn resume(&mut self, now: Time, out: &mut Effects<Self>) {
+        if !self.state.is_busy() && !self.state.has_chores() {
+            return;
+        }
+        let before = self.state.version();
+        if let Some(reply) = self.state.resume()
+            && let Some(origin) = self.backlog.origin.take()
+        {
+            self.deliver(origin, reply, out);
+        }
+        let mut next = DeferredWork { first_write: None, submit: false, chunks: Vec::new() };
+        let entries = take(&mut self.backlog.entries);
+        self.apply(before, entries, &mut next, out);
+        self.do_deferred(now, next, out);
+    }
+
+    /// Runs after each input. Serves the readers that have waited for the state, and schedules its next slice.
+    pub(super) fn check_backlog(&mut self, now: Time, out: &mut Effects<Self>) {
+        while !self.state.is_busy() {
+            if !self.backlog.reads.is_empty() {
+                let tickets = take(&mut self.backlog.reads);
+                self.serve_reads(now, &tickets, out);
+            } else if let Some(command) = self.backlog.commands.pop() {
+                self.on_request(now, command, out);
+            } else if let Some(to) = self.backlog.installs.pop_first() {
+                self.offer_chunk(now, to, 0, out);
+            } else {
+                break;
+            }
+        }
+        if self.state.is_busy() || self.state.has_chores() {
+            self.deadlines.set(now, now + SLICE_PAUSE, out);
+        }
+    }
+
+    /// Applies the waiting entries without replies, on a node that takes no further input.
+    #[doc(hidden)]
+    pub fn finish_applying(&mut self) {
+        while self.state.is_busy() {
+            self.resume(Time::ZERO, &mut Effects::new());
+        }
+    }
+
     fn on_raft_event(
         &mut self,
         now: Time,
@@ -64,7 +120,9 @@ impl<A: Application> Replicated<A> {
         out: &mut Effects<Self>,
     ) {
         match event {
-            raft::Event::Committed(entries) => self.apply(entries, next, out),
+            raft::Event::Committed(entries) if self.state.is_busy() => self.backlog.entries.extend(entries),
+            raft::Event::Committed(entries) => self.apply(self.state.version(), entries.into(), next, out),
+            raft::Event::ReadReady { tickets } if self.state.is_busy() => self.backlog.reads.extend(tickets),
             raft::Event::Proposed { ticket, position } => self.on_proposed(ticket, position, out),
             raft::Event::ReadReady { tickets } => self.serve_reads(now, &tickets, out),
             raft::Event::Dropped { tickets } => self.on_dropped(&tickets, out),
@@ -77,6 +135,7 @@ impl<A: Application> Replicated<A> {
             raft::Event::Restored { last } => self.restore(last, out),
             raft::Event::RoleChanged { role, term, leader } => {
                 out.emit(Event::RoleChanged { role, term, leader });
+                self.in_flight = InFlight::default();
                 self.on_leader_change(term, leader, out);
                 next.submit |= leader.is_some();
             }
@@ -85,6 +144,7 @@ impl<A: Application> Replicated<A> {
 
     pub(super) fn on_proposed(&mut self, ticket: Ticket, position: Position, out: &mut Effects<Self>) {
         let origin = self.tickets.remove(&ticket).expect("Raft answers each ticket once");
+        self.in_flight.on_proposed(ticket, position.index);
         if let Origin::Local(id) = origin
             && let Some(request) = self.requests.get_mut(&id)
         {
@@ -107,10 +167,18 @@ impl<A: Application> Replicated<A> {
         }
     }
 
-    fn apply(&mut self, entries: Vec<Entry>, next: &mut DeferredWork<A::Write>, out: &mut Effects<Self>) {
-        let (before, mut should_report) = (self.state.version(), false);
-        for entry in entries {
+    /// `before` is the latest version that was announced. The entries behind a large one go to the backlog.
+    fn apply(
+        &mut self,
+        before: u64,
+        mut entries: VecDeque<Entry>,
+        next: &mut DeferredWork<A::Write>,
+        out: &mut Effects<Self>,
+    ) {
+        let mut should_report = false;
+        while let Some(entry) = entries.pop_front_if(|_| !self.state.is_busy()) {
             should_report |= Self::is_report_due(&entry);
+            self.in_flight.on_applied(entry.position.index);
             let proposal = self.proposed.remove(&entry.position.index);
             let origin = proposal.filter(|(position, _)| *position == entry.position).map(|(_, origin)| origin);
             match entry.payload {
@@ -122,6 +190,9 @@ impl<A: Application> Replicated<A> {
             if let (Some((_, lost)), None) = (proposal, origin) {
                 self.on_lost(lost, out);
             }
+        }
+        if !entries.is_empty() {
+            self.backlog.entries = entries;
         }
         self.limit_log();
         let through = self.state.version();
@@ -158,12 +229,20 @@ impl<A: Application> Replicated<A> {
         // they propose them, so an undecodable command can only come from a newer version of the program.
         let entry = A::decode(bytes).unwrap_or_else(|e| panic!("cannot apply {position:?}: {e}"));
         let is_awaited = matches!(origin, Some(Origin::Local(_) | Origin::Peer { .. }));
-        match origin.zip(self.state.apply(entry, is_awaited)) {
-            Some((Origin::Local(id), reply)) => self.answer(id, Ok(Answer::Reply(reply)), out),
-            Some((Origin::Peer { node, id, term }, reply)) => {
+        let reply = self.state.apply(entry, is_awaited);
+        self.backlog.origin = origin.filter(|_| reply.is_none() && self.state.is_busy());
+        if let Some((origin, reply)) = origin.zip(reply) {
+            self.deliver(origin, reply, out);
+        }
+    }
+
+    fn deliver(&mut self, origin: Origin, reply: A::Reply, out: &mut Effects<Self>) {
+        match origin {
+            Origin::Local(id) => self.answer(id, Ok(Answer::Reply(reply)), out),
+            Origin::Peer { node, id, term } => {
                 out.send(node, Message::Forwarded { id, term, result: Forwarding::Applied(reply) });
             }
-            Some((Origin::Internal, _)) | None => {}
+            Origin::Internal => {}
         }
     }
 
@@ -183,7 +262,7 @@ impl<A: Application> Replicated<A> {
             let answer = match self.requests.get(&id) {
                 Some(Request { work: Work::Read(read), .. }) => Ok(Answer::Reply(self.state.read(read))),
                 Some(Request { work: Work::Version, .. }) => Ok(Answer::Version(self.state.version())),
-                Some(Request { work: Work::OpenView, .. }) => self.open_backup(now, out),
+                Some(Request { work: Work::OpenView, .. }) => self.open_backup(now, false, out),
                 Some(_) | None => continue,
             };
             self.answer(id, answer, out);
@@ -192,6 +271,7 @@ impl<A: Application> Replicated<A> {
 
     pub(super) fn on_dropped(&mut self, tickets: &[Ticket], out: &mut Effects<Self>) {
         for ticket in tickets {
+            self.in_flight.on_dropped(*ticket);
             if let Some(origin) = self.tickets.remove(ticket) {
                 self.on_lost(origin, out);
             }

@@ -17,6 +17,9 @@ impl<A: Application> Replicated<A> {
         if must_reject && !matches!(ask, Ask::CloseView(_)) {
             return out.emit_at_once(Event::Answered { id, answer: Err(RequestError::Overloaded) });
         }
+        if matches!(ask, Ask::ReadStale(_) | Ask::OpenStaleView | Ask::Snapshot) && self.state.is_busy() {
+            return self.backlog.commands.push(Command { id, ask, timeout });
+        }
         let work = match ask {
             Ask::Write(write) => match self.state.screen(&write, &self.raft) {
                 Some(reply) => return out.emit(Event::Answered { id, answer: Ok(Answer::Reply(reply)) }),
@@ -41,7 +44,7 @@ impl<A: Application> Replicated<A> {
             }
             Ask::OpenStaleView => {
                 self.counters.reads += 1;
-                let answer = self.open_backup(now, out);
+                let answer = self.open_backup(now, true, out);
                 return out.emit(Event::Answered { id, answer });
             }
             Ask::Snapshot => return self.on_snapshot_request(now, id, out),
@@ -81,7 +84,7 @@ impl<A: Application> Replicated<A> {
             Work::Write(write) => {
                 request.stage = Stage::InRaft;
                 let write = write.clone();
-                if self.state.would_exceed(&write, self.limits.data) {
+                if !self.admit(&write) {
                     return self.fail_request(id, RequestError::Overloaded, out);
                 }
                 self.propose(now, Origin::Local(id), write, out);

@@ -116,7 +116,12 @@ impl Model {
             }
             Reply::Leases { leases, .. } => self.describe(leases.iter().map(|lease| &lease.id), false),
             Reply::Rejected { why, .. } => self.reject(why, self.base),
-            Reply::Done { .. } | Reply::Record(_) | Reply::Page(_) | Reply::Outcome(_) | Reply::Skipped => first,
+            Reply::Done { .. }
+            | Reply::Restored { .. }
+            | Reply::Record(_)
+            | Reply::Page(_)
+            | Reply::Outcome(_)
+            | Reply::Skipped => first,
         }
     }
 
@@ -145,8 +150,10 @@ impl Model {
 
     fn execute(&mut self, request: &Request, base: u64) -> Result<Reply, Rejection> {
         match request {
-            Request::Switch if self.switched_at.is_some() => {}
-            Request::Switch => (self.switched_at, self.base) = (Some(self.version()), self.version()),
+            Request::Switch | Request::SwitchTo4 if self.switched_at.is_some() => {}
+            Request::Switch | Request::SwitchTo4 => {
+                (self.switched_at, self.base) = (Some(self.version()), self.version())
+            }
             _ if self.switched_at.is_none() && !request.is_read() => return Err(Rejection::NotSwitched),
             Request::Txn(txn) => {
                 self.admit(txn, base)?;
@@ -168,6 +175,7 @@ impl Model {
             }
             Request::Revoke(id) if !self.leases.contains_key(id) => return Err(Rejection::NoLease),
             Request::Revoke(id) => self.revoke(*id),
+            Request::Restore(_) => unreachable!("no simulated client restores a backup"),
             Request::Alarm { .. } => {} // it affects only what a leader proposes
             Request::Lease { id, with_keys } => return Ok(self.describe([id], *with_keys)),
             Request::Leases { after, limit } => {

@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 
 use netbelt_protocols::defaults::CHUNK_BYTES;
 use netbelt_protocols::kv::entry::Entry;
+use netbelt_protocols::kv::holds::Hold;
 use netbelt_protocols::kv::request::Request;
 use netbelt_protocols::kv::txn::{Get, Op, Span, Txn};
 use netbelt_protocols::kv::{Operation, Restorer, SessionId, SessionRequest, State, ViewId};
@@ -30,6 +31,7 @@ struct Pair {
     model: Model,
     log: Vec<Entry>,
     transfer: Option<Transfer>,
+    hold: Option<Hold>,
 }
 
 impl Pair {
@@ -69,6 +71,31 @@ impl Pair {
         self.apply(entry);
     }
 
+    /// Acts like the readers of a node, which must not affect any answer.
+    fn hold(&mut self, dice: &mut Dice<'_>) {
+        match dice.below(20) {
+            0 => self.hold = Some(self.state.store().hold(self.model.version())),
+            1 => self.hold = None,
+            2 => self.state.allow_holds(pick(dice.rng, &[0, 10_000, u64::MAX])),
+            _ => {}
+        }
+    }
+
+    /// Resumes a watch below the steps that the node has. Returns true if the store allows it.
+    fn resume(&self, dice: &mut Dice<'_>) -> bool {
+        let (store, kept) = (self.state.store(), self.state.store().changes().kept_version());
+        let Some(after) = kept.checked_sub(pick(dice.rng, &[1, 2, 3, 5, 10, 30])) else { return false };
+        let (one, other) = (dice.key(), dice.key());
+        let span = pick(dice.rng, &[Span::Key(one.clone()), Span::From(one.clone()), Span::Between(one, other)]);
+        let mut proof = None;
+        let verdict = std::iter::repeat_with(|| store.prove_unchanged(&span, after, &mut proof, &mut 2).transpose());
+        let Some(Ok(through)) = verdict.flatten().next() else { return false };
+        let missed = self.model.events_after(after).iter().find(|event| span.contains(&event.key));
+        assert!(missed.is_none_or(|event| event.version > through), "{span:?} after {after} misses {missed:?}");
+        assert!(through == kept && Some(after + 1) >= store.compacted(), "{after} is compacted");
+        true
+    }
+
     /// Reads a chunk. After the last one, the restored state catches up, and takes the place of the original.
     fn continue_transfer(&mut self) {
         let Some(mut transfer) = self.transfer.take() else {
@@ -98,13 +125,13 @@ fn check_past(state: &State, model: &mut Model) {
     let base = base_of(store.changes());
     model.check_base(base).unwrap();
     assert!(events_in(store.changes(), base).unwrap() == model.events_after(base), "wrong changes after {base}");
-    for version in base.saturating_sub(1)..=model.version() + 1 {
+    for version in store.changes().kept_version().saturating_sub(1)..=model.version() + 1 {
         let mut copy = model.keys_at(version).iter();
         let exists = store.visit_at(&all, version, &mut |key, record| {
             assert!(copy.next() == Some((key, record)), "{key:?} is wrong at version {version}");
             ControlFlow::Continue(())
         });
-        assert_eq!(exists, (base..=model.version()).contains(&version), "version {version}");
+        assert_eq!(exists, (store.changes().kept_version()..=model.version()).contains(&version), "version {version}");
         assert!(!exists || copy.next().is_none(), "a key is missing at version {version}");
         let get = Get { at: Some(version), descending: true, ..Get::new(all.clone()) };
         let request = Request::Txn(Txn::from(Op::Get(get)));
@@ -129,4 +156,27 @@ fn reads_of_the_past_equal_full_copies() {
         longest = longest.max(pair.model.events_after(base_of(pair.state.store().changes())).len());
     }
     assert!(longest > 256, "a history must exceed one segment, but the longest had {longest} steps");
+}
+
+#[test]
+fn resume_below_the_floor_hides_no_change() {
+    let mut resumed = 0;
+    for seed in 0..20 {
+        let (mut rng, mut pair) = (ChaCha8Rng::seed_from_u64(seed), Pair::default());
+        pair.state.keep_history(2000);
+        if seed % 4 > 0 {
+            pair.apply(Entry::Request(None, Request::SwitchTo4));
+        }
+        let run = || {
+            for serial in 1..=1000 {
+                let mut dice = Dice { rng: &mut rng, version: pair.model.version(), serial };
+                pair.step(&mut dice, false);
+                pair.hold(&mut dice);
+                resumed += (0..5).filter(|_| pair.resume(&mut dice)).count();
+            }
+            Ok(())
+        };
+        assert!(catch_panic(run).is_ok(), "seed {seed}");
+    }
+    assert!(resumed > 1000, "only {resumed} watches have resumed");
 }

@@ -21,7 +21,7 @@ fn status_endpoint_returns_all_documented_fields() {
         debug.as_object_mut().unwrap().remove(field);
     }
     for answer in [&mut debug, &mut status] {
-        for time in ["leaderForMs", "lastFsyncUs"] {
+        for time in ["leaderForMs", "lastFsyncUs", "historySeconds"] {
             assert!(answer.as_object_mut().unwrap().remove(time).unwrap().is_u64(), "{time}");
         }
     }
@@ -36,16 +36,18 @@ fn status_endpoint_returns_all_documented_fields() {
         let token = status.as_object_mut().unwrap().remove(random);
         assert!(token.as_ref().and_then(Value::as_str).is_some_and(|token| token.len() == 16), "{random}: {token:?}");
     }
-    assert!(status.as_object_mut().unwrap().remove("maxDataBytes").unwrap().is_u64());
+    for limit in ["maxDataBytes", "maxHistoryBytes"] {
+        assert!(status.as_object_mut().unwrap().remove(limit).unwrap().is_u64(), "{limit}");
+    }
     let term = status.as_object_mut().unwrap().remove("term").and_then(|term| term.as_u64());
     assert!(term.is_some_and(|term| term >= 1));
     assert_eq!(status.as_object_mut().unwrap().remove("lastTerm").and_then(|term| term.as_u64()), term);
-    // The Raft log has five entries: the leader's first entry, the cluster ID, the switch and two writes.
+    // The Raft log has six entries: the leader's first entry, the cluster ID, the switch, the limit of the history and two writes.
     let expected = json!({
-        "nodeId": "n1", "state": "leader", "leaderId": "n1", "votedFor": "n1", "logLength": 5, "firstIndex": 1,
-        "lastIndex": 5, "commitIndex": 5, "lastApplied": 5, "snapshotIndex": 0, "members": members, "health": "ok",
+        "nodeId": "n1", "state": "leader", "leaderId": "n1", "votedFor": "n1", "logLength": 6, "firstIndex": 1,
+        "lastIndex": 6, "commitIndex": 6, "lastApplied": 6, "snapshotIndex": 0, "members": members, "health": "ok",
         "warnings": [], "keys": 2, "dataBytes": 644, "version": 2, "electionReason": "start",
-        "electionTimeoutMs": [150, 300],
+        "electionTimeoutMs": [150, 300], "oldestVersion": 0, "historyBytes": 516,
     });
     assert_eq!(status, expected);
     for path in ["/health", "/readyz", "/livez"] {
@@ -122,7 +124,7 @@ fn metrics_use_prometheus_text_format() {
         "netbelt_raft_term 1",
         "netbelt_raft_role{role=\"leader\"} 1",
         "netbelt_raft_role{role=\"follower\"} 0",
-        "netbelt_raft_commit_index 4",
+        "netbelt_raft_commit_index 5",
         "netbelt_raft_apply_lag 0",
         "netbelt_raft_sessions 0",
         "netbelt_raft_members 1",

@@ -47,7 +47,7 @@ fn streams(count: u32, each: impl Fn(u32) -> Vec<u8>) -> Vec<u8> {
     (0..count).map(|number| each(2 * number + 1)).collect::<Vec<_>>().concat()
 }
 
-fn small_node(dir: &tempfile::TempDir) -> TestNode {
+pub(super) fn small_node(dir: &tempfile::TempDir) -> TestNode {
     let node = TestNode::start(with_128_mib(&node_in(dir.path(), "n1")));
     node.wait_healthy();
     node

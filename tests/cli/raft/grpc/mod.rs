@@ -3,4 +3,6 @@
 mod client;
 mod faults;
 mod floods;
+mod large;
 mod locks;
+mod watches;

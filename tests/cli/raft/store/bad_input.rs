@@ -81,13 +81,12 @@ fn invalid_request_changes_nothing() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn compacted_version_is_rejected_and_oldest_is_readable() {
-    let alone = Alone::start(&[]);
+    let alone = Alone::start(&["--max-history", "64KiB"]);
     let node = &alone.node;
     node.set("kept", "v");
-    for _ in 0..34 {
-        node.set("large", &"v".repeat(1 << 20)); // the history has at most 32 MiB
+    for _ in 0..9 {
+        node.set("large", &"v".repeat(8 << 10));
     }
     node.request("DELETE", "/kv/large", "").expect(200);
     rejects(node, "GET /kv?version=1", &Value::Null, 410, Some("compacted"));
@@ -139,5 +138,5 @@ fn costly_transaction_is_rejected_before_it_harms_the_node() {
 
     node.set("zeros", &"\0".repeat(150_000));
     let reads = json!({ "then": vec![json!({ "get": { "key": "zeros" } }); 128] });
-    rejects(node, "POST /txn", &reads, 503, None);
+    rejects(node, "POST /txn", &reads, 413, Some("too_large"));
 }

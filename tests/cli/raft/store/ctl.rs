@@ -146,16 +146,3 @@ fn binary_data_passes_all_commands_and_a_backup() {
     assert_eq!(prints(&target, b"del \xfe+"), "deleted \\xfe+\n");
     assert_eq!(prints(&target, b"del --prefix \xff"), "1 key deleted\n");
 }
-
-#[test]
-fn backup_omits_keys_with_a_lease() {
-    let (source, target) = (Alone::start(&[]), Alone::start(&[]));
-    for line in ["set a 1 --ttl 1h", "set b 2", "set c 3 --ttl 1h"] {
-        source.prints(line);
-    }
-    let backup = source.dir.path().join("backup").display().to_string();
-    let summary = source.ctl(&format!("snapshot --out {backup} --json")).expect(0).json();
-    assert_eq!(summary["keys"], 1);
-    assert_eq!(target.prints(&format!("restore {backup}")), "1 keys restored\n");
-    assert_eq!(target.prints("list") + &target.prints("lease list"), "b\t2\n");
-}

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::{Alone, Events, post};
 use crate::common::cluster::Cluster;
+use crate::common::eventually;
 
 fn put_all(keys: &[&str], value: &str) -> Value {
     json!({ "then": keys.iter().map(|key| json!({ "put": { "key": key, "value": value } })).collect::<Vec<_>>() })
@@ -62,4 +63,43 @@ fn watch_resumes_after_restart_of_all_nodes_from_log_or_snapshot() {
         let mut events = Events::open(cluster.node(number), "after=1&previous=true");
         assert_eq!([(); 4].map(|()| events.next()), expected, "node {number}");
     }
+}
+
+#[test]
+fn delete_beyond_the_history_limit_ends_no_watch() {
+    let Alone { node, .. } = &Alone::start(&["--max-history", "64KiB"]);
+    let keys: Vec<_> = (100..200).map(|number| format!("old/{number}")).collect();
+    post(node, "/txn", &put_all(&keys.iter().map(String::as_str).collect::<Vec<_>>(), &"v".repeat(10_000)));
+    let [mut own, mut other] =
+        ["old/&previous=true", "new"].map(|query| Events::open(node, &format!("prefix={query}")));
+    node.request("DELETE", "/kv?prefix=old/", "").expect(200);
+    node.set("new", "v");
+    let status = node.get("/status").json();
+    assert_eq!([&status["oldestVersion"], &status["historyBytes"], &status["maxHistoryBytes"]], [2, 260, 65_536]);
+    assert!(keys.iter().all(|key| own.next()["key"] == *key));
+    assert_eq!(other.next()["key"], "new");
+    eventually("the end of the hold", || {
+        node.set("other", "v");
+        let metrics = node.get("/metrics").text();
+        if metrics.contains("\nnetbelt_raft_held_history_bytes 0\n") { Ok(()) } else { Err(metrics) }
+    });
+}
+
+#[test]
+fn only_watch_of_unchanged_keys_resumes_below_the_history() {
+    let mut cluster = Cluster::of_three_not_started();
+    (0..3).for_each(|number| cluster.restart_with(number, &["--max-history", "64KiB"]));
+    let node = cluster.node(cluster.leader());
+    post(node, "/txn", &put_all(&["deleted", "quiet", "written"], "v"));
+    node.request("DELETE", "/kv/deleted", "").expect(200);
+    (0..2).for_each(|_| node.set("written", &"v".repeat(64 << 10)));
+    node.set("quiet", "new");
+    cluster.converged();
+    cluster.node(0).request("POST", "/snapshot", "").expect(200);
+    cluster.kill(0);
+    cluster.restart_with(0, &["--max-history", "64KiB"]);
+    cluster.leader();
+    cluster.converged();
+    let first = |prefix| Events::open(cluster.node(0), &format!("after=1&prefix={prefix}")).next()["event"].clone();
+    assert_eq!(["deleted", "quiet", "written"].map(first), ["gone", "set", "gone"]);
 }

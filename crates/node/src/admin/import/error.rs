@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use netbelt_protocols::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 
+use crate::admin::upload::Refused;
 use netbelt_client::Error;
 
 #[derive(Debug, thiserror::Error)]
@@ -37,10 +38,25 @@ pub enum ImportError {
     KeySize(Bytes),
     #[error("the value of {} has {} bytes, and the limit is {MAX_STORED_VALUE_BYTES}", shown(.0), .1)]
     ValueSize(Bytes, usize),
-    #[error("the keys of etcd need {needed} bytes, and the cluster allows {limit}")]
+    #[error("the keys and leases of etcd need {needed} bytes, and the cluster allows {limit}")]
     TooLarge { needed: u64, limit: u64 },
     #[error("lease {0:016x} has ended in the cluster while it lived in etcd")]
     LeaseEnded(i64),
+}
+
+impl From<Refused> for ImportError {
+    fn from(refused: Refused) -> Self {
+        match refused {
+            Refused::TooOld => too_old().into(),
+            Refused::NotEmpty => Self::NotEmpty,
+            Refused::TooLarge { needed, limit } => Self::TooLarge { needed, limit },
+            Refused::Client(error) => error.into(),
+        }
+    }
+}
+
+pub(super) fn too_old() -> Error {
+    Error::Rejected(404, "a member is too old for an import. Upgrade and start all members first".to_owned())
 }
 
 fn shown(key: &[u8]) -> String {

@@ -120,11 +120,12 @@ impl Source {
         Ok(leases.iter().map(|lease| lease.id).collect())
     }
 
-    /// Returns the seconds for which a lease was granted, or `None` if it has ended.
-    pub(super) async fn granted_ttl(&self, id: i64) -> Result<Option<i64>, ImportError> {
+    /// Returns the time for which a lease was granted and the remaining time, or `None` if it has ended.
+    pub(super) async fn lease_times(&self, id: i64) -> Result<Option<[Duration; 2]>, ImportError> {
         let request = LeaseTimeToLiveRequest { id, keys: false };
-        let LeaseTimeToLiveResponse { granted_ttl, .. } = self.call("Lease/LeaseTimeToLive", &request).await?;
-        Ok((granted_ttl > 0).then_some(granted_ttl))
+        let LeaseTimeToLiveResponse { granted_ttl, ttl, .. } = self.call("Lease/LeaseTimeToLive", &request).await?;
+        let duration = |seconds: i64| Duration::from_secs(seconds.max(0).cast_unsigned());
+        Ok((granted_ttl > 0).then(|| [granted_ttl, ttl].map(duration)))
     }
 
     pub(super) fn pages(&self, revision: i64) -> Pages<'_> {

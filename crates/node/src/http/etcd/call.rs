@@ -1,9 +1,10 @@
 //! One call of etcd's API, in gRPC or through the JSON gateway. The services see only messages and statuses.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures_util::future::{BoxFuture, TryFutureExt};
 use hyper::body::Incoming;
 use hyper::header::HeaderName;
@@ -11,9 +12,12 @@ use hyper::{Request, Version};
 use netbelt_protocols::defaults::{MAX_REQUEST_TIMEOUT, REQUEST_TIMEOUT};
 use tokio::time::Instant;
 
-use super::framing::{Encoding, PREFIX_BYTES};
-use super::status::{Code, GRPC, Status, is_grpc};
-use super::streams::{self, Inbox};
+use super::answer::Answer;
+use super::context::Context;
+use super::framing::Encoding;
+use super::shared::Etcd;
+use super::status::{Code, Status, is_grpc};
+use super::streams::{self, Inbox, SMALL_REQUEST};
 pub(super) use super::streams::{Receiver, Sender};
 use super::wire::Message;
 use crate::http::gate::{ReadOnly, Stranger};
@@ -21,19 +25,15 @@ use crate::http::hangup::Vigil;
 use crate::http::memory::Memory;
 use crate::http::raft::outage;
 use crate::http::reply::{self, Body, BoxedReply, Reply};
-use crate::http::share::{Charge, Kind, Share};
+use crate::http::share::{Charge, Share};
 
-const JSON: &str = "application/json";
 const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 const HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
 const GATEWAY_HAS_LEADER: HeaderName = HeaderName::from_static("grpc-metadata-hasleader");
-/// A response up to this size counts as a part of its stream.
-const SMALL_RESPONSE: usize = 1024;
-/// A larger response is encoded by another thread, so that it does not delay writes.
-const LARGE_RESPONSE: usize = 256 << 10;
 
-/// A unary method at work.
-pub(super) type Serving = BoxFuture<'static, Result<Box<dyn Message>, Status>>;
+/// A unary method, and its work on one request.
+pub(super) type Unary = fn(Arc<Context>, Encoding, Bytes) -> Result<Serving, Status>;
+pub(super) type Serving = BoxFuture<'static, Result<Answer, Status>>;
 
 pub(super) struct Call {
     body: Incoming,
@@ -105,21 +105,38 @@ impl Call {
     }
 
     /// Reads the only request, and responds with the result of `serve`. This is compiled once for all methods.
-    pub(super) fn unary(
-        self,
-        serve: impl FnOnce(Encoding, Bytes) -> Result<Serving, Status> + Send + 'static,
-    ) -> BoxedReply {
-        let timeout = self.timeout();
+    ///
+    /// If a call lacks memory before it has written, it drops all but its request, waits for room, and starts again.
+    pub(super) fn unary(self, context: Context, serve: Unary) -> BoxedReply {
+        let (timeout, context) = (self.timeout(), Arc::new(context));
         let Self { body, encoding, share, vigil, waits, .. } = self;
-        let mut inbox = Inbox::new(body, encoding, Arc::clone(&share));
+        let mut inbox = Inbox::new(body, encoding, share);
         let replying = async move {
             let (bytes, charge) = read_one(&mut inbox).await?;
-            let serving = serve(encoding, bytes)?;
+            if bytes.len() > SMALL_REQUEST {
+                context.admit();
+            }
             let _guard = vigil.filter(|_| waits).map(Vigil::begin);
-            let mut in_flight = InFlight { charge: Some(charge), timeout };
-            let result = serving.await;
-            in_flight.charge = None;
-            respond(encoding, &share, result?).await
+            let (mut request_charge, mut room) = (Some(charge), None::<Charge>);
+            loop {
+                let serving = serve(Arc::clone(&context), encoding, bytes.clone())?;
+                let mut in_flight = InFlight { charge: request_charge, timeout };
+                let result = serving.await;
+                request_charge = in_flight.charge.take();
+                let has_waited = room.is_some();
+                let result = match result {
+                    Ok(answer) => answer.into_reply(&context, encoding, room.take()).await,
+                    Err(status) => Err(status),
+                };
+                let Err(status) = result else { return result };
+                if context.has_written() && (status.missing > 0 || status.code == Code::Unavailable) {
+                    return Err(status.after_write());
+                } else if status.missing == 0 || has_waited {
+                    return Err(status);
+                }
+                room = Some(Box::pin(context.share.wait(status.missing)).await.ok_or(status)?);
+                context.admit();
+            }
         };
         Box::pin(replying.unwrap_or_else(move |status| failure(encoding, status)))
     }
@@ -128,9 +145,25 @@ impl Call {
     pub(super) fn stream<Req: Message, Resp: Message>(self) -> (Reply, Receiver<Req>, Sender<Resp>) {
         let inbox = Inbox::new(self.body, self.encoding, self.share);
         let (parts, ending, receiver, sender) = streams::open(inbox, self.encoding, self.vigil);
-        let mut reply = reply::of_type(content_type(self.encoding), Body::Stream(parts));
+        let mut reply = reply::of_type(self.encoding.content_type(), Body::Stream(parts));
         reply.extensions_mut().insert(ending);
         (reply, receiver, sender)
+    }
+}
+
+impl Context {
+    pub(super) fn new(etcd: &Arc<Etcd>, call: &Call) -> Self {
+        Self {
+            etcd: Arc::clone(etcd),
+            timeout: call.timeout(),
+            deadline: call.deadline(),
+            share: call.share(),
+            stranger: call.stranger,
+            fatal_outage: call.fatal_outage(),
+            is_read_only: call.is_read_only(),
+            is_admitted: AtomicBool::new(false),
+            has_written: AtomicBool::new(false),
+        }
     }
 }
 
@@ -142,7 +175,8 @@ struct InFlight {
 
 impl Drop for InFlight {
     fn drop(&mut self) {
-        if let Some(charge) = self.charge.take() {
+        if let Some(mut charge) = self.charge.take() {
+            charge.end_turn();
             let timeout = self.timeout;
             tokio::spawn(async move {
                 tokio::time::sleep(timeout).await;
@@ -156,38 +190,6 @@ async fn read_one(inbox: &mut Inbox) -> Result<streams::Arrived, Status> {
     match (inbox.next(Some(Instant::now())).await?, inbox.next(Some(Instant::now())).await?) {
         (Some(request), None) => Ok(request),
         _ => Err(Status::new(Code::InvalidArgument, "this method takes exactly one request")),
-    }
-}
-
-async fn respond(encoding: Encoding, share: &Arc<Share>, response: Box<dyn Message>) -> Result<Reply, Status> {
-    // Clients repeat only reads after this code.
-    let no_memory =
-        || Status::new(Code::Unavailable, "the request was carried out, but the node lacks memory for its response");
-    let size = response.encoded_len();
-    let encode = move || match encoding {
-        Encoding::Grpc => {
-            let mut bytes = BytesMut::with_capacity(PREFIX_BYTES + size);
-            streams::put_frame(&*response, &mut bytes);
-            bytes.freeze()
-        }
-        Encoding::Json => Bytes::from(response.to_json()),
-    };
-    let mut bytes = if size > LARGE_RESPONSE {
-        let _charge = share.charge(Kind::Message, size).ok_or_else(no_memory)?;
-        tokio::task::spawn_blocking(encode).await.map_err(|_| no_memory())?
-    } else {
-        encode()
-    };
-    if bytes.len() > SMALL_RESPONSE {
-        bytes = share.charge(Kind::Message, bytes.len()).ok_or_else(no_memory)?.attach(bytes);
-    }
-    Ok(reply::of_type(content_type(encoding), Body::from(bytes)))
-}
-
-const fn content_type(encoding: Encoding) -> &'static str {
-    match encoding {
-        Encoding::Grpc => GRPC,
-        Encoding::Json => JSON,
     }
 }
 

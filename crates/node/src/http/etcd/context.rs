@@ -1,6 +1,8 @@
 //! Runs the requests of one call on the store, and translates their errors. Clients recognise etcd's errors by their texts.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures_util::future::{Either, FutureExt};
@@ -9,7 +11,6 @@ use netbelt_protocols::kv::request::{OpResult, Rejection, Reply, Request};
 use netbelt_protocols::kv::txn::Txn;
 use tokio::time::{Instant, sleep};
 
-use super::call::Call;
 use super::messages::ResponseHeader;
 use super::shared::Etcd;
 use super::status::{Code, Status};
@@ -17,19 +18,23 @@ use crate::http::gate::Stranger;
 use crate::http::raft::Call as StoreCall;
 use crate::http::raft::outage::{Kind, Outage};
 use crate::http::reply::Refusal;
-use crate::http::share::Share;
+use crate::http::share::{self, Charge, Share};
 
-#[derive(Clone)]
+/// A read fails after this time, as in etcd, so that its client tries the next endpoint.
+const READ_TIMEOUT: Duration = Duration::from_secs(7);
+
 pub(super) struct Context {
     pub(super) etcd: Arc<Etcd>,
-    timeout: Duration,
+    pub(super) timeout: Duration,
     /// The time that the client waits.
     pub(super) deadline: Option<Duration>,
     /// The memory of the call's connection.
     pub(super) share: Arc<Share>,
     pub(super) stranger: Option<Stranger>,
     pub(super) fatal_outage: Kind,
-    is_read_only: bool,
+    pub(super) is_read_only: bool,
+    pub(super) is_admitted: AtomicBool,
+    pub(super) has_written: AtomicBool,
 }
 
 /// A transaction that has run.
@@ -40,16 +45,23 @@ pub(super) struct Executed {
 }
 
 impl Context {
-    pub(super) fn new(etcd: &Arc<Etcd>, call: &Call) -> Self {
-        Self {
-            etcd: Arc::clone(etcd),
-            timeout: call.timeout(),
-            deadline: call.deadline(),
-            share: call.share(),
-            stranger: call.stranger,
-            fatal_outage: call.fatal_outage(),
-            is_read_only: call.is_read_only(),
-        }
+    /// Records that the call has been given room, and need not wait again.
+    pub(super) fn admit(&self) {
+        self.is_admitted.store(true, Relaxed);
+    }
+
+    /// Returns true once the store has applied a write of this call.
+    pub(super) fn has_written(&self) -> bool {
+        self.has_written.load(Relaxed)
+    }
+
+    pub(super) fn may_overdraw(&self) -> bool {
+        self.is_admitted.load(Relaxed) || self.has_written()
+    }
+
+    pub(super) fn charge(&self, bytes: usize) -> Result<Charge, Status> {
+        let mut charge = self.share.open(share::Kind::Message);
+        charge.grow_to(bytes, self.may_overdraw()).then_some(charge).ok_or_else(|| Status::lacking(bytes))
     }
 
     pub(super) fn header(&self, version: u64) -> Option<ResponseHeader> {
@@ -68,6 +80,10 @@ impl Context {
     ///
     /// A write waits here and not in the machine, so that the error can promise that it had no effect.
     pub(super) async fn wait_for_leader(&self) -> Result<Duration, Status> {
+        self.wait_for_leader_within(self.timeout).await
+    }
+
+    async fn wait_for_leader_within(&self, timeout: Duration) -> Result<Duration, Status> {
         let (node, start) = (&self.etcd.node, Instant::now());
         if let Some(outage) = node.outage(Kind::CutOff).await {
             return Err(outage.into());
@@ -79,10 +95,10 @@ impl Context {
         };
         tokio::select! {
             // If the node has stopped or halted, the request fails with the reason.
-            _ = node.machine.handle.until(|machine| machine.raft().leader()) => Ok(self.timeout.saturating_sub(start.elapsed())),
+            _ = node.machine.handle.until(|machine| machine.raft().leader()) => Ok(timeout.saturating_sub(start.elapsed())),
             outage = node.outages.next(Kind::CutOff) => Err(outage.into()),
             outage = starting => Err(outage.into()),
-            () = sleep(self.timeout) => Err(Status::no_leader()),
+            () = sleep(timeout) => Err(Status::no_leader()),
         }
     }
 
@@ -90,8 +106,9 @@ impl Context {
     pub(super) fn execute(&self, request: Request, stale: bool) -> impl Future<Output = Result<Reply, Status>> {
         let is_read = request.is_read();
         let stale = stale && is_read;
+        let timeout = if is_read { self.timeout.min(READ_TIMEOUT) } else { self.timeout };
         if (is_read || !self.is_read_only) && self.etcd.has_leader() && !self.etcd.node.outages.is_reported() {
-            return Either::Left(self.submit(request, StoreCall { stale, ..StoreCall::within(self.timeout) }, is_read));
+            return Either::Left(self.submit(request, StoreCall { stale, ..StoreCall::within(timeout) }, is_read));
         }
         Either::Right(Box::pin(async move {
             if !is_read {
@@ -100,7 +117,7 @@ impl Context {
             if let Some(removal) = self.etcd.node.outage(Kind::Removed).await {
                 return Err(removal.into());
             }
-            let timeout = if stale { self.timeout } else { self.wait_for_leader().await? };
+            let timeout = if stale { timeout } else { self.wait_for_leader_within(timeout).await? };
             self.submit(request, StoreCall { stale, ..StoreCall::within(timeout) }, is_read).await
         }))
     }
@@ -114,7 +131,10 @@ impl Context {
                 biased;
                 reply = executing => match reply? {
                     Reply::Rejected { why, .. } => Err(Status::from(why)),
-                    reply => Ok(reply),
+                    reply => {
+                        self.has_written.fetch_or(!is_read, Relaxed);
+                        Ok(reply)
+                    }
                 },
                 outage = node.outages.next(Kind::CutOff), if may_give_up => Err(outage.into()),
             }
@@ -151,7 +171,9 @@ impl From<Outage> for Status {
 impl From<Rejection> for Status {
     fn from(why: Rejection) -> Self {
         let (code, message) = match why {
-            Rejection::KeySize => return Self::new(Code::InvalidArgument, why.to_string()),
+            Rejection::KeySize | Rejection::NotEmpty | Rejection::NoRestore | Rejection::BadRestore => {
+                return Self::new(Code::InvalidArgument, why.to_string());
+            }
             Rejection::NotSwitched => return Self::new(Code::Unavailable, why.to_string()),
             Rejection::ValueSize | Rejection::RequestSize => {
                 (Code::InvalidArgument, "etcdserver: request is too large")

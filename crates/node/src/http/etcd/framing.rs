@@ -2,7 +2,7 @@
 
 use bytes::{Buf, Bytes};
 
-use super::status::{Code, Status};
+use super::status::{Code, GRPC, Status};
 use crate::http::json_scan::{JsonScan, MAX_JSON_VALUES};
 
 /// A flag for compression, and the length in four bytes.
@@ -16,6 +16,15 @@ const MAX_JSON_BYTES: usize = MAX_MESSAGE_BYTES / 3 * 4;
 pub(super) enum Encoding {
     Grpc,
     Json,
+}
+
+impl Encoding {
+    pub(super) const fn content_type(self) -> &'static str {
+        match self {
+            Self::Grpc => GRPC,
+            Self::Json => "application/json",
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -33,6 +42,23 @@ impl Splitter {
 
     pub(super) const fn is_between_messages(&self) -> bool {
         self.partial.is_empty()
+    }
+
+    pub(super) const fn encoding(&self) -> Encoding {
+        self.encoding
+    }
+
+    /// Returns the size of the received part of the current message.
+    pub(super) const fn received(&self) -> usize {
+        self.partial.len()
+    }
+
+    /// Returns the size that the current message can reach. `rest` is the unread length of the body, if it is known.
+    pub(super) fn expected(&self, rest: Option<u64>) -> usize {
+        match (self.encoding, self.partial.get(1..PREFIX_BYTES)) {
+            (Encoding::Grpc, Some(mut length)) => PREFIX_BYTES + length.get_u32() as usize,
+            _ => rest.unwrap_or(u64::MAX).saturating_add(self.partial.len() as u64).min(MAX_JSON_BYTES as u64) as usize,
+        }
     }
 
     /// Consumes `input` up to the end of the next message, and returns that message. Returns `None` if it has consumed all of `input`.

@@ -2,8 +2,9 @@
 
 use netbelt_protocols::kv::record::Item;
 use netbelt_protocols::kv::request::{MAX_REPLY_BYTES, MAX_REPLY_ITEMS, OpResult, Rejection, Request};
-use netbelt_protocols::kv::txn::{Get, MAX_OPERATIONS, Op};
+use netbelt_protocols::kv::txn::{MAX_OPERATIONS, Op, Span, Txn};
 
+use super::answer::Answer;
 use super::context::{Context, Executed, results_lost};
 use super::convert::{key_value, revision};
 use super::messages::{
@@ -11,22 +12,23 @@ use super::messages::{
     PutResponse, RangeRequest, RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
 };
 use super::status::{Code, Status};
-use super::{lease, operations, scan};
-use crate::http::share::Kind;
+use super::{lease, operations, range, scan};
 
-pub(super) async fn range(context: &Context, request: RangeRequest) -> Result<RangeResponse, Status> {
+pub(super) async fn range(context: &Context, request: RangeRequest) -> Result<Answer, Status> {
     if !request.range_end.is_empty() || request.count_only {
-        let scanning = Box::pin(scan::range(context, operations::get(&request)?, request.serializable));
-        return scanning.await;
+        let (response, rest) = Box::pin(range::read(context, operations::get(&request)?, request.serializable)).await?;
+        return Ok(Answer::new(response, rest));
     }
     let txn = Op::Get(operations::get(&request)?).into();
     let Executed { version, mut results, .. } = context.transact(txn, request.serializable).await?;
     let Some(OpResult::Get { count, items, more, .. }) = results.pop() else { return Err(results_lost()) };
-    Ok(RangeResponse { header: context.header(version), kvs: key_values(items), more, count: count.cast_signed() })
+    Ok(RangeResponse { header: context.header(version), kvs: key_values(items), more, count: count.cast_signed() }
+        .into())
 }
 
 pub(super) async fn put(context: &Context, request: PutRequest) -> Result<PutResponse, Status> {
     let txn = Op::Put(operations::put(&request)?).into();
+    require_room(context, request.prev_kv)?;
     let executed = context.transact(txn, false).await;
     // If both the key and the lease are missing, etcd reports the lease here, and the key in a transaction.
     if request.lease != 0 && executed.as_ref().is_err_and(|status| *status == Status::from(Rejection::NoKey)) {
@@ -40,27 +42,41 @@ pub(super) async fn put(context: &Context, request: PutRequest) -> Result<PutRes
     Ok(PutResponse { header: context.header(version), prev_kv: key_values(items).pop() })
 }
 
-pub(super) async fn delete_range(
-    context: &Context,
-    request: DeleteRangeRequest,
-) -> Result<DeleteRangeResponse, Status> {
+pub(super) async fn delete_range(context: &Context, request: DeleteRangeRequest) -> Result<Answer, Status> {
     let delete = operations::delete(&request)?;
     let span = delete.span.clone();
+    require_room(context, request.prev_kv)?;
+    let may_be_long = request.prev_kv && !request.range_end.is_empty();
+    let _hold = if may_be_long { Some(Box::pin(scan::hold(&context.etcd, None)).await?) } else { None };
     let Executed { version, mut results, .. } = context.transact(Op::Delete(delete).into(), false).await?;
     let Some(OpResult::Delete { deleted, items, more, .. }) = results.pop() else { return Err(results_lost()) };
-    let prev_kvs = if more {
-        let before = Get { at: Some(version - 1), ..Get::new(span) };
-        Box::pin(scan::range(context, before, false)).await.map_err(|_| results_lost())?.kvs
+    let (prev_kvs, rest) = if more {
+        drop(items);
+        let reading = Box::pin(range::read_held(context, span, version - 1));
+        let (response, rest) = reading.await.map_err(|why| why.after_write())?;
+        (response.kvs, rest)
     } else {
-        key_values(items)
+        (key_values(items), None)
     };
-    Ok(DeleteRangeResponse { header: context.header(version), deleted: deleted.cast_signed(), prev_kvs })
+    Ok(Answer::new(
+        DeleteRangeResponse { header: context.header(version), deleted: deleted.cast_signed(), prev_kvs },
+        rest,
+    ))
+}
+
+/// An applied write keeps its results in memory, so a write first waits for the earlier responses.
+fn require_room(context: &Context, returns_records: bool) -> Result<(), Status> {
+    if !returns_records {
+        return Ok(());
+    }
+    context.charge(0).ok().filter(|_| context.share.pools.may_overdraw()).map(drop).ok_or_else(|| Status::lacking(0))
 }
 
 pub(super) async fn txn(context: &Context, request: TxnRequest) -> Result<TxnResponse, Status> {
-    let _charge = context.share.charge(Kind::Message, memory(&request)).ok_or_else(Status::overloaded)?;
+    let _charge = context.charge(memory(&request))?;
     let txn = operations::txn(&request, MAX_OPERATIONS)?;
     let is_read = txn.is_read();
+    require_room(context, !is_read && returned_records(&txn) > 1)?;
     let is_serializable = |op: &RequestOp| op.request_range.as_ref().is_some_and(|range| range.serializable);
     let has_operations = !request.success.is_empty() || !request.failure.is_empty();
     let stale = has_operations && request.success.iter().chain(&request.failure).all(is_serializable);
@@ -74,6 +90,18 @@ pub(super) async fn txn(context: &Context, request: TxnRequest) -> Result<TxnRes
         }
     })?;
     Ok(TxnResponse { header: context.header(version), ..response })
+}
+
+/// Returns how many records the response can have. A range counts as two.
+fn returned_records(txn: &Txn) -> usize {
+    let of_span = |span: &Span| if matches!(span, Span::Key(_)) { 1 } else { 2 };
+    let of_op = |op: &Op| match op {
+        Op::Get(get) => of_span(&get.span),
+        Op::Put(put) => put.previous.into(),
+        Op::Delete(delete) => usize::from(delete.previous) * of_span(&delete.span),
+        Op::Txn(txn) => returned_records(txn),
+    };
+    [&txn.success, &txn.failure].map(|ops| ops.iter().map(of_op).sum()).into_iter().max().unwrap_or(0)
 }
 
 /// Returns the memory of the decoded lists, with their spare capacity and their copies for the store.

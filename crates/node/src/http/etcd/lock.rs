@@ -9,8 +9,9 @@ use netbelt_protocols::kv::changes::Step;
 use netbelt_protocols::kv::leases::LeaseId;
 use netbelt_protocols::kv::lock;
 use netbelt_protocols::kv::record::Item;
-use netbelt_protocols::kv::request::{OpResult, Rejection};
+use netbelt_protocols::kv::request::Rejection;
 use netbelt_protocols::kv::txn::{Compare, Delete, Get, Lifetime, Op, Put, Relation, Span, Target, Txn};
+use netbelt_protocols::replicated::Application;
 
 use super::call::{Receiver, Sender};
 use super::context::{Context, invalid, results_lost};
@@ -21,7 +22,7 @@ use super::messages::{
 };
 use super::status::{Code, Status};
 use super::{lease, operations};
-use crate::http::raft::locks::{Acquired, acquire, stop_waiting};
+use crate::http::raft::locks::{Acquired, acquire, contenders, stop_waiting};
 use crate::http::raft::outage::Kind;
 use crate::http::reply::Refusal;
 
@@ -97,6 +98,9 @@ pub(super) async fn observe(
 /// Finds the first version after `seen` that changes the queue of `name`. The version is `None` if the history has lost it.
 fn next_change(name: Bytes, mut seen: u64) -> impl FnMut(&StoreNode) -> Option<Option<u64>> {
     move |machine| {
+        if machine.application().is_busy() {
+            return None; // the latest version is incomplete
+        }
         let Ok(steps) = machine.changes().steps_after(seen) else { return Some(None) };
         seen = seen.max(machine.changes().latest());
         let is_in_queue = |key: &[u8]| key.starts_with(&name) && lock::name_of(key) == Some(&name);
@@ -106,17 +110,11 @@ fn next_change(name: Bytes, mut seen: u64) -> impl FnMut(&StoreNode) -> Option<O
 
 /// Returns the version that was read, and the first key of the queue.
 async fn holder(context: &Context, name: &[u8], at: Option<u64>) -> Result<(u64, Option<KeyValue>), Status> {
-    let read = async |get| {
-        let mut executed = context.transact(Op::Get(get).into(), false).await?;
-        let Some(OpResult::Get { items, .. }) = executed.results.pop() else { return Err(results_lost()) };
-        Ok((at.unwrap_or(executed.version), items))
-    };
-    let (version, queue) = read(Get { at, ..lock::queue(name) }).await?;
-    let Some(first) = queue.into_iter().find(|item| lock::name_of(&item.key) == Some(name)) else {
-        return Ok((version, None));
-    };
-    let (_, mut with_value) = read(Get { at: Some(version), ..Get::new(Span::Key(first.key)) }).await?;
-    Ok((version, with_value.pop().map(|Item { key, record }| key_value(key, &record))))
+    // Waits until this node is current.
+    context.transact(Op::Get(Get::new(Span::Key([name, b"/"].concat().into()))).into(), false).await?;
+    let (version, queue) = contenders(&context.etcd.node, name, at).await?;
+    let first = queue.ok_or(Rejection::Compacted)?.into_iter().next();
+    Ok((version, first.map(|Item { key, record }| key_value(key, &record))))
 }
 
 /// Waits until `lease` holds the lock. A candidate has a `value`, which replaces the value of its earlier campaign.

@@ -171,10 +171,12 @@ pub(super) async fn snapshot(
     responses: Sender<SnapshotResponse>,
 ) -> Result<(), Status> {
     let node = &context.etcd.node;
-    // Such a node never has a leader again, and etcd's clients cannot ask for a stale backup.
-    let is_stale = node.machine.halted.get().is_some() || node.outage(Kind::Removed).await.is_some();
-    let timeout = if is_stale { REQUEST_TIMEOUT } else { context.wait_for_leader().await? };
-    let backup::Opened { header, mut parts, .. } = backup::open(node, is_stale, timeout).await?;
+    // etcd's clients cannot ask for a stale backup, and an operator needs one most when the majority is lost.
+    let is_stale = !has_majority(&context).await?;
+    if is_stale {
+        tracing::warn!("sending a backup without a leader, so it may lack acknowledged writes");
+    }
+    let backup::Opened { header, mut parts, .. } = backup::open(node, is_stale, REQUEST_TIMEOUT, None).await?;
     let (mut digest, mut size) = (Sha256::new(), 0);
     let response =
         |blob, remaining_bytes| SnapshotResponse { header: context.header(header.version), remaining_bytes, blob };
@@ -190,6 +192,22 @@ pub(super) async fn snapshot(
     end.extend(digest.chain_update(&end).finalize());
     let _ = responses.send(&response(end.into(), 0)).await; // fails if the client has left
     Ok(())
+}
+
+/// Waits for the end of an election, and until this node is current.
+async fn has_majority(context: &Context) -> Result<bool, Status> {
+    let node = &context.etcd.node;
+    if node.machine.halted.get().is_some() {
+        return Ok(false);
+    }
+    let Ok(timeout) = context.wait_for_leader().await else { return Ok(false) };
+    tokio::select! {
+        current = node.latest_version(timeout) => match current {
+            Err(refusal) if node.machine.inspect(|machine| machine.raft().leader().is_some()).await? => Err(refusal.into()),
+            current => Ok(current.is_ok()),
+        },
+        _ = node.outages.next(Kind::CutOff) => Ok(false),
+    }
 }
 
 /// Takes any user. The password is a token of the key, and is returned as the token of the session.

@@ -1,15 +1,17 @@
 //! etcd's v3 API over the keys of a Raft node, as gRPC and as etcd's JSON gateway. A revision of etcd is our version + 1.
 //!
 //! - `varint`, `wire`, `messages`: the messages, in protobuf and in JSON.
-//! - `framing`, `streams`, `status`, `call`: carry the messages of one call.
+//! - `framing`, `streams`, `status`, `call`, `answer`, `pieces`: carry the messages of one call.
 //! - `shared`, `context`, `convert`: connect a call to the store.
-//! - `kv` with `operations` and `scan`, `watch`, `lease`, `lock`, `maintenance`: the services.
+//! - `kv` with `operations`, `range`, `counts` and `scan`, `watch`, `lease`, `lock`, `maintenance`: the services.
 //! - `routes`: the table of methods.
 //! - `fuzzing`: passes arbitrary bytes to the decoders.
 
+mod answer;
 mod call;
 mod context;
 mod convert;
+mod counts;
 pub(crate) mod framing;
 pub(super) mod fuzzing;
 mod kv;
@@ -18,6 +20,8 @@ mod lock;
 mod maintenance;
 pub(crate) mod messages;
 mod operations;
+mod pieces;
+mod range;
 mod routes;
 mod scan;
 mod shared;

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use hyper::body::{Bytes, Incoming};
+use hyper::body::Incoming;
 use hyper::{Method, Request, StatusCode};
 use serde_json::json;
 
-use super::call::{Call, Receiver, Sender, Serving};
+use super::answer::Answer;
+use super::call::{Call, Receiver, Sender, Unary};
 use super::context::Context;
-use super::framing::Encoding;
 use super::maintenance::ETCD_VERSION;
 use super::shared::Etcd;
 use super::status::{Code, Status};
@@ -19,7 +19,7 @@ use crate::http::reply::{self, BoxedReply, Reply};
 
 #[derive(Clone, Copy)]
 enum Handler {
-    Unary(fn(Context, Encoding, Bytes) -> Result<Serving, Status>),
+    Unary(Unary),
     Streaming(fn(Context, Call) -> Reply),
 }
 
@@ -27,7 +27,7 @@ macro_rules! unary {
     ($serve:path) => {
         Handler::Unary(|context, encoding, bytes| {
             let request = streams::decode(encoding, bytes)?;
-            Ok(Box::pin(async move { Ok(Box::new($serve(&context, request).await?) as Box<dyn Message>) }))
+            Ok(Box::pin(async move { $serve(&context, request).await.map(Answer::from) }))
         })
     };
 }
@@ -83,7 +83,7 @@ pub(in crate::http) fn answer(etcd: &Arc<Etcd>, request: Request<Incoming>) -> B
         Ok(_) if call.requires_leader() && !etcd.has_leader() && !may_wait => ready(call.fail(Status::no_leader())),
         Ok(Handler::Unary(serve)) => {
             let context = Context::new(etcd, &call);
-            call.unary(move |encoding, bytes| serve(context, encoding, bytes))
+            call.unary(context, serve)
         }
         Ok(Handler::Streaming(serve)) => ready(serve(Context::new(etcd, &call), call)),
         Err(why) => ready(call.fail(Status::new(Code::Unimplemented, why))),

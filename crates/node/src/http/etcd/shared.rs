@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use netbelt_protocols::kv::StoreNode;
 use tokio::sync::Semaphore;
 
+use super::counts::Counts;
 use super::messages::ResponseHeader;
 use super::status::Status;
 use super::watch::dispatcher::Dispatcher;
@@ -20,6 +21,7 @@ pub(in crate::http) struct Etcd {
     pub(super) node: Arc<StoreApi>,
     pub(super) watches: Arc<Dispatcher>,
     pub(super) observers: Semaphore,
+    pub(super) counts: Counts,
     member_id: u64,
     raft: Arc<RaftState>,
 }
@@ -46,6 +48,7 @@ impl Etcd {
         Arc::new(Self {
             watches: Dispatcher::start(Arc::clone(&node)),
             observers: Semaphore::new(MAX_OBSERVERS),
+            counts: Counts::default(),
             member_id: member_id(node.info.id.as_str()),
             node,
             raft,

@@ -68,18 +68,30 @@ impl Code {
 pub(in crate::http) struct Status {
     pub(in crate::http) code: Code,
     pub(in crate::http) message: Cow<'static, str>,
+    /// The memory that the call has lacked, or 0.
+    pub(super) missing: usize,
 }
 
 impl Status {
-    pub(in crate::http) const OK: Self = Self { code: Code::Ok, message: Cow::Borrowed("") };
+    pub(in crate::http) const OK: Self = Self { code: Code::Ok, message: Cow::Borrowed(""), missing: 0 };
 
     pub(in crate::http) fn new(code: Code, message: impl Into<Cow<'static, str>>) -> Self {
-        Self { code, message: message.into() }
+        Self { code, message: message.into(), missing: 0 }
     }
 
     /// The request had no effect, because the node lacks memory for it.
     pub(in crate::http) fn overloaded() -> Self {
         Self::new(Code::ResourceExhausted, "etcdserver: too many requests")
+    }
+
+    /// Like [`Self::overloaded`], for a unary call, which then waits for room and starts again.
+    pub(super) fn lacking(bytes: usize) -> Self {
+        Self { missing: bytes.max(1), ..Self::overloaded() }
+    }
+
+    /// Returns this error for a call whose write is applied. Clients do not repeat a request after its code.
+    pub(super) fn after_write(&self) -> Self {
+        Self::new(Code::Unknown, format!("the write was carried out, but its response failed: {}", self.message))
     }
 
     pub(super) fn unavailable(why: &str) -> Self {

@@ -2,12 +2,11 @@
 
 use std::marker::PhantomData;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures_util::future::poll_immediate;
 use http_body_util::BodyExt;
-use hyper::body::Incoming;
+use hyper::body::{Body as _, Incoming};
 use netbelt_protocols::defaults::CLIENT_STALL;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
@@ -19,7 +18,8 @@ use super::wire::Message;
 use crate::http::hangup::Vigil;
 use crate::http::memory::{BODY_TIMEOUT, body_deadline};
 use crate::http::reply::BrokenOff;
-use crate::http::share::{Charge, Kind, Share};
+use crate::http::share::STREAM_WINDOW;
+use crate::http::share::{Charge, Kind, ROOM_PAUSE, Share};
 
 /// Maximum number of requests on a stream that the service has not taken yet.
 const MAX_BACKLOG: usize = 128 << 10;
@@ -27,11 +27,11 @@ const MAX_BACKLOG: usize = 128 << 10;
 const MAX_UNSENT: usize = 8;
 /// The memory of a queued message apart from its bytes.
 const MESSAGE_OVERHEAD: usize = 256;
-/// The pause between two attempts to get memory for a response.
-const MEMORY_PAUSE: Duration = Duration::from_millis(10);
+/// A request up to this size does not wait for room.
+pub(super) const SMALL_REQUEST: usize = 16 << 10;
 
 /// The body of a response that is sent in parts.
-type Part = Result<Bytes, BrokenOff>;
+pub(super) type Part = Result<Bytes, BrokenOff>;
 /// A request that is not decoded yet, with its memory.
 pub(super) type Arrived = (Bytes, Charge);
 
@@ -92,8 +92,22 @@ impl Inbox {
                 if self.unread.is_empty() {
                     self.unread = Bytes::new(); // releases the connection's buffer
                 }
-                if message.is_some() || !self.splitter.is_between_messages() {
-                    charge.grow(taken + MESSAGE_OVERHEAD).then_some(()).ok_or_else(Status::overloaded)?;
+                // A large message takes all its room at once. Otherwise each of many would get a part, and none would finish.
+                let size = match (&message, self.splitter.received()) {
+                    (Some(message), _) => message.len(),
+                    (None, size @ ..=SMALL_REQUEST) => size,
+                    (None, _) => self.splitter.expected(self.body.size_hint().exact()),
+                };
+                if (message.is_some() || size > 0) && size + MESSAGE_OVERHEAD > charge.bytes() {
+                    drop(charge);
+                    charge = if let Some(charge) = self.share.charge(Kind::Message, size + MESSAGE_OVERHEAD) {
+                        charge
+                    } else {
+                        let (began, waiting) = (Instant::now(), Box::pin(self.wait_for_room(size, message.as_ref())));
+                        let charge = waiting.await.ok_or_else(Status::overloaded)?;
+                        start = start.map(|start| start + began.elapsed());
+                        charge
+                    };
                 }
                 if let Some(message) = message {
                     self.implies_message = false;
@@ -122,6 +136,20 @@ impl Inbox {
                 None => return Err(Status::new(Code::InvalidArgument, "the request ends inside a message")),
             }
         }
+    }
+
+    /// Returns the memory for a message of `size` bytes. Meanwhile, all that the client can send counts as a part of its stream.
+    async fn wait_for_room(&mut self, size: usize, complete: Option<&Bytes>) -> Option<Charge> {
+        if size <= SMALL_REQUEST {
+            return self.share.charge(Kind::Stream, size + MESSAGE_OVERHEAD);
+        }
+        // A stream of the gateway always counts its window.
+        let has_window = self.splitter.encoding() == Encoding::Grpc && !self.body.is_end_stream();
+        let received = complete.map_or(self.splitter.received(), Bytes::len) + self.unread.len();
+        let _buffers =
+            self.share.charge(Kind::Stream, received + if has_window { STREAM_WINDOW as usize } else { 0 })?;
+        let _pause = self.share.pauses.try_acquire().ok()?;
+        self.share.wait(size + MESSAGE_OVERHEAD).await
     }
 
     /// Reads the body even while the service waits for the client, because h2 would buffer the data outside the node's budget.
@@ -203,9 +231,23 @@ impl<M: Message> Sender<M> {
         }
         // Some clients of the gateway expect one message in each chunk.
         for message in messages {
-            self.outbox.send(|| ["{\"result\":", &message.to_json(), "}\n"].concat().into()).await?;
+            self.outbox.send(|| json_line(message)).await?;
         }
         Ok(())
+    }
+
+    /// Sends a piece of a message.
+    pub(super) async fn send_encoded(&self, encode: impl Fn(Encoding) -> Bytes) -> Result<(), Closed> {
+        self.outbox.send(|| encode(self.outbox.encoding)).await
+    }
+
+    /// Sends the first of `messages` that need no waiting, even if the server stops.
+    pub(super) fn send_last(&self, messages: &[M]) {
+        let send = |bytes| self.outbox.parts.try_send(Ok(self.outbox.charge(bytes).ok()?)).ok();
+        match self.outbox.encoding {
+            Encoding::Grpc => send(frame(messages)),
+            Encoding::Json => messages.iter().map(json_line).try_for_each(send),
+        };
     }
 
     /// Waits until the call has ended.
@@ -217,6 +259,10 @@ impl<M: Message> Sender<M> {
     pub(super) fn finish(&self, status: Status) {
         self.outbox.finish(status);
     }
+}
+
+fn json_line(message: &impl Message) -> Bytes {
+    ["{\"result\":", &message.to_json(), "}\n"].concat().into()
 }
 
 struct Outbox {
@@ -259,7 +305,7 @@ impl Outbox {
                 Err(size) => size,
             };
             while !self.share.has_room(Kind::Message, size) {
-                if tokio::time::timeout(MEMORY_PAUSE, self.parts.closed()).await.is_ok() {
+                if tokio::time::timeout(ROOM_PAUSE, self.parts.closed()).await.is_ok() {
                     return Err(Closed);
                 }
             }
@@ -293,6 +339,8 @@ impl Drop for Outbox {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use http_body_util::Empty;
     use hyper_util::rt::TokioIo;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};

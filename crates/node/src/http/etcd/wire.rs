@@ -17,7 +17,7 @@ const FREE_MEMORY: usize = 256 << 10;
 /// Each byte of protobuf permits this much more. The densest genuine message is a list of events with one-byte keys.
 const MEMORY_PER_BYTE: usize = 24;
 
-pub(crate) trait Message: Send + 'static {
+pub(crate) trait Message: Table + Send + 'static {
     /// Fields of bytes share the memory of `input`.
     fn decode(input: Bytes) -> Result<Self, Invalid>
     where
@@ -43,7 +43,7 @@ pub(crate) enum Invalid {
 }
 
 /// The fields of a message.
-pub(crate) trait Table {
+pub(crate) trait Table: Sync {
     /// Returns the number and the JSON name of each field.
     fn names(&self) -> &'static [(u32, &'static str)];
     fn field(&self, number: u32) -> Option<&dyn Field>;
@@ -53,17 +53,29 @@ pub(crate) trait Table {
 }
 
 /// A field with no, one or many values.
-pub(crate) trait Field {
+pub(crate) trait Field: Sync {
     fn size(&self, number: u32) -> usize;
     fn put(&self, number: u32, out: &mut BytesMut);
     fn merge(&mut self, raw: Raw, decoder: &mut Decoder) -> Result<(), Invalid>;
     fn is_left_out(&self) -> bool;
     fn put_json(&self, out: &mut String);
     fn merge_json(&mut self, json: &Json, decoder: &mut Decoder) -> Result<(), Invalid>;
+    /// Returns the value at `index`, if it exists and can be large.
+    fn element(&self, index: usize) -> Option<Element<'_>>;
+    fn is_list(&self) -> bool {
+        false
+    }
+}
+
+/// A value that can be encoded piece by piece.
+#[derive(Clone, Copy)]
+pub(crate) enum Element<'a> {
+    Bytes(&'a Bytes),
+    Message(&'a dyn Table),
 }
 
 /// A scalar or a message.
-pub(crate) trait Value: Default {
+pub(crate) trait Value: Default + Sync {
     const WIRE_TYPE: WireType = WireType::LengthDelimited;
     /// Returns the number of a varint, or else the length of the content.
     fn varint(&self) -> u64;
@@ -71,6 +83,9 @@ pub(crate) trait Value: Default {
     fn read(&mut self, raw: Raw, decoder: &mut Decoder) -> Result<(), Invalid>;
     fn write_json(&self, out: &mut String);
     fn read_json(&mut self, json: &Json, decoder: &mut Decoder) -> Result<(), Invalid>;
+    fn as_element(&self) -> Option<Element<'_>> {
+        None
+    }
 }
 
 /// A value as it is on the wire.
@@ -183,19 +198,19 @@ fn is_camel_case_of(key: &str, name: &str) -> bool {
     }))
 }
 
-fn fields(table: &dyn Table) -> impl Iterator<Item = (u32, &'static str, &dyn Field)> {
+pub(super) fn fields(table: &dyn Table) -> impl Iterator<Item = (u32, &'static str, &dyn Field)> {
     table.names().iter().filter_map(|&(number, name)| Some((number, name, table.field(number)?)))
 }
 
-fn table_size(table: &dyn Table) -> usize {
+pub(super) fn table_size(table: &dyn Table) -> usize {
     fields(table).map(|(number, _, field)| field.size(number)).sum()
 }
 
-fn put_table(table: &dyn Table, out: &mut BytesMut) {
+pub(super) fn put_table(table: &dyn Table, out: &mut BytesMut) {
     fields(table).for_each(|(number, _, field)| field.put(number, out));
 }
 
-fn put_table_json(table: &dyn Table, out: &mut String) {
+pub(super) fn put_table_json(table: &dyn Table, out: &mut String) {
     out.push('{');
     for (index, (_, name, field)) in fields(table).filter(|(.., field)| !field.is_left_out()).enumerate() {
         out.extend([if index == 0 { "\"" } else { ",\"" }, name, "\":"]);
@@ -253,6 +268,10 @@ impl<T: Table + Default> Value for T {
     fn read_json(&mut self, json: &Json, decoder: &mut Decoder) -> Result<(), Invalid> {
         decoder.read_json(self, json)
     }
+
+    fn as_element(&self) -> Option<Element<'_>> {
+        Some(Element::Message(self))
+    }
 }
 
 impl Value for Bytes {
@@ -280,6 +299,10 @@ impl Value for Bytes {
         let decode = |text| STANDARD.decode(text).or_else(|_| STANDARD_NO_PAD.decode(lenient(text))).ok();
         let bytes = json.as_str().and_then(decode);
         bytes.map(|bytes| *self = bytes.into()).ok_or(decoder.expected("a string in base64"))
+    }
+
+    fn as_element(&self) -> Option<Element<'_>> {
+        Some(Element::Bytes(self))
     }
 }
 
@@ -357,7 +380,7 @@ macro_rules! integers {
 
 integers!(i64, u64, u32);
 
-fn value_size<T: Value>(number: u32, value: &T) -> usize {
+pub(super) fn value_size<T: Value>(number: u32, value: &T) -> usize {
     let varint = value.varint();
     let content = if T::WIRE_TYPE == WireType::Varint { 0 } else { varint as usize };
     varint::len(varint::key(number, T::WIRE_TYPE)) + varint::len(varint) + content
@@ -396,6 +419,10 @@ impl<T: Value> Field for T {
     fn merge_json(&mut self, json: &Json, decoder: &mut Decoder) -> Result<(), Invalid> {
         self.read_json(json, decoder)
     }
+
+    fn element(&self, index: usize) -> Option<Element<'_>> {
+        self.as_element().filter(|_| index == 0)
+    }
 }
 
 impl<T: Value> Field for Option<T> {
@@ -425,6 +452,10 @@ impl<T: Value> Field for Option<T> {
 
     fn merge_json(&mut self, json: &Json, decoder: &mut Decoder) -> Result<(), Invalid> {
         self.get_or_insert_default().read_json(json, decoder)
+    }
+
+    fn element(&self, index: usize) -> Option<Element<'_>> {
+        self.as_slice().get(index)?.as_element()
     }
 }
 
@@ -468,6 +499,14 @@ impl<T: Value> Field for Vec<T> {
             decoder.append(self)?.read_json(json, decoder)?;
         }
         Ok(())
+    }
+
+    fn element(&self, index: usize) -> Option<Element<'_>> {
+        self.get(index)?.as_element()
+    }
+
+    fn is_list(&self) -> bool {
+        true
     }
 }
 

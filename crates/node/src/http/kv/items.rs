@@ -12,6 +12,9 @@ use netbelt_protocols::kv::command::{Outcome, Versioned};
 use netbelt_protocols::kv::leases::LeaseId;
 use netbelt_protocols::kv::record;
 
+/// The bytes that escapes can add to a page of several keys.
+const MAX_PAGE_ESCAPES: usize = 6 << 20;
+
 /// Returns a response with a key and its value. The version is also sent as the `ETag`, for use in `If-Match`.
 pub(in crate::http) fn item(key: &Bytes, current: &Versioned, lease: Option<LeaseId>) -> Reply {
     let Versioned { value, version } = current;
@@ -49,10 +52,30 @@ fn tag_of(version: u64) -> HeaderValue {
 
 /// `version` is the version at which the items were read.
 pub(in crate::http) fn listing(items: &[record::Item], more: bool, version: u64) -> Reply {
+    let fitting = count_fitting(items);
+    let (items, more) = (&items[..fitting], more || fitting < items.len());
     let next =
         items.last().filter(|_| more).map_or(Next::End { next: () }, |last| Next::After(Named("next", &last.key)));
     let items = items.iter().map(|item| Item::new(&item.key, &item.record.current, item.record.lease));
     json(StatusCode::OK, &Listing { items: items.collect(), more, next, version })
+}
+
+/// Returns how many of `items` fit into a page, which ends early if escapes make it much larger than its data.
+fn count_fitting(items: &[record::Item]) -> usize {
+    let escapes = |bytes: &[u8]| {
+        let extra = |byte: &u8| 5 * usize::from(*byte < b' ') + usize::from(matches!(*byte, b'"' | b'\\'));
+        str::from_utf8(bytes).map_or(0, |_| bytes.iter().map(extra).sum())
+    };
+    let size = |item: &record::Item| item.key.len() + item.record.current.value.len();
+    if 5 * items.iter().map(size).sum::<usize>() <= MAX_PAGE_ESCAPES {
+        return items.len();
+    }
+    let mut added = 0;
+    let fitting = items.iter().take_while(|item| {
+        added += escapes(&item.key) + escapes(&item.record.current.value);
+        added <= MAX_PAGE_ESCAPES
+    });
+    fitting.count().max(1)
 }
 
 pub(in crate::http) fn not_found(key: &Bytes) -> Reply {

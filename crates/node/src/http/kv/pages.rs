@@ -83,6 +83,7 @@ impl Page {
                 break;
             };
             let version = step.change().version;
+            end.after = version - 1; // a restore can leave a gap before its version
             let is_same_version = |next: &&Step| next.change().version == version;
             let has_sibling = steps.peek().is_some_and(is_same_version);
             if is_match(step) {
@@ -241,10 +242,12 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use netbelt_protocols::kv::State;
     use netbelt_protocols::kv::entry::Entry;
+    use netbelt_protocols::kv::record::Item;
     use netbelt_protocols::kv::request::Request;
+    use netbelt_protocols::kv::staging::{Part, Plan, Restore, Scope};
     use netbelt_protocols::kv::txn::{Delete, Op, Put, Span, Txn};
+    use netbelt_protocols::kv::{State, Versioned};
     use netbelt_protocols::wire::sse::Parser;
     use serde_json::{Value, json};
 
@@ -316,6 +319,22 @@ mod tests {
             });
             prop_assert_eq!(received, expected.collect::<Vec<_>>());
         }
+    }
+
+    #[test]
+    fn page_that_ends_within_a_version_after_a_gap_names_that_version() {
+        let mut state = state_after(&[[("a".to_owned(), Some(vec![b'v']))].into()]);
+        let record = Record::from(Versioned { value: vec![b'v'; WATCH_PAGE_BYTES / 2].into(), version: 9 });
+        let items = ["b", "c"].map(|key| Item { key: key.into(), record: record.clone() }).into();
+        let plan = Plan { scope: Scope::Permanent, memory: 1 << 20, ranks: 9, skip_to: None };
+        let part = Restore::Part { id: 1, number: 0, bytes: Part { leases: Vec::new(), items }.encode() };
+        let steps = [Restore::Begin { id: 1, plan }, part, Restore::Commit { id: 1, parts: 1 }].map(Request::Restore);
+        for request in [Request::SwitchTo4].into_iter().chain(steps) {
+            state.apply_entry(Entry::Request(None, request), false);
+        }
+        let filter = Filter { prefix: Bytes::new(), previous: false };
+        let page = Page::encode(state.store().changes(), 10, &filter, Cursor::after(0)).unwrap();
+        assert_eq!((page.end.after, page.end.steps), (9, 1));
     }
 
     #[test]

@@ -13,10 +13,10 @@ use tokio_util::sync::CancellationToken;
 use super::pages::{Cursor, Filter, Pages};
 use crate::http::events::{self, WATCH_KEEP_ALIVE};
 use crate::http::reply::BrokenOff;
-use crate::http::watch::{Hub, ROUND_WORK, Registry, Served, Stream, Turn};
+use crate::http::watch::{Hub, Next, ROUND_WORK, Registry, Served, Stream, Turn};
 use netbelt_protocols::defaults::CLIENT_STALL;
-use netbelt_protocols::kv::changes::Gone;
 use netbelt_protocols::kv::txn::Span;
+use netbelt_protocols::kv::{Gone, Proof};
 use netbelt_protocols::mutant;
 use netbelt_protocols::wire::sse;
 
@@ -46,6 +46,7 @@ pub(super) struct Watcher {
     span: Span,
     /// The position up to which this watcher has been served. It is up to date only while the watcher is queued.
     cursor: Cursor,
+    proof: Option<Proof>,
     /// False while the watcher is idle in its group.
     is_queued: bool,
     connection: Connection,
@@ -82,12 +83,13 @@ impl Hub<Watcher> {
             filter,
             span,
             cursor,
+            proof: None,
             is_queued: true,
             connection,
             last_send: None,
             stall_start: None,
         })?;
-        self.update(id, |watcher, registry| registry.index.join(&watcher.span, registry.scanned));
+        self.update(id, |watcher, registry| registry.join(&watcher.span));
         Some(())
     }
 
@@ -150,11 +152,17 @@ impl Hub<Watcher> {
         }
     }
 
-    /// Closes all streams for good. Aborts the connections that have stalled, because they would delay the node's shutdown.
+    /// Sends each watcher its position, and closes all streams for good. Aborts the connections that have stalled, because they would delay
+    /// the node's shutdown.
     pub(super) fn stop(&mut self) {
         self.shared.is_stopped = true;
-        for watcher in self.close_all().iter().filter(|watcher| watcher.stall_start.is_some()) {
-            watcher.connection.abort.cancel();
+        self.queue(|_| true);
+        for Watcher { cursor, connection, stall_start, .. } in self.close_all() {
+            if stall_start.is_some() {
+                connection.abort.cancel();
+            } else if !cursor.is_within_event() {
+                drop(connection.parts.try_send(Ok(events::keep_alive(cursor.after))));
+            }
         }
     }
 }
@@ -169,6 +177,10 @@ impl Stream for Watcher {
 
     fn has_work(&self, _: u64) -> bool {
         self.is_queued
+    }
+
+    fn needed_version(&self) -> Option<u64> {
+        self.is_queued.then_some(self.cursor.after)
     }
 
     fn serve(&mut self, turn: &mut Turn<'_, Shared>) -> Served {
@@ -228,18 +240,25 @@ impl Watcher {
     fn encode(&mut self, turn: &mut Turn<'_, Shared>) -> Result<Bytes, Gone> {
         let Some(last_send) = self.last_send else { return Ok(events::keep_alive(self.cursor.after)) };
         let (scanned, group) = (turn.registry.scanned, turn.registry.index.group(&self.span));
-        match group.next_run(turn.changes, self.cursor.after) {
-            Ok(None) => {
+        match group.next(
+            (turn.store, scanned),
+            (&self.span, self.cursor.after),
+            &mut self.proof,
+            &mut turn.allowance.work,
+        ) {
+            Next::Idle => {
                 self.skip_through(scanned);
                 self.is_queued = false;
                 group.idle.insert((self.id, ONLY));
                 let is_due = turn.round_start - last_send >= WATCH_KEEP_ALIVE;
                 return Ok(if is_due { events::keep_alive(self.cursor.after) } else { Bytes::new() });
             }
-            Ok(Some((first, _))) => self.cursor = self.cursor.max(Cursor::after(first - 1)),
-            Err(_) => {} // the cache can still have the page
+            Next::Run(first, _) => self.cursor = self.cursor.max(Cursor::after(first - 1)),
+            Next::Unproven => return Ok(Bytes::new()),
+            Next::Gone(_) => {} // the cache can still have the page
         }
-        let page = turn.shared.pages.next(turn.changes, scanned, &self.filter, self.cursor, group.is_shared())?;
+        let page =
+            turn.shared.pages.next(turn.store.changes(), scanned, &self.filter, self.cursor, group.is_shared())?;
         self.cursor = page.end;
         Ok(page.bytes)
     }
@@ -249,18 +268,21 @@ impl Watcher {
 mod tests {
     use super::*;
     use crate::http::kv::pages::WATCH_SCAN_LIMIT;
-    use netbelt_protocols::kv::changes::{Change, Changes};
+    use netbelt_protocols::kv::entry::Entry;
+    use netbelt_protocols::kv::{Operation, SessionRequest, State};
 
-    fn changes(keys: &[&str]) -> Changes {
-        let mut changes = Changes::default();
-        for (version, key) in (1..).zip(keys) {
-            changes.push(Change {
-                version,
-                key: Bytes::from((*key).to_owned()),
-                value: Some(Bytes::from_static(b"v")),
-            });
+    fn changes(keys: &[&str]) -> State {
+        let mut state = State::default();
+        state.keep_history(1 << 20);
+        set(&mut state, keys);
+        state
+    }
+
+    fn set(state: &mut State, keys: &[&str]) {
+        for key in keys {
+            let operation = Operation::Set { key: (*key).to_owned().into(), value: "v".into(), condition: None };
+            state.apply(SessionRequest::once(operation));
         }
-        changes
     }
 
     type PageReceiver = mpsc::Receiver<Result<Bytes, BrokenOff>>;
@@ -277,12 +299,12 @@ mod tests {
     fn run_until_idle(
         hub: &mut Hub<Watcher>,
         receivers: &mut [&mut PageReceiver],
-        changes: &Changes,
+        state: &State,
         through: u64,
     ) -> Vec<String> {
         let mut received = vec![String::new(); receivers.len()];
         loop {
-            hub.round(changes, through, Instant::now());
+            hub.round(state.store(), through, Instant::now());
             let mut any = false;
             for (receiver, received) in receivers.iter_mut().zip(&mut received) {
                 while let Ok(part) = receiver.try_recv() {
@@ -311,7 +333,7 @@ mod tests {
             received.iter().map(|received| ids(received)).collect::<Vec<_>>(),
             [vec!["0", "1", "3"], vec!["1", "2", "4"], vec!["0"]]
         );
-        hub.scan(&all, 6);
+        hub.scan(all.store().changes(), 6);
         let queued: Vec<_> = hub.streams().filter(|watcher| watcher.is_queued).map(|watcher| watcher.id).collect();
         assert_eq!(queued, [1], "the changes concern one of three watchers");
         let received = run_until_idle(&mut hub, &mut [&mut a, &mut b, &mut other], &all, 6);
@@ -338,7 +360,7 @@ mod tests {
         assert_eq!((stalled.len(), hub.shared.blocked.clone(), abort.is_cancelled()), (1, vec![1], false));
         let late = Instant::now() + CLIENT_STALL + WATCH_PAUSE;
         hub.review(late);
-        hub.round(&all, 100, late);
+        hub.round(all.store(), 100, late);
         assert!(abort.is_cancelled() && hub.streams().count() == 1);
     }
 
@@ -354,8 +376,10 @@ mod tests {
     fn watcher_is_notified_if_it_has_missed_changes() {
         let mut hub = Hub::for_events();
         let (mut receiver, _) = join(&mut hub, "other", 0, 0);
-        run_until_idle(&mut hub, &mut [&mut receiver], &Changes::default(), 0);
-        let received = run_until_idle(&mut hub, &mut [&mut receiver], &Changes::starting_after(7), 7);
+        let mut state = changes(&[]);
+        run_until_idle(&mut hub, &mut [&mut receiver], &state, 0);
+        state.apply_entry(Entry::Skip(8), false);
+        let received = run_until_idle(&mut hub, &mut [&mut receiver], &state, 8);
         assert!(
             received[0].starts_with("event: gone\ndata: {") && received[0].ends_with("\n\nid: gone\n\n"),
             "{received:?}"
@@ -364,11 +388,38 @@ mod tests {
     }
 
     #[test]
+    fn only_quiet_watcher_resumes_below_the_history() {
+        let (mut hub, mut state) = (Hub::for_events(), changes(&["a", "b"]));
+        state.keep_history(0);
+        set(&mut state, &["b", "c", "a"]);
+        let [(mut a, _), (mut b, _)] = ["a", "b"].map(|prefix| join(&mut hub, prefix, 2, 5));
+        let received = run_until_idle(&mut hub, &mut [&mut a, &mut b], &state, 5);
+        assert_eq!([ids(&received[0]), ids(&received[1])], [["2", "5"], ["2", "gone"]]);
+    }
+
+    #[test]
+    fn hub_holds_trimmed_changes_until_they_are_sent() {
+        let (mut hub, mut state) = (Hub::for_events(), changes(&[]));
+        state.keep_history(0);
+        state.allow_holds(1 << 20);
+        let (mut receiver, _) = join(&mut hub, "a", 0, 0);
+        hub.round(state.store(), 0, Instant::now());
+        set(&mut state, &["a", "a", "b"]);
+        hub.round(state.store(), 3, Instant::now());
+        set(&mut state, &["b"]);
+        assert_eq!(receiver.try_recv().unwrap().unwrap(), "id: 0\n\n");
+        hub.review(Instant::now());
+        assert_eq!(ids(&run_until_idle(&mut hub, &mut [&mut receiver], &state, 4)[0]), ["1", "2"]);
+        set(&mut state, &["b"]);
+        assert_eq!(state.store().changes().trimmed_memory(), 0);
+    }
+
+    #[test]
     fn ended_stream_gives_position_without_unsent_changes() {
         let (mut hub, all) = (Hub::for_events(), changes(&["a", "b", "b", "b"]));
         let (mut idle, _) = join(&mut hub, "a", 0, 0);
         run_until_idle(&mut hub, &mut [&mut idle], &all, 1);
-        hub.scan(&all, 4);
+        hub.scan(all.store().changes(), 4);
         let (mut behind, _) = join(&mut hub, "b", 2, 4);
         hub.end_all("no leader");
         for (receiver, id) in [(&mut idle, 4), (&mut behind, 2)] {
@@ -395,7 +446,7 @@ mod tests {
         assert_eq!(ids(&run_until_idle(&mut hub, &mut [&mut receiver], &all, 2)[0]), ["0"]);
         let late = Instant::now() + WATCH_KEEP_ALIVE;
         hub.review(late);
-        hub.round(&all, 2, late);
+        hub.round(all.store(), 2, late);
         assert_eq!(receiver.try_recv().unwrap().unwrap(), "id: 2\n\n");
         assert_eq!(ids(&run_until_idle(&mut hub, &mut [&mut receiver], &all, 3)[0]), ["3"]);
     }
@@ -407,6 +458,7 @@ mod tests {
         let (mut active, active_abort) = join(&mut hub, "", 0, 0);
         run_until_idle(&mut hub, &mut [&mut active], &changes(&["a"]), 1);
         hub.stop();
+        assert_eq!(active.try_recv().unwrap().unwrap(), "id: 1\n\n");
         assert!(stalled_abort.is_cancelled() && !active_abort.is_cancelled() && active.is_closed());
         let connection = Connection { parts: mpsc::channel(1).0, abort: CancellationToken::new() };
         assert!(hub.join(Filter { prefix: Bytes::new(), previous: false }, 0, connection, 1).is_none());

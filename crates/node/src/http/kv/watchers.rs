@@ -15,8 +15,8 @@ use crate::http::reply::{Refusal, Reply};
 use crate::http::watch::{Engine, Follower, Hub};
 use crate::net::driver::{Handle, Stopped};
 use netbelt_protocols::defaults::MAX_WATCHERS;
-use netbelt_protocols::kv::changes::Changes;
-use netbelt_protocols::protocol::Protocol;
+use netbelt_protocols::kv::StoreNode;
+use netbelt_protocols::kv::holds::Hold;
 
 /// State that all watchers of a node share.
 #[derive(Debug)]
@@ -30,18 +30,13 @@ pub(in crate::http) struct Watchers {
 
 impl Watchers {
     /// Starts the task that sends changes to watchers. The task sends no change newer than `published_version`, and stops on `shutdown`.
-    pub(in crate::http) fn new<P>(
-        node: Handle<P>,
-        changes_of: fn(&P) -> &Changes,
+    pub(in crate::http) fn new(
+        node: Handle<StoreNode>,
         published_version: watch::Receiver<u64>,
         shutdown: CancellationToken,
-    ) -> Self
-    where
-        P: Protocol<Peer: Send, Message: Send, Command: Send, Timer: Send> + 'static,
-    {
+    ) -> Self {
         let (engine, time_spent) = (Engine::new(Hub::for_events()), TimeSpent::default());
-        let follower =
-            Follower { engine: Arc::clone(&engine), machine: node, changes_of, published: published_version.clone() };
+        let follower = Follower { engine: Arc::clone(&engine), machine: node, published: published_version.clone() };
         let task = shutdown.clone().run_until_cancelled_owned(follow(follower, time_spent.clone()));
         let stopping = Arc::clone(&engine);
         tokio::spawn(async move {
@@ -80,18 +75,21 @@ impl Watchers {
         &self,
         filter: Filter,
         after: u64,
+        hold: Hold,
         slot: OwnedSemaphorePermit,
     ) -> Result<Reply, Refusal> {
         let (parts, body) = mpsc::channel(1);
         let cut = CancellationToken::new();
         let (connection, published) = (Connection { parts, abort: cut.clone() }, self.published_version());
-        self.engine.with_hub(|hub| hub.join(filter, after, connection, published)).ok_or(Stopped)?;
+        self.engine
+            .with_hub(|hub| hub.join(filter, after, connection, published).map(|()| hub.adopt(hold)))
+            .ok_or(Stopped)?;
         Ok(events::reply(body, StreamSlot::new(cut, self.time_spent.clone(), slot)))
     }
 }
 
 /// Runs the engine within its share of the time, until the machine stops.
-async fn follow<P: Protocol + 'static>(mut follower: Follower<P, Watcher>, spent: TimeSpent) {
+async fn follow(mut follower: Follower<Watcher>, spent: TimeSpent) {
     let (clock, mut budget) = (Clock::start(), TimeBudget::default());
     loop {
         let until_review = follower.engine.hub().review(Instant::now());

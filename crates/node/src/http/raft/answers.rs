@@ -54,6 +54,9 @@ pub(super) fn rejection(why: Rejection, oldest: u64, latest: u64) -> Refusal {
                 &json!({ "error": error, "code": "future", "version": latest }),
             );
         }
+        Rejection::NotEmpty => (StatusCode::CONFLICT, "not_empty"),
+        Rejection::NoRestore => (StatusCode::GONE, "no_restore"),
+        Rejection::BadRestore => (StatusCode::BAD_REQUEST, "bad_restore"),
         Rejection::KeySize => (StatusCode::BAD_REQUEST, "bad_key"),
         Rejection::ValueSize | Rejection::RequestSize => (StatusCode::PAYLOAD_TOO_LARGE, "too_large"),
         Rejection::TooManyOperations => (StatusCode::BAD_REQUEST, "too_many_operations"),

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use hyper::Request;
 use hyper::body::Incoming;
-use hyper::header::{CONTENT_DISPOSITION, HeaderValue};
+use hyper::header::{CONTENT_DISPOSITION, HeaderValue, USER_AGENT};
 use tokio::sync::{mpsc, oneshot};
 
 use super::node::is_stale;
@@ -19,7 +19,7 @@ use crate::http::reply::{BrokenOff, Refusal, Reply};
 use crate::http::request::Parameters;
 use crate::http::transfers::{PART_BYTES, Part, Slot};
 use netbelt_protocols::defaults::{CHUNK_BYTES, REQUEST_TIMEOUT};
-use netbelt_protocols::kv::backup::{Header, Writer};
+use netbelt_protocols::kv::backup::{Downgrade, Header, Writer};
 use netbelt_protocols::kv::request::Reply as StoreReply;
 use netbelt_protocols::kv::view::ViewId;
 use netbelt_protocols::kv::{KeyValue, StoreNode};
@@ -35,13 +35,23 @@ pub(super) async fn start(node: &Arc<StoreApi>, request: &Request<Incoming>) -> 
         return Ok(rest);
     }
     let open_timeout = parameters.timeout()?;
-    let Opened { header, through, last, parts, slot } = open(node, is_stale(&parameters)?, open_timeout).await?;
+    let has_leased_keys = || node.machine.inspect(|machine| machine.store().leases().has_keys());
+    let downgrade = (is_from_older_raft_ctl(request) && !has_leased_keys().await?).then(Downgrade::default);
+    let Opened { header, through, last, parts, slot } =
+        open(node, is_stale(&parameters)?, open_timeout, downgrade).await?;
     let mut reply = node.backups.start(slot, parts)?;
     let name = format!("attachment; filename=\"netbelt-{}.backup\"", header.version);
     reply.headers_mut().insert(THROUGH, HeaderValue::from(through.0));
     reply.headers_mut().insert(LAST, HeaderValue::from(last.0));
     reply.headers_mut().insert(CONTENT_DISPOSITION, HeaderValue::try_from(name).expect("a number is a header"));
     Ok(reply)
+}
+
+/// The raft-ctl of 0.1.0 verifies its download, and rejects format 3. Its request cannot be told from that of 0.2.0.
+fn is_from_older_raft_ctl(request: &Request<Incoming>) -> bool {
+    let is_timeout = |pair: &str| pair.starts_with("timeout=") && pair.ends_with("ms");
+    let has_timeout = request.uri().query().is_some_and(|query| query.split('&').any(is_timeout));
+    has_timeout && !request.headers().contains_key(USER_AGENT)
 }
 
 /// A backup that has begun. It keeps its view until `parts` is read or dropped.
@@ -57,6 +67,7 @@ pub(in crate::http) async fn open(
     node: &Arc<StoreApi>,
     stale: bool,
     open_timeout: Duration,
+    downgrade: Option<Downgrade>,
 ) -> Result<Opened, Refusal> {
     let ask = if stale { Ask::OpenStaleView } else { Ask::OpenView };
     let slot = node.backups.slot().await.ok_or_else(|| Refusal::unavailable("too many backups").retry_after(5))?;
@@ -76,7 +87,7 @@ pub(in crate::http) async fn open(
             Ok(Answer::View(OpenedView { id, version, cluster, through, last })) => {
                 let header = Header { cluster, version };
                 drop(opened.send(Ok((header, through, last))));
-                let sent = send(&node, id, header, was_halted, &parts).await;
+                let sent = send(&node, id, header, was_halted, downgrade, &parts).await;
                 drop(request(&node, Ask::CloseView(id), REQUEST_TIMEOUT).await);
                 if sent.is_none() {
                     drop(parts.send(Err(BrokenOff)).await);
@@ -99,6 +110,7 @@ async fn request(node: &StoreApi, ask: Ask<KeyValue>, timeout: Duration) -> Resu
 
 /// A halted machine takes no input, but its state has every write that it has applied.
 fn answer_while_halted(machine: &mut StoreNode, ask: &Ask<KeyValue>) -> Option<Answer<StoreReply>> {
+    machine.finish_applying();
     let raft = machine.raft();
     let (through, last) = (raft.last_applied(), raft.log().last().index);
     let is_alone = raft.configuration().members().keys().eq([&raft.config().id]);
@@ -108,7 +120,8 @@ fn answer_while_halted(machine: &mut StoreNode, ask: &Ask<KeyValue>) -> Option<A
         Ask::OpenView if !is_current => None,
         Ask::OpenView | Ask::OpenStaleView => {
             let (version, cluster) = (state.version(), state.cluster());
-            Some(Answer::View(OpenedView { id: state.open_backup()?, version, cluster, through, last }))
+            let id = if is_current { state.open_backup() } else { state.open_stale_backup() }?;
+            Some(Answer::View(OpenedView { id, version, cluster, through, last }))
         }
         Ask::NextChunk(view) => Some(Answer::Chunk(state.next_chunk(view))),
         Ask::CloseView(view) => {
@@ -120,7 +133,14 @@ fn answer_while_halted(machine: &mut StoreNode, ask: &Ask<KeyValue>) -> Option<A
 }
 
 /// Sends the whole backup. Returns `None` if the transfer has ended, or if the data can no longer be read.
-async fn send(node: &StoreApi, id: ViewId, header: Header, was_halted: bool, parts: &mpsc::Sender<Part>) -> Option<()> {
+async fn send(
+    node: &StoreApi,
+    id: ViewId,
+    header: Header,
+    was_halted: bool,
+    mut downgrade: Option<Downgrade>,
+    parts: &mpsc::Sender<Part>,
+) -> Option<()> {
     let (mut writer, begin) = Writer::begin(header);
     let mut unsent = vec![begin];
     loop {
@@ -130,11 +150,13 @@ async fn send(node: &StoreApi, id: ViewId, header: Header, was_halted: bool, par
         }
         let Ok(Answer::Chunk(chunk)) = request(node, Ask::NextChunk(id), REQUEST_TIMEOUT).await else { return None };
         let Some(chunk) = chunk else { break };
-        unsent.push(writer.chunk(&chunk));
+        let is_full = chunk.len() >= CHUNK_BYTES;
+        let chunk = if let Some(downgrade) = &mut downgrade { downgrade.convert(chunk)? } else { chunk };
+        unsent.extend((!chunk.is_empty()).then(|| writer.chunk(&chunk)));
         let starts = (0..chunk.len()).step_by(PART_BYTES);
         unsent.extend(starts.map(|start| chunk.slice(start..chunk.len().min(start + PART_BYTES))));
         // The machine keeps an idle view longer after a larger chunk. Only after a full one does the view outlast a parked transfer.
-        if chunk.len() >= CHUNK_BYTES {
+        if is_full {
             for part in unsent.drain(..) {
                 parts.send(Ok(part)).await.ok()?;
             }

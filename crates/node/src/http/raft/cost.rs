@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use netbelt_protocols::defaults::MAX_LIST_LIMIT;
 use netbelt_protocols::kv::Store;
-use netbelt_protocols::kv::request::{OpResult, Request};
+use netbelt_protocols::kv::request::Request;
 use netbelt_protocols::kv::txn::{Delete, Get, Op, Span, Txn};
 
 /// A transaction runs in one step on every node, so it must be far shorter than an election timeout.
@@ -52,15 +52,4 @@ pub(super) fn has_too_many_keys(store: &Store, scans: &[Span]) -> bool {
         });
     }
     keys > MAX_SCANNED_KEYS
-}
-
-/// Returns the size of the keys and values in `results`.
-pub(super) fn bytes_in(results: &[OpResult]) -> usize {
-    let of_result = |result: &OpResult| match result {
-        OpResult::Put { items, .. } | OpResult::Delete { items, .. } | OpResult::Get { items, .. } => {
-            items.iter().map(|item| item.key.len() + item.record.current.value.len()).sum()
-        }
-        OpResult::Txn { results, .. } => bytes_in(results),
-    };
-    results.iter().map(of_result).sum()
 }

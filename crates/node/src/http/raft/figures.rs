@@ -8,6 +8,8 @@ use netbelt_protocols::replicated::Application;
 use netbelt_protocols::replicated::json::InJson;
 use netbelt_protocols::state_machine::JsonMachine;
 
+use super::history::History;
+
 /// Maximum bytes of the store that `/debug` shows.
 const MAX_DEBUG_BYTES: usize = 1 << 20;
 
@@ -30,9 +32,10 @@ pub struct Figures {
     pub(crate) sessions: usize,
     pub(crate) forgotten_names: usize,
     pub(crate) data_bytes: u64,
-    pub(crate) history_bytes: u64,
+    pub(crate) history: Option<History>,
     pub(crate) has_alarm: bool,
-    pub(crate) is_switched: bool,
+    /// The data format of the store. `None` for a user's service.
+    pub(crate) format: Option<u32>,
 }
 
 impl<S: JsonMachine> Served for InJson<S> {}
@@ -46,9 +49,9 @@ impl Served for KeyValue {
             sessions: sessions.len(),
             forgotten_names: sessions.forgotten_names(),
             data_bytes: store.memory(),
-            history_bytes: store.changes().memory(),
+            history: Some(History::of(store)),
             has_alarm: !store.alarms().is_empty(),
-            is_switched: self.state().is_switched(),
+            format: Some(self.state().format()),
         }
     }
 

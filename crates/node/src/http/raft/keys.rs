@@ -7,13 +7,12 @@ use hyper::{Request, StatusCode};
 use super::answers::{Accepted, rejection};
 use super::node::is_stale;
 use super::store::{Call, StoreApi};
-use super::{cost, switch};
+use super::switch;
 use crate::http::kv::items::{deleted, item, listing, not_found, not_written};
 use crate::http::kv::keys::{Set, binary_key_in_path, condition_of, limit_of, parse_set_body};
 use crate::http::kv::txn::{self, TxnReply};
-use crate::http::reply::{Refusal, Reply, json};
+use crate::http::reply::{Refusal, Reply, json, json_if_it_fits};
 use crate::http::request::Parameters;
-use crate::net::budget::Budget;
 use netbelt_protocols::kv::command::{EncodedRequest, Operation, Outcome, SessionRequest, Versioned};
 use netbelt_protocols::kv::leases::LeaseId;
 use netbelt_protocols::kv::request::{self as store, OpResult, Read};
@@ -33,7 +32,7 @@ pub(super) fn set(
         let (body, reservation) = node.memory.body(body).await?;
         let Set { key, value, condition, lifetime } = parse_set_body(&body, condition)?;
         if str::from_utf8(&key).and(str::from_utf8(&value)).is_err() {
-            Box::pin(switch::wait(node, call.timeout)).await?; // an older member would serve other bytes
+            Box::pin(switch::wait(node, 3, call.timeout)).await?; // an older member would serve other bytes
         }
         let write = EncodedRequest::set(key.clone(), value.clone(), lifetime, condition, call.session);
         let write = write.map_err(|why| rejection(why, 0, 0))?;
@@ -102,16 +101,20 @@ pub(super) async fn transaction(node: &StoreApi, request: Request<Incoming>) -> 
     refuse_conditions(&head.headers)?;
     let (body, _reservation) = node.memory.body(body).await?;
     let txn = txn::parse(&body)?;
-    let is_read = txn.is_read();
-    if call.stale && !is_read {
+    if txn.is_read() {
+        let read = || async {
+            let (version, succeeded, results) = parts(run(node, txn.clone(), call.clone()).await?);
+            json_if_it_fits(&TxnReply::new(succeeded, version, results.as_deref()))
+        };
+        return node.memory.read(read).await;
+    } else if call.stale {
         return Err(Refusal::bad_request("consistency=stale needs a transaction that only reads"));
     }
     let (version, succeeded, results) = parts(run(node, txn, call).await?);
-    let reply = |results| json(StatusCode::OK, &TxnReply::new(succeeded, version, results));
-    // A write has taken effect, so it is confirmed even if the memory for its results is short.
-    let fits = results.as_deref().map_or(0, cost::bytes_in) <= Budget::of_process().results();
-    let whole = fits.then(|| reply(results.as_deref())).and_then(|whole| node.memory.try_reserve(whole));
-    whole.or_else(|| (!is_read).then(|| reply(None))).ok_or_else(Refusal::overloaded)
+    // The write has taken effect, so it is confirmed even if the memory for its results is short.
+    let whole = json_if_it_fits(&TxnReply::new(succeeded, version, results.as_deref())).ok();
+    let whole = whole.and_then(|whole| node.memory.try_reserve(whole));
+    Ok(whole.unwrap_or_else(|| json(StatusCode::OK, &TxnReply::new(succeeded, version, None))))
 }
 
 /// A condition that is ignored would turn a guarded write into a blind one.

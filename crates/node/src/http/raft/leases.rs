@@ -8,7 +8,7 @@ use super::answers::{Accepted, rejection};
 use super::store::{Call, StoreApi};
 use crate::http::kv::binary::Named;
 use crate::http::kv::keys::{lease_id, limit_of, ttl_of};
-use crate::http::reply::{Refusal, Reply, json};
+use crate::http::reply::{Refusal, Reply, json, json_if_it_fits};
 use crate::http::request::{Parameters, from_json_like};
 use netbelt_protocols::kv::leases::LeaseId;
 use netbelt_protocols::kv::request::{self as store, LeaseInfo, Rejection};
@@ -59,7 +59,7 @@ async fn leases(node: &StoreApi, request: store::Request, call: Call) -> Result<
 async fn show(node: &StoreApi, request: store::Request, call: Call) -> Result<Reply, Refusal> {
     let with_keys = request.is_read();
     let lease = leases(node, request, call).await?.pop().ok_or_else(|| rejection(Rejection::NoLease, 0, 0))?;
-    Ok(json(StatusCode::OK, &LeaseJson::new(&lease, with_keys)))
+    json_if_it_fits(&LeaseJson::new(&lease, with_keys))
 }
 
 async fn list(node: &StoreApi, parameters: &Parameters<'_>, call: Call) -> Result<Reply, Refusal> {

@@ -34,6 +34,7 @@ use netbelt_protocols::kv::lock::{self, MAX_NAME_BYTES, Place};
 use netbelt_protocols::kv::record::Item;
 use netbelt_protocols::kv::request::{OpResult, Rejection, Reply, Request as StoreRequest};
 use netbelt_protocols::kv::txn::{Compare, Delete, Get, Op, Relation, Span, Target, Txn};
+use netbelt_protocols::replicated::Application;
 
 /// `item` is the contender's own key, and `version` that of the store.
 pub(in crate::http) enum Acquired {
@@ -69,12 +70,17 @@ pub(in crate::http) async fn acquire(
         return Ok(Acquired::LeaseEnded);
     }
     let item = lock::entered(&reply.accepted()?).ok_or_else(Refusal::outcome_unknown)?;
-    let created = item.record.created;
+    // A contender may overwrite its own key. But with a short id, the key can be a plain one that is older than that of the holder.
+    let is_overwritten = item.record.writes > 1 && lease.get().unsigned_abs() > u32::MAX.into();
+    if item.record.lease != Some(lease) && !is_overwritten {
+        let why = "the key of this contender exists without its lease. Delete the key, or use another lease";
+        return Err(Refusal::with_code(StatusCode::BAD_REQUEST, "key_exists", why));
+    }
     let waited = async {
         loop {
-            let reply = execute(lock::look(name, lease, created)).await?.accepted()?;
-            let behind = match lock::place(&reply, created) {
-                Place::Holds => return Ok(Acquired::Held { item, version: version_of(&reply) }),
+            let (place, version) = place(node, name, lease, &item).await?;
+            let behind = match place {
+                Place::Holds => return Ok(Acquired::Held { item, version }),
                 Place::Lost => return Ok(Acquired::LeaseEnded),
                 Place::Behind(behind) => behind,
             };
@@ -105,25 +111,61 @@ pub(in crate::http) async fn acquire(
 pub(in crate::http) async fn stop_waiting(node: &StoreApi, name: &[u8], lease: LeaseId) -> Result<(), Refusal> {
     let execute = |txn| node.execute(StoreRequest::Txn(txn), Call::within(REQUEST_TIMEOUT));
     let span = Span::Key(lock::key(name, lease));
-    let Some(own) = lock::entered(&execute(Op::Get(Get::new(span.clone())).into()).await?) else { return Ok(()) };
-    let (created, delete) = (own.record.created, Op::Delete(Delete { span, previous: false }));
+    let own = lock::entered(&execute(Op::Get(Get::new(span.clone())).into()).await?);
+    let Some(own) = own.filter(|own| own.record.lease == Some(lease)) else { return Ok(()) };
+    let delete = Op::Delete(Delete { span, previous: false });
     let exists = |Item { key, record }: &Item| {
         let target = Target::Created(record.created.cast_signed());
         Compare { span: Span::Key(key.clone()), relation: Relation::Equal, target }
     };
-    while let Place::Behind(rival) = lock::place(&execute(lock::look(name, lease, created)).await?, created) {
+    while let (Place::Behind(rival), _) = place(node, name, lease, &own).await? {
         execute(Txn { compares: vec![exists(&own), exists(&rival)], ..delete.clone().into() }).await?.accepted()?;
     }
     Ok(())
 }
 
-/// Waits until this node has applied the deletion of one of `items`, which it has read.
+/// Returns the place of the contender `own`, and the version of the store.
+async fn place(node: &StoreApi, name: &[u8], lease: LeaseId, own: &Item) -> Result<(Place, u64), Refusal> {
+    let look = StoreRequest::Txn(lock::look(name, lease, own.record.created));
+    let reply = node.execute(look, Call::within(REQUEST_TIMEOUT)).await?.accepted()?;
+    let is_rival = |Item { key, record }: &Item| lock::name_of(key) == Some(name) && lock::is_attached(key, record);
+    let is_attached = lock::gets(&reply).next().is_some_and(|(own, _)| own.iter().all(is_rival));
+    match lock::place(&reply, own.record.created) {
+        Place::Behind(item) if is_attached && is_rival(&item) => Ok((Place::Behind(item), version_of(&reply))),
+        Place::Holds if is_attached => Ok((Place::Holds, version_of(&reply))),
+        Place::Lost => Ok((Place::Lost, version_of(&reply))),
+        Place::Behind(_) | Place::Holds => {
+            let own = own.clone();
+            node.inspect_whole(move |machine| (machine.state().place_of(&own), machine.store().version())).await
+        }
+    }
+}
+
+/// Returns the version `at` or else the current one, and the holder and the waiters at that version if the history has it.
+pub(in crate::http) async fn contenders(
+    node: &StoreApi,
+    name: &[u8],
+    at: Option<u64>,
+) -> Result<(u64, Option<Vec<Item>>), Refusal> {
+    let name = name.to_vec();
+    let list = move |machine: &StoreNode| {
+        let version = at.unwrap_or_else(|| machine.store().version());
+        (version, machine.state().contenders(&name, version))
+    };
+    node.inspect_whole(list).await
+}
+
+/// Waits until one of `items`, which this node has read, has left the queue.
 async fn until_either_ends(node: &StoreApi, items: [&Item; 2]) -> Result<(), Stopped> {
     let (keys, mut checked) = (items.map(|item| (item.key.clone(), item.record.created)), None);
     let has_ended = move |machine: &StoreNode| {
-        let store = machine.state().store();
-        let is_gone = |(key, created): &(Bytes, u64)| store.record(key).is_none_or(|record| record.created != *created);
-        (checked.replace(store.version()) != checked && keys.iter().any(is_gone)).then_some(())
+        let (state, store) = (machine.state(), machine.store());
+        let is_gone = |(key, created): &(Bytes, u64)| {
+            store.record(key).is_none_or(|record| record.created != *created || !state.is_contender(key, record))
+        };
+        // The end of a lease without keys takes no version.
+        let now = (machine.application().version(), store.leases().clock());
+        (checked.replace(now) != checked && keys.iter().any(is_gone)).then_some(())
     };
     node.machine.handle.until(has_ended).await
 }
@@ -204,16 +246,12 @@ async fn release(node: &StoreApi, request: &Request<Incoming>, name: &[u8]) -> R
 async fn show(node: &StoreApi, request: &Request<Incoming>, name: &[u8]) -> Result<Value, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["consistency", "timeout"])?;
     let call = Call::of(&parameters, request.headers())?;
-    let reply = read(node, lock::queue(name), call.clone()).await?;
-    let (version, (items, more)) = (version_of(&reply), lock::gets(&reply).next().unwrap_or_default());
-    let mut queue = items.iter().filter(|item| lock::name_of(&item.key) == Some(name));
-    let mut holder = None;
-    if let Some(first) = queue.next() {
-        let reply = read(node, Get { at: Some(version), ..Get::new(Span::Key(first.key.clone())) }, call).await?;
-        holder = lock::entered(&reply).map(|item| with_bytes(contender(&item), "value", &item.record.current.value));
-    }
+    read(node, Get::new(Span::Key(Bytes::copy_from_slice(name))), call).await?; // waits until this node is current
+    let (version, queue) = contenders(node, name, None).await?;
+    let mut queue = queue.iter().flatten();
+    let holder = queue.next().map(|item| with_bytes(contender(item), "value", &item.record.current.value));
     let waiters: Vec<_> = queue.by_ref().take(MAX_LIST_LIMIT).map(contender).collect();
-    Ok(json!({ "holder": holder, "waiters": waiters, "more": more || queue.next().is_some(), "version": version }))
+    Ok(json!({ "holder": holder, "waiters": waiters, "more": queue.next().is_some(), "version": version }))
 }
 
 fn contender(item: &Item) -> Value {

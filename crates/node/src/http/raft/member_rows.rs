@@ -6,7 +6,7 @@ use super::figures::Served;
 use super::members_table::Members;
 use crate::http::monitor::{Transfer, fractional_ms};
 use crate::http::upgrade::Version;
-use crate::net::identity::data_dir::{FORMAT, STORE_FORMAT};
+use crate::net::identity::data_dir::FORMAT;
 use crate::net::identity::random_id::MemberAddr;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft;
@@ -43,14 +43,14 @@ impl Member {
 }
 
 pub(super) fn data_format(machine: &Replicated<impl Served>) -> u32 {
-    if machine.application().figures().is_switched { STORE_FORMAT } else { FORMAT }
+    machine.application().figures().format.unwrap_or(FORMAT)
 }
 
 /// Returns one row for each member of the cluster. `own_addr` is this node's listening address.
 pub(in crate::http) fn rows(machine: &Replicated<impl Served>, members: &Members, own_addr: &str) -> Vec<Member> {
     let raft = machine.raft();
     let links = members.links().states();
-    let has_switched = data_format(machine) == STORE_FORMAT;
+    let format = data_format(machine);
     let mut versions = members.versions();
     let row = |(id, member): (&NodeId, &raft::Member)| {
         let link = links.get(id);
@@ -75,7 +75,7 @@ pub(in crate::http) fn rows(machine: &Replicated<impl Served>, members: &Members
             connected: (*id != members.id()).then(|| link.is_some_and(|link| link.is_up)),
             match_index: raft.progress().and_then(|progress| progress.get(id)).map(|progress| progress.match_index.0),
             version: version.map(|version| Version {
-                data_format: if has_switched { STORE_FORMAT } else { version.data_format },
+                data_format: if format > FORMAT { format } else { version.data_format },
                 ..version
             }),
         }

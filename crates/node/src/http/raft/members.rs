@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 use super::figures::Served;
 use super::member_rows::{Member, rows};
 use super::node::{RaftApi, is_stale};
-use crate::http::hello::supports_switch;
+use crate::http::hello::applied_format;
 use crate::http::monitor::health_status;
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::{Parameters, from_json, node_id, percent_decode};
@@ -98,14 +98,15 @@ async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> 
         let own = node.info.members.service.unwrap_or("raft-node");
         return Err(Refusal::new(StatusCode::CONFLICT, &format!("this is a cluster of another program, {own}")));
     }
-    let is_older = incarnation.is_some() && !supports_switch(&head.headers);
     let id = node_id(&id)?;
     checked_addr(&addr)?;
     require_cluster(node).await?;
     // This node's configuration may be stale, so perform a linearizable read first.
     barrier(node, timeout).await?;
-    if is_older && node.info.members.excludes_older_nodes() {
-        let why = format!("the netbelt on {id} is too old for this cluster, which has data format 3. Upgrade it");
+    let format = node.info.members.required_format();
+    if incarnation.is_some() && applied_format(&head.headers) < format {
+        let why =
+            format!("the netbelt on {id} is too old for this cluster, which has data format {format}. Upgrade it");
         return Err(Refusal::new(StatusCode::CONFLICT, &why));
     }
     let (info, known) = (node.info.clone(), node.info.members.known_peers());

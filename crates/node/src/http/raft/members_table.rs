@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
+use super::history::Ages;
 use crate::http::quota::Quota;
 use crate::http::upgrade::Version;
 use crate::net::identity::known_peers::{KnownPeers, PeerRejected};
@@ -40,6 +41,7 @@ pub struct Members {
     pub(crate) keyring: Option<Arc<Keyring>>,
     /// `None` for a user's service.
     pub(crate) quota: Option<Arc<Quota>>,
+    pub(super) ages: Arc<Ages>,
 }
 
 #[derive(Clone, Debug)]
@@ -51,10 +53,10 @@ struct View {
     leaving: BTreeMap<NodeId, String>,
     /// The netbelt version of each peer that has reported one.
     versions: BTreeMap<NodeId, Version>,
-    /// Whether a peer can apply data format 3, for each peer that has answered since this node started.
-    can_switch: BTreeMap<NodeId, bool>,
-    /// True once the log has held the switch to that format.
-    has_switch: bool,
+    /// The newest data format that a peer can apply, for each peer that has answered since this node started.
+    formats: BTreeMap<NodeId, u32>,
+    /// The newest format to which the log has held a switch, or 0.
+    required_format: u32,
 }
 
 impl Members {
@@ -74,8 +76,8 @@ impl Members {
             addrs: PeerAddrs::given(given),
             leaving: BTreeMap::new(),
             versions: BTreeMap::new(),
-            can_switch: BTreeMap::new(),
-            has_switch: false,
+            formats: BTreeMap::new(),
+            required_format: 0,
         });
         let (service, keyring) = (None, Keyring::share_installed());
         let members = Self {
@@ -89,6 +91,7 @@ impl Members {
             service,
             keyring,
             quota: None,
+            ages: Arc::default(),
         };
         members.set_configuration(configuration)?;
         Ok(members)
@@ -111,7 +114,7 @@ impl Members {
             view.leaving.extend(before.into_iter().filter(|(id, _)| is_removed(id)));
             view.leaving.retain(|id, _| !configuration.contains(*id));
             view.versions.retain(|id, _| !is_removed(id));
-            view.can_switch.retain(|id, _| !is_removed(id));
+            view.formats.retain(|id, _| !is_removed(id));
             let has_moved = |id: &NodeId| {
                 addr(&view.configuration, id).is_some_and(|before| addr(&configuration, id) != Some(before))
             };
@@ -184,26 +187,27 @@ impl Members {
         self.view.borrow().versions.clone()
     }
 
-    pub(super) fn record_switch_support(&self, id: NodeId, can_switch: bool) {
+    pub(super) fn record_format(&self, id: NodeId, format: u32) {
         self.view.send_if_modified(|view| {
-            view.can_switch.insert(id, can_switch);
+            view.formats.insert(id, format);
             false // no task waits for this change
         });
     }
 
-    /// Returns for each other member whether it can apply data format 3, or `None` if that is unknown.
-    pub(super) fn switch_support(&self) -> Vec<(NodeId, Option<bool>)> {
+    /// Returns for each other member the newest data format that it can apply, or `None` if that is unknown.
+    pub(super) fn formats(&self) -> Vec<(NodeId, Option<u32>)> {
         let view = self.view.borrow();
         let others = view.configuration.members().keys().filter(|id| **id != self.id);
-        others.map(|id| (*id, view.can_switch.get(id).copied())).collect()
+        others.map(|id| (*id, view.formats.get(id).copied())).collect()
     }
 
-    pub(super) fn exclude_older_nodes(&self) {
-        self.view.send_modify(|view| view.has_switch = true);
+    /// Excludes the nodes that cannot apply `format`.
+    pub(super) fn require_format(&self, format: u32) {
+        self.view.send_modify(|view| view.required_format = format);
     }
 
-    pub(super) fn excludes_older_nodes(&self) -> bool {
-        self.view.borrow().has_switch
+    pub(super) fn required_format(&self) -> u32 {
+        self.view.borrow().required_format
     }
 
     /// Maintains a link to every member whose address is known. Never returns.

@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 
 use super::members_table::Members;
 use crate::http::handshake::{self, Handshake};
-use crate::http::hello::{hello_in, supports_switch};
+use crate::http::hello::{applied_format, hello_in};
 use crate::http::peers::{self, Call, Verdict};
 use crate::http::quota::Quota;
 use crate::http::reply::{Reply, error};
@@ -75,13 +75,13 @@ impl Call for RaftCall<'_> {
         let members = &self.from.members;
         let verdict = self.handshake.judge(status, headers, members.member_addr(self.to).as_ref());
         // While a cluster is founded, its nodes identify themselves in responses that open no link.
-        let is_current = supports_switch(headers);
+        let format = applied_format(headers);
         if matches!(verdict, Verdict::Accept | Verdict::Skip) {
-            members.record_switch_support(self.to, is_current);
+            members.record_format(self.to, format);
         }
         if verdict == Verdict::Accept {
             members.record_version(self.to, Version::in_headers(headers));
-            if !is_current && members.excludes_older_nodes() {
+            if format < members.required_format() {
                 return Verdict::Reject("its netbelt is too old for the log of this cluster: upgrade it");
             }
         }

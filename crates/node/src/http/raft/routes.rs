@@ -13,9 +13,9 @@ use super::figures::Served;
 use super::listeners::Listeners;
 use super::node::RaftApi;
 use super::store::StoreApi;
-use super::{backup, keys, leases, locks, members, outage, switch, versions, watch};
+use super::{backup, keys, leases, locks, members, outage, restore, switch, versions, watch};
 use crate::http::etcd::{self, Etcd};
-use crate::http::hello::supports_switch;
+use crate::http::hello::{APPLIES, applied_format};
 use crate::http::reply::{BoxedReply, Refusal, Reply, json};
 use crate::http::request::Parameters;
 use crate::http::server::{self, AsyncHandler};
@@ -91,7 +91,7 @@ impl AsyncHandler for Api {
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
         // hyper copies this future for each request, so it should be small. Only the route that reads a key is therefore not boxed.
         let reply = match request.uri().path().strip_prefix("/kv/") {
-            Some(key) if is_read => keys::get(node, &request, key).await,
+            Some(key) if is_read => node.memory.read(|| keys::get(node, &request, key)).await,
             None if etcd::handles(&request) => return etcd::answer(etcd, request).await,
             None if request.method() == Method::POST && request.uri().path() == "/kv" => {
                 match keys::set(node, request).map(Box::pin) {
@@ -114,7 +114,7 @@ async fn route_store(node: &Arc<StoreApi>, request: Request<Incoming>) -> Result
     let (method, uri) = (monitor::method_of(&request), request.uri().clone());
     match (&method, uri.path()) {
         (_, "/") => welcome::RAFT.answer(&request, node.info.id, &node.info.addr, None),
-        (&Method::GET, "/kv") => keys::list(node, &request).await,
+        (&Method::GET, "/kv") => node.memory.read(|| keys::list(node, &request)).await,
         (&Method::DELETE, path) if let Some(key) = path.strip_prefix("/kv/") => keys::delete(node, &request, key).await,
         (&Method::DELETE, "/kv") if uri.query().is_some() => keys::delete_prefix(node, &request).await,
         (&Method::POST, "/txn") => keys::transaction(node, request).await,
@@ -122,6 +122,8 @@ async fn route_store(node: &Arc<StoreApi>, request: Request<Incoming>) -> Result
         (_, path) if leases::handles_path(path) => leases::route(node, &method, request).await,
         (_, path) if let Some(name) = path.strip_prefix("/locks/") => locks::route(node, &method, request, name).await,
         (&Method::GET, "/snapshot") => backup::start(node, &request).await,
+        (&Method::POST, "/restore") => restore::step(node, request).await,
+        (_, "/restore") => Err(Refusal::method("POST", "raft-ctl restore sends a backup to POST /restore")),
         (&Method::GET, "/watch") => watch::start(node, &request).await,
         (&Method::POST, "/version") => versions::skip(node, request).await,
         (&Method::GET, "/version") => Ok(etcd::version()),
@@ -130,6 +132,7 @@ async fn route_store(node: &Arc<StoreApi>, request: Request<Incoming>) -> Result
             "POST /version {\"min\"} skips versions; GET /status shows the version",
         )),
         (&Method::GET, "/debug") => {
+            let _turn = node.memory.turn_to_copy().await?;
             let (info, halted) = (node.info.clone(), node.machine.halted.get().cloned());
             let status = node.machine.inspect(move |machine| info.status(machine, halted.as_deref(), true)).await?;
             Ok(json(StatusCode::OK, &node.feed.with_times(status, Some(&node.info.disk))))
@@ -165,12 +168,14 @@ pub(super) async fn route(node: &RaftApi<impl Served>, request: Request<Incoming
             monitor::get(&request, source, &node.info, node.machine.halted.get().cloned()).await
         }
         (&Method::GET, upgrade::PATH) => {
-            let (from, is_current) = (upgrade::dialler(&request), supports_switch(request.headers()));
+            let (from, format) = (upgrade::dialler(&request), applied_format(request.headers()));
             node.info.members.wait_for_join_response().await;
             let reply = peers::accept(request, &node.info.members, &node.peer_streams, &node.machine.handle);
             // A founder may have received its peers' calls without having dialled them, and can lead at once.
-            if let Some(from) = from.filter(|_| !reply.status().is_client_error() && supports_switch(reply.headers())) {
-                node.info.members.record_switch_support(from, is_current);
+            if let Some(from) =
+                from.filter(|_| !reply.status().is_client_error() && reply.headers().contains_key(APPLIES))
+            {
+                node.info.members.record_format(from, format);
             }
             Ok(reply)
         }

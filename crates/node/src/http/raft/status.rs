@@ -8,6 +8,7 @@ use prometheus_client::registry::Registry;
 use serde::Serialize;
 
 use super::figures::Served;
+use super::history::History;
 use super::member_rows::{Member, data_format, rows};
 use super::members_table::Members;
 use crate::http::leadership::{health_code, no_leader};
@@ -79,6 +80,8 @@ pub struct Status {
     keys: usize,
     #[serde(flatten)]
     usage: Option<Usage>,
+    #[serde(flatten)]
+    history: Option<History>,
     /// The version of the key-value store.
     version: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -115,6 +118,7 @@ impl<A: Served> Monitored<Replicated<A>> for NodeInfo {
         registry.register("fsync_entries", "Log entries made durable by one fdatasync", disk.batch_entries);
         let mut numbers = collect_metrics(self, machine, is_halted);
         numbers.gauges.extend(self.usage(machine).into_iter().flat_map(Usage::gauges));
+        numbers.gauges.extend(self.history(machine).into_iter().flat_map(History::gauges));
         metrics::text(registry, numbers)
     }
 
@@ -160,6 +164,7 @@ impl NodeInfo {
             warnings: self.warnings(machine),
             keys: machine.application().figures().keys,
             usage: self.usage(machine),
+            history: self.history(machine),
             version: machine.application().version(),
             state_machine,
             state_machine_truncated,
@@ -194,6 +199,10 @@ impl NodeInfo {
     pub(super) fn usage<A: Served>(&self, machine: &Replicated<A>) -> Option<Usage> {
         let has_alarm = machine.application().figures().has_alarm;
         Some(usage(machine, self.members.quota.as_ref()?).with_alarm(has_alarm))
+    }
+
+    fn history<A: Served>(&self, machine: &Replicated<A>) -> Option<History> {
+        Some(machine.application().figures().history?.dated(&self.members.ages))
     }
 
     /// Returns the reason why this node is not in a cluster, or `None` if it is a member or knows a leader.
@@ -322,7 +331,6 @@ fn collect_metrics(info: &NodeInfo, machine: &Replicated<impl Served>, is_halted
             ("reserve_bytes", "Space that is reserved for a full disk", gauge(info.reserve.bytes())),
             ("keys", "Keys in the store", gauge(figures.keys as u64)),
             ("leases", "Leases in the store", gauge(figures.leases as u64)),
-            ("history_bytes", "Memory of the history", gauge(figures.history_bytes)),
             ("requests_in_hand", "Requests in progress", gauge(machine.requests_in_hand() as u64)),
             ("links_up", "Peers this node is connected to", gauge(links_up as u64)),
             ("warnings", "Warnings in /status", gauge(info.warnings(machine).len() as u64)),

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use futures_util::future::{Either, FutureExt};
 use hyper::{HeaderMap, StatusCode};
+use netbelt_protocols::kv::holds::Hold;
 use netbelt_protocols::kv::request::{Read, Rejection, Reply, Request};
 use netbelt_protocols::kv::txn::{Op, Span, Txn};
 use netbelt_protocols::kv::{EncodedRequest, KeyValue, SessionId, StoreNode};
-use netbelt_protocols::replicated::{Answer, Ask, RequestError};
+use netbelt_protocols::replicated::{Answer, Application, Ask, RequestError};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
 
@@ -17,7 +18,7 @@ use super::cost::{MAX_SCANNED_KEYS, collect_scans, has_too_many_keys, is_wide};
 use super::listeners::Listeners;
 use super::node::{RaftApi, is_stale};
 use super::outage::{Kind, Outage, Outages};
-use super::switch;
+use super::{history, switch};
 use crate::http::kv::items::session_refusal;
 use crate::http::kv::keys::session_of;
 use crate::http::kv::watchers::Watchers;
@@ -58,7 +59,9 @@ impl Deref for StoreApi {
 impl StoreApi {
     pub(super) fn new(node: Arc<RaftApi<KeyValue>>, listeners: &Listeners<Reply>) -> Self {
         let (published, shutdown) = (listeners.published_version.subscribe(), listeners.shutdown.clone());
-        let watchers = Watchers::new(node.machine.handle.clone(), StoreNode::changes, published, shutdown);
+        let recording = history::record_ages(Arc::clone(&node.info.members.ages), published.clone());
+        tokio::spawn(shutdown.clone().run_until_cancelled_owned(recording));
+        let watchers = Watchers::new(node.machine.handle.clone(), published, shutdown);
         Self {
             node,
             watchers,
@@ -88,6 +91,14 @@ impl StoreApi {
         usage.map_or_else(Refusal::overloaded, |usage| usage.refusal())
     }
 
+    /// Runs `read` on the state, once no large entry is applied only in part.
+    pub(in crate::http) async fn inspect_whole<T: Send + 'static>(
+        &self,
+        read: impl Fn(&StoreNode) -> T + Send + 'static,
+    ) -> Result<T, Refusal> {
+        Ok(self.machine.handle.until(move |machine| (!machine.application().is_busy()).then(|| read(machine))).await?)
+    }
+
     /// Returns the current outage if its kind is at least `least`.
     pub(in crate::http) async fn outage(&self, least: Kind) -> Option<Outage> {
         self.outages.confirmed(self, least).await
@@ -99,6 +110,11 @@ impl StoreApi {
             unreachable!("each kind of request has its kind of answer")
         };
         Ok(version)
+    }
+
+    /// Keeps all steps that this node has. A reader calls this before it chooses its version.
+    pub(in crate::http) async fn hold_history(&self) -> Result<Hold, Refusal> {
+        self.machine.inspect(|machine| machine.store().hold(machine.changes().kept_version())).await
     }
 
     /// Passes `request` to the store. Waits for the switch if the request needs it.
@@ -155,7 +171,7 @@ impl StoreApi {
             if is_overloaded {
                 return Err(Box::pin(self.explain_rejection(&write)).await);
             }
-            Box::pin(switch::wait(self, timeout)).await?;
+            Box::pin(switch::wait(self, 3, timeout)).await?;
         }
     }
 

@@ -28,7 +28,7 @@ pub(super) async fn skip(node: &StoreApi, request: Request<Incoming>) -> Result<
         return Err(Refusal::bad_request(&format!("min can be at most {MAX_SKIP}")));
     }
     if node.latest_version(parameters.timeout()?).await? < min {
-        switch::wait(node, parameters.timeout()?).await?;
+        switch::wait(node, 3, parameters.timeout()?).await?;
         node.call(Ask::Write(EncodedRequest::skip_to(min)), parameters.timeout()?).await??;
     }
     Ok(json(StatusCode::OK, &Skip { min }))

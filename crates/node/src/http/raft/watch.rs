@@ -21,7 +21,7 @@
 //!
 //! Only the last event of a version has an id, so a client never resumes in the middle of a transaction.
 //!
-//! A node keeps only the latest changes. If a client requests older changes or falls too far behind, the stream ends with `event: gone` and
+//! A node keeps only the latest changes. If a client may have missed an older change of its prefix, the stream ends with `event: gone` and
 //! `{"error","oldest"}`, followed by `id: gone`. The client must then read the keys again and start a new watch. A browser reconnects
 //! automatically with the id `gone`, so the node responds with 204 to stop the browser. A client that falls behind in the middle of a large
 //! event is disconnected, and gets the `gone` event when it reconnects.
@@ -57,6 +57,7 @@ pub(super) async fn start(node: &StoreApi, request: &Request<Incoming>) -> Resul
     if let Some(outage) = node.outage(Kind::Starting).await {
         return Err(Refusal::unavailable(&outage.why).retry_after(1));
     }
+    let hold = node.hold_history().await?;
     let after = match after {
         Some(version) => version,
         None => node.latest_version(parameters.timeout()?).await?,
@@ -72,5 +73,5 @@ pub(super) async fn start(node: &StoreApi, request: &Request<Incoming>) -> Resul
         }
     }
     let prefix = Bytes::copy_from_slice(parameters.bytes("prefix").unwrap_or_default());
-    node.watchers.subscribe(Filter { prefix, previous }, after, slot)
+    node.watchers.subscribe(Filter { prefix, previous }, after, hold, slot)
 }

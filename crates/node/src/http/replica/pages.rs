@@ -18,6 +18,7 @@ pub(super) async fn list(node: &ReplicaApi, request: &Request<Incoming>) -> Resu
     let limit = limit_of(&parameters)?;
     let bad = |InvalidCursor| Refusal::bad_request("after must be the value of next in an earlier answer");
     let after = parameters.get("after").map(str::parse::<Cursor>).transpose().map_err(bad)?;
+    let _turn = node.memory.turn_to_copy().await?;
     let files = node.info.rejected.clone();
     let page = threads::blocking("rejected", move || files.page(after.as_ref(), limit)).await;
     match page {

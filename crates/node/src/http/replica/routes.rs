@@ -121,7 +121,9 @@ async fn route(node: &Arc<ReplicaApi>, request: Request<Incoming>) -> Result<Rep
             Some(methods) => cors::options(&request, &node.info.allow_origin, methods),
             None => Err(Refusal::new(StatusCode::NOT_FOUND, "Not found")),
         },
-        (&Method::GET, path) if let Some(key) = path.strip_prefix("/key/") => keys::get(node, &request, key).await,
+        (&Method::GET, path) if let Some(key) = path.strip_prefix("/key/") => {
+            node.memory.read(|| keys::get(node, &request, key)).await
+        }
         (&Method::DELETE, path) if let Some(key) = path.strip_prefix("/key/") => {
             keys::delete(node, &request, key).await
         }

@@ -3,8 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use netbelt_protocols::kv::changes::Changes;
-use netbelt_protocols::protocol::Protocol;
+use netbelt_protocols::kv::StoreNode;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
@@ -40,15 +39,14 @@ impl<S: Stream> Engine<S> {
 }
 
 /// Gives an engine access to the history of a machine.
-pub(in crate::http) struct Follower<P: Protocol, S: Stream> {
+pub(in crate::http) struct Follower<S: Stream> {
     pub(in crate::http) engine: Arc<Engine<S>>,
-    pub(in crate::http) machine: Handle<P>,
-    pub(in crate::http) changes_of: fn(&P) -> &Changes,
+    pub(in crate::http) machine: Handle<StoreNode>,
     /// The latest version that may be sent.
     pub(in crate::http) published: watch::Receiver<u64>,
 }
 
-impl<P: Protocol + 'static, S: Stream> Follower<P, S> {
+impl<S: Stream> Follower<S> {
     /// Waits for work or for `timer`, runs at most one round, and returns its duration. Without watchers, neither a write nor the timer wakes it.
     pub(in crate::http) async fn step(&mut self, timer: impl Future<Output = ()>) -> Result<Duration, Stopped> {
         if self.due_version().is_none() {
@@ -60,10 +58,10 @@ impl<P: Protocol + 'static, S: Stream> Follower<P, S> {
             }
         }
         let Some(version) = self.due_version() else { return Ok(Duration::ZERO) };
-        let (engine, changes_of) = (Arc::clone(&self.engine), self.changes_of);
+        let engine = Arc::clone(&self.engine);
         let round = self.machine.inspect(move |machine| {
             let start = Instant::now();
-            engine.hub().round(changes_of(machine), version, start);
+            engine.hub().round(machine.store(), version, start);
             start.elapsed()
         });
         round.await

@@ -1,11 +1,15 @@
 //! The streams of one API, without I/O. The hub scans each change once, and serves the streams in turn, in short rounds.
 //!
-//! A stream gets one page of events at a time. A slow client therefore holds one page, and its watchers stay behind in the history.
+//! A stream gets one page of events at a time. A slow client therefore holds one page, and its watchers stay behind in the history. The
+//! hub holds the steps that it has not scanned or that a stream still needs, as far as the node's memory allows.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::fmt::Debug;
 
+use netbelt_protocols::kv::Store;
 use netbelt_protocols::kv::changes::{Changes, Step};
+use netbelt_protocols::kv::holds::Hold;
+use netbelt_protocols::kv::txn::Span;
 use netbelt_protocols::mutant;
 use tokio::time::Instant;
 
@@ -31,6 +35,8 @@ pub(in crate::http) trait Stream: Debug + Send + 'static {
     fn awaited_version(&self) -> Option<u64> {
         None
     }
+    /// Returns a version up to which the watchers that are not idle have all changes.
+    fn needed_version(&self) -> Option<u64>;
     /// Encodes at most one page, and charges the allowance for it.
     fn serve(&mut self, turn: &mut Turn<'_, Self::Shared>) -> Served;
     /// Takes all watchers out of the registry.
@@ -39,7 +45,7 @@ pub(in crate::http) trait Stream: Debug + Send + 'static {
 
 /// What a stream can use while it is served.
 pub(in crate::http) struct Turn<'a, T> {
-    pub(in crate::http) changes: &'a Changes,
+    pub(in crate::http) store: &'a Store,
     pub(in crate::http) registry: &'a mut Registry,
     pub(in crate::http) shared: &'a mut T,
     pub(in crate::http) allowance: Allowance,
@@ -82,6 +88,15 @@ pub(in crate::http) struct Registry {
     pub(in crate::http) scanned: u64,
     /// Memory that is left for further watchers.
     pub(in crate::http) room: usize,
+    /// The index has also recorded this many steps of the next version.
+    scanned_steps: u64,
+}
+
+impl Registry {
+    /// Adds a watcher that is not idle.
+    pub(in crate::http) fn join(&mut self, span: &Span) {
+        self.index.join(span, self.scanned + self.scanned_steps.min(1));
+    }
 }
 
 #[derive(Debug)]
@@ -94,6 +109,9 @@ pub(in crate::http) struct Hub<S: Stream> {
     ready: VecDeque<u64>,
     /// Streams that report progress once this version is scanned.
     waiting: BTreeSet<(u64, u64)>,
+    /// The version that each busy stream needs.
+    needs: BTreeSet<(u64, u64)>,
+    hold: Option<Hold>,
     /// The size of all pages that are not sent yet, and its limit.
     held: usize,
     max_held: usize,
@@ -107,6 +125,8 @@ struct Entry<S> {
     is_ready: bool,
     /// The version under which the stream is in `waiting`.
     awaits: Option<u64>,
+    /// Likewise for `needs`.
+    needs: Option<u64>,
 }
 
 impl<S: Stream> Hub<S> {
@@ -114,11 +134,13 @@ impl<S: Stream> Hub<S> {
     pub(in crate::http) fn new(room: usize, max_held: usize) -> Self {
         Self {
             shared: S::Shared::default(),
-            registry: Registry { index: Index::default(), scanned: 0, room },
+            registry: Registry { index: Index::default(), scanned: 0, room, scanned_steps: 0 },
             streams: HashMap::new(),
             next_id: 0,
             ready: VecDeque::new(),
             waiting: BTreeSet::new(),
+            needs: BTreeSet::new(),
+            hold: None,
             held: 0,
             max_held,
         }
@@ -131,8 +153,10 @@ impl<S: Stream> Hub<S> {
         }
         self.registry.room = self.registry.room.saturating_sub(STREAM_MEMORY);
         self.next_id += 1;
-        self.streams
-            .insert(self.next_id, Entry { stream: new(self.next_id), held: None, is_ready: false, awaits: None });
+        self.streams.insert(
+            self.next_id,
+            Entry { stream: new(self.next_id), held: None, is_ready: false, awaits: None, needs: None },
+        );
         Some(self.next_id)
     }
 
@@ -141,9 +165,9 @@ impl<S: Stream> Hub<S> {
         entry.stream.clear(&mut self.registry);
         self.registry.room += STREAM_MEMORY;
         self.held -= entry.held.unwrap_or(0);
-        if let Some(version) = entry.awaits {
-            self.waiting.remove(&(version, id));
-        }
+        refile(&mut self.waiting, id, &mut entry.awaits, None);
+        refile(&mut self.needs, id, &mut entry.needs, None);
+        self.hold.take_if(|_| self.registry.index.is_empty());
         Some(entry.stream)
     }
 
@@ -159,6 +183,7 @@ impl<S: Stream> Hub<S> {
     pub(in crate::http) fn update<T>(&mut self, id: u64, change: impl FnOnce(&mut S, &mut Registry) -> T) -> T {
         let result = change(&mut entry(&mut self.streams, id).stream, &mut self.registry);
         self.schedule(id);
+        self.hold.take_if(|_| self.registry.index.is_empty());
         result
     }
 
@@ -171,8 +196,13 @@ impl<S: Stream> Hub<S> {
     /// Skips the changes that no watcher needs. The hub does not scan without watchers, so this precedes each new watcher.
     pub(in crate::http) fn skip_unwatched(&mut self, published: u64) {
         if !self.has_watchers() {
-            self.registry.scanned = self.registry.scanned.max(published);
+            (self.registry.scanned, self.registry.scanned_steps) = (self.registry.scanned.max(published), 0);
         }
+    }
+
+    /// Keeps a hold of the whole history until the next round, which holds what the new watchers need.
+    pub(in crate::http) fn adopt(&mut self, hold: Hold) {
+        self.hold = self.has_watchers().then_some(hold);
     }
 
     pub(in crate::http) fn has_watchers(&self) -> bool {
@@ -193,8 +223,8 @@ impl<S: Stream> Hub<S> {
     }
 
     /// Does a bounded part of the work. No change after the version `published` is sent.
-    pub(in crate::http) fn round(&mut self, changes: &Changes, published: u64, round_start: Instant) {
-        self.scan(changes, published);
+    pub(in crate::http) fn round(&mut self, store: &Store, published: u64, round_start: Instant) {
+        self.scan(store.changes(), published);
         let mut work = ROUND_WORK;
         // A stream gets at most one turn, because its connection cannot send before the round ends.
         for _ in 0..self.ready.len() {
@@ -203,7 +233,7 @@ impl<S: Stream> Hub<S> {
             let bytes = MAX_PAGE_BYTES.min((self.max_held - self.held).div_ceil(PAGE_SHARE));
             let allowance = Allowance { work, bytes, used_bytes: 0 };
             let mut turn =
-                Turn { changes, registry: &mut self.registry, shared: &mut self.shared, allowance, round_start };
+                Turn { store, registry: &mut self.registry, shared: &mut self.shared, allowance, round_start };
             let served = entry.stream.serve(&mut turn);
             work = turn.allowance.work.saturating_sub(1);
             entry.is_ready = false;
@@ -220,29 +250,35 @@ impl<S: Stream> Hub<S> {
             }
             self.schedule(id);
         }
+        let needed = self.needs.first().map_or(u64::MAX, |(version, _)| *version).min(self.registry.scanned);
+        self.hold = self.has_watchers().then(|| store.hold(needed));
     }
 
     /// Queues the watchers that the next changes concern.
     pub(in crate::http) fn scan(&mut self, changes: &Changes, published: u64) {
-        let Registry { index, scanned, .. } = &mut self.registry;
+        let Registry { index, scanned, scanned_steps, .. } = &mut self.registry;
         if *scanned >= published {
             return;
         }
         let (mut woken, mut work, mut through) = (Vec::new(), 0, published);
-        match changes.steps_after(*scanned) {
+        let mut count = std::mem::take(scanned_steps);
+        match changes.steps_from(*scanned, count) {
             Ok(steps) => {
                 for change in steps.map(Step::change).take_while(|change| change.version <= published) {
-                    if change.version > *scanned && work >= ROUND_WORK {
-                        through = *scanned;
+                    if change.version - 1 > *scanned {
+                        (*scanned, count) = (change.version - 1, 0);
+                    }
+                    if work >= ROUND_WORK {
+                        (through, *scanned_steps) = (*scanned, count);
                         break;
                     }
-                    *scanned = change.version;
+                    count += 1;
                     work += index.record(&change.key, change.version, &mut woken);
                 }
             }
-            // A snapshot or a compaction has passed the scan. The watchers that need these versions find them compacted.
-            Err(gone) => {
-                through = published.min(gone.oldest - 1);
+            // A snapshot, a skip or a lack of memory has passed the scan. Each watcher must prove that these versions do not concern it.
+            Err(_) => {
+                through = published.min(changes.kept_version());
                 index.record_gap((*scanned + 1, through), &mut woken);
             }
         }
@@ -256,18 +292,24 @@ impl<S: Stream> Hub<S> {
         }
     }
 
-    /// Brings `ready` and `waiting` up to date with a stream.
+    /// Brings `ready`, `waiting` and `needs` up to date with a stream.
     fn schedule(&mut self, id: u64) {
         let (entry, scanned) = (entry(&mut self.streams, id), self.registry.scanned);
         if !entry.is_ready && entry.held.is_none() && entry.stream.has_work(scanned) {
             entry.is_ready = true;
             self.ready.push_back(id);
         }
-        if let Some(version) = entry.awaits {
-            self.waiting.remove(&(version, id));
-        }
-        entry.awaits = entry.stream.awaited_version().filter(|version| *version > scanned);
-        self.waiting.extend(entry.awaits.map(|version| (version, id)));
+        let awaits = entry.stream.awaited_version().filter(|version| *version > scanned);
+        refile(&mut self.waiting, id, &mut entry.awaits, awaits);
+        refile(&mut self.needs, id, &mut entry.needs, entry.stream.needed_version());
+    }
+}
+
+/// Moves the stream `id` in `set` from the version `filed` to `version`.
+fn refile(set: &mut BTreeSet<(u64, u64)>, id: u64, filed: &mut Option<u64>, version: Option<u64>) {
+    if *filed != version {
+        std::mem::replace(filed, version).inspect(|old| _ = set.remove(&(*old, id)));
+        set.extend(version.map(|version| (version, id)));
     }
 }
 

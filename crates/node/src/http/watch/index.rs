@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::mem;
 
 use bytes::Bytes;
-use netbelt_protocols::kv::changes::{Changes, Gone};
 use netbelt_protocols::kv::txn::Span;
+use netbelt_protocols::kv::{Gone, Proof, Store};
 use netbelt_protocols::mutant;
 
 /// A group remembers this many runs of versions. Older runs are merged, so a watcher that is further behind reads steps that do not match.
@@ -33,18 +33,39 @@ pub(in crate::http) struct Group {
     runs: VecDeque<(u64, u64)>,
 }
 
+/// What a member of a group does next.
+pub(in crate::http) enum Next {
+    /// It reads this inclusive range of versions.
+    Run(u64, u64),
+    /// It has all scanned changes.
+    Idle,
+    /// It is below the history, and needs more work to prove that it has missed nothing.
+    Unproven,
+    Gone(Gone),
+}
+
 impl Group {
     pub(in crate::http) const fn is_shared(&self) -> bool {
         self.members > 1
     }
 
-    /// Returns the versions that a member reads next, if it has all changes up to `after`. `None` means that it has all scanned changes.
-    pub(in crate::http) fn next_run(&self, changes: &Changes, after: u64) -> Result<Option<(u64, u64)>, Gone> {
-        let base = changes.base_version();
-        if after < base && !mutant!("watch_skips_lost_changes") {
-            return Err(Gone { oldest: base + 1 });
+    /// Returns what a member of `span` does next, if it has all changes up to `after`.
+    pub(in crate::http) fn next(
+        &self,
+        (store, scanned): (&Store, u64),
+        (span, after): (&Span, u64),
+        proof: &mut Option<Proof>,
+        work: &mut usize,
+    ) -> Next {
+        let (mut run, kept) = (self.run_from(after.saturating_add(1)), store.changes().kept_version());
+        if let Some((first, _)) = run.filter(|(first, _)| *first <= kept) {
+            match store.prove_unchanged(span, first - 1, proof, work) {
+                Ok(None) => return Next::Unproven,
+                Err(gone) if !mutant!("watch_skips_lost_changes") => return Next::Gone(gone),
+                Ok(Some(_)) | Err(_) => run = self.run_from(kept.min(scanned) + 1),
+            }
         }
-        Ok(self.run_from(after.max(base).saturating_add(1)))
+        run.map_or(Next::Idle, |(first, last)| Next::Run(first, last))
     }
 
     /// Returns the first run of versions from `version` on that may have changed the span.
@@ -71,7 +92,7 @@ impl Index {
     }
 
     /// Adds a member that is not idle. The versions up to `scanned` are unknown to a new group.
-    pub(in crate::http) fn join(&mut self, span: &Span, scanned: u64) {
+    pub(super) fn join(&mut self, span: &Span, scanned: u64) {
         let anchor = anchor(span);
         let groups = self.anchors.entry(anchor.clone()).or_default();
         if groups.is_empty() {

@@ -12,4 +12,4 @@ mod index;
 
 pub(super) use engine::{Engine, Follower};
 pub(super) use hub::{Allowance, Hub, ROUND_WORK, Registry, Served, Stream, Turn};
-pub(super) use index::Group;
+pub(super) use index::{Group, Next};

@@ -31,6 +31,8 @@ pub struct Config {
     pub snapshot_every: u64,
     /// The limit of the store, instead of the one that follows from the memory.
     pub max_data: Option<u64>,
+    /// Likewise for the history.
+    pub max_history: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug)]

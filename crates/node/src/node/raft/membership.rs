@@ -73,13 +73,16 @@ pub(super) async fn learn_cluster(node: Handle<Replicated<impl Application>>, me
     }
 }
 
-/// Marks the data directory once the store has switched. Until then, the previous release can still open it.
+/// Marks the data directory after each switch of the store. Until then, the previous release can still open it.
 pub(super) async fn record_switch(node: Handle<Replicated<impl Served>>, dir: PathBuf) {
-    let switched = node.until(|machine| machine.application().figures().is_switched.then_some(()));
-    if switched.await.is_ok()
-        && let Err(error) = data_dir::mark_switched(&dir)
-    {
-        tracing::warn!("{error}"); // an older netbelt still rejects the log, and the next start tries again
+    let mut marked = data_dir::FORMAT;
+    while marked < STORE_FORMAT {
+        let newer = node.until(move |machine| machine.application().figures().format.filter(|format| *format > marked));
+        let Ok(format) = newer.await else { return };
+        if let Err(error) = data_dir::raise_format(&dir, format) {
+            tracing::warn!("{error}"); // an older netbelt still rejects the log, and the next start tries again
+        }
+        marked = format;
     }
 }
 

@@ -36,11 +36,10 @@ pub(crate) const RECORDS: RecordKind<Record> = RecordKind {
 
 pub type Notify = Arc<dyn Fn(Notice) + Send + Sync>;
 
-/// Adds the keys of a large delete, which stay in the history until the next write.
+/// Adds the keys of a large delete, which stay in memory until the next write, and until the watchers have them.
 fn usage_with_deleted(machine: &Replicated<impl Served>, quota: &Quota) -> Usage {
     let mut usage = usage(machine, quota);
-    let limit = Budget::of_process().limits(usage.max_data_bytes).history;
-    usage.data_bytes += machine.application().figures().history_bytes.saturating_sub(limit);
+    usage.data_bytes += machine.application().figures().history.map_or(0, |history| history.excess());
     usage
 }
 
@@ -64,11 +63,14 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     let mut dir = site.open_data_dir(PROTOCOL, &config.first_members())?;
     let (mut log, mut machine, known) =
         loading::serve_during(&site, || recovery::recover::<A>(&site, &config, &mut dir))?;
-    machine.set_limits(Budget::of_process().limits(u64::MAX));
     if config.has_fixed_timeout {
         machine.fix_timeouts();
     }
-    let quota = service.is_none().then(|| Arc::new(Quota::open(site.id, config.max_data, dir.path())));
+    let quota = service
+        .is_none()
+        .then(|| Arc::new(Quota::open(site.id, config.max_data, dir.path()).with_max_history(config.max_history)));
+    let own_limits = Budget::of_process().limits(u64::MAX);
+    machine.set_limits(quota.as_ref().map_or(own_limits, |quota| quota.limits(usage(&machine, quota).max_data_bytes)));
     let reserve = reserve(&mut log, machine.application().snapshot_bytes());
     let path = quota.as_ref().map(|_| dir.path().to_owned());
     let (writer, disk) = start_writer(log, Some(&known), RECORDS, (dir, released))?;

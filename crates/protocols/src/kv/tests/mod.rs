@@ -1,6 +1,9 @@
 //! Tests of the key-value state, its read views and its snapshots, including property tests with random writes.
 
+mod locks;
 mod requests;
+mod restores;
+mod room;
 mod skips;
 
 use bytes::Bytes;
@@ -313,7 +316,7 @@ fn snapshot_in_newer_format_is_rejected() {
     bytes[0] = FORMAT + 1;
     let error = restore([Bytes::from(bytes)]).unwrap_err();
     assert_eq!(error, SnapshotError::Format(FORMAT + 1));
-    assert!(error.to_string().contains("format 4") && error.to_string().contains("format 3"), "{error}");
+    assert!(error.to_string().contains("format 5") && error.to_string().contains("format 4"), "{error}");
 }
 
 #[test]

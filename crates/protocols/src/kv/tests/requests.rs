@@ -18,13 +18,13 @@ use crate::wire::testing::encoded;
 
 const TTL: Duration = Duration::from_secs(1);
 
-fn switched() -> State {
+pub(super) fn switched() -> State {
     let mut state = State::default();
     run(&mut state, &Request::Switch);
     state
 }
 
-fn run(state: &mut State, request: &Request) -> Reply {
+pub(super) fn run(state: &mut State, request: &Request) -> Reply {
     if request.is_read() { state.read(request) } else { run_as(state, None, request).unwrap() }
 }
 
@@ -39,23 +39,23 @@ fn branch(ops: impl IntoIterator<Item = Op>) -> Txn {
     Txn { success: ops.into_iter().collect(), ..Txn::default() }
 }
 
-fn txn(ops: impl IntoIterator<Item = Op>) -> Request {
+pub(super) fn txn(ops: impl IntoIterator<Item = Op>) -> Request {
     Request::Txn(branch(ops))
 }
 
-fn put(key: &str) -> Op {
+pub(super) fn put(key: &str) -> Op {
     put_for(key, Lifetime::Unlimited)
 }
 
-fn put_for(key: &str, lifetime: Lifetime) -> Op {
+pub(super) fn put_for(key: &str, lifetime: Lifetime) -> Op {
     Op::Put(Put { lifetime, ..Put::new(key.to_owned().into(), "v".into()) })
 }
 
-fn put_bytes(key: &'static str, len: usize) -> Op {
+pub(super) fn put_bytes(key: &'static str, len: usize) -> Op {
     Op::Put(Put::new(key.into(), vec![0; len].into()))
 }
 
-fn delete(prefix: &'static str) -> Op {
+pub(super) fn delete(prefix: &'static str) -> Op {
     Op::Delete(Delete { span: Span::prefix(prefix.into()), previous: true })
 }
 
@@ -63,11 +63,11 @@ fn list(at: Option<u64>) -> Op {
     Op::Get(Get { at, ..Get::new(Span::prefix(Bytes::new())) })
 }
 
-fn lease(id: i64) -> LeaseId {
+pub(super) fn lease(id: i64) -> LeaseId {
     LeaseId::new(id).unwrap()
 }
 
-fn grant(id: i64) -> Request {
+pub(super) fn grant(id: i64) -> Request {
     Request::Grant { id: Some(lease(id)), ttl: TTL }
 }
 
@@ -200,16 +200,6 @@ fn results_share_the_limit_of_a_reply() {
 }
 
 #[test]
-fn full_store_accepts_only_requests_that_do_not_grow_it() {
-    let state = sample();
-    let exceeds = |request: Request| state.would_exceed(&request.encode(None).unwrap(), state.store().memory());
-    let with_ttl = |key| txn([put_for(key, Lifetime::Ttl(TTL))]);
-    assert_eq!([txn([put("x")]), txn([put_bytes("a", 2)]), with_ttl("a"), grant(2)].map(exceeds), [true; 4]);
-    let (keep_alive, revoke) = (Request::KeepAlive(vec![lease(1)]), Request::Revoke(lease(1)));
-    assert_eq!([txn([put("a")]), txn([delete("")]), keep_alive, revoke].map(exceeds), [false; 4]);
-}
-
-#[test]
 fn history_drops_whole_versions_and_keeps_the_newest() {
     let mut state = switched();
     run(&mut state, &txn([put("a"), put("b")]));
@@ -222,6 +212,52 @@ fn history_drops_whole_versions_and_keeps_the_newest() {
     run(&mut state, &txn([put("c")]));
     assert!(state.store.deleted.is_empty());
     assert_eq!(run(&mut state, &Request::Compact(1)), Reply::Done { version: 3 }, "although it is trimmed");
+}
+
+#[test]
+fn large_version_is_trimmed_and_freed_in_slices_and_not_while_it_is_held() {
+    let mut state = switched();
+    state.allow_holds(u64::MAX);
+    (0..3000)
+        .for_each(|number| drop(run(&mut state, &txn([Op::Put(Put::new(format!("{number}").into(), Bytes::new()))]))));
+    run(&mut state, &txn([delete("")]));
+    state.apply_entry(Entry::LimitHistory(0), false);
+    let (store, version) = (&mut state.store, 3001);
+    let hold = store.hold(version - 1);
+    store.put(version + 1, b"a", Bytes::new(), None);
+    assert_eq!([(); 3].map(|()| store.settle(&mut 1001)), [false, false, true]);
+    assert!(!store.has_chores() && store.changes().after(version - 1).is_err());
+    assert_eq!(store.changes().steps_from(version - 1, 0).unwrap().count(), 3001);
+    drop(hold);
+    assert!(store.has_chores());
+    store.tidy();
+    assert!(store.deleted.is_empty() && store.changes().trimmed_memory() == 0);
+}
+
+#[test]
+fn snapshot_of_format_4_has_each_value_once_and_the_trimmed_deletions() {
+    let mut state = switched();
+    for request in [Request::SwitchTo4, txn([put("a")]), txn([delete("a")]), txn([put_bytes("b", 100_000)])] {
+        run(&mut state, &request);
+    }
+    state.apply_entry(Entry::LimitHistory(0), false);
+    let chunks = snapshot(&mut state);
+    assert!(chunks.iter().map(Bytes::len).sum::<usize>() < 101_000);
+    let restored = restore(chunks).unwrap();
+    assert_eq!(restored, state);
+    let resume = |key: &'static str| restored.store().prove_unchanged(&Span::prefix(key.into()), 1, &mut None, &mut 9);
+    assert_eq!(["a", "b"].map(resume), [Err(Gone { oldest: 3 }), Ok(Some(2))]);
+}
+
+#[test]
+fn neither_hold_nor_proof_crosses_a_skip() {
+    let mut state = sample();
+    state.allow_holds(u64::MAX);
+    let _hold = state.store().hold(3);
+    state.apply_entry(Entry::Skip(10), false);
+    let store = state.store();
+    assert!(store.changes().steps_from(3, 0).is_err());
+    assert_eq!(store.prove_unchanged(&Span::Key("x".into()), 3, &mut None, &mut 9), Err(Gone { oldest: 10 }));
 }
 
 #[test]
@@ -263,13 +299,13 @@ fn lease_of_a_put_ends_with_its_key() {
 }
 
 #[test]
-fn backup_has_the_keys_that_had_no_lease_at_its_start() {
-    let mut state = sample();
-    let view = state.open_backup();
+fn backup_has_the_keys_and_leases_of_its_start_and_no_history() {
+    let (mut state, start) = (sample(), sample());
+    let view = state.open_backup(false);
     run(&mut state, &txn([put_for("a", Lifetime::Lease(lease(1))), put("c")]));
     let restored = restore(chunks(&mut state, view)).unwrap();
-    assert_eq!(keys(&restored), ["a"]);
-    assert!(!restored.is_switched() && history(&restored, 2).is_err());
+    assert!(restored.store().after(None).eq(start.store().after(None)));
+    assert!(restored.store().leases() == start.store().leases() && history(&restored, 2).is_err());
 }
 
 #[test]

@@ -5,13 +5,14 @@ use std::time::Duration;
 use super::{answer, leader, write};
 use crate::kv::entry::Entry;
 use crate::kv::leases::{LeaseId, MAX_TICK, TICK_INTERVAL};
-use crate::kv::request::{Reply, Request};
+use crate::kv::request::{OpResult, Read, Reply, Request};
+use crate::kv::txn::{Delete, Lifetime, Op, Span};
 use crate::kv::{EncodedRequest, Outcome, StoreNode};
 use crate::node_id::NodeId;
 use crate::protocol::Input;
 use crate::protocol::testing::{Bench, StepEffects};
 use crate::raft::{self, Append, AppendOutcome, Ballot, Body, Payload, Position, Round, Term};
-use crate::replicated::{Answer, Ask, Command, Message, RequestId, Timer};
+use crate::replicated::{Answer, Application, Ask, Command, Message, RequestId, Timer};
 
 const TTL: Duration = Duration::from_secs(1);
 
@@ -125,4 +126,34 @@ fn follower_answers_forwarded_write_from_its_own_log() {
     };
     let answered = bench.follow(Payload::Command(request)).events.into_iter().find_map(answer);
     assert_eq!(answered, Some(Ok(Answer::Reply(Reply::Outcome(Outcome::Set { version: 1 })))));
+}
+
+#[test]
+fn large_delete_delays_entries_and_reads_but_no_heartbeat() {
+    let mut bench = Bench::with_lease();
+    for number in 0..10_000 {
+        let set =
+            EncodedRequest::set(format!("a{number}").into(), "v".into(), Lifetime::Unlimited, None, None).unwrap();
+        bench.machine.state.apply(Entry::decode(set.into_bytes()).unwrap(), false);
+    }
+    let delete = Op::Delete(Delete { span: Span::prefix("a".into()), previous: false });
+    bench.ask(Request::Txn(delete.into()).encode(None).unwrap());
+    let command = |id, ask| Input::Requested(Command { id: RequestId(id), ask, timeout: 100 * TTL });
+    bench.step(command(100, Ask::Write(write(None))));
+    let mut events = bench.commit().events;
+    events.extend(bench.step(command(101, Ask::ReadStale(Read::Key("a9999".into())))).events);
+    events.extend(bench.step(command(102, Ask::Snapshot)).events);
+    assert!(events.is_empty() && !bench.machine.store().is_empty() && !bench.machine.raft().is_taking_snapshot());
+    assert_eq!(bench.fire(Timer::Raft(raft::Timer::Heartbeat)).sent.len(), 2);
+    while bench.machine.application().is_busy() {
+        events.extend(bench.fire(Timer::Deadline).events);
+    }
+    let replies: Vec<_> = events.into_iter().filter_map(answer).map(Result::unwrap).collect();
+    let results = Some(vec![OpResult::Delete { version: 10_001, deleted: 10_000, items: Vec::new(), more: false }]);
+    let deleted = Reply::Txn { version: 10_001, succeeded: true, results };
+    assert_eq!(
+        replies,
+        [deleted, Reply::Outcome(Outcome::Set { version: 10_002 }), Reply::Record(None)].map(Answer::Reply)
+    );
+    assert!(bench.machine.raft().is_taking_snapshot());
 }

@@ -420,9 +420,11 @@ fn leader_rejects_forwarded_write_that_exceeds_the_limit() {
     node.set_limits(Limits { data: 321, ..Limits::default() });
     let overloaded = Message::Forwarded { id: RequestId(7), term: Term(2), result: Forwarding::Overloaded };
     assert_eq!(receive(&mut node, forward(7, 2)), [overloaded]);
-    node.set_limits(Limits { data: 322, ..Limits::default() });
+    node.set_limits(Limits { data: 500, ..Limits::default() });
     assert_eq!(receive(&mut node, forward(8, 2)), []);
     assert_eq!(flush_and_count_entries(&mut node), 2);
+    let overloaded = Message::Forwarded { id: RequestId(9), term: Term(2), result: Forwarding::Overloaded };
+    assert_eq!(receive(&mut node, forward(9, 2)), [overloaded], "the write in flight counts");
 }
 
 #[test]

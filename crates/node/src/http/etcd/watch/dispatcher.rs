@@ -25,7 +25,7 @@ impl Dispatcher {
         let this = Arc::clone(&dispatcher);
         tokio::spawn(shutdown.run_until_cancelled_owned(async move {
             let (engine, machine) = (Arc::clone(&this.engine), node.machine.handle.clone());
-            let mut follower = Follower { engine, machine, changes_of: |machine| machine.changes(), published };
+            let mut follower = Follower { engine, machine, published };
             while follower.step(std::future::pending::<()>()).await.is_ok() {}
         }));
         dispatcher

@@ -8,6 +8,7 @@ use futures_util::FutureExt;
 use tokio::sync::Notify;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
 
+use super::page::Page;
 use super::stream::Stream;
 use crate::http::etcd::call::{Call, Receiver, Sender};
 use crate::http::etcd::messages::{ResponseHeader, WatchRequest, WatchResponse};
@@ -40,6 +41,9 @@ pub(in crate::http::etcd) fn serve(etcd: &Arc<Etcd>, call: Call) -> Reply {
             status = session.etcd.until_unavailable(fatal_outage) => status,
             () = session.responses.closed() => Status::OK,
         };
+        if session.etcd.node.shutdown.is_cancelled() || status == Status::OK {
+            session.send_positions();
+        }
         session.responses.finish(status);
     });
     reply
@@ -70,7 +74,7 @@ impl Session {
                         ticks.reset();
                     }
                     if is_open {
-                        self.submit(&batch).await;
+                        self.submit(&batch, bell).await?;
                     }
                 }
                 _ = ticks.tick(), if wants_progress => watches.with_hub(|hub| hub.notify_progress(self.id)),
@@ -80,27 +84,60 @@ impl Session {
         Err(Status::OK)
     }
 
-    async fn submit(&self, requests: &[WatchRequest]) {
+    async fn submit(&self, requests: &[WatchRequest], bell: &Notify) -> Result<(), Status> {
         let node = &self.etcd.node;
+        let creates = requests.iter().any(|request| request.create_request.is_some());
+        let mut hold = if creates { node.hold_history().await.ok() } else { None };
         // With a linearizable read, a watch "from now" never has an event that is older than the request, even on a node that is behind.
         // Without a leader the watch starts at the local version, as in etcd.
         let is_cut_off = node.outages.is_reported();
         let current = if is_cut_off { None } else { node.latest_version(READ_TIMEOUT).await.ok() };
-        let published = node.watchers.published_version();
-        let now = published.max(current.unwrap_or(0));
-        self.etcd
-            .watches
-            .engine
-            .with_hub(|hub| requests.iter().for_each(|one| hub.request(self.id, one, now, published)));
+        loop {
+            let published = node.watchers.published_version();
+            let now = published.max(current.unwrap_or(0));
+            let is_accepted = self.etcd.watches.engine.with_hub(|hub| {
+                let accepts = hub.accepts_requests(self.id);
+                if accepts {
+                    requests.iter().for_each(|one| hub.request(self.id, one, now, published));
+                    hold.take().into_iter().for_each(|hold| hub.adopt(hold));
+                }
+                accepts
+            });
+            if is_accepted {
+                return Ok(());
+            }
+            bell.notified().await;
+            self.send().await?;
+        }
+    }
+
+    fn fill_headers<'a>(&self, responses: impl IntoIterator<Item = &'a mut WatchResponse>) {
+        let node = self.etcd.header(0);
+        for header in responses.into_iter().flat_map(|response| &mut response.header) {
+            *header = ResponseHeader { revision: header.revision, ..node };
+        }
+    }
+
+    fn send_positions(&self) {
+        let mut responses = self.etcd.watches.engine.with_hub(|hub| hub.take_farewell(self.id));
+        if !responses.is_empty() {
+            self.fill_headers(&mut responses);
+            self.responses.send_last(&responses);
+        }
     }
 
     async fn send(&self) -> Result<(), Status> {
         let watches = &self.etcd.watches.engine;
-        let mut page = watches.with_hub(|hub| hub.take(self.id));
-        let node = self.etcd.header(0);
-        for header in page.iter_mut().flat_map(|response| &mut response.header) {
-            *header = ResponseHeader { revision: header.revision, ..node };
+        let Page { mut responses, mut piece, is_broken } = watches.with_hub(|hub| hub.take(self.id));
+        if is_broken {
+            return Err(too_slow());
         }
+        self.fill_headers(responses.iter_mut().chain(piece.as_mut().map(|piece| &mut piece.response)));
+        let sending = async {
+            self.responses.send_all(&responses).await?;
+            let Some(piece) = &piece else { return Ok(()) };
+            self.responses.send_encoded(|encoding| piece.encode(encoding)).await
+        };
         let evicted = async {
             sleep(SLOW_CLIENT).await;
             while !watches.with_hub(|hub| hub.is_short_of_memory()) {
@@ -109,12 +146,16 @@ impl Session {
         };
         tokio::select! {
             biased;
-            sent = self.responses.send_all(&page) => sent.map_err(|_| Status::OK)?,
-            () = evicted => return Err(Status::new(Code::Unavailable, "the client reads its events too slowly")),
+            sent = sending => sent.map_err(|_| Status::OK)?,
+            () = evicted => return Err(too_slow()),
         }
         watches.with_hub(|hub| hub.sent(self.id));
         Ok(())
     }
+}
+
+fn too_slow() -> Status {
+    Status::new(Code::Unavailable, "the client reads its events too slowly")
 }
 
 impl Drop for Session {

@@ -10,12 +10,15 @@ use proptest::prelude::*;
 use tokio::time::Instant;
 
 use super::stream::Stream;
+use super::watcher::LARGE_BYTES;
 use crate::http::etcd::convert::{revision, span};
+use crate::http::etcd::framing::Encoding;
 use crate::http::etcd::messages::{
     EventType, FilterType, WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
 };
+use crate::http::etcd::streams::frame;
+use crate::http::etcd::wire::Message;
 use crate::http::watch::{Hub, ROUND_WORK};
-use crate::net::budget::Budget;
 
 /// A store whose changes are published at once, and a hub with the streams 1 and 2.
 struct Node {
@@ -90,6 +93,20 @@ impl Node {
         self.apply(Request::Compact(revision - 1));
     }
 
+    /// Trims all versions but the newest, and lets holds use `data_limit`.
+    fn shorten_history(&mut self, data_limit: u64) {
+        self.state.allow_holds(data_limit);
+        self.state.apply_entry(Entry::LimitHistory(0), false);
+    }
+
+    /// Writes the keys `k/0` and so on.
+    fn fill(&mut self, count: usize, value: &Bytes) {
+        let numbers: Vec<_> = (0..count).collect();
+        for chunk in numbers.chunks(128) {
+            self.write(chunk.iter().map(|number| put(&format!("k/{number}"), value.clone())));
+        }
+    }
+
     fn version(&self) -> u64 {
         self.state.store().version()
     }
@@ -111,13 +128,14 @@ impl Node {
     }
 
     fn round(&mut self) {
-        self.hub.round(self.state.store().changes(), self.version(), Instant::now());
+        self.hub.round(self.state.store(), self.version(), Instant::now());
     }
 
     fn page(&mut self, stream: u64) -> Vec<WatchResponse> {
         let page = self.hub.take(stream);
         self.hub.sent(stream);
-        page
+        assert!(page.piece.is_none() && !page.is_broken);
+        page.responses
     }
 
     fn drain(&mut self, stream: u64) -> Vec<WatchResponse> {
@@ -177,7 +195,7 @@ fn unpublished_change_is_not_sent() {
     let mut node = Node::new();
     node.create(1, all(0));
     node.put(&["a", "b"]);
-    node.hub.round(node.state.store().changes(), 1, Instant::now());
+    node.hub.round(node.state.store(), 1, Instant::now());
     assert_eq!(node.page(1).iter().map(show).collect::<Vec<_>>(), ["0: created", "0: a@2"]);
 }
 
@@ -270,14 +288,129 @@ fn large_revision_is_whole_or_in_fragments() {
     assert_eq!(node.read()[2..], ["0: -a@5 -b@5 -c@5", "1: -a@5 -b@5 ...", "1: -c@5"]);
 }
 
-#[test]
-fn revision_beyond_the_memory_limit_counts_as_compacted() {
-    let (mut node, value) = (Node::new(), Bytes::from(vec![0; 1 << 20]));
-    (0..Budget::of_process().results().div_ceil(1 << 20))
-        .for_each(|number| node.write([put(&number.to_string(), value.clone())]));
-    node.create(1, WatchCreateRequest { prev_kv: true, ..all(0) });
+/// Returns a node whose only watcher is about to get a revision with 8 large events.
+fn before_large_revision(fragment: bool) -> Node {
+    let mut node = Node::new();
+    node.fill(8, &vec![0; LARGE_BYTES / 7].into());
+    node.create(1, WatchCreateRequest { prev_kv: true, fragment, watch_id: 5, ..all(0) });
+    node.read();
     node.write([delete("")]);
-    assert_eq!(node.read()[1..], [format!("0: compacted {}", revision(node.version()) + 1)]);
+    node
+}
+
+#[test]
+fn pieces_of_a_large_revision_form_one_message() {
+    let (mut node, mut pieces) = (before_large_revision(false), Vec::new());
+    while node.hub.has_work(node.version()) {
+        node.round();
+        let is_within = !node.hub.accepts_requests(1) && node.hub.take_farewell(1).is_empty();
+        let piece = node.hub.take(1).piece;
+        assert_eq!(piece.is_some(), is_within);
+        pieces.extend(piece);
+        node.hub.sent(1);
+    }
+    let [grpc, json] = [Encoding::Grpc, Encoding::Json]
+        .map(|encoding| pieces.iter().map(|piece| piece.encode(encoding)).collect::<Vec<_>>().concat());
+    let whole = WatchResponse::decode(grpc[5..].to_vec().into()).unwrap();
+    assert_eq!((pieces.len(), whole.events.len(), whole.watch_id), (8, 8, 5));
+    assert!(json == format!("{{\"result\":{}}}\n", whole.to_json()).as_bytes() && grpc == frame(&[whole]));
+}
+
+#[test]
+fn only_the_last_fragment_of_a_large_revision_ends_it() {
+    let expected = (0..8).map(|number| format!("5: -k/{number}@3{}", if number < 7 { " ..." } else { "" }));
+    assert_eq!(before_large_revision(true).read(), expected.collect::<Vec<_>>());
+}
+
+#[test]
+fn stream_breaks_if_the_rest_of_a_revision_is_freed() {
+    let mut node = before_large_revision(false);
+    while node.hub.take(1).piece.is_none() {
+        node.round();
+    }
+    node.hub.sent(1);
+    node.shorten_history(0);
+    node.put(&["a"]);
+    node.round();
+    assert!(node.hub.take(1).is_broken);
+}
+
+#[test]
+fn large_delete_reaches_its_watchers_in_short_rounds_and_cancels_no_other() {
+    let (mut node, count) = (Node::new(), ROUND_WORK + 1000);
+    node.fill(count, &Bytes::new());
+    node.shorten_history(1 << 30);
+    [watch("a", "", 0), watch("k/9999", "", 0)].into_iter().for_each(|request| node.create(1, request));
+    node.read();
+    let deleted_at = revision(node.version() + 1);
+    node.write([delete("k/")]);
+    node.put(&["b", "a"]);
+    node.round();
+    assert!(node.page(1).is_empty());
+    node.create(2, WatchCreateRequest { fragment: true, ..watch("k/0", "k/2", deleted_at) });
+    assert_eq!(node.read(), [format!("0: a@{}", deleted_at + 2), format!("1: -k/9999@{deleted_at}")]);
+    let expected = (0..count).filter(|number| number.to_string().as_str() < "2").count();
+    assert_eq!(node.drain(2).iter().map(|response| response.events.len()).sum::<usize>(), expected);
+}
+
+#[test]
+fn compaction_cancels_new_watchers_but_none_that_keeps_up() {
+    let mut node = Node::new();
+    node.state.allow_holds(1 << 20);
+    node.create(1, watch("a", "", 0));
+    node.read();
+    node.put(&["a", "a", "b"]);
+    node.compact(4);
+    [watch("a", "", 3), watch("c", "", 3)].into_iter().for_each(|request| node.create(1, request));
+    assert_eq!(node.read()[2..], ["0: a@2 a@3", "1: compacted 4", "2: compacted 4"]);
+}
+
+#[test]
+fn stuck_stream_holds_only_the_free_memory() {
+    let (mut node, value) = (Node::new(), Bytes::from(vec![0; 1000]));
+    node.shorten_history(20_000);
+    [1, 2].into_iter().for_each(|stream| node.create(stream, watch("a", "", 0)));
+    node.read();
+    for version in 1..50 {
+        node.write([put("a", value.clone())]);
+        assert_eq!(node.read(), [format!("0: a@{}", revision(version))]);
+        assert!(node.state.store().changes().trimmed_memory() < 20_000);
+    }
+    assert_eq!(node.drain(2).iter().map(show).collect::<Vec<_>>(), ["0: created", "0: compacted 50"]);
+}
+
+#[test]
+fn watcher_resumes_below_the_history_only_if_its_range_is_unchanged() {
+    let mut node = Node::new();
+    node.fill(ROUND_WORK + 1000, &Bytes::new());
+    node.put(&["deleted/1", "quiet", "written"]);
+    node.shorten_history(0);
+    let start = revision(node.version() + 1);
+    node.write([delete("deleted/"), put("written", "2")]);
+    node.put(&["z", "quiet"]);
+    let ranges = [("absent", ""), ("quiet", ""), ("k/", "k0"), ("deleted/", "deleted0"), ("written", "")];
+    ranges.into_iter().for_each(|(key, end)| node.create(1, watch(key, end, start)));
+    let last = start + 2;
+    assert_eq!(
+        node.read()[5..],
+        [format!("1: quiet@{last}"), format!("3: compacted {last}"), format!("4: compacted {last}")]
+    );
+}
+
+#[test]
+fn farewell_has_the_position_of_idle_watchers_unless_a_page_is_unsent() {
+    let mut node = Node::new();
+    [watch("a", "", 0), watch("b", "", 0), watch("c", "", 9)].into_iter().for_each(|request| node.create(1, request));
+    node.read();
+    node.put(&["a"]);
+    node.round();
+    node.put(&["b"]);
+    node.round();
+    assert_eq!(node.hub.take_farewell(1).iter().map(show).collect::<Vec<_>>(), ["0: a@2", "0: progress 3"]);
+    node.hub.sent(1);
+    node.round();
+    node.hub.take(1);
+    assert!(node.hub.take_farewell(1).is_empty());
 }
 
 #[test]
@@ -332,6 +465,8 @@ enum Action {
     /// The start is relative to the current revision.
     Create(WatchCreateRequest, i64),
     Compact(u64),
+    /// The limits of the history and of the data.
+    Limit(u64, u64),
     Progress,
     Round,
     Read,
@@ -346,6 +481,7 @@ fn action() -> impl Strategy<Value = Action> {
         8 => key().prop_map(|key| Action::Write(vec![delete(key)])),
         4 => (key(), end, -20..5_i64).prop_map(|(key, end, start)| Action::Create(watch(key, end, 0), start)),
         1 => (0..60_u64).prop_map(Action::Compact),
+        1 => (0..3000_u64, 0..6000_u64).prop_map(|(history, data)| Action::Limit(history, data)),
         4 => Just(Action::Progress),
         16 => Just(Action::Round),
         8 => Just(Action::Read),
@@ -369,6 +505,10 @@ proptest! {
                     node.create(1, WatchCreateRequest { start_revision, ..request });
                 }
                 Action::Compact(back) => node.apply(Request::Compact(before.saturating_sub(back))),
+                Action::Limit(history, data) => {
+                    node.state.allow_holds(data);
+                    node.state.apply_entry(Entry::LimitHistory(history), false);
+                }
                 Action::Progress => node.request_progress(),
                 Action::Round => node.round(),
                 Action::Read => responses.extend(node.page(1)),

@@ -15,8 +15,8 @@ use netbelt_base::file_lock::LockedFile;
 
 /// The format of a new data directory.
 pub const FORMAT: u32 = 2;
-/// The format of a raft-node's directory once its store has switched.
-pub(crate) const STORE_FORMAT: u32 = 3;
+/// The newest format of a raft-node's directory, to which its store switches.
+pub(crate) const STORE_FORMAT: u32 = 4;
 
 /// The file that a process locks while it uses the directory.
 pub(super) const LOCK: &str = "LOCK";

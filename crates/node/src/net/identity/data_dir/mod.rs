@@ -19,7 +19,7 @@
 //! `format` is the version of the whole directory. Increase it whenever the possible content of any file changes. A program that finds an
 //! older format updates `format` durably before it writes anything else. An older program can therefore detect from netbelt.json alone that
 //! it is too old. The fields `netbelt` and `protocol` hold the program version and peer protocol version that last wrote the directory.
-//! Format 1 has neither field. Only raft-node has format 3, from the switch of its store on.
+//! Format 1 has neither field. Only raft-node has formats 3 and 4, from the switches of its store on.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -30,11 +30,14 @@ use super::random_id::RandomId;
 use crate::net::private;
 use netbelt_base::file_lock::LockedFile;
 
+mod fresh;
 mod identity;
 mod remains;
 mod replacement;
 
 pub use files::{DataDirError, VERSION};
+#[doc(hidden)]
+pub use fresh::Fresh;
 pub use identity::FORMAT;
 pub(crate) use identity::STORE_FORMAT;
 pub use remains::Remains;
@@ -162,10 +165,10 @@ impl DataDir {
     }
 }
 
-/// Raises the format of the directory `path`, which this process has locked, to [`STORE_FORMAT`].
-pub(crate) fn mark_switched(path: &Path) -> Result<(), DataDirError> {
-    let older = Identity::read(path)?.filter(|identity| identity.format < STORE_FORMAT);
-    older.map_or(Ok(()), |identity| Identity { format: STORE_FORMAT, ..identity }.write(path))
+/// Raises the format of the directory `path`, which this process has locked.
+pub(crate) fn raise_format(path: &Path, format: u32) -> Result<(), DataDirError> {
+    let older = Identity::read(path)?.filter(|identity| identity.format < format);
+    older.map_or(Ok(()), |identity| Identity { format, ..identity }.write(path))
 }
 
 /// Returns the name of the node that owns the data directory `path`. Works even while that node is running.
@@ -247,8 +250,8 @@ mod tests {
     #[test]
     fn newer_or_damaged_identity_file_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
-        fs::write(dir.path().join(IDENTITY), r#"{"format":4,"whatever":"it holds"}"#).unwrap();
-        assert!(matches!(open(dir.path()), Err(DataDirError::Newer { format: 4, .. })));
+        fs::write(dir.path().join(IDENTITY), r#"{"format":5,"whatever":"it holds"}"#).unwrap();
+        assert!(matches!(open(dir.path()), Err(DataDirError::Newer { format: 5, .. })));
         for damaged in ["{", "", r#"{"format":1}"#] {
             fs::write(dir.path().join(IDENTITY), damaged).unwrap();
             assert!(matches!(open(dir.path()), Err(DataDirError::Damaged { .. })), "{damaged}");

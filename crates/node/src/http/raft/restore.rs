@@ -1,0 +1,41 @@
+//! `POST /restore` takes one request of a [staged restore](netbelt_protocols::kv::staging), in its binary encoding.
+
+use hyper::body::Incoming;
+use hyper::{Request, StatusCode};
+use netbelt_protocols::kv::request::{Reply as StoreReply, Request as StoreRequest};
+use netbelt_protocols::kv::room::ceiling;
+use netbelt_protocols::kv::staging::{Restore, Summary};
+use serde_json::json;
+
+use super::answers::Accepted;
+use super::store::{Call, StoreApi};
+use super::switch;
+use crate::http::reply::{self, Refusal, Reply};
+use crate::http::request::Parameters;
+
+pub(super) async fn step(node: &StoreApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
+    let (head, body) = request.into_parts();
+    let call = Call::of(&Parameters::parse(head.uri.query(), &["timeout"])?, &head.headers)?;
+    let (body, _reservation) = node.memory.body(body).await?;
+    let restore = Restore::decode(body).map_err(|error| {
+        Refusal::bad_request(&format!("the body is no part of a restore: {error}. Use raft-ctl restore"))
+    })?;
+    switch::wait(node, 4, call.timeout).await?;
+    if let Restore::Begin { plan, .. } = &restore {
+        node.latest_version(call.timeout).await?; // this node may not have applied an alarm yet
+        let info = node.info.clone();
+        let usage = node.machine.inspect(move |machine| info.usage(machine)).await?;
+        if let Some(usage) =
+            usage.filter(|usage| plan.memory > ceiling(usage.max_data_bytes) || usage.max_data_bytes == 0)
+        {
+            return Err(usage.refusal());
+        }
+    }
+    let body = match node.execute(StoreRequest::Restore(restore), call).await?.accepted()? {
+        StoreReply::Restored { version, summary: Summary { written, deleted, kept } } => {
+            json!({ "version": version, "written": written, "deleted": deleted, "kept": kept })
+        }
+        reply => json!({ "version": reply.version() }),
+    };
+    Ok(reply::json(StatusCode::OK, &body))
+}

@@ -1,0 +1,77 @@
+//! Creates a data directory from a log that is written first. The identity file comes last, so no node opens a part of the log.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use super::identity::{FileId, Identity, LOCK, STORE_FORMAT, lock};
+use super::replacement::LOG;
+use crate::net::identity::files::{DataDirError, VERSION, create_durably, io_error, sync};
+use crate::net::identity::random_id::RandomId;
+use netbelt_base::file_lock::LockedFile;
+
+/// A file that exists from before the log until after the identity file.
+const UNFINISHED: &str = "unfinished-restore";
+
+/// A directory without data, which this process has locked.
+#[derive(Debug)]
+pub struct Fresh {
+    path: PathBuf,
+    _lock: LockedFile,
+}
+
+impl Fresh {
+    /// Creates the directory if it is missing, and removes the log of an interrupted attempt. Returns `None` if it has any other file.
+    pub fn take(path: &Path) -> Result<Option<Self>, DataDirError> {
+        let is_free = || {
+            let leftovers = if Self::is_unfinished(path) { &[UNFINISHED, LOG, "netbelt.json.tmp"][..] } else { &[] };
+            let is_ours =
+                |name: std::ffi::OsString| [LOCK, "lost+found"].iter().chain(leftovers).any(|ours| name == *ours);
+            fs::read_dir(path)?
+                .try_fold(true, |is_free, entry| entry.map(|entry| is_free && is_ours(entry.file_name())))
+        };
+        create_durably(path)?;
+        if !is_free().map_err(io_error("list", path))? {
+            return Ok(None);
+        }
+        let fresh = Self { path: path.to_owned(), _lock: lock(path, false)? };
+        // A node may have used the directory between the listing and the lock.
+        if !is_free().map_err(io_error("list", path))? {
+            return Ok(None);
+        }
+        fs::write(path.join(UNFINISHED), "").map_err(io_error("write to", path))?;
+        sync(path)?;
+        match fs::remove_dir_all(fresh.log()) {
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(io_error("remove", &fresh.log())(error)),
+            Ok(()) | Err(_) => Ok(Some(fresh)),
+        }
+    }
+
+    /// Returns true if a restore into `path` has begun, and has not finished.
+    pub fn is_unfinished(path: &Path) -> bool {
+        path.join(UNFINISHED).exists()
+    }
+
+    pub fn log(&self) -> PathBuf {
+        self.path.join(LOG)
+    }
+
+    /// Makes the directory that of the raft-node `id`. The log defines the members.
+    pub fn finish(self, id: &str, incarnation: RandomId, protocol: u32) -> Result<(), DataDirError> {
+        sync(&self.path)?;
+        let mut identity = Identity {
+            format: STORE_FORMAT,
+            protocol,
+            netbelt: VERSION.to_owned(),
+            tool: "raft-node".to_owned(),
+            id: id.to_owned(),
+            incarnation,
+            file: FileId { inode: 0, born: None },
+            members: BTreeMap::new(),
+            founding: false,
+        };
+        identity.write(&self.path)?;
+        fs::remove_file(self.path.join(UNFINISHED)).map_err(io_error("write to", &self.path))
+    }
+}

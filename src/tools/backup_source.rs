@@ -1,0 +1,39 @@
+//! Opens a backup for reading.
+
+use std::fs::File;
+use std::io::{self, IsTerminal, Read};
+use std::os::unix::fs::FileTypeExt;
+use std::path::Path;
+
+use crate::command::{Failure, OrFail, stdio};
+use netbelt_base::threads;
+use netbelt_node::admin::backup::Backup;
+
+/// Opens a file, or stdin for `-`. Stdin and pipes are first copied to a temporary file, because they can be read only once.
+pub(super) async fn open(path: &Path) -> Result<Backup, Failure> {
+    if path.as_os_str() == "-" {
+        if io::stdin().is_terminal() {
+            return Err(Failure::usage("cannot read a backup from a terminal. Name a file, or use a pipe"));
+        }
+        return copy_to_temp_file("stdin".to_owned(), stdio::Blocking(io::stdin())).await;
+    }
+    let name = path.display().to_string();
+    let opened = File::open(path).and_then(|file| Ok((file.metadata()?.file_type(), file)));
+    match opened.or_local(|| format!("cannot read the backup {name}"))? {
+        (kind, file) if kind.is_file() => Ok(Backup::new(name, file)),
+        (kind, file) if kind.is_fifo() => copy_to_temp_file(name, file).await,
+        _ => Err(Failure::usage(format!("{name} is neither a file nor a pipe"))),
+    }
+}
+
+async fn copy_to_temp_file(name: String, mut from: impl Read + Send + 'static) -> Result<Backup, Failure> {
+    tracing::debug!("reading the backup from {name}");
+    // Copy on another thread, so that the runtime's thread can still handle signals.
+    let kept = threads::blocking("backup", move || {
+        let mut file = tempfile::tempfile()?;
+        io::copy(&mut from, &mut file).map(|_| file)
+    });
+    let what = format!("cannot store the backup from {name} in {}", std::env::temp_dir().display());
+    let kept = kept.await.or_local(|| what).map_err(|failure| failure.remedy(". Set TMPDIR to another directory"));
+    Ok(Backup::new(name, kept?))
+}

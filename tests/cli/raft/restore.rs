@@ -1,0 +1,201 @@
+//! Tests that a restore has everything and is whole or not at all, and of `raft-node restore` and `raft-ctl verify`.
+
+use std::fs;
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::path::Path;
+use std::process::Command;
+use std::sync::mpsc;
+
+use netbelt::kv::backup;
+use serde_json::{Value, json};
+
+use crate::common::http::{Http, listing};
+use crate::common::{Process, ProcessResult, TestNode, data_dir, eventually, node_in, raft_ctl, raft_node, run};
+
+fn ctl_at(addr: SocketAddr, arguments: &[&str]) -> Command {
+    let mut command = raft_ctl();
+    command.args(["--nodes", &addr.to_string(), "--timeout", "60s"]).args(arguments);
+    command
+}
+
+fn ctl(node: &TestNode, arguments: &[&str]) -> ProcessResult {
+    run(ctl_at(node.addr, arguments))
+}
+
+fn back_up(node: &TestNode, dir: &Path) -> String {
+    let file = dir.join("backup").to_str().unwrap().to_owned();
+    ctl(node, &["snapshot", "--out", &file]).expect(0);
+    file
+}
+
+fn restore_offline(file: &str, dir: &Path) -> ProcessResult {
+    let mut command = raft_node();
+    command.args(["restore", file, "--id", "n1", "--data-dir"]).arg(dir.join("n1"));
+    run(command)
+}
+
+/// Returns the key, the count of writes and the lease of each key, in the order of creation.
+fn records(node: &TestNode) -> Vec<Value> {
+    let mut found = node.request("POST", "/txn", r#"{"then":[{"get":{"prefix":""}}]}"#).expect(200).json();
+    let items = found["results"][0]["get"]["items"].as_array_mut().unwrap();
+    items.sort_by_key(|item| item["created"].as_u64());
+    items.iter().map(|item| json!([item["key"], item["value"], item["writes"], item["lease"]])).collect()
+}
+
+#[test]
+fn both_restores_keep_leases_counts_and_order() {
+    let dirs = [data_dir(), data_dir(), data_dir()];
+    let source = TestNode::alone(dirs[0].path());
+    let lease = ctl(&source, &["lease", "grant", "1h"]).expect(0).stdout.trim().to_owned();
+    for arguments in [&["z", "1"][..], &["m", "2", "--lease", &lease], &["a", "3", "--ttl", "30days"], &["z", "4"]] {
+        ctl(&source, &[&["set"], arguments].concat()).expect(0);
+    }
+    let remaining = |node: &TestNode| node.get(&format!("/leases/{lease}")).json()["remaining_ms"].as_u64().unwrap();
+    let before = eventually("a tick", || Some(remaining(&source)).filter(|left| *left < 3_600_000).ok_or("none"));
+    let file = back_up(&source, dirs[0].path());
+    let shown = ctl(&source, &["verify", &file, "--json"]).expect(0).json();
+    assert_eq!([&shown["keys"], &shown["leases"], &shown["stale"]], [&json!(3), &json!(2), &json!(false)]);
+    assert_eq!(shown["dataBytes"], source.get("/status").json()["dataBytes"]);
+
+    let online = TestNode::alone(dirs[1].path());
+    ctl(&online, &["restore", &file]).expect(0);
+    restore_offline(&file, dirs[2].path()).expect(0);
+    let offline = TestNode::alone(dirs[2].path());
+    let mut join = node_in(dirs[2].path(), "n2");
+    join.args(["--join", &offline.addr.to_string()]);
+    let joined = TestNode::start(join);
+    joined.wait_healthy();
+    assert_eq!(records(&source)[..2], [json!(["z", "4", 2, null]), json!(["m", "2", 1, lease])]);
+    for node in [&online, &offline, &joined] {
+        assert_eq!(records(node), records(&source));
+        assert!((3_000_000..=before).contains(&remaining(node)));
+        assert!(listing(node.addr, "").unwrap().values().all(|(_, version)| *version > 1 << 50));
+    }
+}
+
+#[test]
+fn forced_restore_leaves_a_lock_with_its_holder() {
+    let dir = data_dir();
+    let node = TestNode::alone(dir.path());
+    let file = back_up(&node, dir.path());
+    let holder = Process::start(ctl_at(node.addr, &["lock", "job", "--", "sh", "-c", "echo held; exec sleep 600"]));
+    holder.out.line_with("held");
+    node.set("plain", "1");
+    let lock = node.get("/locks/job").json()["holder"].clone();
+    let said = ctl(&node, &["restore", "--force", &file]).expect(0).stdout;
+    assert_eq!(said, "0 keys restored, 1 others deleted, 1 with a lease kept\n");
+    assert_eq!(node.get("/locks/job").json()["holder"], lock);
+    holder.signal("TERM");
+}
+
+/// Returns a proxy for `to` that drops the commit of a restore, and reports it.
+fn proxy_without_commits(to: SocketAddr) -> (SocketAddr, mpsc::Receiver<()>) {
+    let proxy = TcpListener::bind("127.0.0.1:0").unwrap();
+    let addr = proxy.local_addr().unwrap();
+    let (report, commits) = mpsc::channel();
+    std::thread::spawn(move || {
+        for mut near in proxy.incoming().map_while(Result::ok) {
+            let (mut far, report) = (TcpStream::connect(to).unwrap(), report.clone());
+            let (mut near_again, mut far_again) = (near.try_clone().unwrap(), far.try_clone().unwrap());
+            std::thread::spawn(move || std::io::copy(&mut far_again, &mut near_again));
+            std::thread::spawn(move || {
+                let mut buffer = [0; 16 << 10];
+                while let Ok(len @ 1..) = near.read(&mut buffer) {
+                    // The body of a commit has a tag, an id and a count.
+                    if String::from_utf8_lossy(&buffer[..len]).contains("content-length: 17\r") {
+                        return report.send(()).unwrap_or_default();
+                    }
+                    drop(far.write_all(&buffer[..len]));
+                }
+            });
+        }
+    });
+    (addr, commits)
+}
+
+#[test]
+fn killed_restore_leaves_the_old_keys_also_after_a_restart() {
+    let dir = data_dir();
+    let mut node = TestNode::alone(dir.path());
+    node.set("saved", "1");
+    let file = back_up(&node, dir.path());
+    node.set("saved", "2");
+    node.set("later", "3");
+    let old = listing(node.addr, "").unwrap();
+    let (proxy, commits) = proxy_without_commits(node.addr);
+    let mut restore = Process::start(ctl_at(proxy, &["restore", "--force", &file]));
+    commits.recv_timeout(std::time::Duration::from_secs(60)).unwrap();
+    restore.kill();
+    node.request("POST", "/snapshot", "").expect(200);
+    node.process.kill();
+    let node = TestNode::alone(dir.path());
+    assert_eq!(listing(node.addr, "").unwrap(), old);
+    assert_eq!(ctl(&node, &["restore", "--force", &file]).expect(0).stdout, "1 keys restored, 1 others deleted\n");
+}
+
+#[test]
+fn offline_restore_replaces_no_data_and_leaves_no_part_that_starts() {
+    let (dir, new) = (data_dir(), data_dir());
+    let mut node = TestNode::alone(dir.path());
+    node.set("k", "v");
+    let file = back_up(&node, dir.path());
+    let cut = dir.path().join("cut").to_str().unwrap().to_owned();
+    fs::write(&cut, &fs::read(&file).unwrap()[..100]).unwrap();
+    ctl(&node, &["verify", &cut]).expect(1).expect_stderr(&["not a valid backup", "it ends after"]);
+    node.stop();
+    restore_offline(&file, dir.path()).expect(1).expect_stderr(&["is not empty"]);
+
+    restore_offline(&cut, new.path()).expect(1).expect_stderr(&["it ends after"]);
+    run(node_in(new.path(), "n1")).expect(6).expect_stderr(&["raft-node restore"]);
+    fs::create_dir(new.path().join("n1/log")).unwrap();
+    fs::write(new.path().join("n1/log/00000000000000000001.log"), "a part").unwrap();
+    restore_offline(&file, new.path()).expect(0);
+    assert_eq!(TestNode::alone(new.path()).value("k").as_deref(), Some("v"));
+}
+
+#[test]
+fn backup_of_a_full_store_fits_the_same_limit() {
+    let dirs = [data_dir(), data_dir()];
+    let [full, other] = dirs.each_ref().map(|dir| {
+        let mut command = node_in(dir.path(), "n1");
+        command.args(["--max-data", "1MiB"]);
+        TestNode::start(command)
+    });
+    full.wait_healthy();
+    std::thread::scope(|scope| {
+        for writer in 0..16 {
+            let full = &full;
+            scope.spawn(move || {
+                let body =
+                    |number: u32| json!({ "key": format!("{writer}/{number}"), "value": "x".repeat(50_000), "ttl": "1h" });
+                (0..100).find(|number| full.request("POST", "/kv", &body(*number).to_string()).status == 507)
+            });
+        }
+    });
+    let file = back_up(&full, dirs[0].path());
+    ctl(&other, &["restore", &file]).expect(0);
+    assert_eq!(other.get("/status").json()["dataBytes"], full.get("/status").json()["dataBytes"]);
+    ctl(&full, &["restore", "--force", &file]).expect(0);
+}
+
+#[test]
+fn older_raft_ctl_gets_a_backup_that_it_can_read_unless_that_loses_keys() {
+    let dir = data_dir();
+    let node = TestNode::alone(dir.path());
+    let format_and_keys = |headers: &str| {
+        let mut connection = Http::connect(node.addr).unwrap();
+        connection.send(format!("GET /snapshot?timeout=5000ms HTTP/1.0\r\n{headers}\r\n")).unwrap();
+        let response = connection.until_closed().unwrap();
+        let body = &response[response.windows(8).position(|start| start == backup::MAGIC).unwrap()..];
+        let file = dir.path().join("backup");
+        fs::write(&file, body).unwrap();
+        let shown = ctl(&node, &["verify", file.to_str().unwrap(), "--json"]).expect(0).json();
+        (body[30 + 8], shown["keys"].as_u64().unwrap()) // after the header of the file and that of the first chunk
+    };
+    node.set("a", "1");
+    ctl(&node, &["lease", "grant", "1h"]).expect(0);
+    assert_eq!(["", "user-agent: curl\r\n"].map(format_and_keys), [(2, 1), (3, 1)]);
+    ctl(&node, &["set", "b", "2", "--ttl", "1h"]).expect(0);
+    assert_eq!(format_and_keys(""), (3, 2));
+}
