@@ -114,13 +114,16 @@ async def until(condition: Callable[[], Awaitable[Any]]) -> float:
     return time.monotonic() - began
 
 
+def free_ports(count: int) -> list[int]:
+    with contextlib.ExitStack() as sockets:
+        return [sockets.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+
+
 @contextlib.contextmanager
 def cluster(tool: str, flags: list[str], limit: int | None = None) -> Iterator[list[Node]]:
     with contextlib.ExitStack() as stack:
         home = stack.enter_context(tempfile.TemporaryDirectory())
-        with contextlib.ExitStack() as sockets:
-            ports = [sockets.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(3)]
-        nodes = []
+        ports, nodes = free_ports(3), []
         for number in range(3):
             cgroup = None
             if limit:

@@ -44,7 +44,7 @@ else
 fi
 if command -v ruff >/dev/null && command -v mypy >/dev/null; then
     ruff check --no-cache benches scripts tests
-    mypy --strict --ignore-missing-imports --cache-dir "$outputs/mypy" benches/libtorrent_node.py benches/memory.py benches/network.py benches/store.py scripts/*.py
+    mypy --strict --ignore-missing-imports --cache-dir "$outputs/mypy" benches/backup.py benches/libtorrent_node.py benches/memory.py benches/network.py benches/store.py scripts/*.py
 else
     echo "SKIPPED the check of the Python code: needs ruff and mypy" >&2
 fi
