@@ -1,4 +1,4 @@
-//! A restore through the log. Its parts are staged beside the keys, and no client sees them before the [commit](super::commit).
+//! A restore through the log. Its parts are staged beside the keys, and no client sees them before the commit.
 //!
 //! Each request names its restore by a random id, and can be repeated. A restore that gets no further part expires on the lease clock.
 
