@@ -1,8 +1,8 @@
 #!/bin/sh
 # Installs the programs of run.sh into a directory, on Debian 12 or later: install.sh [--all] [DIR]
 #
-# DIR is target/ci-tools/etcd by default, where run.sh looks. --all adds Patroni, PostgreSQL and the suites of three client libraries.
-# It needs python3-venv, and micromamba for Kubernetes and PostgreSQL.
+# DIR is target/ci-tools/etcd by default, where run.sh looks. --all adds Patroni, PostgreSQL, etcd's integration tests and the suites of three
+# client libraries. It needs python3-venv, and micromamba for Kubernetes and PostgreSQL.
 set -eu
 all=''
 [ "${1:-}" != --all ] || { all=yes && shift; }
@@ -11,20 +11,27 @@ mkdir -p "$dir/bin"
 cd "$dir"
 export PIP_DISABLE_PIP_VERSION_CHECK=1
 
-# Debian 12 has only etcd 3.4. This unpacks 3.5.16 from Debian 13, and leaves the state of the machine's apt alone.
-if [ ! -x bin/etcdctl ]; then
+# Runs a command of apt-get that downloads packages of Debian 13, and unpacks them into apt/usr. Leaves the state of the machine's apt alone.
+unpack() {
     # shellcheck disable=SC2016  # apt expands it
     mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' | grep -m 1 '/debian/$')
     mkdir -p apt/lists/partial apt/parts
     echo "deb [target=Packages signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror trixie main" >apt/sources.list
     (
         cd apt
+        command=$*
         set -- -qq -o Dir::Etc::sourcelist="$PWD/sources.list" -o Dir::Etc::sourceparts="$PWD/parts" \
-            -o Dir::State::lists="$PWD/lists" -o Dir::Cache="$PWD"
+            -o Dir::State::lists="$PWD/lists" -o Dir::State::status=/dev/null -o Dir::Cache="$PWD" -o Dir::Cache::archives="$PWD"
         apt-get "$@" update
-        apt-get "$@" download etcd-server/trixie etcd-client/trixie
+        # shellcheck disable=SC2086
+        apt-get "$@" $command
         for package in *.deb; do dpkg -x "$package" .; done
     )
+}
+
+# Debian 12 has only etcd 3.4, and Debian 13 has 3.5.16.
+if [ ! -x bin/etcdctl ]; then
+    unpack download etcd-server etcd-client
     mv apt/usr/bin/etcd apt/usr/bin/etcdctl bin
     rm -r apt
 fi
@@ -34,6 +41,14 @@ python/bin/pip install --quiet aetcd==1.0.0 'h2==4.*' 'pytest==9.*'
 [ -x kubernetes/bin/kubectl ] ||
     micromamba create -y -q -p "$PWD/kubernetes" -c conda-forge kubernetes-server=1.34.3 kubernetes-client=1.34.3
 [ -n "$all" ] || exit 0
+
+if [ ! -d integration/go ]; then
+    unpack install --download-only --no-install-recommends golang-1.24-go golang-etcd-server-dev
+    mkdir -p integration
+    mv apt/usr integration
+    ln -s usr/lib/go-1.24 integration/go
+    rm -r apt
+fi
 
 # libprotobuf has protoc, which the crate etcd-client needs.
 [ -x postgres/bin/protoc ] || micromamba create -y -q -p "$PWD/postgres" -c conda-forge postgresql=17 libprotobuf

@@ -5,10 +5,14 @@
 #   services      what random requests do not reach: streams, expiry, locks, elections, large data, bursts
 #   etcdctl       its commands, except the load generators of `check`
 #   keys          certificates and tokens
+#   certificates  an operator's own certificates
+#   alerts        probes, and etcd's alerts in Prometheus
+#   operation     kubeadm, members, and ordinary gRPC clients
 #   import        raft-ctl import, and the way back
 #   kubernetes    kube-apiserver on three nodes with a key, whose leader is killed
 #   patroni       two PostgreSQL servers under three kinds of failure
 #   suites        the tests of etcd3gw, aetcd and the crate etcd-client, on both stores
+#   integration   etcd's own integration tests, on both stores; select with -k 'Lease and on_netbelt', or -k on_etcd
 #
 # Without a part, all run. install.sh installs the programs; ETCD_TOOLS is its directory. Each part has its own network and processes.
 set -eu
@@ -31,15 +35,18 @@ end_with clean
 apart='unshare --net --pid --fork --kill-child --mount-proc'
 
 failed=''
-for part in ${parts:-differential services etcdctl keys import kubernetes patroni suites}; do
+for part in ${parts:-differential services etcdctl keys certificates alerts operation import kubernetes patroni suites integration}; do
     case $part in
-    kubernetes) needed=kubernetes/bin/kube-apiserver option='' ;;
+    kubernetes | certificates) needed=kubernetes/bin/kube-apiserver option='' ;;
     patroni) needed=python/bin/patroni option=' --all' ;;
     suites) needed=suites/target option=' --all' ;;
+    integration) needed=integration/go option=' --all' ;;
     *) needed=python/bin/pytest option='' ;;
     esac
     if [ ! -e "$ETCD_TOOLS/$needed" ]; then
         echo "SKIPPED $name $part: needs the programs of tests/etcd/install.sh$option" >&2
+    elif [ "$part" = alerts ] && ! command -v prometheus >/dev/null; then
+        echo "SKIPPED $name $part: needs prometheus" >&2
     elif ! $apart ip link set lo up 2>/dev/null; then
         echo "SKIPPED $name $part: needs root and iproute2" >&2
     else
