@@ -36,7 +36,7 @@ impl Drop for Hold {
         let mut counts = self.holds.counts();
         match counts.entry(self.version) {
             Entry::Occupied(count) if *count.get() == 1 => _ = count.remove(),
-            entry => _ = entry.and_modify(|count| *count -= 1),
+            entry @ (Entry::Vacant(_) | Entry::Occupied(_)) => _ = entry.and_modify(|count| *count -= 1),
         }
     }
 }

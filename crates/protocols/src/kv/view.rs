@@ -136,9 +136,9 @@ impl View {
         let (is_extended, first_step) = (self.is_extended, self.first_step);
         let put = |chunk: &mut BytesMut, key: &Bytes, record: &Record| {
             if is_extended {
-                extension::put_item(chunk, key, record, first_step)
+                extension::put_item(chunk, key, record, first_step);
             } else {
-                put_item(chunk, key, &record.current)
+                put_item(chunk, key, &record.current);
             }
         };
         let after = match &self.cursor {

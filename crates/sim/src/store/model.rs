@@ -152,7 +152,7 @@ impl Model {
         match request {
             Request::Switch | Request::SwitchTo4 if self.switched_at.is_some() => {}
             Request::Switch | Request::SwitchTo4 => {
-                (self.switched_at, self.base) = (Some(self.version()), self.version())
+                (self.switched_at, self.base) = (Some(self.version()), self.version());
             }
             _ if self.switched_at.is_none() && !request.is_read() => return Err(Rejection::NotSwitched),
             Request::Txn(txn) => {
