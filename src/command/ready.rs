@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
+use std::net::SocketAddr;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::OpenOptionsExt;
@@ -35,6 +36,8 @@ struct Ready<'a, I, A> {
     #[serde(skip_serializing_if = "Option::is_none")]
     id: Option<I>,
     addr: A,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    metrics_addr: Option<SocketAddr>,
     pid: u32,
 }
 
@@ -71,14 +74,27 @@ pub(crate) fn announce(
     addr: impl Serialize + Display,
     ready_file: Option<&Path>,
 ) -> Result<(), Failure> {
-    let ready = Ready { event: "ready", tool, id, addr, pid: std::process::id() };
+    announce_with(output, tool, id, addr, None, ready_file)
+}
+
+/// Like [`announce`], with the address of a listener for metrics.
+pub(crate) fn announce_with(
+    output: &Output,
+    tool: &str,
+    id: Option<impl Serialize + Display>,
+    addr: impl Serialize + Display,
+    metrics_addr: Option<SocketAddr>,
+    ready_file: Option<&Path>,
+) -> Result<(), Failure> {
+    let ready = Ready { event: "ready", tool, id, addr, metrics_addr, pid: std::process::id() };
     if let Some(file) = ready_file {
         let json = serde_json::to_string(&ready).expect("a ready line is JSON");
         write_locked(file, &json).or_local(|| format!("cannot write --ready-file {}", file.display()))?;
     }
+    let metrics = metrics_addr.map(|addr| format!(" with metrics on {addr}")).unwrap_or_default();
     output.result(&ready, || match &ready.id {
-        Some(id) => format!("{tool} {id} ready on {}", ready.addr),
-        None => format!("{tool} ready on {}", ready.addr),
+        Some(id) => format!("{tool} {id} ready on {}{metrics}", ready.addr),
+        None => format!("{tool} ready on {}{metrics}", ready.addr),
     })?;
     end_wait(true);
     Ok(())

@@ -2,10 +2,10 @@
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Read};
-use std::os::unix::fs::FileTypeExt;
+use std::os::unix::fs::{FileExt, FileTypeExt};
 use std::path::Path;
 
-use crate::command::{Failure, OrFail, stdio};
+use crate::command::{Failure, Kind, OrFail, stdio};
 use netbelt_base::threads;
 use netbelt_node::admin::backup::Backup;
 
@@ -20,7 +20,7 @@ pub(super) async fn open(path: &Path) -> Result<Backup, Failure> {
     let name = path.display().to_string();
     let opened = File::open(path).and_then(|file| Ok((file.metadata()?.file_type(), file)));
     match opened.or_local(|| format!("cannot read the backup {name}"))? {
-        (kind, file) if kind.is_file() => Ok(Backup::new(name, file)),
+        (kind, file) if kind.is_file() => unless_from_etcd(name, file),
         (kind, file) if kind.is_fifo() => copy_to_temp_file(name, file).await,
         _ => Err(Failure::usage(format!("{name} is neither a file nor a pipe"))),
     }
@@ -35,5 +35,18 @@ async fn copy_to_temp_file(name: String, mut from: impl Read + Send + 'static) -
     });
     let what = format!("cannot store the backup from {name} in {}", std::env::temp_dir().display());
     let kept = kept.await.or_local(|| what).map_err(|failure| failure.remedy(". Set TMPDIR to another directory"));
-    Ok(Backup::new(name, kept?))
+    unless_from_etcd(name, kept?)
+}
+
+fn unless_from_etcd(name: String, file: File) -> Result<Backup, Failure> {
+    // A bbolt database starts with the header of page 0, and its magic number.
+    let mut start = [0; 20];
+    if file.read_exact_at(&mut start, 0).is_ok() && matches!(start, [0, .., 0xed, 0xda, 0x0c, 0xed]) {
+        let why = format!(
+            "{name} is a snapshot of etcd, which netbelt cannot read. Restore it with etcdutl, start etcd on it, and copy that with \
+             raft-ctl import"
+        );
+        return Err(Failure::new(Kind::No, why));
+    }
+    Ok(Backup::new(name, file))
 }

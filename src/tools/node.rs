@@ -73,6 +73,7 @@ impl Listen<'_> {
             may_cut: false,
             busy_poll: Duration::ZERO,
             keyring: None,
+            certificates: None,
             names: SettingNames {
                 peers: origin::name("--peer", peers_variable),
                 join: origin::name("--join", "JOIN"),
@@ -161,6 +162,9 @@ pub(super) fn data_dir_failure(error: DataDirError) -> Failure {
         DataDirError::InUse(_) => ". Stop that process, or choose another --data-dir".to_owned(),
         DataDirError::Foreign(dir) if Fresh::is_unfinished(dir) => {
             ". Its restore has not finished: run raft-node restore again".to_owned()
+        }
+        DataDirError::Foreign(dir) if dir.join("member/snap/db").exists() => {
+            ". They are etcd's: start on an empty --data-dir, and copy the running etcd with raft-ctl import".to_owned()
         }
         DataDirError::Foreign(_) => ". Choose an empty --data-dir".to_owned(),
         DataDirError::Other { id, .. } => format!(". Choose another --data-dir, or start the node as {id}"),

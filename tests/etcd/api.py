@@ -25,6 +25,7 @@ METHODS = {
     "lease/timetolive": "Lease.LeaseTimeToLive",
     "lease/leases": "Lease.LeaseLeases",
     "cluster/member/list": "Cluster.MemberList",
+    "cluster/member/remove": "Cluster.MemberRemove",
     "maintenance/status": "Maintenance.Status",
     "maintenance/alarm": "Maintenance.Alarm",
     "maintenance/hash": "Maintenance.Hash",
@@ -33,6 +34,7 @@ METHODS = {
     "maintenance/snapshot": "Maintenance.Snapshot",
     "maintenance/transfer-leadership": "Maintenance.MoveLeader",
     "auth/authenticate": "Auth.Authenticate",
+    "auth/status": "Auth.AuthStatus",
 }
 # aetcd has no definitions of Lock and Election. These are the fields of each request and response, in the order of their numbers.
 LOCK_METHODS = {

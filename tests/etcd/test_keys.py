@@ -93,6 +93,7 @@ def test_read_only_token_changes_nothing(cluster, kind):
         ("lock/lock", {"name": b"free"}),
         ("lock/lock", {"name": b"free", "lease": lease}),
         ("lock/unlock", key),
+        ("cluster/member/remove", {"ID": 1}),
         ("election/campaign", {"name": b"free", "lease": lease}),
         ("election/proclaim", {"leader": leader, "value": b"new"}),
         ("election/resign", {"leader": leader}),

@@ -194,6 +194,7 @@ impl<S: JsonMachine> Service<S> {
             may_cut: false,
             busy_poll: Duration::ZERO,
             keyring: keyring.clone(),
+            certificates: None,
             names: NAMES,
             stop: stop.clone(),
         };
@@ -205,12 +206,15 @@ impl<S: JsonMachine> Service<S> {
             peers: config.peers,
             join: config.join,
             place,
+            client_addr: None,
             snapshot_every: config.snapshot_every,
             max_data: None,
             max_history: None,
         };
         let (node, api) =
-            raft::start(site, raft, Some(released.clone().drop_guard()), Arc::new(|_| ()), |api, _| ServiceApi(api))?;
+            raft::start(site, None, raft, Some(released.clone().drop_guard()), Arc::new(|_| ()), |api, _| {
+                ServiceApi(api)
+            })?;
         Ok(Self {
             api,
             addr,

@@ -12,6 +12,9 @@ use crate::command::{Failure, Kind, Output};
 use netbelt_client::Client;
 use netbelt_node::admin::import::{self, Access, Endpoint, ImportError, Progress};
 
+const ADD_AUTHORITY: &str =
+    ". Add --cacert; for a public CA, name the system's file, such as /etc/ssl/certs/ca-certificates.crt";
+
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
     raft-ctl import 10.0.0.1:2379\n  \
@@ -30,8 +33,11 @@ pub(super) struct Options {
     /// Use TLS, and verify etcd with these CA certificates
     #[arg(long, env = "ETCDCTL_CACERT", value_name = "FILE")]
     cacert: Option<PathBuf>,
+    /// Use TLS, and accept any certificate of etcd
+    #[arg(long)]
+    insecure_skip_tls_verify: bool,
     /// Client certificate for etcd
-    #[arg(long, env = "ETCDCTL_CERT", value_name = "FILE", requires_all = ["key", "cacert"])]
+    #[arg(long, env = "ETCDCTL_CERT", value_name = "FILE", requires = "key")]
     cert: Option<PathBuf>,
     /// Private key of the client certificate
     #[arg(long, env = "ETCDCTL_KEY", value_name = "FILE", requires = "cert")]
@@ -45,9 +51,18 @@ pub(super) struct Options {
 }
 
 pub(super) async fn run(client: &Client, options: Options, output: &Output) -> Result<(), Failure> {
-    let Options { endpoints, follow, force, cacert, cert, key, user, password } = options;
+    let Options { endpoints, follow, force, cacert, insecure_skip_tls_verify, cert, key, user, password } = options;
+    if cert.is_some() && cacert.is_none() && !insecure_skip_tls_verify {
+        return Err(Failure::usage(format!("--cert needs TLS, and no CA certificate is given{ADD_AUTHORITY}")));
+    }
     let user = user.map(|user| with_password(user, password)).transpose()?;
-    let access = Access { endpoints, authority: cacert, identity: cert.zip(key), user };
+    let access = Access {
+        endpoints,
+        authority: cacert,
+        skips_verification: insecure_skip_tls_verify,
+        identity: cert.zip(key),
+        user,
+    };
     let (mut signals, switch, bar) = (Signals::install()?, CancellationToken::new(), progress_bar(0, output));
     let latest = Cell::new(None::<Progress>);
     let is_copied = |progress: Option<Progress>| progress.is_some_and(|progress| progress.revision.is_some());
@@ -125,13 +140,15 @@ fn print(json: &Value, progress: Progress, advice: &str, output: &Output) -> Res
 fn failure(error: ImportError, has_begun: bool) -> Failure {
     let (kind, remedy) = match error {
         ImportError::Cluster(error) => return error.into(),
-        ImportError::File(..) => (Kind::Local, ""),
-        ImportError::NoAuthority(_) => (Kind::Usage, ". Add --cacert"),
+        ImportError::File(_) | ImportError::Spool(..) => (Kind::Local, ""),
+        ImportError::NoAuthority(_) => (Kind::Usage, ADD_AUTHORITY),
+        ImportError::Untrusted(..) => (Kind::Unreachable, ""),
         ImportError::OtherCluster | ImportError::SameCluster => (Kind::Usage, ""),
         ImportError::Unreachable(..) if has_begun => (Kind::Unreachable, ""),
-        ImportError::Unreachable(..) => {
-            (Kind::Unreachable, ". Check the address; TLS needs version 1.3, --cacert, and perhaps --cert")
-        }
+        ImportError::Unreachable(..) => (
+            Kind::Unreachable,
+            ". Check the address; TLS needs --cacert, and perhaps a valid --cert from a CA that etcd trusts",
+        ),
         ImportError::NotEmpty => (Kind::No, ". --force replaces its keys and leases"),
         ImportError::KeySize(_) | ImportError::ValueSize(..) => (Kind::No, ". Delete or shorten it in etcd"),
         ImportError::TooLarge { .. } => (Kind::Peer, ". Give the nodes more memory, or raise --max-data"),

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::Parser;
 
+use super::certificates::CertificateFiles;
 use super::peer::{self, Peer};
 use crate::command::{Common, Failure, Kind, args, origin};
 use crate::defaults::{ELECTION_TIMEOUT, MIN_SNAPSHOT_EVERY};
@@ -45,6 +46,9 @@ pub struct Args {
     /// Address for clients and other nodes; port 0 chooses a free port [default: 127.0.0.1:7001]
     #[arg(long, env = "LISTEN", value_name = "HOST:PORT", value_parser = args::node_address)]
     pub(super) listen: Option<String>,
+    /// Also serve /health, /livez, /readyz and /metrics on this address, without TLS and without a token
+    #[arg(long, env = "LISTEN_METRICS", value_name = "HOST:PORT", value_parser = args::address)]
+    pub(super) listen_metrics: Option<String>,
     /// The port, without --listen
     #[arg(long, env = "PORT", hide = true, value_parser = args::port)]
     pub(super) port: Option<u16>,
@@ -66,6 +70,9 @@ pub struct Args {
     /// Address of this node for the other nodes [default: the address on which it listens]
     #[arg(long, env = "ADVERTISE", value_name = "HOST:PORT", value_parser = args::node_address)]
     pub(super) advertise: Option<String>,
+    /// Address of this node in etcd's member list, for clients behind Docker or NAT [default: --advertise]
+    #[arg(long, env = "ADVERTISE_CLIENT", value_name = "HOST:PORT", value_parser = args::node_address)]
+    pub(super) advertise_client: Option<String>,
     /// Directory for the data [default: ID.raft]
     #[arg(long, env = "DATA_DIR", value_name = "DIR")]
     pub(super) data_dir: Option<PathBuf>,
@@ -103,6 +110,8 @@ pub struct Args {
     pub(super) busy_poll: Duration,
     #[command(flatten)]
     pub(super) security: Security,
+    #[command(flatten)]
+    pub(super) certificates: CertificateFiles,
     /// Let raft-ctl cut disconnect this node from others, to try out a network partition; on loopback addresses only
     #[arg(long)]
     pub(super) cut: bool,
@@ -139,6 +148,7 @@ impl Args {
 
     /// Validates the options before the node opens any file or socket.
     pub(super) fn check(&self) -> Result<(), Failure> {
+        self.certificates.check(self.security.keys.paths().next().is_some())?;
         let mut peers = BTreeMap::new();
         for Peer { id, addr, .. } in self.others() {
             if let Some(other) = peers.insert(*id, addr) {

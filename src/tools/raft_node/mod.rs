@@ -2,18 +2,23 @@
 
 use std::sync::Arc;
 
+use netbelt_base::tcp;
 use netbelt_node::node::Error;
 use netbelt_node::node::raft::{self, Config, Notice};
 use serde_json::json;
+use tokio::net::TcpListener;
 
-use crate::command::{Common, Failure, Output, Tool, ready, signals};
+use crate::command::{Common, Failure, OrFail, Output, Tool, origin, ready, signals};
 use crate::defaults::SNAPSHOT_EVERY;
 use crate::node_id::NodeId;
 use crate::tools::node::node_failure;
+use crate::tools::{bind_failure, resolve};
 
 mod addresses;
 mod args;
+mod certificates;
 mod dump;
+mod etcd_flags;
 mod force_new_cluster;
 mod invocation;
 mod peer;
@@ -38,27 +43,44 @@ impl Tool for Args {
         }
         let mut site = self.site(&stop).await?;
         let (id, addr) = (self.id, site.addr);
+        let option = origin::name("--listen-metrics", "LISTEN_METRICS");
+        let probes = bind_metrics(&self).await.map_err(|failure| failure.context(option))?;
+        let metrics_addr = probes.as_ref().map(TcpListener::local_addr).transpose();
+        let metrics_addr = metrics_addr.or_local(|| format!("cannot read the address of {option}"))?;
         let config = Config {
             raft: self.timing(),
             has_fixed_timeout: self.election_timeout.is_some(),
             peers: self.others().map(|peer| (peer.id, peer.addr.clone())).collect(),
             join: self.join.clone(),
             place: self.server_address(addr).await,
+            client_addr: self.advertise_client.clone().or_else(|| self.advertise.clone()),
             snapshot_every: self.snapshot_every.unwrap_or(SNAPSHOT_EVERY),
             max_data: self.max_data,
             max_history: self.max_history,
         };
-        site.given_addrs.extend(config.advertised());
+        site.given_addrs.extend(config.advertised().into_iter().chain(self.advertise_client.clone()));
         self.security.apply(&mut site)?;
+        self.certificates.apply(&mut site)?;
         if std::fs::read_dir(&site.data_dir).map_or(true, |mut entries| entries.next().is_none()) {
             self.check_join(addr, &config.place).await?; // a node with existing data does not need to join again
         }
         let printer = output.clone();
-        let node =
-            raft::start_store(site, config, Arc::new(move |notice| report(&printer, id, notice))).map_err(failure)?;
-        ready::announce(output, Self::NAME, Some(id.as_str()), addr, self.ready_file.as_deref())?;
+        let node = raft::start_store(site, probes, config, Arc::new(move |notice| report(&printer, id, notice)))
+            .map_err(failure)?;
+        ready::announce_with(output, Self::NAME, Some(id.as_str()), addr, metrics_addr, self.ready_file.as_deref())?;
         node.await.map_err(failure)
     }
+}
+
+async fn bind_metrics(args: &Args) -> Result<Option<TcpListener>, Failure> {
+    let Some(listen) = &args.listen_metrics else { return Ok(None) };
+    let addrs = resolve(listen).await?;
+    if addrs.iter().any(|addr| !addr.ip().is_loopback()) && !args.security.allows_other_machines() {
+        return Err(Failure::usage(format!(
+            "other machines can reach {listen}. Pass --key-file, or --insecure (INSECURE=1) on a network that you trust"
+        )));
+    }
+    tcp::bind(listen, &addrs).map(Some).map_err(bind_failure)
 }
 
 fn failure(error: Error) -> Failure {

@@ -34,7 +34,7 @@ pub(crate) use skip::skip;
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Environment variables that netbelt reads. Child processes must not inherit them from the user who runs the tests.
-const VARIABLES: [&str; 16] = [
+const VARIABLES: [&str; 20] = [
     "NODE_ID",
     "PEERS",
     "PORT",
@@ -42,6 +42,10 @@ const VARIABLES: [&str; 16] = [
     "LISTEN",
     "JOIN",
     "ADVERTISE",
+    "ADVERTISE_CLIENT",
+    "NETBELT_CERT_FILE",
+    "NETBELT_CERT_KEY_FILE",
+    "NETBELT_TRUSTED_CA_FILE",
     "DATA_DIR",
     "INSECURE",
     "SERVER_NAMES",

@@ -22,6 +22,7 @@ mod network;
 mod origin;
 mod outages;
 mod partition;
+mod probes;
 mod restore;
 mod store;
 mod switch;

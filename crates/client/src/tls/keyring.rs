@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use rustls::client::Resumption;
-use rustls::crypto::CryptoProvider;
 use rustls::pki_types::CertificateDer;
+use rustls::server::danger::ClientCertVerifier;
+use rustls::server::{NoServerSessionStorage, ResolvesServerCert};
+use rustls::version::TLS13;
 use rustls::{ClientConfig, ServerConfig};
 
 use super::ciphers::provider;
@@ -24,8 +26,7 @@ pub struct Keyring {
     trusted: Arc<Trusted>,
     verifier: Arc<Verifier>,
     pub(crate) client: Arc<ClientConfig>,
-    /// The settings for HTTP/1.1 and for HTTP/2.
-    server: Option<([Arc<ServerConfig>; 2], Arc<Leaves>)>,
+    server: Option<(ServerConfigs, Arc<Leaves>)>,
     /// True while a cluster moves to keys. The node then also accepts and opens connections without TLS.
     #[doc(hidden)]
     pub allows_plain: bool,
@@ -49,7 +50,7 @@ impl Keyring {
         let trusted = Arc::new(Trusted::new(keys));
         let provider = Arc::new(provider());
         let verifier = Arc::new(Verifier::new(Arc::clone(&trusted), provider.signature_verification_algorithms));
-        let client = ClientConfig::builder_with_provider(Arc::clone(&provider)).with_safe_default_protocol_versions();
+        let client = ClientConfig::builder_with_provider(provider).with_protocol_versions(&[&TLS13]);
         let client =
             client.expect("ring supports TLS 1.3").dangerous().with_custom_certificate_verifier(verifier.clone());
         let allows_plain = node.as_ref().is_some_and(|node| node.allows_plain);
@@ -59,10 +60,7 @@ impl Keyring {
                 let leaves = Arc::new(Leaves::new(id, trusted.keys(), hosts)?);
                 let mut client = client.with_client_cert_resolver(leaves.clone());
                 client.alpn_protocols = vec![HTTP1.to_vec(), format!("{NODE_PREFIX}{id}").into_bytes()];
-                let http1 = server_config(provider, Arc::clone(&verifier), Arc::clone(&leaves));
-                let mut http2 = http1.clone();
-                http2.alpn_protocols = vec![HTTP2.to_vec()];
-                (client, Some(([http1, http2].map(Arc::new), leaves)))
+                (client, Some((ServerConfigs::new(verifier.clone(), leaves.clone()), leaves)))
             }
         };
         client.resumption = Resumption::disabled();
@@ -103,7 +101,12 @@ impl Keyring {
 
     #[doc(hidden)]
     pub fn server(&self, is_http2: bool) -> Option<Arc<ServerConfig>> {
-        self.server.as_ref().map(|(configs, _)| Arc::clone(&configs[usize::from(is_http2)]))
+        self.server.as_ref().map(|(configs, _)| configs.get(is_http2))
+    }
+
+    #[doc(hidden)]
+    pub fn verifier(&self) -> &dyn ClientCertVerifier {
+        &*self.verifier
     }
 
     /// Returns the names under which messages refer to the keys. They are no secret.
@@ -139,10 +142,24 @@ impl Keyring {
     }
 }
 
-fn server_config(provider: Arc<CryptoProvider>, verifier: Arc<Verifier>, leaves: Arc<Leaves>) -> ServerConfig {
-    let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    let mut config =
-        builder.expect("ring supports TLS 1.3").with_client_cert_verifier(verifier).with_cert_resolver(leaves);
-    config.send_tls13_tickets = 0; // a peer treats each byte that arrives on its link as the end of the connection
-    config
+/// The settings of a server for HTTP/1.1 and for HTTP/2. They also admit TLS 1.2, which netbelt's own clients do not offer.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct ServerConfigs([Arc<ServerConfig>; 2]);
+
+impl ServerConfigs {
+    pub fn new(verifier: Arc<dyn ClientCertVerifier>, resolver: Arc<dyn ResolvesServerCert>) -> Self {
+        let builder = ServerConfig::builder_with_provider(Arc::new(provider())).with_safe_default_protocol_versions();
+        let builder = builder.expect("ring supports both versions");
+        let mut http1 = builder.with_client_cert_verifier(verifier).with_cert_resolver(resolver);
+        http1.send_tls13_tickets = 0; // a peer treats each byte that arrives on its link as the end of the connection
+        http1.session_storage = Arc::new(NoServerSessionStorage {}); // a resumed session would skip the verifier
+        let mut http2 = http1.clone();
+        http2.alpn_protocols = vec![HTTP2.to_vec()];
+        Self([http1, http2].map(Arc::new))
+    }
+
+    pub fn get(&self, is_http2: bool) -> Arc<ServerConfig> {
+        Arc::clone(&self.0[usize::from(is_http2)])
+    }
 }

@@ -21,11 +21,13 @@ pub use files::KeyFileError;
 #[doc(hidden)]
 pub use files::server_addr;
 pub use key::{Key, KeyError};
+#[doc(hidden)]
+pub use keyring::ServerConfigs;
 pub use keyring::{Keyring, Node};
 #[doc(hidden)]
 pub use leaves::ClientFiles;
 #[doc(hidden)]
-pub use names::{Greeting, is_for_client, key_list, node_name};
+pub use names::{Greeting, is_for_client, issuer_name, key_list, node_name};
 #[doc(hidden)]
 pub use trusted::{Access, TrustedKey};
 #[doc(hidden)]

@@ -24,17 +24,15 @@ pub struct Greeting {
     pub node: Option<NodeId>,
     /// The names of the keys that the client trusts.
     pub keys: Vec<String>,
-    /// True if the client offers HTTP/2, but not HTTP/1.1, as those of gRPC do.
-    pub needs_http2: bool,
+    pub offers_http2: bool,
 }
 
 impl Greeting {
     pub fn of(hello: &ClientHello<'_>) -> Self {
         let node = |protocol| std::str::from_utf8(protocol).ok()?.strip_prefix(NODE_PREFIX)?.parse().ok();
         let keys = hello.certificate_authorities().unwrap_or_default().iter();
-        let offers = |protocol| hello.alpn().into_iter().flatten().any(|offered| offered == protocol);
         Self {
-            needs_http2: offers(HTTP2) && !offers(HTTP1),
+            offers_http2: hello.alpn().into_iter().flatten().any(|protocol| protocol == HTTP2),
             node: hello.alpn().into_iter().flatten().find_map(node),
             keys: keys.filter_map(|subject| key_name(subject.as_ref())).take(MAX_LISTED_KEYS).collect(),
         }
@@ -52,7 +50,7 @@ pub fn is_for_client(leaf: &CertificateDer<'_>) -> bool {
 }
 
 /// Returns the name of the key that a leaf certificate names as its issuer.
-pub(super) fn issuer_name(leaf: &CertificateDer<'_>) -> Option<String> {
+pub fn issuer_name(leaf: &CertificateDer<'_>) -> Option<String> {
     key_name(EndEntityCert::try_from(leaf).ok()?.issuer())
 }
 

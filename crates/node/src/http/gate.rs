@@ -17,8 +17,6 @@ use netbelt_client::http::NEEDS_KEY;
 use netbelt_client::tls::{Access, Keyring, TrustedKey, key_list};
 use netbelt_protocols::node_id::NodeId;
 
-/// Paths that need no token, because orchestrators and load balancers request them.
-const OPEN_PATHS: [&str; 3] = ["/health", "/livez", "/readyz"];
 /// The header in which gRPC clients of etcd send their token.
 const TOKEN: HeaderName = HeaderName::from_static("token");
 
@@ -39,6 +37,8 @@ pub(super) struct Caller {
     pub(super) certificate: Option<(NodeId, Arc<TrustedKey>)>,
     /// The key that has signed the caller's verified certificate, if that is one for clients.
     pub(super) client_key: Option<Arc<TrustedKey>>,
+    /// True if one of the operator's CAs has signed the caller's verified certificate.
+    pub(super) is_certified: bool,
 }
 
 impl Caller {
@@ -57,7 +57,7 @@ pub(super) fn admit<B>(request: &mut Request<B>, caller: &Caller, keyring: &Keyr
         if keyring.allows_plain { Ok(None) } else { Err(refuse_plain(request, caller, keyring)) }
     } else if path == upgrade::PATH {
         check_peer(request, caller, keyring)
-    } else if OPEN_PATHS.contains(&path) || probe::is_preflight(request) || has_etcd && precedes_login(request) {
+    } else if probe::is_check(path) || probe::is_preflight(request) || has_etcd && precedes_login(request) {
         request.extensions_mut().insert(Stranger(caller.ip));
         Ok(None)
     } else {
@@ -71,13 +71,14 @@ pub(super) fn admit<B>(request: &mut Request<B>, caller: &Caller, keyring: &Keyr
 
 /// Returns true for the paths of etcd's services and of its gateway.
 pub(super) fn is_etcd_path(path: &str) -> bool {
-    path.starts_with("/v3") || path.starts_with("/etcdserverpb.")
+    path.starts_with("/v3") || path.starts_with("/etcdserverpb.") || path.starts_with("/grpc.health.")
 }
 
 /// Returns true for the requests that a client of etcd sends before it has a token.
 fn precedes_login<B>(request: &Request<B>) -> bool {
     match request.uri().path() {
         "/version" => request.method() == Method::GET,
+        "/grpc.health.v1.Health/Check" | "/grpc.health.v1.Health/Watch" => true,
         "/etcdserverpb.Auth/Authenticate" | "/v3/auth/authenticate" | "/v3beta/auth/authenticate" => true,
         _ => false,
     }
@@ -132,6 +133,9 @@ fn check_peer<B>(request: &Request<B>, caller: &Caller, keyring: &Keyring) -> Ad
 fn check_token<B>(request: &mut Request<B>, caller: &Caller, keyring: &Keyring, is_etcd: bool) -> Admitted {
     let headers = request.headers();
     let header = is_etcd.then(|| headers.get(TOKEN)).flatten().or_else(|| headers.get(AUTHORIZATION));
+    if header.is_none() && caller.is_certified {
+        return Ok(None);
+    }
     let by_certificate = || {
         let key = caller.client_key.as_ref().filter(|key| !key.removed.is_cancelled())?;
         Some(Some((Arc::clone(key), Access::Full)))

@@ -8,9 +8,10 @@
 //! netbelt-knows: 70.. 17        the receiver's data directory id and latest boot number, if the sender has stored them
 //! netbelt-start: 9 d4..         the number and id of the sender's last boot that the receiver saw, if that is an older boot
 //! netbelt-applies: 4            the newest data format whose log the sender can apply, see http::raft::switch
+//! netbelt-clients: db1:2379     the dialler's address for clients, if the operator has given one
 //! ```
 //!
-//! Older versions do not send `state`, `knows`, `start` or `applies`.
+//! Older versions do not send `state`, `knows`, `start`, `applies` or `clients`.
 
 use std::str::FromStr;
 
@@ -27,6 +28,7 @@ const START: HeaderName = HeaderName::from_static("netbelt-start");
 const STATE: HeaderName = HeaderName::from_static("netbelt-state");
 const KNOWS: HeaderName = HeaderName::from_static("netbelt-knows");
 pub(crate) const APPLIES: &str = "netbelt-applies";
+pub(super) const CLIENTS: HeaderName = HeaderName::from_static("netbelt-clients");
 const NEW: &str = "new";
 const BEGUN: &str = "begun";
 

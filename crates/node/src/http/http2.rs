@@ -5,6 +5,7 @@
 
 use std::convert::Infallible;
 use std::future::poll_fn;
+use std::net::IpAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -23,11 +24,14 @@ use netbelt_protocols::defaults::CLIENT_STALL;
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
 use super::accept::ServerStream;
+use super::etcd::meter;
 use super::etcd::status::{Ending, GRPC_STATUS, Status, is_grpc};
 use super::gate::{Stranger, is_etcd_path};
 use super::hangup::StreamSlot;
 use super::memory::LARGE_ANSWER;
 use super::paced::Paced;
+use super::probe;
+use super::refusal_log;
 use super::reply::{Body, BoxedReply, BrokenOff, Refusal, Reply};
 use super::request::MAX_HEADER_BYTES;
 use super::share::{CONNECTION_WINDOW, Charge, GUARANTEED, Kind, Pools, STREAM_WINDOW, Share};
@@ -49,27 +53,32 @@ type Refuse = Box<dyn Fn(&mut Request<Incoming>) -> Option<Box<Reply>> + Send>;
 type Answer = Box<dyn Fn(Request<Incoming>) -> BoxedReply + Send>;
 
 /// Serves requests until the client leaves, idles or stalls, or the server stops. `answer` gets those that pass `refuse`.
-pub(super) async fn serve(stream: ServerStream, pools: Arc<Pools>, refuse: Refuse, answer: Answer) {
+pub(super) async fn serve(stream: ServerStream, ip: IpAddr, pools: Arc<Pools>, refuse: Refuse, answer: Answer) {
     if pools.is_closed.load(Relaxed) {
         return;
     }
     let [share, stranger] = [false, true].map(|is_stranger| Share::new(Arc::clone(&pools), is_stranger));
     let activity = Arc::new(Activity::default());
-    let (own_share, own_activity) = (Arc::clone(&share), Arc::clone(&activity));
+    let shares = [&share, &stranger].map(Arc::clone);
+    let own_activity = Arc::clone(&activity);
     let service = service_fn(move |mut request: Request<Incoming>| {
         let (activity, is_head) = (Arc::clone(&own_activity), request.method() == Method::HEAD);
+        activity.has_received.store(true, Relaxed);
         let refusal = refuse(&mut request);
         let share =
-            if refusal.is_some() || request.extensions().get::<Stranger>().is_some() { &stranger } else { &own_share };
+            if refusal.is_some() || request.extensions().get::<Stranger>().is_some() { &stranger } else { &share };
         let charge = share.charge(Kind::Stream, memory_of(&request));
         let answering = if let Some(refusal) = refusal {
+            meter::count_refusal(request.uri().path(), &refusal);
             Err(refusal)
         } else if charge.is_some() {
             request.extensions_mut().insert(Arc::clone(share));
             activity.has_served.store(true, Relaxed);
             Ok(answer(request))
         } else if is_grpc(request.headers()) {
-            Err(Box::new(Status::overloaded().into_grpc()))
+            let refusal = Status::overloaded().into_grpc();
+            meter::count_refusal(request.uri().path(), &refusal);
+            Err(Box::new(refusal))
         } else {
             Err(Box::new(Refusal::overloaded().into_reply()))
         };
@@ -95,12 +104,20 @@ pub(super) async fn serve(stream: ServerStream, pools: Arc<Pools>, refuse: Refus
     let mut checks = interval_at(Instant::now() + CHECK_INTERVAL, CHECK_INTERVAL);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut idle, mut stalled, mut is_closing) = (Duration::ZERO, Duration::ZERO, false);
+    let explain_resets = || {
+        if socket.has_seen_request() && !activity.has_received.swap(true, Relaxed) {
+            let why = "its HTTP/2 headers are malformed. Set the authority of a gRPC client (grpc.default_authority) to one HOST:PORT";
+            refusal_log::log(None, ip, why);
+        }
+    };
     loop {
         let should_close = tokio::select! {
             biased;
             _ = checks.tick() => {
                 socket.shrink();
-                let is_idle = !activity.has_served.swap(false, Relaxed) && share.held(Kind::Stream) == 0;
+                explain_resets();
+                let has_streams = shares.iter().any(|share| share.held(Kind::Stream) > 0);
+                let is_idle = !activity.has_served.swap(false, Relaxed) && !has_streams;
                 let is_stalled = !activity.has_sent.swap(false, Relaxed) && activity.unsent.load(Relaxed) > GUARANTEED;
                 idle = if is_idle { idle + CHECK_INTERVAL } else { Duration::ZERO };
                 stalled = if is_stalled { stalled + CHECK_INTERVAL } else { Duration::ZERO };
@@ -116,7 +133,7 @@ pub(super) async fn serve(stream: ServerStream, pools: Arc<Pools>, refuse: Refus
                 if let Err(error) = result.and_then(|result| result.map_err(std::io::Error::other)) {
                     tracing::debug!("a connection ended: {error}");
                 }
-                return;
+                return explain_resets();
             }
         };
         if should_close && !std::mem::replace(&mut is_closing, true) {
@@ -133,6 +150,8 @@ fn memory_of(request: &Request<Incoming>) -> usize {
     // The other routes count only large bodies, and may leave a body unread.
     match (is_grpc(request.headers()) && is_etcd_path(request.uri().path()), request.body().is_end_stream()) {
         (true, _) => head,
+        // A probe fits into the memory that each connection is guaranteed.
+        (false, true) if probe::is_probe(request.uri().path()) => head,
         (false, true) => head + LARGE_ANSWER,
         (false, false) => head + LARGE_ANSWER + STREAM_WINDOW as usize,
     }
@@ -141,6 +160,8 @@ fn memory_of(request: &Request<Incoming>) -> usize {
 /// The events on a connection since the last check, and the bytes that wait for the client's window.
 #[derive(Default)]
 struct Activity {
+    /// True from the first request that h2 has passed on.
+    has_received: AtomicBool,
     has_served: AtomicBool,
     has_sent: AtomicBool,
     unsent: AtomicUsize,

@@ -3,12 +3,24 @@
 use hyper::{Request, StatusCode};
 use serde_json::json;
 
+use super::checks::Faults;
 use super::etcd::status::{Code, Status};
 use super::monitor::HEALTHY;
 use super::reply::{self, Refusal, Reply};
-use super::{gate, upgrade};
+use super::{gate, probe, upgrade};
 
 const LOADING: &str = "this node is loading its data directory";
+
+/// Like [`answer`], with the probes of the store.
+pub(crate) async fn answer_for_store<B>(request: &Request<B>) -> Reply {
+    if !probe::is_check(request.uri().path()) {
+        return answer(request).await;
+    }
+    let why = || Some(LOADING.to_owned());
+    let faults =
+        Faults { unhealthy: why(), unready: why(), unreadable: why(), lacks_leader: true, ..Faults::default() };
+    faults.answer(request.uri())
+}
 
 pub(crate) async fn answer<B>(request: &Request<B>) -> Reply {
     match request.uri().path() {

@@ -4,12 +4,13 @@
 //!
 //! - [`server`]: accepts connections and limits their number, duration and header size.
 //! - `http2`, `paced`, `share`: serve HTTP/2, and limit the time and the memory that one connection takes.
+//! - `authority`: admits gRPC clients that name several hosts.
 //! - `events`, `hangup`: send server-sent events, and detect when the client disconnects.
 //! - [`feed`], `leadership`: serve the events of a node, and add the age of its leadership to its status.
 //! - [`page`]: serves one HTML page with a feed.
 //! - `request`, `json_scan`, [`reply`], `memory`: parse requests, build responses, and limit the memory of their bodies.
 //! - [`machine`], `pending`: send requests to the machine, and track the requests in flight.
-//! - `monitor`, `probe`, `loading`: the routes for monitoring, the checks of load balancers, and the responses before the data is loaded.
+//! - `monitor`, `probe`, `checks`, `loading`: the routes for monitoring, the probes, and the responses before the data is loaded.
 //! - `transfers`: lets a client resume a backup or a dump.
 //! - `welcome`: describes a node at `GET /`.
 //! - `quota`: agrees with the peers on the limit of the data.
@@ -27,7 +28,9 @@
 //! [`raft`], [`bully`] and [`replica`] contain the routes of each protocol.
 
 mod accept;
+mod authority;
 pub mod bully;
+mod checks;
 mod dial_outcome;
 pub(crate) mod etcd;
 mod events;

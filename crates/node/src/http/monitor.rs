@@ -15,7 +15,8 @@ use crate::net::writer::DiskMetrics;
 
 /// The `status` value in the health response of a healthy node.
 pub(super) const HEALTHY: &str = "ok";
-const CATCHING_UP: &str = "this node has not applied the data of its cluster yet";
+pub(super) const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+pub(super) const CATCHING_UP: &str = "this node has not applied the data of its cluster yet";
 
 /// The state of a node outside its machine `P`. `halted` is the error that has halted the node.
 pub(super) trait Monitored<P>: Clone + Send + Sync + 'static {
@@ -59,7 +60,7 @@ pub(super) async fn get<P: Protocol>(
         "/events" => return feed.start(request),
         "/metrics" => {
             let text = inspect_with_timeout(handle, move |machine| own.metrics_of(machine, halted.is_some())).await?;
-            return Ok(of_type("application/openmetrics-text; version=1.0.0; charset=utf-8", Bytes::from(text).into()));
+            return Ok(of_type(OPEN_METRICS, Bytes::from(text).into()));
         }
         "/status" => {
             let status = inspect_with_timeout(handle, move |machine| own.status_of(machine, halted.as_deref())).await?;

@@ -10,6 +10,8 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use super::authority::AuthorityFilter;
+
 /// A turn stops reading after this amount.
 const READ_PER_TURN: usize = 16 << 10;
 const WRITE_BUFFER: usize = 64 << 10;
@@ -21,6 +23,7 @@ struct State<S> {
     unsent: Vec<u8>,
     needs_flush: bool,
     may_read: usize,
+    filter: AuthorityFilter,
 }
 
 impl<S> Clone for Paced<S> {
@@ -55,7 +58,12 @@ impl<S: AsyncWrite + Unpin> State<S> {
 
 impl<S: AsyncWrite + Unpin> Paced<S> {
     pub(super) fn new(stream: S) -> Self {
-        Self(Arc::new(Mutex::new(State { stream, unsent: Vec::new(), needs_flush: false, may_read: 0 })))
+        let filter = AuthorityFilter::new();
+        Self(Arc::new(Mutex::new(State { stream, unsent: Vec::new(), needs_flush: false, may_read: 0, filter })))
+    }
+
+    pub(super) fn has_seen_request(&self) -> bool {
+        self.state().filter.has_seen_request
     }
 
     fn state(&self) -> MutexGuard<'_, State<S>> {
@@ -95,6 +103,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Paced<S> {
             return Poll::Pending; // `turn` arranges the wake-up
         }
         ready!(Pin::new(&mut state.stream).poll_read(context, into))?;
+        state.filter.apply(&mut into.filled_mut()[before..]);
         state.may_read = state.may_read.saturating_sub(into.filled().len() - before);
         Poll::Ready(Ok(()))
     }

@@ -4,10 +4,25 @@ use hyper::body::Incoming;
 use hyper::header::ACCESS_CONTROL_REQUEST_METHOD;
 use hyper::{Method, Request, Uri};
 
-/// The paths whose status code is their answer.
-pub(super) const PATHS: [&str; 5] = ["/health", "/livez", "/readyz", "/leader", "/replica"];
 /// The path that `OPTIONS /` stands for.
 const DEFAULT_PATH: &str = "/readyz";
+
+/// Returns true for the paths that report the health of a node. They need no token. Only the store has the sub-paths.
+pub(super) fn is_check(path: &str) -> bool {
+    match path.strip_prefix("/readyz/") {
+        Some(name) => matches!(name, "linearizable_read" | "serializable_read" | "data_corruption" | "non_learner"),
+        None => matches!(path, "/health" | "/livez" | "/livez/serializable_read" | "/readyz"),
+    }
+}
+
+pub(super) fn is_check_or_metrics(path: &str) -> bool {
+    is_check(path) || path == "/metrics"
+}
+
+/// Returns true for the paths whose status code is their answer.
+pub(super) fn is_probe(path: &str) -> bool {
+    is_check(path) || matches!(path, "/leader" | "/replica")
+}
 
 /// Returns true if a browser sends this request to ask whether it may send another one.
 pub(super) fn is_preflight<B>(request: &Request<B>) -> bool {
@@ -22,7 +37,7 @@ pub(super) fn options_to_get(request: &mut Request<Incoming>) {
     if request.uri().path() == "/" {
         *request.uri_mut() = Uri::from_static(DEFAULT_PATH);
     }
-    if PATHS.contains(&request.uri().path()) {
+    if is_probe(request.uri().path()) {
         *request.method_mut() = Method::GET;
     }
 }

@@ -15,7 +15,7 @@ use futures_util::future::poll_immediate;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper::{Request, Version};
+use hyper::{Request, StatusCode, Version};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
@@ -23,6 +23,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use super::accept::Credentials;
 use super::accept::{Accepted, TLS_HANDSHAKE, accept};
 use super::gate::{self, Caller};
 use super::hangup::{EventStream, HangupAware, StreamSlot};
@@ -39,6 +40,8 @@ use netbelt_protocols::defaults::{ACCEPT_PAUSE, CLIENT_STALL};
 
 /// Maximum number of client connections per node, if the memory and the limit on open files allow it.
 const MAX_CONNECTIONS: usize = 12_000;
+/// Number of connection slots of a listener for probes and metrics, including its extra slots.
+const PROBE_SLOTS: usize = 24;
 /// Number of extra connection slots, which keep the server reachable for peers and health checks once the client limit is reached. The
 /// number is capped at a quarter of all slots. If all extra slots are in use, a new connection evicts the oldest one. Even at 10,000 new
 /// connections per second, each connection has a few milliseconds to send its request before it is evicted.
@@ -53,7 +56,8 @@ pub async fn serve<H>(listener: TcpListener, handle: H, stop: CancellationToken)
 where
     H: AsyncHandler,
 {
-    let policy = Policy::new(Keyring::share_installed(), false, handle.etcd_pools());
+    let credentials = Credentials { keys: Keyring::share_installed(), certificates: None };
+    let policy = Policy::new(credentials, false, handle.etcd_pools());
     run(listener, handle, policy, stop).await;
 }
 
@@ -61,26 +65,34 @@ where
 pub(crate) async fn serve_with(
     listener: TcpListener,
     handle: impl AsyncHandler,
-    keys: Option<Arc<Keyring>>,
+    credentials: Credentials,
     stop: CancellationToken,
 ) {
-    let policy = Policy::new(keys, true, handle.etcd_pools());
+    let policy = Policy::new(credentials, true, handle.etcd_pools());
     run(listener, handle, policy, stop).await;
+}
+
+/// Serves only the probes and the metrics of `handle`, in plain HTTP/1 and without a token.
+pub(crate) async fn serve_probes(listener: TcpListener, handle: impl AsyncHandler, stop: CancellationToken) {
+    run(listener, handle, Policy { has_only_probes: true, ..Policy::new(Credentials::default(), true, None) }, stop)
+        .await;
 }
 
 /// How the server treats a request before the handler gets it.
 #[derive(Clone)]
 struct Policy {
-    keys: Option<Arc<Keyring>>,
+    credentials: Credentials,
     /// Whether the handler has the routes of [`probe`].
     has_probes: bool,
+    has_only_probes: bool,
     /// Present if the handler has etcd's API. Only then does the server speak HTTP/2.
     pools: Option<Arc<Pools>>,
 }
 
 impl Policy {
-    fn new(keys: Option<Arc<Keyring>>, has_probes: bool, pools: Option<Arc<Pools>>) -> Self {
-        Self { keys: keys.filter(|keys| keys.is_node()), has_probes, pools }
+    fn new(mut credentials: Credentials, has_probes: bool, pools: Option<Arc<Pools>>) -> Self {
+        credentials.keys.take_if(|keys| !keys.is_node());
+        Self { credentials, has_probes, has_only_probes: false, pools }
     }
 
     /// Returns the error response if the handler must not get the request.
@@ -88,7 +100,11 @@ impl Policy {
         if self.has_probes {
             probe::options_to_get(request);
         }
-        let admitted = gate::admit(request, caller, self.keys.as_ref()?, self.pools.is_some());
+        if self.has_only_probes && !probe::is_check_or_metrics(request.uri().path()) {
+            let why = "this port serves only /health, /livez, /readyz and /metrics";
+            return Some(Box::new(Refusal::new(StatusCode::NOT_FOUND, why).into_reply()));
+        }
+        let admitted = gate::admit(request, caller, self.credentials.keys.as_ref()?, self.pools.is_some());
         admitted.map(|key| key.map(|key| tether.tie_to(key, request.version() == Version::HTTP_2))).err()
     }
 }
@@ -97,6 +113,7 @@ async fn run(listener: TcpListener, handle: impl AsyncHandler, policy: Policy, s
     // Each connection holds a `Sender` of this channel, so the channel closes when the last connection has ended.
     let (connection, mut connections) = mpsc::channel::<()>(1);
     let most = most_connections(MAX_CONNECTIONS.min(Budget::of_process().connections()) + OVERFLOW_SLOTS);
+    let most = if policy.has_only_probes { most.min(PROBE_SLOTS) } else { most };
     let mut doorstep = Overflow { size: OVERFLOW_SLOTS.min(most / 4), latest: VecDeque::new() };
     let slots = Arc::new(Semaphore::new(most - doorstep.size));
     let mut acceptor = Acceptor::new(listener);
@@ -145,12 +162,12 @@ impl Overflow {
 
 /// Returns true if the path is served even when the limit on client connections is reached.
 fn is_priority_path(path: &str) -> bool {
-    matches!(path, upgrade::PATH | "/metrics") || probe::PATHS.contains(&path)
+    matches!(path, upgrade::PATH | "/metrics") || probe::is_probe(path)
 }
 
 /// Handles a connection that exceeds the client limit. Serves a request for a priority path, and rejects any other request.
 async fn serve_overflow<H: AsyncHandler>(stream: TcpStream, handle: H, policy: Policy, stop: CancellationToken) {
-    let mut head = [0; 32];
+    let mut head = [0; 40];
     let peeked = tokio::select! {
         () = stop.cancelled() => return,
         peeked = tokio::time::timeout(OVERFLOW_TIMEOUT, stream.peek(&mut head)) => peeked,
@@ -226,14 +243,17 @@ async fn serve_connection<H: AsyncHandler>(
     let stream = HangupAware::new(stream, events.clone());
     let (tether, vigil, reset) =
         (stream.tether.clone(), stream.vigil.clone(), Arc::clone(&stream.resets_unless_complete));
-    let pools = policy.pools.clone().filter(|_| !limits.is_priority_only);
-    let accepted = accept(stream, remote.ip().to_canonical(), policy.keys.as_deref(), pools.is_some());
+    // Without HTTP/2, a probe that offers both protocols gets HTTP/1.
+    let pools =
+        policy.pools.clone().filter(|pools| !limits.is_priority_only && !pools.is_closed.load(Ordering::Relaxed));
+    let accepted = accept(stream, remote.ip().to_canonical(), &policy.credentials, pools.is_some());
     let accepted = stop.run_until_cancelled(tokio::time::timeout(limits.header_timeout, accepted)).await;
     let Some(Ok(Some(Accepted { stream, caller, is_http2 }))) = accepted else { return };
     if let Some(pools) = pools.filter(|_| is_http2) {
         let refuse = move |request: &mut _| policy.apply(request, &caller, &tether);
         let answer = move |request| handle.answer_boxed(request, on_loopback);
-        return Box::pin(http2::serve(stream, pools, Box::new(refuse), Box::new(answer))).await;
+        return Box::pin(http2::serve(stream, remote.ip().to_canonical(), pools, Box::new(refuse), Box::new(answer)))
+            .await;
     }
     let service_events = events.clone();
     let service = service_fn(move |mut request: Request<Incoming>| {

@@ -1,11 +1,11 @@
-//! Ties a connection to the key that has admitted it, so that the connection ends when a reload removes that key.
+//! Ties a connection to the key or the CA that has admitted it, so that the connection ends when a reload removes that.
 
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Context;
 
-use tokio_util::sync::WaitForCancellationFutureOwned;
+use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
 use netbelt_client::tls::TrustedKey;
 
@@ -15,7 +15,8 @@ pub(super) struct Tether(Arc<Mutex<Vec<Tied>>>);
 
 #[derive(Debug)]
 struct Tied {
-    key: Arc<TrustedKey>,
+    /// `None` for the operator's CAs.
+    key: Option<Arc<TrustedKey>>,
     removed: Pin<Box<WaitForCancellationFutureOwned>>,
 }
 
@@ -24,10 +25,15 @@ impl Tether {
     /// may still be running.
     pub(super) fn tie_to(&self, key: Arc<TrustedKey>, is_multiplexed: bool) {
         let mut tied = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if !tied.iter().any(|tied| Arc::ptr_eq(&tied.key, &key)) {
-            tied.retain(|_| is_multiplexed);
-            tied.push(Tied { removed: Box::pin(key.removed.clone().cancelled_owned()), key });
+        if !tied.iter().flat_map(|tied| &tied.key).any(|tied| Arc::ptr_eq(tied, &key)) {
+            tied.retain(|tied| is_multiplexed || tied.key.is_none());
+            tied.push(Tied { removed: Box::pin(key.removed.clone().cancelled_owned()), key: Some(key) });
         }
+    }
+
+    pub(super) fn tie_to_authorities(&self, removed: CancellationToken) {
+        let tied = Tied { key: None, removed: Box::pin(removed.cancelled_owned()) };
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(tied);
     }
 
     /// Fails if a key is removed. Otherwise its removal wakes the task.

@@ -14,6 +14,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::net::TcpStream;
@@ -52,6 +53,8 @@ struct Timing {
     down_since: Option<Instant>,
     round_trip: Duration,
     pulses: Exchange,
+    /// The seconds that the pulses have measured, in etcd's buckets.
+    round_trips: Option<Histogram>,
 }
 
 /// A connection that a peer has accepted.
@@ -116,8 +119,15 @@ impl Outbox {
 
     /// Handles a pulse of the peer. Returns the round trip, if the pulse measures one.
     pub(super) fn on_pulse(&self, pulse: Pulse) -> Option<Duration> {
-        let took = self.timing().pulses.on_pulse(Instant::now(), pulse);
-        took.inspect(|took| self.on_round_trip(*took))
+        let took = self.timing().pulses.on_pulse(Instant::now(), pulse)?;
+        let empty = || Histogram::new(exponential_buckets(1e-4, 2.0, 16));
+        self.timing().round_trips.get_or_insert_with(empty).observe(took.as_secs_f64());
+        self.on_round_trip(took);
+        Some(took)
+    }
+
+    pub(super) fn round_trips(&self) -> Option<Histogram> {
+        self.timing().round_trips.clone()
     }
 
     fn on_round_trip(&self, took: Duration) {

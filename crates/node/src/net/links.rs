@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use prometheus_client::metrics::histogram::Histogram;
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -142,6 +143,10 @@ impl<P: Copy + Ord> Links<P> {
         if let Some(link) = self.lock().get(&peer) {
             link.outbox.restart_grace();
         }
+    }
+
+    pub(crate) fn round_trips(&self, peer: P) -> Option<Histogram> {
+        self.lock().get(&peer)?.outbox.round_trips()
     }
 
     pub fn states(&self) -> BTreeMap<P, LinkState> {

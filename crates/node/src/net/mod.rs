@@ -14,6 +14,7 @@
 //! - [`writer`]: the thread that makes records durable; [`disk`]: the durable log; [`full_disk`]: compaction on a full disk;
 //! - [`node`]: orderly shutdown of a node; `system_memory`, `budget`: the memory of the process, and the shares of its parts;
 //! - [`advertise`]: the address that a server advertises; [`peer_addrs`]: the addresses at which a node dials its peers;
+//! - `x509`: an operator's own certificates;
 //! - [`identity`]: the owner of a data directory, detection of copies, and the known peers; `private`: the modes of its files.
 
 pub mod advertise;
@@ -37,3 +38,5 @@ pub mod transport;
 #[warn(missing_docs)]
 pub mod udp;
 pub mod writer;
+#[doc(hidden)]
+pub mod x509;

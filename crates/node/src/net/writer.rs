@@ -128,6 +128,8 @@ enum Job<R> {
 pub struct DiskMetrics {
     /// Seconds a batch took to become durable.
     pub fsync_seconds: Histogram,
+    /// The same in etcd's buckets, which reach beyond the thresholds of its alerts.
+    pub(crate) wal_seconds: Histogram,
     /// Number of log entries per batch.
     pub batch_entries: Histogram,
     /// Number of segments in the log.
@@ -145,6 +147,7 @@ impl Default for DiskMetrics {
     fn default() -> Self {
         Self {
             fsync_seconds: Histogram::new(exponential_buckets(25e-6, 2.0, 16)),
+            wal_seconds: Histogram::new(exponential_buckets(1e-3, 2.0, 14)),
             batch_entries: Histogram::new(exponential_buckets(1.0, 2.0, 12)),
             segments: Gauge::default(),
             snapshots: Counter::default(),
@@ -316,6 +319,7 @@ impl<R: Wire> Thread<R> {
         let result = self.write(records, metrics);
         let took = started.elapsed();
         metrics.fsync_seconds.observe(took.as_secs_f64());
+        metrics.wal_seconds.observe(took.as_secs_f64());
         metrics.last_fsync_us.store((took.as_micros() as u64).max(1), Ordering::Relaxed);
         metrics.segments.set(i64::try_from(self.log.segments()).unwrap_or(i64::MAX));
         metrics.batch_entries.observe(records.iter().map(self.kind.entries).sum::<usize>() as f64);

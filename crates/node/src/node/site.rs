@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::error::{Error, entropy};
 use crate::http::roster::{Roster, RosterProtocol, Settings};
-use crate::http::server::{self, AsyncHandler};
+use crate::http::server::{self, AsyncHandler, Credentials};
 use crate::net::driver::Driver;
 use crate::net::identity::boot_history::BootHistory;
 use crate::net::identity::data_dir::{Claim, DataDir};
@@ -23,6 +23,7 @@ use crate::net::identity::random_id::RandomId;
 use crate::net::links::Links;
 use crate::net::transport::Transport;
 use crate::net::writer::Journal;
+use crate::net::x509::Certificates;
 use crate::net::{disk, node};
 use netbelt_client::tls::Keyring;
 
@@ -57,6 +58,8 @@ pub struct Site {
     pub may_cut: bool,
     pub busy_poll: Duration,
     pub keyring: Option<Arc<Keyring>>,
+    /// The operator's certificates for clients, beside the keyring.
+    pub certificates: Option<Arc<Certificates>>,
     pub names: SettingNames,
     /// Starts the shutdown. A node that fails cancels it too.
     pub stop: CancellationToken,
@@ -90,6 +93,10 @@ impl Tasks {
 impl Site {
     pub(super) fn tasks(&self) -> Tasks {
         Tasks { stop: self.stop.clone(), ended: CancellationToken::new(), error: Arc::default() }
+    }
+
+    pub(super) fn credentials(&self) -> Credentials {
+        Credentials { keys: self.keyring.clone(), certificates: self.certificates.clone() }
     }
 
     /// Returns the host names that clients may use: the node's id, and the hosts of its addresses unless they are IP addresses.
@@ -142,7 +149,8 @@ impl Site {
         J: Journal<P::Record>,
         F: FnMut(P::Event),
     {
-        let server = tokio::spawn(server::serve_with(self.listener, api, self.keyring, self.stop.clone()));
+        let credentials = self.credentials();
+        let server = tokio::spawn(server::serve_with(self.listener, api, credentials, self.stop.clone()));
         let held = (tasks.ended.clone().drop_guard(), self.stop.clone().drop_guard());
         async move {
             let _held = held;

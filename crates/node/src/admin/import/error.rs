@@ -6,14 +6,19 @@ use bytes::Bytes;
 use netbelt_protocols::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 
 use crate::admin::upload::Refused;
+use crate::net::x509::FileError;
 use netbelt_client::Error;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ImportError {
     #[error(transparent)]
     Cluster(#[from] Error),
+    #[error(transparent)]
+    File(#[from] FileError),
     #[error("cannot use {}: {}", .0.display(), .1)]
-    File(PathBuf, String),
+    Spool(PathBuf, std::io::Error),
+    #[error("cannot verify etcd at {0} with --cacert: {1}")]
+    Untrusted(String, String),
     #[error("{0} is an https endpoint, and no CA certificate is given")]
     NoAuthority(String),
     /// The cause may pass by itself.

@@ -3,7 +3,6 @@
 use std::error::Error;
 use std::fmt::Display;
 use std::io;
-use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,17 +15,15 @@ use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, TE};
 use hyper::{Request, Uri};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use percent_encoding::percent_decode;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
+use rustls::pki_types::ServerName;
 use tokio_rustls::TlsConnector;
 use tokio_util::either::Either;
 
 use super::error::ImportError;
 use crate::http::etcd::wire::Message;
+use crate::net::x509;
 use netbelt_base::escape::escaped;
 use netbelt_base::tcp;
-use netbelt_client::tls::ciphers::provider;
 use netbelt_protocols::defaults::REQUEST_TIMEOUT;
 
 const PREFIX_BYTES: usize = 5;
@@ -60,31 +57,6 @@ impl FromStr for Endpoint {
     }
 }
 
-/// Reads the CA certificates, and a client's certificate and key, from PEM files.
-pub(super) fn tls_config(authority: &Path, identity: Option<&(PathBuf, PathBuf)>) -> Result<TlsConnector, ImportError> {
-    let bad = |path: &Path, why: &dyn Display| ImportError::File(path.to_owned(), why.to_string());
-    let read = |path: &Path| std::fs::read(path).map_err(|error| bad(path, &error));
-    let certificates = |path: &Path| match CertificateDer::pem_slice_iter(&read(path)?).collect::<Result<Vec<_>, _>>() {
-        Ok(all) if !all.is_empty() => Ok(all),
-        Ok(_) | Err(_) => Err(bad(path, &"it is not a certificate in PEM")),
-    };
-    let mut roots = RootCertStore::empty();
-    certificates(authority)?.into_iter().try_for_each(|one| roots.add(one)).map_err(|error| bad(authority, &error))?;
-    let config = ClientConfig::builder_with_provider(Arc::new(provider()));
-    let config = config.with_safe_default_protocol_versions().expect("ring supports TLS 1.3");
-    let config = config.with_root_certificates(roots);
-    let mut config = match identity {
-        Some((certificate, key)) => {
-            let der = PrivateKeyDer::from_pem_slice(&read(key)?);
-            let der = der.map_err(|_| bad(key, &"it is not an unencrypted private key in PEM"))?;
-            config.with_client_auth_cert(certificates(certificate)?, der).map_err(|error| bad(certificate, &error))?
-        }
-        None => config.with_no_client_auth(),
-    };
-    config.alpn_protocols = vec![b"h2".to_vec()];
-    Ok(Arc::new(config).into())
-}
-
 #[derive(Clone, Debug)]
 pub(super) struct Connection {
     addr: Arc<str>,
@@ -116,7 +88,10 @@ impl Connection {
             builder.handshake(TokioIo::new(stream)).await.map_err(io::Error::other)
         };
         let opened = tokio::time::timeout(REQUEST_TIMEOUT, open).await.unwrap_or_else(|late| Err(late.into()));
-        let (sender, connection) = opened.map_err(|error| lost(addr, &error))?;
+        let (sender, connection) = opened.map_err(|error| match x509::problem_in(&error) {
+            Some(problem) => ImportError::Untrusted(addr.clone(), problem),
+            None => lost(addr, &error),
+        })?;
         tokio::spawn(connection);
         let scheme = if tls.is_some() { "https" } else { "http" };
         Ok(Self { addr: addr.as_str().into(), scheme, sender, token: None })

@@ -59,6 +59,7 @@ pub async fn run(
     switch: Option<impl Future<Output = ()>>,
     report: &dyn Fn(Progress),
 ) -> Result<Progress, ImportError> {
+    let has_certificate = access.identity.is_some();
     let source = Source::new(access)?;
     let client = &leader_first(client, &client.statuses().await);
     let mut target = Target::new(client);
@@ -68,6 +69,7 @@ pub async fn run(
     } else if has_keys && !force {
         return Err(ImportError::NotEmpty);
     }
+    warn_of_lost_protection(source.has_users().await?, has_certificate, client.keyring.is_some());
     let Checked { census, lease_ids, spooled } = check(&source, start.revision).await?;
     // An upload into an empty cluster would not replace such a lease, and would omit its locks.
     if !force && !target.leases().await?.is_disjoint(&lease_ids) {
@@ -105,6 +107,21 @@ pub async fn run(
     };
     leases.hand_over(&long_leases).await?;
     Ok(import.progress)
+}
+
+fn warn_of_lost_protection(has_users: bool, has_certificate: bool, has_key: bool) {
+    const USERS: &str = "etcd has users and roles, which are not imported";
+    const OPEN: &str =
+        "every client that reaches this cluster can read and write all keys. Start its nodes with --key-file";
+    match (has_users, has_key) {
+        (true, true) => tracing::warn!(
+            "{USERS}: their passwords stop working, and every client with the token or a trusted certificate can read and write all \
+             keys. Give readers the token of keygen --read-only"
+        ),
+        (true, false) => tracing::warn!("{USERS}: {OPEN}"),
+        (false, false) if has_certificate => tracing::warn!("etcd's clients have certificates, but {OPEN}"),
+        (false, _) => {}
+    }
 }
 
 /// The result of the first pass.
@@ -168,7 +185,7 @@ impl Import<'_> {
             upload.add_lease(*lease).await?;
         }
         let mut pages = self.source.pages(revision);
-        let unreadable = |error: std::io::Error| ImportError::File(std::env::temp_dir(), error.to_string());
+        let unreadable = |error: std::io::Error| ImportError::Spool(std::env::temp_dir(), error);
         loop {
             let page = match &mut spooled {
                 Some(spooled) => spooled.next_page().map_err(unreadable)?,

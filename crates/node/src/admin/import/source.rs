@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,14 +12,15 @@ use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
 use super::error::ImportError;
-use super::grpc::{Connection, Endpoint, Responses, tls_config};
+use super::grpc::{Connection, Endpoint, Responses};
 use crate::admin::pace::Pace;
 use crate::http::etcd::messages::{
     AuthenticateRequest, AuthenticateResponse, Empty, Event, KeyValue, LeaseLeasesResponse, LeaseTimeToLiveRequest,
-    LeaseTimeToLiveResponse, RangeRequest, RangeResponse, ResponseHeader, WatchCreateRequest, WatchRequest,
-    WatchResponse,
+    LeaseTimeToLiveResponse, NamesResponse, RangeRequest, RangeResponse, ResponseHeader, WatchCreateRequest,
+    WatchRequest, WatchResponse,
 };
 use crate::http::etcd::wire::Message;
+use crate::net::x509;
 use netbelt_base::backoff::Backoff;
 use netbelt_protocols::defaults::RECONNECT;
 
@@ -31,6 +32,7 @@ const PAGE_KEYS: RangeInclusive<i64> = 4..=10_000;
 const ALL: Bytes = Bytes::from_static(&[0]);
 const FAILED_PRECONDITION: u8 = 9;
 const OUT_OF_RANGE: u8 = 11;
+const UNIMPLEMENTED: u8 = 12;
 const UNAUTHENTICATED: u8 = 16;
 
 /// How to reach an etcd cluster.
@@ -39,6 +41,8 @@ pub struct Access {
     pub endpoints: Vec<Endpoint>,
     /// The file with the CA certificates.
     pub authority: Option<PathBuf>,
+    /// Use TLS, and accept any server.
+    pub skips_verification: bool,
     /// The files with the client's certificate and key.
     pub identity: Option<(PathBuf, PathBuf)>,
     /// A name and a password.
@@ -55,7 +59,9 @@ pub(super) struct Source {
 
 impl Source {
     pub(super) fn new(access: Access) -> Result<Self, ImportError> {
-        let tls = access.authority.as_ref().map(|path| tls_config(path, access.identity.as_ref())).transpose()?;
+        let authority = access.authority.as_deref().filter(|_| !access.skips_verification);
+        let config = || x509::client::config(authority, access.identity.as_ref()).map(|config| Arc::new(config).into());
+        let tls = (authority.is_some() || access.skips_verification).then(config).transpose()?;
         Ok(Self { access, tls, connection: Mutex::default(), cluster_id: OnceLock::new() })
     }
 
@@ -89,7 +95,11 @@ impl Source {
         let (mut untried, mut backoff, mut end) = (self.access.endpoints.len(), Backoff::new(RECONNECT), None);
         loop {
             let error = match async { attempt(&mut self.connection().await?).await }.await {
-                Err(error @ (ImportError::Unreachable(..) | ImportError::Rejected(_, UNAUTHENTICATED, _))) => error,
+                Err(
+                    error @ (ImportError::Unreachable(..)
+                    | ImportError::Untrusted(..)
+                    | ImportError::Rejected(_, UNAUTHENTICATED, _)),
+                ) => error,
                 result => return result,
             };
             self.connection.lock().await.1 = None;
@@ -113,6 +123,19 @@ impl Source {
     /// Returns the id of the cluster and its current revision.
     pub(super) async fn header(&self) -> Result<ResponseHeader, ImportError> {
         self.retry(header).await
+    }
+
+    /// Returns true if etcd has users or roles, or lets only root list them.
+    pub(super) async fn has_users(&self) -> Result<bool, ImportError> {
+        for method in ["Auth/UserList", "Auth/RoleList"] {
+            match self.call(method, &Empty {}).await {
+                Ok(NamesResponse { names }) if names.is_empty() => {}
+                Err(ImportError::Rejected(_, UNIMPLEMENTED, _)) => {}
+                Ok(_) | Err(ImportError::Rejected(..)) => return Ok(true),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(false)
     }
 
     pub(super) async fn leases(&self) -> Result<BTreeSet<i64>, ImportError> {

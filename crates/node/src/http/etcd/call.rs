@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::{BoxFuture, TryFutureExt};
+use futures_util::future::{BoxFuture, FutureExt};
 use hyper::body::Incoming;
 use hyper::header::HeaderName;
 use hyper::{Request, Version};
@@ -14,7 +14,8 @@ use tokio::time::Instant;
 
 use super::answer::Answer;
 use super::context::Context;
-use super::framing::Encoding;
+use super::framing::{Encoding, MAX_MESSAGE_BYTES};
+use super::meter::{self, Meter};
 use super::shared::Etcd;
 use super::status::{Code, Status, is_grpc};
 use super::streams::{self, Inbox, SMALL_REQUEST};
@@ -28,6 +29,7 @@ use crate::http::reply::{self, Body, BoxedReply, Reply};
 use crate::http::share::{Charge, Share};
 
 const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
+const GRPC_ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
 const HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
 const GATEWAY_HAS_LEADER: HeaderName = HeaderName::from_static("grpc-metadata-hasleader");
 
@@ -38,6 +40,8 @@ pub(super) type Serving = BoxFuture<'static, Result<Answer, Status>>;
 pub(super) struct Call {
     body: Incoming,
     encoding: Encoding,
+    /// Present if the client uses gzip. Without a token, it must not cause much work with few bytes.
+    max_inflated: Option<usize>,
     share: Arc<Share>,
     /// Present in HTTP/1, where only the socket shows that the client has left.
     vigil: Option<Vigil>,
@@ -47,6 +51,7 @@ pub(super) struct Call {
     pub(super) stranger: Option<Stranger>,
     /// True for a lock or a campaign, which must stop waiting when its client leaves.
     waits: bool,
+    pub(super) meter: Option<Meter>,
 }
 
 impl Call {
@@ -55,9 +60,12 @@ impl Call {
         let is_grpc = head.version == Version::HTTP_2 && is_grpc(&head.headers);
         let has_leader = if is_grpc { HAS_LEADER } else { GATEWAY_HAS_LEADER };
         let stranger = head.extensions.remove();
+        let uses_gzip = head.headers.get(GRPC_ENCODING).is_some_and(|name| name == "gzip");
         Self {
             body,
             stranger,
+            max_inflated: uses_gzip.then_some(if stranger.is_some() { SMALL_REQUEST } else { MAX_MESSAGE_BYTES }),
+            meter: None,
             encoding: if is_grpc { Encoding::Grpc } else { Encoding::Json },
             share: head
                 .extensions
@@ -101,6 +109,7 @@ impl Call {
     }
 
     pub(super) fn fail(self, status: Status) -> Reply {
+        meter::finish(self.meter, status.code);
         failure(self.encoding, status)
     }
 
@@ -109,8 +118,8 @@ impl Call {
     /// If a call lacks memory before it has written, it drops all but its request, waits for room, and starts again.
     pub(super) fn unary(self, context: Context, serve: Unary) -> BoxedReply {
         let (timeout, context) = (self.timeout(), Arc::new(context));
-        let Self { body, encoding, share, vigil, waits, .. } = self;
-        let mut inbox = Inbox::new(body, encoding, share);
+        let Self { body, encoding, max_inflated, share, vigil, waits, meter, .. } = self;
+        let mut inbox = Inbox::new(body, encoding, max_inflated, share);
         let replying = async move {
             let (bytes, charge) = read_one(&mut inbox).await?;
             if bytes.len() > SMALL_REQUEST {
@@ -138,13 +147,16 @@ impl Call {
                 context.admit();
             }
         };
-        Box::pin(replying.unwrap_or_else(move |status| failure(encoding, status)))
+        Box::pin(replying.map(move |result: Result<Reply, Status>| {
+            meter::finish(meter, result.as_ref().map_or_else(|status| status.code, |_| Code::Ok));
+            result.unwrap_or_else(|status| failure(encoding, status))
+        }))
     }
 
     /// Returns the response, which the caller must pass on at once, and the ends for the task that serves the call.
     pub(super) fn stream<Req: Message, Resp: Message>(self) -> (Reply, Receiver<Req>, Sender<Resp>) {
-        let inbox = Inbox::new(self.body, self.encoding, self.share);
-        let (parts, ending, receiver, sender) = streams::open(inbox, self.encoding, self.vigil);
+        let inbox = Inbox::new(self.body, self.encoding, self.max_inflated, self.share);
+        let (parts, ending, receiver, sender) = streams::open(inbox, self.encoding, self.vigil, self.meter);
         let mut reply = reply::of_type(self.encoding.content_type(), Body::Stream(parts));
         reply.extensions_mut().insert(ending);
         (reply, receiver, sender)

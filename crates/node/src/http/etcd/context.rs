@@ -68,6 +68,11 @@ impl Context {
         Some(self.etcd.header(version))
     }
 
+    /// Returns the header of a response that has not read the store.
+    pub(super) fn local_header(&self) -> Option<ResponseHeader> {
+        self.header(self.etcd.node.watchers.published_version())
+    }
+
     pub(super) fn require_writer(&self) -> Result<(), Status> {
         if self.is_read_only {
             Err(Status::new(Code::PermissionDenied, "etcdserver: permission denied"))

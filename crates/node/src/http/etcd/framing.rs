@@ -1,6 +1,9 @@
 //! Splits a request body into messages: by gRPC's length prefixes, or after each JSON object.
 
+use std::io::Read;
+
 use bytes::{Buf, Bytes};
+use flate2::bufread::MultiGzDecoder;
 
 use super::status::{Code, GRPC, Status};
 use crate::http::json_scan::{JsonScan, MAX_JSON_VALUES};
@@ -8,7 +11,7 @@ use crate::http::json_scan::{JsonScan, MAX_JSON_VALUES};
 /// A flag for compression, and the length in four bytes.
 pub(super) const PREFIX_BYTES: usize = 5;
 /// etcd's limit: a request of 1.5 MiB, and 512 KiB around it.
-const MAX_MESSAGE_BYTES: usize = 2 << 20;
+pub(super) const MAX_MESSAGE_BYTES: usize = 2 << 20;
 /// The same in base64.
 const MAX_JSON_BYTES: usize = MAX_MESSAGE_BYTES / 3 * 4;
 
@@ -33,11 +36,13 @@ pub(super) struct Splitter {
     /// The received part of the current message. It is a copy, because a slice would keep the connection's whole buffer alive.
     partial: Vec<u8>,
     json: JsonScan,
+    /// The limit of an inflated message, if the client has announced gzip.
+    max_inflated: Option<usize>,
 }
 
 impl Splitter {
-    pub(super) fn new(encoding: Encoding) -> Self {
-        Self { encoding, partial: Vec::new(), json: JsonScan::default() }
+    pub(super) fn new(encoding: Encoding, max_inflated: Option<usize>) -> Self {
+        Self { encoding, partial: Vec::new(), json: JsonScan::default(), max_inflated }
     }
 
     pub(super) const fn is_between_messages(&self) -> bool {
@@ -84,18 +89,22 @@ impl Splitter {
         }
         let mut prefix = if is_at_prefix { *input } else { &self.partial[..] };
         let (is_compressed, length) = (prefix.get_u8() != 0, prefix.get_u32() as usize);
-        if is_compressed {
-            return Err(Status::new(Code::Unimplemented, "grpc: compressed messages are not supported"));
+        if is_compressed && self.max_inflated.is_none() {
+            return Err(Status::new(Code::Unimplemented, "grpc: the only supported compression is gzip"));
         }
         if length > MAX_MESSAGE_BYTES {
             let message = format!("grpc: received message larger than max ({length} vs. {MAX_MESSAGE_BYTES})");
             return Err(Status::new(Code::ResourceExhausted, message));
         }
-        Ok(self.fill(input, PREFIX_BYTES + length).then(|| {
-            let mut message = Bytes::from(std::mem::take(&mut self.partial));
-            message.advance(PREFIX_BYTES);
-            message
-        }))
+        if !self.fill(input, PREFIX_BYTES + length) {
+            return Ok(None);
+        }
+        let mut message = Bytes::from(std::mem::take(&mut self.partial));
+        message.advance(PREFIX_BYTES);
+        match self.max_inflated {
+            Some(limit) if is_compressed => inflate(&message, limit).map(Some),
+            Some(_) | None => Ok(Some(message)),
+        }
     }
 
     fn next_json(&mut self, input: &mut &[u8]) -> Result<Option<Bytes>, Status> {
@@ -119,9 +128,18 @@ impl Splitter {
     }
 }
 
+fn inflate(packed: &[u8], limit: usize) -> Result<Bytes, Status> {
+    let mut message = Vec::new();
+    match MultiGzDecoder::new(packed).take(limit as u64 + 1).read_to_end(&mut message) {
+        Ok(size) if size <= limit => Ok(message.into_boxed_slice().into()),
+        Ok(_) => Err(Status::new(Code::ResourceExhausted, format!("grpc: the inflated message exceeds {limit} bytes"))),
+        Err(error) => Err(Status::new(Code::Internal, format!("grpc: cannot inflate the message: {error}"))),
+    }
+}
+
 /// Returns the messages in `parts`, and the error after them.
 fn split<'a>(encoding: Encoding, parts: impl IntoIterator<Item = &'a [u8]>) -> (Vec<Bytes>, Option<Code>) {
-    let (mut splitter, mut messages) = (Splitter::new(encoding), Vec::new());
+    let (mut splitter, mut messages) = (Splitter::new(encoding, None), Vec::new());
     for mut part in parts {
         while !part.is_empty() {
             match splitter.next(&mut part) {
@@ -159,6 +177,19 @@ mod tests {
             let json = objects.join(" \n");
             prop_assert_eq!(split(Encoding::Json, json.as_bytes().chunks(size)), (objects.into_iter().map(Bytes::from).collect(), None));
         }
+    }
+
+    #[test]
+    fn gzip_is_inflated_up_to_the_limit() {
+        let read = |size, cut| {
+            let mut packed = Vec::new();
+            flate2::read::GzEncoder::new(&vec![7; size][..], Default::default()).read_to_end(&mut packed).unwrap();
+            packed.truncate(packed.len() - cut);
+            let framed = [&[1, 0, 0, 0, packed.len() as u8][..], &packed].concat();
+            Splitter::new(Encoding::Grpc, Some(1000)).next(&mut &framed[..]).map_err(|status| status.code)
+        };
+        assert_eq!(read(1000, 0), Ok(Some(vec![7; 1000].into())));
+        assert_eq!([read(1001, 0), read(1000, 1)], [Code::ResourceExhausted, Code::Internal].map(Err));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The Maintenance service, and the supported methods of Cluster and Auth.
+//! The Maintenance service.
 
 use bytes::{Bytes, BytesMut};
 use netbelt_protocols::defaults::REQUEST_TIMEOUT;
@@ -6,17 +6,16 @@ use netbelt_protocols::kv::StoreNode;
 use netbelt_protocols::kv::backup::etcd_padding;
 use netbelt_protocols::kv::record::Record;
 use netbelt_protocols::kv::request::Request;
-use netbelt_protocols::kv::txn::{Get, Span, Txn};
+use netbelt_protocols::kv::txn::{Get, Span};
 use netbelt_protocols::replicated::Administration;
 use sha2::{Digest, Sha256};
 
 use super::call::{Receiver, Sender};
-use super::context::{Context, invalid};
+use super::context::Context;
 use super::convert::{key_value, revision};
 use super::messages::{
-    AlarmAction, AlarmMember, AlarmRequest, AlarmResponse, AlarmType, AuthenticateRequest, AuthenticateResponse, Done,
-    Empty, HashKvRequest, HashKvResponse, HashResponse, KeyValue, Member, MemberListRequest, MemberListResponse,
-    MoveLeaderRequest, SnapshotResponse, StatusResponse,
+    AlarmAction, AlarmMember, AlarmRequest, AlarmResponse, AlarmType, Done, Empty, HashKvRequest, HashKvResponse,
+    HashResponse, KeyValue, MoveLeaderRequest, SnapshotResponse, StatusResponse,
 };
 use super::operations;
 use super::scan::{Visitor, scan};
@@ -25,38 +24,12 @@ use super::status::{Code, Status};
 use super::wire::Message;
 use crate::http::monitor::HEALTHY;
 use crate::http::raft::outage::Kind;
-use crate::http::raft::{administer, backup, member_rows};
-use crate::http::refusal_log;
+use crate::http::raft::{administer, backup};
 
-/// The release of etcd whose behaviour we match. kube-apiserver chooses its features by it.
-pub(super) const ETCD_VERSION: &str = "3.5.16";
+/// The release of etcd whose behaviour we match. kube-apiserver chooses its features by it, and kubeadm 1.34 demands this one.
+pub(super) const ETCD_VERSION: &str = "3.5.24";
 /// The size of the data is reported in whole pages, because some clients take 0 for a failure.
 const PAGE_BYTES: u64 = 4096;
-
-fn local_version(context: &Context) -> u64 {
-    context.etcd.node.watchers.published_version()
-}
-
-pub(super) async fn member_list(context: &Context, request: MemberListRequest) -> Result<MemberListResponse, Status> {
-    if request.linearizable {
-        context.transact(Txn::default(), false).await?;
-    }
-    let info = context.etcd.node.info.clone();
-    let scheme = if info.members.keyring.is_some() { "https" } else { "http" };
-    let rows =
-        context.etcd.node.machine.inspect(move |machine| member_rows(machine, &info.members, &info.addr)).await?;
-    let members = rows.into_iter().map(|row| {
-        let urls = vec![format!("{scheme}://{}", row.addr)];
-        Member {
-            id: member_id(&row.id),
-            name: row.id,
-            peer_urls: urls.clone(),
-            client_urls: urls,
-            is_learner: !row.voter,
-        }
-    });
-    Ok(MemberListResponse { header: context.header(local_version(context)), members: members.collect() })
-}
 
 pub(super) async fn status(context: &Context, _: Empty) -> Result<StatusResponse, Status> {
     let node = &context.etcd.node;
@@ -79,7 +52,7 @@ pub(super) async fn status(context: &Context, _: Empty) -> Result<StatusResponse
         }
     });
     let status = status.await?;
-    Ok(StatusResponse { header: context.header(local_version(context)), ..status })
+    Ok(StatusResponse { header: context.local_header(), ..status })
 }
 
 /// Only a client raises an alarm. A full store just rejects the writes that do not fit.
@@ -158,7 +131,7 @@ pub(super) async fn move_leader(context: &Context, request: MoveLeaderRequest) -
         Some((_, true)) => Ok(Done::default()),
         Some((target, false)) => {
             administer(node, Administration::Transfer(Some(target)), context.wait_for_leader().await?).await?;
-            Ok(Done { header: context.header(local_version(context)) })
+            Ok(Done { header: context.local_header() })
         }
     }
 }
@@ -207,24 +180,5 @@ async fn has_majority(context: &Context) -> Result<bool, Status> {
             current => Ok(current.is_ok()),
         },
         _ = node.outages.next(Kind::CutOff) => Ok(false),
-    }
-}
-
-/// Takes any user. The password is a token of the key, and is returned as the token of the session.
-pub(super) async fn authenticate(
-    context: &Context,
-    request: AuthenticateRequest,
-) -> Result<AuthenticateResponse, Status> {
-    let Some(keyring) = &context.etcd.node.info.members.keyring else {
-        return Err(Status::new(Code::FailedPrecondition, "etcdserver: authentication is not enabled"));
-    };
-    match keyring.access(request.password.as_bytes()) {
-        Some(_) => Ok(AuthenticateResponse { header: context.header(local_version(context)), token: request.password }),
-        None => {
-            context
-                .stranger
-                .inspect(|from| refusal_log::log(None, from.0, "the password is wrong. Use the token of the key"));
-            Err(invalid("etcdserver: authentication failed, invalid user ID or password"))
-        }
     }
 }

@@ -13,6 +13,7 @@ enumerations! {
     FilterType { NoPut = "NOPUT", NoDelete = "NODELETE" }
     AlarmAction { Get = "GET", Activate = "ACTIVATE", Deactivate = "DEACTIVATE" }
     AlarmType { None = "NONE", NoSpace = "NOSPACE", Corrupt = "CORRUPT" }
+    ServingStatus { None = "UNKNOWN", Serving = "SERVING", NotServing = "NOT_SERVING", NoSuchService = "SERVICE_UNKNOWN" }
 }
 
 // Requests. The limit permits about 10,000 operations in all levels of a transaction.
@@ -88,7 +89,9 @@ messages! {
     ResignRequest { 1 leader: Option<LeaderKey> }
 
     MemberListRequest { 1 linearizable: bool }
+    MemberRemoveRequest { 1 id: u64 = "ID" }
     AlarmRequest { 1 action: AlarmAction, 2 member_id: u64 = "memberID", 3 alarm: AlarmType }
+    HealthRequest { 1 service: String }
     HashKvRequest { 1 revision: i64 }
     MoveLeaderRequest { 1 target_id: u64 = "targetID" }
     AuthenticateRequest { 1 name: String, 2 password: String }
@@ -144,6 +147,7 @@ messages! {
     CampaignResponse { 1 header: Option<ResponseHeader>, 2 leader: Option<LeaderKey> }
     LeaderResponse { 1 header: Option<ResponseHeader>, 2 kv: Option<KeyValue> }
 
+    // The response of MemberList and MemberRemove.
     MemberListResponse { 1 header: Option<ResponseHeader>, 2 members: Vec<Member> }
     Member {
         1 id: u64 = "ID",
@@ -166,8 +170,12 @@ messages! {
     }
     AlarmResponse { 1 header: Option<ResponseHeader>, 2 alarms: Vec<AlarmMember> }
     AlarmMember { 1 member_id: u64 = "memberID", 2 alarm: AlarmType }
+    HealthResponse { 1 status: ServingStatus }
     HashResponse { 1 header: Option<ResponseHeader>, 2 hash: u32 }
     HashKvResponse { 1 header: Option<ResponseHeader>, 2 hash: u32, 3 compact_revision: i64, 4 hash_revision: i64 }
     SnapshotResponse { 1 header: Option<ResponseHeader>, 2 remaining_bytes: u64, 3 blob: Bytes }
+    AuthStatusResponse { 1 header: Option<ResponseHeader>, 2 enabled: bool, 3 revision: u64 = "authRevision" }
+    // The response of UserList and RoleList.
+    NamesResponse { 2 names: Vec<Bytes> }
     AuthenticateResponse { 1 header: Option<ResponseHeader>, 2 token: String }
 }

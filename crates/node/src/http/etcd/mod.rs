@@ -3,22 +3,28 @@
 //! - `varint`, `wire`, `messages`: the messages, in protobuf and in JSON.
 //! - `framing`, `streams`, `status`, `call`, `answer`, `pieces`: carry the messages of one call.
 //! - `shared`, `context`, `convert`: connect a call to the store.
-//! - `kv` with `operations`, `range`, `counts` and `scan`, `watch`, `lease`, `lock`, `maintenance`: the services.
+//! - `kv` with `operations`, `range`, `counts` and `scan`, `watch`, `lease`, `lock`, `cluster`, `auth`, `maintenance`: the services.
+//! - `health`, `metrics` with `meter`: etcd's probes and metrics.
 //! - `routes`: the table of methods.
 //! - `fuzzing`: passes arbitrary bytes to the decoders.
 
 mod answer;
+mod auth;
 mod call;
+mod cluster;
 mod context;
 mod convert;
 mod counts;
 pub(crate) mod framing;
 pub(super) mod fuzzing;
+mod health;
 mod kv;
 mod lease;
 mod lock;
 mod maintenance;
 pub(crate) mod messages;
+pub(super) mod meter;
+mod metrics;
 mod operations;
 mod pieces;
 mod range;
@@ -31,5 +37,7 @@ mod varint;
 mod watch;
 pub(crate) mod wire;
 
+pub(super) use health::probe;
+pub(super) use metrics::scrape;
 pub(super) use routes::{answer, handles, version};
 pub(super) use shared::Etcd;

@@ -10,10 +10,11 @@ use super::answer::Answer;
 use super::call::{Call, Receiver, Sender, Unary};
 use super::context::Context;
 use super::maintenance::ETCD_VERSION;
+use super::meter::{self, Calls};
 use super::shared::Etcd;
 use super::status::{Code, Status};
 use super::wire::Message;
-use super::{kv, lease, lock, maintenance, streams, watch};
+use super::{auth, cluster, health, kv, lease, lock, maintenance, streams, watch};
 use crate::http::gate;
 use crate::http::reply::{self, BoxedReply, Reply};
 
@@ -58,7 +59,8 @@ const METHODS: &[(&str, &[&str], Handler)] = &[
     ("/v3electionpb.Election/Leader", &["election/leader"], unary!(lock::leader)),
     ("/v3electionpb.Election/Observe", &["election/observe"], streaming!(lock::observe)),
     ("/v3electionpb.Election/Resign", &["election/resign"], unary!(lock::resign)),
-    ("/etcdserverpb.Cluster/MemberList", &["cluster/member/list"], unary!(maintenance::member_list)),
+    ("/etcdserverpb.Cluster/MemberList", &["cluster/member/list"], unary!(cluster::list)),
+    ("/etcdserverpb.Cluster/MemberRemove", &["cluster/member/remove"], unary!(cluster::remove)),
     ("/etcdserverpb.Maintenance/Status", &["maintenance/status"], unary!(maintenance::status)),
     ("/etcdserverpb.Maintenance/Alarm", &["maintenance/alarm"], unary!(maintenance::alarm)),
     ("/etcdserverpb.Maintenance/Hash", &["maintenance/hash"], unary!(maintenance::hash)),
@@ -66,8 +68,18 @@ const METHODS: &[(&str, &[&str], Handler)] = &[
     ("/etcdserverpb.Maintenance/Defragment", &["maintenance/defragment"], unary!(maintenance::defragment)),
     ("/etcdserverpb.Maintenance/Snapshot", &["maintenance/snapshot"], streaming!(maintenance::snapshot)),
     ("/etcdserverpb.Maintenance/MoveLeader", &["maintenance/transfer-leadership"], unary!(maintenance::move_leader)),
-    ("/etcdserverpb.Auth/Authenticate", &["auth/authenticate"], unary!(maintenance::authenticate)),
+    ("/etcdserverpb.Auth/Authenticate", &["auth/authenticate"], unary!(auth::authenticate)),
+    ("/etcdserverpb.Auth/AuthStatus", &["auth/status"], unary!(auth::status)),
+    ("/grpc.health.v1.Health/Check", &[], unary!(health::check)),
+    ("/grpc.health.v1.Health/Watch", &[], streaming!(health::watch)),
 ];
+
+/// Returns the counters of [`METHODS`], in the same order.
+pub(super) fn calls() -> &'static [Calls] {
+    meter::TABLE.get_or_init(|| {
+        METHODS.iter().map(|(path, _, handler)| Calls::new(path, matches!(handler, Handler::Unary(_)))).collect()
+    })
+}
 
 pub(in crate::http) fn handles<B>(request: &Request<B>) -> bool {
     gate::is_etcd_path(request.uri().path()) || gate::speaks_grpc(request)
@@ -75,8 +87,10 @@ pub(in crate::http) fn handles<B>(request: &Request<B>) -> bool {
 
 /// Answers a call of any service, also of one that does not exist.
 pub(in crate::http) fn answer(etcd: &Arc<Etcd>, request: Request<Incoming>) -> BoxedReply {
-    let handler = find(request.method(), request.uri().path());
-    let call = Call::new(request, &etcd.node.memory);
+    let index = find(request.method(), request.uri().path());
+    let mut call = Call::new(request, &etcd.node.memory);
+    call.meter = index.as_ref().ok().map(|index| calls()[*index].start(call.deadline()));
+    let handler = index.map(|index| METHODS[index].2);
     // A client gives up a stream that fails for want of a leader, and reopens its streams just when the leader's death causes an election.
     let may_wait = matches!(handler, Ok(Handler::Streaming(_))) && !etcd.node.outages.is_reported();
     match handler {
@@ -95,15 +109,20 @@ pub(in crate::http) fn version() -> Reply {
     reply::json(StatusCode::OK, &json!({ "etcdserver": ETCD_VERSION, "etcdcluster": "3.5.0" }))
 }
 
-fn find(method: &Method, path: &str) -> Result<Handler, String> {
+/// Returns an index of [`METHODS`].
+fn find(method: &Method, path: &str) -> Result<usize, String> {
     let in_gateway = path.strip_prefix("/v3/").or_else(|| path.strip_prefix("/v3beta/"));
     let found =
-        METHODS.iter().find(|(grpc, gateway, _)| in_gateway.map_or(*grpc == path, |path| gateway.contains(&path)));
+        METHODS.iter().position(|(grpc, gateway, _)| in_gateway.map_or(*grpc == path, |path| gateway.contains(&path)));
     match found {
-        Some((.., handler)) if method == Method::POST => Ok(*handler),
+        Some(index) if method == Method::POST => Ok(index),
         Some(_) => Err(format!("method not allowed: use POST {path}")),
         None if path.contains("Cluster/Member") || path.contains("cluster/member") => {
-            Err(format!("raft-node does not implement {path}. Use raft-ctl members"))
+            Err(format!("raft-node does not implement {path}. Start a new member with --join, or use raft-ctl members"))
+        }
+        None if path.contains(".Auth/") || path.contains("/auth/") => {
+            Err("raft-node has no users and roles. Protect it with --key-file, which has a full and a read-only token"
+                .to_owned())
         }
         None => Err(format!("raft-node does not implement {path}")),
     }

@@ -13,6 +13,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::framing::{Encoding, PREFIX_BYTES, Splitter};
+use super::meter::{self, Meter};
 use super::status::{Code, Ending, Status};
 use super::wire::Message;
 use crate::http::hangup::Vigil;
@@ -72,8 +73,8 @@ pub(super) struct Inbox {
 }
 
 impl Inbox {
-    pub(super) fn new(body: Incoming, encoding: Encoding, share: Arc<Share>) -> Self {
-        let (splitter, implies_message) = (Splitter::new(encoding), encoding == Encoding::Json);
+    pub(super) fn new(body: Incoming, encoding: Encoding, max_inflated: Option<usize>, share: Arc<Share>) -> Self {
+        let (splitter, implies_message) = (Splitter::new(encoding, max_inflated), encoding == Encoding::Json);
         Self { body, share, splitter, unread: Bytes::new(), implies_message }
     }
 
@@ -172,6 +173,7 @@ pub(super) fn open<Req, Resp>(
     inbox: Inbox,
     encoding: Encoding,
     vigil: Option<Vigil>,
+    meter: Option<Meter>,
 ) -> (mpsc::Receiver<Part>, Ending, Receiver<Req>, Sender<Resp>) {
     let ((parts, body), (forwarded, requests)) = (mpsc::channel(MAX_UNSENT + 1), mpsc::channel(MAX_BACKLOG));
     let (share, ending) = (Arc::clone(&inbox.share), Ending::default());
@@ -184,7 +186,7 @@ pub(super) fn open<Req, Resp>(
         std::future::pending::<()>().await;
     }));
     let last = Mutex::new(parts.clone().try_reserve_owned().ok());
-    let outbox = Outbox { parts, last, encoding, share, ending: Arc::clone(&ending), ended };
+    let outbox = Outbox { parts, last, encoding, share, ending: Arc::clone(&ending), ended, meter };
     let receiver = Receiver { requests, encoding, message: PhantomData };
     (body, ending, receiver, Sender { outbox: Arc::new(outbox), message: PhantomData })
 }
@@ -273,6 +275,7 @@ struct Outbox {
     share: Arc<Share>,
     ending: Ending,
     ended: CancellationToken,
+    meter: Option<Meter>,
 }
 
 impl Outbox {
@@ -334,6 +337,9 @@ impl Outbox {
 impl Drop for Outbox {
     fn drop(&mut self) {
         self.finish(Status::OK);
+        let code = self.ending.get().map_or(Code::Ok, |status| status.code);
+        let has_left = code == Code::Ok && self.parts.is_closed();
+        meter::finish(self.meter.take(), if has_left { Code::Cancelled } else { code });
     }
 }
 
@@ -362,7 +368,7 @@ mod tests {
             far.write_u8(0).await
         });
         let body = sender.send_request(hyper::Request::new(Empty::<Bytes>::new())).await.unwrap().into_body();
-        let mut inbox = Inbox::new(body, Encoding::Grpc, Share::new(Arc::default(), false));
+        let mut inbox = Inbox::new(body, Encoding::Grpc, None, Share::new(Arc::default(), false));
         // The bytes that the connection has read so far.
         inbox.unread = inbox.body.frame().await.unwrap().unwrap().into_data().unwrap();
         let message = inbox.next(Some(Instant::now() - BODY_TIMEOUT - Duration::from_millis(10))).await;

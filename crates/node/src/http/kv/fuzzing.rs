@@ -108,9 +108,15 @@ fn check_access(request: &Request<&[u8]>, keyring: &Keyring) {
         assert!(request.headers().get_all("sec-fetch-site").iter().all(|site| site != "cross-site"));
         assert!(request.headers().get_all(ORIGIN).iter().all(|origin| origin.as_bytes().starts_with(b"http")));
     }
-    let caller = Caller { ip: [127, 0, 0, 1].into(), is_encrypted: true, certificate: None, client_key: None };
+    let caller = Caller {
+        ip: [127, 0, 0, 1].into(),
+        is_encrypted: true,
+        certificate: None,
+        client_key: None,
+        is_certified: false,
+    };
     if gate::admit(&mut request.clone(), &caller, keyring, false).is_ok() && request.method() != Method::OPTIONS {
-        let is_probe = ["/health", "/livez", "/readyz"].contains(&request.uri().path());
+        let is_probe = ["/health", "/livez", "/readyz"].iter().any(|path| request.uri().path().starts_with(path));
         assert!(is_probe || request.headers().get(AUTHORIZATION).is_some_and(|header| header.len() > 48));
     }
 }

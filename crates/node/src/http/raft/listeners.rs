@@ -6,6 +6,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::answers::RequestResult;
+use super::tally::Tally;
 use crate::http::feed::Feed;
 use crate::http::pending::PendingRequests;
 use netbelt_protocols::raft::RoleName;
@@ -20,12 +21,13 @@ pub(crate) struct Listeners<R> {
     /// Cancelled when no more changes will be published.
     pub(super) shutdown: CancellationToken,
     pub(super) feed: Feed,
+    pub(super) tally: Arc<Tally>,
 }
 
 impl<R> Default for Listeners<R> {
     fn default() -> Self {
-        let (requests, published_version, shutdown, feed) = Default::default();
-        Self { requests, published_version, shutdown, feed }
+        let (requests, published_version, shutdown, feed, tally) = Default::default();
+        Self { requests, published_version, shutdown, feed, tally }
     }
 }
 
@@ -33,6 +35,9 @@ impl<R> Listeners<R> {
     /// Handles one event. Responses go to their pending requests, and changes of the store wake the watchers. Role changes and unreadable
     /// snapshots are logged.
     pub(crate) fn on_event(&self, event: Event<R>) {
+        if let Event::RoleChanged { leader, .. } = &event {
+            self.tally.on_leader(*leader);
+        }
         match event {
             Event::Answered { id, answer } => self.requests.answer(id.0, answer),
             Event::MembersChanged(_) => {}

@@ -18,6 +18,9 @@ use netbelt_protocols::replicated::Replicated;
 pub(in crate::http) struct Member {
     pub(in crate::http) id: String,
     pub(in crate::http) addr: String,
+    /// The address that the member advertises to clients, if that is not `addr` and the member has connected since this node started.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(in crate::http) client_addr: Option<String>,
     pub(in crate::http) voter: bool,
     /// Whether this node is connected to the member. `None` for this node itself.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -70,6 +73,7 @@ pub(in crate::http) fn rows(machine: &Replicated<impl Served>, members: &Members
             round_trip_ms: round_trip.map(fractional_ms),
             transfer,
             id: id.as_str().to_owned(),
+            client_addr: members.client_addr(*id).filter(|client_addr| *client_addr != addr),
             addr,
             voter: member.voter,
             connected: (*id != members.id()).then(|| link.is_some_and(|link| link.is_up)),

@@ -153,7 +153,7 @@ async fn remove_member(node: &RaftApi<impl Served>, request: &Request<Incoming>,
     Ok(json(StatusCode::OK, &serde_json::json!({ "id": id.as_str(), "removed": true })))
 }
 
-pub(super) async fn remove(node: &RaftApi<impl Served>, id: NodeId, timeout: Duration) -> Result<(), Refusal> {
+pub(in crate::http) async fn remove(node: &RaftApi<impl Served>, id: NodeId, timeout: Duration) -> Result<(), Refusal> {
     require_cluster(node).await?;
     barrier(node, timeout).await?;
     let info = node.info.clone();

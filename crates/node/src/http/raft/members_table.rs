@@ -13,7 +13,7 @@ use crate::net::identity::known_peers::{KnownPeers, PeerRejected};
 use crate::net::identity::random_id::MemberAddr;
 use crate::net::link::Outbox;
 use crate::net::links::Links;
-use crate::net::peer_addrs::PeerAddrs;
+use crate::net::peer_addrs::{PeerAddrs, is_addr};
 use netbelt_client::tls::Keyring;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::Configuration;
@@ -55,6 +55,8 @@ struct View {
     versions: BTreeMap<NodeId, Version>,
     /// The newest data format that a peer can apply, for each peer that has answered since this node started.
     formats: BTreeMap<NodeId, u32>,
+    /// The address for clients of each node that has stated one.
+    client_addrs: BTreeMap<NodeId, String>,
     /// The newest format to which the log has held a switch, or 0.
     required_format: u32,
 }
@@ -77,6 +79,7 @@ impl Members {
             leaving: BTreeMap::new(),
             versions: BTreeMap::new(),
             formats: BTreeMap::new(),
+            client_addrs: BTreeMap::new(),
             required_format: 0,
         });
         let (service, keyring) = (None, Keyring::share_installed());
@@ -114,6 +117,7 @@ impl Members {
             view.leaving.extend(before.into_iter().filter(|(id, _)| is_removed(id)));
             view.leaving.retain(|id, _| !configuration.contains(*id));
             view.versions.retain(|id, _| !is_removed(id));
+            view.client_addrs.retain(|id, _| *id == self.id || !is_removed(id));
             view.formats.retain(|id, _| !is_removed(id));
             let has_moved = |id: &NodeId| {
                 addr(&view.configuration, id).is_some_and(|before| addr(&configuration, id) != Some(before))
@@ -185,6 +189,20 @@ impl Members {
 
     pub(super) fn versions(&self) -> BTreeMap<NodeId, Version> {
         self.view.borrow().versions.clone()
+    }
+
+    pub(crate) fn record_client_addr(&self, id: NodeId, addr: Option<String>) {
+        self.view.send_if_modified(|view| {
+            match addr.filter(|addr| is_addr(addr)) {
+                Some(addr) => _ = view.client_addrs.insert(id, addr),
+                None => _ = view.client_addrs.remove(&id),
+            }
+            false // no task waits for this change
+        });
+    }
+
+    pub(super) fn client_addr(&self, id: NodeId) -> Option<String> {
+        self.view.borrow().client_addrs.get(&id).cloned()
     }
 
     pub(super) fn record_format(&self, id: NodeId, format: u32) {

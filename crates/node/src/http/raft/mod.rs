@@ -49,6 +49,7 @@ mod service;
 mod status;
 mod store;
 mod switch;
+mod tally;
 #[cfg(test)]
 mod tests;
 mod versions;
@@ -58,7 +59,7 @@ pub use compat::Subscribers;
 pub(crate) use figures::Served;
 pub(crate) use listeners::Listeners;
 pub(super) use member_rows::rows as member_rows;
-pub(super) use members::administer;
+pub(super) use members::{administer, remove as remove_member};
 pub use members_table::Members;
 pub(crate) use node::RaftApi;
 pub(crate) use peers::keep_up;

@@ -10,6 +10,7 @@ use super::answers::RequestResult;
 use super::events;
 use super::listeners::Listeners;
 use super::status::NodeInfo;
+use super::tally::Tally;
 use crate::http::feed::Feed;
 use crate::http::machine::{Halted, Machine, SideEffect};
 use crate::http::memory::Memory;
@@ -29,6 +30,7 @@ pub(crate) struct RaftApi<A: Application> {
     pub(in crate::http) machine: Machine<Replicated<A>, RequestResult<A::Reply>>,
     pub(in crate::http) info: NodeInfo,
     pub(super) feed: Feed,
+    pub(in crate::http) tally: Arc<Tally>,
     pub(in crate::http) memory: Memory,
     pub(super) peer_streams: Arc<Streams>,
 }
@@ -41,13 +43,14 @@ impl<A: Application> RaftApi<A> {
         first_request: u64,
         halted: Halted,
     ) -> Self {
-        let Listeners { requests, shutdown, feed, .. } = listeners.clone();
+        let Listeners { requests, shutdown, feed, tally, .. } = listeners.clone();
         let events = events::publish(handle.clone(), Arc::clone(&info.members), feed.clone());
         tokio::spawn(shutdown.run_until_cancelled_owned(events));
         Self {
             machine: Machine::new(handle, requests, first_request, halted, info.disk.clone()),
             info,
             feed,
+            tally,
             memory: Memory::default(),
             peer_streams: Arc::default(),
         }
@@ -80,8 +83,14 @@ impl<A: Application> RaftApi<A> {
         ask: Ask<A>,
         timeout: Duration,
     ) -> impl Future<Output = Result<Result<A::Reply, RequestError>, Refusal>> {
-        self.request(ask, timeout).map_ok(|answer| match answer? {
-            Answer::Reply(reply) => Ok(reply),
+        let proposal = matches!(ask, Ask::Write(_)).then(|| self.tally.propose());
+        self.request(ask, timeout).map_ok(move |answer| match answer? {
+            Answer::Reply(reply) => {
+                if let Some(proposal) = proposal {
+                    proposal.succeed();
+                }
+                Ok(reply)
+            }
             Answer::Version(_) | Answer::Done | Answer::View(_) | Answer::Chunk(_) => {
                 unreachable!("writes and reads get replies")
             }

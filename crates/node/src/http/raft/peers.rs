@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 
 use super::members_table::Members;
 use crate::http::handshake::{self, Handshake};
-use crate::http::hello::{applied_format, hello_in};
+use crate::http::hello::{CLIENTS, applied_format, hello_in};
 use crate::http::peers::{self, Call, Verdict};
 use crate::http::quota::Quota;
 use crate::http::reply::{Reply, error};
@@ -69,6 +69,8 @@ impl Call for RaftCall<'_> {
     fn introduce(&self, headers: &mut HeaderMap) {
         self.handshake.introduce(headers);
         self.from.members.quota().inspect(|quota| quota.introduce(headers));
+        let client_addr = self.from.members.client_addr(self.from.id);
+        headers.extend(client_addr.and_then(|addr| addr.try_into().ok()).map(|addr| (CLIENTS, addr)));
     }
 
     fn judge(&mut self, status: StatusCode, headers: &HeaderMap) -> Verdict {

@@ -15,13 +15,13 @@ use super::node::RaftApi;
 use super::store::StoreApi;
 use super::{backup, keys, leases, locks, members, outage, restore, switch, versions, watch};
 use crate::http::etcd::{self, Etcd};
-use crate::http::hello::{APPLIES, applied_format};
+use crate::http::hello::{APPLIES, CLIENTS, applied_format};
 use crate::http::reply::{BoxedReply, Refusal, Reply, json};
 use crate::http::request::Parameters;
 use crate::http::server::{self, AsyncHandler};
 use crate::http::share::Pools;
 use crate::http::upgrade;
-use crate::http::{monitor, partition, peers, welcome};
+use crate::http::{monitor, partition, peers, probe, welcome};
 use crate::net::driver::Stopped;
 use netbelt_protocols::kv::{self, KeyValue};
 use netbelt_protocols::mutant;
@@ -131,6 +131,9 @@ async fn route_store(node: &Arc<StoreApi>, request: Request<Incoming>) -> Result
             "GET, HEAD, POST",
             "POST /version {\"min\"} skips versions; GET /status shows the version",
         )),
+        (&Method::GET, "/metrics") => etcd::scrape(node).await,
+        (&Method::GET, path) if probe::is_check(path) => etcd::probe(node, &uri).await,
+        (_, path) if probe::is_check(path) => Err(Refusal::method("GET, HEAD", &format!("use GET {path}"))),
         (&Method::GET, "/debug") => {
             let _turn = node.memory.turn_to_copy().await?;
             let (info, halted) = (node.info.clone(), node.machine.halted.get().cloned());
@@ -169,6 +172,7 @@ pub(super) async fn route(node: &RaftApi<impl Served>, request: Request<Incoming
         }
         (&Method::GET, upgrade::PATH) => {
             let (from, format) = (upgrade::dialler(&request), applied_format(request.headers()));
+            let client_addr = upgrade::parse_header(request.headers(), &CLIENTS);
             node.info.members.wait_for_join_response().await;
             let reply = peers::accept(request, &node.info.members, &node.peer_streams, &node.machine.handle);
             // A founder may have received its peers' calls without having dialled them, and can lead at once.
@@ -176,6 +180,7 @@ pub(super) async fn route(node: &RaftApi<impl Served>, request: Request<Incoming
                 from.filter(|_| !reply.status().is_client_error() && reply.headers().contains_key(APPLIES))
             {
                 node.info.members.record_format(from, format);
+                node.info.members.record_client_addr(from, client_addr);
             }
             Ok(reply)
         }

@@ -11,9 +11,10 @@ use super::figures::Served;
 use super::history::History;
 use super::member_rows::{Member, data_format, rows};
 use super::members_table::Members;
+use crate::http::checks::Faults;
 use crate::http::leadership::{health_code, no_leader};
 use crate::http::metrics::{self, NodeMetrics, gauge};
-use crate::http::monitor::{HEALTHY, Monitored};
+use crate::http::monitor::{CATCHING_UP, HEALTHY, Monitored};
 use crate::http::quota::{Quota, Usage};
 use crate::net::disk::Reserve;
 use crate::net::identity::data_dir;
@@ -185,6 +186,27 @@ impl NodeInfo {
         let is_in_log = raft.leader().is_none() && was_member && !members.is_empty() && !members.contains_key(&self.id);
         let removal = is_in_log.then(|| format!("{} was removed from the cluster", self.id));
         removal.or_else(|| self.members.known_peers().removal())
+    }
+
+    pub(in crate::http) fn faults<A: Served>(&self, machine: &Replicated<A>, halted: Option<String>) -> Faults {
+        let (raft, state) = (machine.raft(), machine.application());
+        let unhealthy = Some(self.health(machine, halted.as_deref())).filter(|health| health != HEALTHY);
+        let unready = unhealthy.clone().or_else(|| (!machine.has_caught_up()).then(|| CATCHING_UP.to_owned()));
+        let has_data = state.cluster().is_some() || state.version() > 0;
+        Faults {
+            unreadable: unready.clone().filter(|_| halted.is_some() || !has_data || self.removal(raft).is_some()),
+            halted,
+            unhealthy,
+            unready,
+            lost_log: self.disk.loss().cloned(),
+            lacks_leader: raft.leader().is_none(),
+            has_alarm: state.figures().has_alarm,
+            is_learner: self.is_learner(raft),
+        }
+    }
+
+    pub(in crate::http) fn is_learner(&self, raft: &Raft) -> bool {
+        self.non_voter(raft) == Some("learner")
     }
 
     fn non_voter(&self, raft: &Raft) -> Option<&'static str> {

@@ -197,12 +197,7 @@ impl StoreApi {
             let has_data = state.cluster().is_some() || state.store().version() > 0;
             has_data.then(|| {
                 let Request::Txn(txn) = &request else { return None };
-                let is_affected = machine.changes().after(published).ok()?.any(|change| reads_key(txn, &change.key));
-                if is_affected {
-                    None
-                } else {
-                    state.read_at(txn, published).filter(|reply| matches!(reply, Reply::Txn { .. }))
-                }
+                read_published(machine.application(), txn, published)
             })
         });
         let reply = read.await?.ok_or_else(no_data_error)?;
@@ -230,6 +225,17 @@ impl Call {
     }
 }
 
+/// Returns `None` if a later entry has changed a key of `txn`. An entry in progress does not count, because no client has seen it, and
+/// each read would scan all its steps.
+fn read_published(application: &KeyValue, txn: &Txn, published: u64) -> Option<Reply> {
+    let (state, complete) = (application.state(), application.version());
+    let mut later = state.store().changes().after(published).ok()?.take_while(|change| change.version <= complete);
+    if later.any(|change| reads_key(txn, &change.key)) {
+        return None;
+    }
+    state.read_at(txn, published).filter(|reply| matches!(reply, Reply::Txn { .. }))
+}
+
 fn reads_key(txn: &Txn, key: &[u8]) -> bool {
     let reads = |op: &Op| match op {
         Op::Get(get) => get.span.contains(key),
@@ -237,4 +243,28 @@ fn reads_key(txn: &Txn, key: &[u8]) -> bool {
         Op::Put(_) | Op::Delete(_) => false,
     };
     txn.compares.iter().any(|compare| compare.span.contains(key)) || txn.success.iter().chain(&txn.failure).any(reads)
+}
+
+#[cfg(test)]
+mod tests {
+    use netbelt_protocols::kv::entry::Entry;
+    use netbelt_protocols::kv::txn::{Delete, Get, Put};
+
+    use super::*;
+
+    #[test]
+    fn stale_read_ignores_a_large_delete_until_it_is_complete() {
+        let mut store = KeyValue::default();
+        let entry = |op: Op| Entry::Request(None, Request::Txn(op.into()));
+        store.apply(Entry::Request(None, Request::SwitchTo4), false);
+        for number in 0..5000 {
+            store.apply(entry(Op::Put(Put::new(format!("k{number}").into(), "v".into()))), false);
+        }
+        let get = Txn::from(Op::Get(Get::new(Span::Key("k0".into()))));
+        let before = read_published(&store, &get, 5000).unwrap();
+        store.apply(entry(Op::Delete(Delete { span: Span::prefix("k".into()), previous: false })), false);
+        assert_eq!(read_published(&store, &get, 5000), Some(before));
+        store.resume();
+        assert_eq!(read_published(&store, &get, 5000), None);
+    }
 }

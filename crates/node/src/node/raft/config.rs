@@ -28,6 +28,8 @@ pub struct Config {
     /// The address of a member of the cluster to join.
     pub join: Option<String>,
     pub place: ServerAddress,
+    /// The address that etcd's clients get for this node, instead of the one that its peers dial.
+    pub client_addr: Option<String>,
     pub snapshot_every: u64,
     /// The limit of the store, instead of the one that follows from the memory.
     pub max_data: Option<u64>,

@@ -10,6 +10,7 @@ pub use config::{Config, Notice, timing};
 use netbelt_protocols::raft::Record;
 use netbelt_protocols::replicated::{Event, PROTOCOL, Replicated};
 pub use recovery::{LogContents, read, write_snapshot};
+use tokio::net::TcpListener;
 use tokio_util::sync::DropGuard;
 
 use super::error::{Error, entropy};
@@ -20,7 +21,7 @@ use super::{loading, upkeep};
 use crate::http::machine::Halted;
 use crate::http::quota::{Quota, Usage};
 use crate::http::raft::{Api, Dialler, Listeners, Members, NodeInfo, RaftApi, Served, usage};
-use crate::http::server::AsyncHandler;
+use crate::http::server::{self, AsyncHandler};
 use crate::net::budget::Budget;
 use crate::net::driver::Driver;
 use crate::net::links::Links;
@@ -43,8 +44,9 @@ fn usage_with_deleted(machine: &Replicated<impl Served>, quota: &Quota) -> Usage
     usage
 }
 
-pub fn start_store(site: Site, config: Config, notify: Notify) -> Result<Node, Error> {
-    start(site, config, None, notify, Api::of_store).map(|(node, _)| node)
+/// The listener `probes` serves only probes and metrics.
+pub fn start_store(site: Site, probes: Option<TcpListener>, config: Config, notify: Notify) -> Result<Node, Error> {
+    start(site, probes, config, None, notify, Api::of_store).map(|(node, _)| node)
 }
 
 /// `routes` adds the routes of the application.
@@ -53,6 +55,7 @@ pub fn start_store(site: Site, config: Config, notify: Notify) -> Result<Node, E
 /// program, and ends if its disk is full.
 pub(crate) fn start<A: Served, H: AsyncHandler>(
     site: Site,
+    probes: Option<TcpListener>,
     mut config: Config,
     released: Option<DropGuard>,
     notify: Notify,
@@ -61,8 +64,9 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     let service = released.is_some().then_some(site.program);
     config.raft.window.bytes = Budget::of_process().window(config.raft.window.bytes);
     let mut dir = site.open_data_dir(PROTOCOL, &config.first_members())?;
+    let handler = if service.is_none() { loading::Loading::Store } else { loading::Loading::Other };
     let (mut log, mut machine, known) =
-        loading::serve_during(&site, || recovery::recover::<A>(&site, &config, &mut dir))?;
+        loading::serve_during(&site, handler, probes.as_ref(), || recovery::recover::<A>(&site, &config, &mut dir))?;
     if config.has_fixed_timeout {
         machine.fix_timeouts();
     }
@@ -83,6 +87,7 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
         links.clone(),
     )?;
     (members.service, members.keyring, members.quota) = (service, site.keyring.clone(), quota.clone());
+    members.record_client_addr(site.id, config.client_addr.take());
     let members = Arc::new(members);
     let on_event = {
         let (listeners, notify, members) = (listeners.clone(), Arc::clone(&notify), Arc::clone(&members));
@@ -139,6 +144,9 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     }
 
     let (routes, watchers) = (routes(Arc::clone(&api), &listeners), listeners.clone());
+    if let Some(probes) = probes {
+        tasks.spawn(server::serve_probes(probes, routes.clone(), site.stop.clone()));
+    }
     let on_stop = async move {
         watchers.dismiss_watchers();
         api.transfer_leadership(None).await;

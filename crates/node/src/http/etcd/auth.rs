@@ -1,0 +1,31 @@
+//! The methods of the Auth service that need no users and roles.
+
+use super::context::{Context, invalid};
+use super::messages::{AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, Empty};
+use super::status::{Code, Status};
+use crate::http::refusal_log;
+
+/// Authentication is enabled if this node demands a token or a certificate. The revision is that of an etcd without users.
+pub(super) async fn status(context: &Context, _: Empty) -> Result<AuthStatusResponse, Status> {
+    let enabled = context.etcd.node.info.members.keyring.as_ref().is_some_and(|keyring| !keyring.allows_plain);
+    Ok(AuthStatusResponse { header: context.local_header(), enabled, revision: 1 })
+}
+
+/// Takes any user. The password is a token of the key, and is returned as the token of the session.
+pub(super) async fn authenticate(
+    context: &Context,
+    request: AuthenticateRequest,
+) -> Result<AuthenticateResponse, Status> {
+    let Some(keyring) = &context.etcd.node.info.members.keyring else {
+        return Err(Status::new(Code::FailedPrecondition, "etcdserver: authentication is not enabled"));
+    };
+    match keyring.access(request.password.as_bytes()) {
+        Some(_) => Ok(AuthenticateResponse { header: context.local_header(), token: request.password }),
+        None => {
+            context
+                .stranger
+                .inspect(|from| refusal_log::log(None, from.0, "the password is wrong. Use the token of the key"));
+            Err(invalid("etcdserver: authentication failed, invalid user ID or password"))
+        }
+    }
+}

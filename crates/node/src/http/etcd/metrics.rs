@@ -1,0 +1,135 @@
+//! `/metrics` of the store: our metrics, followed by those that etcd's alerts use. The encoder appends `_total` to a counter's name.
+
+use std::{fmt, fs};
+
+use bytes::Bytes;
+use netbelt_protocols::kv::StoreNode;
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, text};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::metrics::histogram::Histogram;
+use prometheus_client::registry::Registry;
+use rustix::process::{Resource, getrlimit};
+use rustix::time::{ClockId, clock_gettime};
+
+use super::maintenance::ETCD_VERSION;
+use super::shared::member_id;
+use super::{meter, routes};
+use crate::http::metrics::gauge;
+use crate::http::monitor::{Monitored, OPEN_METRICS};
+use crate::http::raft::{NodeInfo, StoreApi, usage};
+use crate::http::reply::{Refusal, Reply, of_type};
+use crate::net::system_memory;
+
+pub(in crate::http) async fn scrape(node: &StoreApi) -> Result<Reply, Refusal> {
+    let (info, is_halted) = (node.info.clone(), node.machine.halted.get().is_some());
+    let read = move |machine: &StoreNode| (info.metrics_of(machine, is_halted), of_machine(&info, machine, is_halted));
+    let (mut all, mut registry) = node.machine.inspect(read).await?;
+    node.tally.register(&mut registry);
+    register_process(&mut registry);
+    let fsyncs = node.info.disk.wal_seconds.clone();
+    registry.register("etcd_disk_wal_fsync_duration_seconds", "Time to make a batch durable", fsyncs);
+    let links = node.info.members.links();
+    let peers = links.states().into_iter().map(|(id, link)| Peer {
+        label: [("To", hex_id(id.as_str()))],
+        dropped: link.dropped,
+        round_trips: links.round_trips(id),
+    });
+    registry.register_collector(Box::new(Labelled { id: hex_id(node.info.id.as_str()), peers: peers.collect() }));
+    all.truncate(all.trim_end_matches("# EOF\n").len());
+    text::encode(&mut all, &registry).expect("a string takes everything");
+    Ok(of_type(OPEN_METRICS, Bytes::from(all).into()))
+}
+
+fn hex_id(name: &str) -> String {
+    format!("{:x}", member_id(name))
+}
+
+fn register_gauge(registry: &mut Registry, name: &str, help: &str, value: Option<u64>) {
+    if let Some(value) = value {
+        registry.register(name, help, ConstGauge::new(gauge(value)));
+    }
+}
+
+fn of_machine(info: &NodeInfo, machine: &StoreNode, is_halted: bool) -> Registry {
+    let (raft, store) = (machine.raft(), machine.state().store());
+    let leader = raft.leader().filter(|_| !is_halted);
+    let mut registry = Registry::default();
+    for (name, help, value) in [
+        ("etcd_server_has_leader", "1 when a leader is known, else 0", u64::from(leader.is_some())),
+        ("etcd_server_is_leader", "1 on the leader, else 0", u64::from(leader == Some(info.id))),
+        ("etcd_server_is_learner", "1 on a learner, else 0", u64::from(info.is_learner(raft))),
+        ("etcd_server_proposals_committed_total", "Last entry known to be committed", raft.commit_index().0),
+        ("etcd_server_proposals_applied_total", "Last entry applied to the store", raft.last_applied().0),
+        ("etcd_mvcc_db_total_size_in_bytes", "Size of the data that counts towards the quota", store.memory()),
+        ("etcd_mvcc_db_total_size_in_use_in_bytes", "The same size, because nothing fragments", store.memory()),
+        ("etcd_debugging_mvcc_keys_total", "Keys in the store", store.len() as u64),
+        ("etcd_debugging_mvcc_current_revision", "Revision of the store", store.version() + 1),
+    ] {
+        register_gauge(&mut registry, name, help, Some(value));
+    }
+    let quota = info.members.quota.as_ref().map(|quota| usage(machine, quota).max_data_bytes);
+    register_gauge(&mut registry, "etcd_server_quota_backend_bytes", "Limit of the data", quota);
+    registry
+}
+
+fn register_process(registry: &mut Registry) {
+    register_gauge(registry, "process_open_fds", "Open file descriptors", open_files());
+    register_gauge(registry, "process_max_fds", "Limit of the file descriptors", getrlimit(Resource::Nofile).current);
+    register_gauge(registry, "process_resident_memory_bytes", "Resident memory", system_memory::resident());
+    let time = clock_gettime(ClockId::ProcessCPUTime);
+    let seconds = time.tv_sec as f64 + time.tv_nsec as f64 / 1e9;
+    registry.register("process_cpu_seconds", "Processor time, user and system", ConstCounter::new(seconds));
+}
+
+/// From Linux 6.2 on, the size of the directory is the count, which saves listing thousands of sockets.
+fn open_files() -> Option<u64> {
+    const DIR: &str = "/proc/self/fd";
+    match fs::metadata(DIR).ok()?.len() {
+        0 => (fs::read_dir(DIR).ok()?.count() as u64).checked_sub(1),
+        count => Some(count),
+    }
+}
+
+/// The metrics that have labels.
+#[derive(Debug)]
+struct Labelled {
+    id: String,
+    peers: Vec<Peer>,
+}
+
+#[derive(Debug)]
+struct Peer {
+    label: [(&'static str, String); 1],
+    dropped: u64,
+    round_trips: Option<Histogram>,
+}
+
+impl Collector for Labelled {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let minor = ETCD_VERSION.rsplit_once('.').map_or(ETCD_VERSION, |(minor, _)| minor);
+        for (name, help, label) in [
+            ("etcd_server_id", "The member id of this node", ("server_id", self.id.as_str())),
+            ("etcd_server_version", "The release of etcd whose API is served", ("server_version", ETCD_VERSION)),
+            ("etcd_cluster_version", "The series of that release", ("cluster_version", minor)),
+        ] {
+            let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+            family.encode_family(&[label])?.encode_gauge(&1_i64)?;
+        }
+        let (name, help) = ("etcd_network_peer_sent_failures", "Messages not sent, because the peer is down or slow");
+        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
+        for peer in &self.peers {
+            ConstCounter::new(peer.dropped).encode(family.encode_family(&peer.label)?)?;
+        }
+        let (name, help) = ("etcd_network_peer_round_trip_time_seconds", "Round trips to the peer");
+        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Histogram)?;
+        for peer in &self.peers {
+            if let Some(round_trips) = &peer.round_trips {
+                round_trips.encode(family.encode_family(&peer.label)?)?;
+            }
+        }
+        meter::encode(routes::calls(), &mut encoder)
+    }
+}

@@ -1,0 +1,18 @@
+//! Certificates that an operator has made with other tools. Unlike those of a key file, they have chains, dates and host names.
+//!
+//! - `certificate`: makes a certificate that etcd accepts acceptable to webpki.
+//! - `files`: reads PEM files.
+//! - `trust`: verifies a chain.
+//! - `client`: the settings for a connection to etcd.
+//! - `server`: the settings for the clients of a node, which follow their files.
+
+mod certificate;
+pub(crate) mod client;
+mod files;
+mod server;
+mod trust;
+
+pub(crate) use certificate::fuzz;
+pub use files::FileError;
+pub use server::{Certificates, Paths};
+pub(crate) use trust::problem_in;

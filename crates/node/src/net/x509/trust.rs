@@ -1,0 +1,123 @@
+//! Verifies a chain against trusted CAs, and explains a failure.
+
+use std::io;
+use std::sync::{Arc, LazyLock};
+
+use netbelt_base::escape::escaped;
+use netbelt_client::tls::ciphers::provider;
+use rustls::crypto::WebPkiSupportedAlgorithms;
+use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, TrustAnchor, UnixTime};
+use rustls::{CertificateError, OtherError};
+use webpki::{EndEntityCert, KeyUsage};
+
+use super::certificate::{Certificate, OnOriginal};
+use super::files::{FileError, PemFile};
+
+pub(super) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> =
+    LazyLock::new(|| provider().signature_verification_algorithms);
+
+#[derive(Debug, Default)]
+pub(super) struct Authorities(Vec<(TrustAnchor<'static>, Certificate)>);
+
+impl Authorities {
+    pub(super) fn parse(file: &PemFile) -> Result<Self, FileError> {
+        let with_anchor = |(der, parsed)| match webpki::anchor_from_trusted_cert(&der) {
+            Ok(anchor) => Ok((anchor.to_owned(), parsed)),
+            Err(error) => Err(file.error(format!("a certificate is invalid: {error}"))),
+        };
+        file.certificates()?.into_iter().map(with_anchor).collect::<Result<_, _>>().map(Self)
+    }
+
+    /// Returns true if each CA of `other` is here too, perhaps with other dates.
+    pub(super) fn include(&self, other: &Self) -> bool {
+        other.0.iter().all(|(wanted, _)| self.0.iter().any(|(anchor, _)| anchor == wanted))
+    }
+
+    pub(super) fn contain(&self, leaf: &Certificate) -> bool {
+        self.0.iter().any(|(_, trusted)| trusted.is_same(leaf))
+    }
+
+    /// Unlike webpki alone, this checks the dates of the CA, and whether it may issue certificates.
+    pub(super) fn verify(
+        &self,
+        leaf: &Certificate,
+        intermediates: &[CertificateDer<'_>],
+        usage: KeyUsage,
+        now: UnixTime,
+    ) -> Result<(), CertificateError> {
+        let algorithms: Vec<_> = ALGORITHMS.all.iter().map(|&algorithm| OnOriginal { leaf, algorithm }).collect();
+        let algorithms: Vec<_> = algorithms.iter().map(|one| one as &dyn SignatureVerificationAlgorithm).collect();
+        let copy = EndEntityCert::try_from(&leaf.as_leaf).map_err(convert)?;
+        let verify = |is_current: bool| {
+            let issuers = self.0.iter().filter(|(_, ca)| ca.may_issue || ca.is_same(leaf));
+            let issuers = issuers.filter(|(_, ca)| ca.check_dates(now).is_ok() == is_current);
+            let anchors: Vec<_> = issuers.map(|(anchor, _)| anchor.clone()).collect();
+            copy.verify_for_usage(&algorithms, &anchors, intermediates, now, usage, None, None).map(drop)
+        };
+        verify(true).map_err(|error| if verify(false).is_ok() { CertificateError::Expired } else { convert(error) })
+    }
+}
+
+/// The variant selects the alert that the other side receives.
+fn convert(error: webpki::Error) -> CertificateError {
+    use webpki::Error;
+    match error {
+        Error::CertExpired { .. } | Error::InvalidCertValidity => CertificateError::Expired,
+        Error::CertNotValidYet { .. } => CertificateError::NotValidYet,
+        Error::UnknownIssuer
+        | Error::InvalidSignatureForPublicKey
+        | Error::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => CertificateError::UnknownIssuer,
+        Error::RequiredEkuNotFoundContext(_) => CertificateError::InvalidPurpose,
+        Error::UnsupportedSignatureAlgorithmContext(_) => CertificateError::BadSignature,
+        other => CertificateError::Other(OtherError(Arc::new(other))),
+    }
+}
+
+/// Returns the cause and the remedy if a handshake has failed because of the other side's certificate.
+pub(crate) fn problem_in(error: &io::Error) -> Option<String> {
+    let rustls::Error::InvalidCertificate(problem) = error.get_ref()?.downcast_ref()? else { return None };
+    let text = match problem {
+        CertificateError::Expired => "or its CA has expired. Renew it",
+        CertificateError::NotValidYet => "is not valid yet. Check the clocks",
+        CertificateError::UnknownIssuer => {
+            "does not come from a trusted CA. Check the file of the CAs, and that the intermediates follow the certificate"
+        }
+        CertificateError::InvalidPurpose => {
+            "has the wrong extended key usage. A client needs clientAuth, and a server serverAuth"
+        }
+        CertificateError::BadSignature => {
+            "has a wrong or unsupported signature. Use SHA-2 with RSA from 2048 bits, P-256 or P-384, or Ed25519"
+        }
+        CertificateError::NotValidForNameContext { expected, presented } => &format!(
+            "is not valid for {}. Connect to one of its alternative names: [{}]",
+            expected.to_str(),
+            escaped(&presented.join(", "))
+        ),
+        CertificateError::Other(other) => &format!("is invalid: {other}"),
+        other => &format!("is invalid: {other}"),
+    };
+    Some(format!("its certificate {text}"))
+}
+
+/// Implements the methods that the verifiers of servers and of clients have in common.
+macro_rules! signature_methods {
+    () => {
+        signature_methods!(verify_tls12_signature);
+        signature_methods!(verify_tls13_signature);
+
+        fn supported_verify_schemes(&self) -> Vec<rustls::SignatureScheme> {
+            super::trust::ALGORITHMS.supported_schemes()
+        }
+    };
+    ($verify:ident) => {
+        fn $verify(
+            &self,
+            message: &[u8],
+            leaf: &CertificateDer<'_>,
+            signature: &rustls::DigitallySignedStruct,
+        ) -> Result<rustls::client::danger::HandshakeSignatureValid, rustls::Error> {
+            rustls::crypto::$verify(message, &Certificate::parse(leaf)?.as_leaf, signature, &super::trust::ALGORITHMS)
+        }
+    };
+}
+pub(super) use signature_methods;

@@ -1,0 +1,159 @@
+//! etcd's probes and metrics, and `--listen-metrics`. `tests/etcd/test_alerts.py` has those that need gRPC, TLS or Prometheus.
+
+use std::net::SocketAddr;
+
+use rustix::fs::{CWD, Mode, mkfifoat};
+use serde_json::json;
+
+use crate::common::cluster::{Cluster, reserve_port};
+use crate::common::http::{self, Http};
+use crate::common::{Process, TestNode, data_dir, eventually, node_in, run};
+
+#[track_caller]
+fn metric(node: &TestNode, series: &str) -> f64 {
+    let text = node.get("/metrics").expect(200).text();
+    let value = text.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok());
+    value.unwrap_or_else(|| panic!("no {series} in\n{text}"))
+}
+
+#[test]
+fn alarm_fails_health_unless_it_is_excluded() {
+    let dir = data_dir();
+    let node = TestNode::alone(dir.path());
+    assert_eq!(node.get("/health").expect(200).text().trim(), r#"{"health":"true","reason":"","status":"ok"}"#);
+    let quota = metric(&node, "netbelt_raft_max_data_bytes");
+    node.request("POST", "/v3/maintenance/alarm", r#"{"action":"ACTIVATE","alarm":"NOSPACE"}"#).expect(200);
+    for path in ["/health", "/health?serializable=true", "/health?exclude=CORRUPT"] {
+        assert!(node.get(path).expect(503).text().starts_with(r#"{"health":"false","reason":"ALARM NOSPACE","#));
+    }
+    for path in ["/health?exclude=CORRUPT&exclude=NOSPACE", "/readyz", "/livez"] {
+        node.get(path).expect(200);
+    }
+    assert_eq!(metric(&node, "etcd_server_quota_backend_bytes"), quota);
+}
+
+#[test]
+fn node_without_majority_passes_only_local_checks() {
+    let mut cluster = Cluster::of_three();
+    let leader = cluster.leader();
+    cluster.node(leader).set("a", "1");
+    cluster.kill((leader + 1) % 3);
+    cluster.kill((leader + 2) % 3);
+    let node = cluster.node(leader);
+    let failed = metric(node, "etcd_server_proposals_failed_total");
+    assert_ne!(node.request("DELETE", "/kv/a?timeout=50ms", "").status, 200);
+    assert_eq!(metric(node, "etcd_server_proposals_failed_total"), failed + 1.0);
+    eventually("no leader", || (metric(node, "etcd_server_has_leader") == 0.0).then_some(()).ok_or("a leader"));
+
+    assert_eq!(node.get("/health?serializable=false").expect(503).json()["reason"], "RAFT NO LEADER");
+    assert_eq!(node.get("/health?exclude=NOSPACE&serializable=true").expect(200).json()["health"], "true");
+    assert_eq!(node.get("/readyz?exclude=linearizable_read").expect(200).json(), json!({ "status": "ok" }));
+    assert!(
+        node.get("/readyz/linearizable_read").expect(503).text().starts_with("[-]linearizable_read failed: no leader")
+    );
+    assert!(
+        node.get("/readyz?verbose").expect(503).text().ends_with("[+]serializable_read ok\n[+]data_corruption ok\n")
+    );
+    assert_eq!(node.get("/livez?verbose").expect(200).text(), "[+]serializable_read ok\nok\n");
+    for path in ["/livez/serializable_read", "/readyz/serializable_read", "/readyz/non_learner"] {
+        assert_eq!(node.get(path).expect(200).text(), "ok\n");
+    }
+    node.get("/readyz/other").expect(404);
+}
+
+#[test]
+fn node_without_its_log_fails_local_checks() {
+    let dir = data_dir();
+    let node = TestNode::alone(dir.path());
+    std::fs::rename(dir.path().join("n1"), dir.path().join("moved")).unwrap();
+    eventually("a halt", || (node.get("/health?serializable=true").status == 503).then_some(()).ok_or("healthy"));
+    node.get("/readyz/data_corruption").expect(503);
+    node.get("/readyz/serializable_read").expect(503);
+    assert_eq!(metric(&node, "etcd_server_is_leader"), 0.0);
+}
+
+#[test]
+fn metrics_follow_the_calls_and_the_data() {
+    let dir = data_dir();
+    let node = TestNode::alone(dir.path());
+    for (body, status) in [(r#"{"key":"YQ=="}"#, 200), (r#"{"key":"Yg=="}"#, 200), (r#"{"key":"Yw==","lease":7}"#, 404)]
+    {
+        node.request("POST", "/v3/kv/put", body).expect(status);
+    }
+    node.request("POST", "/v3/kv/unheard", "{}").expect(501);
+    assert!(!node.get("/metrics").text().contains("unheard"));
+    let put = r#"grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary""#;
+    for (series, value) in [
+        (&*format!("grpc_server_started_total{{{put}}}"), 3.0),
+        (&format!("grpc_server_handled_total{{grpc_code=\"OK\",{put}}}"), 2.0),
+        (&format!("grpc_server_handled_total{{grpc_code=\"NotFound\",{put}}}"), 1.0),
+        (&format!("grpc_server_handling_seconds_count{{{put}}}"), 3.0),
+        ("etcd_server_is_leader", 1.0),
+        ("etcd_server_leader_changes_seen_total", 1.0),
+        ("etcd_server_proposals_pending", 0.0),
+        ("etcd_server_proposals_failed_total", 0.0),
+        ("etcd_debugging_mvcc_keys_total", 2.0),
+        ("etcd_debugging_mvcc_current_revision", 3.0),
+        ("etcd_mvcc_db_total_size_in_bytes", 642.0),
+    ] {
+        assert_eq!(metric(&node, series), value, "{series}");
+    }
+    assert!(metric(&node, "etcd_disk_wal_fsync_duration_seconds_bucket{le=\"8.192\"}") >= 3.0);
+    let before = metric(&node, "process_open_fds");
+    let _idle = [(); 50].map(|()| Http::connect(node.addr).unwrap());
+    assert!((40.0..60.0).contains(&(metric(&node, "process_open_fds") - before)));
+}
+
+#[test]
+fn metrics_listener_serves_nothing_else_and_has_few_slots() {
+    let dir = data_dir();
+    let listening = |id, addr: &str| {
+        let mut command = node_in(dir.path(), id);
+        command.args(["--listen-metrics", addr]);
+        command
+    };
+    let mut node = TestNode::start(listening("n1", "127.0.0.1:0"));
+    node.set("a", "1");
+    let addr: SocketAddr = node.ready["metrics_addr"].as_str().unwrap().parse().unwrap();
+    for path in ["/", "/kv/a", "/status", "/debug", "/events", "/snapshot", "/members", "/peer", "/v3/kv/range"] {
+        for method in ["GET", "POST"] {
+            assert!(http::send_request(addr, method, path, "").unwrap().expect(404).error().contains("serves only"));
+        }
+    }
+    Http::connect(addr).unwrap().request("GET", "/metrics", &["sec-fetch-site: cross-site"], b"").unwrap().expect(403);
+
+    let before = metric(&node, "process_open_fds");
+    let _idle = [(); 100].map(|()| Http::connect(addr).unwrap());
+    for path in ["/health", "/livez", "/readyz", "/readyz/linearizable_read", "/metrics"] {
+        http::get(addr, path).unwrap().expect(200);
+    }
+    assert!(metric(&node, "process_open_fds") < before + 30.0);
+
+    run(listening("n2", &addr.to_string())).expect(6).expect_stderr(&["--listen-metrics"]);
+    run(listening("n2", "0.0.0.0:0")).expect(2).expect_stderr(&["--listen-metrics", "--key-file"]);
+    assert!(node.stop().success());
+}
+
+#[test]
+fn metrics_listener_answers_while_the_node_loads() {
+    let dir = data_dir();
+    TestNode::alone(dir.path()).stop();
+    // A pipe in the place of this file blocks the start.
+    let file = dir.path().join("n1/starts.json");
+    let content = std::fs::read(&file).unwrap();
+    std::fs::remove_file(&file).unwrap();
+    mkfifoat(CWD, &file, Mode::RWXU).unwrap();
+    let addr = SocketAddr::from(([127, 0, 0, 1], reserve_port()));
+    let mut command = node_in(dir.path(), "n1");
+    command.arg(format!("--listen-metrics={addr}"));
+    let _node = Process::start(command);
+
+    eventually("an answer", || http::get(addr, "/livez")).expect(200);
+    let get = |path| http::get(addr, path).unwrap();
+    assert_eq!(get("/health?serializable=true").expect(200).json()["health"], "true");
+    assert_eq!(get("/health").expect(503).json()["health"], "false");
+    assert!(get("/readyz/serializable_read").expect(503).text().contains("loading"));
+    get("/peer").expect(404);
+    std::fs::write(file, content).unwrap();
+    eventually("readiness", || http::get(addr, "/readyz").ok().filter(|ready| ready.status == 200).ok_or("not ready"));
+}
