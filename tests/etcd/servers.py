@@ -1,5 +1,6 @@
 """Starts clusters of raft-node, etcd and other programs. The ports are fixed, so the tests need the network namespace of run.sh."""
 
+import contextlib
 import itertools
 import json
 import os
@@ -102,8 +103,7 @@ class Cluster(Servers):
         self.key, self.certs, self.tls = self.dir / "belt.key", self.dir / "certs", {}
         if key:
             run("raft-node", "keygen", "--out", self.key)
-            run("raft-node", "keygen", "--etcd", self.key, "--out", self.certs)
-            self.tls = {"ca": self.certs / "ca.crt", "identity": (self.certs / "client.crt", self.certs / "client.key")}
+            self.tls = self.make_certificates()
         with_key = ["--key-file", self.key] * key
         self.options = [*options, *with_key, "--busy-poll=0s"]
         self.ctl = ["raft-ctl", "--nodes", self.endpoints, "--timeout=30s", *with_key]
@@ -113,6 +113,10 @@ class Cluster(Servers):
         leader = self.leader()
         self.follower = min(self.addrs, key=lambda name: name == leader)
         self.addr = self.addrs[self.follower]
+
+    def make_certificates(self):
+        run("raft-node", "keygen", "--etcd", self.key, "--out", self.certs)
+        return {"ca": self.certs / "ca.crt", "identity": (self.certs / "client.crt", self.certs / "client.key")}
 
     def command(self, name):
         peers = [f"--peer={peer}={addr}" for peer, addr in self.addrs.items() if peer != name]
@@ -126,3 +130,43 @@ class Cluster(Servers):
 
     def json(self, *arguments):
         return json.loads(run(*self.ctl, "--json", *arguments))
+
+
+class KubeadmCluster(Cluster):
+    """Three nodes with a key, which serve clients with the certificates that kubeadm makes for etcd."""
+
+    LEAVES = ("etcd-server", "apiserver-etcd-client")
+
+    def __init__(self, *options):
+        self.metrics = {f"n{n}": f"127.0.0.1:{next(PORTS)}" for n in (1, 2, 3)}
+        super().__init__(*options, key=True)
+        self.urls = ",".join(f"https://{addr}" for addr in self.addrs.values())
+        cert, key = self.tls["identity"]
+        self.apiserver_options = [f"--etcd-cafile={self.tls['ca']}", f"--etcd-certfile={cert}", f"--etcd-keyfile={key}"]
+
+    def kubeadm(self, *arguments):
+        run(Path(__file__).with_name("kubeadm.sh"), self.certs, *arguments)
+
+    def make_certificates(self):
+        for name in ("etcd-ca", *self.LEAVES):
+            self.kubeadm("init", "phase", "certs", name)
+        return {"ca": self.certs / "etcd/ca.crt", "identity": [self.certs / f"apiserver-etcd-client.{kind}" for kind in ("crt", "key")]}
+
+    def command(self, name):
+        files = {"cert": "server.crt", "cert-key": "server.key", "trusted-ca": "ca.crt"}
+        options = [f"--{option}-file={self.certs}/etcd/{file}" for option, file in files.items()]
+        return [*super().command(name), *options, "--listen-metrics", self.metrics[name]]
+
+    def served_serial(self, addr):
+        with contextlib.closing(Gateway(addr, **self.tls).connect()) as connection:
+            connection.connect()
+            return int(connection.sock.getpeercert()["serialNumber"], 16)
+
+    def renew(self):
+        """Renews the certificates of the servers and the client, and waits until each node serves the new one."""
+        old = self.served_serial(self.addr)
+        for name in self.LEAVES:
+            self.kubeadm("certs", "renew", name)
+        new = int(run("openssl", "x509", "-noout", "-serial", "-in", self.certs / "etcd/server.crt").split("=")[1], 16)
+        assert new != old
+        until(lambda: all(self.served_serial(addr) == new for addr in self.addrs.values()))
