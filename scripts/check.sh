@@ -44,7 +44,7 @@ else
 fi
 if command -v ruff >/dev/null && command -v mypy >/dev/null; then
     ruff check --no-cache benches scripts tests
-    mypy --strict --ignore-missing-imports --cache-dir "$outputs/mypy" benches/backup.py benches/libtorrent_node.py benches/memory.py benches/network.py benches/store.py scripts/*.py
+    mypy --strict --ignore-missing-imports --cache-dir "$outputs/mypy" benches/backup.py benches/libtorrent_node.py benches/memory.py benches/network.py benches/soak.py benches/store.py scripts/*.py
 else
     echo "SKIPPED the check of the Python code: needs ruff and mypy" >&2
 fi
@@ -90,7 +90,7 @@ finish raft
 
 step "beside other programs, and in containers"
 for tool in raft replica queue; do together docker-$tool scripts/docker-$tool.sh; done
-together etcd tests/etcd/run.sh kubernetes differential services etcdctl keys import
+together etcd tests/etcd/run.sh kubernetes differential services etcdctl keys import certificates operation alerts
 tests/interop/run.sh
 step "packages"
 scripts/play.sh || [ $? = 3 ] # 3: without the target, which the packages report
