@@ -28,6 +28,8 @@ use crate::http::reply::Refusal;
 
 /// The time of the lease that a contender without a lease gets, as in etcd.
 const DEFAULT_TTL_SECONDS: i64 = 60;
+/// All observers search the history in the same step of the node, so none may read the whole of a large delete.
+const MAX_SEARCHED_STEPS: usize = 4096;
 
 fn failed(message: &'static str) -> Status {
     Status::new(Code::Unknown, message)
@@ -95,7 +97,7 @@ pub(super) async fn observe(
     }
 }
 
-/// Finds the first version after `seen` that changes the queue of `name`. The version is `None` if the history has lost it.
+/// Finds the first version after `seen` that may change the queue of `name`. The version is `None` if the history has lost it.
 fn next_change(name: Bytes, mut seen: u64) -> impl FnMut(&StoreNode) -> Option<Option<u64>> {
     move |machine| {
         if machine.application().is_busy() {
@@ -103,9 +105,16 @@ fn next_change(name: Bytes, mut seen: u64) -> impl FnMut(&StoreNode) -> Option<O
         }
         let Ok(steps) = machine.changes().steps_after(seen) else { return Some(None) };
         seen = seen.max(machine.changes().latest());
-        let is_in_queue = |key: &[u8]| key.starts_with(&name) && lock::name_of(key) == Some(&name);
-        steps.map(Step::change).find(|change| is_in_queue(&change.key)).map(|change| Some(change.version))
+        first_to_read(&name, steps).map(Some)
     }
+}
+
+/// Returns the first version that changes the queue of `name`, or the one at which the search gives up.
+fn first_to_read<'a>(name: &[u8], steps: impl Iterator<Item = &'a Step>) -> Option<u64> {
+    let is_in_queue = |key: &[u8]| key.starts_with(name) && lock::name_of(key) == Some(name);
+    let mut changes = steps.map(Step::change).enumerate();
+    let (_, change) = changes.find(|(count, change)| *count == MAX_SEARCHED_STEPS || is_in_queue(&change.key))?;
+    Some(change.version)
 }
 
 /// Returns the version that was read, and the first key of the queue.
@@ -189,4 +198,21 @@ fn if_in_queue(leader: &LeaderKey, op: Op) -> Txn {
 
 const fn delete(key: Bytes) -> Op {
     Op::Delete(Delete { span: Span::Key(key), previous: false })
+}
+
+#[cfg(test)]
+mod tests {
+    use netbelt_protocols::kv::changes::{Change, Changes};
+
+    use super::*;
+
+    #[test]
+    fn observer_reads_the_queue_instead_of_a_large_version() {
+        let mut changes = Changes::default();
+        for (version, key, count) in [(1, "other", 2 * MAX_SEARCHED_STEPS), (2, "other", 1), (3, "a/1f", 1)] {
+            (0..count).for_each(|_| changes.push(Change { version, key: key.into(), value: None }));
+        }
+        let found = [0, 1, 3].map(|seen| first_to_read(b"a", changes.steps_after(seen).unwrap()));
+        assert_eq!(found, [Some(1), Some(3), None]);
+    }
 }
