@@ -117,6 +117,12 @@ def test_lease_ends_with_its_keys_in_one_revision(server):
     assert client.ok("lease/timetolive", ID=lease)["TTL"] == "-1"
 
 
+def test_leases_are_listed_by_their_end(client):
+    long, short = ([client.grant(seconds) for _ in range(8)] for seconds in (900, 600))
+    listed = [lease["ID"] for lease in client.ok("lease/leases")["leases"]]
+    assert [lease for lease in listed if lease in short + long] == short + long
+
+
 def test_long_ranges_equal_those_of_etcd(etcd, cluster):
     def answers(client):
         span = {"key": b"k", "range_end": b"l"}

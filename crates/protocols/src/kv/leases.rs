@@ -47,6 +47,11 @@ impl LeaseId {
     pub const fn get(self) -> i64 {
         self.0.get()
     }
+
+    /// Returns the position among the ids that [`Leases::choose_id`] returns, starting at 1. For other ids, it is arbitrary.
+    pub const fn serial(self, cluster: u64) -> u64 {
+        self.get().cast_unsigned().wrapping_mul(INVERSE_ID_FACTOR).wrapping_sub(cluster) % (1 << 60)
+    }
 }
 
 impl fmt::Display for LeaseId {
@@ -127,9 +132,7 @@ impl Leases {
 
     /// Returns true if [`Self::choose_id`] has returned `id`.
     pub(super) fn has_chosen(&self, id: LeaseId, cluster: u64) -> bool {
-        let id = id.get().cast_unsigned();
-        let number = id.wrapping_mul(INVERSE_ID_FACTOR).wrapping_sub(cluster) % (1 << 60);
-        id >> 60 == 1 && (1..=self.chosen).contains(&number)
+        id.get() >> 60 == 1 && (1..=self.chosen).contains(&id.serial(cluster))
     }
 
     pub(super) fn grant(&mut self, id: LeaseId, ttl: Duration, ends_with_keys: bool) {

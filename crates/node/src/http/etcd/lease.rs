@@ -92,13 +92,17 @@ pub(super) async fn time_to_live(
     Ok(LeaseTimeToLiveResponse { ttl: remaining, granted_ttl: seconds(ttl), keys, ..unknown })
 }
 
+/// As in etcd, the lease that ends first comes first. The clock advances in steps, so the order of the grants breaks ties.
 pub(super) async fn list(context: &Context, _: Empty) -> Result<LeaseLeasesResponse, Status> {
     let (mut all, mut after) = (Vec::new(), None);
     loop {
         let (version, leases) = execute(context, Request::Leases { after, limit: BATCH as u64 }).await?;
-        all.extend(leases.iter().map(|lease| LeaseStatus { id: lease.id.get() }));
+        all.extend(leases.iter().map(|lease| (lease.remaining, lease.id)));
         if leases.len() < BATCH {
-            return Ok(LeaseLeasesResponse { header: context.header(version), leases: all });
+            let header = context.etcd.header(version);
+            all.sort_unstable_by_key(|&(remaining, id)| (remaining, id.serial(header.cluster_id)));
+            let leases = all.into_iter().map(|(_, id)| LeaseStatus { id: id.get() }).collect();
+            return Ok(LeaseLeasesResponse { header: Some(header), leases });
         }
         after = leases.last().map(|lease| lease.id);
     }
