@@ -179,6 +179,9 @@ impl Stream {
     }
 
     fn admit(&mut self, request: &WatchCreateRequest, now: u64, registry: &mut Registry) -> Result<i64, &'static str> {
+        if request.start_revision < 0 {
+            return Err("etcdserver: mvcc: required revision has been compacted");
+        }
         let watcher = Watcher::new(request, now).ok_or("mvcc: watcher range is empty")?;
         if request.watch_id != 0 && self.watchers.contains_key(&request.watch_id) {
             return Err("mvcc: duplicate watch ID provided on the WatchStream");

@@ -165,6 +165,15 @@ fn watcher_starts_at_its_revision_or_after_the_current_one() {
 }
 
 #[test]
+fn negative_revision_is_rejected_and_the_stream_continues() {
+    let mut node = Node::new();
+    node.put(&["a"]);
+    [all(-1), all(i64::MIN), all(1)].into_iter().for_each(|request| node.create(1, request));
+    let rejected = "-1: etcdserver: mvcc: required revision has been compacted";
+    assert_eq!(node.read(), [rejected, rejected, "0: created", "0: a@2"]);
+}
+
+#[test]
 fn filters_and_previous_values_apply_to_one_watcher() {
     let mut node = Node::new();
     node.create(1, WatchCreateRequest { filters: vec![FilterType::NoPut], ..all(0) });
