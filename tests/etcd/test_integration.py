@@ -14,11 +14,19 @@ MIN_TESTS = 222
 # Most tests wait for timers.
 WORKERS = 2 * len(os.sched_getaffinity(0))
 APART = ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", "sh", "-c", 'ip link set lo up && "$@"', "sh"]
-DISABLED = dict.fromkeys(["TestLeaseKeepAliveHandleFailure", "TestTxnReadRetry"], "etcd has disabled it")
-EXCEPTIONS = {
-    "etcd": DISABLED | {"TestBalancerUnderServerStopInflightSerializableGetOnRestart": "etcd needs a majority to start serving"},
-    "netbelt": DISABLED | {"TestV3LeasePromote": "an election renews no lease, so a dead holder's lock ends on time"},
+SKIPS = {
+    "TestLeaseKeepAliveHandleFailure": "etcd has disabled it",
+    "TestTxnReadRetry": "etcd has disabled it",
+    "TestWatchResumeInitRev": "past events arrived before it had cut the connection",
 }
+FAILURES = {
+    "etcd": {"TestBalancerUnderServerStopInflightSerializableGetOnRestart": "etcd needs a majority to start serving"},
+    "netbelt": {"TestV3LeasePromote": "an election renews no lease, so a dead holder's lock ends on time"},
+}
+
+
+def reason_for(store, name, outcome):
+    return (SKIPS if outcome == "skipped" else FAILURES[store]).get(name)
 
 
 def execute(store, name):
@@ -43,22 +51,22 @@ def results(request):
         print(f"\n{len(outcomes)} tests on {store}:", dict(collections.Counter(outcomes.values())))
         for name, outcome in outcomes.items():
             if outcome != "passed":
-                print(f"    {name} {outcome}: {EXCEPTIONS[store].get(name, 'NOT LISTED')}")
+                print(f"    {name} {outcome}: {reason_for(store, name, outcome) or 'NOT LISTED'}")
 
 
 def test_no_test_is_lost():
     left_out = sorted(set(names_in(sources())) - set(TESTS))
     print(f"{len(TESTS)} tests are built, and {len(left_out)} more in their files need what the adapter lacks")
     assert len(TESTS) >= MIN_TESTS, left_out
-    assert all(name in TESTS for names in EXCEPTIONS.values() for name in names)
+    assert all(name in TESTS for names in (SKIPS, *FAILURES.values()) for name in names)
 
 
 @pytest.mark.parametrize("name", TESTS)
-@pytest.mark.parametrize("store", EXCEPTIONS, ids="on_{}".format)
+@pytest.mark.parametrize("store", FAILURES, ids="on_{}".format)
 def test_passes(results, store, name):
     outcome, output = results[store][name].result()
     assert "panicked" not in output, output
     if outcome != "passed":
-        if reason := EXCEPTIONS[store].get(name):
+        if reason := reason_for(store, name, outcome):
             pytest.xfail(reason)
         pytest.fail(output, pytrace=False)
