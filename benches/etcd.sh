@@ -1,5 +1,5 @@
 #!/bin/sh
-# Compares three raft-node processes with three etcd members, in at most four minutes. Both call fdatasync on a majority before they
+# Compares three raft-node processes with three etcd members, in about five minutes. Both call fdatasync on a majority before they
 # acknowledge a write.
 #
 # The same gRPC client sends its requests to the leader of each. ROWS selects among:
@@ -8,9 +8,12 @@
 #   shared  the same with 64 clients on one connection, as the threads of one program have
 #   http    64 clients with a connection each, but raft-node gets its HTTP API
 #   bulk    many watchers, and a long list
+#   tls     `each` on clusters that encrypt all connections, also those between peers, and require certificates from clients
 #
-# Environment: see lib.sh; BIN, the same as NETBELT_BIN; ROWS (all); CLIENTS, for `each` (1 64 256); SECONDS_EACH (1); VALUE, in bytes
-# (256); WATCHERS, a multiple of 100 (10000); KEYS, in the list (100000, at least 10000)
+# The processor time of the servers is that of all three. It includes the busy polling of raft-node.
+#
+# Environment: see lib.sh; BIN, the same as NETBELT_BIN; ROWS (all); CLIENTS, for `each` and `tls` (1 64 256); SECONDS_EACH (1); VALUE,
+# in bytes (256); WATCHERS, a multiple of 100 (10000); KEYS, in the list (100000, at least 10000)
 set -eu
 
 name=etcd.sh
@@ -28,11 +31,28 @@ keys=${KEYS:-100000}
 
 client_addr() { echo "127.0.0.1:$((port + $1))"; }
 peer_addr() { echo "127.0.0.1:$((port + 3 + $1))"; }
+gateway_addr() { echo "127.0.0.1:$((port + 6 + $1))"; }
+
+certificate() { # NAME OPTION...
+    subject=$1
+    shift
+    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj "/CN=$subject" -keyout "$dir/$subject.key" \
+        -out "$dir/$subject.crt" "$@" 2>>"$dir/log" || fail "openssl failed: $(tail -n 3 "$dir/log")"
+}
+make_certificates() {
+    need openssl
+    certificate ca
+    for leaf in server client; do
+        certificate $leaf -CA "$dir/ca.crt" -CAkey "$dir/ca.key" -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1
+    done
+    "$NETBELT_BIN/raft-node" keygen --out "$dir/belt.key" >>"$dir/log" 2>&1
+}
 
 # start_raft_node and start_etcd each start three nodes, wait for a leader, and store the leader's address in `leader`.
 start_raft_node() {
     for number in 1 2 3; do
         set --
+        [ "$scheme" = http ] || set -- --cert-file "$dir/server.crt" --cert-key-file "$dir/server.key" --trusted-ca-file "$dir/ca.crt"
         for other in 1 2 3; do
             [ "$other" = "$number" ] || set -- "$@" --peer "n$other=$(client_addr "$other")"
         done
@@ -42,17 +62,24 @@ start_raft_node() {
     leader=$(addr_of "$(ctl leader)")
 }
 start_etcd() {
-    members=n1=http://$(peer_addr 1),n2=http://$(peer_addr 2),n3=http://$(peer_addr 3)
+    members=n1=$scheme://$(peer_addr 1),n2=$scheme://$(peer_addr 2),n3=$scheme://$(peer_addr 3)
     for number in 1 2 3; do
-        spawn etcd --name "n$number" --data-dir "$dir/data/etcd$number" --initial-cluster "$members" --logger zap --log-level error \
-            --listen-client-urls "http://$(client_addr "$number")" --advertise-client-urls "http://$(client_addr "$number")" \
-            --listen-peer-urls "http://$(peer_addr "$number")" --initial-advertise-peer-urls "http://$(peer_addr "$number")"
+        set --
+        # If the gateway shared the port, etcd would pass gRPC over TLS through Go's HTTP server, which it advises against.
+        [ "$scheme" = http ] || set -- --listen-client-http-urls "https://$(gateway_addr "$number")" \
+            --client-cert-auth --cert-file "$dir/server.crt" --key-file "$dir/server.key" --trusted-ca-file "$dir/ca.crt" \
+            --peer-client-cert-auth --peer-cert-file "$dir/server.crt" --peer-key-file "$dir/server.key" --peer-trusted-ca-file "$dir/ca.crt"
+        spawn etcd "$@" --name "n$number" --data-dir "$dir/data/etcd$number" --initial-cluster "$members" --logger zap --log-level error \
+            --listen-client-urls "$scheme://$(client_addr "$number")" --advertise-client-urls "$scheme://$(client_addr "$number")" \
+            --listen-peer-urls "$scheme://$(peer_addr "$number")" --initial-advertise-peer-urls "$scheme://$(peer_addr "$number")"
     done
     await etcd_leader
     leader=$(etcd_leader)
 }
 etcd_leader() {
-    ETCDCTL_API=3 etcdctl --endpoints "$nodes" endpoint status --write-out json |
+    set --
+    [ "$scheme" = http ] || set -- --cacert "$dir/ca.crt" --cert "$dir/client.crt" --key "$dir/client.key"
+    ETCDCTL_API=3 etcdctl "$@" --endpoints "$nodes" endpoint status --write-out json |
         jq -er '.[] | select(.Status.leader == .Status.header.member_id) | .Endpoint' | head -n 1 | grep .
 }
 
@@ -64,14 +91,17 @@ in_turn() {
     done
 }
 
-# load ROW CLIENTS KIND [KIND_FOR_ETCD]: records the rate and the p99, and leaves all figures in $dir/load.
+# load ROW CLIENTS KIND [KIND_FOR_ETCD]: records the rate, the p99 and the processor times, and leaves all figures in $dir/load.
 load() {
     kind=$3
     [ "$server" = raft-node ] || kind=${4:-$3}
     sync
-    "$WRITE_LOAD" "$kind" "$leader" "$2" "$seconds" "$value" >"$dir/load" || fail "$server failed: $1"
+    LOAD_PIDS=$(cat "$dir/$server.pids") "$WRITE_LOAD" "$kind" "$leader" "$2" "$seconds" "$value" >"$dir/load" || fail "$server failed: $1"
     record "$1, $2 at once: per second" "$server" "$(cut -f 1 "$dir/load")"
     record "$1, $2 at once: p99, ms" "$server" "$(millis 3 "$dir/load")"
+    [ "$row" != bulk ] || return 0 # the lists would count as the time of the writes
+    record "$1, $2 at once: processor time of the servers, us per call" "$server" "$(cut -f 5 "$dir/load")"
+    record "$1, $2 at once: processor time of the client, us per call" "$server" "$(cut -f 6 "$dir/load")"
 }
 millis() { awk -v column="$1" '{ sum += $column } END { if (NR) print sum / NR / 1000 }' "$2"; }
 fill() { "$WRITE_LOAD" fill "$leader" "$1" "$value" || fail "$server failed to store $1 keys"; }
@@ -92,30 +122,51 @@ watch_and_list() {
     record "a list of $keys keys, ms" "$server" "$(millis 1 "$dir/lists")"
 }
 
-servers=raft-node
+connection_each() {
+    for clients in ${CLIENTS:-1 64 256}; do
+        in_turn load "writes, $1" "$clients" etcd
+        in_turn load "reads, $1" "$clients" etcd-read-each
+    done
+}
+
+# use_clusters SCHEME: starts and fills a cluster of each server, unless they run with this scheme.
+use_clusters() {
+    [ "$scheme" != "$1" ] || return 0
+    stop_clusters
+    scheme=$1 leaders=''
+    if [ "$scheme" = https ]; then
+        [ -e "$dir/belt.key" ] || make_certificates
+        export NETBELT_KEY_FILE="$dir/belt.key" LOAD_CERTS="$dir"
+    fi
+    mkdir "$dir/data"
+    # shellcheck disable=SC2086  # one word for each server
+    for server in $(in_order "$round" $servers); do
+        port=$((port + 10)) earlier=$pids
+        nodes=$(client_addr 1),$(client_addr 2),$(client_addr 3)
+        "start_$(echo "$server" | tr - _)"
+        echo "${pids#"$earlier"}" >"$dir/$server.pids"
+        leaders="$leaders $server=$leader"
+    done
+    in_turn fill 10000
+}
+stop_clusters() {
+    [ -z "$pids" ] || stop_with KILL # etcd takes seconds to stop
+    rm -rf "$dir/data"
+    unset NETBELT_KEY_FILE LOAD_CERTS
+    scheme=''
+}
+
+servers=raft-node scheme=''
 if has_program etcd && has_program etcdctl; then
     servers='raft-node etcd'
     etcd --version | head -n 1
 fi
 for round in $(seq "$rounds"); do
-    mkdir "$dir/data"
-    leaders=''
-    # shellcheck disable=SC2086  # one word for each server
-    for server in $(in_order "$round" $servers); do
-        port=$((port + 10))
-        nodes=$(client_addr 1),$(client_addr 2),$(client_addr 3)
-        "start_$(echo "$server" | tr - _)"
-        leaders="$leaders $server=$leader"
-    done
-    in_turn fill 10000
-    for row in ${ROWS:-each shared http bulk}; do
+    for row in ${ROWS:-each shared http bulk tls}; do
+        if [ "$row" = tls ]; then use_clusters https; else use_clusters http; fi
         case $row in
-        each)
-            for clients in ${CLIENTS:-1 64 256}; do
-                in_turn load 'writes, a connection each' "$clients" etcd
-                in_turn load 'reads, a connection each' "$clients" etcd-read-each
-            done
-            ;;
+        each) connection_each 'a connection each' ;;
+        tls) connection_each 'a TLS connection each' ;;
         shared)
             in_turn load 'writes, one connection' 64 etcd-shared
             in_turn load 'reads, one connection' 64 etcd-read
@@ -128,7 +179,6 @@ for round in $(seq "$rounds"); do
         *) fail "unknown row in ROWS: $row" ;;
         esac
     done
-    stop_with KILL # etcd takes seconds to stop
-    rm -rf "$dir/data"
+    stop_clusters
 done
 report

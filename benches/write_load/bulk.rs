@@ -1,18 +1,18 @@
 //! Measures etcd's API with many watchers and with long lists. Times are printed in microseconds.
 
 use std::io::{self, Read, Write};
-use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use crate::Result;
 use crate::grpc::{Etcd, PREFIX_LEN, PUT, RANGE, message};
+use crate::socket::{BlockingSocket, Connector};
 
 const WATCHED_WRITES: usize = 21;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A blocking connection with one call at a time.
 struct Connection {
-    socket: TcpStream,
+    socket: Box<dyn BlockingSocket>,
     protocol: Etcd,
     input: Vec<u8>,
     out: Vec<u8>,
@@ -26,10 +26,9 @@ struct Connection {
 
 impl Connection {
     fn open(addr: &str, method: &'static str) -> Result<Self> {
-        let socket = TcpStream::connect(addr)?;
-        socket.set_nodelay(true)?;
-        socket.set_read_timeout(Some(TIMEOUT))?;
-        let (protocol, [input, out, prefix]) = (Etcd::new(addr, method), [const { Vec::new() }; 3]);
+        let connector = Connector::from_env()?;
+        let socket = connector.connect_blocking(addr, TIMEOUT)?;
+        let (protocol, [input, out, prefix]) = (Etcd::new(connector.scheme(), addr, method), [const { Vec::new() }; 3]);
         Ok(Self { socket, protocol, input, out, prefix, missing: 0, messages: 0, bytes: 0 })
     }
 

@@ -36,6 +36,7 @@ pub(crate) const RANGE: &str = "KV/Range";
 
 /// A connection whose calls all have one method.
 pub(crate) struct Etcd {
+    scheme: &'static str,
     authority: String,
     method: &'static str,
     next_stream: u32,
@@ -48,9 +49,9 @@ pub(crate) struct Etcd {
 }
 
 impl Etcd {
-    pub(crate) fn new(authority: &str, method: &'static str) -> Self {
+    pub(crate) fn new(scheme: &'static str, authority: &str, method: &'static str) -> Self {
         let (authority, window) = (authority.to_owned(), INITIAL_WINDOW as usize);
-        Self { authority, method, next_stream: 1, window, received: 0, succeeded: HashSet::new() }
+        Self { scheme, authority, method, next_stream: 1, window, received: 0, succeeded: HashSet::new() }
     }
 
     /// Appends a call with the requests in `body` to `out`, and returns its stream. Returns `None` if flow control blocks the call.
@@ -77,7 +78,7 @@ impl Etcd {
     fn literal_headers(&self) -> Vec<u8> {
         let headers = [
             (":method", "POST"),
-            (":scheme", "http"),
+            (":scheme", self.scheme),
             (":path", &format!("/etcdserverpb.{}", self.method)),
             (":authority", &self.authority),
             ("content-type", "application/grpc"),

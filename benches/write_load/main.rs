@@ -6,11 +6,16 @@
 //!
 //! Each client has its own connection, except with `etcd-shared` and `etcd-read`, where all clients share one. The kinds with `read` make
 //! linearizable reads of those keys. The module `bulk` has further commands for etcd's API.
+//!
+//! If `LOAD_CERTS` names a directory with `ca.crt`, `client.crt` and `client.key`, gRPC runs over TLS. If `LOAD_PIDS` lists the
+//! processes of the servers, two more numbers follow: their processor time per call, and that of this program, in microseconds.
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark reads the real clock")]
 
 mod bulk;
 mod grpc;
+mod processor;
+mod socket;
 mod text;
 
 use std::cell::RefCell;
@@ -23,10 +28,10 @@ use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::task::{JoinSet, LocalSet};
 
 use crate::grpc::{Etcd, PUT, RANGE};
+use crate::socket::{Connector, Socket};
 use crate::text::Text;
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
@@ -34,9 +39,9 @@ type Result<T> = std::result::Result<T, Box<dyn Error>>;
 const USAGE: &str = "usage: write_load replica|raft|raft-read|etcd|etcd-shared|etcd-read|etcd-read-each|redis|redis-wait \
     ADDR CLIENTS SECONDS VALUE_BYTES, or watch ADDR CONNECTIONS WATCHERS_EACH VALUE_BYTES, or fill|list ADDR KEYS VALUE_BYTES";
 const KEYS: u64 = 10_000;
-/// Initial period whose writes are not counted, because connections are still being opened. Capped at half of the benchmark's duration.
+/// Initial period whose writes are not counted, because the connections are new. Capped at half of the benchmark's duration.
 const WARM_UP: Duration = Duration::from_secs(1);
-/// Time that the last writes may take after the end of the benchmark.
+/// Time that a connection may take to open, and the last writes after the end of the benchmark.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The client's side of one connection, without I/O.
@@ -56,31 +61,32 @@ struct Message {
 
 /// The state that all connections share.
 struct Load {
-    addr: String,
     value: String,
     measured: Range<Instant>,
     next_key: u64,
     nanos: Histogram<u64>,
 }
 
-fn protocol(server: &str, addr: &str) -> Result<Box<dyn Protocol>> {
+fn protocol(server: &str, scheme: &'static str, addr: &str) -> Result<Box<dyn Protocol>> {
     Ok(match server {
         "replica" => Box::new(Text::Replica(addr.to_owned())),
         "raft" => Box::new(Text::Raft(addr.to_owned())),
         "raft-read" => Box::new(Text::RaftRead(addr.to_owned())),
         "redis" => Box::new(Text::Redis),
         "redis-wait" => Box::new(Text::RedisWait),
-        "etcd" | "etcd-shared" => Box::new(Etcd::new(addr, PUT)),
-        "etcd-read" | "etcd-read-each" => Box::new(Etcd::new(addr, RANGE)),
+        "etcd" | "etcd-shared" => Box::new(Etcd::new(scheme, addr, PUT)),
+        "etcd-read" | "etcd-read-each" => Box::new(Etcd::new(scheme, addr, RANGE)),
         _ => return Err(USAGE.into()),
     })
 }
 
 /// Runs `clients` clients on one connection, until the measurement ends and their last writes are acknowledged.
-async fn connection(mut protocol: Box<dyn Protocol>, clients: usize, load: Rc<RefCell<Load>>) -> Result<()> {
-    let addr = load.borrow().addr.clone();
-    let mut stream = TcpStream::connect(addr).await?;
-    stream.set_nodelay(true)?;
+async fn connection(
+    mut stream: Socket,
+    mut protocol: Box<dyn Protocol>,
+    clients: usize,
+    load: Rc<RefCell<Load>>,
+) -> Result<()> {
     // Both collections hold the times at which the clients began their writes.
     let mut unsent = VecDeque::from(vec![Instant::now(); clients]);
     let mut in_flight = HashMap::new();
@@ -94,6 +100,7 @@ async fn connection(mut protocol: Box<dyn Protocol>, clients: usize, load: Rc<Re
             unsent.pop_front();
         }
         stream.write_all(&out).await?;
+        stream.flush().await?;
         out.clear();
         if stream.read_buf(&mut input).await? == 0 {
             return Err("the server closed the connection".into());
@@ -117,19 +124,31 @@ async fn connection(mut protocol: Box<dyn Protocol>, clients: usize, load: Rc<Re
 
 async fn run(server: &str, addr: &str, clients: usize, seconds: f64, size: usize) -> Result<()> {
     let duration = Duration::try_from_secs_f64(seconds)?;
+    let (connections, clients_each) =
+        if matches!(server, "etcd-shared" | "etcd-read") { (1, clients) } else { (clients, 1) };
+    let connector = Connector::from_env()?;
+    let mut opened = Vec::new();
+    for _ in 0..connections {
+        let protocol = protocol(server, connector.scheme(), addr)?;
+        opened.push((protocol, tokio::time::timeout(TIMEOUT, connector.connect(addr)).await??));
+    }
     let start = Instant::now() + WARM_UP.min(duration / 2);
     let load = Rc::new(RefCell::new(Load {
-        addr: addr.to_owned(),
         value: "x".repeat(size),
         measured: start..start + duration,
         next_key: 0,
         nanos: Histogram::new_with_bounds(1000, 60_000_000_000, 3)?,
     }));
-    let (connections, clients_each) =
-        if matches!(server, "etcd-shared" | "etcd-read") { (1, clients) } else { (clients, 1) };
     let mut running = JoinSet::new();
-    for _ in 0..connections {
-        running.spawn_local(connection(protocol(server, addr)?, clients_each, Rc::clone(&load)));
+    for (protocol, stream) in opened {
+        running.spawn_local(connection(stream, protocol, clients_each, Rc::clone(&load)));
+    }
+    let mut processor_times = Vec::new();
+    if let Ok(pids) = std::env::var("LOAD_PIDS") {
+        let measured = load.borrow().measured.clone();
+        let (servers, own) =
+            tokio::join!(processor::time_during(&pids, &measured), processor::time_during("self", &measured));
+        processor_times = vec![servers?, own?];
     }
     let deadline = (start + duration + TIMEOUT).into();
     while let Some(result) = tokio::time::timeout_at(deadline, running.join_next()).await? {
@@ -138,7 +157,11 @@ async fn run(server: &str, addr: &str, clients: usize, seconds: f64, size: usize
     let nanos = &load.borrow().nanos;
     let micros = |quantile| nanos.value_at_quantile(quantile) as f64 / 1000.0;
     let per_second = nanos.len() as f64 / seconds;
-    Ok(writeln!(io::stdout(), "{per_second:.0}\t{:.1}\t{:.1}\t{:.1}", micros(0.5), micros(0.99), micros(1.0))?)
+    write!(io::stdout(), "{per_second:.0}\t{:.1}\t{:.1}\t{:.1}", micros(0.5), micros(0.99), micros(1.0))?;
+    for time in processor_times {
+        write!(io::stdout(), "\t{:.1}", time.as_micros() as f64 / nanos.len() as f64)?;
+    }
+    Ok(writeln!(io::stdout())?)
 }
 
 fn main() -> Result<()> {
