@@ -4,7 +4,7 @@
     BIN=target/release benches/soak.py
 
 n1 and n2 take turns to lead and be killed. n3 runs throughout, so a leak accumulates there. The verdict compares the second sixth of the
-run with the last; the nodes need about ten minutes to reach their steady size. The exit code is 1 if a check fails.
+run with the last; the nodes need up to 20 minutes to reach their steady size. The exit code is 1 if a check fails.
 
 It needs root, and the programs of tests/etcd/install.sh in ETCD_TOOLS. It has its own network and processes. The data is in TMPDIR.
 """
@@ -225,7 +225,7 @@ class Soak:
             (3, self.write_object),
             (5, self.write_event),
             (10, self.list_and_watch),
-            (4, self.hold_lease),
+            (6, self.hold_lease),
             (5, self.abandon_watch, self.scrape),
             (min(80, SECONDS / 8), self.kill, self.renew, self.kill),
         ]
@@ -256,11 +256,13 @@ class Soak:
 
 
 def check_sizes(samples: dict[str, list[Sample]]) -> Iterator[tuple[bool, str]]:
-    for name, series in samples.items():
-        sixth = len(series) // 6
-        early = median(series[sixth : 2 * sixth])
-        late = median(series[-sixth:])
-        is_flat = late.mebibytes <= early.mebibytes * MAX_MEMORY_GROWTH and late.descriptors <= early.descriptors + MAX_MORE_DESCRIPTORS
+    """The memory of n1 and n2 depends on the length of the log at their last start, so they may be as large as n3."""
+    sixth = len(samples["n3"]) // 6
+    baselines = {name: median(series[sixth : 2 * sixth]) for name, series in samples.items()}
+    for name, early in baselines.items():
+        late = median(samples[name][-sixth:])
+        limit = max(early.mebibytes, baselines["n3"].mebibytes) * MAX_MEMORY_GROWTH
+        is_flat = late.mebibytes <= limit and late.descriptors <= early.descriptors + MAX_MORE_DESCRIPTORS
         yield is_flat, f"{name}: {early} in the second sixth, {late} in the last"
 
 
