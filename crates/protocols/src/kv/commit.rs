@@ -4,35 +4,15 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
+use super::command::Versioned;
+use super::follow::{Changed, Update};
+use super::job::{Commit, Phase};
 use super::leases::{LeaseId, SavedLease};
 use super::lock;
 use super::record::{Item, Record};
 use super::rejection::Rejection;
 use super::staging::{Restore, Scope, Staged, Staging, Summary};
 use super::state::State;
-
-/// A commit in progress.
-#[derive(Clone, Debug)]
-pub(super) struct Commit {
-    staged: Staged,
-    phase: Phase,
-    /// The keys from before the restore have at most this version.
-    before: u64,
-    /// A restored version is this plus its rank.
-    base: u64,
-    /// The leases that this restore has granted.
-    granted: BTreeSet<LeaseId>,
-    /// Those of them that lack one of their keys.
-    displaced: BTreeSet<LeaseId>,
-    summary: Summary,
-}
-
-#[derive(Clone, Debug)]
-enum Phase {
-    Write,
-    DeleteKeysAfter(Option<Bytes>),
-    EndLeasesAfter(Option<LeaseId>),
-}
 
 impl State {
     /// Returns the commit that must run, if `restore` starts one.
@@ -56,6 +36,28 @@ impl State {
             }
         }
         Ok(None)
+    }
+
+    /// The leases of the changes must exist before the update.
+    fn follow(&mut self, update: &Update) -> Result<(), Rejection> {
+        if update.changes.iter().filter_map(|change| change.lease).any(|id| !self.store.leases.contains(id)) {
+            return Err(Rejection::NoLease);
+        }
+        update.leases.iter().for_each(|lease| self.store.leases.revive(*lease));
+        for changes in update.changes.chunk_by(|one, next| one.revision == next.revision) {
+            let version = self.store.version() + 1;
+            for Changed { key, value, writes, lease, .. } in changes {
+                if *writes == 0 {
+                    self.change(key, |store| store.remove(version, key));
+                    continue;
+                }
+                let created = self.store.record(key).filter(|_| *writes > 1).map_or(version, |old| old.created);
+                let current = Versioned { value: Bytes::copy_from_slice(value), version };
+                let record = Record { current, created, writes: version.min(*writes), lease: *lease };
+                self.change(key, |store| store.put_as_is(key, record));
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn replace_staging(&mut self, staging: Staging) {

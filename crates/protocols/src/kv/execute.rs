@@ -7,36 +7,17 @@ use bytes::Bytes;
 
 use super::command::{Outcome, SessionId};
 use super::entry::Entry;
+use super::job::{Call, Job, Task};
 use super::leases::{Lease, LeaseId};
 use super::past::Past;
 use super::request::{LeaseInfo, MAX_REPLY_ITEMS, Rejection, Reply, Request};
 use super::results;
 use super::sessions::{Effect, Known};
-use super::slices::Task;
 use super::staging::{Restore, Staging};
 use super::state::State;
 use super::store::Switch;
 use super::txn::{Get, Lifetime, Op, Put, Txn};
 use crate::mutant;
-
-/// An entry whose tasks are not all done.
-#[derive(Clone, Debug)]
-pub(super) struct Job {
-    tasks: VecDeque<Task>,
-    /// The version of the store before the entry.
-    before: u64,
-    /// `None` for a tick.
-    call: Option<Call>,
-}
-
-#[derive(Clone, Debug)]
-struct Call {
-    session: Option<(SessionId, u32)>,
-    request: Request,
-    /// Its version is filled in after the tasks.
-    effect: Effect,
-    is_awaited: bool,
-}
 
 /// Writes.
 impl State {

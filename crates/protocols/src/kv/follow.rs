@@ -5,11 +5,7 @@
 
 use bytes::Bytes;
 
-use super::Versioned;
 use super::leases::{LeaseId, SavedLease, check_ttl};
-use super::record::Record;
-use super::rejection::Rejection;
-use super::state::State;
 use super::txn::{Lifetime, Put};
 use crate::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 
@@ -30,7 +26,7 @@ pub struct Changed {
     pub revision: u64,
     pub key: Bytes,
     pub value: Bytes,
-    /// As in [`Record`], or 0 for a deleted key.
+    /// As in `Record`, or 0 for a deleted key.
     pub writes: u64,
     pub lease: Option<LeaseId>,
 }
@@ -50,29 +46,5 @@ impl Update {
             lifetime: lease.map_or(Lifetime::Unlimited, Lifetime::Lease),
             ..Put::new(key.clone(), value.clone())
         })
-    }
-}
-
-impl State {
-    /// The leases of the changes must exist before the update.
-    pub(super) fn follow(&mut self, update: &Update) -> Result<(), Rejection> {
-        if update.changes.iter().filter_map(|change| change.lease).any(|id| !self.store.leases.contains(id)) {
-            return Err(Rejection::NoLease);
-        }
-        update.leases.iter().for_each(|lease| self.store.leases.revive(*lease));
-        for changes in update.changes.chunk_by(|one, next| one.revision == next.revision) {
-            let version = self.store.version() + 1;
-            for Changed { key, value, writes, lease, .. } in changes {
-                if *writes == 0 {
-                    self.change(key, |store| store.remove(version, key));
-                    continue;
-                }
-                let created = self.store.record(key).filter(|_| *writes > 1).map_or(version, |old| old.created);
-                let current = Versioned { value: Bytes::copy_from_slice(value), version };
-                let record = Record { current, created, writes: version.min(*writes), lease: *lease };
-                self.change(key, |store| store.put_as_is(key, record));
-            }
-        }
-        Ok(())
     }
 }

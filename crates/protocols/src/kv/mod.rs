@@ -7,8 +7,8 @@
 //! - [`changes`]: the history, for watchers and for reads of the `past`. `history` trims it, `holds` delay the freeing of its steps, and
 //!   `deletions` lets a quiet watch resume below its floor.
 //! - `request`, `txn`, `leases`: what data format 3 adds. `entry` and `codec` encode it, `execute` applies it, and `results` answers it.
-//! - `slices`: applies a large entry in parts.
-//! - `staging`, `commit`, `follow`: a restore or an import through the log, in data format 4.
+//! - `slices`, `job`: apply a large entry in parts.
+//! - `staging`, `parts`, `commit`, `follow`: a restore or an import through the log, in data format 4.
 //! - `lock`: fair locks, as transactions.
 //! - `versions`: skips versions when the data moves to another cluster.
 //! - `machine`: the store as the state of a `replicated` node, with the `lease_clock` and the `upgrade` of old clusters. `forwarded`
@@ -34,6 +34,7 @@ mod forwarded;
 mod history;
 #[doc(hidden)]
 pub mod holds;
+mod job;
 mod key;
 mod lease_clock;
 #[doc(hidden)]
@@ -41,6 +42,7 @@ pub mod leases;
 #[doc(hidden)]
 pub mod lock;
 mod machine;
+mod parts;
 mod past;
 #[doc(hidden)]
 pub mod record;

@@ -5,6 +5,9 @@ use bytes::Bytes;
 use super::command::Versioned;
 use super::leases::LeaseId;
 
+/// Memory of a key beyond its bytes and those of its value: its share of a half-full tree node, and three small allocations.
+pub const KEY_MEMORY: usize = 320;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
     /// The value, and the version of the latest write.

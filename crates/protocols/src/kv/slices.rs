@@ -7,24 +7,12 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 
-use super::commit::Commit;
+use super::job::Task;
 use super::leases::{LeaseId, MAX_ENDS_PER_TICK};
 use super::past::Past;
 use super::state::State;
-use super::txn::{Op, Span};
+use super::txn::Span;
 use crate::mutant;
-
-/// A part of an entry that did not fit into the budget of its slice.
-#[derive(Clone, Debug)]
-pub(super) enum Task {
-    /// An operation of a transaction, with its version.
-    Run(Op, u64),
-    /// A lease, with the version of its end.
-    Revoke(LeaseId, u64),
-    /// The number of leases and keys that a tick has ended so far, and the version of the lease that it is ending.
-    EndLeases(usize, Option<u64>),
-    Commit(Box<Commit>),
-}
 
 impl State {
     /// Runs tasks until none is left, or `budget` is used up.

@@ -5,17 +5,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 
-use super::codec::{Field, decode};
 use super::follow::Update;
-use super::leases::{ATTACHMENT_MEMORY, LEASE_MEMORY, SavedLease, check_ttl};
-use super::record::{Item, Record};
+use super::leases::{ATTACHMENT_MEMORY, LEASE_MEMORY, SavedLease};
+use super::record::{Item, KEY_MEMORY, Record};
 use super::rejection::Rejection;
-use super::store::KEY_MEMORY;
 use super::versions::MAX_SKIP;
 use crate::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
-use crate::wire::WireError;
 
 /// How long a restore waits for its next request. A client retries for a minute.
 const EXPIRY: Duration = Duration::from_secs(180);
@@ -105,45 +102,7 @@ pub const fn memory_of_leases(count: usize) -> u64 {
     (count * LEASE_MEMORY) as u64
 }
 
-impl Part {
-    pub fn encode(&self) -> Bytes {
-        let mut out = BytesMut::with_capacity(self.size());
-        self.put(&mut out);
-        out.freeze()
-    }
-
-    fn memory(&self) -> u64 {
-        let of_item =
-            |Item { key, record }: &Item| memory_of_key(key.len(), record.current.value.len(), record.lease.is_some());
-        self.items.iter().map(of_item).sum::<u64>() + memory_of_leases(self.leases.len())
-    }
-
-    fn is_valid(&self, ranks: u64) -> bool {
-        let is_valid_item = |Item { key, record }: &Item| {
-            (1..=MAX_KEY_BYTES).contains(&key.len())
-                && record.current.value.len() <= MAX_STORED_VALUE_BYTES
-                && (1..=record.current.version).contains(&record.created)
-                && record.current.version <= ranks
-                && record.writes > 0
-        };
-        self.memory() > 0
-            && self.items.iter().all(is_valid_item)
-            && self.leases.iter().all(|lease| check_ttl(lease.ttl).is_ok() && lease.remaining <= lease.ttl)
-    }
-}
-
 impl Restore {
-    /// Returns the body for `POST /restore`.
-    pub fn encode(&self) -> Bytes {
-        let mut out = BytesMut::with_capacity(self.size());
-        self.put(&mut out);
-        out.freeze()
-    }
-
-    pub fn decode(body: Bytes) -> Result<Self, WireError> {
-        decode(body)
-    }
-
     pub(super) fn check(&self) -> Result<(), Rejection> {
         let is_valid = match self {
             Self::Begin { plan, .. } => plan.ranks <= u32::MAX.into() && plan.skip_to <= Some(MAX_SKIP),
@@ -174,49 +133,14 @@ pub(super) struct Staged {
     pub(super) parts: Parts,
 }
 
-/// Valid parts by their numbers. Each is encoded with its number, so that a snapshot can share it as a chunk. The encoding as a [`Field`]
+/// Valid parts by their numbers. Each is encoded with its number, so that a snapshot can share it as a chunk. The encoding as a `Field`
 /// has only the count.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Parts {
-    chunks: BTreeMap<u64, Bytes>,
+    pub(super) chunks: BTreeMap<u64, Bytes>,
     /// Exceeds the length of `chunks` only while a snapshot is read.
-    count: u64,
-    memory: u64,
-}
-
-impl Field for Parts {
-    fn put(&self, out: &mut BytesMut) {
-        self.count.put(out);
-    }
-
-    fn size(&self) -> usize {
-        self.count.size()
-    }
-
-    fn take(from: &mut Bytes, depth: usize) -> Result<Self, WireError> {
-        Ok(Self { count: Field::take(from, depth)?, ..Self::default() })
-    }
-}
-
-impl Parts {
-    /// Returns false if the part is invalid, or exceeds the plan.
-    fn insert(&mut self, plan: &Plan, number: u64, bytes: &Bytes) -> bool {
-        let part = decode::<Part>(bytes.clone()).ok().filter(|part| part.is_valid(plan.ranks));
-        let Some(memory) = part.map(|part| self.memory + part.memory()).filter(|sum| *sum <= plan.memory) else {
-            return false;
-        };
-        let mut chunk = BytesMut::with_capacity(number.size() + bytes.size());
-        number.put(&mut chunk);
-        bytes.put(&mut chunk);
-        self.memory = memory;
-        self.chunks.insert(number, chunk.freeze()).is_none()
-    }
-
-    pub(super) fn pop(&mut self) -> Option<Part> {
-        let (_, chunk) = self.chunks.pop_first()?;
-        let part = decode::<(u64, Bytes)>(chunk).and_then(|(_, bytes)| decode(bytes));
-        Some(part.expect("a part is validated when it is staged"))
-    }
+    pub(super) count: u64,
+    pub(super) memory: u64,
 }
 
 impl Staging {
@@ -269,11 +193,5 @@ impl Staging {
     /// Returns true if a snapshot has announced further parts.
     pub(super) fn lacks_chunks(&self) -> bool {
         self.open().is_some_and(|staged| (staged.parts.chunks.len() as u64) < staged.parts.count)
-    }
-
-    pub(super) fn take_chunk(&mut self, from: &mut Bytes) -> Result<(), WireError> {
-        let (number, bytes) = Field::take(from, 0)?;
-        let Self::Open(Staged { plan, parts, .. }) = self else { return Err(WireError::Bad("restore")) };
-        parts.insert(plan, number, &bytes).then_some(()).ok_or(WireError::Bad("part of a restore"))
     }
 }

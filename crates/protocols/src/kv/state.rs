@@ -7,8 +7,8 @@ use bytes::Bytes;
 
 use super::changes::Change;
 use super::command::{Operation, Outcome, SessionRequest, Versioned};
-use super::execute::Job;
 use super::extension::{EXTENSION_BYTES, EXTRA_ITEM_BYTES, LEASE_BYTES};
+use super::job::Job;
 use super::sessions::{Known, Sessions};
 use super::snapshot::{CLIENT_BYTES, HEADER_BYTES, ITEM_BYTES};
 use super::store::Store;

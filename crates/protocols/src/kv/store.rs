@@ -11,14 +11,12 @@ use super::deletions::Deletions;
 use super::holds::Holds;
 use super::key::{Key, Keyed, Probe};
 use super::leases::{LeaseId, Leases};
+#[doc(hidden)]
+pub use super::record::KEY_MEMORY;
 use super::record::Record;
 use super::staging::{Ranks, Staging};
 use crate::defaults::MAX_LIST_BYTES;
 use crate::memory::MAX_HISTORY_BYTES;
-
-/// Memory of a key beyond its bytes and those of its value: its share of a half-full tree node, and three small allocations.
-#[doc(hidden)]
-pub const KEY_MEMORY: usize = 320;
 
 /// The number of keys that a node changes between two other inputs, which takes about two milliseconds.
 pub(super) const SLICE: usize = 4096;

@@ -3,38 +3,10 @@
 use super::application::Application;
 use super::node::Replicated;
 use crate::memory::Limits;
-use crate::raft::{Index, Ticket};
-use crate::serial_map::SerialMap;
+use crate::raft::Ticket;
 
 /// The log may take this much memory even if the state is smaller, so that a briefly absent follower needs no snapshot.
 const MIN_LOG_MEMORY: u64 = 8 << 20;
-
-/// The room in the state that a leader has set aside for its proposals of this term.
-#[derive(Debug, Default)]
-pub(super) struct InFlight {
-    queued: SerialMap<Ticket, u64>,
-    appended: SerialMap<Index, u64>,
-    total: u64,
-    /// That of the latest entry, which still counts while it is applied in slices.
-    latest: u64,
-}
-
-impl InFlight {
-    pub(super) fn on_proposed(&mut self, ticket: Ticket, index: Index) {
-        if let Some(room) = self.queued.remove(&ticket) {
-            self.appended.insert(index, room);
-        }
-    }
-
-    pub(super) fn on_dropped(&mut self, ticket: Ticket) {
-        self.total -= self.queued.remove(&ticket).unwrap_or(0);
-    }
-
-    pub(super) fn on_applied(&mut self, index: Index) {
-        self.latest = self.appended.remove(&index).unwrap_or(0);
-        self.total -= self.latest;
-    }
-}
 
 impl<A: Application> Replicated<A> {
     /// Returns true if the state has room for `write`, which must then be the next proposal.
@@ -42,13 +14,11 @@ impl<A: Application> Replicated<A> {
         // A new leader knows only the size of the entries that it has inherited.
         let is_new = self.duties.leads_in != Some(self.raft.hard_state().current_term);
         let inherited = if is_new { self.raft.uncommitted_bytes() } else { 0 };
-        let unfinished = if self.state.is_busy() { self.in_flight.latest } else { 0 };
-        let in_flight = self.in_flight.total + inherited + unfinished;
+        let in_flight = self.in_flight.total(self.state.is_busy()) + inherited;
         let Some(room) = self.state.admit(write, self.limits.data, in_flight) else {
             return false;
         };
-        self.in_flight.queued.insert(Ticket(self.next_ticket), room);
-        self.in_flight.total += room;
+        self.in_flight.on_admitted(Ticket(self.next_ticket), room);
         true
     }
 

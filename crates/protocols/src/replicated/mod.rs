@@ -32,6 +32,7 @@ mod catch_up;
 mod duties;
 mod forwarding;
 mod forwards;
+mod in_flight;
 mod install;
 pub mod json;
 mod limits;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::application::{Application, Standing};
 use super::forwards::ForwardsSeen;
-use super::limits::InFlight;
+use super::in_flight::InFlight;
 use super::message::{Administration, Command, RequestId, Timer};
 use super::snapshots::Snapshots;
 use crate::deadlines::Deadlines;

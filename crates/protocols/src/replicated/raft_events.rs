@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::application::Application;
-use super::limits::InFlight;
+use super::in_flight::InFlight;
 use super::message::{Answer, Event, Forwarding, Message, RequestError, RequestId, Timer};
 use super::node::{Origin, Replicated, Request, Stage, Work};
 use crate::node_id::NodeId;
