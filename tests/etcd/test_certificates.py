@@ -6,7 +6,7 @@ import ssl
 from pathlib import Path
 
 import pytest
-from api import Gateway, Grpc
+from api import TIMEOUT, Gateway, Grpc
 from servers import Cluster, Etcd, run, until
 
 P256 = "ec -pkeyopt ec_paramgen_curve:P-256"
@@ -83,23 +83,26 @@ def test_invalid_certificates_are_refused_with_their_cause():
     issue("twin", None, CA, subject="ca")
     issue("bare", "ca")
     issue("leaf", "ca", "basicConstraints=CA:FALSE")
+    sources = (f"127.0.1.{number}" for number in range(1, 99))
     with Node("old.crt", "leaf.crt") as node:
         for identity, cause in [
             (issue("a", "old"), "or its CA has expired"),
-            (issue("b", "ca", clock="-2d"), "has expired"),
-            (issue("c", "lapsed"), "has expired"),
+            (issue("b", "ca", clock="-2d"), "or its CA has expired"),
+            (issue("c", "lapsed"), "or its CA has expired"),
             (issue("d", "ca", clock="+1d"), "is not valid yet"),
             (issue("e", "twin"), "does not come from a trusted CA"),
-            (issue("f", "ca", "extendedKeyUsage=serverAuth"), "wrong extended key usage"),
-            (issue("g", "leaf"), "EndEntityUsedAsCa"),
-            (issue("h", "bare"), "its certificate"),
+            (issue("f", "ca", "extendedKeyUsage=serverAuth"), "has the wrong extended key usage"),
+            (issue("g", "leaf"), "is invalid: EndEntityUsedAsCa"),
+            (issue("h", "bare"), ""),  # the cause depends on the version that OpenSSL writes
         ]:
+            source = next(sources)  # a node logs each cause once for an address
             for version in (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3):
                 client = node.client(identity)
                 client.tls.maximum_version = version
+                client.idle.append(http.client.HTTPSConnection(node.addr, timeout=TIMEOUT, context=client.tls, source_address=(source, 0)))
                 with pytest.raises(BROKEN):
                     client.put(b"a")
-            node.logs(cause)
+            node.logs(f"{source}: its certificate {cause}")
         assert not node.client(("bare.crt", "bare.key")).items()
 
 

@@ -4,18 +4,21 @@
 //! without that mark, and the issuer's signature is verified against the original.
 
 use std::ops::RangeInclusive;
+use std::time::{Duration, UNIX_EPOCH};
 
 use rustls::CertificateError;
 use rustls::pki_types::{
     AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm, UnixTime,
 };
-use yasna::{ASN1Result, Tag, construct_der, parse_der};
 
-/// The fields of RFC 5280 §4.1 that are needed here, in DER.
-const VERSION_3: [u8; 5] = [0xa0, 3, 2, 1, 2];
-const EXTENSIONS_TAG: u8 = 0xa3;
-const BASIC_CONSTRAINTS: [u8; 5] = [6, 3, 0x55, 0x1d, 0x13];
-const NO_CA: [u8; 4] = [4, 2, 0x30, 0];
+/// The tags and fields of RFC 5280 §4.1 that are needed here, in DER.
+const SEQUENCE: u8 = 0x30;
+const UTC_TIME: u8 = 0x17;
+const GENERALIZED_TIME: u8 = 0x18;
+const EXTENSIONS: u8 = 0xa3;
+const VERSION_3: &[u8] = &[0xa0, 3, 2, 1, 2];
+const BASIC_CONSTRAINTS: &[u8] = &[6, 3, 0x55, 0x1d, 0x13];
+const TRUE: &[u8] = &[1, 1, 0xff];
 const VALIDITY_FIELD: usize = 4;
 
 #[derive(Debug)]
@@ -26,8 +29,7 @@ pub(super) struct Certificate {
     /// The signed parts of the original and of the copy.
     signed: Vec<u8>,
     signed_copy: Vec<u8>,
-    /// In Unix seconds.
-    validity: RangeInclusive<i64>,
+    validity: RangeInclusive<Vec<u8>>,
 }
 
 impl Certificate {
@@ -37,29 +39,31 @@ impl Certificate {
 
     fn read(der: &[u8]) -> Option<Self> {
         let [signed, algorithm, signature] = items(der)?.try_into().ok()?;
-        let (mut fields, mut may_issue) = (items(&signed)?, true);
-        if fields.first()?[0] != VERSION_3[0] {
-            fields.insert(0, VERSION_3.to_vec());
+        let mut fields = items(signed)?;
+        let mut may_issue = fields.first()?[0] != VERSION_3[0]; // version 1 cannot state it
+        if may_issue {
+            fields.insert(0, VERSION_3);
         }
-        if let Some(field) = fields.last_mut().filter(|field| field[0] == EXTENSIONS_TAG) {
-            let list = parse_der(field, |reader| Ok(reader.read_tagged_der()?.value().to_vec())).ok()?;
+        let mut extensions = Vec::new();
+        if let Some(field) = fields.pop_if(|field| field[0] == EXTENSIONS) {
             let mut kept = Vec::new();
-            for extension in items(&list)? {
-                match &items(&extension)?[..] {
-                    [id, .., value] if *id == BASIC_CONSTRAINTS => may_issue = *value != NO_CA,
+            for extension in items(content(field)?)? {
+                match items(extension)?[..] {
+                    [BASIC_CONSTRAINTS, .., value] => may_issue = content(content(value)?)?.starts_with(TRUE),
                     _ => kept.push(extension),
                 }
             }
-            *field = construct_der(|out| out.write_tagged(Tag::context(3), |out| out.write_der(&sequence(&kept))));
+            extensions = encode(EXTENSIONS, &[&encode(SEQUENCE, &kept)?])?;
         }
         let [start, end] = items(fields.get(VALIDITY_FIELD)?)?.try_into().ok()?;
-        let (validity, signed_copy) = (seconds(&start).ok()?..=seconds(&end).ok()?, sequence(&fields));
-        let as_leaf = sequence(&[signed_copy.clone(), algorithm, signature]).into();
-        Some(Self { as_leaf, may_issue, signed, signed_copy, validity })
+        let signed_copy = encode(SEQUENCE, &[&fields.concat(), &extensions])?;
+        let as_leaf = encode(SEQUENCE, &[&signed_copy, algorithm, signature])?.into();
+        Some(Self { as_leaf, may_issue, signed: signed.to_vec(), signed_copy, validity: time(start)?..=time(end)? })
     }
 
     pub(super) fn check_dates(&self, now: UnixTime) -> Result<(), CertificateError> {
-        match now.as_secs().cast_signed() {
+        let now = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(now.as_secs())).to_string();
+        match Vec::from_iter(now.bytes().filter(u8::is_ascii_digit)) {
             now if now < *self.validity.start() => Err(CertificateError::NotValidYet),
             now if now > *self.validity.end() => Err(CertificateError::Expired),
             _ => Ok(()),
@@ -93,25 +97,89 @@ impl SignatureVerificationAlgorithm for OnOriginal<'_> {
     }
 }
 
-/// Returns the items of a sequence, each with its tag.
-#[expect(clippy::redundant_closure_for_method_calls, reason = "the method is not generic over the lifetime")]
-fn items(der: &[u8]) -> Option<Vec<Vec<u8>>> {
-    parse_der(der, |reader| reader.collect_sequence_of(|item| item.read_der())).ok()
+/// Returns the content of the first value in `der`, and the bytes after it. Like webpki, it takes at most 64 KiB.
+fn split(der: &[u8]) -> Option<(&[u8], &[u8])> {
+    match der {
+        [_, length @ ..=0x7f, rest @ ..] | [_, 0x81, length, rest @ ..] => rest.split_at_checked(usize::from(*length)),
+        [_, 0x82, high, low, rest @ ..] => rest.split_at_checked(u16::from_be_bytes([*high, *low]).into()),
+        _ => None,
+    }
 }
 
-fn sequence(items: &[Vec<u8>]) -> Vec<u8> {
-    construct_der(|out| out.write_sequence(|out| items.iter().for_each(|item| out.next().write_der(item))))
+fn content(value: &[u8]) -> Option<&[u8]> {
+    split(value).filter(|(_, rest)| rest.is_empty()).map(|(content, _)| content)
 }
 
-fn seconds(time: &[u8]) -> ASN1Result<i64> {
-    parse_der(time, |reader| Ok(reader.read_utctime()?.datetime().unix_timestamp()))
-        .or_else(|_| parse_der(time, |reader| Ok(reader.read_generalized_time()?.datetime().unix_timestamp())))
+/// Returns the values in a sequence, each with its tag.
+fn items(sequence: &[u8]) -> Option<Vec<&[u8]>> {
+    let (mut rest, mut items) = (content(sequence).filter(|_| sequence[0] == SEQUENCE)?, Vec::new());
+    while !rest.is_empty() {
+        let length = rest.len() - split(rest)?.1.len();
+        items.push(rest.split_off(..length)?);
+    }
+    Some(items)
+}
+
+fn encode(tag: u8, parts: &[&[u8]]) -> Option<Vec<u8>> {
+    let content = parts.concat();
+    let head = match u16::try_from(content.len()).ok()?.to_be_bytes() {
+        [0, length @ ..0x80] => vec![tag, length],
+        [0, length] => vec![tag, 0x81, length],
+        [high, low] => vec![tag, 0x82, high, low],
+    };
+    Some([head, content].concat())
+}
+
+/// Returns the digits `YYYYMMDDhhmmss`, which sort like the times.
+fn time(value: &[u8]) -> Option<Vec<u8>> {
+    let (century, digits): (&[u8], _) = match value {
+        [UTC_TIME, 13, digits @ .., b'Z'] => (if digits < b"50".as_slice() { b"20" } else { b"19" }, digits),
+        [GENERALIZED_TIME, 15, digits @ .., b'Z'] => (b"", digits),
+        _ => return None,
+    };
+    digits.iter().all(u8::is_ascii_digit).then(|| [century, digits].concat())
 }
 
 /// For the fuzzer: panics unless the copy of a copy is the same.
 pub(crate) fn fuzz(bytes: &[u8]) {
-    _ = seconds(bytes);
     let Ok(first) = Certificate::parse(bytes) else { return };
     let second = Certificate::parse(&first.as_leaf).expect("the copy is a certificate");
     assert_eq!((first.as_leaf, first.validity), (second.as_leaf, second.validity));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns a certificate from 1999 until 2050 whose other fields are empty.
+    fn certificate(constraints: &[u8]) -> Vec<u8> {
+        let sequence = |parts: &[&[u8]]| encode(SEQUENCE, parts).unwrap();
+        let (empty, validity) = (sequence(&[]), sequence(&[b"\x17\x0d991231235959Z", b"\x18\x0f20500101000000Z"]));
+        let extension = sequence(&[BASIC_CONSTRAINTS, &encode(4, &[&sequence(&[constraints])]).unwrap()]);
+        let extensions = encode(EXTENSIONS, &[&sequence(&[&extension])]).unwrap();
+        sequence(&[&sequence(&[VERSION_3, &empty.repeat(3), &validity, &empty.repeat(2), &extensions]), &empty, &empty])
+    }
+
+    #[test]
+    fn dates_and_the_mark_of_a_ca_are_read() {
+        let parse = |constraints: &[u8]| Certificate::parse(&certificate(constraints)).unwrap();
+        assert_eq!([TRUE, &[1, 1, 0], &[]].map(|constraints| parse(constraints).may_issue), [true, false, false]);
+        assert!(!Certificate::parse(&parse(TRUE).as_leaf).unwrap().may_issue);
+        let at = |seconds| parse(TRUE).check_dates(UnixTime::since_unix_epoch(Duration::from_secs(seconds)));
+        assert_eq!(
+            [946_684_798, 946_684_799, 2_524_608_000, 2_524_608_001].map(at),
+            [Err(CertificateError::NotValidYet), Ok(()), Ok(()), Err(CertificateError::Expired)]
+        );
+    }
+
+    #[test]
+    fn damaged_certificate_causes_no_panic() {
+        assert!(Certificate::parse(b"\x30\x0a\x30\x88\xff\xff\xff\xff\xff\xff\xff\xf6").is_err());
+        assert_eq!(time(b"\x18\x1399991231235959-0100"), None);
+        let whole = certificate(TRUE);
+        for at in 0..whole.len() {
+            assert!(Certificate::parse(&whole[..at]).is_err());
+            (0..=u8::MAX).for_each(|byte| fuzz(&[&whole[..at], &[byte], &whole[at + 1..]].concat()));
+        }
+    }
 }

@@ -108,6 +108,7 @@ fn follow(certificates: &Weak<Certificates>, paths: &Paths, first: Contents) {
             );
         }
         (previous, was_valid) = (contents, is_valid);
+        #[expect(clippy::disallowed_methods, reason = "the files are polled")]
         std::thread::sleep(CHECK_INTERVAL);
     }
 }
