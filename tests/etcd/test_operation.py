@@ -97,6 +97,22 @@ def test_authority_of_old_go_client_works_and_a_malformed_one_is_logged(node):
     until(lambda: "grpc.default_authority" in (node.dir / "n1.log").read_text())
 
 
+def test_own_routes_take_many_requests_at_once_in_http2(node):
+    client, statuses = h2.connection.H2Connection(), []
+    client.initiate_connection()
+    body, streams = b'{"key":"a","value":"1"}', range(1, 1200, 2)
+    head = {":method": "POST", ":scheme": "http", ":path": "/kv", ":authority": node.addr, "content-length": str(len(body))}
+    for stream in streams:
+        client.send_headers(stream, head.items())
+    for stream in streams:
+        client.send_data(stream, body, end_stream=True)
+    with socket.create_connection(node.addr.split(":"), TIMEOUT) as link:
+        link.sendall(client.data_to_send())
+        while len(statuses) < len(streams) and (data := link.recv(1 << 16)):
+            statuses += (int(one.headers[0][1]) for one in client.receive_data(data) if isinstance(one, h2.events.ResponseReceived))
+    assert len(statuses) == len(streams) and max(statuses) < 300
+
+
 def test_key_admits_tls_1_2_and_prefers_http2():
     with Cluster(size=1, key=True) as node:
         curl = "curl -sf --cacert ca.crt --cert client.crt --key client.key -o /dev/null -w %{http_version}".split()

@@ -72,14 +72,16 @@ fn closed_event_stream_is_noticed_with_tls() {
     keys.keygen(&["--curl", "a"], "settings");
     let open_files = || std::fs::read_dir(format!("/proc/{}/fd", node.process.pid())).unwrap().count();
     let before = open_files();
-    let mut curl = Command::new("curl");
-    curl.args(["-q", "-s", "--noproxy", "*", "--dump-header", "/dev/stderr", "-K"])
-        .arg(keys.path("settings"))
-        .arg(format!("{}/events", node.addr));
-    Process::start(curl).err.line_with("200");
-    // The next keep-alive message would reveal the closed connection only after 15 s.
-    let count = || if open_files() <= before { Ok(()) } else { Err("the socket is open") };
-    crate::common::within(std::time::Duration::from_secs(10), "a closed socket", count);
+    for protocol in ["--http1.1", "--http2"] {
+        let mut curl = Command::new("curl");
+        curl.args(["-q", "-s", protocol, "--noproxy", "*", "--dump-header", "/dev/stderr", "-K"])
+            .arg(keys.path("settings"))
+            .arg(format!("{}/events", node.addr));
+        Process::start(curl).err.line_with("200");
+        // The next keep-alive message would reveal the closed connection only after 15 s.
+        let count = || if open_files() <= before { Ok(()) } else { Err("the socket is open") };
+        crate::common::within(std::time::Duration::from_secs(10), "a closed socket", count);
+    }
 }
 
 #[test]

@@ -58,7 +58,11 @@ pub(super) fn admit<B>(request: &mut Request<B>, caller: &Caller, keyring: &Keyr
     } else if path == upgrade::PATH {
         check_peer(request, caller, keyring)
     } else if probe::is_check(path) || probe::is_preflight(request) || has_etcd && precedes_login(request) {
-        request.extensions_mut().insert(Stranger(caller.ip));
+        // A watch of the health lasts, so those of known clients must not fill the small memory for strangers.
+        let is_known = caller.is_certified || caller.client_key.is_some();
+        if !(is_known && path.ends_with("Health/Watch")) {
+            request.extensions_mut().insert(Stranger(caller.ip));
+        }
         Ok(None)
     } else {
         let is_etcd = has_etcd && is_etcd_path(path);

@@ -46,8 +46,8 @@ impl TimeSpent {
 /// released only when the connection closes, because an open connection uses memory.
 #[derive(Debug)]
 pub(super) struct StreamSlot {
-    abort: CancellationToken,
-    time_spent: TimeSpent,
+    pub(super) abort: CancellationToken,
+    pub(super) time_spent: TimeSpent,
     _slot: OwnedSemaphorePermit,
 }
 

@@ -7,9 +7,9 @@ use std::convert::Infallible;
 use std::future::poll_fn;
 use std::net::IpAddr;
 use std::pin::{Pin, pin};
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -30,7 +30,6 @@ use super::gate::{Stranger, is_etcd_path};
 use super::hangup::StreamSlot;
 use super::memory::LARGE_ANSWER;
 use super::paced::Paced;
-use super::probe;
 use super::refusal_log;
 use super::reply::{Body, BoxedReply, BrokenOff, Refusal, Reply};
 use super::request::MAX_HEADER_BYTES;
@@ -42,6 +41,7 @@ const MAX_STREAMS: u32 = 10_000;
 const SEND_BUFFER: usize = 64 << 10;
 /// The memory of a stream with its task, a small request and a small response.
 const STREAM_BYTES: usize = 4 << 10;
+const SMALL_ANSWER: usize = 1 << 10;
 /// The memory of a header apart from its text.
 const HEADER_BYTES: usize = 128;
 /// A connection is closed after this time without a stream.
@@ -67,9 +67,12 @@ pub(super) async fn serve(stream: ServerStream, ip: IpAddr, pools: Arc<Pools>, r
         let refusal = refuse(&mut request);
         let share =
             if refusal.is_some() || request.extensions().get::<Stranger>().is_some() { &stranger } else { &share };
-        let charge = share.charge(Kind::Stream, memory_of(&request));
+        let is_read = is_head || request.method() == Method::GET;
+        let counts_itself = is_etcd_path(request.uri().path());
+        let mut charge = share.charge(Kind::Stream, memory_of(&request));
         let answering = if let Some(refusal) = refusal {
             meter::count_refusal(request.uri().path(), &refusal);
+            activity.has_refused.store(refusal.headers().contains_key(CONNECTION), Relaxed);
             Err(refusal)
         } else if charge.is_some() {
             request.extensions_mut().insert(Arc::clone(share));
@@ -83,10 +86,13 @@ pub(super) async fn serve(stream: ServerStream, ip: IpAddr, pools: Arc<Pools>, r
             Err(Box::new(Refusal::overloaded().into_reply()))
         };
         async move {
-            let reply = match answering {
+            let mut reply = match answering {
                 Ok(reply) => reply.await,
                 Err(refusal) => *refusal,
             };
+            if !counts_itself && let Some(charge) = &mut charge {
+                reply = count_response(reply, is_read, charge);
+            }
             Ok::<_, Infallible>(outgoing(reply, is_head, charge, activity))
         }
     });
@@ -121,7 +127,9 @@ pub(super) async fn serve(stream: ServerStream, ip: IpAddr, pools: Arc<Pools>, r
                 let is_stalled = !activity.has_sent.swap(false, Relaxed) && activity.unsent.load(Relaxed) > GUARANTEED;
                 idle = if is_idle { idle + CHECK_INTERVAL } else { Duration::ZERO };
                 stalled = if is_stalled { stalled + CHECK_INTERVAL } else { Duration::ZERO };
-                if stalled >= CLIENT_STALL || idle > IDLE_TIMEOUT {
+                let is_unwanted = is_idle && activity.has_refused.load(Relaxed);
+                let is_aborted = activity.event_streams().iter().filter_map(Weak::upgrade).any(|slot| slot.abort.is_cancelled());
+                if stalled >= CLIENT_STALL || idle > IDLE_TIMEOUT || is_unwanted || is_aborted {
                     return tracing::debug!("broke off a connection on which nothing was taken");
                 }
                 idle == IDLE_TIMEOUT
@@ -129,7 +137,7 @@ pub(super) async fn serve(stream: ServerStream, ip: IpAddr, pools: Arc<Pools>, r
             () = &mut stopping, if !is_closing => true,
             // Needs no waker: a request, the end of a stream or the next check polls it.
             () = poll_fn(|_| if pools.is_closed.load(Relaxed) { Poll::Ready(()) } else { Poll::Pending }), if !is_closing => true,
-            result = poll_fn(|context| socket.turn(connection.as_mut(), context)) => {
+            result = poll_fn(|context| activity.timed(|| socket.turn(connection.as_mut(), context))) => {
                 if let Err(error) = result.and_then(|result| result.map_err(std::io::Error::other)) {
                     tracing::debug!("a connection ended: {error}");
                 }
@@ -147,14 +155,22 @@ fn memory_of(request: &Request<Incoming>) -> usize {
     let headers = request.headers().iter().map(|(name, value)| HEADER_BYTES + name.as_str().len() + value.len());
     let head =
         STREAM_BYTES + request.uri().path_and_query().map_or(0, |path| path.as_str().len()) + headers.sum::<usize>();
-    // The other routes count only large bodies, and may leave a body unread.
-    match (is_grpc(request.headers()) && is_etcd_path(request.uri().path()), request.body().is_end_stream()) {
-        (true, _) => head,
-        // A probe fits into the memory that each connection is guaranteed.
-        (false, true) if probe::is_probe(request.uri().path()) => head,
-        (false, true) => head + LARGE_ANSWER,
-        (false, false) => head + LARGE_ANSWER + STREAM_WINDOW as usize,
+    let path = request.uri().path();
+    if is_grpc(request.headers()) && is_etcd_path(path) {
+        return head;
     }
+    // The other routes count only large bodies, and may leave a body unread.
+    let length = if request.body().is_end_stream() { Some(0) } else { request.body().size_hint().upper() };
+    let body = length.unwrap_or(u64::MAX).min(STREAM_WINDOW.into()) as usize;
+    // The results of a transaction cannot be refused, because it has taken effect by then.
+    head + body + if path == "/txn" { LARGE_ANSWER } else { 0 }
+}
+
+/// Adds a response of the plain routes to the memory of its stream. Without room, a request that had no effect gets 503.
+fn count_response(reply: Reply, is_read: bool, charge: &mut Charge) -> Reply {
+    let size = reply.body().size_hint().lower() as usize;
+    let fits = !(SMALL_ANSWER..=LARGE_ANSWER).contains(&size) || charge.grow_to(charge.bytes() + size, false);
+    if fits || !is_read && !reply.status().is_client_error() { reply } else { Refusal::overloaded().into_reply() }
 }
 
 /// The events on a connection since the last check, and the bytes that wait for the client's window.
@@ -165,16 +181,40 @@ struct Activity {
     has_served: AtomicBool,
     has_sent: AtomicBool,
     unsent: AtomicUsize,
+    /// True after a refusal that would have closed a connection of HTTP/1.
+    has_refused: AtomicBool,
+    event_streams: Mutex<Vec<Weak<StreamSlot>>>,
+}
+
+impl Activity {
+    fn event_streams(&self) -> MutexGuard<'_, Vec<Weak<StreamSlot>>> {
+        self.event_streams.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Counts `work` as the sending of events, if the connection has such a stream.
+    fn timed<T>(&self, work: impl FnOnce() -> T) -> T {
+        let start = self.event_streams().iter().find_map(Weak::upgrade).map(|slot| (slot, Instant::now()));
+        let result = work();
+        if let Some((slot, start)) = start {
+            slot.time_spent.add(start.elapsed());
+        }
+        result
+    }
 }
 
 fn outgoing(reply: Reply, is_head: bool, charge: Option<Charge>, activity: Arc<Activity>) -> Response<Outgoing> {
     let (mut head, body) = reply.into_parts();
     head.headers.remove(CONNECTION);
     let needs_trailers = is_grpc(&head.headers) && !head.headers.contains_key(GRPC_STATUS);
-    let (ending, _slot) = (head.extensions.remove(), head.extensions.remove());
+    let (ending, slot) = (head.extensions.remove(), head.extensions.remove::<Arc<StreamSlot>>());
+    if let Some(slot) = &slot {
+        let mut streams = activity.event_streams();
+        streams.retain(|stream| stream.strong_count() > 0);
+        streams.push(Arc::downgrade(slot));
+    }
     // Without a charge, a body must not wait for the client's window.
     let body = if is_head || charge.is_none() { Body::from(Bytes::new()) } else { body };
-    Response::from_parts(head, Outgoing { body, needs_trailers, ending, charge, activity, _slot })
+    Response::from_parts(head, Outgoing { body, needs_trailers, ending, charge, activity, _slot: slot })
 }
 
 struct Outgoing {

@@ -2,6 +2,7 @@
 
 use hyper::body::Incoming;
 use hyper::header::ACCESS_CONTROL_REQUEST_METHOD;
+use hyper::http::uri::PathAndQuery;
 use hyper::{Method, Request, Uri};
 
 /// The path that `OPTIONS /` stands for.
@@ -35,7 +36,9 @@ pub(super) fn options_to_get(request: &mut Request<Incoming>) {
         return;
     }
     if request.uri().path() == "/" {
-        *request.uri_mut() = Uri::from_static(DEFAULT_PATH);
+        let mut parts = request.uri().clone().into_parts(); // in HTTP/2, they have the host
+        parts.path_and_query = Some(PathAndQuery::from_static(DEFAULT_PATH));
+        *request.uri_mut() = Uri::from_parts(parts).unwrap_or_else(|_| Uri::from_static(DEFAULT_PATH));
     }
     if is_probe(request.uri().path()) {
         *request.method_mut() = Method::GET;

@@ -121,9 +121,11 @@ pub(super) fn encode(table: &[Calls], encoder: &mut DescriptorEncoder<'_>) -> fm
         ConstCounter::new(calls.started.load(Relaxed)).encode(family.encode_family(&calls.labels)?)?;
     }
     let mut family = encoder.encode_descriptor("grpc_server_handled", "Calls ended", None, MetricType::Counter)?;
-    for Calls { labels: [method, service, kind], handled, .. } in table {
+    for Calls { labels: [method, service, kind], started, handled, .. } in table {
+        // `rate()` misses the first value of a series, so the errors of an outage start at 0.
+        let is_expected = |code| matches!(code, "Unavailable" | "DeadlineExceeded") && started.load(Relaxed) > 0;
         let counts = CODES.into_iter().zip(handled.iter().map(|count| count.load(Relaxed)));
-        for (code, count) in counts.filter(|(code, count)| *code == "OK" || *count > 0) {
+        for (code, count) in counts.filter(|(code, count)| *code == "OK" || *count > 0 || is_expected(*code)) {
             ConstCounter::new(count).encode(family.encode_family(&[
                 ("grpc_code", code),
                 *method,

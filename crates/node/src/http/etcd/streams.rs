@@ -159,7 +159,11 @@ impl Inbox {
         let status = loop {
             match self.next(None).await.map(|message| message.map(|message| requests.try_send(Ok(message)))) {
                 Ok(None) => return,
-                Ok(Some(Ok(()) | Err(mpsc::error::TrySendError::Closed(_)))) => {}
+                Ok(Some(Ok(()))) => {}
+                Ok(Some(Err(mpsc::error::TrySendError::Closed(_)))) => {
+                    while let Some(Ok(_)) = self.body.frame().await {}
+                    return;
+                }
                 Ok(Some(Err(mpsc::error::TrySendError::Full(_)))) => break Status::overloaded(),
                 Err(status) => break status,
             }
