@@ -72,7 +72,9 @@ impl Client {
     /// Returns the health of the node at `addr`, within [`status_timeout`](Self::status_timeout). An unhealthy node is no error, but an
     /// unreachable one is.
     pub async fn health(&self, addr: &str) -> Result<Health, Error> {
-        let response = self.ask(addr, &Request::new(Method::GET, "/health"), self.status_timeout).await?;
+        // A container that is restarted for this alarm would keep it.
+        let response =
+            self.ask(addr, &Request::new(Method::GET, "/health?exclude=NOSPACE"), self.status_timeout).await?;
         let foreign = || Error::Foreign(format!("{addr} does not answer as a {}", self.server), None);
         let description = response.json()["status"].as_str().ok_or_else(foreign)?.to_owned();
         Ok(Health { is_healthy: response.status == StatusCode::OK, description })

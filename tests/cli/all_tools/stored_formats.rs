@@ -253,8 +253,10 @@ fn assert_alarms_open(sample: &str) {
     let mut start = node_in(dir.path(), "n1");
     start.arg("--moved");
     let node = TestNode::start(start);
-    node.wait_healthy();
-    assert_eq!(node.get("/kv/leased").expect(200).json()["value"], "1");
+    assert_eq!(node.get("/kv/leased?timeout=30s").expect(200).json()["value"], "1");
+    let mut health = crate::common::raft_node();
+    health.args(["health", &node.addr.to_string()]);
+    run(health).expect(0);
     let listed = Http::connect(node.addr).unwrap().request("POST", "/v3/maintenance/alarm", &[], b"{}").unwrap();
     let alarms = json!([{ "alarm": "NOSPACE" }, { "memberID": "11700524330237869755", "alarm": "NOSPACE" }]);
     assert_eq!(listed.json()["alarms"], alarms);
