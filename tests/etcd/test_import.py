@@ -128,8 +128,8 @@ def test_lease_keeps_its_remaining_time_and_at_least_30_seconds(node, follows):
         else:
             node.json("import", old.addr)
         assert leases(target) == leases(source)
-    for lease, expected in enumerate([2 * day if follows else day, 30, 25], 1):
-        assert expected - 5 < int(target.ok("lease/timetolive", ID=lease)["TTL"]) <= expected
+        for lease, expected in enumerate([2 * day if follows else day, 30, 25], 1):
+            assert expected - 5 < int(target.ok("lease/timetolive", ID=lease)["TTL"]) <= expected
 
 
 def test_follow_survives_failures_until_the_switch(etcd):

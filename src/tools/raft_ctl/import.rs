@@ -34,7 +34,7 @@ pub(super) struct Options {
     #[arg(long, env = "ETCDCTL_CACERT", value_name = "FILE")]
     cacert: Option<PathBuf>,
     /// Use TLS, and accept any certificate of etcd
-    #[arg(long)]
+    #[arg(long, env = "ETCDCTL_INSECURE_SKIP_TLS_VERIFY", value_parser = crate::command::args::switch)]
     insecure_skip_tls_verify: bool,
     /// Client certificate for etcd
     #[arg(long, env = "ETCDCTL_CERT", value_name = "FILE", requires = "key")]

@@ -34,12 +34,13 @@ pub(crate) use skip::skip;
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Environment variables that netbelt reads. Child processes must not inherit them from the user who runs the tests.
-const VARIABLES: [&str; 20] = [
+const VARIABLES: [&str; 21] = [
     "NODE_ID",
     "PEERS",
     "PORT",
     "PEER_IDS",
     "LISTEN",
+    "LISTEN_METRICS",
     "JOIN",
     "ADVERTISE",
     "ADVERTISE_CLIENT",

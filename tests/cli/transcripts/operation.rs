@@ -9,7 +9,7 @@ until curl 127.0.0.1:7001/status | jq -e '[.members[].netbelt | strings] | lengt
 "#;
 
 const FAKE_NEWER_FORMAT: &str = r#"
-$cluster down; cp -r .raft-cluster/n1 n1.raft; sed -i 's/"format": *[23]/"format":4/' n1.raft/netbelt.json
+$cluster down; cp -r .raft-cluster/n1 n1.raft; sed -i 's/"format": *[234]/"format":5/' n1.raft/netbelt.json
 "#;
 
 const LOSE_TWO_DIRECTORIES: &str = "

@@ -1,6 +1,6 @@
 //! Copies a running etcd into a cluster at one revision, and can follow it afterwards.
 //!
-//! The keys take two passes. The first one checks and counts them. The second one is an [upload](super::upload), so the cluster gets all
+//! The keys take two passes. The first one checks and counts them. The second one is an upload, so the cluster gets all
 //! keys or none. It [skips](netbelt_protocols::kv::versions) the revisions of etcd, which its clients then find compacted.
 
 mod error;
