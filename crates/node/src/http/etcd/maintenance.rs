@@ -8,7 +8,7 @@ use netbelt_protocols::kv::record::Record;
 use netbelt_protocols::kv::request::Request;
 use netbelt_protocols::kv::txn::{Get, Span};
 use netbelt_protocols::replicated::Administration;
-use sha2::{Digest, Sha256};
+use ring::digest::{self, SHA256};
 
 use super::call::{Receiver, Sender};
 use super::context::Context;
@@ -150,19 +150,20 @@ pub(super) async fn snapshot(
         tracing::warn!("sending a backup without a leader, so it may lack acknowledged writes");
     }
     let backup::Opened { header, mut parts, .. } = backup::open(node, is_stale, REQUEST_TIMEOUT, None).await?;
-    let (mut digest, mut size) = (Sha256::new(), 0);
+    let (mut digest, mut size) = (digest::Context::new(&SHA256), 0);
     let response =
         |blob, remaining_bytes| SnapshotResponse { header: context.header(header.version), remaining_bytes, blob };
     while let Some(part) = parts.recv().await {
         let part = part.map_err(|error| Status::new(Code::Unavailable, error.to_string()))?;
         digest.update(&part);
         size += part.len() as u64;
-        if responses.send(&response(part, Sha256::output_size() as u64)).await.is_err() {
+        if responses.send(&response(part, SHA256.output_len() as u64)).await.is_err() {
             return Ok(());
         }
     }
     let mut end = vec![0; etcd_padding(size)];
-    end.extend(digest.chain_update(&end).finalize());
+    digest.update(&end);
+    end.extend(digest.finish().as_ref());
     let _ = responses.send(&response(end.into(), 0)).await; // fails if the client has left
     Ok(())
 }

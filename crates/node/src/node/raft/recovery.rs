@@ -135,8 +135,12 @@ pub fn write_snapshot(dir: &Path, mut state: State, checkpoint: Checkpoint) -> R
     let chunks = std::iter::from_fn(|| state.next_chunk(view)).map(Record::SnapshotChunk);
     for record in [Record::SnapshotBegin(checkpoint)].into_iter().chain(chunks).chain([Record::SnapshotEnd]) {
         batch.push_with(|out| record.encode(out));
-        log.append(&mut batch)?;
+        // Each append flushes. The rest of a segment has room for the largest chunk.
+        if batch.bytes() >= log.max_batch_bytes() / 8 {
+            log.append(&mut batch)?;
+        }
     }
+    log.append(&mut batch)?;
     Ok(())
 }
 
