@@ -202,6 +202,9 @@ def test_bad_input_changes_nothing(etcd):
         source.ok("lease/revoke", ID=lease)
         assert target.put(b"own", lease=target.grant()) == revision + 1
         source.put(b"theirs")
+        lock = target.ok("lock/lock", name=b"job", lease=target.grant(ID=-5))["key"]
+        fails(1, "has the lock key job/-5", etcd.addr, "--force")
+        target.ok("lock/unlock", key=lock)
         node.json("import", etcd.addr, "--force")
         assert (list(target.items()), leases(target)) == ([b"theirs"], {})
         target.ok("kv/deleterange", key=b"theirs")
@@ -223,6 +226,7 @@ def test_source_can_require_tls_and_a_user(node, tmp_path, monkeypatch):
         assert "permission denied" in run(*start, *tls, status=5)
         assert "authentication failed" in run(*start, *tls, "--user=root:wrong", status=5)
         with Process(*start, *tls, "--user=root:secret", "--follow") as follow:
+            assert "has users and roles" in follow.line()
             assert "Following" in follow.line()
             run("etcdctl", "--endpoints", etcd.addr, "--dial-timeout=30s", *tls, "--user=root:secret", "put", "b", "2")
             until(lambda: list(Gateway(node.addr).items()) == [b"a", b"b"])

@@ -44,6 +44,9 @@ impl From<RestoreError> for Failure {
             RestoreError::TooLarge { .. } => {
                 Self::of(Kind::Peer, error).remedy(". Give the nodes more memory, or raise --max-data")
             }
+            RestoreError::TooManyKept { .. } => {
+                Self::of(Kind::Peer, error).remedy(". Delete those keys, or raise --max-data")
+            }
             RestoreError::NotEmpty(_) => Self::of(Kind::No, error).remedy(". --force replaces them"),
             _ => Self::of(Kind::Peer, error),
         }

@@ -12,6 +12,7 @@ use crate::command::{Failure, Kind, Output};
 use netbelt_client::Client;
 use netbelt_node::admin::import::{self, Access, Endpoint, ImportError, Progress};
 
+const PERMISSION_DENIED: u8 = 7;
 const ADD_AUTHORITY: &str =
     ". Add --cacert; for a public CA, name the system's file, such as /etc/ssl/certs/ca-certificates.crt";
 
@@ -27,7 +28,7 @@ pub(super) struct Options {
     /// Then apply the changes of etcd; SIGINT or SIGTERM applies the rest and exits with 0
     #[arg(long)]
     follow: bool,
-    /// Replace all keys and leases of the cluster
+    /// Replace all keys and leases of the cluster, unless a client has a lock there
     #[arg(long)]
     force: bool,
     /// Use TLS, and verify etcd with these CA certificates
@@ -150,6 +151,8 @@ fn failure(error: ImportError, has_begun: bool) -> Failure {
             ". Check the address; TLS needs --cacert, and perhaps a valid --cert from a CA that etcd trusts",
         ),
         ImportError::NotEmpty => (Kind::No, ". --force replaces its keys and leases"),
+        ImportError::Locked(_) => (Kind::No, ". Stop that client, or delete the key"),
+        ImportError::Rejected(_, PERMISSION_DENIED, _) => (Kind::Peer, ". Name a --user that can read all keys"),
         ImportError::KeySize(_) | ImportError::ValueSize(..) => (Kind::No, ". Delete or shorten it in etcd"),
         ImportError::TooLarge { .. } => (Kind::Peer, ". Give the nodes more memory, or raise --max-data"),
         ImportError::Compacted(_)

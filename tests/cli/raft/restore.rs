@@ -89,6 +89,31 @@ fn forced_restore_leaves_a_lock_with_its_holder() {
     holder.signal("TERM");
 }
 
+#[test]
+fn forced_restore_counts_and_names_the_keys_that_it_keeps() {
+    let dir = data_dir();
+    let mut command = node_in(dir.path(), "n1");
+    command.args(["--max-data", "1MiB"]);
+    let node = TestNode::start(command);
+    node.wait_healthy();
+    let set_with_ttl = |key: &str, size: usize| {
+        let body = json!({ "key": key, "value": "x".repeat(size), "ttl": "1h" });
+        assert!(node.request("POST", "/kv", &body.to_string()).status < 300);
+    };
+    node.set("permanent", "x");
+    for (key, size) in [("changed", 1), ("old", 700_000), ("same", 1)] {
+        set_with_ttl(key, size);
+    }
+    let file = back_up(&node, dir.path());
+    ctl(&node, &["del", "old"]).expect(0);
+    for (key, size) in [("changed", 2), ("new", 700_000), ("permanent", 1)] {
+        set_with_ttl(key, size);
+    }
+    ctl(&node, &["restore", "--force", &file]).expect(5).expect_stderr(&["and the keys with a lease need"]);
+    ctl(&node, &["del", "new"]).expect(0);
+    ctl(&node, &["restore", "--force", &file]).expect(0).expect_stderr(&["2 keys differ", ": changed, permanent."]);
+}
+
 /// Returns a proxy for `to` that drops the commit of a restore, and reports it.
 fn proxy_without_commits(to: SocketAddr) -> (SocketAddr, mpsc::Receiver<()>) {
     let proxy = TcpListener::bind("127.0.0.1:0").unwrap();

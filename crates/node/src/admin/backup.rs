@@ -40,6 +40,17 @@ pub enum RestoreError {
         /// Bytes that the cluster allows.
         limit: u64,
     },
+    /// The backup does not fit beside the cluster's keys with a lease, which would stay.
+    #[error(
+        "the backup and the keys with a lease need {needed} bytes, and the cluster allows {limit}, so nothing was restored"
+    )]
+    #[non_exhaustive]
+    TooManyKept {
+        /// Bytes of memory that both need.
+        needed: u64,
+        /// Bytes that the cluster allows.
+        limit: u64,
+    },
 }
 
 /// Passes a download to `write`, and also verifies the order and the sizes of its keys. The outer error is that of `write`.

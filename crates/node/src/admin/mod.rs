@@ -5,6 +5,7 @@ pub mod backup;
 mod batch;
 pub mod bench;
 pub mod import;
+mod kept;
 mod pace;
 mod plain_restore;
 pub mod restore;

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use hyper::{Method, StatusCode};
 
 use super::backup::{Backup, Contents, RestoreError};
+use super::kept;
 use super::plain_restore::{self, Preparation};
 use super::upload::{Refused, Upload};
 pub use super::writers::{Done, OnDone};
@@ -75,6 +76,10 @@ pub async fn raft(
     let statuses = client.statuses().await;
     let client = &leader_first(client, &statuses);
     let (keys, memory) = (contents.keys(), contents.memory());
+    let staging = statuses.values().flatten().filter(|status| force && status.json["dataFormat"].as_u64() >= Some(4));
+    if let Some(limit) = staging.filter_map(|status| status.json["maxDataBytes"].as_u64()).min() {
+        kept::check(client, backup, memory, limit).await?;
+    }
     let Contents { header, leases, census, .. } = contents;
     let skip_beyond = (!is_own_backup(&statuses, header)).then_some(header.version);
     let scope = if force { Scope::Permanent } else { Scope::Empty };

@@ -46,7 +46,7 @@ pub fn name_of(key: &[u8]) -> Option<&[u8]> {
 }
 
 /// Returns the lease that `key` names, if it has the form of a contender's key.
-pub(super) fn lease_in(key: &[u8]) -> Option<LeaseId> {
+pub fn lease_in(key: &[u8]) -> Option<LeaseId> {
     let text = std::str::from_utf8(&key[name_of(key)?.len() + 1..]).ok()?;
     let magnitude = u64::from_str_radix(text.trim_start_matches('-'), 16).ok()?.cast_signed();
     LeaseId::new(if text.starts_with('-') { magnitude.wrapping_neg() } else { magnitude })

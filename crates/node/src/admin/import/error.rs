@@ -39,6 +39,8 @@ pub enum ImportError {
     Compacted(i64),
     #[error("the cluster is not empty")]
     NotEmpty,
+    #[error("a client of the cluster has the lock key {}, which the import would delete", shown(.0))]
+    Locked(Bytes),
     #[error("the key {} has {} bytes, and the limit is {MAX_KEY_BYTES}", shown(.0), .0.len())]
     KeySize(Bytes),
     #[error("the value of {} has {} bytes, and the limit is {MAX_STORED_VALUE_BYTES}", shown(.0), .1)]

@@ -46,7 +46,7 @@ impl FromStr for Endpoint {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        const EXPECTED: &str = "expected HOST:PORT, http://HOST:PORT or https://HOST:PORT";
+        const EXPECTED: &str = "expected HOST:PORT, http://HOST:PORT or https://HOST:PORT of a running etcd. For a snapshot file, restore it into an etcd first";
         let uri: Uri = text.parse().map_err(|_| EXPECTED)?;
         let (Some(host), Some(port), "" | "/", None | Some("http" | "https")) =
             (uri.host(), uri.port(), uri.path(), uri.scheme_str())

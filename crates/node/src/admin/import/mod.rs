@@ -71,9 +71,13 @@ pub async fn run(
     }
     warn_of_lost_protection(source.has_users().await?, has_certificate, client.keyring.is_some());
     let Checked { census, lease_ids, spooled } = check(&source, start.revision).await?;
+    let own_leases = target.leases().await?;
     // An upload into an empty cluster would not replace such a lease, and would omit its locks.
-    if !force && !target.leases().await?.is_disjoint(&lease_ids) {
+    if !force && !own_leases.is_disjoint(&lease_ids) {
         return Err(ImportError::NotEmpty);
+    }
+    if has_keys && !own_leases.is_subset(&lease_ids) {
+        target.check_locks(&lease_ids).await?;
     }
     let leases = Leases::new(&source, client);
     let saved = leases.read(lease_ids).await?;

@@ -7,6 +7,7 @@ use hyper::{Method, StatusCode};
 use netbelt_protocols::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 use netbelt_protocols::kv::follow::{Changed, MAX_UPDATES, Update};
 use netbelt_protocols::kv::leases::{LeaseId, SavedLease};
+use netbelt_protocols::kv::lock;
 use netbelt_protocols::kv::request::MAX_REQUEST_BYTES;
 use netbelt_protocols::kv::staging::Restore;
 use serde_json::{Value, json};
@@ -104,6 +105,24 @@ impl<'a> Target<'a> {
         let body: Value = parse(&self.send(&Request::post("/v3/lease/leases", &json!({}))).await?, "the leases")?;
         let leases = body["leases"].as_array().into_iter().flatten();
         Ok(leases.filter_map(|lease| lease["ID"].as_str()?.parse().ok()).collect())
+    }
+
+    /// Fails if a lease other than the `imported` ones has a lock. Its holder would go on beside the next one.
+    pub(super) async fn check_locks(&self, imported: &BTreeSet<i64>) -> Result<(), ImportError> {
+        let mut after = None;
+        loop {
+            let page = self.client.page("", after.as_deref(), MAX_UPDATES, None).await?;
+            for item in page.items {
+                let named = lock::lease_in(&item.key).filter(|id| !imported.contains(&id.get()));
+                if named.zip(item.lease).is_some_and(|(named, own)| named.to_string() == own.to_string()) {
+                    return Err(ImportError::Locked(item.key));
+                }
+            }
+            after = page.next;
+            if after.is_none() {
+                return Ok(());
+            }
+        }
     }
 
     pub(super) async fn write(&mut self, Batch { changes, bytes }: Batch) -> Result<(), Error> {
