@@ -118,6 +118,8 @@ def test_key_admits_tls_1_2_and_prefers_http2():
         curl = "curl -sf --cacert ca.crt --cert client.crt --key client.key -o /dev/null -w %{http_version}".split()
         for options, version in (("--tls-max 1.2", "2"), ("--tlsv1.3", "2"), ("--http1.1", "1.1")):
             assert run(*curl, *options.split(), f"https://{node.addr}/kv", cwd=node.certs) == version
+        upload = f"curl -s --cacert ca.crt -d @- https://{node.addr}/kv".split()
+        assert "has no token" in run(*upload, stdin="x" * 500_000, cwd=node.certs, status=None)
 
 
 def test_each_flag_of_etcd_gets_advice():

@@ -21,7 +21,7 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use netbelt_protocols::defaults::CLIENT_STALL;
-use tokio::time::{Instant, MissedTickBehavior, interval_at};
+use tokio::time::{Instant, MissedTickBehavior, Sleep, interval_at, sleep};
 
 use super::accept::ServerStream;
 use super::etcd::meter;
@@ -46,6 +46,8 @@ const SMALL_ANSWER: usize = 1 << 10;
 const HEADER_BYTES: usize = 128;
 /// A connection is closed after this time without a stream.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// h2 resets a stream that ends with an unread body, and curl then drops the response. So the error for a large upload ends this late.
+const LINGER: Duration = Duration::from_millis(500);
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 // These are trait objects, so that the server is compiled once instead of once for each handler.
@@ -69,6 +71,7 @@ pub(super) async fn serve(stream: ServerStream, ip: IpAddr, pools: Arc<Pools>, r
             if refusal.is_some() || request.extensions().get::<Stranger>().is_some() { &stranger } else { &share };
         let is_read = is_head || request.method() == Method::GET;
         let counts_itself = is_etcd_path(request.uri().path());
+        let is_upload = !is_grpc(request.headers()) && body_size(&request) > GUARANTEED;
         let mut charge = share.charge(Kind::Stream, memory_of(&request));
         let answering = if let Some(refusal) = refusal {
             meter::count_refusal(request.uri().path(), &refusal);
@@ -93,7 +96,10 @@ pub(super) async fn serve(stream: ServerStream, ip: IpAddr, pools: Arc<Pools>, r
             if !counts_itself && let Some(charge) = &mut charge {
                 reply = count_response(reply, is_read, charge);
             }
-            Ok::<_, Infallible>(outgoing(reply, is_head, charge, activity))
+            let lingers = is_upload && charge.is_some() && !reply.status().is_success();
+            let mut response = outgoing(reply, is_head, charge, activity);
+            response.body_mut().linger = lingers.then(|| Box::pin(sleep(LINGER)));
+            Ok::<_, Infallible>(response)
         }
     });
     let socket = Paced::new(stream);
@@ -160,10 +166,14 @@ fn memory_of(request: &Request<Incoming>) -> usize {
         return head;
     }
     // The other routes count only large bodies, and may leave a body unread.
-    let length = if request.body().is_end_stream() { Some(0) } else { request.body().size_hint().upper() };
-    let body = length.unwrap_or(u64::MAX).min(STREAM_WINDOW.into()) as usize;
     // The results of a transaction cannot be refused, because it has taken effect by then.
-    head + body + if path == "/txn" { LARGE_ANSWER } else { 0 }
+    head + body_size(request) + if path == "/txn" { LARGE_ANSWER } else { 0 }
+}
+
+/// Returns how much of its body a client can send before any of it is read.
+fn body_size(request: &Request<Incoming>) -> usize {
+    let length = if request.body().is_end_stream() { Some(0) } else { request.body().size_hint().upper() };
+    length.unwrap_or(u64::MAX).min(STREAM_WINDOW.into()) as usize
 }
 
 /// Adds a response of the plain routes to the memory of its stream. Without room, a request that had no effect gets 503.
@@ -214,7 +224,7 @@ fn outgoing(reply: Reply, is_head: bool, charge: Option<Charge>, activity: Arc<A
     }
     // Without a charge, a body must not wait for the client's window.
     let body = if is_head || charge.is_none() { Body::from(Bytes::new()) } else { body };
-    Response::from_parts(head, Outgoing { body, needs_trailers, ending, charge, activity, _slot: slot })
+    Response::from_parts(head, Outgoing { body, needs_trailers, ending, charge, activity, linger: None, _slot: slot })
 }
 
 struct Outgoing {
@@ -224,6 +234,7 @@ struct Outgoing {
     ending: Option<Ending>,
     charge: Option<Charge>,
     activity: Arc<Activity>,
+    linger: Option<Pin<Box<Sleep>>>,
     _slot: Option<Arc<StreamSlot>>,
 }
 
@@ -235,18 +246,21 @@ impl hyper::body::Body for Outgoing {
         let this = self.get_mut();
         if let Some(frame) = ready!(Pin::new(&mut this.body).poll_frame(context)?) {
             // The task of a stream ends when h2 has queued the last chunk, so that chunk takes over the charge.
-            let _charge = this.charge.take_if(|_| this.body.is_end_stream());
+            let _charge = this.charge.take_if(|_| this.body.is_end_stream() && this.linger.is_none());
             return Poll::Ready(Some(Ok(frame.map_data(|bytes| {
                 this.activity.unsent.fetch_add(bytes.len(), Relaxed);
                 Chunk { bytes, activity: Arc::clone(&this.activity), _charge }
             }))));
+        }
+        if let Some(linger) = &mut this.linger {
+            ready!(linger.as_mut().poll(context));
         }
         let trailers = || this.ending.as_ref().and_then(|ending| ending.get()).unwrap_or(&Status::OK).trailers();
         Poll::Ready(std::mem::take(&mut this.needs_trailers).then(|| Ok(Frame::trailers(trailers()))))
     }
 
     fn is_end_stream(&self) -> bool {
-        !self.needs_trailers && self.body.is_end_stream()
+        !self.needs_trailers && self.linger.is_none() && self.body.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
