@@ -92,14 +92,14 @@ pub struct Args {
     pub(super) heartbeat: Duration,
     /// Time without a leader after which a node starts an election, drawn at random from this range [default: 150ms..300ms, and longer on
     /// a slow network]
-    #[arg(long, value_name = "MIN..MAX", value_parser = args::duration_range)]
+    #[arg(long, value_name = "MIN..MAX", value_parser = election_timeout)]
     pub(super) election_timeout: Option<RangeInclusive<Duration>>,
     /// Reject writes that grow the data beyond this size; a key counts 320 bytes more than it has. The smallest value in the cluster
     /// applies [default: about a quarter of the memory of the smallest node]
     #[arg(long, env = "MAX_DATA", value_name = "SIZE", value_parser = node::max_data)]
     pub(super) max_data: Option<u64>,
-    /// Memory for past versions, which watches and paged lists read. The leader's value applies [default: a quarter of --max-data, at most
-    /// 512MiB]
+    /// Memory for past versions, which watches and paged lists read. The leader's value applies [default: a quarter of --max-data, from 8MiB
+    /// to 512MiB]
     #[arg(long, env = "MAX_HISTORY", value_name = "SIZE", value_parser = node::max_data)]
     pub(super) max_history: Option<u64>,
     /// Write a snapshot and shorten the log after this many bytes of log [default: 64MiB]
@@ -120,6 +120,13 @@ pub struct Args {
     pub(super) ready_file: Option<PathBuf>,
     #[command(flatten)]
     pub(super) common: Common,
+}
+
+fn election_timeout(text: &str) -> Result<RangeInclusive<Duration>, String> {
+    args::duration_range(text).map_err(|why| match text.parse::<u32>() {
+        Ok(ms) => format!("{why}. etcd's value corresponds to {ms}ms..{}ms", 2 * u64::from(ms)),
+        Err(_) => why,
+    })
 }
 
 /// Parses `--snapshot-every`. Rejects small values, with which the node would spend all its time on snapshots.

@@ -23,6 +23,10 @@ pub(super) struct CertificateFiles {
 
 impl CertificateFiles {
     pub(super) fn check(&self, has_key_file: bool) -> Result<(), Failure> {
+        let variables = ["ETCD_CERT_FILE", "ETCD_TRUSTED_CA_FILE", "ETCD_CLIENT_CRL_FILE"];
+        for name in variables.into_iter().filter(|name| std::env::var_os(name).is_some()) {
+            tracing::warn!("{name} has no effect on raft-node. See --cert-file and --trusted-ca-file");
+        }
         match (&self.cert_file, &self.cert_key_file) {
             (Some(_), None) => Err(Failure::usage(
                 "--cert-file needs its private key in --cert-key-file. Unlike in etcd, --key-file takes the cluster's key from \

@@ -38,7 +38,10 @@ const ADVICE: &[(&str, &str)] = &[
     ("quota-backend-bytes", "instead of this flag of etcd, use --max-data SIZE"),
     ("auto-compaction-*", "instead of this flag of etcd, use --max-history SIZE"),
     ("snapshot-count", "instead of this flag of etcd, use --snapshot-every SIZE"),
-    ("heartbeat-interval", "instead of this flag of etcd, use --heartbeat 100ms"),
+    (
+        "heartbeat-interval",
+        "omit this flag of etcd and --election-timeout, which follows the network, or write --heartbeat 100ms --election-timeout 1s..2s",
+    ),
     ("wal-dir", "unlike etcd, raft-node keeps its log in --data-dir"),
     ("config-file", "unlike etcd, raft-node has no configuration file: use the options or variables in --help"),
     (

@@ -99,7 +99,7 @@ async fn handshake(stream: HangupAware, ip: IpAddr, credentials: &Credentials, a
 fn log_client_failure(ip: IpAddr, error: &io::Error) {
     let general = || {
         format!(
-            "the handshake failed ({error}). A client must use TLS 1.2 or 1.3, and trust the CA and a name of --cert-file"
+            "the handshake failed ({error}). A client must trust the CA and a name of --cert-file, and use TLS 1.2 or 1.3 without P-521"
         )
     };
     if error.kind() == ErrorKind::InvalidData {

@@ -86,7 +86,7 @@ pub(crate) fn problem_in(error: &io::Error) -> Option<String> {
             "has the wrong extended key usage. A client needs clientAuth, and a server serverAuth"
         }
         CertificateError::BadSignature => {
-            "has a wrong or unsupported signature. Use SHA-2 with RSA from 2048 bits, P-256 or P-384, or Ed25519"
+            "has a wrong or unsupported signature. Sign it with SHA-256, by RSA from 2048 bits, P-256 or P-384"
         }
         CertificateError::NotValidForNameContext { expected, presented } => &format!(
             "is not valid for {}. Connect to one of its alternative names: [{}]",
