@@ -245,6 +245,7 @@ class Soak:
         yield self.killed_leaders > 0, f"{self.killed_leaders} kills hit the leader"
 
     def check_data(self) -> Iterator[tuple[bool, str]]:
+        self.kubernetes.connection.close()  # that of this thread has idled since the start, so the server has ended it
         self.verify_and_delete(0)
         yield self.verified > 0 and not self.lost, f"{self.verified} acknowledged objects read back, lost: {self.lost}"
         clients = [Grpc(addr, **self.cluster.tls) for addr in self.cluster.addrs.values()]
