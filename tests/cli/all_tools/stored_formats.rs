@@ -254,7 +254,7 @@ fn assert_alarms_open(sample: &str) {
     start.arg("--moved");
     let node = TestNode::start(start);
     assert_eq!(node.get("/kv/leased?timeout=30s").expect(200).json()["value"], "1");
-    let mut health = crate::common::raft_node();
+    let mut health = raft_node();
     health.args(["health", &node.addr.to_string()]);
     run(health).expect(0);
     let listed = Http::connect(node.addr).unwrap().request("POST", "/v3/maintenance/alarm", &[], b"{}").unwrap();
