@@ -41,6 +41,8 @@ pub mod serial_map;
 mod snapshot;
 #[warn(missing_docs)]
 pub mod state_machine;
+#[doc(hidden)]
+pub mod tally;
 mod term;
 pub mod wire;
 

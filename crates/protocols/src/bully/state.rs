@@ -12,6 +12,7 @@ use crate::one_way::OneWay;
 use crate::patience::Patience;
 use crate::protocol::Time;
 use crate::quorum::{majority, reached_by_majority};
+use crate::tally::Tally;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Bully {
@@ -143,6 +144,15 @@ impl Bully {
     /// Returns the latest vote (quorum mode only).
     pub const fn promise(&self) -> Option<Promise> {
         self.vote
+    }
+
+    #[doc(hidden)]
+    pub fn tally(&self) -> Option<Tally<Id>> {
+        match &self.role {
+            Role::Candidate { grants, .. } => self.config.quorum.then(|| Tally::new(true, &self.config.id, grants)),
+            Role::AwaitingVotes { votes, .. } => Some(Tally::new(false, &self.config.id, votes.keys())),
+            Role::Follower { .. } | Role::Leader { .. } | Role::Leaving { .. } => None,
+        }
     }
 
     pub fn leader(&self) -> Option<Id> {

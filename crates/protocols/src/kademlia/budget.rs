@@ -15,7 +15,7 @@ const MAX_SOURCES: usize = 16_384;
 /// party.
 ///
 /// A limit relative to the query size would not work, because a valid `get` of 88 bytes can need a response of 1,439 bytes.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Budget {
     second: u64,
     bytes: u64,
@@ -47,7 +47,7 @@ impl Budget {
 
 /// Limits pings to unverified addresses, which may belong to hosts outside the DHT. Each address has at most one ping in flight. Public
 /// addresses also have two limits per minute: one for each host, and one for all hosts together.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Newcomers {
     in_flight: BTreeSet<Endpoint>,
     minute: u64,

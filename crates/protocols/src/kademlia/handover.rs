@@ -30,7 +30,7 @@ const ITEMS_AT_ONCE: usize = 1024;
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// Copies stored items to the nodes that have become responsible for them, in either the IPv4 or the IPv6 network.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Handovers {
     /// The unfinished scans of the stored items. Each has the routing table change that started it, and the id of the last item examined.
     passes: VecDeque<(Change, Option<Id>)>,

@@ -29,7 +29,7 @@ pub struct StoredItem {
 
 /// The DHT items that this node stores for either IPv4 or IPv6. A full store rejects new items instead of evicting old ones, because
 /// evicting a single chunk would destroy a whole large value.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Items {
     limits: Limits,
     /// The items by id. Each has the serial number of the write that stored it.

@@ -23,7 +23,7 @@ const MAX_SKIPPED: usize = 128;
 /// Maximum number of extra queries that a lookup sends to find nodes farther from the target (see `Probes`).
 const MAX_PROBES: u64 = 32;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Lookup {
     target: Id,
     /// The candidates, closest first. One id may appear at several addresses, so that a wrong address cannot hide the real node.
@@ -49,7 +49,7 @@ pub(super) struct Lookup {
 /// The distance of a node from the target, and its address.
 type CandidateKey = (Distance, Endpoint);
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Candidate {
     contact: Contact,
     /// The number of hops that led to this node.

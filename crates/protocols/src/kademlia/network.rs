@@ -19,7 +19,7 @@ const CROWDING_THRESHOLD: u64 = 4;
 /// distance of the eighth-closest node by this value. Only half of all targets have an honest node within that radius.
 const CROWD_RADIUS_DIVISOR: u64 = 16;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Network {
     pub(super) id: Id,
     pub(super) table: Table,

@@ -23,7 +23,7 @@ use crate::deadlines::Deadlines;
 use crate::protocol::{Effects, Input, NoRecord, Protocol, Time};
 
 /// A node of the DHT.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Kademlia {
     pub(super) config: Config,
     pub(super) rng: ChaCha8Rng,

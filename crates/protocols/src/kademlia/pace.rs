@@ -19,12 +19,12 @@ const PUBLIC_CHARGE: Duration = Duration::from_millis(32);
 /// How far queries may run ahead of the average rate. This value allows a burst of four queries.
 const CREDIT: Duration = Duration::from_millis(750);
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Pace {
     accounts: BTreeMap<Source, Account>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Account {
     /// Time at which all past queries to this address stop counting against the rate limit. Each query adds `CHARGE`.
     paid_at: Duration,

@@ -19,7 +19,7 @@ const MAX_PORTS_PER_ADDRESS: usize = 16;
 const MAX_PEERS_PER_RESPONSE: usize = 100;
 
 /// The announced peers of each torrent. When the store is full, it drops the torrent that is farthest from this node's id.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Peers {
     own: Id,
     limits: Limits,
@@ -27,7 +27,7 @@ pub(super) struct Peers {
     len: usize,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Torrent {
     info_hash: Id,
     /// Each peer with its expiry time.

@@ -67,7 +67,7 @@ pub(super) fn free_if_empty<K, V>(map: &mut BTreeMap<K, V>) {
 }
 
 /// Addresses whose queries timed out, each with the time of the last timeout and the number of consecutive timeouts.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Unresponsive(BTreeMap<Endpoint, (Time, u8)>);
 
 impl Unresponsive {

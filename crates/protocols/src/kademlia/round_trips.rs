@@ -15,7 +15,7 @@ const MAX_TIMEOUT: Duration = Duration::from_secs(2);
 const MIN_HOLDER_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_HOLDER_TIMEOUT: Duration = Duration::from_secs(3);
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct RoundTrips {
     smoothed: Option<Duration>,
     variation: Duration,

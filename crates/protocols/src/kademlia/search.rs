@@ -17,7 +17,7 @@ use crate::protocol::Time;
 /// because they may have joined the network after the item was stored.
 const WIDE_SEARCH_NODES: usize = 3 * K;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct SearchState {
     pub(super) search: Search,
     pub(super) started_at: Time,
@@ -38,7 +38,7 @@ pub(super) struct SearchState {
 }
 
 /// A timed-out query whose response may still arrive. The query asked for an item or for a torrent's peers.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Overdue {
     query: LookupQuery,
     sent_at: Time,

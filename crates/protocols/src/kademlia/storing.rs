@@ -7,7 +7,7 @@ use super::message::{Contact, Method, Refusal, Reply};
 use crate::mutant;
 use crate::protocol::Time;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct StoreState {
     data: Store,
     pub(super) places: Vec<Place>,

@@ -52,7 +52,7 @@ pub(super) enum Change {
 /// A timestamp in whole seconds. The type is small because every table entry has one.
 type Seconds = u32;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Table {
     own: Id,
     /// The entries of all buckets, ordered by bucket. The first 32 buckets are for the 5-bit id prefixes. The following buckets are for ids
@@ -77,7 +77,7 @@ struct Bucket {
     last_refresh: Option<Seconds>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct RoutingEntry {
     contact: Contact,
     last_contact: Seconds,

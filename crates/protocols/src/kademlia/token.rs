@@ -18,7 +18,7 @@ use crate::protocol::Time;
 const ROTATION_INTERVAL: Duration = Duration::from_secs(5 * 60);
 
 /// Issues and checks write tokens. Holds the current secret and the previous secret.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Tokens {
     secrets: [[u8; 16]; 2],
     rotated_at: Time,

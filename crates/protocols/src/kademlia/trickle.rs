@@ -21,13 +21,13 @@ const JOIN_TIME: Duration = Duration::from_secs(10);
 /// Maximum number of waiting items over all recipients. Beyond it, the node relies on the other holders.
 const MAX_WAITING: usize = 1 << 16;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Trickle {
     recipients: BTreeMap<Contact, Recipient>,
     waiting: usize,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Recipient {
     due: Time,
     /// Ordered by the distance from this node, so that the holders start with different items.

@@ -10,7 +10,7 @@ const MAX_VOTERS: usize = 16;
 /// A public address is adopted only if at least this number of reports name it, and these reports are a majority.
 const MIN_VOTES: usize = 5;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Votes {
     /// The latest vote from each subnet: the voter's subnet, and the public address that the voter reported for this node.
     latest: VecDeque<(IpAddr, IpAddr)>,

@@ -16,6 +16,7 @@ use super::types::{Index, Position, Term};
 use crate::node_id::NodeId;
 use crate::patience::Patience;
 use crate::protocol::{Effects, Time};
+use crate::tally::Tally;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Raft {
@@ -167,6 +168,15 @@ impl Raft {
     /// Returns the reason for the latest change of role or leader.
     pub const fn reason(&self) -> Reason {
         self.reason
+    }
+
+    #[doc(hidden)]
+    pub fn tally(&self) -> Option<Tally<NodeId>> {
+        match &self.role {
+            Role::PreCandidate { granted } => Some(Tally::new(true, &self.config.id, granted)),
+            Role::Candidate { granted } => Some(Tally::new(false, &self.config.id, granted)),
+            Role::Follower(_) | Role::Leader(_) => None,
+        }
     }
 
     pub fn leader(&self) -> Option<NodeId> {

@@ -12,7 +12,7 @@ use super::log::Log;
 use super::message::{RequestId, RoleName, Timer};
 use super::parts::{Hashing, OwnSnapshot, Pending, Scaling, UndoList};
 use super::record::{Promise, Record, RecoverError, Recovery};
-use super::role::{Flow, Leader, Role};
+use super::role::{Flow, Leader, Role, Stage};
 use super::types::{Offset, Position, Replication, Rule, Term};
 use crate::deadlines::Deadlines;
 use crate::kv::state::State;
@@ -22,6 +22,7 @@ use crate::node_id::NodeId;
 use crate::one_way::OneWay;
 use crate::patience::Patience;
 use crate::protocol::Time;
+use crate::tally::Tally;
 
 #[derive(Clone, Debug)]
 pub struct Replica {
@@ -200,6 +201,15 @@ impl Replica {
     /// Returns the latest vote.
     pub const fn promise(&self) -> Promise {
         self.vote
+    }
+
+    #[doc(hidden)]
+    pub fn tally(&self) -> Option<Tally<NodeId>> {
+        let Role::Candidate(candidate) = &self.role else { return None };
+        Some(match &candidate.stage {
+            Stage::PreVote { grants } => Tally::new(true, &self.config.id, grants),
+            Stage::Vote { votes } => Tally::new(false, &self.config.id, votes),
+        })
     }
 
     pub fn leader(&self) -> Option<NodeId> {
