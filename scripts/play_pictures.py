@@ -25,10 +25,10 @@ TIMEOUT_SECONDS = 120
 # Lines of a script, each with the simulated milliseconds that follow it, and the milliseconds per frame.
 FILM = [
     ("fire 1 election", 63, 3),
-    ("propose 1 x", 36, 3),
+    ("write 1 x", 36, 3),
     ("crash 1", 130, 10),
     ("fire 3 election", 63, 3),
-    ("propose 3 y", 36, 3),
+    ("write 3 y", 36, 3),
 ]
 
 
@@ -70,7 +70,8 @@ class Browser:
 
 def film(browser: Browser, out: Path) -> None:
     browser.look(720, 340, "light")
-    browser.run("document.querySelectorAll('body > :not(main), #actions, .legend').forEach(one => one.style.display = 'none')")
+    browser.run("$('screen').style.minHeight = 0; $('side').append($('sentence')); $('sentence').style.height = 'auto'")
+    browser.run("document.querySelectorAll('header, footer, .bar, #guide, #actions, .legend').forEach(one => one.style.display = 'none')")
     browser.run("loadScript('nodes 5 prevote=off checkquorum=off', 'raft').then(() => isPlaying = true)")
     frames = []
     for line, ms, step in FILM:
@@ -98,7 +99,7 @@ def lessons(browser: Browser, out: Path) -> None:
             browser.run("act('forward')")
             steps.append(browser.run("[view.is_violated, view.alerts.length, view.messages.length, view.at]"))
         browser.run(f"act('show', {max(steps)[-1]})")
-        for device, width, height in [("desktop", 1200, 800), ("phone", 360, 1100)]:
+        for device, width, height in [("desktop", 1366, 680), ("phone", 360, 640)]:
             for scheme in ["light", "dark"]:
                 browser.look(width, height, scheme)
                 browser.picture().save(out / f"{name}-{device}-{scheme}.png")

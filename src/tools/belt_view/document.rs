@@ -13,16 +13,16 @@ pub(crate) fn assemble(page: &str, files: &[(&str, &str)]) -> String {
     SHARED.iter().chain(files).fold(page.to_owned(), |page, (name, text)| page.replace(&format!("/* {name} */"), text))
 }
 
-/// Allows only the page's own script and style, and requests to its own server.
-pub(crate) fn content_security_policy(page: &str) -> HeaderValue {
+/// Allows only the page's own script and style, and requests to its own server. `more_scripts` is appended to `script-src`.
+pub(crate) fn content_security_policy(page: &str, more_scripts: &str) -> HeaderValue {
     let hash = |element: &str| {
-        let (_, rest) = page.split_once(&format!("<{element}>")).expect("the page has the element");
-        let (content, _) = rest.split_once(&format!("</{element}>")).expect("the element ends");
+        let (_, rest) = page.split_once(&format!("<{element}>")).unwrap_or_default();
+        let (content, _) = rest.split_once(&format!("</{element}>")).unwrap_or_default();
         STANDARD.encode(Sha256::digest(content))
     };
     let policy = format!(
-        "default-src 'none'; script-src 'sha256-{}'; style-src 'sha256-{}'; connect-src 'self'; img-src data:; base-uri 'none'; \
-         form-action 'none'; frame-ancestors 'none'",
+        "default-src 'none'; script-src 'sha256-{}'{more_scripts}; style-src 'sha256-{}'; connect-src 'self'; img-src data:; \
+         base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
         hash("script"),
         hash("style")
     );

@@ -49,7 +49,7 @@ pub(super) async fn serve(args: &Args, mut watcher: Watcher, output: &Output) ->
     let host = listen.and_then(|listen| listen.rsplit_once(':')).map(|(host, _)| host.to_owned());
     let template = assemble(PAGE, &[]);
     let page = Page {
-        content_security_policy: content_security_policy(&template),
+        content_security_policy: content_security_policy(&template, ""),
         html: Box::new(move || html(&template, &latest.borrow())),
         feed: history.feed.clone(),
         names: host.into_iter().chain(args.server_name.clone()).collect(),

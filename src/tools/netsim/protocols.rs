@@ -73,6 +73,7 @@ const RAFT_COMMANDS: &[(&str, &str)] = &[
     ),
     ("fire N election|heartbeat", "Let this timer of N expire now"),
     ("propose N TEXT", "Ask leader N to add TEXT to the log"),
+    ("write N TEXT", "Send TEXT to N as a client. A follower forwards it, and N answers once it is committed"),
     ("read N", "Ask N for a linearizable read of everything that it has applied"),
     ("snapshot N", "Replace the log of N by a snapshot"),
     ("transfer N M", "Let leader N hand its leadership over to M"),

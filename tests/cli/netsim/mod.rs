@@ -5,6 +5,7 @@ use serde_json::Value;
 use crate::common::{ProcessResult, netsim, run, run_with};
 
 mod bully;
+mod course;
 mod dht;
 mod draw;
 mod play;

@@ -1,26 +1,19 @@
 //! Tests `netsim play` and the HTML file of `scripts/play.sh`.
 
 use std::fs;
+use std::process::Command;
 
 use serde_json::json;
 
 use super::sim;
-use super::tab::{FILE, Tab, hash_of, serve};
+use super::tab::{FILE, PHONE, Tab, hash_of, serve};
 use crate::common::http::{self, Http};
-
-/// Lists the error, labels in the ring that overlap, and a page that is wider than its window.
-const FLAWS: &str = "{
-    const circles = [...document.querySelectorAll('.body, .dot, #lost text, .cut text')].map(one => one.getBoundingClientRect())
-        .map(box => [box.x + box.width / 2, box.y + box.height / 2, Math.min(box.width, box.height) * .4]);
-    const overlaps = circles.filter(([x, y, r], index) => circles.slice(0, index).some(([u, v, s]) => Math.hypot(x - u, y - v) < r + s));
-    const { scrollWidth, clientWidth } = document.documentElement;
-    return [...overlaps, $('error').textContent, scrollWidth - clientWidth].filter(Boolean);
-}";
+use crate::common::{Server, copy_program};
 
 /// Returns the number of clicks.
 fn step_to_the_end(tab: &mut Tab) -> usize {
     for clicks in 0..200 {
-        assert_eq!(tab.get(FLAWS), json!([]), "{}, step {clicks}", tab.text("title"));
+        tab.assert_legible();
         if tab.get("view.is_at_end") == true {
             return clicks;
         }
@@ -31,7 +24,7 @@ fn step_to_the_end(tab: &mut Tab) -> usize {
 
 fn play_each_lesson(tab: &mut Tab) {
     let lessons = tab.options("lessons");
-    assert_eq!(lessons.len(), 18);
+    assert_eq!(lessons.len(), 19);
     for name in lessons {
         tab.choose("lessons", &name);
         let (clicks, protocol) = (step_to_the_end(tab), name.split('-').next().unwrap());
@@ -50,7 +43,7 @@ fn play_each_lesson(tab: &mut Tab) {
 fn served_page_plays_each_lesson_at_phone_width() {
     let server = serve();
     let Some(mut tab) = Tab::of_server(&server) else { return };
-    tab.resize(360, 740);
+    tab.resize(PHONE);
     play_each_lesson(&mut tab);
 }
 
@@ -61,20 +54,24 @@ fn file_plays_each_lesson_and_breaks_each_rule() {
     let bytes = fs::metadata(FILE).unwrap().len();
     assert!(bytes < 1_500_000, "{bytes} bytes");
     play_each_lesson(&mut tab);
-    let properties = [
-        "leader completeness",
-        "leader completeness",
-        "election safety",
-        "durability",
-        "one leader per term",
-        "copies",
+    let verdicts = [
+        ("n5 lacks the committed entry 2 (“old”)", "n5 2"),
+        ("n3 lacks the committed entry 2 (“x”)", "n3 2"),
+        ("n1 and n3 were both elected in term 1", "n1 n3"),
+        ("entry 2 (“x”), but it is on only 1 of 3 disks", "n1 2"),
+        ("n2 and n3 were both elected in term 1", "n2 n3"),
+        ("entry 2 (“a=x”), but it is on only 1 of 3 disks", "n1 2"),
     ];
     let rules = tab.options("rules");
-    assert_eq!(rules.len(), properties.len());
-    for (name, property) in rules.iter().zip(properties) {
+    assert_eq!(rules.len(), verdicts.len());
+    tab.resize(PHONE);
+    for (name, (words, marks)) in rules.iter().zip(verdicts) {
         tab.choose("rules", name);
         step_to_the_end(&mut tab);
-        tab.assert_shows("alerts", &format!("Violated: {property}"));
+        tab.assert_shows("alerts", words);
+        tab.screenshot(name);
+        let marked = "[...document.querySelectorAll('.marked .name, th.marked')].map(one => one.textContent).join(' ')";
+        assert_eq!(tab.get(marked), marks, "{name}");
         eprintln!("{name}: {}", tab.text("alerts"));
         tab.click("#broken");
         step_to_the_end(&mut tab);
@@ -88,16 +85,18 @@ fn file_plays_each_lesson_and_breaks_each_rule() {
 fn clicks_and_keys_become_a_script_and_a_link() {
     let server = serve();
     let Some(mut tab) = Tab::of_server(&server) else { return };
+    tab.choose("free", "raft");
     tab.click("[data-node='2']");
     tab.click("[data-lines='fire 2 election']");
-    tab.assert_shows("sentence", "n2 starts an election with a pre-vote, because its timer has expired");
+    tab.assert_shows("sentence", "n2 starts a pre-vote, because its timer has run out");
     for fault in ["lose", "delay"] {
         tab.click("[data-message]");
+        tab.assert_shows("details", "last index: 0");
         tab.click(&format!("[data-lines^={fault}]"));
     }
     tab.click("#links g");
     tab.click("[data-node='2']");
-    let lines = ["heal", "propose", "read", "hold-disk", "sync", "pause", "resume", "isolate", "crash", "restart"];
+    let lines = ["heal", "write", "read", "hold-disk", "sync", "pause", "resume", "isolate", "crash", "restart"];
     for line in lines {
         tab.click(&format!("[data-lines^={line}]"));
         tab.press("ArrowRight");
@@ -109,12 +108,7 @@ fn clicks_and_keys_become_a_script_and_a_link() {
     assert_eq!(tab.text("hash"), before);
     assert_eq!(tab.get("document.getAnimations().length"), 0);
     for target in ["[data-node='4']", "[data-lines='crash 4']"] {
-        let is_reached = (0..200).any(|_| {
-            tab.press("Tab");
-            tab.get(&format!("document.activeElement.matches({target:?})")) == true
-        });
-        assert!(is_reached, "{target}");
-        tab.press("Enter");
+        tab.enter(target);
     }
     tab.prefer(&[]);
     tab.choose("speed", "30");
@@ -144,11 +138,12 @@ fn damaged_input_gives_a_message_and_text_stays_text() {
         tab.open(&format!("{}#{fragment}", tab.url));
         tab.assert_shows("error", "This link is damaged");
     }
+    tab.choose("free", "raft");
     let write = format!("nodes 1\npropose 1 {MARKUP}");
     for (script, part, text) in [
         (&b"nodes 3\n\xff\0"[..], "#error", "Line 2 of the script: unknown command"),
         (MARKUP.as_bytes(), "#error", MARKUP),
-        (b"# netsim dht --script FILE\nnodes 3", "#error", "not 'dht'"),
+        (b"# netsim sync --script FILE\nnodes 3", "#error", "not 'sync'"),
         (b"# NETBELT_MUTANT=commit_old_term netsim raft --script FILE\nnodes 3", "#error", "contains no known bugs"),
         (b"nodes 3\nhash 0000000000000000", "#alerts", "not trace_hash=0000000000000000"),
         (write.as_bytes(), "#sentence", MARKUP),
@@ -180,6 +175,55 @@ fn hour_of_raft_keeps_memory_flat_and_the_page_responsive() {
     assert!(after.0 < before.0 + 2e6 && after.1 > before.1 + 50);
     tab.click("#back");
     tab.assert_shows("clock", "3599.9");
+}
+
+#[test]
+#[ignore = "slow"]
+fn server_offers_the_bugs_once_their_file_exists() {
+    let Some(mut tab) = Tab::of_file() else { return };
+    let prefix = tempfile::tempdir().unwrap();
+    let path = |name| prefix.path().join(name);
+    for dir in ["bin", "share/netbelt"] {
+        fs::create_dir_all(path(dir)).unwrap();
+    }
+    copy_program(env!("CARGO_BIN_EXE_netsim").as_ref(), &path("bin/netsim"));
+    let mut command = Command::new(path("bin/netsim"));
+    command.args(["play", "--json", "--listen", "127.0.0.1:0"]);
+    let server = Server::start(command);
+    let url = format!("http://{}/", server.addr);
+    tab.open(&url);
+    tab.assert_shows("rules", "run scripts/play.sh");
+    http::get(server.addr, "/bugs.html").unwrap().expect(404);
+    for file in ["share/netbelt/netsim-play.html", "netsim-play.html"] {
+        fs::copy(FILE, path(file)).unwrap();
+        tab.open(&url);
+        tab.choose("rules", "raft-stalled-disks");
+        tab.wait_until("!isServed && !!setup.bug && !pending");
+        step_to_the_end(&mut tab);
+        tab.assert_shows("alerts", "Committed too early");
+        fs::remove_file(path(file)).unwrap();
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn arrow_after_a_choice_lets_the_timer_run_out_and_steps() {
+    let server = serve();
+    let Some(mut tab) = Tab::of_server(&server) else { return };
+    tab.prefer(&[]);
+    tab.get("$('lessons').focus()");
+    tab.choose("lessons", "raft-election");
+    tab.get(
+        "{ window.drained = []; const { animate } = Element.prototype;
+        SVGCircleElement.prototype.animate = function (frame, ms) {
+            drained.push([this.parentNode.ariaLabel, frame.strokeDasharray]);
+            return animate.call(this, frame, ms);
+        }; }",
+    );
+    tab.press("ArrowRight");
+    assert_eq!(tab.get("drained"), json!([["n1, follower, term 0", "0.000 2"]]));
+    tab.assert_shows("nodes", "1 of 3 votes");
+    assert_eq!(tab.get("$('lessons').value"), "raft-election");
 }
 
 #[test]

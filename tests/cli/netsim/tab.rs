@@ -1,9 +1,12 @@
 //! The page of `netsim play` in headless Chromium, driven with the mouse and the keyboard.
 
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 use std::sync::LazyLock;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -11,6 +14,25 @@ use crate::common::browser::Browser;
 use crate::common::{Server, eventually, netsim, run_with, skip};
 
 pub(super) const FILE: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/netsim-play.html");
+
+pub(super) const LAPTOP: [u32; 2] = [1366, 680];
+pub(super) const PHONE: [u32; 2] = [360, 640];
+
+/// Lists the error, labels in the ring that overlap, a page that is wider than its window, and parts that need scrolling.
+const FLAWS: &str = "{
+    scrollTo(0, 0);
+    const all = selector => [...document.querySelectorAll(selector)].filter(one => one.checkVisibility());
+    const circles = all('.body, .dot, #lost text, .cut text').map(one => one.getBoundingClientRect())
+        .map(box => [box.x + box.width / 2, box.y + box.height / 2, Math.min(box.width, box.height) * .4]);
+    const overlaps = circles.filter(([x, y, r], index) => circles.slice(0, index).some(([u, v, s]) => Math.hypot(x - u, y - v) < r + s));
+    const isHidden = one => {
+        const box = one.getBoundingClientRect(), frame = (one.closest('#state, main') ?? one).getBoundingClientRect();
+        return box.top < frame.top - 1 || box.bottom > Math.min(frame.bottom, innerHeight) + 1 || box.right > innerWidth;
+    };
+    const hidden = all('#guide, #frame, #sentence, #alerts, #actions, td.marked, .bar button').filter(isHidden);
+    const { scrollWidth, clientWidth } = document.documentElement;
+    return [...overlaps, ...hidden.map(one => one.id || one.className), $('error').textContent, scrollWidth - clientWidth].filter(Boolean);
+}";
 
 pub(super) fn serve() -> Server {
     let mut command = netsim();
@@ -50,7 +72,7 @@ impl Tab {
         tab.browser
             .call("Browser.setDownloadBehavior", &json!({ "behavior": "allow", "downloadPath": tab.files.path() }));
         tab.prefer(&[("prefers-reduced-motion", "reduce")]);
-        tab.resize(1200, 800);
+        tab.resize(LAPTOP);
         tab.open(&tab.url.clone());
         Some(tab)
     }
@@ -60,9 +82,10 @@ impl Tab {
         self.browser.call("Emulation.setEmulatedMedia", &json!({ "features": features }));
     }
 
-    pub(super) fn resize(&mut self, width: u32, height: u32) {
+    pub(super) fn resize(&mut self, [width, height]: [u32; 2]) {
         let metrics = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
         self.browser.call("Emulation.setDeviceMetricsOverride", &metrics);
+        self.wait_until(&format!("innerWidth === {width}"));
     }
 
     pub(super) fn open(&mut self, url: &str) {
@@ -102,7 +125,7 @@ impl Tab {
     pub(super) fn click(&mut self, selector: &str) {
         let centre = self.get(&format!(
             "{{ const target = document.querySelector({selector:?}); \
-            if (!target.closest('#transport')) target.scrollIntoView({{ block: 'nearest' }}); \
+            if (!target.closest('.bar')) target.scrollIntoView({{ block: 'nearest' }}); \
             const box = target.getBoundingClientRect(); return [box.x + box.width / 2, box.y + box.height / 2]; }}"
         ));
         for kind in ["mousePressed", "mouseReleased"] {
@@ -111,10 +134,37 @@ impl Tab {
         }
     }
 
+    #[track_caller]
+    pub(super) fn assert_legible(&mut self) {
+        assert_eq!(self.get(FLAWS), json!([]), "{}: {}", self.text("title"), self.text("sentence"));
+    }
+
+    /// Saves a picture of the window if `SCREENSHOTS` names a directory.
+    pub(super) fn screenshot(&mut self, name: &str) {
+        let Some(dir) = std::env::var_os("SCREENSHOTS") else { return };
+        let path = Path::new(&dir).join(format!("{}-{name}.png", self.get("innerWidth")));
+        let picture = self.browser.call("Page.captureScreenshot", &json!({}));
+        fs::write(path, STANDARD.decode(picture["data"].as_str().unwrap()).unwrap()).unwrap();
+    }
+
+    /// Reaches an element with Tab, and presses Enter.
+    #[track_caller]
+    pub(super) fn enter(&mut self, selector: &str) {
+        for _ in 0..200 {
+            if self.get(&format!("document.activeElement.matches({selector:?})")) == true {
+                return self.press("Enter");
+            }
+            self.press("Tab");
+        }
+        panic!("Tab does not reach {selector}");
+    }
+
     pub(super) fn press(&mut self, key: &str) {
         let (code, text) = match key {
             "Enter" => (13, "\r"),
             "Tab" => (9, ""),
+            "ArrowLeft" => (37, ""),
+            "ArrowRight" => (39, ""),
             _ => (0, ""),
         };
         let event = json!({ "type": "keyDown", "key": key, "windowsVirtualKeyCode": code, "text": text });

@@ -1,4 +1,4 @@
-//! Servers for one HTML page, which `GET /` returns.
+//! Servers for the HTML pages of belt-view and netsim.
 
 use std::sync::{Arc, Mutex};
 
@@ -64,22 +64,23 @@ impl AsyncHandler for Arc<Page> {
     }
 }
 
-/// Starts a task that serves a page, and passes the body of each `POST /call` to `answer`, which must return soon.
+/// Starts a task that serves pages, and passes the body of each `POST /call` to `answer`, which must return soon. `pages` returns the
+/// HTML and the content security policy for a path.
 #[doc(hidden)]
 pub fn serve_interactive(
     listener: TcpListener,
-    html: String,
-    policy: HeaderValue,
+    pages: impl Fn(&str) -> Option<(String, HeaderValue)> + Send + Sync + 'static,
     answer: impl FnMut(&[u8]) -> Value + Send + 'static,
     stop: CancellationToken,
 ) -> JoinHandle<()> {
-    let page = Interactive { html: html.into(), policy, answer: Mutex::new(answer), memory: Memory::default() };
+    let page = Interactive { pages: Box::new(pages), answer: Mutex::new(answer), memory: Memory::default() };
     tokio::spawn(server::serve(listener, Arc::new(page), stop))
 }
 
+type Pages = dyn Fn(&str) -> Option<(String, HeaderValue)> + Send + Sync;
+
 struct Interactive<F> {
-    html: Bytes,
-    policy: HeaderValue,
+    pages: Box<Pages>,
     answer: Mutex<F>,
     memory: Memory,
 }
@@ -88,7 +89,9 @@ impl<F: FnMut(&[u8]) -> Value> Interactive<F> {
     async fn route(&self, request: Request<Incoming>, on_loopback: bool) -> Result<Reply, Refusal> {
         origin::check_client(&request, on_loopback, &[])?;
         match (request.method(), request.uri().path()) {
-            (&Method::GET | &Method::HEAD, "/") => Ok(document(self.html.clone(), &self.policy)),
+            (&Method::GET | &Method::HEAD, path) if let Some((html, policy)) = (self.pages)(path) => {
+                Ok(document(html.into(), &policy))
+            }
             (&Method::POST, "/call") => {
                 let (body, _room) = self.memory.body(request.into_body()).await?;
                 let mut answer = self.answer.lock().map_err(|_| Refusal::unavailable("an earlier call has crashed"))?;

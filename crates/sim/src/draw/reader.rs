@@ -83,7 +83,7 @@ struct Reader {
     voters: BTreeMap<usize, usize>,
     /// For each node, the first index and the entries of its log.
     logs: BTreeMap<usize, (u64, Vec<LogEntry>)>,
-    /// The time, the node and the data of the script's last `propose` command.
+    /// The time, the node and the data of the script's last `propose` or `write` command.
     proposal: Option<(f64, usize, String)>,
     /// Client writes that are not committed yet, by leader and log index.
     pending_writes: BTreeMap<(usize, u64), String>,
@@ -226,7 +226,7 @@ impl Reader {
     fn script(&mut self, line: &Line, at: f64) {
         let text = line.word("text").unwrap_or_default().to_owned();
         let words: Vec<_> = text.split_whitespace().collect();
-        if let ["propose", node, data] = words[..]
+        if let ["propose" | "write", node, data] = words[..]
             && let Ok(node) = node.trim_start_matches('n').parse()
         {
             self.proposal = Some((at, node, data.to_owned()));

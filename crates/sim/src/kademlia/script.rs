@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,14 +17,16 @@ use super::witness::{Manner, Witness};
 use crate::observe::{Facts, object};
 use crate::script::{Alarm, Answer, Field, Late, Nodes, Scripted, Words};
 use netbelt_protocols::kademlia::{
-    Command, Config, Endpoint, Event, Family, Found, Item, Kademlia, RequestId, Search, Store, Stored, Timer,
+    Command, Config, Endpoint, Event, Family, Found, Id, Item, Kademlia, RequestId, Search, Store, Stored, Timer,
     mutable_target,
 };
 use netbelt_protocols::protocol::Input;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// The key that signs all items.
+static OWNER: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::from_bytes(&[1; 32]));
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct DhtScript {
     next_request: u64,
     pending: BTreeMap<RequestId, (usize, PendingRequest)>,
@@ -33,8 +36,11 @@ pub struct DhtScript {
     put_results: BTreeMap<usize, String>,
     get_results: BTreeMap<usize, String>,
     late: Vec<Late>,
+    /// The id of each node, also while it is down.
+    pub(crate) ids: BTreeMap<usize, Id>,
 }
 
+#[derive(Clone)]
 enum PendingRequest {
     /// First phase of a `put`: the search for the closest nodes and for the current version.
     Put { name: Bytes, text: Bytes },
@@ -45,7 +51,7 @@ enum PendingRequest {
 }
 
 /// The queued commands that a node will pass to its DHT state machine.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Application(Vec<Command>);
 
 /// The script commands that are specific to the DHT.
@@ -136,8 +142,7 @@ impl Scripted for DhtScript {
         }
         let results = if matches!(own, Own::Put(..)) { &mut nodes.own.put_results } else { &mut nodes.own.get_results };
         results.insert(node, "waits".to_owned());
-        let target = mutable_target(&owner().verifying_key().to_bytes(), name);
-        let search = Search::Item { target, salt: name.clone(), first: false };
+        let search = Search::Item { target: target(name), salt: name.clone(), first: false };
         let id = nodes.own.add_pending(node, what);
         nodes.step(node, Input::Requested(Command::Search { id, search, timeout: REQUEST_TIMEOUT, trace: false }))?;
         Ok(Answer::Asked)
@@ -157,10 +162,7 @@ impl Scripted for DhtScript {
         let mut knows: Vec<_> = machine.into_iter().flat_map(Kademlia::contacts).collect();
         knows.sort_unstable_by_key(|contact| contact.at);
         let knows: Vec<_> = knows.into_iter().map(|contact| Self::number(contact.at)).collect();
-        let kept = |name: &Bytes| {
-            let target = mutable_target(&owner().verifying_key().to_bytes(), name);
-            machine.is_some_and(|machine| machine.item(Family::V4, target).is_some())
-        };
+        let kept = |name: &Bytes| machine.is_some_and(|machine| machine.item(Family::V4, target(name)).is_some());
         let keeps: Vec<_> = nodes.own.texts.keys().filter(|name| kept(name)).map(text_of).collect();
         let state = match machine {
             None => "down",
@@ -206,6 +208,11 @@ impl Scripted for DhtScript {
         }
     }
 
+    fn on_settled(&mut self, node: usize, witness: &Witness, _: &mut Application) -> Result<(), String> {
+        self.ids.extend(witness.machine().id(Family::V4).map(|id| (node, id)));
+        Ok(())
+    }
+
     fn on_crashed(&mut self, node: usize) {
         self.pending.retain(|_, (requester, _)| *requester != node);
     }
@@ -241,7 +248,7 @@ impl DhtScript {
             PendingRequest::Put { name, text } => {
                 let version = version.unwrap_or_default() + 1;
                 let value = [text.len().to_string().as_bytes(), b":", &text].concat();
-                let item = Item::mutable(&owner(), name.clone(), version, value.into());
+                let item = Item::mutable(&OWNER, name.clone(), version, value.into());
                 self.texts.entry(name.clone()).or_default().insert(text);
                 let id = self.add_pending(node, PendingRequest::Store { name, version });
                 let what = Store::Item { item, cas: None };
@@ -271,9 +278,9 @@ impl DhtScript {
     }
 }
 
-/// Returns the key that signs all items.
-fn owner() -> SigningKey {
-    SigningKey::from_bytes(&[1; 32])
+/// Returns the id of the item with this name.
+pub(crate) fn target(name: &[u8]) -> Id {
+    mutable_target(&OWNER.verifying_key().to_bytes(), name)
 }
 
 fn text_of(bytes: &Bytes) -> String {

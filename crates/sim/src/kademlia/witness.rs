@@ -26,6 +26,7 @@ pub enum Manner {
 }
 
 /// A DHT node that records its traffic in order to check its invariants.
+#[derive(Clone)]
 pub struct Witness {
     machine: Kademlia,
     manner: Manner,

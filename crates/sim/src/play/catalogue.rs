@@ -3,6 +3,8 @@
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use super::course;
+
 #[derive(Serialize)]
 struct Scene {
     /// Starts with the name of the protocol.
@@ -40,7 +42,7 @@ const SCENES: &[Scene] = &[
         "raft",
         "Raft",
         "nodes 5\npass 130",
-        "The first node whose timer runs out asks for votes. Write to the leader, then crash it or cut it off, and try to lose a committed entry.",
+        "The first node whose timer runs out asks for pre-votes, and then for votes. Write to the leader, then crash it or cut it off, and try to lose a committed entry.",
     ),
     free(
         "raft-paper",
@@ -71,6 +73,12 @@ const SCENES: &[Scene] = &[
         "replica-node with a quorum",
         "nodes 3 replication=semi-sync rule=vote\npass 9000",
         "Leaders and writes need a majority. Cut off the leader, and write to it: it acknowledges nothing that it could lose.",
+    ),
+    free(
+        "dht",
+        "The DHT",
+        "nodes 16\nwipe 4\nwipe 4\nrun 12000\n# The picture begins here",
+        "Choose a node, and write a value through it. Crash nodes that have the value, and read it through another node.",
     ),
     lesson!(
         "raft-election",
@@ -181,9 +189,15 @@ const SCENES: &[Scene] = &[
         "n3 gives no vote while it has a leader, so n1 stayed the only one."
     ),
     lesson!(
+        "dht-lookup",
+        "A lookup",
+        "The eight nodes closest to the key have the value. n15 knows only n1, and n1 knows none of the eight.",
+        "Each answer named nodes closer to the key, so no node needed a list of all nodes."
+    ),
+    lesson!(
         "raft-figure-8",
         "Commit an entry of an earlier term",
-        "A leader may count copies only for entries of its own term. With the bug, n1 commits 1/2 (term 1, entry 2) and crashes, as in Figure 8 of the Raft paper.",
+        "A leader may count copies only for entries of its own term. With the bug, n1 commits entry 2 of an earlier term and crashes, as in Figure 8 of the Raft paper.",
         "Entry 2 was on a majority, and was still replaced. No node had committed it."
     )
     .broken_by("commit_old_term"),
@@ -225,7 +239,7 @@ const SCENES: &[Scene] = &[
 ];
 
 pub(super) fn catalogue(has_bugs: bool) -> Value {
-    json!({ "scenes": SCENES, "has_bugs": has_bugs })
+    json!({ "scenes": SCENES, "course": course::scenes(), "has_bugs": has_bugs })
 }
 
 pub(super) fn has_bug(name: &str) -> bool {

@@ -4,11 +4,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::catalogue::{catalogue, has_bug};
-use super::protocols::Playable;
+use super::course;
+use super::playable::Playable;
 use super::run::{Shape, shape};
 use super::tape::Tape;
 use super::view::view;
 use crate::bully::script::BullyScript;
+use crate::kademlia::script::DhtScript;
 use crate::raft::script::RaftScript;
 use crate::replica::script::ReplicaScript;
 use crate::script::LONGEST_ELAPSE;
@@ -45,6 +47,8 @@ struct Setup {
     tab: u32,
     protocol: String,
     bug: Option<String>,
+    /// The name of the scene. In the course, it selects the buttons and the goal.
+    scene: Option<String>,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -90,7 +94,8 @@ impl Player {
         match (play.setup.bug.as_deref(), self.choose_bug) {
             (Some(bug), _) if !has_bug(bug) => return Err(format!("There is no bug called '{bug}'.")),
             (Some(_), None) => {
-                return Err("netsim contains no known bugs. Open this in the HTML file of a release.".to_owned());
+                return Err("netsim contains no known bugs. Choose a scene under “Break a rule”, and open this there."
+                    .to_owned());
             }
             (bug, Some(choose)) => choose(bug.unwrap_or_default()),
             (None, None) => {}
@@ -101,7 +106,8 @@ impl Player {
             (_, "raft") => deck::<RaftScript>(),
             (_, "bully") => deck::<BullyScript>(),
             (_, "replica") => deck::<ReplicaScript>(),
-            (_, other) => return Err(format!("The page plays raft, bully and replica, but not '{other}'.")),
+            (_, "dht") => deck::<DhtScript>(),
+            (_, other) => return Err(format!("The page plays raft, bully, replica and dht, but not '{other}'.")),
         };
         self.tabs.drain(..self.tabs.len().saturating_sub(MAX_TABS - 1));
         self.tabs.push_mut((play.setup.clone(), deck)).1(play)
@@ -124,6 +130,7 @@ fn act<S: Playable>(tape: &mut Tape<S>, play: Play) -> Result<Value, String> {
         return again(tape, play);
     }
     let (place, is_at_end) = (tape.run.place, tape.run.is_at_end(&tape.lines));
+    let rules = play.setup.scene.as_deref().and_then(course::rules);
     let at = match play.action {
         _ if place.at == 0 => return Err("The script has no commands. Start it with 'nodes COUNT'.".to_owned()),
         Action::Save => return Ok(json!({ "saved": saved(tape, &play.setup) })),
@@ -137,7 +144,13 @@ fn act<S: Playable>(tape: &mut Tape<S>, play: Play) -> Result<Value, String> {
             END
         }
         Action::Forward => tape.step().map(|()| tape.run.place.at)?,
-        Action::Pass(ms) if is_at_end => extend(tape, ms).map(|()| END)?,
+        Action::Pass(ms) if is_at_end => {
+            extend(tape, ms)?;
+            if let Some(goal) = rules.and_then(|rules| rules.goal) {
+                tape.end_when(|run| goal.is_reached(run))?;
+            }
+            END
+        }
         Action::Pass(ms) => place.at + ms.min(tape.run.flow(&tape.lines).unwrap_or(0)),
         Action::Lines(ref added) => {
             tape.load(within(
@@ -148,7 +161,7 @@ fn act<S: Playable>(tape: &mut Tape<S>, play: Play) -> Result<Value, String> {
         }
     };
     if tape.seek(at)? {
-        Ok(view(tape))
+        Ok(view(tape, rules))
     } else {
         again(tape, Play { script: tape.lines.join("\n"), at, action: Action::Show, ..play })
     }

@@ -1,55 +1,20 @@
-//! The words, logs and timers of each protocol.
+//! The words, logs and timers of the protocols that elect a leader.
 
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::playable::{Details, Phrase, Playable, news, routine};
 use crate::bully::script::BullyScript;
 use crate::raft::observe::EntryLabel;
 use crate::raft::script::RaftScript;
 use crate::replica::observe::entry_facts;
 use crate::replica::script::ReplicaScript;
-use crate::script::{Nodes, Scripted};
+use crate::script::Nodes;
 use crate::trace::Flight;
-use netbelt_protocols::protocol::Protocol;
-
-pub(super) trait Playable:
-    Scripted<Machine: Clone + Protocol<Event: Clone>, Application: Clone> + Clone
-{
-    /// Simulated milliseconds in a real second, at normal speed.
-    const PACE: u64;
-    /// The name of the election timer in `fire`, and the time for which the page draws a full circle.
-    const TIMER: (&'static str, Duration);
-    /// Buttons for a client's requests. `N` is the node, and the page fills in `VALUE`.
-    const REQUESTS: &'static [(&'static str, &'static str)];
-    /// The title and the consequence of two leaders.
-    const TWO_LEADERS: (&'static str, &'static str);
-    /// What a leader does when its commit index rises to `{commit}`.
-    const COMMITS: Option<&'static str> = None;
-
-    fn phrase(nodes: &Nodes<Self>, message: &Flight) -> Phrase;
-
-    /// Returns the entries of the log, or `None` if the protocol has no log.
-    fn log(machine: &Self::Machine) -> Option<Vec<Value>>;
-}
-
-/// What the sender of a message does. In the text, `{to}` stands for the receivers, and other names in braces for the message's facts.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct Phrase {
-    /// The sign on the message in the ring, and its meaning in the legend.
-    pub(super) sign: (&'static str, &'static str),
-    pub(super) text: &'static str,
-    /// True if an idle cluster sends such messages too.
-    pub(super) is_routine: bool,
-}
-
-const fn news(sign: (&'static str, &'static str), text: &'static str) -> Phrase {
-    Phrase { sign, text, is_routine: false }
-}
-
-const fn routine(sign: (&'static str, &'static str), text: &'static str) -> Phrase {
-    Phrase { sign, text, is_routine: true }
-}
+use netbelt_protocols::bully::Id;
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::tally::Tally;
 
 const YES: (&str, &str) = ("✓", "yes");
 const NO: (&str, &str) = ("−", "no");
@@ -64,8 +29,8 @@ fn shared(kind: &str) -> Phrase {
         "heartbeat_reply" | "following" => routine(YES, "confirms the heartbeat of {to}"),
         "alive" => routine(LIFE, "sends a sign of life to {to}"),
         "ping" => routine(LIFE, "pings {to} after a long silence"),
-        "pre_vote" | "canvass" => routine(("?", "pre-vote"), "asks {to} whether it could win an election"),
-        "pre_vote_reply" | "willing" => news(YES, "would vote for {to}"),
+        "pre_vote" | "canvass" => routine(("?", "pre-vote"), "asks {to} for a pre-vote"),
+        "pre_vote_reply" | "willing" => news(YES, "grants {to} its pre-vote"),
         "request_vote" | "claim" => news(VOTE, "asks {to} for a vote in term {term}"),
         "request_vote_reply" | "promise" => news(YES, "gives its vote in term {term} to {to}"),
         "append_entries" | "append" => news(("A", "entries to append"), "sends log entries to {to}"),
@@ -76,20 +41,22 @@ fn shared(kind: &str) -> Phrase {
 }
 
 impl Playable for RaftScript {
+    type Notes = ();
+
     const PACE: u64 = 30;
-    const TIMER: (&'static str, Duration) = ("election", Duration::from_millis(300));
-    const REQUESTS: &'static [(&'static str, &'static str)] = &[("Write", "propose N VALUE"), ("Read", "read N")];
+    const TIMER: Option<(&'static str, Duration)> = Some(("election", Duration::from_millis(300)));
+    const REQUESTS: &'static [(&'static str, &'static str)] = &[("Write", "write N VALUE"), ("Read", "read N")];
     const TWO_LEADERS: (&'static str, &'static str) =
         ("A stale leader", "A majority has left the older term, so its leader can commit no new write.");
     const COMMITS: Option<&'static str> =
-        Some("commits its log up to entry {commit}, because a majority has confirmed it, and can answer its clients");
+        Some("commits its log up to entry {commit}, because a majority has confirmed it");
 
     fn phrase(nodes: &Nodes<Self>, Flight { from, label, .. }: &Flight) -> Phrase {
         let is_denied = |fact| label.facts.get(fact) == Some(&Value::Bool(false));
         let has_voted = || nodes.machine(*from).is_some_and(|raft| raft.hard_state().voted_for.is_some());
         match label.kind {
             "pre_vote_reply" if is_denied("granted") => {
-                news(NO, "would not vote for {to}: it has a leader, or a newer log or term")
+                news(NO, "denies {to} its pre-vote, because it has a leader, or a newer log or term")
             }
             "request_vote_reply" if is_denied("granted") && has_voted() => {
                 news(NO, "rejects {to}, because it has already voted in term {term}")
@@ -102,6 +69,9 @@ impl Playable for RaftScript {
                 news(NO, "rejects the append of {to}, which does not match its log or term")
             }
             "append_entries_reply" => routine(YES, "confirms the log of {to} up to entry {match_index}"),
+            "forward" => news(("W", "forwarded write"), "does not lead, and forwards {data} to {to}"),
+            "forward_reply" if label.facts["result"] == "applied" => news(YES, "reports the commit to {to}"),
+            "forward_reply" => news(NO, "rejects the write that {to} has forwarded, because its leadership has ended"),
             "read_index" => news(("R", "read"), "asks {to} which entries a read must see"),
             "read_index_reply" => news(YES, "lets {to} answer the read from entry {index} on"),
             kind => shared(kind),
@@ -112,13 +82,38 @@ impl Playable for RaftScript {
         let entries = raft.log().between(raft.log().base().index, raft.log().last().index);
         Some(entries.iter().map(|entry| json!(EntryLabel::new(entry))).collect())
     }
+
+    fn commit_index(raft: &Self::Machine) -> u64 {
+        raft.commit_index().0
+    }
+
+    fn ever_committed(&self) -> Vec<Value> {
+        self.committed().map(|entry| json!(EntryLabel::new(entry))).collect()
+    }
+
+    fn tally(raft: &Self::Machine) -> Option<Tally<NodeId>> {
+        raft.tally()
+    }
+
+    fn voters(nodes: &Nodes<Self>, node: usize) -> usize {
+        nodes.machine(node).map_or(0, |raft| raft.configuration().voters().count())
+    }
+
+    fn node_details(nodes: &Nodes<Self>, node: usize) -> Details {
+        let Some(raft) = nodes.machine(node) else { return Vec::new() };
+        let followers = raft.progress().into_iter().flatten().filter(|(peer, _)| **peer != raft.config().id);
+        followers
+            .map(|(peer, at)| (peer.to_string(), format!("next {}, match {}", at.next_index.0, at.match_index.0)))
+            .collect()
+    }
 }
 
 impl Playable for BullyScript {
+    type Notes = ();
+
     const PACE: u64 = 170;
-    const TIMER: (&'static str, Duration) = ("silence", Duration::from_millis(1800));
+    const TIMER: Option<(&'static str, Duration)> = Some(("silence", Duration::from_millis(1800)));
     const REQUESTS: &'static [(&'static str, &'static str)] = &[];
-    const TWO_LEADERS: (&'static str, &'static str) = ("Split brain", "Each does the work that only one may do.");
 
     fn phrase(_: &Nodes<Self>, message: &Flight) -> Phrase {
         match message.label.kind {
@@ -130,14 +125,16 @@ impl Playable for BullyScript {
         }
     }
 
-    fn log(_: &Self::Machine) -> Option<Vec<Value>> {
-        None
+    fn tally(bully: &Self::Machine) -> Option<Tally<Id>> {
+        bully.tally()
     }
 }
 
 impl Playable for ReplicaScript {
+    type Notes = ();
+
     const PACE: u64 = 400;
-    const TIMER: (&'static str, Duration) = ("election", Duration::from_millis(7500));
+    const TIMER: Option<(&'static str, Duration)> = Some(("election", Duration::from_millis(7500)));
     const REQUESTS: &'static [(&'static str, &'static str)] = &[("Write", "put N a VALUE"), ("Read", "get N a")];
     const TWO_LEADERS: (&'static str, &'static str) = ("Split brain", "Only the log of one will survive.");
 
@@ -151,5 +148,18 @@ impl Playable for ReplicaScript {
 
     fn log(replica: &Self::Machine) -> Option<Vec<Value>> {
         Some(replica.log().after(replica.log().base().at.offset).map(entry_facts).collect())
+    }
+
+    fn commit_index(replica: &Self::Machine) -> u64 {
+        replica.commit().0
+    }
+
+    fn tally(replica: &Self::Machine) -> Option<Tally<NodeId>> {
+        replica.tally()
+    }
+
+    fn node_details(nodes: &Nodes<Self>, node: usize) -> Details {
+        let followers = nodes.machine(node).into_iter().flat_map(|replica| replica.followers(nodes.node(node).now));
+        followers.map(|follower| (follower.id.to_string(), format!("match {}", follower.matched.0))).collect()
     }
 }

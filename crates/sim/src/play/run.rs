@@ -3,15 +3,16 @@
 //! A long line is played as several short lines that cause the same events. A position counts ticks: a millisecond of `pass`, a tenth of a
 //! second of `elapse` or `run`, one round of deliveries, or any other line that acts.
 
-use super::protocols::Playable;
+use super::playable::{Playable, Tick};
 use super::story::{Interest, Story};
+use super::timers;
+use super::words::node_number;
 use crate::script::{DELIVERY_INTERVAL, Script, Stop, milliseconds, split};
 use crate::trace::{Keep, What};
 
 const INTERVAL_MS: u64 = DELIVERY_INTERVAL.as_millis() as u64;
 /// The comment that ends the preparation in a tutorial's script.
-const BEGINNING: &str = "# The picture begins here";
-const MAX_NODES: usize = 9;
+pub(super) const BEGINNING: &str = "# The picture begins here";
 const MAX_IN_FLIGHT: usize = 5000;
 const MAX_DELIVERED: usize = 100_000;
 const MAX_RECORDS: usize = 50_000;
@@ -64,7 +65,9 @@ pub(super) struct Place {
 
 pub(super) struct Run<S: Playable> {
     pub(super) script: Script<S>,
-    pub(super) story: Story,
+    pub(super) story: Story<S>,
+    /// The nodes whose election timer has run out in the latest tick.
+    pub(super) expired: Vec<usize>,
     pub(super) place: Place,
     /// The violated property, which ends the run.
     pub(super) violation: Option<String>,
@@ -77,6 +80,7 @@ impl<S: Playable> Run<S> {
         Self {
             script: Script::new(Keep::Moments),
             story: Story::default(),
+            expired: Vec::new(),
             place: Place::default(),
             violation: None,
             unmet: None,
@@ -85,7 +89,7 @@ impl<S: Playable> Run<S> {
 
     pub(super) fn fork(&self) -> Self {
         let (story, violation, unmet) = (self.story.clone(), self.violation.clone(), self.unmet.clone());
-        Self { script: self.script.fork(), story, place: self.place, violation, unmet }
+        Self { script: self.script.fork(), story, expired: self.expired.clone(), place: self.place, violation, unmet }
     }
 
     fn shape<'a>(&self, lines: &'a [String]) -> Shape<'a> {
@@ -121,6 +125,24 @@ impl<S: Playable> Run<S> {
         if let (Shape::Pass(ms), passed) = next { Some(ms - passed) } else { None }
     }
 
+    /// Returns the node that the script times out next, if it does so before time passes for all nodes.
+    pub(super) fn next_timeout(&self, lines: &[String]) -> Option<usize> {
+        let nodes = self.script.nodes();
+        for line in &lines[self.place.line - usize::from(!self.is_line_done(lines))..] {
+            let node = match shape::<S>(line) {
+                Shape::Pass(_) | Shape::Elapse(_, "") | Shape::Deliver(1..) => return None,
+                Shape::Elapse(ms, node) => node_number(node)
+                    .filter(|node| timers::remaining(nodes, *node).is_some_and(|left| left.as_millis() <= ms.into())),
+                Shape::Whole => split(line).and_then(|(command, arguments)| timers::fired::<S>(command, arguments)),
+                Shape::Deliver(0) | Shape::Silent => None,
+            };
+            if node.is_some() {
+                return node;
+            }
+        }
+        None
+    }
+
     /// Returns a script that ends at this position.
     pub(super) fn played(&self, lines: &[String]) -> Vec<String> {
         let Place { line, ms, delivered, .. } = self.place;
@@ -151,7 +173,9 @@ impl<S: Playable> Run<S> {
         {
             self.place.line += 1;
             if line.starts_with(BEGINNING) {
-                self.place.beginning = self.place.at;
+                self.place = Place { beginning: self.place.at, stop: self.place.at, ..self.place };
+                self.story.begin(self.script.nodes());
+                self.expired.clear();
             }
             self.execute(line)?;
             self.script.take_moments();
@@ -166,6 +190,7 @@ impl<S: Playable> Run<S> {
         }
         let (line, shape) = (&lines[self.place.line - 1], self.shape(lines));
         let (text, ticks) = self.next_piece(shape, max).unwrap_or_else(|| (line.clone(), 1));
+        let deadlines = timers::deadlines(self.script.nodes());
         let answers = self.execute(&text)?;
         let moments = self.script.take_moments();
         self.place.at += ticks;
@@ -178,17 +203,16 @@ impl<S: Playable> Run<S> {
             }
         };
         self.place.work += moments.iter().map(|moment| 1 + cost(&moment.what) as u64).sum::<u64>();
-        let interest = self.story.tell(self.script.nodes(), &text, &moments, &answers);
+        let (command, arguments) = split(&text).unwrap_or_default();
+        let tick = Tick { command, arguments, moments: &moments, answers: &answers };
+        self.expired = timers::expired(self.script.nodes(), &deadlines, &tick);
+        let interest = self.story.tell(self.script.nodes(), &tick);
         let is_stop = match shape {
-            Shape::Pass(_) => interest > Interest::Nothing,
-            Shape::Elapse(..) | Shape::Deliver(1..) => interest == Interest::News || self.is_line_done(lines),
-            Shape::Deliver(0) | Shape::Whole | Shape::Silent => true,
+            Shape::Elapse(..) | Shape::Deliver(1..) => interest == Interest::News,
+            Shape::Pass(_) | Shape::Deliver(0) | Shape::Whole | Shape::Silent => interest > Interest::Nothing,
         };
         if is_stop || self.violation.is_some() {
             self.place.stop = self.place.at;
-            if interest == Interest::Nothing || interest == Interest::Routine && matches!(shape, Shape::Deliver(1..)) {
-                self.story.tell_quiet(line);
-            }
         }
         self.check_limits(interest)
     }
@@ -238,7 +262,7 @@ impl<S: Playable> Run<S> {
         }
         let records = all.iter().map(|node| nodes.node(*node).disk.len()).sum();
         let limits = [
-            (all.len(), MAX_NODES, "nodes"),
+            (all.len(), S::MAX_NODES, "nodes"),
             (self.script.in_flight(), MAX_IN_FLIGHT, "messages in flight"),
             (self.place.delivered, MAX_DELIVERED, "deliveries at one moment"),
             (records, MAX_RECORDS, "records on the disks"),

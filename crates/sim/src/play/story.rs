@@ -1,19 +1,20 @@
 //! Turns the events of a trace into sentences about what happened, and why.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use serde_json::Value;
-
-use super::protocols::{LIFE, Phrase, Playable};
+use super::clients::Clients;
+use super::playable::{Phrase, Playable, Sentences, Tick};
+use super::protocols::LIFE;
+use super::words::{names, node_number, plain, subject};
 use crate::observe::{Facts, Label, Look};
-use crate::script::{Nodes, split};
+use crate::script::Nodes;
 use crate::trace::{Flight, Loss, Moment, What};
 
 /// Maximum number of sentences, or of lost messages, in one list.
 const MAX_ITEMS: usize = 40;
 
 #[derive(Clone, Default)]
-pub(super) struct Story {
+pub(super) struct Story<S: Playable> {
     /// The latest step in which more than heartbeats happened.
     pub(super) news: Vec<String>,
     /// The latest step, including heartbeats.
@@ -22,8 +23,21 @@ pub(super) struct Story {
     pub(super) lost: Vec<Flight>,
     /// Earlier news with their times in milliseconds, newest first.
     pub(super) history: VecDeque<(u64, String)>,
+    pub(super) clients: Clients,
+    pub(super) notes: S::Notes,
+    /// The nodes that have led each term.
+    pub(super) leaders: BTreeMap<u64, BTreeSet<usize>>,
+    /// True once a node has replaced a client's write in its log.
+    pub(super) has_discarded_write: bool,
     roles: BTreeMap<usize, Facts>,
-    last_indexes: BTreeMap<usize, u64>,
+    logs: BTreeMap<usize, LogEnd>,
+}
+
+/// The indexes of a log's last entry, and of its last write.
+#[derive(Clone, Copy, Default)]
+struct LogEnd {
+    entry: u64,
+    write: Option<u64>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,65 +54,20 @@ enum Cause<'a> {
     Command,
 }
 
-impl Story {
-    /// Describes the line `text`, which caused `moments` and `answers`.
-    pub(super) fn tell<S: Playable>(
-        &mut self,
-        nodes: &Nodes<S>,
-        text: &str,
-        moments: &[Moment],
-        answers: &[Value],
-    ) -> Interest {
-        let (name, rest) = split(text).unwrap_or_default();
-        let is_refused = answers.first().is_some_and(|answer| answer["ok"] == false && !answer["in_flight"].is_null());
-        let mut news = Vec::from_iter(command(name, rest).filter(|_| !is_refused));
-        let usual = if matches!(name, "pass" | "elapse" | "fire" | "resume") { Cause::Timer } else { Cause::Command };
-        let (mut sent, mut lost, mut received) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut routine, mut ignoring) = (Vec::new(), Vec::new());
-        for step in moments.chunk_by(|one, next| one.step == next.step) {
-            if let [Moment { what: What::Delivered(message), .. }] = step
-                && message.label.kind == "pre_vote"
-                && self.roles.get(&message.to).is_some_and(|role| !role["leader"].is_null())
-            {
-                ignoring.push(message.to);
-            }
-            let mut cause = usual;
-            for moment in step {
-                match &moment.what {
-                    What::Sent(message) => sent.push(message),
-                    What::Lost(message, why) => lost.push((message, *why)),
-                    What::Delivered(message) => {
-                        // The sending of a message is told before its effect.
-                        if sent.iter().any(|one: &&Flight| one.id == message.id) {
-                            routine.extend(sendings(nodes, std::mem::take(&mut sent), &mut news));
-                        }
-                        cause = Cause::Message(message);
-                        received.push(message.to);
-                    }
-                    What::Changed { node, look } => {
-                        news.extend(self.change::<S>(*node, look, cause).map(|text| format!("n{node} {text}.")));
-                    }
-                    What::Started { node, .. } => drop(self.roles.remove(node)),
-                    What::Wiped { node } => drop(self.last_indexes.remove(node)),
-                    _ => {}
-                }
-            }
+impl<S: Playable> Story<S> {
+    pub(super) fn tell(&mut self, nodes: &Nodes<S>, tick: &Tick<'_>) -> Interest {
+        let Sentences { mut news, routine } =
+            S::narrate(&mut self.notes, nodes, tick).unwrap_or_else(|| self.narrate(nodes, tick));
+        news.splice(..0, self.clients.ask(tick));
+        news.extend(self.clients.answer(nodes, tick));
+        if !tick.moments.iter().all(|moment| matches!(moment.what, What::Line { .. })) || !news.is_empty() {
+            self.lost = lost(tick).take(MAX_ITEMS).map(|(message, _)| message.clone()).collect();
+            self.step = news.iter().chain(&routine).take(MAX_ITEMS).cloned().collect();
         }
-        news.extend(answers.iter().filter_map(answer));
-        if !ignoring.is_empty() {
-            news.push(format!("The pre-vote is ignored by {}, because the leader still works.", names(ignoring)));
-        }
-        routine.extend(sendings(nodes, sent, &mut news));
-        routine.extend(losses(&lost));
         if news.is_empty() && routine.is_empty() {
-            if received.is_empty() {
-                return Interest::Nothing;
-            }
-            routine.push(format!("The delivery to {} needs no reply.", names(received)));
+            return Interest::Nothing;
         }
-        self.lost = lost.into_iter().take(MAX_ITEMS).map(|(message, _)| message.clone()).collect();
-        self.step = news.iter().cloned().chain(routine).take(MAX_ITEMS).collect();
-        if news.is_empty() {
+        if news.is_empty() || news == self.news && matches!(tick.command, "pass" | "elapse" | "next") {
             return Interest::Routine;
         }
         news.truncate(MAX_ITEMS);
@@ -108,34 +77,132 @@ impl Story {
         Interest::News
     }
 
-    /// Describes a line that has ended without an event.
-    pub(super) fn tell_quiet(&mut self, text: &str) {
-        let (name, rest) = split(text).unwrap_or_default();
+    /// Replaces the sentences about a lesson's preparation by its result.
+    pub(super) fn begin(&mut self, nodes: &Nodes<S>) {
+        let (up, down): (Vec<_>, Vec<_>) = nodes.numbers().into_iter().partition(|node| nodes.up(*node).is_some());
+        let leaders = self.roles.iter().filter(|(node, role)| up.contains(node) && role["state"] == "leader");
+        self.news = leaders.map(|(node, role)| format!("n{node} leads term {}.", role["term"])).collect();
+        if let Some(situation) = S::situation(&self.notes, nodes) {
+            self.news = vec![situation];
+        } else if nodes.began == 1 {
+            self.news = Vec::from_iter(up.first().map(|node| format!("n{node} is the only server.")));
+        } else if self.news.is_empty() {
+            self.news.push("No node leads.".to_owned());
+        }
+        self.news.extend(subject(&down, "is down.", "are down."));
+        self.step.clone_from(&self.news);
+        self.history.clear();
         self.lost.clear();
-        self.step = vec![match name {
-            "elapse" | "run" => "Time passes, and the roles stay as they are.".to_owned(),
-            _ => format!("The command “{name} {rest}” sends no message and changes no role."),
-        }];
     }
 
-    fn change<S: Playable>(&mut self, node: usize, Look { event, facts }: &Look, cause: Cause<'_>) -> Option<String> {
+    fn narrate(&mut self, nodes: &Nodes<S>, tick: &Tick<'_>) -> Sentences {
+        let mut news = Vec::from_iter(command(tick));
+        let usual =
+            if matches!(tick.command, "pass" | "elapse" | "fire" | "resume") { Cause::Timer } else { Cause::Command };
+        let (mut sent, mut routine) = (Vec::new(), Vec::new());
+        for step in tick.moments.chunk_by(|one, next| one.step == next.step) {
+            if let [Moment { what: What::Delivered(message), .. }, effects @ ..] = step
+                && effects.iter().all(|effect| matches!(&effect.what, What::Sent(reply) if reply.label.kind == "alive"))
+            {
+                news.extend(self.unanswered(nodes, message).filter(|text| !news.contains(text)));
+            }
+            let mut cause = usual;
+            for moment in step {
+                match &moment.what {
+                    What::Sent(message) => sent.push(message),
+                    What::Delivered(message) => {
+                        // The sending of a message is told before its effect.
+                        if sent.iter().any(|one: &&Flight| one.id == message.id) {
+                            routine.extend(sendings(nodes, std::mem::take(&mut sent), &mut news));
+                        }
+                        cause = Cause::Message(message);
+                    }
+                    What::Changed { node, look } => {
+                        news.extend(self.change(nodes, *node, look, cause).map(|text| format!("n{node} {text}.")));
+                    }
+                    What::Started { node, .. } => drop(self.roles.remove(node)),
+                    What::Wiped { node } => drop(self.logs.remove(node)),
+                    _ => {}
+                }
+            }
+        }
+        routine.extend(sendings(nodes, sent, &mut news));
+        routine.extend(losses(tick));
+        Sentences { news, routine }
+    }
+
+    /// Explains a message that causes at most a sign of life, if that is of interest.
+    fn unanswered(&self, nodes: &Nodes<S>, Flight { from, to, label, .. }: &Flight) -> Option<String> {
+        let role = self.roles.get(to)?;
+        let has_entries = label.facts.get("entries").is_some_and(|entries| !entries[0].is_null());
+        let text = match (label.kind, role["leader"].as_u64()) {
+            _ if nodes.node(*to).held => {
+                has_entries.then(|| "confirms nothing until its disk has the entries".to_owned())?
+            }
+            ("append" | "heartbeat", _) if label.facts["term"].as_u64() < role["term"].as_u64() => {
+                format!("rejects n{from}, and reports the higher term {}", role["term"])
+            }
+            ("pre_vote" | "canvass", Some(_)) => {
+                format!("ignores the pre-vote of n{from}, because the leader still works")
+            }
+            ("request_vote" | "claim", Some(_)) => format!("gives n{from} no vote, because the leader still works"),
+            ("claim", None) if role["term"] == label.facts["term"] => {
+                format!("gives n{from} no vote, because it has already voted in term {}", role["term"])
+            }
+            ("coordinator", Some(leader)) if leader != *from as u64 && leader != *to as u64 => {
+                format!("ignores n{from}, because it follows n{leader}")
+            }
+            ("pre_vote_reply" | "request_vote_reply" | "willing" | "promise", None) => {
+                let tally = S::tally(nodes.machine(*to)?)?;
+                let is_pre_vote = matches!(label.kind, "pre_vote_reply" | "willing");
+                let ballot =
+                    (tally.is_pre_vote == is_pre_vote).then_some(if is_pre_vote { "pre-votes" } else { "votes" })?;
+                let all = S::voters(nodes, *to);
+                let (count, majority) = (tally.voters.len(), all / 2 + 1);
+                let next = if count < majority {
+                    format!("needs {majority}")
+                } else {
+                    "waits for the better nodes".to_owned()
+                };
+                format!("has {count} of {all} {ballot}, and {next}")
+            }
+            _ => return None,
+        };
+        Some(format!("n{to} {text}."))
+    }
+
+    fn change(
+        &mut self,
+        nodes: &Nodes<S>,
+        node: usize,
+        Look { event, facts }: &Look,
+        cause: Cause<'_>,
+    ) -> Option<String> {
         match *event {
-            "role" => role(&self.roles.insert(node, facts.clone())?, facts, cause),
+            "role" => {
+                if facts["state"] == "leader" {
+                    self.leaders.entry(facts["term"].as_u64()?).or_default().insert(node);
+                }
+                let is_pre_vote = nodes.machine(node).and_then(S::tally).is_some_and(|tally| tally.is_pre_vote);
+                role(&self.roles.insert(node, facts.clone())?, facts, is_pre_vote, cause)
+            }
             "commit" if self.roles.get(&node)?["state"] == "leader" => {
                 Some(S::COMMITS?.replace("{commit}", &plain(&facts["commit"])))
             }
             "commit" => S::COMMITS.map(|_| format!("marks its log as committed up to entry {}", facts["commit"])),
             "log" => {
                 let (keep, entries) = (facts["keep"].as_u64()?, facts["entries"].as_array()?);
-                let last = self.last_indexes.insert(node, keep + entries.len() as u64).unwrap_or(0);
-                if last > keep {
+                let write = entries.iter().rfind(|entry| entry["kind"] == "command");
+                let end = self.logs.entry(node).or_default();
+                self.has_discarded_write |= end.write.take_if(|index| *index > keep).is_some();
+                end.write = write.and_then(|write| write["index"].as_u64()).or(end.write);
+                if std::mem::replace(&mut end.entry, keep + entries.len() as u64) > keep {
                     return Some(format!(
                         "discards its log from entry {} on, because the leader's log differs",
                         keep + 1
                     ));
                 }
-                let write = entries.iter().rfind(|entry| entry["kind"] == "command")?;
-                Some(format!("stores {} as entry {}", plain(&write["data"]), write["index"]))
+                write.map(|write| format!("stores {} as entry {}", plain(&write["data"]), write["index"]))
             }
             _ => None,
         }
@@ -146,6 +213,11 @@ impl Story {
 fn sendings<S: Playable>(nodes: &Nodes<S>, messages: Vec<&Flight>, news: &mut Vec<String>) -> Vec<String> {
     let mut sent: Vec<_> = messages.into_iter().map(|message| (message, S::phrase(nodes, message))).collect();
     sent.retain(|(_, phrase)| news.is_empty() || phrase.sign != LIFE);
+    // A tick can end a leadership after its heartbeat.
+    sent.retain(|(Flight { from, label, .. }, _)| {
+        let leads = |state: Facts| state["state"] == "leader" && state["term"] == label.facts["term"];
+        news.is_empty() || !matches!(label.kind, "coordinator" | "heartbeat") || leads(S::state(nodes, *from))
+    });
     sent.sort_by_key(|(message, _)| message.from);
     let kind = |(message, phrase): &(&Flight, Phrase)| (message.from, *phrase, message.label.facts["term"].as_u64());
     let mut routine = Vec::new();
@@ -158,16 +230,22 @@ fn sendings<S: Playable>(nodes: &Nodes<S>, messages: Vec<&Flight>, news: &mut Ve
     routine
 }
 
-fn losses(lost: &[(&Flight, Loss)]) -> impl Iterator<Item = String> {
+fn lost<'a>(tick: &Tick<'a>) -> impl Iterator<Item = (&'a Flight, Loss)> {
+    tick.moments
+        .iter()
+        .filter_map(|moment| if let What::Lost(message, why) = &moment.what { Some((message, *why)) } else { None })
+}
+
+fn losses(tick: &Tick<'_>) -> impl Iterator<Item = String> {
     let places = [(Loss::Cut, "at the cut"), (Loss::Down, "at a crashed node"), (Loss::Dropped, "in the network")];
-    places.into_iter().filter_map(|(loss, place)| match lost.iter().filter(|(_, why)| *why == loss).count() {
+    places.into_iter().filter_map(|(loss, place)| match lost(tick).filter(|(_, why)| *why == loss).count() {
         0 => None,
         1 => Some(format!("A message is lost {place}.")),
         count => Some(format!("{count} messages are lost {place}.")),
     })
 }
 
-fn role(before: &Facts, after: &Facts, cause: Cause<'_>) -> Option<String> {
+fn role(before: &Facts, after: &Facts, is_pre_vote: bool, cause: Cause<'_>) -> Option<String> {
     if ["state", "term", "leader", "pre_vote"].iter().all(|fact| before.get(*fact) == after.get(*fact)) {
         return None;
     }
@@ -178,8 +256,10 @@ fn role(before: &Facts, after: &Facts, cause: Cause<'_>) -> Option<String> {
         ("follower", Some(leader)) if has_led => format!("steps down and follows n{leader} in term {term}"),
         ("follower", Some(leader)) => return Some(format!("follows n{leader} in term {term}")),
         _ if has_led => "steps down".to_owned(),
-        ("candidate", _) if before["term"] != *term => format!("is a candidate in term {term}"),
-        ("candidate", _) if after.contains_key("pre_vote") => "starts an election with a pre-vote".to_owned(),
+        ("candidate", _) if is_pre_vote => "starts a pre-vote".to_owned(),
+        ("candidate", _) if before["term"] != *term => {
+            format!("becomes a candidate in term {term} and votes for itself")
+        }
         ("candidate", _) => "starts an election".to_owned(),
         _ if before["term"] != *term => format!("enters term {term}"),
         _ => "waits for a leader".to_owned(),
@@ -189,16 +269,17 @@ fn role(before: &Facts, after: &Facts, cause: Cause<'_>) -> Option<String> {
         Cause::Timer if has_led && state != "leader" => {
             "it could not confirm its leadership with a majority in time".to_owned()
         }
-        Cause::Timer if state == "leader" => "no better node has answered in time".to_owned(),
+        Cause::Timer if state == "leader" => "its timer has run out, and it reaches no better node".to_owned(),
         Cause::Timer if before["state"] == "leaving" => "its work has had time to end".to_owned(),
-        Cause::Timer if before["leader"].is_null() => "its timer has expired without a leader".to_owned(),
-        Cause::Timer => format!("no heartbeat of n{} has arrived in time", before["leader"]),
+        Cause::Timer if before["leader"].is_null() => "its timer has run out".to_owned(),
+        Cause::Timer => format!("its timer has run out without a heartbeat of n{}", before["leader"]),
         Cause::Message(Flight { from, label, .. }) => match (label.kind, state) {
             ("request_vote_reply" | "promise", "leader") => format!("the vote of n{from} gives it a majority"),
-            ("pre_vote_reply" | "willing", "candidate") => "a majority would vote for it".to_owned(),
-            ("alive", "leader") => "it ranks first among the nodes that it reaches".to_owned(),
+            ("pre_vote_reply" | "willing", "candidate") => "a majority has granted its pre-vote".to_owned(),
+            ("alive", "leader") if !has_led => "it ranks first among the nodes that it reaches".to_owned(),
             ("released", _) => format!("n{from} has stepped down"),
             ("timeout_now" | "take_over", _) => format!("n{from} has handed over"),
+            ("election", "leader") => format!("n{from} has started an election, and it reaches no better node"),
             ("election" | "coordinator", "candidate" | "leader") => format!("it has a better id than n{from}"),
             _ if label.facts["term"].as_u64() > before["term"].as_u64() => format!("n{from} has a higher term"),
             ("answer" | "coordinator", _) => format!("n{from} has a better id"),
@@ -208,10 +289,12 @@ fn role(before: &Facts, after: &Facts, cause: Cause<'_>) -> Option<String> {
     Some(format!("{what}, because {why}"))
 }
 
-fn command(name: &str, rest: &str) -> Option<String> {
-    let numbers = || rest.split_whitespace().filter_map(|word| word.trim_start_matches('n').parse::<usize>().ok());
+/// Returns the sentence about a fault.
+pub(super) fn command(tick: &Tick<'_>) -> Option<String> {
+    let numbers = || tick.arguments.split_whitespace().filter_map(node_number);
     let (first, second) = (numbers().next().unwrap_or(0), numbers().nth(1).unwrap_or(0));
-    Some(match name {
+    Some(match tick.command {
+        _ if tick.is_refused() => return None,
         "nodes" => "The nodes start with empty disks, and wait for a leader.".to_owned(),
         "crash" => format!("n{first} crashes, and keeps only what is on its disk."),
         "restart" => format!("n{first} restarts from its disk."),
@@ -229,24 +312,8 @@ fn command(name: &str, rest: &str) -> Option<String> {
         "lose" => "The network drops a message.".to_owned(),
         "delay" => "The network delays a message.".to_owned(),
         "snapshot" => format!("n{first} replaces its committed entries with a snapshot."),
-        "propose" | "put" | "delete" => format!("A client sends a write to n{first}."),
-        "read" | "get" => format!("A client sends a read to n{first}."),
         _ => return None,
     })
-}
-
-fn answer(answer: &Value) -> Option<String> {
-    let node = &answer["id"];
-    if let Some(error) = answer["error"].as_str() {
-        let subject = if node.is_null() { "The command".to_owned() } else { format!("The request to n{node}") };
-        let hint = answer["leader"].as_u64().map(|leader| format!(" Try n{leader}.")).unwrap_or_default();
-        return Some(format!("{subject} fails: {error}.{hint}"));
-    }
-    if let Some(write) = answer.get("put").or(answer.get("delete")) {
-        return Some(format!("n{node} acknowledges {} to the client.", plain(write)));
-    }
-    let value = plain(answer.get("read").or(answer.get("value"))?);
-    Some(format!("n{node} answers the read: {}.", if value.is_empty() { "nothing" } else { &value }))
 }
 
 /// Returns the sentence about a message.
@@ -261,24 +328,4 @@ pub(super) fn sending(from: usize, phrase: Phrase, label: &Label, to: impl IntoI
         }
     }
     text + "."
-}
-
-/// Returns a list such as "n1, n2 and n3".
-pub(super) fn names(nodes: impl IntoIterator<Item = usize>) -> String {
-    let mut nodes = Vec::from_iter(nodes);
-    nodes.sort_unstable();
-    nodes.dedup();
-    let mut names: Vec<_> = nodes.iter().map(|node| format!("n{node}")).collect();
-    let last = names.pop().unwrap_or_default();
-    if names.is_empty() { last } else { format!("{} and {last}", names.join(", ")) }
-}
-
-/// Formats a value without JSON's punctuation.
-pub(super) fn plain(value: &Value) -> String {
-    match value {
-        Value::Null => String::new(),
-        Value::String(text) => text.clone(),
-        Value::Array(values) => values.iter().map(plain).collect::<Vec<_>>().join(", "),
-        other => other.to_string(),
-    }
 }

@@ -1,6 +1,6 @@
 //! Winds a script to any position. Going back is a replay from the latest checkpoint.
 
-use super::protocols::Playable;
+use super::playable::Playable;
 use super::run::Run;
 
 /// Work between two checkpoints.
@@ -44,6 +44,14 @@ impl<S: Playable> Tape<S> {
     pub(super) fn step(&mut self) -> Result<(), String> {
         let from = self.run.place.at;
         self.wind(|run| if run.place.stop > from { 0 } else { u64::MAX }).map(drop)
+    }
+
+    /// Ends the script at the first position that meets the condition, unless winding there takes too long.
+    pub(super) fn end_when(&mut self, condition: impl Fn(&Run<S>) -> bool) -> Result<(), String> {
+        if self.wind(|run| if condition(run) { 0 } else { u64::MAX })? {
+            self.load(self.run.played(&self.lines));
+        }
+        Ok(())
     }
 
     fn wind(&mut self, ticks_left: impl Fn(&Run<S>) -> u64) -> Result<bool, String> {

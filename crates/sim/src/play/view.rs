@@ -2,71 +2,125 @@
 
 use serde_json::{Value, json};
 
-use super::protocols::Playable;
-use super::run::Run;
-use super::story::{names, plain, sending};
+use super::goal::Rules;
+use super::playable::{Details, Playable};
+use super::protocols::LIFE;
+use super::story::sending;
 use super::tape::Tape;
+use super::timers;
+use super::verdict::alerts;
+use super::words::{names, plain};
 use crate::script::Nodes;
 use crate::trace::Flight;
 
 /// The page shows the newest entries of each log, and the oldest messages.
 const MAX_ENTRIES: usize = 30;
 const MAX_MESSAGES: usize = 150;
+const MAX_REQUESTS: usize = 2;
 /// The button "Delay" adds this many latencies.
 const DELAY: u32 = 4;
 
-pub(super) fn view<S: Playable>(Tape { lines, run, .. }: &Tape<S>) -> Value {
+/// `rules` is `None` outside of the course.
+pub(super) fn view<S: Playable>(Tape { lines, run, .. }: &Tape<S>, rules: Option<Rules>) -> Value {
     let (nodes, story) = (run.script.nodes(), &run.story);
+    let is_course = rules.is_some();
+    let rules = rules.unwrap_or(Rules { buttons: S::BUTTONS, goal: None });
     let all = nodes.numbers();
-    let described: Vec<_> = all.iter().map(|number| node(nodes, *number)).collect();
+    let timers = timers::shares(nodes, run.next_timeout(lines));
+    let described: Vec<_> = all.iter().map(|id| node(nodes, *id, timers.get(id).copied(), rules)).collect();
     let pairs = all.iter().flat_map(|a| all.iter().filter(move |b| a < *b).map(move |b| (*a, *b)));
-    let messages = nodes.flights().take(MAX_MESSAGES).map(|(flight, share)| message(nodes, &flight, share));
-    json!({
+    let is_cut = pairs.clone().any(|(a, b)| nodes.is_cut(a, b) || nodes.is_cut(b, a));
+    // Signs of life would bury the messages that the course explains.
+    let is_shown = |flight: &Flight| !is_course || S::phrase(nodes, flight).sign != LIFE;
+    let messages = nodes
+        .flights()
+        .filter(|(flight, _)| is_shown(flight))
+        .take(MAX_MESSAGES)
+        .map(|(flight, share)| message(nodes, &flight, share, rules));
+    let requests = Vec::from_iter(story.clients.0.iter().rev().take(MAX_REQUESTS).rev());
+    let mut view = json!({
         "script": lines.join("\n"), "line": run.place.line, "at": run.place.at, "beginning": run.place.beginning,
         "is_at_end": run.is_at_end(lines), "is_violated": run.violation.is_some(), "flows": run.flow(lines).is_some(),
+        "is_solved": rules.goal.is_some_and(|goal| goal.is_reached(run)),
         "time_ms": nodes.time_ms(), "pace_ms": S::PACE, "trace_hash": nodes.hash(),
-        "alerts": alerts(run, &described), "nodes": described,
-        "links": Value::from_iter(pairs.map(|(a, b)| link(nodes, a, b))),
+        "alerts": alerts(run, &described), "nodes": described, "expired": run.expired,
+        "client": (!S::REQUESTS.is_empty()).then_some(requests),
+        "links": Value::from_iter(pairs.map(|(a, b)| link(nodes, a, b, rules))),
+        "repairs": buttons(rules, 0, [(("Heal network", "heal"), is_cut)]),
         "messages": Value::from_iter(messages),
-        "lost": Value::from_iter(story.lost.iter().map(|lost| json!({ "id": lost.id, "from": lost.from, "to": lost.to }))),
+        "lost": Value::from_iter(story.lost.iter().filter(|lost| is_shown(lost)).map(|lost| json!({ "id": lost.id, "from": lost.from, "to": lost.to }))),
         "news": story.news, "step": story.step, "history": story.history,
+    });
+    S::decorate(&story.notes, nodes, &mut view);
+    view
+}
+
+fn is_offered(rules: Rules, line: &str) -> bool {
+    rules.buttons.split(' ').any(|command| line.split(' ').next() == Some(command))
+}
+
+/// Each of `all` is a label and a line, in which `N` stands for `id`, and whether the line is possible at present.
+fn buttons<'a>(rules: Rules, id: u64, all: impl IntoIterator<Item = ((&'a str, &'a str), bool)>) -> Value {
+    let offered = all.into_iter().filter(|((_, line), _)| is_offered(rules, line));
+    offered
+        .map(|((label, line), is_possible)| json!({ "label": label, "lines": is_possible.then(|| line.replace('N', &id.to_string())) }))
+        .collect()
+}
+
+fn node<S: Playable>(nodes: &Nodes<S>, id: usize, timer: Option<f64>, rules: Rules) -> Value {
+    let (state, node) = (Value::from(S::state(nodes, id)), nodes.node(id));
+    let (is_up, is_paused) = (node.up.is_some(), nodes.is_paused(id));
+    let fire = format!("fire N {}", S::TIMER.unwrap_or_default().0);
+    let faults = [
+        (if is_up { ("Crash", "crash N") } else { ("Restart", "restart N") }, true),
+        (if is_paused { ("Resume", "resume N") } else { ("Pause node", "pause N") }, is_up),
+        (("Cut off", "isolate N"), true),
+        (if node.held { ("Sync disk", "sync N") } else { ("Stall disk", "hold-disk N") }, true),
+        (("Erase disk", "wipe N"), true),
+        (("Time out", &*fire), timer.is_some() && !is_paused),
+    ];
+    let mut role = if is_paused { "paused".to_owned() } else { plain(&state["state"]) };
+    let mut details = Details::new();
+    let mut badge = None;
+    if let Some(tally) = nodes.machine(id).and_then(S::tally) {
+        let ballot = if tally.is_pre_vote { "pre-votes" } else { "votes" };
+        if tally.is_pre_vote && !is_paused {
+            role = "pre-vote".to_owned();
+        }
+        badge = Some(format!("{} of {} {ballot}", tally.voters.len(), S::voters(nodes, id)));
+        details.push((ballot.to_owned(), names(tally.voters.into_iter().map(S::number))));
+    }
+    details.extend(S::node_details(nodes, id));
+    let is_alone = nodes.numbers().len() == 1;
+    let labels = if is_alone {
+        json!([if is_up { "server" } else { "down" }])
+    } else {
+        json!([role, format!("term {}", state["term"])])
+    };
+    json!({
+        "id": id, "state": role, "term": state["term"], "labels": labels, "badge": badge, "timer": timer, "details": details,
+        "facts": facts(&state, node.held), "log": log(nodes, id, state["applied"].as_u64()), "faults": buttons(rules, id as u64, faults),
+        "requests": buttons(rules, id as u64, S::REQUESTS.iter().map(|request| (*request, is_up && !is_paused))),
     })
 }
 
-fn node<S: Playable>(nodes: &Nodes<S>, id: usize) -> Value {
-    let (state, node) = (Value::from(S::state(nodes, id)), nodes.node(id));
-    let (name, full) = S::TIMER;
-    let deadline = nodes.up(id).zip(S::alarm(name)).and_then(|(up, alarm)| up.host.deadline(alarm.timer));
-    let timer = deadline.map(|deadline| deadline.since(node.now).div_duration_f64(full).min(1.0));
-    let (is_up, is_paused) = (node.up.is_some(), nodes.is_paused(id));
-    let button = |(label, line): (&str, &str), is_possible: bool| json!({ "label": label, "lines": is_possible.then(|| line.replace('N', &id.to_string())) });
-    let faults = [
-        button(if is_up { ("Crash", "crash N") } else { ("Restart", "restart N") }, true),
-        button(if is_paused { ("Resume", "resume N") } else { ("Pause node", "pause N") }, is_up),
-        button(("Cut off", "isolate N"), true),
-        button(if node.held { ("Sync disk", "sync N") } else { ("Stall disk", "hold-disk N") }, true),
-        button(("Time out", &format!("fire N {name}")), timer.is_some() && !is_paused),
-    ];
-    let facts = [
-        ("leader", "leader n"),
-        ("voted_for", "voted for n"),
-        ("promised", "voted for n"),
+/// Returns the words beside a node's log.
+fn facts(state: &Value, is_held: bool) -> Vec<String> {
+    let all = [
+        ("rejected", "rolled back: "),
         ("data", "applied: "),
         ("store", "data: "),
-        ("rejected", "rolled back: "),
+        ("voted_for", "voted for n"),
+        ("promised", "voted for n"),
+        ("leader", "follows n"),
     ];
-    let facts =
-        facts.into_iter().map(|(field, words)| (words, plain(&state[field]))).filter(|(_, value)| !value.is_empty());
-    let facts = node
-        .held
+    let shown = all.into_iter().filter(|(field, _)| *field != "leader" || state["leader"] != state["id"]);
+    let known = shown.map(|(field, words)| (words, plain(&state[field]))).filter(|(_, value)| !value.is_empty());
+    is_held
         .then(|| "disk stalled".to_owned())
         .into_iter()
-        .chain(facts.map(|(words, value)| words.to_owned() + &value));
-    json!({
-        "id": id, "state": if is_paused { json!("paused") } else { state["state"].clone() }, "term": state["term"], "timer": timer,
-        "facts": Value::from_iter(facts), "log": log(nodes, id, state["applied"].as_u64()), "faults": faults,
-        "requests": Value::from_iter(S::REQUESTS.iter().map(|request| button(*request, is_up && !is_paused))),
-    })
+        .chain(known.map(|(words, value)| words.to_owned() + &value))
+        .collect()
 }
 
 fn log<S: Playable>(nodes: &Nodes<S>, id: usize, committed: Option<u64>) -> Option<Vec<Value>> {
@@ -83,40 +137,33 @@ fn log<S: Playable>(nodes: &Nodes<S>, id: usize, committed: Option<u64>) -> Opti
     Some(entries)
 }
 
-fn link<S: Playable>(nodes: &Nodes<S>, a: usize, b: usize) -> Value {
+fn link<S: Playable>(nodes: &Nodes<S>, a: usize, b: usize, rules: Rules) -> Value {
     let cuts = [nodes.is_cut(a, b), nodes.is_cut(b, a)];
     let verb = if cuts.contains(&true) { "join" } else { "cut" };
-    json!({ "from": a, "to": b, "cuts": cuts, "lines": format!("{verb} {a} {b}\n{verb} {b} {a}") })
+    json!({ "from": a, "to": b, "cuts": cuts, "lines": is_offered(rules, verb).then(|| format!("{verb} {a} {b}\n{verb} {b} {a}")) })
 }
 
-fn message<S: Playable>(nodes: &Nodes<S>, flight: &Flight, share: f64) -> Value {
+fn message<S: Playable>(nodes: &Nodes<S>, flight: &Flight, share: f64, rules: Rules) -> Value {
     let (Flight { id, from, to, label }, phrase) = (flight, S::phrase(nodes, flight));
-    let delay = (S::LATENCY * DELAY).as_millis();
+    let delay = format!("delay N {}", (S::LATENCY * DELAY).as_millis());
+    let fields = || label.facts.iter().map(|(name, value)| (name.replace('_', " "), field(value))).collect();
     json!({
         "id": id, "from": from, "to": to, "share": share, "type": label.kind, "sign": phrase.sign.0, "meaning": phrase.sign.1,
         "is_routine": phrase.is_routine, "text": sending(*from, phrase, label, [*to]),
-        "faults": [{ "label": "Drop", "lines": format!("lose {id}") }, { "label": "Delay", "lines": format!("delay {id} {delay}") }],
+        "details": S::message_details(nodes, flight).unwrap_or_else(fields),
+        "faults": buttons(rules, *id, [(("Drop", "lose N"), true), (("Delay", &*delay), true)]),
     })
 }
 
-fn alerts<S: Playable>(run: &Run<S>, nodes: &[Value]) -> Vec<Value> {
-    let alert = |title: &str, text: &str| json!({ "title": title, "text": text });
-    if let Some(violation) = &run.violation {
-        let (property, details) = violation.split_once(": ").unwrap_or(("a check", violation));
-        return vec![alert(&format!("Violated: {property}"), &format!("{details}."))];
+/// Formats a field of a message. Only entries come as a list.
+fn field(value: &Value) -> String {
+    let entry = |entry: &Value| {
+        let data = if entry["kind"] == "noop" { "empty".to_owned() } else { plain(&entry["data"]) };
+        format!("{data} (index {}, term {})", entry["index"], entry["term"])
+    };
+    match value.as_array() {
+        Some(entries) if entries.is_empty() => "none".to_owned(),
+        Some(entries) => entries.iter().map(entry).collect::<Vec<_>>().join(", "),
+        None => plain(value),
     }
-    let mut alerts = Vec::from_iter(run.unmet.iter().map(|unmet| alert("Not as the script expects", unmet)));
-    let numbered = run.script.nodes().numbers().into_iter().zip(nodes);
-    let leaders: Vec<_> = numbered.filter(|(_, node)| node["state"] == "leader").map(|(id, _)| id).collect();
-    if leaders.len() > 1 {
-        alerts.push(alert(S::TWO_LEADERS.0, &format!("{} act as leaders. {}", names(leaders), S::TWO_LEADERS.1)));
-    }
-    match &run.script.lost_writes()[..] {
-        [] => {}
-        [only] => alerts.push(alert("A lost write", &format!("{}.", only.text))),
-        all @ [first, ..] => {
-            alerts.push(alert(&format!("{} lost writes", all.len()), &format!("The first: {}.", first.text)));
-        }
-    }
-    alerts
 }

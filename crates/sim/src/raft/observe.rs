@@ -56,6 +56,8 @@ pub const MESSAGE_TYPES: &[&str] = &[
     "install_snapshot",
     "install_snapshot_reply",
     "timeout_now",
+    "forward",
+    "forward_reply",
 ];
 
 /// Returns true if `message` has the type that scripts call `name`. An append without entries also matches `heartbeat`.

@@ -6,12 +6,12 @@ use serde_json::json;
 
 use super::answer::{Answer, Unmet};
 use super::command::{split, usage};
-use super::network::Sent;
+use super::network::{Cargo, Sent};
 use super::nodes::{Nodes, Scripted};
 use super::words::{Link, Words};
 use crate::observe::{Look, facts};
 use crate::trace::{Flight, What};
-use netbelt_protocols::protocol::Time;
+use netbelt_protocols::protocol::{Protocol, Time};
 
 /// Maximum number of messages that wait for a paused node during `pass`. Older ones are lost.
 const MAX_WAITING: usize = 32;
@@ -133,6 +133,14 @@ impl<S: Scripted> Nodes<S> {
     pub(crate) fn flights(&self) -> impl Iterator<Item = (Flight, f64)> {
         let share = |sent: &Sent<_>| self.recorder.now.since(sent.at).div_duration_f64(S::LATENCY + sent.delay);
         self.network.in_flight().iter().map(move |sent| (sent.flight(), share(sent).min(1.0)))
+    }
+
+    /// Returns a machine's message that is in flight.
+    pub(crate) fn message(&self, id: u64) -> Option<&<S::Machine as Protocol>::Message> {
+        match &self.network.in_flight().iter().find(|sent| sent.id == id)?.message {
+            Cargo::Machine(message) => Some(message),
+            Cargo::Application(_) => None,
+        }
     }
 
     pub(crate) fn is_paused(&self, node: usize) -> bool {

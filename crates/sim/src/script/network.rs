@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::words::Link;
 use crate::jsonl;
-use crate::observe::Observable;
+use crate::observe::{Label, Observable};
 use crate::trace::{Flight, Loss, Trace, What};
 use netbelt_protocols::protocol::Time;
 
@@ -47,7 +47,14 @@ pub(super) struct Sent<P: Observable> {
     /// Time that the command `delay` has added to the latency.
     pub(super) delay: Duration,
     pub(super) link: Link,
-    pub(super) message: P::Message,
+    pub(super) message: Cargo<P::Message>,
+}
+
+#[derive(Clone)]
+pub(super) enum Cargo<M> {
+    Machine(M),
+    /// A message between the applications of two nodes.
+    Application(Label),
 }
 
 #[derive(Clone)]
@@ -63,7 +70,7 @@ impl<P: Observable> Network<P> {
         Self { in_flight: Vec::new(), cuts: BTreeSet::new(), last_message_id: 0 }
     }
 
-    pub(super) fn send(&mut self, link: Link, message: P::Message, recorder: &mut Recorder) {
+    pub(super) fn send(&mut self, link: Link, message: Cargo<P::Message>, recorder: &mut Recorder) {
         self.last_message_id += 1;
         let sent = Sent { id: self.last_message_id, at: recorder.now, delay: Duration::ZERO, link, message };
         recorder.record(|| What::Sent(sent.flight()));
@@ -146,6 +153,10 @@ impl<P: Observable> Network<P> {
 
 impl<P: Observable> Sent<P> {
     pub(super) fn flight(&self) -> Flight {
-        Flight { id: self.id, from: self.link.from, to: self.link.to, label: P::label(&self.message) }
+        let label = match &self.message {
+            Cargo::Machine(message) => P::label(message),
+            Cargo::Application(label) => label.clone(),
+        };
+        Flight { id: self.id, from: self.link.from, to: self.link.to, label }
     }
 }

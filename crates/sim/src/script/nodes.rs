@@ -6,9 +6,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::answer::{Answer, Late, LostWrite, Unmet};
-use super::network::{Network, Recorder, Sent};
+use super::network::{Cargo, Network, Recorder, Sent};
 use super::words::{Link, Words};
-use crate::observe::{Facts, Look, Observable, changed, object};
+use crate::observe::{Facts, Label, Look, Observable, changed, object};
 use crate::trace::{Keep, Loss, Trace, What};
 use netbelt_protocols::host::{Host, Output};
 use netbelt_protocols::protocol::{Input, Protocol, Time};
@@ -134,6 +134,16 @@ pub trait Scripted: Default {
     ) -> Result<(), String> {
         Ok(())
     }
+
+    /// Called when a running node has no more work. Its application can then act on the other nodes.
+    #[doc(hidden)]
+    fn on_idle(_nodes: &mut Nodes<Self>, _node: usize) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Handles a message from the application of another node.
+    #[doc(hidden)]
+    fn on_application_message(_application: &mut Self::Application, _from: usize, _message: &Label) {}
 
     fn on_crashed(&mut self, _node: usize) {}
 
@@ -398,7 +408,8 @@ impl<S: Scripted> Nodes<S> {
             for output in outputs {
                 match output {
                     Output::Send { to, message } => {
-                        self.network.send(Link { from: node, to: S::number(to) }, message, &mut self.recorder);
+                        let link = Link { from: node, to: S::number(to) };
+                        self.network.send(link, Cargo::Machine(message), &mut self.recorder);
                     }
                     Output::Emit(event) => {
                         let Some(up) = self.nodes.get_mut(&node).and_then(|node| node.up.as_mut()) else { break };
@@ -407,7 +418,13 @@ impl<S: Scripted> Nodes<S> {
                 }
             }
         }
-        self.record_changes(node)
+        self.record_changes(node)?;
+        if self.paused.contains(&node) { Ok(()) } else { S::on_idle(self, node) }
+    }
+
+    /// Sends a message to the application of another node.
+    pub(crate) fn send(&mut self, link: Link, message: Label) {
+        self.network.send(link, Cargo::Application(message), &mut self.recorder);
     }
 
     /// Checks a node's state and records any changes in the trace. Does nothing while the node has pending disk writes.
@@ -429,9 +446,8 @@ impl<S: Scripted> Nodes<S> {
     /// Delivers up to `max` messages, oldest first, and returns how many it delivered. `link` and `kind` are optional filters.
     pub fn deliver(&mut self, link: Option<Link>, kind: Option<&str>, max: usize) -> Result<usize, String> {
         for delivered in 0..max {
-            let is_meant = |sent: &Sent<S::Machine>| {
-                !self.paused.contains(&sent.link.to) && kind.is_none_or(|kind| S::is_called(&sent.message, kind))
-            };
+            let is_meant =
+                |sent: &Sent<S::Machine>| !self.paused.contains(&sent.link.to) && is_of_kind::<S>(sent, kind);
             let Some(sent) = self.network.take(link, is_meant) else { return Ok(delivered) };
             self.arrive(sent)?;
         }
@@ -447,7 +463,17 @@ impl<S: Scripted> Nodes<S> {
             self.recorder.record(|| What::Lost(sent.flight(), Loss::Down));
         } else {
             self.recorder.record(|| What::Delivered(sent.flight()));
-            self.step(to, Input::Received { from: S::peer(from), message: sent.message })?;
+            match sent.message {
+                Cargo::Machine(message) => self.step(to, Input::Received { from: S::peer(from), message })?,
+                Cargo::Application(label) => {
+                    S::on_application_message(
+                        &mut self.up_mut(to).expect("the node has a machine").application,
+                        from,
+                        &label,
+                    );
+                    self.settle(to)?;
+                }
+            }
         }
         Ok(())
     }
@@ -543,6 +569,14 @@ impl<S: Scripted> Nodes<S> {
         let unmet: Vec<_> = unmet.collect();
         if unmet.is_empty() { Answer::Done } else { Answer::Unmet(unmet) }
     }
+}
+
+/// Returns true if the message is of the type `kind`, or if no type is given.
+pub(super) fn is_of_kind<S: Scripted>(sent: &Sent<S::Machine>, kind: Option<&str>) -> bool {
+    kind.is_none_or(|kind| match &sent.message {
+        Cargo::Machine(message) => S::is_called(message, kind),
+        Cargo::Application(label) => label.kind == kind,
+    })
 }
 
 /// Formats a value for `expect`: a list is comma-separated, and null is `none`.

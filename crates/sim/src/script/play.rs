@@ -4,7 +4,7 @@ use super::answer::{Answer, Late, LostWrite, Refusal, Violation};
 use super::command::Command;
 use super::live::Live;
 use super::network::Sent;
-use super::nodes::{Nodes, Scripted};
+use super::nodes::{Nodes, Scripted, is_of_kind};
 use crate::scenario::catch_panic;
 use crate::trace::{Keep, Moment, What};
 use netbelt_protocols::protocol::Protocol;
@@ -99,9 +99,7 @@ impl<S: Scripted> Script<S> {
             return Ok(Answer::not_now(format!("node {node} is paused")));
         }
         let Nodes { network, recorder, .. } = &mut self.nodes;
-        let is_meant = |kind: Option<&'static str>| {
-            move |sent: &Sent<S::Machine>| kind.is_none_or(|kind| S::is_called(&sent.message, kind))
-        };
+        let is_meant = |kind: Option<&'static str>| move |sent: &Sent<S::Machine>| is_of_kind::<S>(sent, kind);
         let moved = |count| Ok(Answer::Moved(count));
         match *command {
             Command::Nodes { count, ref settings } => {

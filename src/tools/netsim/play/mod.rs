@@ -1,6 +1,10 @@
 //! `netsim play`: serves the page, and runs the simulator for it.
 
+use std::fs;
 use std::path::PathBuf;
+
+use netbelt_os::machine::own_executable;
+use serde_json::json;
 
 use crate::command::{Failure, Output, args, ready, signals};
 use crate::sim::play::Player;
@@ -9,17 +13,23 @@ use crate::tools::node::Listen;
 use netbelt_node::http::page::serve_interactive;
 
 const NAME: &str = "netsim";
+/// The route of the HTML file with the known bugs, which run in the browser alone.
+const BUGS_PAGE: &str = "/bugs.html";
+/// The places of that file, from the parent of the executable's directory: in an installation, and in `target`.
+const BUGS_FILES: [&str; 2] = ["share/netbelt/netsim-play.html", "netsim-play.html"];
 const FILES: &[(&str, &str)] = &[
     ("page.css", include_str!("page.css")),
     ("engine.js", include_str!("engine.js")),
     ("ring.js", include_str!("ring.js")),
     ("panels.js", include_str!("panels.js")),
+    ("course.js", include_str!("course.js")),
     ("page.js", include_str!("page.js")),
 ];
 
-/// Play with Raft, the bully election and replica-node in a browser
+/// Learn replication, elections, Raft and the DHT in a browser
 ///
-/// The page has lessons, and lets you crash nodes, cut links and drop messages. It saves what you have played as a script for netsim.
+/// The page has a course and lessons, and lets you crash nodes, cut links and drop messages. It saves
+/// what you have played as a script for netsim.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
     netsim play                          # open http://127.0.0.1:7080\n  \
@@ -43,9 +53,31 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
         )))
     };
     let (listener, addr) = place.start(refuse).await?;
-    let page = assemble(include_str!("page.html"), FILES);
-    let (policy, mut player) = (content_security_policy(&page), Player::default());
-    serve_interactive(listener, page, policy, move |request| player.answer(request), stop.clone());
+    let executable = own_executable().and_then(fs::canonicalize).ok();
+    let files =
+        executable.and_then(|path| path.ancestors().nth(2).map(|prefix| BUGS_FILES.map(|file| prefix.join(file))));
+    // The file can be built while the server runs.
+    let find_bugs = move || files.iter().flatten().find(|file| file.is_file()).cloned();
+    let (mut player, find) = (Player::default(), find_bugs.clone());
+    let answer = move |request: &[u8]| {
+        let mut answer = player.answer(request);
+        if answer["has_bugs"] == false {
+            answer["bugs_page"] = json!(find().map(|_| BUGS_PAGE));
+        }
+        answer
+    };
+    let pages = move |path: &str| {
+        let html = match path {
+            "/" => assemble(include_str!("page.html"), FILES),
+            BUGS_PAGE => fs::read_to_string(find_bugs()?)
+                .inspect_err(|error| tracing::warn!("cannot read the page with the bugs: {error}"))
+                .ok()?,
+            _ => return None,
+        };
+        let policy = content_security_policy(&html, if path == BUGS_PAGE { " 'wasm-unsafe-eval'" } else { "" });
+        Some((html, policy))
+    };
+    serve_interactive(listener, pages, answer, stop.clone());
     ready::announce(output, NAME, None::<&str>, addr, ready_file)?;
     tracing::info!("open http://{addr} in a browser");
     stop.cancelled().await;

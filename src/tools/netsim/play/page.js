@@ -1,9 +1,12 @@
 // Turns clicks and the passing of time into requests. The simulator decides everything else.
 const END = 2 ** 52, STEP_MS = 2200, MAX_FRAME_MS = 100, MAX_FILE_BYTES = 1 << 20;
-const PROTOCOLS = new Map([['raft', 'Raft'], ['bully', 'Bully'], ['replica', 'replica-node']]);
+const PROTOCOLS = new Map([['raft', 'Raft'], ['bully', 'Bully'], ['replica', 'replica-node'], ['dht', 'DHT']]);
+const BUILD_BUGS = 'To get the bugs, run scripts/play.sh in a checkout';
 const [tab] = crypto.getRandomValues(new Uint32Array(1));
 let catalogue, scene, setup, view;
 let end = 1; // the last position of the script
+let pace = 0; // simulated milliseconds in a real second, in the course
+let waitUntil = Infinity; // the simulated time at which Wait ends
 let lessonScript = null; // differs from the view's script once the user has interfered
 let choice = {}; // the id of the selected `node`, and of the selected `message`
 let signs = new Map(); // the signs that have appeared on messages, with their meanings
@@ -13,36 +16,46 @@ let queue = Promise.resolve(), pending = 0, interruptions = 0;
 const isLessonOver = () => view.is_at_end && view.script === lessonScript;
 const isFlowing = () => isPlaying && (view.flows || view.is_at_end);
 const protocolOf = name => name.split(/[-.]/)[0];
-const menuOf = ({ bug, conclusion }) => !conclusion ? 'free' : bug ? 'rules' : 'lessons';
+const speed = () => scene.chapter ? 1 : Number($('speed').value);
+const menuOf = ({ bug, chapter, conclusion }) => chapter ? 'chapters' : !conclusion ? 'free' : bug ? 'rules' : 'lessons';
 
 function draw(flightMs = 0) {
+  const picked = view.messages.find(({ id, sign }) => id === choice.message || sign === choice.sign && !isPlaying)
+    ?? view.nodes.find(({ id }) => id === choice.node);
   const leaders = view.nodes.filter(node => node.state === 'leader').sort((one, other) => other.term - one.term);
-  const chosen = view.messages.find(({ id }) => id === choice.message) ?? view.nodes.find(({ id }) => id === choice.node)
-    ?? leaders[0] ?? view.nodes[0];
+  const isWatching = view.script === lessonScript || view.is_violated || view.is_solved;
+  const chosen = picked ?? (isWatching ? null : leaders[0] ?? view.nodes.find(node => node.state !== 'down') ?? view.nodes[0]);
+  const conclusion = isLessonOver() && !view.is_violated && scene.conclusion;
   view.messages.forEach(({ sign, meaning }) => signs.set(sign, meaning));
-  drawRing(view, chosen, { isFlowing: isFlowing(), flightMs });
-  drawLegend(signs);
-  drawActions(view, chosen);
-  drawLogs(view.nodes);
-  drawStory(view, isFlowing(), isLessonOver() && !view.is_violated && scene.conclusion);
+  if (scene.chapter) drawCourse();
+  drawLegend(view, signs);
+  drawActions(view, chosen, picked && !(scene.task && view.key));
+  drawState(view);
+  drawStory(view, scene.chapter ? recentNews() : isFlowing() || !view.step.length && !conclusion ? view.news : view.step, conclusion);
+  $('sentence').classList.toggle('steady', isFlowing());
+  drawRing(view, chosen, { isFlowing: isFlowing(), flightMs }); // last, because the texts decide its size
   drawScript(view);
   show('play', isPlaying ? 'Pause' : 'Play');
   show('clock', seconds(view.time_ms));
-  set($('back'), { 'aria-disabled': view.at <= 1 });
+  set($('back'), { 'aria-disabled': view.at <= Math.max(view.beginning, 1) });
   ['play', 'forward'].forEach(id => set($(id), { 'aria-disabled': view.is_violated }));
-  if (pending <= 1) Object.assign($('slider'), { max: end, value: view.at });
+  if (pending <= 1) Object.assign($('slider'), { min: Math.max(view.beginning, 1), max: end, value: view.at });
 }
 
 function drawScene() {
   const prefix = scene.conclusion ? `${PROTOCOLS.get(setup.protocol)}: ` : '';
   show('title', prefix + scene.title);
   show('introduction', scene.introduction);
-  for (const menu of ['free', 'lessons', 'rules']) $(menu).value = menu === menuOf(scene) ? scene.name ?? '' : '';
+  $('title').className = '';
+  $('real').hidden = true;
+  $('course').hidden = !scene.chapter;
+  $('transport').hidden = $('command').hidden = !!scene.chapter;
+  for (const menu of document.querySelectorAll('nav select')) menu.value = menu.id === menuOf(scene) ? scene.name ?? '' : '';
   const bug = scene.bug ?? setup.bug;
   $('bug').hidden = !bug;
   $('explore').hidden = !setup.bug || !scene.conclusion;
-  Object.assign($('broken'), { checked: !!setup.bug, disabled: !catalogue.has_bugs });
-  show('bug-name', catalogue.has_bugs ? `Run with the bug ${bug}` : 'The rule holds here. Only the HTML file of a release contains the bug.');
+  Object.assign($('broken'), { checked: !!setup.bug, hidden: !catalogue.has_bugs, disabled: !catalogue.has_bugs });
+  show('bug-name', catalogue.has_bugs ? 'Break the rule' : `The rule holds here. ${BUILD_BUGS}, and reload.`);
 }
 
 // Runs tasks one after the other. A failed task leaves the view as it was.
@@ -69,11 +82,13 @@ async function ask(play) {
 }
 
 async function act(action, at = view.at) {
-  view = await ask({ setup, script: view.script, at, action });
+  const next = await ask({ setup, script: view.script, at, action }), haste = Math.max(speed(), pending);
+  if ((action === 'forward' || action.lines) && !reducedMotion.matches) await runOut(next.expired, RUN_OUT_MS / haste);
+  if (next.is_violated || next.is_solved) choice = {};
+  view = next;
   if (view.is_at_end) end = view.at;
-  if (view.is_violated || isLessonOver()) isPlaying = false;
-  draw(action === 'forward' ? FLIGHT_MS / Math.max($('speed').value, 1) : 0);
-  if (view.is_violated) $('alerts').scrollIntoView({ block: 'center' });
+  if (view.is_violated || view.is_solved || isLessonOver() || view.time_ms >= waitUntil) isPlaying = false;
+  draw(action === 'forward' ? FLIGHT_MS / haste : 0);
 }
 
 // Queues a task of the user, which dismisses the last error and link.
@@ -87,25 +102,35 @@ function request(task) {
 
 function move(action, position = () => view.at) {
   isPlaying = false;
-  request(() => act(action, position()));
+  request(() => act(action === 'back' && view.at <= view.beginning ? 'show' : action, position()));
 }
 
-// Plays the whole script first, to find its mistakes and its length. A lesson then returns to its beginning.
+// Plays the whole script first, to find its mistakes and its length. A lesson or a moving step then returns to its beginning.
 async function load(next, bug) {
-  const play = { setup: { tab, protocol: next.protocol ?? protocolOf(next.name), bug }, script: next.script, action: 'show' };
+  const protocol = next.protocol ?? protocolOf(next.name), isStep = next.chapter && !next.task;
+  const play = { setup: { tab, protocol, bug, scene: next.name }, script: next.script, action: 'show' };
   const last = await ask({ ...play, at: END });
-  view = next.conclusion ? await ask({ ...play, at: last.beginning }) : last;
-  [scene, setup, end, choice, signs, unspentMs] = [next, play.setup, last.at, {}, new Map(), 0];
-  lessonScript = next.conclusion ? view.script : null;
-  isPlaying = !!next.name && !next.conclusion && !reducedMotion.matches;
+  view = next.conclusion || isStep && !reducedMotion.matches ? await ask({ ...play, at: last.beginning }) : last;
+  [scene, setup, end, choice, signs, unspentMs] = [next, play.setup, last.at, { ...next.focus }, new Map(), 0];
+  lessonScript = next.conclusion || isStep ? view.script : null;
+  isPlaying = next.chapter ? !view.is_at_end : !!next.name && !next.conclusion && !reducedMotion.matches;
+  pace = next.chapter ? (next.task?.wait_ms ?? last.time_ms - view.time_ms) / LONGEST_SECONDS : 0;
+  waitUntil = Infinity;
+  showsHint = false;
   drawScene();
   draw();
 }
 
 function loadScene(name, bug) {
-  const next = catalogue.scenes.find(one => one.name === name);
+  const next = [...catalogue.course, ...catalogue.scenes].find(one => one.name === name);
   if (!next) throw new Error('This link is damaged: it names no lesson.');
+  if (next.bug && catalogue.bugs_page) return location.replace(`${catalogue.bugs_page}#${name}`);
   return load(next, bug ?? (catalogue.has_bugs ? next.bug : null));
+}
+
+function goTo(name) {
+  history.replaceState(null, '', `#${name}`);
+  return loadScene(name);
 }
 
 // The first line of a saved script names its protocol and its bug.
@@ -117,7 +142,7 @@ function loadScript(script, title) {
 
 function loadLink() {
   const [, encoded] = location.hash.match(/^#run=(.*)/) ?? [];
-  if (encoded === undefined) return loadScene(location.hash.slice(1) || 'raft');
+  if (encoded === undefined) return loadScene(location.hash.slice(1) || catalogue.course[0].name);
   let script = '';
   try {
     script = new TextDecoder('utf-8', { fatal: true }).decode(fromBase64(encoded));
@@ -147,20 +172,20 @@ function activate(target) {
     addLines(lines);
   }
   if (node) choice = { node: Number(node) };
-  if (message) [choice.message, isPlaying] = [Number(message), false];
+  if (message) [choice, isPlaying] = [{ node: choice.node, message: Number(message) }, false];
   if (node || message) draw();
 }
 
 function onFrame(now) {
   requestAnimationFrame(onFrame);
   if (pending) return;
-  unspentMs += isPlaying ? Math.min(now - lastFrame, MAX_FRAME_MS) * $('speed').value : 0;
+  unspentMs += isPlaying ? Math.min(now - lastFrame, MAX_FRAME_MS) * speed() : 0;
   lastFrame = now;
   if (isFlowing()) {
-    const pass = Math.floor(unspentMs * view.pace_ms / 1000);
-    unspentMs -= pass * 1000 / view.pace_ms;
+    const rate = Math.max(view.pace_ms, pace) / 1000, pass = Math.min(Math.floor(unspentMs * rate), waitUntil - view.time_ms);
+    unspentMs -= pass / rate;
     if (pass > 0) enqueue(() => act({ pass }));
-  } else if (isPlaying && unspentMs >= (view.script === lessonScript ? STEP_MS : 2 * FLIGHT_MS)) {
+  } else if (isPlaying && unspentMs >= (scene.chapter ? COURSE_STEP_MS : view.script === lessonScript ? STEP_MS : 2 * FLIGHT_MS)) {
     unspentMs = 0;
     enqueue(() => act('forward'));
   }
@@ -169,8 +194,12 @@ function onFrame(now) {
 function onKey(event) {
   const { key, target } = event;
   if (key === 'Escape') interruptions++;
-  if (event.altKey || event.ctrlKey || event.metaKey || target.matches('input, select, pre, ul, #scroller')) return;
-  const button = { ArrowLeft: 'back', ArrowRight: 'forward', Home: 'restart', ' ': !target.matches('button') && 'play' }[key];
+  if (event.altKey || event.ctrlKey || event.metaKey) return;
+  // A menu keeps the focus after a choice, and would take these arrows for the next choice.
+  if (target.matches('select, #broken') && (key === 'ArrowLeft' || key === 'ArrowRight')) target.blur();
+  else if (target.matches('input, select, pre, ul, #scroller')) return;
+  const buttons = scene.chapter ? ['previous', 'next', 'again'] : ['back', 'forward', 'restart', !target.matches('button') && 'play'];
+  const button = buttons[['ArrowLeft', 'ArrowRight', 'Home', ' '].indexOf(key)];
   if (target.matches('g') && (key === 'Enter' || key === ' ')) activate(target);
   else if (button) $(button).click();
   else return;
@@ -179,6 +208,7 @@ function onKey(event) {
 
 function connectControls() {
   document.onkeydown = onKey;
+  onresize = () => draw();
   // The second click of a double click would hit the button that has replaced the first.
   document.onclick = ({ target, detail }) => {
     if (detail < 2 || !target.closest('#faults')) activate(target);
@@ -192,7 +222,7 @@ function connectControls() {
   });
   $('forward').onclick = () => move('forward');
   $('back').onclick = () => move('back');
-  $('restart').onclick = () => scene.conclusion ? switchTo(() => load(scene, setup.bug)) : move('show', () => 1);
+  $('restart').onclick = () => scene.conclusion ? switchTo(() => load(scene, setup.bug)) : move('show', () => view.beginning);
   $('slider').oninput = () => {
     const at = Number($('slider').value), own = ++interruptions;
     move('show', () => own === interruptions ? at : view.at);
@@ -207,11 +237,9 @@ function connectScenes() {
     const menu = $(menuOf(one)), label = PROTOCOLS.get(protocolOf(one.name));
     if (menu.lastChild.label !== label) menu.append(element('optgroup', { label }));
     menu.lastChild.append(element('option', { value: one.name }, one.title));
-    menu.onchange = ({ target: { value } }) => {
-      history.replaceState(null, '', `#${value}`);
-      switchTo(() => loadScene(value));
-    };
   }
+  if (!catalogue.has_bugs && !catalogue.bugs_page) $('rules').firstChild.after(element('option', { disabled: '' }, BUILD_BUGS));
+  for (const menu of document.querySelectorAll('nav select')) menu.onchange = ({ target: { value } }) => switchTo(() => goTo(value));
   onhashchange = () => switchTo(loadLink);
   $('broken').onchange = ({ target: { checked } }) => switchTo(() => {
     const bug = scene.bug ?? setup.bug, script = scene.script.replace(/^hash .*\n/m, '');
@@ -241,7 +269,8 @@ function connectFiles() {
 
 enqueue(async () => {
   catalogue = await call('catalogue');
-  await loadScene('raft');
+  connectCourse();
+  await loadScene(catalogue.course[0].name);
   [connectControls, connectScenes, connectFiles].forEach(connect => connect());
   requestAnimationFrame(onFrame);
   if (location.hash) await loadLink();

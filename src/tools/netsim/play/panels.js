@@ -11,31 +11,53 @@ function drawButtons(id, buttons, isOver) {
   });
 }
 
-function drawActions(view, chosen) {
-  show('chosen', chosen.text ?? `n${chosen.id}, ${chosen.state}`);
-  drawButtons('faults', chosen.faults, view.is_violated);
-  drawButtons('requests', chosen.requests ?? [], view.is_violated);
-  $('client').hidden = !chosen.requests?.length;
-  set($('heal'), { 'data-lines': 'heal', 'aria-disabled': view.is_violated || !view.links.some(link => link.cuts.includes(true)) });
+// Shows the buttons of the chosen node or message, and its fields if the user or the course has picked it.
+function drawActions(view, chosen, isPicked) {
+  const isOver = view.is_violated || view.is_solved;
+  $('actions').hidden = !chosen;
+  if (!chosen) return;
+  show('chosen', chosen.sign ? `${chosen.type}, n${chosen.from} → n${chosen.to}` : `n${chosen.id}`);
+  drawButtons('faults', chosen.faults, isOver);
+  drawButtons('repairs', view.repairs, isOver);
+  drawButtons('requests', chosen.requests ?? [], isOver);
+  $('value').hidden = !chosen.requests?.length;
+  const details = isPicked ? chosen.details : [];
+  show('details', ...details.map(([name, value]) => element('div', {}, element('dt', {}, `${name}: `), element('dd', {}, value))));
 }
 
-function entryCell(entry) {
-  if (!entry) return element('td', {});
+function entryCell(entry, mark) {
+  if (!entry) return element('td', { class: mark });
   const title = `${entry.data ?? 'empty entry'}, term ${entry.term}, ${entry.status}`;
-  return element('td', { class: `entry ${entry.status} term${entry.term % 4}`, title },
+  return element('td', { class: `entry ${entry.status} term${entry.term % 4} ${mark}`, title },
     entry.kind === 'noop' ? '–' : shortened(entry.data, 9), element('small', {}, `t${entry.term}`));
 }
 
-function drawLogs(nodes) {
-  const all = new Set(nodes.flatMap(node => node.log ?? []).map(entry => entry.index));
+function drawLogs({ nodes, alerts }) {
+  const marked = alerts.flatMap(alert => alert.entries), mark = index => marked.includes(index) ? 'marked' : '';
+  const all = new Set([...marked, ...nodes.flatMap(node => node.log ?? []).map(entry => entry.index)]);
   const indexes = [...all].sort((one, other) => one - other).slice(-SHOWN_INDEXES), last = () => $('logs').firstChild?.lastChild;
-  const row = node => element('tr', {}, element('th', { scope: 'row', class: node.state }, `${SYMBOLS.get(node.state)} n${node.id}`),
-    ...indexes.map(index => entryCell(node.log.find(entry => entry.index === index))),
+  const row = node => element('tr', {}, element('th', { scope: 'row', class: node.state }, `${SYMBOLS.get(node.state) ?? '◇'} n${node.id}`),
+    ...indexes.map(index => entryCell(node.log.find(entry => entry.index === index), mark(index))),
     element('td', { class: 'facts' }, node.facts.map(fact => shortened(fact, 40)).join('; ')));
-  const before = last()?.textContent;
-  show('logs', element('tr', {}, element('td', {}), ...indexes.map(index => element('th', { scope: 'col' }, index))), ...nodes.map(row));
-  if (last().textContent !== before) $('scroller').scrollLeft = last().offsetLeft + last().offsetWidth - $('scroller').clientWidth;
-  $('entries').hidden = !nodes[0].log;
+  const before = last()?.textContent, heads = indexes.map(index => element('th', { scope: 'col', class: mark(index) }, index));
+  show('logs', element('tr', {}, element('td', {}), ...heads), ...nodes.map(row));
+  const wanted = $('logs').querySelector('.marked') ?? (last().textContent !== before && last());
+  if (wanted) $('scroller').scrollLeft = wanted.offsetLeft + wanted.offsetWidth - $('scroller').clientWidth;
+}
+
+// Lists the ids of a DHT, and marks the leading bits that each shares with the key.
+function drawIds({ name, bits, closest }) {
+  const row = ({ id, state, bits, shared, distance }) => element('li', { class: state }, `n${id}`.padEnd(4),
+    element('mark', {}, bits.slice(0, shared)), `${bits.slice(shared)} d ${`${distance}`.padStart(3)}${state === 'holder' ? ' ●' : ''}`);
+  const key = element('li', { class: 'key' }, 'key ', element('mark', {}, bits), ` “${shortened(name, 12)}”; 8 of 160 bits`);
+  show('ids', key, ...closest.map(row));
+}
+
+function drawState(view) {
+  show(view.key ? 'logs' : 'ids');
+  if (view.key) drawIds(view.key);
+  else drawLogs(view);
+  $('entries').hidden = !view.nodes.some(node => node.log?.length);
 }
 
 // Joins sentences, and merges those that differ only in their node.
@@ -45,9 +67,10 @@ function paragraph(sentences) {
   return [...groups].map(([rest, group]) => group.length > 1 ? `Each of ${subjects(group)} ${rest}` : group[0]).join(' ');
 }
 
-function drawStory(view, isFlowing, conclusion) {
+function drawStory(view, sentences, conclusion) {
   const card = (kind, title, text) => element('p', { class: `card ${kind}` }, element('strong', {}, `${title}. `), text);
-  show('sentence', paragraph(isFlowing ? view.news : view.step));
+  show('sentence', paragraph(sentences));
+  $('sentence').hidden = !sentences.length;
   show('alerts', ...view.alerts.map(({ title, text }) => card('alert', `▲ ${title}`, text)),
     ...conclusion ? [card('conclusion', 'End of the lesson', conclusion)] : []);
   show('history', ...view.history.map(([ms, text]) => element('li', {}, element('time', {}, seconds(ms)), element('span', {}, text))));
@@ -59,7 +82,9 @@ function drawScript({ script, line, trace_hash }) {
   show('hash', trace_hash);
 }
 
-function drawLegend(signs) {
-  const all = [['◔', 'election timer'], ['✕', 'lost message'], ...signs];
+function drawLegend({ key, nodes, lost, links }, signs) {
+  if (lost.length) signs.set('✕', 'lost message');
+  if (links.some(link => link.cuts.includes(true))) signs.set('//', 'cut');
+  const all = [...key ? [['d', 'distance to the key'], ['●', 'has the value']] : nodes[1] ? [['◔', 'timer']] : [], ...signs];
   show('legend', ...all.map(([sign, meaning]) => element('span', {}, element('strong', {}, sign), ` ${meaning}`)));
 }

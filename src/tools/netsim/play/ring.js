@@ -1,5 +1,6 @@
 // Draws the nodes, the links and the messages. Elements outlive a frame, so that they keep the focus and can be clicked while they move.
-const RADIUS = 170, NODE = 40, RIM = NODE + 19, LANE = 11, SPACING = 21, FLIGHT_MS = 350;
+const NODE = 40, SMALL_NODE = 25, LANE = 11, SPACING = 21, FLIGHT_MS = 350, RUN_OUT_MS = 600;
+const radiusAmong = count => count > 9 ? SMALL_NODE : NODE;
 const reducedMotion = matchMedia('(prefers-reduced-motion: reduce)');
 const translate = ([x, y]) => `translate(${x.toFixed(1)}px, ${y.toFixed(1)}px)`;
 const control = (...children) => element('g', { role: 'button', tabindex: 0 }, ...children);
@@ -23,9 +24,9 @@ function reconcile(id, items, { key, create, update, remove = child => child.rem
 // Returns the way from one node to another. `at` maps a share of the way to a point, which is `side` to the right of the link.
 function route(centres, { from, to }) {
   const [x1, y1] = centres.get(from), [x2, y2] = centres.get(to), length = Math.hypot(x2 - x1, y2 - y1);
-  const dx = (x2 - x1) / length, dy = (y2 - y1) / length;
+  const dx = (x2 - x1) / length, dy = (y2 - y1) / length, rim = Math.min(radiusAmong(centres.size) + 19, length / 2);
   const at = (share, side = LANE) => {
-    const along = RIM + share * (length - 2 * RIM);
+    const along = rim + share * (length - 2 * rim);
     return [x1 + dx * along - dy * side, y1 + dy * along + dx * side];
   };
   return { ends: { x1, y1, x2, y2 }, at, degrees: Math.atan2(dy, dx) * 180 / Math.PI };
@@ -34,28 +35,82 @@ function route(centres, { from, to }) {
 // Returns the free point that is nearest to `share`, and adds it to `taken`.
 function freePoint(way, share, taken) {
   const shares = Array.from({ length: 81 }, (_, step) => share + (step % 2 ? -1 : 1) * step / 80).filter(one => one >= 0 && one <= 1);
-  const isFree = ([x, y]) => taken.every(([u, v]) => Math.hypot(x - u, y - v) >= SPACING);
-  const point = [LANE, LANE + SPACING].flatMap(side => shares.map(one => way.at(one, side))).find(isFree) ?? way.at(share);
+  const isFree = ([x, y]) => taken.every(([u, v, space = SPACING]) => Math.hypot(x - u, y - v) >= space);
+  const sides = [0, 1, -1, 2, -2, 3, -3].map(lanes => LANE + lanes * SPACING);
+  const point = sides.flatMap(side => shares.map(one => way.at(one, side))).find(isFree) ?? way.at(share);
   taken.push(point);
   return point;
 }
 
-function drawNodes(nodes, centres, chosen) {
+// Fits the picture to its frame. Returns the centres, evenly spaced on an ellipse, and the top left corner.
+function layOut(nodes, hasClient) {
+  const { clientWidth, clientHeight } = $('frame'), isCrowded = nodes.length > 9;
+  const scale = Math.min(clientWidth / (nodes[1] ? 480 : 320), clientHeight / (isCrowded ? 320 : nodes.length > 3 ? 285 : 235), 1.25);
+  const width = clientWidth / scale, height = clientHeight / scale, margin = radiusAmong(nodes.length) + 14;
+  const top = margin + (hasClient && nodes.length > 5 ? 34 : 0), room = height - top - margin;
+  let points = nodes.map((_, index) => onRing(index, nodes.length, 1000));
+  if (isCrowded) points = evenlySpaced(nodes.length, (width - 2 * margin) / room);
+  const right = Math.max(1, ...points.map(([x]) => x)), bottom = Math.max(...points.map(([, y]) => y));
+  const half = Math.min(width / 2 - margin, isCrowded ? width : room * 1.4);
+  const place = ([x, y]) => nodes.length > 1 ? [x / right * half, top + (y + 1000) / (bottom + 1000) * room] : [0, height / 2];
+  set($('ring'), { viewBox: `${-width / 2} 0 ${width} ${height}` });
+  return { centres: new Map(nodes.map((node, index) => [node.id, place(points[index])])), left: -width / 2, middle: top + room / 2 };
+}
+
+// Returns points of a circle that have equal distances once the circle is stretched to the width `aspect`.
+function evenlySpaced(count, aspect) {
+  const fine = Array.from({ length: 721 }, (_, index) => onRing(index, 720, 1000));
+  let total = 0;
+  const lengths = fine.map(([x, y], index) => total += index && Math.hypot((x - fine[index - 1][0]) * aspect, y - fine[index - 1][1]));
+  return Array.from({ length: count }, (_, index) => fine[lengths.findIndex(length => length >= total * index / count)]);
+}
+
+const arc = share => `${(share ?? 0).toFixed(3)} 2`;
+
+// Lets the timers of these nodes run out, before the page draws the consequences.
+async function runOut(ids, duration) {
+  const timers = ids.map(id => $('nodes').querySelector(`[data-node="${id}"] .timer`)).filter(Boolean);
+  await Promise.allSettled(timers.map(timer => timer.animate({ strokeDasharray: arc(0) }, duration).finished));
+}
+
+function drawNodes({ nodes, alerts }, { centres, middle }, chosen) {
+  const r = radiusAmong(nodes.length);
   reconcile('nodes', nodes, {
-    key: node => node.id,
-    create: () => control(element('circle', { class: 'halo', r: NODE + 10 }), element('circle', { class: 'body', r: NODE }),
-      element('circle', { class: 'timer', r: NODE + 4.5, pathLength: 1 }),
-      element('text', { class: 'name', y: -16 }), element('text', { y: 4 }), element('text', { y: 20 })),
-    update(group, node) {
-      const [, , timer, name, role, term] = group.children;
-      set(group, { class: node.state, transform: `translate(${centres.get(node.id)})`, 'data-node': node.id,
-        'aria-pressed': node === chosen, 'aria-label': `n${node.id}, ${node.state}, term ${node.term}` });
-      set(timer, { 'stroke-dasharray': `${(node.timer ?? 0).toFixed(reducedMotion.matches ? 1 : 3)} 2` });
-      set(name, {}, `n${node.id}`);
-      set(role, {}, node.state);
-      set(term, {}, `term ${node.term}`);
+    key: node => `${node.id} ${r}`,
+    create: () => control(element('circle', { class: 'halo', r: r * 1.25 }), element('circle', { class: 'body', r }),
+      element('circle', { class: 'timer', r: r + 4.5, pathLength: 1 }), element('text', { class: 'name' }), element('text', {}),
+      element('text', { y: 20 }), element('g', { class: 'badge' }, element('path', {}), element('text', {}))),
+    update(group, { id, state, labels, timer: share, badge: note }) {
+      const [, , timer, name, first, second, badge] = group.children, isMarked = alerts.some(alert => alert.nodes.includes(id));
+      set(group, { class: isMarked ? `${state} marked` : state, transform: `translate(${centres.get(id)})`, 'data-node': id,
+        'aria-pressed': id === chosen?.id && !chosen.sign, 'aria-label': [...new Set([`n${id}`, state, ...labels, note ?? state])].join(', ') });
+      set(timer, { 'stroke-dasharray': arc(share) });
+      set(name, { y: labels[1] ? -18 : -8 }, `n${id}`);
+      set(first, { y: labels[1] ? 2 : 10 }, labels[0]);
+      set(second, {}, labels[1] ?? '');
+      // Between small nodes, a badge would belong to either, so it points inwards.
+      const [x, y] = centres.get(id), angle = Math.atan2(2 * (middle - y), -x);
+      set(badge, { transform: `translate(${r === NODE ? [0, r + 3] : [Math.cos(angle) * (r + 20), Math.sin(angle) * (r + 6)]})` });
+      set(badge.firstChild, { d: note ? `M${-3 * note.length} 0H${3 * note.length}` : '' });
+      set(badge.lastChild, {}, note ?? '');
     },
   });
+}
+
+// Draws the client in the corner, with its latest requests and a line to the node of the last one.
+function drawClient({ client, key, nodes }, { centres, left, middle }) {
+  if (!client) return show('calls');
+  const speech = ({ verb, object, status, answer }, index) =>
+    element('text', { class: `speech ${status}`, x: left + 52, y: 12 + 18 * index },
+      `${verb} ${shortened(object, 8)}`.trim() + (status === 'waiting' ? ' …' : `: ${status === 'failed' ? 'error' : shortened(answer, 8)}`));
+  const call = ({ node, status }) => {
+    const [x, y] = centres.get(node);
+    return element('path', { class: `call ${status}`, d: `M${left + 50} 46Q${x < 0 && y < middle ? x : left / 4} ${Math.min(y, middle)} ${x} ${y}` });
+  };
+  const isCurrent = ({ node, status }) => status !== 'answered' || nodes.find(({ id }) => id === node).state !== 'down';
+  show('calls', ...client.slice(-1).filter(isCurrent).map(call), element('circle', { class: 'person', cx: left + 25, cy: 11, r: 8 }),
+    element('path', { class: 'person', d: `M${left + 11} 35a14 14 0 0 1 28 0z` }), element('text', { x: left + 25, y: 46 }, 'client'),
+    ...client.map(speech), ...key ? [element('text', { x: -left - 62, y: 12 }, `key ${key.bits}`)] : []);
 }
 
 function drawLinks(links, centres, taken) {
@@ -64,11 +119,12 @@ function drawLinks(links, centres, taken) {
     create: () => control(element('line', { class: 'grip' }), element('line', { class: 'wire' }), element('text', {})),
     update(group, link) {
       const [grip, wire, mark] = group.children, way = route(centres, link), [there, back] = link.cuts, isCut = there || back;
-      set(group, { class: isCut ? 'cut' : '', 'data-lines': link.lines,
+      set(group, { class: isCut ? 'cut' : '', 'data-lines': link.lines ?? '', role: link.lines ? 'button' : 'none',
+        tabindex: link.lines ? 0 : -1, 'aria-hidden': !link.lines,
         'aria-label': `${isCut ? 'Heal' : 'Cut'} the link between n${link.from} and n${link.to}` });
       [grip, wire].forEach(line => set(line, way.ends));
-      set(mark, { transform: `translate(${way.at(.5, 0)}) rotate(${way.degrees})` }, there && back ? '//' : there ? '↛' : back ? '↚' : '');
-      if (isCut) taken.push(way.at(.5, 0));
+      set(mark, { transform: `translate(${isCut ? freePoint({ at: (share, side = LANE) => way.at(share, side - LANE) }, .5, taken) : 0}) rotate(${way.degrees})` },
+        there && back ? '//' : there ? '↛' : back ? '↚' : '');
     },
   });
 }
@@ -99,11 +155,11 @@ function drawMessages(messages, centres, chosen, taken, { isFlowing, flightMs, l
   });
 }
 
-function drawRing({ nodes, links, messages, lost }, chosen, { isFlowing, flightMs }) {
-  const centres = new Map(nodes.map((node, index) => [node.id, onRing(index, nodes.length, RADIUS)])), taken = [];
-  const heights = [...centres.values()].map(([, y]) => y);
-  set($('ring'), { viewBox: `-230 -222 460 ${Math.max(...heights) + 274}` });
-  drawNodes(nodes, centres, chosen);
+function drawRing(view, chosen, { isFlowing, flightMs }) {
+  const { nodes, links, messages, lost } = view, layout = layOut(nodes, view.client), { centres } = layout;
+  const taken = [...centres.values()].map(centre => [...centre, radiusAmong(nodes.length) + 12]);
+  drawClient(view, layout);
+  drawNodes(view, layout, chosen);
   drawLinks(links, centres, taken);
   drawMessages(messages, centres, chosen, taken, { isFlowing, lost, flightMs: reducedMotion.matches ? 0 : flightMs });
   const crosses = lost.filter(message => centres.has(message.to)).map(message => freePoint(route(centres, message), .2, taken));

@@ -6,13 +6,14 @@
 //!
 //! - this module: implements the interface of [`script`](crate::script) for Raft;
 //! - `node`: the commands, the options and the application state of a node;
+//! - `writes`: a node's handling of its clients' writes;
 //! - `play`: executes the commands.
 
 use std::collections::BTreeSet;
 
 use serde_json::json;
 
-use crate::observe::{Facts, Look, facts};
+use crate::observe::{Facts, Label, Look, facts};
 use crate::raft::checker::check_pairs;
 use crate::raft::observe::{EntryLabel, MESSAGE_TYPES, is_called};
 use crate::script::{Alarm, Answer, Field, Late, Nodes, Scripted, Words, settings, switch};
@@ -21,6 +22,7 @@ use netbelt_protocols::raft::{self, Change, Event, Index, Payload, Raft, Record,
 
 mod node;
 mod play;
+mod writes;
 
 use node::{Application, Own, Setting, Settings, decode, encode, number};
 
@@ -35,8 +37,16 @@ impl Scripted for RaftScript {
 
     const NODES: &'static str = "nodes COUNT [prevote=off] [checkquorum=off] [maxappend=BYTES] [N:OPTION=..]";
     const FIRE: &'static str = "fire N election|heartbeat";
-    const OWN: &'static [&'static str] =
-        &["propose N TEXT", "read N", "snapshot N", "transfer N M", "add N [OPTION=..]", "remove N", "progress N"];
+    const OWN: &'static [&'static str] = &[
+        "propose N TEXT",
+        "write N TEXT",
+        "read N",
+        "snapshot N",
+        "transfer N M",
+        "add N [OPTION=..]",
+        "remove N",
+        "progress N",
+    ];
     const OPTIONS: &'static str = "prevote=on|off, checkquorum=on|off and maxappend=BYTES";
     const MESSAGE_TYPES: &'static [&'static str] = MESSAGE_TYPES;
     /// The fields that the `expect` command can check: all fields that the `state` command prints, plus `terms` (the terms of the log entries)
@@ -100,6 +110,7 @@ impl Scripted for RaftScript {
     fn command(name: &str, words: &mut Words<'_>) -> Result<Option<Own>, String> {
         Ok(Some(match name {
             "propose" => words.node_and_text("TEXT").map(|(node, text)| Own::Propose(node, text))?,
+            "write" => words.node_and_text("TEXT").map(|(node, text)| Own::Write(node, text))?,
             "read" => Own::Read(words.node()?),
             "snapshot" => Own::Snapshot(words.node()?),
             "transfer" => Own::Transfer(words.node()?, words.node()?),
@@ -112,7 +123,12 @@ impl Scripted for RaftScript {
 
     fn names(own: &Own) -> Vec<usize> {
         match *own {
-            Own::Propose(node, _) | Own::Read(node) | Own::Snapshot(node) | Own::Remove(node) | Own::Progress(node) => {
+            Own::Propose(node, _)
+            | Own::Write(node, _)
+            | Own::Read(node)
+            | Own::Snapshot(node)
+            | Own::Remove(node)
+            | Own::Progress(node) => {
                 vec![node]
             }
             Own::Transfer(node, to) => vec![node, to],
@@ -128,13 +144,16 @@ impl Scripted for RaftScript {
         match own {
             Own::Propose(node, text) => facts([("id", json!(node)), ("propose", json!(text))]),
             Own::Progress(node) => facts([("id", json!(node))]),
-            Own::Read(_) | Own::Snapshot(_) | Own::Transfer(..) | Own::Add(..) | Own::Remove(_) => Facts::new(),
+            Own::Write(..) | Own::Read(_) | Own::Snapshot(_) | Own::Transfer(..) | Own::Add(..) | Own::Remove(_) => {
+                Facts::new()
+            }
         }
     }
 
     fn obey(nodes: &mut Nodes<Self>, own: &Own) -> Result<Answer, String> {
         match *own {
             Own::Propose(node, ref text) => play::propose(nodes, node, text),
+            Own::Write(node, ref text) => play::write(nodes, node, text),
             Own::Read(node) => play::request(nodes, node, |ticket| raft::Command::Read { ticket }),
             Own::Snapshot(node) => play::snapshot(nodes, node),
             Own::Transfer(node, to) => {
@@ -197,6 +216,7 @@ impl Scripted for RaftScript {
     }
 
     fn on_event(&mut self, node: usize, raft: &Raft, state: &mut Application, event: Event) -> Result<(), String> {
+        state.writes.on_event(&event);
         match event {
             Event::Committed(entries) => {
                 for entry in entries {
@@ -268,6 +288,14 @@ impl Scripted for RaftScript {
         }
         state.commit = raft.commit_index();
         self.checker.on_commit(NodeId::numbered(node), raft)
+    }
+
+    fn on_idle(nodes: &mut Nodes<Self>, node: usize) -> Result<(), String> {
+        play::serve_writes(nodes, node)
+    }
+
+    fn on_application_message(application: &mut Application, from: usize, message: &Label) {
+        application.writes.on_message(from, message);
     }
 
     fn on_crashed(&mut self, node: usize) {

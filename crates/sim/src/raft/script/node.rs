@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use serde_json::json;
 
+use super::writes::Writes;
 use crate::observe::object;
 use crate::raft::checker::Checker;
 use crate::script::{Late, Node};
@@ -14,6 +15,8 @@ use netbelt_protocols::raft::{self, Config, Index, Raft, Recovered, Recovery, Ti
 pub enum Own {
     /// Proposes a command on a node.
     Propose(usize, String),
+    /// Sends a client's write to any node.
+    Write(usize, String),
     /// Requests a linearizable read from a node.
     Read(usize),
     /// Makes a node take a snapshot and compact its log.
@@ -32,7 +35,7 @@ pub enum Own {
 pub struct RaftScript {
     pub(super) checker: Checker,
     pub(super) latest_ticket: u64,
-    /// Read results that the script has not reported yet.
+    /// Results of reads and writes that the script has not reported yet.
     pub(super) answers: Vec<Late>,
     /// The result of the latest read on each node, as `expect` shows it.
     pub(super) latest_reads: BTreeMap<usize, String>,
@@ -42,6 +45,11 @@ pub struct RaftScript {
 }
 
 impl RaftScript {
+    /// Returns every entry that a node has ever committed.
+    pub(crate) fn committed(&self) -> impl Iterator<Item = &raft::Entry> {
+        self.checker.committed.values().map(|(entry, _)| entry)
+    }
+
     /// Reports a read. `found` is `None` if the node has abandoned it.
     pub(super) fn answer(&mut self, node: usize, found: Option<&Application>) {
         self.latest_reads.insert(node, found.map_or("none".to_owned(), |state| state.data.join(",")));
@@ -88,6 +96,7 @@ pub struct Application {
     /// The snapshot chunks that followers need, as pairs of follower and chunk number.
     pub(super) requested_chunks: Vec<(NodeId, u64)>,
     pub(super) pending_reads: BTreeSet<Ticket>,
+    pub(super) writes: Writes,
 }
 
 /// Rebuilds a node's Raft state and application state from its disk.
@@ -105,7 +114,8 @@ pub(super) fn recover(state: &Node<RaftScript>, node: usize, initial_nodes: usiz
     }
     let raft = Raft::recovered(config, recovery).expect("a disk has what became durable, from the beginning");
     let (commit, applied) = (raft.commit_index(), raft.last_applied());
-    (raft, Application { commit, applied, data, ..Application::default() })
+    let writes = Writes::since(raft.hard_state().current_term);
+    (raft, Application { commit, applied, data, writes, ..Application::default() })
 }
 
 /// Returns the Raft configuration of a node. A node that is added later starts with an empty member list.

@@ -4,8 +4,9 @@ use bytes::Bytes;
 use serde_json::json;
 
 use super::node::{RaftScript, Setting, encode, number};
+use super::writes::{Action, Leadership};
 use crate::observe::{facts, object};
-use crate::script::{Answer, Nodes, Refusal, Scripted};
+use crate::script::{Answer, Late, Link, Nodes, Refusal, Scripted};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::Input;
 use netbelt_protocols::raft::progress::Flow;
@@ -20,6 +21,36 @@ pub(super) fn propose(nodes: &mut Nodes<RaftScript>, node: usize, text: &str) ->
     let command = Bytes::copy_from_slice(text.as_bytes());
     request(nodes, node, |ticket| raft::Command::Propose { ticket, command })?;
     Ok(told(nodes.machine(node).expect("it is up").log().last()))
+}
+
+pub(super) fn write(nodes: &mut Nodes<RaftScript>, node: usize, text: &str) -> Result<Answer, String> {
+    nodes.own.latest_ticket += 1;
+    let (ticket, now) = (Ticket(nodes.own.latest_ticket), nodes.node(node).now);
+    let Some(up) = nodes.up_mut(node) else { return Ok(Answer::is_down(node)) };
+    up.application.writes.accept(now, ticket, text);
+    serve_writes(nodes, node).map(|()| Answer::Asked)
+}
+
+/// Proposes, forwards or answers each write of `node` that is ready for it.
+pub(super) fn serve_writes(nodes: &mut Nodes<RaftScript>, node: usize) -> Result<(), String> {
+    let now = nodes.node(node).now;
+    let Some(up) = nodes.up_mut(node) else { return Ok(()) };
+    let raft = up.host.machine();
+    let leadership = Leadership { node, leader: raft.leader().map(number), term: raft.hard_state().current_term };
+    for action in up.application.writes.take_actions(now, leadership) {
+        match action {
+            Action::Propose(ticket, text) => {
+                nodes.step(node, Input::Requested(raft::Command::Propose { ticket, command: text.into() }))?;
+            }
+            Action::Send(to, message) => nodes.send(Link { from: node, to }, message),
+            Action::Answer(text, result) => {
+                let detail = result.map_or_else(|error| ("error", json!(error)), |index| ("index", json!(index)));
+                let facts = facts([("id", json!(node)), ("write", json!(text)), detail]);
+                nodes.own.answers.push(Late { ok: result.is_ok(), facts });
+            }
+        }
+    }
+    Ok(())
 }
 
 pub(super) fn snapshot(nodes: &mut Nodes<RaftScript>, node: usize) -> Result<Answer, String> {

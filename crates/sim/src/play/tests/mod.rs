@@ -1,9 +1,13 @@
+mod course;
+mod picture;
+
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use serde_json::{Value, json};
 
 use super::player::{END, Player};
 use crate::bully::script::BullyScript;
+use crate::kademlia::script::DhtScript;
 use crate::raft::script::RaftScript;
 use crate::replica::script::ReplicaScript;
 use crate::script::{Script, Scripted};
@@ -12,6 +16,7 @@ use crate::trace::Keep;
 struct Page {
     player: Player,
     protocol: String,
+    scene: Value,
     view: Value,
     requests: usize,
 }
@@ -19,17 +24,21 @@ struct Page {
 impl Page {
     fn open(name: &str, script: &str, at: u64) -> Self {
         let (protocol, view) = (name.split('-').next().unwrap().to_owned(), json!({ "script": script, "at": at }));
-        let mut page = Self { player: Player::default(), protocol, view, requests: 0 };
+        let mut page = Self { player: Player::default(), protocol, scene: Value::Null, view, requests: 0 };
         page.view = page.ask(&json!("show"));
         page
     }
 
     fn of(scene: &Value, at: u64) -> Self {
-        Self::open(scene["name"].as_str().unwrap(), scene["script"].as_str().unwrap(), at)
+        let protocol = scene.get("protocol").unwrap_or(&scene["name"]);
+        Self {
+            scene: scene["name"].clone(),
+            ..Self::open(protocol.as_str().unwrap(), scene["script"].as_str().unwrap(), at)
+        }
     }
 
     fn ask(&mut self, action: &Value) -> Value {
-        let setup = json!({ "tab": 1, "protocol": self.protocol });
+        let setup = json!({ "tab": 1, "protocol": self.protocol, "scene": self.scene });
         let play = json!({ "setup": setup, "script": self.view["script"], "at": self.view["at"], "action": action });
         let mut answer = json!({ "again": { "play": play } });
         while let Some(request) = answer.get("again") {
@@ -60,6 +69,7 @@ impl Page {
         let hash = match &*self.protocol {
             "raft" => hash::<RaftScript>,
             "bully" => hash::<BullyScript>,
+            "dht" => hash::<DhtScript>,
             _ => hash::<ReplicaScript>,
         };
         assert_eq!(self.view["trace_hash"], hash(script.as_str().unwrap()), "{script}");
@@ -75,6 +85,10 @@ fn scenes() -> Vec<Value> {
     Player::default().answer(b"\"catalogue\"")["scenes"].as_array().unwrap().clone()
 }
 
+fn at_beginning(scene: &Value) -> Page {
+    Page::of(scene, Page::of(scene, END).view["beginning"].as_u64().unwrap())
+}
+
 fn free(name: &str) -> Page {
     Page::of(scenes().iter().find(|scene| scene["name"] == name).unwrap(), END)
 }
@@ -83,7 +97,7 @@ fn free(name: &str) -> Page {
 #[ignore = "slow"]
 fn lesson_can_be_saved_at_each_step_and_played_backwards() {
     for scene in scenes().iter().filter(|scene| scene["conclusion"].is_string()) {
-        let (mut page, mut earlier) = (Page::of(scene, 1), Vec::new());
+        let (mut page, mut earlier) = (at_beginning(scene), Vec::new());
         while page.view["is_at_end"] == false {
             earlier.push(page.view.clone());
             page.act(&json!("forward"));
@@ -195,5 +209,15 @@ fn bad_script_gives_a_message() {
 #[test]
 fn ignored_pre_vote_is_explained() {
     let page = Page::open("raft", "nodes 3\nfire 1 election\ndeliver all\nfire 2 election\ndeliver all", END);
-    assert!(page.view.to_string().contains("The pre-vote is ignored by n1 and n3"), "{}", page.view);
+    assert!(page.view.to_string().contains("n3 ignores the pre-vote of n2"), "{}", page.view);
+}
+
+#[test]
+fn saved_runs_keep_their_hashes() {
+    for (protocol, script, hash) in [
+        ("raft", "nodes 5\npass 400\npropose 1 x\npropose 2 y\ncrash 2\npass 900", "aec69d33b02f7a55"),
+        ("dht", "nodes 4\nrun 2000\nput 1 a x\npass 500", "72100dc1fe321a6f"),
+    ] {
+        assert_eq!(Page::open(protocol, script, END).view["trace_hash"], hash, "{protocol}");
+    }
 }

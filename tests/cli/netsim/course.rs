@@ -1,0 +1,152 @@
+//! Chromium takes the course of `netsim play`.
+
+use std::path::Path;
+use std::process::Command;
+
+use super::tab::{PHONE, Tab, serve};
+use crate::common::{http, run, skip};
+
+/// For each task, a wrong attempt and the solution of its hint. An action is `wait`, or the start of a button's line.
+const ATTEMPTS: [(&str, &str); 7] = [
+    ("put 1; crash 1; wait", "put 1; wipe 1"),
+    ("put 1; wait; isolate 1; wait; put 2; heal; wait", "isolate 1; put 1; wait; put 2; heal; wait"),
+    ("isolate 5; wait", "isolate 5; isolate 4; wait"),
+    ("fire 1; wait", "restart 3; fire 1; wait"),
+    ("write 1; wait; isolate 1; wait; heal; wait", "isolate 1; write 1; wait; wait; heal; wait"),
+    ("fire 3; wait", "wipe 2; fire 3; wait"),
+    ("crash 4; crash 7", "wait; crash 4; crash 7"),
+];
+
+/// Operates the element with this selector.
+type Hand = fn(&mut Tab, &str);
+
+fn keyboard(tab: &mut Tab, selector: &str) {
+    match selector {
+        "#next" => tab.press("ArrowRight"),
+        "#again" => tab.press("Home"),
+        _ => tab.enter(selector),
+    }
+}
+
+fn settle(tab: &mut Tab) {
+    tab.get("0");
+    tab.wait_until("!isPlaying && !pending && !document.getAnimations().length");
+    tab.assert_legible();
+}
+
+fn attempt(tab: &mut Tab, hand: Hand, actions: &str) {
+    for action in actions.split("; ") {
+        assert_eq!(tab.text("next"), "Wait", "before {action} of {actions}");
+        if let Some((_, node)) = action.split_once(' ') {
+            hand(tab, &format!("[data-node='{node}']"));
+        }
+        hand(tab, &if action == "wait" { "#next".to_owned() } else { format!("[data-lines^='{action}']") });
+        settle(tab);
+    }
+}
+
+fn take_chapter(tab: &mut Tab, hand: Hand, chapter: usize) {
+    let mut steps = 0;
+    loop {
+        settle(tab);
+        tab.screenshot(&format!("course-{chapter}-{}", steps + 1));
+        if tab.text("title").starts_with("Task") {
+            break;
+        }
+        assert!(tab.text("next") == "Next" && steps < 10, "{}", tab.text("title"));
+        hand(tab, "#next");
+        steps += 1;
+    }
+    let (wrong, right) = ATTEMPTS[chapter - 1];
+    attempt(tab, hand, wrong);
+    tab.assert_shows("title", "Task");
+    assert!(!tab.text("chapters").contains(&format!("✓ {chapter}.")));
+    hand(tab, "#again");
+    hand(tab, "#hint");
+    tab.assert_shows("introduction", "Hint");
+    attempt(tab, hand, right);
+    tab.assert_shows("title", "Solved");
+    tab.assert_shows("chapters", &format!("✓ {chapter}."));
+    tab.screenshot(&format!("course-{chapter}-solved"));
+    eprintln!("{} px, chapter {chapter}: {steps} steps, a wrong attempt, {}", tab.get("innerWidth"), tab.text("title"));
+    hand(tab, "#next");
+}
+
+fn take_course(tab: &mut Tab, hand: Hand) {
+    (1..=ATTEMPTS.len()).for_each(|chapter| take_chapter(tab, hand, chapter));
+    assert_eq!(tab.text("title"), "Raft");
+    tab.open(&tab.url.clone());
+    assert_eq!(tab.text("chapters").matches('✓').count(), ATTEMPTS.len());
+}
+
+#[test]
+#[ignore = "slow"]
+fn clicks_complete_the_course_in_the_file_on_a_phone() {
+    let Some(mut tab) = Tab::of_file() else { return };
+    tab.resize(PHONE);
+    tab.open(&tab.url.clone());
+    take_course(&mut tab, Tab::click);
+}
+
+#[test]
+#[ignore = "slow"]
+fn keys_complete_the_served_course_on_a_laptop() {
+    let server = serve();
+    let Some(mut tab) = Tab::of_server(&server) else { return };
+    take_course(&mut tab, keyboard);
+}
+
+#[test]
+#[ignore = "slow"]
+fn chapter_in_motion_reaches_the_same_ends() {
+    let server = serve();
+    let Some(mut tab) = Tab::of_server(&server) else { return };
+    tab.prefer(&[]);
+    tab.resize([1200, 800]);
+    tab.choose("chapters", "course-rules-1");
+    take_chapter(&mut tab, Tab::click, 6);
+}
+
+#[test]
+#[ignore = "slow"]
+fn commands_of_the_tasks_do_the_same_with_real_processes() {
+    let isolated = |line: &str| {
+        let mut command = Command::new("unshare");
+        command.args([
+            "--net",
+            "--pid",
+            "--kill-child",
+            "--mount-proc",
+            "sh",
+            "-c",
+            &format!("ip link set lo up && {line}"),
+        ]);
+        command
+    };
+    if !isolated("true").output().is_ok_and(|output| output.status.success()) {
+        return skip("root and iproute2");
+    }
+    let server = serve();
+    let catalogue = http::send_request(server.addr, "POST", "/call", "\"catalogue\"").unwrap().json();
+    let all = catalogue["course"].as_array().unwrap().iter().filter_map(|scene| scene["task"]["command"].as_str());
+    let (exercises, lines): (Vec<_>, Vec<_>) = all.partition(|line| line.starts_with("scripts/"));
+    // CI runs the exercises.
+    assert!(
+        exercises.iter().all(|script| Path::new(env!("CARGO_MANIFEST_DIR")).join(script).is_file()),
+        "{exercises:?}"
+    );
+    let expected: [&[&str]; 3] = [
+        &["ok, version 1", "key not found: a"],
+        &["node 1 leads", "node 2 leads", "node 3 leads"],
+        &["n2 has a new, empty data directory"],
+    ];
+    assert_eq!(lines.len(), expected.len());
+    let tools = Path::new(env!("CARGO_BIN_EXE_netsim")).parent().unwrap();
+    for (line, texts) in lines.into_iter().zip(expected) {
+        let (dir, mut command) = (tempfile::tempdir().unwrap(), isolated(line));
+        command.current_dir(&dir).env("PATH", format!("{}:{}", tools.display(), std::env::var("PATH").unwrap()));
+        let result = run(command).expect(0);
+        let printed = result.stdout + &result.stderr;
+        assert!(texts.iter().all(|text| printed.contains(text)), "{line}: {printed}");
+    }
+}
