@@ -12,6 +12,7 @@ prefix=/usr/local
 [ -w $prefix ] || [ -w $prefix/bin ] || [ -z "${HOME:-}" ] || prefix=$HOME/.local
 action=install_tools
 units=
+page=
 
 usage() {
     cat <<END
@@ -84,6 +85,11 @@ build() {
     echo "The first build takes about $build_minutes minutes on two cores."
     cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target" --profile "$profile" --locked --bins ||
         fail "the build failed, and nothing was installed"
+    page=$root/target/netsim-play.html
+    "$root/scripts/play.sh" "$page" >/dev/null || {
+        page=
+        echo "Without that file, netsim play lacks the bugs of its menu 'Break a rule'."
+    }
 }
 
 install_tools() {
@@ -104,6 +110,7 @@ install_tools() {
         message=$("$bin/$tool" --generate "$stage/share" 2>&1) || fail "cannot write the man pages of $tool: $message"
         : >"$stage/bin/$tool"
     done
+    [ -z "$page" ] || cp "$page" "$stage/share/netbelt"
     # If an earlier installation included the systemd units, install them again.
     ! grep -qs '^/lib/systemd/' "$prefix$list" || units=yes
     if [ -n "$units" ]; then

@@ -12,6 +12,7 @@ usage() {
 usage: scripts/play.sh [FILE]
 
 Writes the page of 'netsim play' to FILE (default: target/netsim-play.html), with the simulator and the known bugs as WebAssembly.
+'netsim play' offers the default file if it runs from target, and PREFIX/share/netbelt/netsim-play.html if it runs from PREFIX/bin.
 Exits with 3 if Rust's target $target is missing.
 
 Environment:

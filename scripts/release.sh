@@ -13,7 +13,7 @@ usage: scripts/release.sh [DIR]
 Writes a .tar.gz, a .deb and SHA256SUMS to DIR (default: target/packages). Each has the executable 'netbelt' with the queue, a link for each
 tool, man pages, completions, systemd units and the manual. The packages need the glibc of this machine, or a newer one.
 
-With Rust's target wasm32-unknown-unknown, it also writes the page of 'netsim play' as one HTML file (scripts/play.sh).
+With Rust's target wasm32-unknown-unknown, it also writes the page of 'netsim play' as one HTML file, and puts it into the packages.
 On x86_64, it also builds for arm64 if aarch64-linux-gnu-gcc and Rust's target aarch64-unknown-linux-gnu are installed.
 With the toolchain of scripts/macos.sh, it also writes a .tar.gz for macOS on arm64.
 
@@ -150,6 +150,7 @@ pack_page() {
     if "$root/scripts/play.sh" "$page" >/dev/null; then
         "$root/scripts/notices.sh" page >"$work/notices"
         { echo '<!--' && sed 's/--/- /g' "$root/LICENSE-MIT" "$work/notices" && echo '-->'; } >>"$page"
+        install -D -m 644 "$page" "$work/common/share/netbelt/netsim-play.html"
     else
         [ $? = 3 ] || fail "the build of the HTML file failed"
     fi

@@ -68,6 +68,11 @@ check "worker-pool has the queue" has_queue
 check "the executable has no switch for the known bugs" not grep -q 'NETBELT_MUTANT: there is no bug' /usr/bin/netbelt
 if [ -e "netbelt-$(version)-play.html" ]; then
     check "the HTML file contains the packed simulator" grep -q '^H4sI' "netbelt-$(version)-play.html"
+    netsim play --quiet --ready-file "$work/play.ready" >/dev/null &
+    check "netsim play starts" within 300 test -e "$work/play.ready"
+    check "it offers the HTML file" curl --fail --silent --output "$work/bugs.html" 127.0.0.1:7080/bugs.html
+    check "which is that of the release" cmp "$work/bugs.html" "netbelt-$(version)-play.html"
+    kill $!
 else
     echo "SKIPPED the HTML file of the release: needs Rust's target wasm32-unknown-unknown" >&2
 fi
