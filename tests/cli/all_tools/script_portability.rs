@@ -10,7 +10,8 @@ const LINUX_SCRIPTS: [&str; 12] = [
     "chaos", "check", "dht-nat", "docker-", "fuzz", "macos", "mutants", "notices", "play", "portable", "release",
     "static",
 ];
-const PAGES: [&str; 3] = ["README.md", "docs/raft-in-five-minutes.md", "docs/bully-in-five-minutes.md"];
+const PAGES: [&str; 4] =
+    ["README.md", "docs/dht-in-five-minutes.md", "docs/raft-in-five-minutes.md", "docs/bully-in-five-minutes.md"];
 /// Ends a line that macOS does not reach, or whose failure the script handles.
 const EXCUSE: &str = "# optional";
 

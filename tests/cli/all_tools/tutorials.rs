@@ -135,7 +135,7 @@ fn tutorial_pictures_match_their_scripts_and_are_linked() {
 
 #[test]
 fn tutorials_are_short_enough_for_five_minutes() {
-    for protocol in ["raft", "bully"] {
+    for protocol in ["raft", "bully", "dht"] {
         let page = fs::read_to_string(root().join(format!("docs/{protocol}-in-five-minutes.md"))).unwrap();
         let words = page.split_whitespace().count();
         assert!(words <= 950, "the tutorial on {protocol} has {words} words");

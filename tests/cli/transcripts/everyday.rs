@@ -44,3 +44,12 @@ fn netsim_manual_matches_real_output() {
 fn bully_tutorial_matches_real_output() {
     runs_as_written(&Page { path: "docs/bully-in-five-minutes.md", ..Page::default() });
 }
+
+#[test]
+#[ignore = "slow"]
+fn dht_tutorial_matches_real_output() {
+    let after = &[("--trace", "echo")];
+    // The ids are random, and so are the distances and the nodes that have the value.
+    let varies = &[r"^hop [12] (2\^[0-9]+ .*)"];
+    runs_as_written(&Page { path: "docs/dht-in-five-minutes.md", varies, after, ..Page::default() });
+}
