@@ -37,6 +37,8 @@ pub(super) struct Installer {
     /// Directories that cannot be created because this file system would alter their names. The engine does not retry, because each attempt
     /// triggers a file change notification and so would start an endless loop.
     unstorable: BTreeSet<RelPath>,
+    /// The paths that cannot be installed, each with the indexed path whose name this disk cannot distinguish from it.
+    collisions: BTreeMap<RelPath, RelPath>,
     /// Time of the engine's last rename to each path. Used to recognise the change notifications that the engine itself caused.
     pub(super) installed_at: BTreeMap<RelPath, Time>,
 }
@@ -217,7 +219,7 @@ impl Installer {
     }
 
     /// Handles a path that unexpectedly exists. It is either a new local file, or a name collision on a case-insensitive file system.
-    fn on_path_exists<F: FileSystem>(&self, shared: &Shared<F>, path: &RelPath) -> io::Result<StepOutcome> {
+    fn on_path_exists<F: FileSystem>(&mut self, shared: &Shared<F>, path: &RelPath) -> io::Result<StepOutcome> {
         if shared.disk.find(path)?.is_none()
             && let Ok(found) = shared.disk.stat(path)
         {
@@ -226,11 +228,22 @@ impl Installer {
             let names = shared.disk.list(&parent)?;
             let by_case = names.iter().find(|(name, _)| fold(name) == fold(path.name()));
             let by_inode = || names.iter().find(|(_, stat)| stat.inode == found.inode);
-            let other = by_case.or_else(by_inode).map(|(name, _)| parent.join(name));
-            let other = other.and_then(Result::ok).map_or_else(|| "another file".to_owned(), |other| other.to_string());
+            let other = by_case.or_else(by_inode).and_then(|(name, _)| parent.join(name).ok());
+            if let Some(other) = other.as_ref().filter(|other| shared.index.get(other).is_some()) {
+                self.collisions.insert(path.clone(), other.clone());
+            }
+            let other = other.map_or_else(|| "another file".to_owned(), |other| other.to_string());
             return Err(io::Error::other(format!("this disk cannot distinguish its name from {other}")));
         }
         Ok(StepOutcome::NeedsScan(path.clone()))
+    }
+
+    /// Ends the backoff of the paths whose name has become free.
+    pub(super) fn retry_ended_collisions<F: FileSystem>(&mut self, shared: &mut Shared<F>) {
+        for (path, _) in self.collisions.extract_if(.., |_, other| shared.index.get(other).is_none()) {
+            shared.troubles.retry(&path);
+            shared.todo.wanted.wake(&path);
+        }
     }
 
     /// Records a planned rename in the index file, and then calls `act` to perform it. After a crash, this record shows which version was

@@ -106,6 +106,11 @@ impl<F: FileSystem> Engine<F> {
             if !is_pending && index.matches(history.tree(), &path) {
                 continue;
             }
+            if troubles.has(&path) && history.tree().at(&path).is_none() && index.get(&path).is_none() {
+                // The version that could not be installed is gone. The check finds an error that remains.
+                self.shared.troubles.clear(&path);
+                self.shared.recheck(path.clone());
+            }
             self.installer.received_at.entry(path.clone()).or_insert(self.shared.clock.now);
             self.shared.todo.wanted.wake(&path);
             if self.shared.guard.is_held(&path) {
@@ -173,7 +178,11 @@ impl<F: FileSystem> Engine<F> {
                 return false;
             }
             Err(error) => {
-                if is_absent(&error) {
+                // If a directory above could not be created, its error is the cause, and the path is retried with it.
+                let is_missing = |at: &RelPath| !at.is_root() && self.shared.index.get(at).is_none();
+                let follows_directory = is_absent(&error)
+                    && path.ancestors().take_while(is_missing).any(|at| self.shared.troubles.is_backing_off(&at));
+                if is_absent(&error) && !follows_directory {
                     // A parent directory is missing, so schedule a scan of each ancestor. Skip an ancestor whose scan is already scheduled,
                     // because scheduling the scan again would postpone it.
                     let ancestors =
@@ -181,8 +190,10 @@ impl<F: FileSystem> Engine<F> {
                     ancestors.collect::<Vec<_>>().into_iter().for_each(|at| self.shared.recheck(at));
                     self.shared.troubles.clear(path); // reset the backoff, because the error is temporary
                 }
-                self.shared.record_error(path.clone(), &error);
-                self.shared.todo.wanted.wait(path);
+                if !follows_directory {
+                    self.shared.record_error(path.clone(), &error);
+                    self.shared.todo.wanted.wait(path);
+                }
                 self.plan.incomplete.insert(path.clone());
                 let content = self.installer.staged.get(path).map(|staged| staged.content);
                 if content.is_some_and(|content| self.fetches.waits_for(content)) {
@@ -200,6 +211,7 @@ impl<F: FileSystem> Engine<F> {
             self.shared.judge_held_again();
         }
         self.recreate_held_directories();
+        self.installer.retry_ended_collisions(&mut self.shared);
         self.backlog.request(&mut self.shared, &mut self.fetches)?;
         // A directory that cannot be listed is normally skipped. Still apply new permissions to it, because they may make it readable.
         let gets_permissions = |path: &RelPath| {

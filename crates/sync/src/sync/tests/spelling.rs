@@ -1,11 +1,11 @@
 //! Tests with file systems that are case-insensitive or normalise file names.
 
 use crate::sim::disk::Quirks;
-use crate::sim::net::{Net, path};
+use crate::sim::net::{Net, id, path};
 use netbelt_sim::trace::Keep;
 
 use super::replaced::large;
-use super::{LONG, files};
+use super::{LONG, SHORT, files};
 
 /// Creates two peers. The file system of peer 1 behaves as described by `quirks`.
 fn net_with_quirks(quirks: Quirks) -> Net {
@@ -101,4 +101,30 @@ fn peer_reports_error_if_disk_alters_directory_name() {
     net.rename(0, "\u{e4}", "ae");
     net.run(LONG);
     assert_eq!(net.agreed(), files(&[("ae", "/"), ("ae/1", "one"), ("other", "text")]));
+}
+
+#[test]
+fn peers_are_in_step_as_soon_as_a_long_collision_ends() {
+    for below in ["", "/file", "/sub/file"] {
+        for (peer, name) in [(0, "NAME"), (1, "NAME"), (0, "name")] {
+            for is_renamed in [false, true] {
+                let case = format!("{name}{below} at peer {peer}, renamed: {is_renamed}");
+                let mut net = ignoring_case();
+                for top in ["NAME", "name"] {
+                    net.save(0, &format!("{top}{below}"), top);
+                    net.run(7 * LONG);
+                }
+                let troubles = net.troubles();
+                assert!(troubles.iter().all(|(why, _)| why.contains("distinguish")), "{case}: {troubles:?}");
+                if is_renamed {
+                    net.rename(peer, name, "other");
+                } else {
+                    net.remove(peer, name);
+                }
+                net.run(2 * SHORT);
+                assert_eq!(net.tree(0), net.tree(1), "{case}");
+                assert!(net.engine(0).is_in_step(id(1)) && net.engine(1).is_in_step(id(0)), "{case}");
+            }
+        }
+    }
 }
