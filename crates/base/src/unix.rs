@@ -1,7 +1,7 @@
 //! Listens on and connects to Unix domain sockets.
 //!
 //! A socket file remains after its server crashes, and prevents the next server from binding. This module replaces such a stale file. It
-//! never removes the socket of a running server, or a file that is not a socket. On macOS, a server with a full backlog looks stale.
+//! never removes the socket of a running server, or a file that is not a socket.
 //!
 //! Connections are returned as a [`TcpStream`]. Reading, writing and shutdown use the same system calls, so the same code can serve both
 //! kinds of socket. Only setting TCP options fails.
@@ -81,8 +81,8 @@ impl Listen for Listener {
     }
 }
 
-/// Locks the directory of `path`, so that servers bind one at a time. Without the lock, a socket that is bound but not yet listening would
-/// look stale. Returns `None` if locking fails; the caller then continues, because the race is very rare.
+/// Locks the directory of `path`, so that servers bind one at a time. Without the lock, a server could remove the socket that has just
+/// replaced a stale one. Returns `None` if locking fails; the caller then continues, because the race is very rare.
 async fn lock_directory(path: &Path) -> Option<LockedFile> {
     let dir = File::open(crate::atomic_file::dir_of(path)).ok()?;
     let wait = async {
@@ -99,10 +99,11 @@ fn remove_stale(path: &Path, addr: &SockAddr) -> Result<(), ListenError> {
     if !fs::symlink_metadata(path)?.file_type().is_socket() {
         return Err(ListenError::NoSocket);
     }
-    match nonblocking(Domain::UNIX, Type::STREAM, None)?.connect(addr) {
+    // macOS also refuses a stream if the backlog is full. A datagram socket is refused only if no socket is bound to the file.
+    match nonblocking(Domain::UNIX, Type::DGRAM, None)?.connect(addr) {
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => Ok(fs::remove_file(path)?),
         Err(error) if error.kind() == ErrorKind::PermissionDenied => Err(error.into()), // the server may be running
-        // A server is running if the connection succeeds or fails in any other way: its backlog may be full, or it may use datagrams.
+        // A server is running if the connection succeeds or fails in any other way, usually because the types of the sockets differ.
         Ok(()) | Err(_) => Err(ListenError::Taken),
     }
 }

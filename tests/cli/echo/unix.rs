@@ -87,7 +87,11 @@ fn server_replaces_socket_file_only_if_it_is_stale() {
     let (busy, datagrams) = (dir.path().join("busy"), dir.path().join("datagrams"));
     let _busy = UnixListener::bind(&busy).unwrap();
     let _datagrams = UnixDatagram::bind(&datagrams).unwrap();
-    for path in [busy, datagrams] {
+    // A socket that does not listen refuses clients, as one with a full backlog does on macOS.
+    let refusing = dir.path().join("refusing");
+    let socket = socket2::Socket::new(socket2::Domain::UNIX, socket2::Type::STREAM, None).unwrap();
+    socket.bind(&socket2::SockAddr::unix(&refusing).unwrap()).unwrap();
+    for path in [busy, datagrams, refusing] {
         echo(&["serve", "--listen", &unix_addr(&path)]).expect(6).expect_stderr(&["a server is running there"]);
         assert!(path.exists());
     }
