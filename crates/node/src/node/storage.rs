@@ -31,6 +31,12 @@ pub(super) fn replay<R: Wire>(
 
 /// Lets `log` keep the space for one snapshot, in case the disk fills up.
 pub(super) fn reserve(log: &mut Log, snapshot_bytes: u64) -> Reserve {
+    if !netbelt_os::has_linux_calls() {
+        // APFS needs new blocks even to overwrite a file.
+        tracing::info!(
+            "on this system, a full disk can stop the node despite its reserve; no acknowledged write is lost"
+        );
+    }
     let reserve = Reserve::default();
     reserve.set_snapshot_bytes(snapshot_bytes);
     log.keep(reserve.clone());

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{alone, without_leader};
 use crate::common::cluster::Cluster;
 use crate::common::http::{Http, request, set_body};
-use crate::common::{data_dir, eventually};
+use crate::common::{TestNode, data_dir, eventually, node_in};
 
 #[test]
 fn status_endpoint_returns_all_documented_fields() {
@@ -176,4 +176,15 @@ fn request_times_out_while_older_request_still_waits() {
     });
     // This request must time out without waiting for the pending request with the 60 s timeout.
     node.get("/kv/b?timeout=300ms").expect(503);
+}
+
+#[test]
+fn portable_node_reports_its_limits() {
+    let dir = data_dir();
+    let mut command = node_in(dir.path(), "n1");
+    command.env(netbelt_os::SWITCH, "1");
+    let node = TestNode::start(command);
+    node.process.err.line_with("a full disk can stop the node");
+    let metrics = node.get("/metrics").text();
+    assert!(metrics.contains(&format!("process_max_fds {}\n", netbelt_os::files::highest_limit())), "{metrics}");
 }

@@ -11,7 +11,6 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
-use rustix::process::{Resource, getrlimit};
 use rustix::time::{ClockId, clock_gettime};
 
 use super::maintenance::ETCD_VERSION;
@@ -77,7 +76,12 @@ fn of_machine(info: &NodeInfo, machine: &StoreNode, is_halted: bool) -> Registry
 
 fn register_process(registry: &mut Registry) {
     register_gauge(registry, "process_open_fds", "Open file descriptors", netbelt_os::files::open_count());
-    register_gauge(registry, "process_max_fds", "Limit of the file descriptors", getrlimit(Resource::Nofile).current);
+    register_gauge(
+        registry,
+        "process_max_fds",
+        "Limit of the file descriptors",
+        Some(netbelt_os::files::current_limit()),
+    );
     register_gauge(registry, "process_resident_memory_bytes", "Resident memory", system_memory::resident());
     let time = clock_gettime(ClockId::ProcessCPUTime);
     let seconds = time.tv_sec as f64 + time.tv_nsec as f64 / 1e9;
