@@ -5,8 +5,9 @@ use std::os::fd::AsFd;
 
 use nix::sys::statfs::fstatfs;
 
+/// macOS 13 reports FAT and exFAT as `lifs`.
 pub(super) fn lacks_modes(directory: impl AsFd, _mode: u32) -> io::Result<bool> {
-    Ok(matches!(fstatfs(directory)?.filesystem_type_name(), "msdos" | "exfat" | "ntfs"))
+    Ok(matches!(fstatfs(directory)?.filesystem_type_name(), "msdos" | "exfat" | "ntfs" | "lifs"))
 }
 
 /// A driver that ignored `RENAME_SWAP` would overwrite the user's file, so only APFS gets that flag.
