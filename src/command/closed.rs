@@ -5,7 +5,7 @@ use std::io::Stdout;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
-/// Waits until the reader of stdout closes the pipe. Never returns if stdout is not a pipe.
+/// Waits until the reader of stdout closes the pipe, or the terminal hangs up. Never returns if stdout is a file.
 pub async fn stdout() {
     // epoll reports the close as an error, and kqueue as the end of writing.
     let interest = if netbelt_os::has_linux_calls() { Interest::ERROR } else { Interest::WRITABLE };
@@ -18,7 +18,7 @@ pub async fn stdout() {
             ready.clear_ready();
         }
     };
-    // Only a pipe reports that its reader has closed it. A file or a terminal either cannot be polled or never reports an error.
+    // A file either cannot be polled or never reports a close.
     #[expect(deprecated, reason = "sound for a descriptor that stays open; its successor is unsafe for all")]
     let watched = AsyncFd::with_interest(std::io::stdout(), interest);
     let Ok(stdout) = watched else {
