@@ -58,11 +58,13 @@ impl<A: Send + 'static> PendingRequests<A> {
     pub(super) fn spawn_expiry_task(self: &Arc<Self>) {
         let of_this = Arc::downgrade(self);
         tokio::spawn(async move {
+            // Deadlines are compared with the planned time. After a pause of the process, the state machine thus still responds first.
+            let mut planned = Instant::now();
             while let Some(requests) = of_this.upgrade() {
-                let now = Instant::now();
-                requests.lock().retain(|pending| now < pending.deadline);
+                requests.lock().retain(|pending| planned < pending.deadline);
                 drop(requests);
-                tokio::time::sleep(ANSWER_GRACE).await;
+                planned = Instant::now() + ANSWER_GRACE;
+                tokio::time::sleep_until(planned).await;
             }
         });
     }
@@ -80,5 +82,22 @@ impl<A> Drop for Waiting<'_, A> {
         if !self.answer.is_terminated() {
             self.requests.lock().remove(&self.id);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn pause_of_the_process_does_not_use_up_the_grace() {
+        let requests = Arc::new(PendingRequests::<()>::default());
+        requests.spawn_expiry_task();
+        tokio::task::yield_now().await;
+        let mut waiting = requests.register(1, Instant::now() + 2 * ANSWER_GRACE);
+        tokio::time::advance(10 * ANSWER_GRACE).await;
+        let resumed = Instant::now();
+        assert!((&mut waiting.answer).await.is_err());
+        assert_eq!(resumed.elapsed(), ANSWER_GRACE);
     }
 }
