@@ -2,25 +2,30 @@
 
 use std::io::{self, Read, Write};
 use std::process::{Child, Command, Stdio};
-use std::thread;
-use std::time::Duration;
+use std::{fs, thread};
 
 use rustix::io::ioctl_fionbio;
 
-use crate::common::system::process_state;
-use crate::common::{Server, netsim, raft_ctl, run, tcp_echo, udp_listen, udp_send, worker_pool};
+use crate::common::system::{proc, process_state};
+use crate::common::{Server, eventually, netsim, raft_ctl, run, tcp_echo, udp_listen, udp_send, worker_pool};
 
 fn with(mut command: Command, arguments: &[&str]) -> Command {
     command.args(arguments);
     command
 }
 
-/// Waits up to one second for the child process to exit, so that it has time to attempt a read or write that would block.
-#[expect(clippy::disallowed_methods, reason = "a blocked child gives no sign")]
-fn wait_up_to_one_second(child: &Child) {
-    for _ in (0..20).take_while(|_| process_state(child.id()) != Some('Z')) {
-        thread::sleep(Duration::from_millis(50));
-    }
+/// Waits until the child has exited or has a thread in `poll`. Where the kernel does not show that, waits until the child sleeps.
+fn wait_until_blocked(child: &Child) {
+    eventually("a read or write that blocks", || {
+        let was_asleep = matches!(process_state(child.id()), Some('S' | 'I'));
+        let threads = fs::read_dir(proc(format!("{}/task", child.id()))).into_iter().flatten().flatten();
+        let calls = threads.filter_map(|thread| fs::read_to_string(thread.path().join("wchan")).ok());
+        let calls: Vec<_> = calls.filter(|call| call != "0").collect();
+        let polls =
+            calls.iter().any(|call| call.contains("poll") && !call.contains("ep_poll") && !call.contains("epoll"));
+        let is_blocked = polls || calls.is_empty() && was_asleep;
+        if is_blocked || process_state(child.id()) == Some('Z') { Ok(()) } else { Err(calls.join(" ")) }
+    });
 }
 
 /// Runs a command with its output going to a non-blocking pipe that is initially full. Returns the output and the exit code.
@@ -30,7 +35,7 @@ fn through_full_pipe(mut command: Command) -> (String, Option<i32>) {
     while writer.write(&[0; 4096]).is_ok() {}
     let mut child = command.stdin(Stdio::null()).stdout(writer.try_clone().unwrap()).stderr(writer).spawn().unwrap();
     drop(command);
-    wait_up_to_one_second(&child);
+    wait_until_blocked(&child);
     let mut text = String::new();
     reader.read_to_string(&mut text).unwrap();
     (text.trim_start_matches('\0').to_owned(), child.wait().unwrap().code())
@@ -77,7 +82,7 @@ fn tools_wait_for_input_on_non_blocking_stdin() {
                 let (reader, mut writer) = io::pipe().unwrap();
                 ioctl_fionbio(&reader, true).unwrap();
                 let child = command.stdin(reader).stdout(Stdio::piped()).spawn().unwrap();
-                wait_up_to_one_second(&child);
+                wait_until_blocked(&child);
                 writer.write_all(b"late\n").unwrap();
                 drop(writer);
                 let child_output = child.wait_with_output().unwrap();

@@ -329,14 +329,14 @@ fn option_restart_reruns_command_after_it_exits() {
     let dir = data_dir();
     let mut command = bully_elect();
     command.args(["--id", "7", "--listen", "127.0.0.1:0", "--json", "--restart"]).args(LONG_TIMES);
-    let script = format!("echo x >>{0}/log; [ $(wc -l <{0}/log) -lt 3 ] || exec sleep 1000", dir.path().display());
-    command.args(["--", "sh", "-c", &script]);
+    // The script has no children. With a pending SIGCHLD, a shell dies of SIGTERM only when it runs, and SIGKILL can come first.
+    let script = r#"cd "$0"; for run in 1 2; do [ -e $run ] || { : >$run; exit; }; done; : >3; exec sleep 1000"#;
+    command.args(["--", "sh", "-c", script]).arg(dir.path());
     let mut process = Process::start(command);
     let is = |event: &Value, name: &str| event["event"] == name;
     eventually("the third start", || {
         let starts = process.out.events().iter().filter(|event| is(event, "command_started")).count();
-        let lines = fs::read_to_string(dir.path().join("log")).unwrap_or_default().len();
-        if starts == 3 && lines == 6 { Ok(()) } else { Err(process.out.text()) }
+        if starts == 3 && dir.path().join("3").exists() { Ok(()) } else { Err(process.out.text()) }
     });
     process.signal("TERM");
     assert_eq!(process.wait_for_exit().code(), Some(0));

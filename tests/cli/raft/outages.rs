@@ -89,6 +89,13 @@ fn node_that_is_cut_off_fails_requests_early_unless_they_ask_to_wait() {
     let node = cluster.node(follower);
     let mut keep_alive = open_keep_alive(node, HAS_LEADER);
     cut_off(node, true);
+    // Until the node has closed its incoming links, a heartbeat can bring its leader back, and a write would be forwarded.
+    for other in (0..3).filter(|other| *other != follower) {
+        eventually("a closed link", || {
+            let status = cluster.node(other).get("/status").json();
+            if status["members"][follower]["connected"] == false { Ok(()) } else { Err(status) }
+        });
+    }
     let mut early_read = send(node, "/v3/kv/range", KEY);
     eventually("no leader", || node.get("/status").json()["leaderId"].as_null().ok_or("a leader"));
     let mut early_write = send(node, "/v3/kv/put", KEY);
