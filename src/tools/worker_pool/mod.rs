@@ -4,7 +4,7 @@
 //! - `options` parses the command line, with `hosts` and `pipe`, and `unsupported` has the tips for other options of GNU parallel;
 //! - `plan` opens the command and the lists, and `rules` checks them;
 //! - `run` and `queue` pass the jobs of a list or of a NATS server to `harness`, which connects the pool, the printer and the signals;
-//! - `report` prints results, using `text`, `result_files` and `bar`, and `console` prints messages;
+//! - `report` prints results, using `text`, `result_files`, `spelling` and `bar`, and `console` prints messages;
 //! - `demo` runs the same pool with jobs that double numbers.
 
 use std::ffi::OsString;
@@ -32,6 +32,7 @@ mod report;
 mod result_files;
 mod rules;
 mod run;
+mod spelling;
 mod text;
 mod unsupported;
 

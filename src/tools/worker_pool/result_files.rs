@@ -5,7 +5,7 @@ use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
-use std::path::{self, Path, PathBuf};
+use std::path::{self, Component, Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context, bail};
@@ -17,16 +17,24 @@ use crate::pool::placeholders::Syntax;
 use crate::pool::refusal::Refusal;
 use crate::pool::template::{Passing, Template};
 
+use super::spelling::Spellings;
 use super::text::TextFormat;
 use crate::pool::runner::job::Finished;
 
 /// The length limit of a file name on Linux.
 const MAX_NAME: usize = 255;
+/// The endings of the three files of a job that has no directory of its own.
+const ENDINGS: [&str; 3] = ["", ".err", ".seq"];
 
 pub(super) struct ResultFiles {
     /// An absolute path, because `--workdir` changes the current directory later.
     base: PathBuf,
+    /// The argument of `--results` as an absolute path. Its leading components are the same for all jobs, so their spelling is irrelevant.
+    pattern: PathBuf,
     naming: Naming,
+    spellings: Mutex<Spellings>,
+    /// The places of the unfinished jobs that could not get the usual one, by job number.
+    diverted: Mutex<BTreeMap<u64, Place>>,
     /// The stdout files that are written in place, each with the number of its job. Jobs with equal values have the same files.
     writers: Mutex<BTreeMap<PathBuf, u64>>,
 }
@@ -40,17 +48,20 @@ enum Naming {
     Template(Template),
 }
 
-/// Warns if `seq` has the number of another job, on a disk where values that differ only in case have the same files.
-fn warn_if_shared(seq: &Path, job: u64) {
-    let ignores_case = || seq.file_name().is_some_and(|name| seq.with_file_name(name.to_ascii_uppercase()).is_file());
-    if seq.is_file()
-        && ignores_case()
-        && let Ok(Ok(other)) = files::opening(|| fs::read_to_string(seq)).map(|text| text.parse::<u64>())
-        && other != job
-    {
-        tracing::warn!(
-            "job {job} overwrites the results of job {other}, on a disk that ignores case. Put {{#}} into --results"
-        );
+/// The directory of a job, or else its file for stdout.
+#[derive(Clone)]
+struct Place {
+    path: PathBuf,
+    is_directory: bool,
+}
+
+impl Place {
+    /// Returns the files for stdout, stderr and the number of the job.
+    fn files(&self) -> [PathBuf; 3] {
+        if self.is_directory {
+            return ["stdout", "stderr", "seq"].map(|name| self.path.join(name));
+        }
+        ENDINGS.map(|end| [self.path.as_os_str(), end.as_ref()].join("".as_ref()).into())
     }
 }
 
@@ -65,11 +76,8 @@ impl ResultFiles {
         if syntax.has_placeholder(name.as_bytes())? {
             let passing = if passing == Passing::Nothing { passing } else { Passing::List };
             let template = Template::new(&[name.to_owned()], None, syntax, passing);
-            return Ok(Self {
-                base: path::absolute(".")?,
-                naming: Naming::Template(template?),
-                writers: Mutex::default(),
-            });
+            let base = path::absolute(".")?;
+            return Ok(Self::with_naming(base.join(name), base, Naming::Template(template?)));
         }
         if name == "-" || [".csv", ".tsv", ".json"].iter().any(|end| name.as_bytes().ends_with(end.as_bytes())) {
             bail!("a table of results is not supported: use --json, or name a directory");
@@ -77,7 +85,19 @@ impl ResultFiles {
         let row_width =
             row_width.context("with --pipe, -X and -m, the name needs the number of the job, as in out/{#}")?;
         let naming = Naming::Tree { names: syntax.names.clone(), row_width };
-        Ok(Self { base: path::absolute(name)?, naming, writers: Mutex::default() })
+        let base = path::absolute(name)?;
+        Ok(Self::with_naming(base.clone(), base, naming))
+    }
+
+    fn with_naming(pattern: PathBuf, base: PathBuf, naming: Naming) -> Self {
+        Self {
+            base,
+            pattern,
+            naming,
+            spellings: Mutex::default(),
+            diverted: Mutex::default(),
+            writers: Mutex::default(),
+        }
     }
 
     pub(super) const fn template(&self) -> Option<&Template> {
@@ -92,8 +112,12 @@ impl ResultFiles {
     /// Creates the files for the output of an attempt. Returns `None` if one of the job's files existed before its first attempt: the job
     /// may read that file, so only [`Self::finish`] replaces it.
     pub(super) fn open(&self, job: &Finished) -> Result<Option<Outlets>, Error> {
-        let failed = |why| Error::Spill { dir: self.base.clone(), error: io::Error::other(why) };
-        let [stdout, stderr, seq] = self.paths(job).map_err(failed)?;
+        let failed = |error| Error::Spill { dir: self.base.clone(), error };
+        let usual = self.usual_place(job).map_err(io::Error::other).map_err(failed)?;
+        let mut spellings = lock(&self.spellings);
+        let [stdout, stderr, seq] = self.choose_place(job.number, usual, &mut spellings).map_err(failed)?.files();
+        // New files are created under the lock, so that the next job finds them. An existing one may be a named pipe, which blocks.
+        let _creating = (!stdout.exists() && !stderr.exists()).then_some(spellings);
         if ![&stdout, &stderr, &seq].iter().any(|path| path.is_file()) {
             self.writers().entry(stdout.clone()).or_insert(job.number);
         }
@@ -106,9 +130,10 @@ impl ResultFiles {
     /// Releases the files of a job that has ended. If it `is_complete`, writes the output that had no outlet and then the number of the
     /// job, and returns the file with that number. A job with the same files that still writes them in place has precedence.
     pub(super) fn finish(&self, job: &Finished, is_complete: bool) -> Result<Option<PathBuf>, Failure> {
-        let [stdout, stderr, seq] = match self.paths(job) {
+        let diverted = lock(&self.diverted).remove(&job.number);
+        let [stdout, stderr, seq] = match diverted.map_or_else(|| self.usual_place(job), Ok) {
             Err(_) if !is_complete => return Ok(None),
-            paths => paths.or_local(|| "--results")?,
+            place => place.or_local(|| "--results")?.files(),
         };
         if self.writers().get(&stdout).is_some_and(|writer| *writer != job.number) {
             return Ok(None);
@@ -117,7 +142,6 @@ impl ResultFiles {
         if !is_complete {
             return Ok(None);
         }
-        warn_if_shared(&seq, job.number);
         let write = |path: &Path, fill: &dyn Fn(&mut File) -> io::Result<()>| {
             path.parent().map_or(Ok(()), fs::create_dir_all)?;
             fill(&mut files::opening(|| File::create(path))?)
@@ -134,11 +158,34 @@ impl ResultFiles {
     }
 
     fn writers(&self) -> MutexGuard<'_, BTreeMap<PathBuf, u64>> {
-        self.writers.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.writers)
     }
 
-    /// Returns the files for stdout, stderr and the number of the job.
-    fn paths(&self, job: &Finished) -> Result<[PathBuf; 3], Refusal> {
+    /// Returns `usual`, unless the disk has a part of that path in another spelling.
+    fn choose_place(&self, job: u64, usual: Place, spellings: &mut Spellings) -> io::Result<Place> {
+        if let Some(place) = lock(&self.diverted).get(&job) {
+            return Ok(place.clone());
+        }
+        let parts: Vec<_> = usual.path.components().collect();
+        let fixed = self.pattern.components().zip(&parts).take_while(|(given, part)| given == *part).count();
+        let mut path = PathBuf::new();
+        for (nth, part) in parts.iter().enumerate() {
+            let endings: &[_] = if usual.is_directory || nth + 1 < parts.len() { &[""] } else { &ENDINGS };
+            path = match part {
+                Component::Normal(name) if nth >= fixed => spellings.join(&path, name, endings)?,
+                part => path.join(part),
+            };
+        }
+        if path == usual.path {
+            return Ok(usual);
+        }
+        tracing::warn!("the results of job {job} go to {path:?}, because this disk has their name in another spelling");
+        let place = Place { path, ..usual };
+        lock(&self.diverted).insert(job, place.clone());
+        Ok(place)
+    }
+
+    fn usual_place(&self, job: &Finished) -> Result<Place, Refusal> {
         let dir = match &self.naming {
             Naming::Tree { names, row_width } => {
                 let column = |nth: usize| match names.len() {
@@ -160,14 +207,15 @@ impl ResultFiles {
             }
             Naming::Template(template) => {
                 let name = template.build(&job.values, job.number, job.worker)?.join(" ".as_ref());
-                if !name.as_bytes().ends_with(b"/") {
-                    return Ok(["", ".err", ".seq"].map(|end| self.base.join([&*name, end.as_ref()].join("".as_ref()))));
-                }
-                self.base.join(name)
+                return Ok(Place { path: self.base.join(&name), is_directory: name.as_bytes().ends_with(b"/") });
             }
         };
-        Ok(["stdout", "stderr", "seq"].map(|name| dir.join(name)))
+        Ok(Place { path: dir, is_directory: true })
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Removes the file that marks the output of a job as complete.

@@ -97,13 +97,3 @@ fn job_inherits_nohup_without_proc() {
         assert_eq!(run(System::Sandbox.of(command)).expect(0).stdout, "a\n");
     }
 }
-
-#[test]
-fn results_that_differ_only_in_case_are_reported() {
-    let dir = tempfile::tempdir().unwrap();
-    // The links imitate a disk that ignores case.
-    run_line(dir.path(), "mkdir -p out/1/a; cd out/1; [ -d A ] || { ln -s a A && ln -s seq a/SEQ; }").expect(0);
-    let stderr = |jobs| run_pool_in(dir.path(), jobs, &["-j1", "--results", "out", "echo"]).expect(0).stderr;
-    assert_eq!([stderr("a\nb\n"), stderr("a\nb\n")], ["", ""]);
-    assert!(stderr("a\nA\n").contains("job 2 overwrites the results of job 1"));
-}

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::common::Process;
+use crate::common::mount::Mount;
 
 #[test]
 fn each_value_has_its_own_directory_below_the_base() {
@@ -155,4 +156,29 @@ fn job_is_not_logged_if_the_disk_fills_while_it_runs() {
     assert!(!result.expect_stderr(&["/1: No space left"]).stderr.contains("TMPDIR"));
     assert_eq!(fs::read_to_string(dir.path().join("log")).unwrap().lines().count(), 1);
     assert!(!dir.path().join("1.seq").exists());
+}
+
+#[test]
+fn values_that_differ_only_in_case_keep_their_output_on_exfat() {
+    let dir = tempfile::tempdir().unwrap();
+    let Some(disk) = Mount::exfat(&dir.path().join("disk")) else { return };
+    let mut values = ["ab", "\u{e4}", "AB", "Ab", "\u{c4}", "aB"].map(str::to_owned).to_vec();
+    values.extend(["x", "X"].map(|letter| letter.repeat(247)));
+    values.extend((0..12).flat_map(|number| [format!("n{number}"), format!("N{number}")]));
+    for (name, outputs) in
+        [("out", "1/*/stdout"), ("out/{}.txt", "*.txt"), ("out/{}/", "*/stdout"), ("out/{}/o", "*/o")]
+    {
+        let dir = tempfile::tempdir_in(&disk.0).unwrap().keep();
+        fs::create_dir(dir.join("OUT")).unwrap(); // the fixed part of the name may have any spelling
+        let resume = ["--joblog", "log", "--resume"];
+        for (count, options, diverted) in [(2, &resume[..], 0), (32, &resume, 17), (32, &[], 17)] {
+            let arguments = [options, &["-j8", "--results", name, "echo"]].concat();
+            let stderr = run_pool_in(&dir, values[..count].join("\n"), &arguments).expect(0).stderr;
+            let stored = run_line(&dir, &format!("cat OUT/{outputs}")).expect(0).stdout;
+            let mut stored: Vec<_> = stored.lines().collect();
+            stored.sort_by_key(|text| values.iter().position(|value| value == text));
+            assert_eq!(stored, values[..count], "{name}");
+            assert_eq!(stderr.matches("another spelling").count(), diverted, "{stderr}");
+        }
+    }
 }
