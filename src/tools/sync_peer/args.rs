@@ -240,6 +240,9 @@ pub(super) enum Command {
         /// Show how much would be removed, but remove nothing
         #[arg(long, short = 'n')]
         dry_run: bool,
+        /// Remove old versions even where open files cannot be listed, as without /proc. Later writes to a removed file are lost
+        #[arg(long)]
+        force: bool,
     },
     /// Serve the other directory of --with on stdin and stdout
     #[command(hide = true)]

@@ -136,7 +136,9 @@ impl Tool for Args {
             }
             Command::Agent { .. } => with::serve(synchronise::config(KEEP_ALL)).await,
             Command::Verify { .. } => report::verify(&home()?, output),
-            Command::Gc { keep, dry_run, .. } => interruptible(clean(&home()?, keep.into(), dry_run, output)).await,
+            Command::Gc { keep, dry_run, force, .. } => {
+                interruptible(clean(&home()?, keep.into(), dry_run, force, output)).await
+            }
         }
     }
 }
@@ -295,14 +297,17 @@ async fn forget(home: &Home, path: &RelPath, time: Duration, output: &Output) ->
     Ok(())
 }
 
-async fn clean(home: &Home, keep: Keep, is_dry: bool, output: &Output) -> Result<(), Failure> {
-    if !netbelt_os::folder::can_find_writers() {
-        tracing::warn!("gc also removes replaced files that are still open here, and later writes to them are lost");
-    }
-    let request = Request::Clean { keep: keep.age, bytes: keep.bytes, is_dry };
+async fn clean(home: &Home, keep: Keep, is_dry: bool, is_forced: bool, output: &Output) -> Result<(), Failure> {
+    let request = Request::Clean { keep: keep.age, bytes: keep.bytes, is_dry, is_forced };
     let done = request_or_run(home, request, keep).await?;
     let number = |key: &str| done[key].as_u64().unwrap_or_default();
     let (contents, bytes, left) = (number("contents"), number("bytes"), number("left"));
+    if done["finds_writers"] == false && !is_forced && left > 0 {
+        tracing::warn!(
+            "all old versions are kept, because a replaced file may still be open. Close the programs that write to this \
+             directory, and add --force"
+        );
+    }
     let json = json!({ "event": "gc", "contents": contents, "bytes": bytes, "left": left, "dry_run": is_dry });
     output.result(&json, || {
         let verb = if is_dry { "would remove" } else { "removed" };

@@ -73,9 +73,10 @@ fn maintenance_subcommands_work_while_sync_is_stopped() {
     fs::write(b.join("a"), "FIRST").unwrap();
     assert!(folder.run_subcommand("verify", &["--json"], 1).contains("does not match its log"));
 
-    let would = folder.run_subcommand("gc", &["--keep", "0s", "--dry-run"], 0);
+    let force: &[_] = if netbelt_os::folder::can_find_writers() { &[] } else { &["--force"] };
+    let would = folder.run_subcommand("gc", &[&["--keep", "0s", "--dry-run"], force].concat(), 0);
     assert!(would.starts_with("would remove 2 history files, 11 bytes"), "{would}");
-    let done = folder.run_subcommand("gc", &["--keep", "0s"], 0);
+    let done = folder.run_subcommand("gc", &[&["--keep", "0s"], force].concat(), 0);
     assert!(done.starts_with("removed 2 history files, 11 bytes; 0 bytes of history remain"), "{done}");
     let why = folder.run_subcommand("restore", &["a"], 1);
     assert!(why.contains("this directory does not have that version, and no peer is connected"), "{why}");

@@ -38,7 +38,7 @@ fn check_old_versions(folder: &Folder, options: &[&str]) {
     assert_eq!((tree(&out).len(), &*read("changed"), &*read("deleted")), (3, "old", "x"));
     assert!(read("large") == large);
     // `gc` removes only old versions, so the copies of the current files remain.
-    sync(&["gc", root, "--keep", "0s"]).expect(0).expect_stderr(&[]);
+    sync(&["gc", root, "--keep", "0s", "--force"]).expect(0).expect_stderr(&[]);
     has_copies(&[3, 5]);
 }
 

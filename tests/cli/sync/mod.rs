@@ -118,7 +118,7 @@ impl Folder {
     }
 }
 
-/// Returns false, and reports a skip, where only `gc` removes old versions, because open files cannot be listed.
+/// Returns false, and reports a skip, where only `gc --force` removes old versions, because open files cannot be listed.
 fn can_remove_old_versions() -> bool {
     netbelt_os::folder::can_find_writers() || has_linux("a list of open files")
 }

@@ -92,6 +92,9 @@ fn writes_to_replaced_file_survive_clean_up_and_arrive_before_wait_ends() {
         save(&folder.dir(0), &[("log", &theirs)]);
         other.ask(&folder, "wait", &[]);
         for late in ["late", "later"] {
+            // The running process decides, whichever system the command sees.
+            let gc = System::Native.ask(&folder, "gc", &["--keep", "0s"]);
+            assert!(matches!(other, System::Portable) || gc.stderr.contains("add --force"), "{gc:?}");
             open.write_all(late.as_bytes()).unwrap();
             text += late;
             other.ask(&folder, "wait", &[]);
@@ -99,8 +102,25 @@ fn writes_to_replaced_file_survive_clean_up_and_arrive_before_wait_ends() {
             let found: Vec<_> = entries.filter_map(|file| fs::read_to_string(file.path()).ok()).collect();
             assert!(found.len() == 2 && found.contains(&text) && found.contains(&theirs), "{other:?}, {late}");
         }
-        let gc = other.ask(&folder, "gc", &[]);
-        assert!(matches!(other, System::Portable) || gc.stderr.contains("still open"), "{gc:?}");
+    }
+}
+
+#[test]
+fn gc_needs_force_only_without_proc() {
+    for other in other_systems() {
+        let folder = Folder::of(2);
+        let first = System::Native.start(&folder, 0, &[]);
+        let mut second = other.start(&folder, 1, &[&first]);
+        for text in ["old", "newer"] {
+            save(&folder.dir(0), &[("file", text)]);
+            other.ask(&folder, "wait", &[]);
+        }
+        second.stop();
+        let plain = other.ask(&folder, "gc", &["--keep", "0s"]);
+        let keeps = matches!(other, System::WithoutProc);
+        assert_eq!([plain.stdout.contains("; 3 bytes"), plain.stderr.contains("add --force")], [keeps; 2], "{plain:?}");
+        let forced = other.ask(&folder, "gc", &["--keep", "0s", "--force"]);
+        assert!(forced.stdout.contains("; 0 bytes"), "{forced:?}");
     }
 }
 

@@ -60,6 +60,9 @@ pub enum Request {
         keep: Duration,
         bytes: u64,
         is_dry: bool,
+        /// Where open files cannot be listed, all files count as closed.
+        #[serde(default)]
+        is_forced: bool,
     },
 }
 
@@ -182,8 +185,9 @@ impl PendingRequest {
                 engine.scan_all();
                 RequestState::ToForget { path }
             }
-            Request::Clean { keep, bytes, is_dry } => {
-                engine.clean_on_request(Keep { age: keep, bytes }, is_dry);
+            Request::Clean { keep, bytes, is_dry, is_forced } => {
+                let clean = if is_forced { Engine::clean_by_force } else { Engine::clean };
+                clean(engine, Keep { age: keep, bytes }, is_dry);
                 RequestState::Cleaning
             }
         };
@@ -276,7 +280,9 @@ impl PendingRequest {
             }
             (RequestState::Fetching(left), Notice::Brought { content, .. }) => drop(left.take(content)),
             (RequestState::Cleaning, Notice::Cleaned { contents, bytes, left, .. }) => {
-                self.state = RequestState::Done(Ok(json!({ "contents": contents, "bytes": bytes, "left": left })));
+                let mut done = json!({ "contents": contents, "bytes": bytes, "left": left });
+                done["finds_writers"] = netbelt_os::folder::can_find_writers().into();
+                self.state = RequestState::Done(Ok(done));
             }
             _ => {}
         }

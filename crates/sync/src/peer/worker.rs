@@ -85,7 +85,7 @@ impl Worker {
         let (to_watcher, new_rules) = rules_channel().map_err(spawn_error)?;
         let (claim, Start { life, past, receives_only }) = home.lock_for_engine(config.receives_only, config.keep)?;
         if !netbelt_os::folder::can_find_writers() {
-            tracing::warn!("open files cannot be listed here, so only sync-peer gc removes old versions");
+            tracing::warn!("open files cannot be listed here, so only sync-peer gc --force removes old versions");
         }
         let (to_engine, inbox) = channel();
         let (status_sender, status) = watch::channel(SyncStatus::default());

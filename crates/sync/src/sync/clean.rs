@@ -40,8 +40,8 @@ pub(super) struct Cleaning {
     is_dry: bool,
     /// True if no notice is due unless something is removed.
     is_quiet: bool,
-    /// True for `gc`. Where open files cannot be listed, no other clean-up removes anything.
-    is_requested: bool,
+    /// True for `gc --force`. Where open files cannot be listed, no other clean-up removes anything.
+    is_forced: bool,
     /// Set if the clean-up makes room on a full disk.
     shortage: Option<Shortage>,
     phase: Phase,
@@ -68,7 +68,7 @@ impl<F: FileSystem> Engine<F> {
             keep,
             is_dry,
             is_quiet: false,
-            is_requested: false,
+            is_forced: false,
             shortage: None,
             phase,
             removed: 0,
@@ -77,8 +77,8 @@ impl<F: FileSystem> Engine<F> {
         });
     }
 
-    /// Like [`Self::clean`], for the command `gc`.
-    pub(crate) fn clean_on_request(&mut self, keep: Keep, is_dry: bool) {
+    /// Like [`Self::clean`], but where open files cannot be listed, all files count as closed.
+    pub(crate) fn clean_by_force(&mut self, keep: Keep, is_dry: bool) {
         if !is_dry
             && !self.shared.disk.finds_writers()
             && let Err(error) = self.shared.store.remove_all_twins(&self.shared.disk)
@@ -86,7 +86,7 @@ impl<F: FileSystem> Engine<F> {
             self.shared.record_error(RelPath::private("chunks"), &error);
         }
         self.clean(keep, is_dry);
-        self.cleaning.iter_mut().for_each(|cleaning| cleaning.is_requested = true);
+        self.cleaning.iter_mut().for_each(|cleaning| cleaning.is_forced = true);
     }
 
     /// Removes the old versions beyond the size limit at once. A recovery may still need them, and then they stay.
@@ -143,7 +143,7 @@ impl<F: FileSystem> Engine<F> {
             Phase::Removing(garbage) => {
                 let items = garbage.split_off(garbage.len().saturating_sub(REMOVALS_PER_STEP));
                 let (store, disk) = (&self.shared.store, &self.shared.disk);
-                let are_open = match (disk.finds_writers(), cleaning.is_requested) {
+                let are_open = match (disk.finds_writers(), cleaning.is_forced) {
                     (true, _) => store.are_open(disk, &items)?,
                     (false, true) => store.are_open_by(disk, &items, |files| vec![false; files.len()])?,
                     (false, false) => vec![true; items.len()],
