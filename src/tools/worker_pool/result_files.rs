@@ -115,7 +115,7 @@ impl ResultFiles {
         let failed = |error| Error::Spill { dir: self.base.clone(), error };
         let usual = self.usual_place(job).map_err(io::Error::other).map_err(failed)?;
         let mut spellings = lock(&self.spellings);
-        let [stdout, stderr, seq] = self.choose_place(job.number, usual, &mut spellings).map_err(failed)?.files();
+        let [stdout, stderr, seq] = self.choose_place(job, usual, &mut spellings).map_err(failed)?.files();
         // New files are created under the lock, so that the next job finds them. An existing one may be a named pipe, which blocks.
         let _creating = (!stdout.exists() && !stderr.exists()).then_some(spellings);
         if ![&stdout, &stderr, &seq].iter().any(|path| path.is_file()) {
@@ -162,12 +162,12 @@ impl ResultFiles {
     }
 
     /// Returns `usual`, unless the disk has a part of that path in another spelling.
-    fn choose_place(&self, job: u64, usual: Place, spellings: &mut Spellings) -> io::Result<Place> {
+    fn choose_place(&self, job: &Finished, usual: Place, spellings: &mut Spellings) -> io::Result<Place> {
+        let (fixed, job) = (self.fixed_components(job, &usual.path), job.number);
         if let Some(place) = lock(&self.diverted).get(&job) {
             return Ok(place.clone());
         }
         let parts: Vec<_> = usual.path.components().collect();
-        let fixed = self.pattern.components().zip(&parts).take_while(|(given, part)| given == *part).count();
         let mut path = PathBuf::new();
         for (nth, part) in parts.iter().enumerate() {
             let endings: &[_] = if usual.is_directory || nth + 1 < parts.len() { &[""] } else { &ENDINGS };
@@ -183,6 +183,19 @@ impl ResultFiles {
         let place = Place { path, ..usual };
         lock(&self.diverted).insert(job, place.clone());
         Ok(place)
+    }
+
+    /// Counts the leading components of `path` whose spelling is irrelevant: those of the option, or of the directory of an input file.
+    fn fixed_components(&self, job: &Finished, path: &Path) -> usize {
+        let shared =
+            |other: &Path| other.components().zip(path.components()).take_while(|(one, two)| one == two).count();
+        let values = job.values.iter().filter(|value| self.template().is_some() && value.contains(&b'/'));
+        let inputs = values.map(|value| self.base.join(OsStr::from_bytes(value)));
+        // A value within `path` may exist only as the result of another job.
+        inputs
+            .filter(|input| !path.starts_with(input) && input.is_file())
+            .map(|input| shared(&input))
+            .fold(shared(&self.pattern), usize::max)
     }
 
     fn usual_place(&self, job: &Finished) -> Result<Place, Refusal> {

@@ -182,3 +182,12 @@ fn values_that_differ_only_in_case_keep_their_output_on_exfat() {
         }
     }
 }
+
+#[test]
+fn result_stays_beside_an_input_that_is_named_in_another_case() {
+    let dir = tempfile::tempdir().unwrap();
+    let Some(disk) = Mount::exfat(&dir.path().join("disk")) else { return };
+    run_line(&disk.0, "mkdir Photos; echo hi >Photos/a").expect(0);
+    assert_eq!(run_pool_in(&disk.0, "photos/a", &["--results", "{}.out", "cat"]).expect(0).stderr, "");
+    assert_eq!(fs::read_to_string(disk.0.join("Photos/a.out")).unwrap(), "hi\n");
+}
