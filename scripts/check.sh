@@ -90,9 +90,10 @@ together macos sh -c 'nice scripts/macos.sh check -- -D warnings ||
 # shellcheck disable=SC2016  # the inner shell expands it
 together replica sh -ec 'scripts/demo.sh replica; for exercise in faults lag election; do scripts/replica-$exercise.sh; done'
 # shellcheck disable=SC2016
-together raft sh -ec 'scripts/demo.sh raft; for exercise in basics failover partition persistence disaster; do scripts/raft-$exercise.sh; done'
+together raft sh -ec 'scripts/demo.sh raft; for exercise in basics failover partition persistence disaster lost-disk; do scripts/raft-$exercise.sh; done'
 scripts/demo.sh
 for demo in tcp udp pool bully dht sync sim; do scripts/demo.sh $demo; done
+scripts/bully-split-brain.sh </dev/null
 scripts/dht-nat.sh </dev/null
 EXAMPLES=target/debug/examples scripts/examples.sh
 finish replica

@@ -33,10 +33,10 @@ if [ $# -gt 0 ]; then
     tcp | echo | tcp-echo) script='echo-demo' ;;
     udp | udp-listen | udp-send) script='udp-demo' ;;
     pool | worker-pool) script='pool-demo' ;;
-    bully | bully-elect) script='bully-demo' ;;
+    bully | bully-elect) script='bully-demo' exercises=bully-split-brain ;;
     replica | replica-node) script='replica-basics' exercises='replica-faults replica-lag replica-election' ;;
     raft | raft-node | raft-ctl | belt-view)
-        script='raft-demo' exercises='raft-basics raft-failover raft-partition raft-persistence raft-disaster'
+        script='raft-demo' exercises='raft-basics raft-failover raft-partition raft-persistence raft-disaster raft-lost-disk'
         ;;
     dht | dht-node | dht-put | dht-get) script='dht-demo' exercises=dht-nat ;;
     sync | sync-peer) script='sync-demo' ;;
