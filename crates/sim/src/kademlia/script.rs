@@ -152,7 +152,7 @@ impl Scripted for DhtScript {
     fn recover(nodes: &Nodes<Self>, node: usize) -> (Witness, Application) {
         let manner = nodes.node(node).settings;
         let seed = node as u64 * 1000 + nodes.node(node).boot;
-        let contacts = vec![Self::peer(if node == 1 { 2 } else { 1 })];
+        let contacts = Vec::from_iter((nodes.began > 1).then(|| Self::peer(if node == 1 { 2 } else { 1 })));
         let config = Config { contacts, read_only: manner == Manner::ReadOnly, ..Config::new(seed) };
         (Witness::new(manner, config), Application::default())
     }
