@@ -12,7 +12,6 @@ prefix=/usr/local
 [ -w $prefix ] || [ -w $prefix/bin ] || [ -z "${HOME:-}" ] || prefix=$HOME/.local
 action=install_tools
 units=
-page=
 
 usage() {
     cat <<END
@@ -85,11 +84,7 @@ build() {
     echo "The first build takes about $build_minutes minutes on two cores."
     cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target" --profile "$profile" --locked --bins ||
         fail "the build failed, and nothing was installed"
-    page=$root/target/netsim-play.html
-    "$root/scripts/play.sh" "$page" >/dev/null || {
-        page=
-        echo "Without that file, netsim play lacks the bugs of its menu 'Break a rule'."
-    }
+    "$root/scripts/play.sh" >/dev/null || echo "Without that file, netsim play lacks the bugs of its menu 'Break a rule'."
 }
 
 install_tools() {
@@ -110,7 +105,7 @@ install_tools() {
         message=$("$bin/$tool" --generate "$stage/share" 2>&1) || fail "cannot write the man pages of $tool: $message"
         : >"$stage/bin/$tool"
     done
-    [ -z "$page" ] || cp "$page" "$stage/share/netbelt"
+    [ ! -f "$bin/../netsim-play.html" ] || cp "$bin/../netsim-play.html" "$stage/share/netbelt"
     # If an earlier installation included the systemd units, install them again.
     ! grep -qs '^/lib/systemd/' "$prefix$list" || units=yes
     if [ -n "$units" ]; then

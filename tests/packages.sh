@@ -68,6 +68,7 @@ check "worker-pool has the queue" has_queue
 check "the executable has no switch for the known bugs" not grep -q 'NETBELT_MUTANT: there is no bug' /usr/bin/netbelt
 if [ -e "netbelt-$(version)-play.html" ]; then
     check "the HTML file contains the packed simulator" grep -q '^H4sI' "netbelt-$(version)-play.html"
+    check "it is below 1.5 MB" test "$(wc -c <"netbelt-$(version)-play.html")" -lt 1500000
     netsim play --quiet --ready-file "$work/play.ready" >/dev/null &
     check "netsim play starts" within 300 test -e "$work/play.ready"
     check "it offers the HTML file" curl --fail --silent --output "$work/bugs.html" 127.0.0.1:7080/bugs.html

@@ -1,10 +1,9 @@
 //! Chromium takes the course of `netsim play`.
 
 use std::path::Path;
-use std::process::Command;
 
 use super::tab::{PHONE, Tab, serve};
-use crate::common::{http, run, skip};
+use crate::common::http;
 
 /// For each task, a wrong attempt and the solution of its hint. An action is `wait`, or the start of a button's line.
 const ATTEMPTS: [(&str, &str); 7] = [
@@ -98,55 +97,24 @@ fn keys_complete_the_served_course_on_a_laptop() {
 
 #[test]
 #[ignore = "slow"]
-fn chapter_in_motion_reaches_the_same_ends() {
+fn chapter_plays_in_motion_on_a_phone_held_sideways() {
     let server = serve();
     let Some(mut tab) = Tab::of_server(&server) else { return };
     tab.prefer(&[]);
-    tab.resize([1200, 800]);
+    tab.resize([740, 360]);
     tab.choose("chapters", "course-rules-1");
     take_chapter(&mut tab, Tab::click, 6);
+    tab.get("history.back()");
+    tab.wait_until("scene.name === 'course-rules-task'");
 }
 
 #[test]
-#[ignore = "slow"]
-fn commands_of_the_tasks_do_the_same_with_real_processes() {
-    let isolated = |line: &str| {
-        let mut command = Command::new("unshare");
-        command.args([
-            "--net",
-            "--pid",
-            "--kill-child",
-            "--mount-proc",
-            "sh",
-            "-c",
-            &format!("ip link set lo up && {line}"),
-        ]);
-        command
-    };
-    if !isolated("true").output().is_ok_and(|output| output.status.success()) {
-        return skip("root and iproute2");
-    }
+fn each_task_names_an_exercise_that_exists() {
     let server = serve();
     let catalogue = http::send_request(server.addr, "POST", "/call", "\"catalogue\"").unwrap().json();
-    let all = catalogue["course"].as_array().unwrap().iter().filter_map(|scene| scene["task"]["command"].as_str());
-    let (exercises, lines): (Vec<_>, Vec<_>) = all.partition(|line| line.starts_with("scripts/"));
-    // CI runs the exercises.
-    assert!(
-        exercises.iter().all(|script| Path::new(env!("CARGO_MANIFEST_DIR")).join(script).is_file()),
-        "{exercises:?}"
+    let scripts = catalogue["course"].as_array().unwrap().iter().filter_map(|scene| scene["task"]["command"].as_str());
+    assert_eq!(
+        scripts.filter(|script| Path::new(env!("CARGO_MANIFEST_DIR")).join(script).is_file()).count(),
+        ATTEMPTS.len()
     );
-    let expected: [&[&str]; 3] = [
-        &["ok, version 1", "key not found: a"],
-        &["node 1 leads", "node 2 leads", "node 3 leads"],
-        &["n2 has a new, empty data directory"],
-    ];
-    assert_eq!(lines.len(), expected.len());
-    let tools = Path::new(env!("CARGO_BIN_EXE_netsim")).parent().unwrap();
-    for (line, texts) in lines.into_iter().zip(expected) {
-        let (dir, mut command) = (tempfile::tempdir().unwrap(), isolated(line));
-        command.current_dir(&dir).env("PATH", format!("{}:{}", tools.display(), std::env::var("PATH").unwrap()));
-        let result = run(command).expect(0);
-        let printed = result.stdout + &result.stderr;
-        assert!(texts.iter().all(|text| printed.contains(text)), "{line}: {printed}");
-    }
 }

@@ -144,7 +144,7 @@ fn damaged_input_gives_a_message_and_text_stays_text() {
         (&b"nodes 3\n\xff\0"[..], "#error", "Line 2 of the script: unknown command"),
         (MARKUP.as_bytes(), "#error", MARKUP),
         (b"# netsim sync --script FILE\nnodes 3", "#error", "not 'sync'"),
-        (b"# NETBELT_MUTANT=commit_old_term netsim raft --script FILE\nnodes 3", "#error", "contains no known bugs"),
+        (b"# NETBELT_MUTANT=commit_old_term netsim raft --script FILE\nnodes 3", "#error", "that the server lacks"),
         (b"nodes 3\nhash 0000000000000000", "#alerts", "not trace_hash=0000000000000000"),
         (write.as_bytes(), "#sentence", MARKUP),
     ] {
@@ -191,6 +191,7 @@ fn server_offers_the_bugs_once_their_file_exists() {
     command.args(["play", "--json", "--listen", "127.0.0.1:0"]);
     let server = Server::start(command);
     let url = format!("http://{}/", server.addr);
+    fs::write(path("netsim-play.html"), "<script>/* of another version */</script>").unwrap();
     tab.open(&url);
     tab.assert_shows("rules", "run scripts/play.sh");
     http::get(server.addr, "/bugs.html").unwrap().expect(404);

@@ -48,8 +48,8 @@ fn bully_tutorial_matches_real_output() {
 #[test]
 #[ignore = "slow"]
 fn dht_tutorial_matches_real_output() {
-    let after = &[("--trace", "echo")];
+    let after = &[("--trace", "echo"), ("--quiet photo", "echo")];
     // The ids are random, and so are the distances and the nodes that have the value.
-    let varies = &[r"^hop [12] (2\^[0-9]+ .*)"];
+    let varies = &[r"^hop [12] (2\^[ -~]+)"];
     runs_as_written(&Page { path: "docs/dht-in-five-minutes.md", varies, after, ..Page::default() });
 }

@@ -78,7 +78,7 @@ const SCENES: &[Scene] = &[
         "dht",
         "The DHT",
         "nodes 16\nwipe 4\nwipe 4\nrun 12000\n# The picture begins here",
-        "Choose a node, and write a value through it. Crash nodes that have the value, and read it through another node.",
+        "Choose a node, and write a value through it. Crash nodes that have the value, and read it through another. Here each node knows all others, so one hop is enough.",
     ),
     lesson!(
         "raft-election",

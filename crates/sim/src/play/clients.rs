@@ -10,6 +10,7 @@ use super::words::{node_number, plain};
 use crate::script::{Nodes, split};
 
 const MAX_REQUESTS: usize = 40;
+const DISCONNECTED: &str = "connection lost";
 
 /// The latest requests, oldest first.
 #[derive(Clone, Default)]
@@ -70,13 +71,17 @@ impl Clients {
         for request in self.waiting() {
             let is_wiped = tick.command == "wipe" && node_number(tick.arguments.trim()) == Some(request.node);
             let outcome = match nodes.up(request.node).filter(|_| !is_wiped) {
-                None => Outcome::Failed("connection lost".to_owned()),
+                None => Outcome::Failed(DISCONNECTED.to_owned()),
                 Some(up) if up.host.is_settled() => request.outcome_in_log::<S>(up.host.machine()),
                 Some(_) => Outcome::Waiting,
             };
             sentences.extend(request.end(outcome));
         }
         sentences
+    }
+
+    pub(super) fn is_waiting(&self) -> bool {
+        self.0.iter().any(|request| request.outcome == Outcome::Waiting)
     }
 
     fn waiting(&mut self) -> impl Iterator<Item = &mut Request> {
@@ -87,8 +92,8 @@ impl Clients {
 impl Request {
     fn is_answered_by(&self, answer: &Value) -> bool {
         // The DHT repeats only the key of a write.
-        let repeats =
-            |field: &str| answer[field] == self.object || answer[field].as_str() == self.object.split('=').next();
+        let is_key = |key| answer["copies"].is_number() && self.object.starts_with(&format!("{key}="));
+        let repeats = |field: &str| answer[field].as_str().is_some_and(|text| text == self.object || is_key(text));
         let is_meant = if self.verb == "read" {
             repeats("get") || answer.get("read").is_some()
         } else {
@@ -117,6 +122,9 @@ impl Request {
             Outcome::Answered(value) if *verb == "read" => Some(format!("n{node} answers the read: {value}.")),
             Outcome::Answered(_) => Some(format!("n{node} acknowledges {object} to the client.")),
             Outcome::Failed(reason) if *verb == "read" => Some(format!("The read at n{node} fails: {reason}.")),
+            Outcome::Failed(reason) if reason == DISCONNECTED => {
+                Some(format!("The client cannot know whether {object} was written."))
+            }
             Outcome::Failed(reason) => Some(format!("The client gets an error for {object}: {reason}.")),
         }
     }

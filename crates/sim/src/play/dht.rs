@@ -9,9 +9,10 @@ use super::playable::{Details, Phrase, Playable, Sentences, Tick, news, routine}
 use super::story::command;
 use super::words::{names, node_number, subject};
 use crate::kademlia::script::{DhtScript, target};
+use crate::kademlia::witness::Manner;
 use crate::script::{Nodes, Scripted};
 use crate::trace::{Flight, Moment, What};
-use netbelt_protocols::kademlia::{Body, Family, Id, Reply};
+use netbelt_protocols::kademlia::{Body, Family, Id, Method, Query, Reply};
 
 type Network = Nodes<DhtScript>;
 
@@ -24,6 +25,8 @@ pub(super) struct Lookup {
     name: String,
     /// The node that runs the lookup, until it answers or stores the value.
     asker: Option<usize>,
+    /// The node that runs the lookup, also after its end.
+    origin: usize,
     /// The hop at which the asker could reach each node that it knows.
     known: BTreeMap<usize, u32>,
     /// The hop of each node that was asked.
@@ -33,7 +36,14 @@ pub(super) struct Lookup {
 
 impl Default for Lookup {
     fn default() -> Self {
-        Self { name: NAME.to_owned(), asker: None, known: BTreeMap::new(), asked: BTreeMap::new(), holders: Vec::new() }
+        Self {
+            name: NAME.to_owned(),
+            asker: None,
+            origin: 0,
+            known: BTreeMap::new(),
+            asked: BTreeMap::new(),
+            holders: Vec::new(),
+        }
     }
 }
 
@@ -127,17 +137,23 @@ impl Playable for DhtScript {
 
     fn decorate(lookup: &Lookup, nodes: &Network, view: &mut Value) {
         let key = lookup.key();
+        let is_guest = |node| nodes.node(node).settings == Manner::ReadOnly;
         let mut all: Vec<_> =
             nodes.numbers().into_iter().zip(view["nodes"].as_array().cloned().unwrap_or_default()).collect();
         for (number, node) in &mut all {
             if nodes.up(*number).is_some() && !nodes.is_paused(*number) {
                 node["state"] = json!(if lookup.holders.contains(number) { "holder" } else { "peer" });
             }
-            node["labels"] = json!([format!("d {}", distance(id(nodes, *number), key))]);
+            node["labels"] = json!([if is_guest(*number) {
+                "guest".to_owned()
+            } else {
+                format!("d {}", distance(id(nodes, *number), key))
+            }]);
+            node["is_central"] = json!(*number == lookup.origin && !lookup.asked.is_empty());
             node["badge"] = json!(lookup.asked.get(number).map(|hop| format!("hop {hop}")));
         }
         all.sort_by_key(|(number, _)| id(nodes, *number).distance(key));
-        let rows = all.iter().map(|(number, node)| {
+        let rows = all.iter().filter(|(number, _)| !is_guest(*number)).map(|(number, node)| {
             let own = id(nodes, *number);
             let distance = distance(own, key);
             json!({ "id": number, "state": node["state"], "bits": bits(own), "shared": distance.leading_zeros(), "distance": distance })
@@ -162,6 +178,7 @@ impl Lookup {
         Self {
             name: name.to_owned(),
             asker: Some(asker),
+            origin: asker,
             known: contacts.map(|contact| (DhtScript::number(contact.at), 1)).collect(),
             asked: BTreeMap::new(),
             holders: holders(nodes, target(name.as_bytes())),
@@ -179,10 +196,12 @@ impl Lookup {
     fn queries(&mut self, tick: &Tick<'_>) -> Option<String> {
         let receivers: Vec<_> = sent(tick).filter(|message| self.is_query(message)).map(|message| message.to).collect();
         let is_repeated = receivers.iter().all(|node| self.asked.contains_key(node));
+        let previous = self.asked.values().copied().max();
         self.asked.extend(receivers.iter().map(|node| (*node, self.known.get(node).copied().unwrap_or(1))));
         let hop = receivers.iter().map(|node| self.asked[node]).max()?;
         let why = if is_repeated { " again" } else { ", the closest that it has not asked yet" };
-        Some(format!("Hop {hop}: n{} asks {}{why}.", self.asker?, names(receivers)))
+        let heading = if Some(hop) > previous { format!("Hop {hop}: ") } else { String::new() };
+        Some(format!("{heading}n{} asks {}{why}.", self.asker?, names(receivers)))
     }
 
     fn replies(&mut self, nodes: &Network, tick: &Tick<'_>) -> Vec<String> {
@@ -227,12 +246,15 @@ impl Lookup {
         let puts: Vec<_> = sent(tick).filter(|message| message.label.kind == "put").collect();
         for group in puts.chunk_by(|one, next| one.from == next.from) {
             let (from, to) = (group[0].from, names(group.iter().map(|one| one.to)));
-            sentences.push(if self.asker.take_if(|asker| *asker == from).is_some() {
+            let body = nodes.message(group[0].id).map(|message| &message.body);
+            if let Some(Body::Query(Query { method: Method::HandOver { .. }, .. })) = body {
+                sentences.push(format!("n{from} copies the value to {to}, because the closest nodes have changed."));
+                continue;
+            }
+            sentences.push(format!("n{from} sends the value to {to}."));
+            if self.asker.take_if(|asker| *asker == from).is_some() {
                 self.asked.clear();
-                format!("n{from} sends the value to the closest nodes: {to}.")
-            } else {
-                format!("n{from} copies the value to {to}, because the closest nodes have changed.")
-            });
+            }
         }
         let current = holders(nodes, self.key());
         let new: Vec<_> = current.iter().copied().filter(|node| !self.holders.contains(node)).collect();

@@ -94,7 +94,7 @@ impl Player {
         match (play.setup.bug.as_deref(), self.choose_bug) {
             (Some(bug), _) if !has_bug(bug) => return Err(format!("There is no bug called '{bug}'.")),
             (Some(_), None) => {
-                return Err("netsim contains no known bugs. Choose a scene under “Break a rule”, and open this there."
+                return Err("This run needs a bug that the server lacks. Choose a scene under “Break a rule”, and open it there."
                     .to_owned());
             }
             (bug, Some(choose)) => choose(bug.unwrap_or_default()),

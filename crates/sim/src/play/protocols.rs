@@ -47,7 +47,7 @@ impl Playable for RaftScript {
     const TIMER: Option<(&'static str, Duration)> = Some(("election", Duration::from_millis(300)));
     const REQUESTS: &'static [(&'static str, &'static str)] = &[("Write", "write N VALUE"), ("Read", "read N")];
     const TWO_LEADERS: (&'static str, &'static str) =
-        ("A stale leader", "A majority has left the older term, so its leader can commit no new write.");
+        ("A stale leader", "The one in the lower term has no majority, so it can commit nothing.");
     const COMMITS: Option<&'static str> =
         Some("commits its log up to entry {commit}, because a majority has confirmed it");
 

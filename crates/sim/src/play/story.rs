@@ -282,6 +282,7 @@ fn role(before: &Facts, after: &Facts, is_pre_vote: bool, cause: Cause<'_>) -> O
             ("election", "leader") => format!("n{from} has started an election, and it reaches no better node"),
             ("election" | "coordinator", "candidate" | "leader") => format!("it has a better id than n{from}"),
             _ if label.facts["term"].as_u64() > before["term"].as_u64() => format!("n{from} has a higher term"),
+            ("alive", _) if has_led => format!("n{from} has more writes, or ranks higher"),
             ("answer" | "coordinator", _) => format!("n{from} has a better id"),
             (kind, _) => format!("it has received “{kind}” from n{from}"),
         },

@@ -32,7 +32,9 @@ pub(super) fn alerts<S: Playable>(run: &Run<S>, nodes: &[Value]) -> Vec<Alert> {
         let (property, details) = violation.split_once(": ").unwrap_or(("an assertion", violation));
         let newest = leaders.iter().max_by_key(|(_, node)| node["term"].as_u64()).map(|(id, _)| *id);
         let explained = match property {
-            "election safety" | "one leader per term" => shared_term(run),
+            "election safety" | "one leader per term" => {
+                newest.and_then(|leader| missing_entry(run, leader)).or_else(|| shared_term(run))
+            }
             "leader completeness" => newest.and_then(|leader| missing_entry(run, leader)),
             "durability" | "copies" => newest.and_then(|leader| too_few_copies(run, leader, nodes)),
             "log matching" | "state-machine safety" | "one history" => differing_entry(nodes),
@@ -40,7 +42,7 @@ pub(super) fn alerts<S: Playable>(run: &Run<S>, nodes: &[Value]) -> Vec<Alert> {
         };
         let alert =
             explained.unwrap_or_else(|| Alert::new("A guarantee is broken", format!("The check says: {details}.")));
-        return vec![Alert { text: format!("{} Violated: {property}.", alert.text), ..alert }];
+        return vec![Alert { text: format!("{} Failed check: “{property}”.", alert.text), ..alert }];
     }
     let mut alerts =
         Vec::from_iter(run.unmet.iter().map(|unmet| Alert::new("Not as the script expects", unmet.clone())));

@@ -42,6 +42,7 @@ pub(super) fn view<S: Playable>(Tape { lines, run, .. }: &Tape<S>, rules: Option
         "script": lines.join("\n"), "line": run.place.line, "at": run.place.at, "beginning": run.place.beginning,
         "is_at_end": run.is_at_end(lines), "is_violated": run.violation.is_some(), "flows": run.flow(lines).is_some(),
         "is_solved": rules.goal.is_some_and(|goal| goal.is_reached(run)),
+        "dead_end": rules.goal.and_then(|goal| goal.dead_end(run)),
         "time_ms": nodes.time_ms(), "pace_ms": S::PACE, "trace_hash": nodes.hash(),
         "alerts": alerts(run, &described), "nodes": described, "expired": run.expired,
         "client": (!S::REQUESTS.is_empty()).then_some(requests),
@@ -49,6 +50,7 @@ pub(super) fn view<S: Playable>(Tape { lines, run, .. }: &Tape<S>, rules: Option
         "repairs": buttons(rules, 0, [(("Heal network", "heal"), is_cut)]),
         "messages": Value::from_iter(messages),
         "lost": Value::from_iter(story.lost.iter().filter(|lost| is_shown(lost)).map(|lost| json!({ "id": lost.id, "from": lost.from, "to": lost.to }))),
+        "filled": if S::COMMITS.is_some() { "committed" } else { "in effect" },
         "news": story.news, "step": story.step, "history": story.history,
     });
     S::decorate(&story.notes, nodes, &mut view);
@@ -94,6 +96,8 @@ fn node<S: Playable>(nodes: &Nodes<S>, id: usize, timer: Option<f64>, rules: Rul
     let is_alone = nodes.numbers().len() == 1;
     let labels = if is_alone {
         json!([if is_up { "server" } else { "down" }])
+    } else if !is_up && state["term"] == 0 {
+        json!([role])
     } else {
         json!([role, format!("term {}", state["term"])])
     };
@@ -126,11 +130,15 @@ fn facts(state: &Value, is_held: bool) -> Vec<String> {
 fn log<S: Playable>(nodes: &Nodes<S>, id: usize, committed: Option<u64>) -> Option<Vec<Value>> {
     let mut entries = nodes.machine(id).map_or_else(|| S::log(&S::recover(nodes, id).0), S::log)?;
     entries.drain(..entries.len().saturating_sub(MAX_ENTRIES));
+    // A crashed node has forgotten its commit index, and a violation stops a node before it applies an entry.
+    let settled = nodes.up(id).filter(|up| up.host.is_settled() && S::COMMITS.is_some());
+    let committed = committed.max(settled.map(|up| S::commit_index(up.host.machine())));
+    let known = if nodes.up(id).is_none() { nodes.own.ever_committed() } else { Vec::new() };
     let durable = nodes.durable(id).and_then(|machine| S::log(&machine));
     for entry in &mut entries {
         entry["status"] = json!(match &durable {
             Some(durable) if !durable.contains(entry) => "unsynced",
-            _ if entry["index"].as_u64() <= committed => "committed",
+            _ if entry["index"].as_u64() <= committed || known.contains(entry) => "committed",
             _ => "stored",
         });
     }

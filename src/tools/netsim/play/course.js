@@ -1,5 +1,5 @@
 // Leads through the steps and tasks of the course. The simulator decides whether a task is solved.
-const LONGEST_SECONDS = 4, COURSE_STEP_MS = 1000, SOLVED_KEY = 'netsim-play-solved';
+const LONGEST_SECONDS = 4, COURSE_STEP_MS = 1000, SHORT_CAPTION = 170, SOLVED_KEY = 'netsim-play-solved';
 const solved = new Set(); // the titles of the chapters
 let showsHint = false;
 
@@ -18,12 +18,16 @@ function keepSolved() {
     element('option', { value: first.name }, `${solved.has(title) ? '✓ ' : ''}${index + 1}. ${title}`)));
 }
 
-// Returns the latest news. A single sentence comes with the one before it, which is often its cause.
-const recentNews = () => view.news[1] || !view.history[1] ? view.news : [view.history[1][1], view.history[0][1]];
+// Returns the latest news, together with the moment before if both are short. That moment is often the cause.
+function recentNews() {
+  const [since] = view.history[view.news.length] ?? [];
+  const both = view.history.filter(([ms]) => ms >= since).map(([, text]) => text).reverse();
+  return both.length && paragraph(both).length < SHORT_CAPTION ? both : view.news;
+}
 
 function nextLabel() {
-  if (isTaskOpen()) return view.is_violated ? 'Try again' : isPlaying ? 'Stop' : 'Wait';
-  return isStepPaused() ? 'Continue' : scene === catalogue.course.at(-1) ? 'Play freely' : 'Next';
+  if (isTaskOpen()) return isOver(view) ? 'Try again' : isPlaying ? 'Stop' : 'Wait';
+  return isStepPaused() ? 'Continue' : scene === catalogue.course.at(-1) ? 'Finish' : 'Next';
 }
 
 function drawCourse() {
@@ -37,12 +41,8 @@ function drawCourse() {
   $('title').className = view.is_solved ? 'solved' : '';
   show('introduction', view.is_solved ? task.moral : showsHint ? `Hint: ${task.hint}` : introduction);
   $('real').hidden = !view.is_solved;
-  if (task) {
-    const place = task.command.startsWith('scripts/') ? 'a checkout or share/doc/netbelt' : 'an empty directory';
-    show('real-label', `With real processes, in ${place}:`);
-    show('real-command', task.command);
-  }
-  show('progress', element('span', {}, `${chapter}: `), `${parts.indexOf(scene) + 1} of ${parts.length}`);
+  show('real-command', task?.command ?? '');
+  show('progress', isPlaying && !task ? '▸ playing, ' : '', element('span', {}, `${chapter}: `), `${parts.indexOf(scene) + 1}/${parts.length}`);
   show('next', nextLabel());
   $('hint').hidden = $('skip').hidden = !isTaskOpen();
   set($('hint'), { 'aria-pressed': showsHint });
@@ -56,7 +56,7 @@ function turn(pages) {
 
 function proceed() {
   if (!isTaskOpen() && !isStepPaused()) return turn(1);
-  if (view.is_violated) return turn(0);
+  if (isOver(view)) return turn(0);
   if (scene.task && reducedMotion.matches) return act({ pass: scene.task.wait_ms });
   isPlaying = !isPlaying;
   waitUntil = view.time_ms + (scene.task?.wait_ms ?? Infinity);
@@ -70,5 +70,11 @@ function connectCourse() {
     draw();
   };
   const actions = { previous: () => turn(-1), again: () => turn(0), skip: () => turn(1), next: proceed, hint: toggleHint };
-  for (const [id, action] of Object.entries(actions)) $(id).onclick = () => request(() => scene.chapter && action());
+  for (const [id, action] of Object.entries(actions)) {
+    $(id).onclick = () => {
+      // A click on Wait must not turn the page if the task ends while the click is queued, or just before it.
+      const wasWaiting = id === 'next' && (isTaskOpen() && !isOver(view) || $('next').getAnimations().length > 0);
+      request(() => scene.chapter && !(wasWaiting && isOver(view)) && action());
+    };
+  }
 }

@@ -53,25 +53,18 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
         )))
     };
     let (listener, addr) = place.start(refuse).await?;
-    let executable = own_executable().and_then(fs::canonicalize).ok();
-    let files =
-        executable.and_then(|path| path.ancestors().nth(2).map(|prefix| BUGS_FILES.map(|file| prefix.join(file))));
-    // The file can be built while the server runs.
-    let find_bugs = move || files.iter().flatten().find(|file| file.is_file()).cloned();
-    let (mut player, find) = (Player::default(), find_bugs.clone());
+    let mut player = Player::default();
     let answer = move |request: &[u8]| {
         let mut answer = player.answer(request);
         if answer["has_bugs"] == false {
-            answer["bugs_page"] = json!(find().map(|_| BUGS_PAGE));
+            answer["bugs_page"] = json!(read_bugs_page().map(|_| BUGS_PAGE));
         }
         answer
     };
     let pages = move |path: &str| {
         let html = match path {
             "/" => assemble(include_str!("page.html"), FILES),
-            BUGS_PAGE => fs::read_to_string(find_bugs()?)
-                .inspect_err(|error| tracing::warn!("cannot read the page with the bugs: {error}"))
-                .ok()?,
+            BUGS_PAGE => read_bugs_page()?,
             _ => return None,
         };
         let policy = content_security_policy(&html, if path == BUGS_PAGE { " 'wasm-unsafe-eval'" } else { "" });
@@ -82,4 +75,12 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
     tracing::info!("open http://{addr} in a browser");
     stop.cancelled().await;
     Ok(())
+}
+
+/// Returns the HTML file, unless it has the page of another version. The file can be built while the server runs.
+fn read_bugs_page() -> Option<String> {
+    let executable = own_executable().and_then(fs::canonicalize).ok()?;
+    let prefix = executable.ancestors().nth(2)?;
+    let mut pages = BUGS_FILES.iter().filter_map(|file| fs::read_to_string(prefix.join(file)).ok());
+    pages.find(|page| FILES.iter().all(|(_, text)| page.contains(text)))
 }

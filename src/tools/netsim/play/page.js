@@ -23,15 +23,18 @@ function draw(flightMs = 0) {
   const picked = view.messages.find(({ id, sign }) => id === choice.message || sign === choice.sign && !isPlaying)
     ?? view.nodes.find(({ id }) => id === choice.node);
   const leaders = view.nodes.filter(node => node.state === 'leader').sort((one, other) => other.term - one.term);
-  const isWatching = view.script === lessonScript || view.is_violated || view.is_solved;
-  const chosen = picked ?? (isWatching ? null : leaders[0] ?? view.nodes.find(node => node.state !== 'down') ?? view.nodes[0]);
+  const first = state => view.nodes.find(node => node.state === state);
+  const isWatching = view.script === lessonScript || isOver(view);
+  const chosen = picked ?? (isWatching ? null : leaders[0] ?? first('holder') ?? first('follower') ?? view.nodes[0]);
   const conclusion = isLessonOver() && !view.is_violated && scene.conclusion;
   view.messages.forEach(({ sign, meaning }) => signs.set(sign, meaning));
   if (scene.chapter) drawCourse();
+  $('guide').classList.toggle('over', !scene.chapter && view.is_violated);
   drawLegend(view, signs);
-  drawActions(view, chosen, picked && !(scene.task && view.key));
+  drawActions(view, chosen, picked && (!scene.task || !!picked.sign));
   drawState(view);
-  drawStory(view, scene.chapter ? recentNews() : isFlowing() || !view.step.length && !conclusion ? view.news : view.step, conclusion);
+  const isQuiet = !view.step.length && !conclusion && !view.is_violated;
+  drawStory(view, scene.chapter ? recentNews() : isFlowing() || isQuiet ? view.news : view.step, conclusion);
   $('sentence').classList.toggle('steady', isFlowing());
   drawRing(view, chosen, { isFlowing: isFlowing(), flightMs }); // last, because the texts decide its size
   drawScript(view);
@@ -84,10 +87,11 @@ async function ask(play) {
 async function act(action, at = view.at) {
   const next = await ask({ setup, script: view.script, at, action }), haste = Math.max(speed(), pending);
   if ((action === 'forward' || action.lines) && !reducedMotion.matches) await runOut(next.expired, RUN_OUT_MS / haste);
-  if (next.is_violated || next.is_solved) choice = {};
+  if (isOver(next)) choice = {};
+  if (isOver(next) && scene.task && !reducedMotion.matches) $('next').animate({ opacity: [.2, 1] }, COURSE_STEP_MS);
   view = next;
   if (view.is_at_end) end = view.at;
-  if (view.is_violated || view.is_solved || isLessonOver() || view.time_ms >= waitUntil) isPlaying = false;
+  if (isOver(view) || isLessonOver() || view.time_ms >= waitUntil) isPlaying = false;
   draw(action === 'forward' ? FLIGHT_MS / haste : 0);
 }
 
@@ -112,11 +116,13 @@ async function load(next, bug) {
   const last = await ask({ ...play, at: END });
   view = next.conclusion || isStep && !reducedMotion.matches ? await ask({ ...play, at: last.beginning }) : last;
   [scene, setup, end, choice, signs, unspentMs] = [next, play.setup, last.at, { ...next.focus }, new Map(), 0];
+  if (isStep && !view.flows) unspentMs = COURSE_STEP_MS / 2;
   lessonScript = next.conclusion || isStep ? view.script : null;
   isPlaying = next.chapter ? !view.is_at_end : !!next.name && !next.conclusion && !reducedMotion.matches;
   pace = next.chapter ? (next.task?.wait_ms ?? last.time_ms - view.time_ms) / LONGEST_SECONDS : 0;
   waitUntil = Infinity;
   showsHint = false;
+  $('value').value = 'x';
   drawScene();
   draw();
 }
@@ -129,7 +135,7 @@ function loadScene(name, bug) {
 }
 
 function goTo(name) {
-  history.replaceState(null, '', `#${name}`);
+  if (location.hash !== `#${name}`) history.pushState(null, '', `#${name}`);
   return loadScene(name);
 }
 
@@ -201,7 +207,7 @@ function onKey(event) {
   const buttons = scene.chapter ? ['previous', 'next', 'again'] : ['back', 'forward', 'restart', !target.matches('button') && 'play'];
   const button = buttons[['ArrowLeft', 'ArrowRight', 'Home', ' '].indexOf(key)];
   if (target.matches('g') && (key === 'Enter' || key === ' ')) activate(target);
-  else if (button) $(button).click();
+  else if (button && !(event.repeat && scene.task)) $(button).click();
   else return;
   event.preventDefault();
 }
@@ -258,6 +264,7 @@ function connectFiles() {
   $('share').onclick = () => request(async () => {
     history.replaceState(null, '', `#run=${btoa(String.fromCharCode(...new TextEncoder().encode(await saved())))}`);
     Object.assign($('link'), { hidden: false, value: location.href }).select();
+    $('link').scrollIntoView({ block: 'nearest' });
   });
   $('open').onclick = () => $('file').click();
   $('file').onchange = ({ target: { files: [file] } }) => file && switchTo(async () => {

@@ -1,25 +1,25 @@
 // Draws the parts around the ring.
 const SHOWN_INDEXES = 30, LIST = new Intl.ListFormat('en-GB');
 const seconds = ms => `${(ms / 1000).toFixed(3)} s`;
+const isOver = view => view.is_violated || view.is_solved || !!view.dead_end;
 const shortened = (text, length) => text.length > length ? `${text.slice(0, length - 1)}…` : text;
 
-function drawButtons(id, buttons, isOver) {
+function drawButtons(id, buttons, isDisabled) {
   reconcile(id, buttons, {
     key: (_, index) => index,
     create: () => element('button', {}),
-    update: (button, { label, lines }) => set(button, { 'data-lines': lines ?? '', 'aria-disabled': isOver || !lines }, label),
+    update: (button, { label, lines }) => set(button, { 'data-lines': lines ?? '', 'aria-disabled': isDisabled || !lines }, label),
   });
 }
 
 // Shows the buttons of the chosen node or message, and its fields if the user or the course has picked it.
 function drawActions(view, chosen, isPicked) {
-  const isOver = view.is_violated || view.is_solved;
   $('actions').hidden = !chosen;
   if (!chosen) return;
   show('chosen', chosen.sign ? `${chosen.type}, n${chosen.from} → n${chosen.to}` : `n${chosen.id}`);
-  drawButtons('faults', chosen.faults, isOver);
-  drawButtons('repairs', view.repairs, isOver);
-  drawButtons('requests', chosen.requests ?? [], isOver);
+  drawButtons('faults', chosen.faults, isOver(view));
+  drawButtons('repairs', view.repairs, isOver(view));
+  drawButtons('requests', chosen.requests ?? [], isOver(view));
   $('value').hidden = !chosen.requests?.length;
   const details = isPicked ? chosen.details : [];
   show('details', ...details.map(([name, value]) => element('div', {}, element('dt', {}, `${name}: `), element('dd', {}, value))));
@@ -40,7 +40,7 @@ function drawLogs({ nodes, alerts }) {
     ...indexes.map(index => entryCell(node.log.find(entry => entry.index === index), mark(index))),
     element('td', { class: 'facts' }, node.facts.map(fact => shortened(fact, 40)).join('; ')));
   const before = last()?.textContent, heads = indexes.map(index => element('th', { scope: 'col', class: mark(index) }, index));
-  show('logs', element('tr', {}, element('td', {}), ...heads), ...nodes.map(row));
+  show('logs', element('tr', {}, element('th', { scope: 'row' }), ...heads), ...nodes.map(row));
   const wanted = $('logs').querySelector('.marked') ?? (last().textContent !== before && last());
   if (wanted) $('scroller').scrollLeft = wanted.offsetLeft + wanted.offsetWidth - $('scroller').clientWidth;
 }
@@ -57,7 +57,10 @@ function drawState(view) {
   show(view.key ? 'logs' : 'ids');
   if (view.key) drawIds(view.key);
   else drawLogs(view);
-  $('entries').hidden = !view.nodes.some(node => node.log?.length);
+  const present = new Set(view.nodes.flatMap(node => node.log ?? []).map(entry => entry.status));
+  const kinds = [['committed', view.filled], ['stored', 'on disk'], ['unsynced', 'in memory']].filter(([status]) => present.has(status));
+  show('entries', ...kinds.map(([status, text]) => element('span', {}, element('i', { class: `entry ${status}` }), ` ${text}`)),
+    ...present.size ? ['t1: term 1', '–: empty'].map(text => element('span', {}, text)) : []);
 }
 
 // Joins sentences, and merges those that differ only in their node.
@@ -72,6 +75,7 @@ function drawStory(view, sentences, conclusion) {
   show('sentence', paragraph(sentences));
   $('sentence').hidden = !sentences.length;
   show('alerts', ...view.alerts.map(({ title, text }) => card('alert', `▲ ${title}`, text)),
+    ...view.dead_end ? [card('alert', 'Not solved', view.dead_end)] : [],
     ...conclusion ? [card('conclusion', 'End of the lesson', conclusion)] : []);
   show('history', ...view.history.map(([ms, text]) => element('li', {}, element('time', {}, seconds(ms)), element('span', {}, text))));
 }

@@ -54,7 +54,9 @@ function layOut(nodes, hasClient) {
   const half = Math.min(width / 2 - margin, isCrowded ? width : room * 1.4);
   const place = ([x, y]) => nodes.length > 1 ? [x / right * half, top + (y + 1000) / (bottom + 1000) * room] : [0, height / 2];
   set($('ring'), { viewBox: `${-width / 2} 0 ${width} ${height}` });
-  return { centres: new Map(nodes.map((node, index) => [node.id, place(points[index])])), left: -width / 2, middle: top + room / 2 };
+  const middle = top + room / 2;
+  const centres = new Map(nodes.map((node, index) => [node.id, node.is_central && isCrowded ? [0, middle] : place(points[index])]));
+  return { centres, left: -width / 2, middle };
 }
 
 // Returns points of a circle that have equal distances once the circle is stretched to the width `aspect`.
@@ -73,7 +75,7 @@ async function runOut(ids, duration) {
   await Promise.allSettled(timers.map(timer => timer.animate({ strokeDasharray: arc(0) }, duration).finished));
 }
 
-function drawNodes({ nodes, alerts }, { centres, middle }, chosen) {
+function drawNodes({ nodes, alerts }, { centres, middle }, chosen, taken) {
   const r = radiusAmong(nodes.length);
   reconcile('nodes', nodes, {
     key: node => `${node.id} ${r}`,
@@ -90,7 +92,9 @@ function drawNodes({ nodes, alerts }, { centres, middle }, chosen) {
       set(second, {}, labels[1] ?? '');
       // Between small nodes, a badge would belong to either, so it points inwards.
       const [x, y] = centres.get(id), angle = Math.atan2(2 * (middle - y), -x);
-      set(badge, { transform: `translate(${r === NODE ? [0, r + 3] : [Math.cos(angle) * (r + 20), Math.sin(angle) * (r + 6)]})` });
+      const [dx, dy] = r === NODE ? [0, r + 3] : [Math.cos(angle) * (r + 24), Math.sin(angle) * (r + 9)];
+      if (note) taken.push(...[-2.5, 0, 2.5].map(side => [x + dx + side * note.length, y + dy]));
+      set(badge, { transform: `translate(${dx} ${dy})` });
       set(badge.firstChild, { d: note ? `M${-3 * note.length} 0H${3 * note.length}` : '' });
       set(badge.lastChild, {}, note ?? '');
     },
@@ -121,7 +125,7 @@ function drawLinks(links, centres, taken) {
       const [grip, wire, mark] = group.children, way = route(centres, link), [there, back] = link.cuts, isCut = there || back;
       set(group, { class: isCut ? 'cut' : '', 'data-lines': link.lines ?? '', role: link.lines ? 'button' : 'none',
         tabindex: link.lines ? 0 : -1, 'aria-hidden': !link.lines,
-        'aria-label': `${isCut ? 'Heal' : 'Cut'} the link between n${link.from} and n${link.to}` });
+        'aria-label': link.lines ? `${isCut ? 'Heal' : 'Cut'} the link between n${link.from} and n${link.to}` : '' });
       [grip, wire].forEach(line => set(line, way.ends));
       set(mark, { transform: `translate(${isCut ? freePoint({ at: (share, side = LANE) => way.at(share, side - LANE) }, .5, taken) : 0}) rotate(${way.degrees})` },
         there && back ? '//' : there ? '↛' : back ? '↚' : '');
@@ -159,7 +163,7 @@ function drawRing(view, chosen, { isFlowing, flightMs }) {
   const { nodes, links, messages, lost } = view, layout = layOut(nodes, view.client), { centres } = layout;
   const taken = [...centres.values()].map(centre => [...centre, radiusAmong(nodes.length) + 12]);
   drawClient(view, layout);
-  drawNodes(view, layout, chosen);
+  drawNodes(view, layout, chosen, taken);
   drawLinks(links, centres, taken);
   drawMessages(messages, centres, chosen, taken, { isFlowing, lost, flightMs: reducedMotion.matches ? 0 : flightMs });
   const crosses = lost.filter(message => centres.has(message.to)).map(message => freePoint(route(centres, message), .2, taken));

@@ -39,8 +39,7 @@ const ONE_COPY: Chapter = Chapter {
         wait_ms: 1000,
         goal: Goal::LostWrite,
         moral: "One broken disk has taken the only copy. Data needs several machines.",
-        command: "netbelt cluster up 1 && raft-ctl set a x && netbelt cluster kill n1 && netbelt cluster wipe n1 && \
-                  netbelt cluster restart n1 && { raft-ctl get a; netbelt cluster destroy; }",
+        command: "scripts/raft-lost-disk.sh",
     },
 };
 
@@ -77,8 +76,8 @@ const REPLICATION: Chapter = Chapter {
     ],
     task: Task {
         title: "Lose an acknowledged write",
-        text: "No disk breaks this time, and no node crashes. Only the network fails. Click a node to act on it. Time stands \
-               still until you press Wait.",
+        text: "Make a write vanish from every log. That takes two leaders with different writes, because only one log can stay. Click \
+               a node to act on it. Time stands still until you press Wait.",
         hint: "Cut off n1, and write to it. Wait for a second leader, and write to that one too. Then heal the network, and wait.",
         preparation: "nodes 3; pass 8500",
         buttons: "put get isolate heal",
@@ -109,10 +108,10 @@ const BULLY: Chapter = Chapter {
             "pass 165; crash 5; pass 1625; expect 2 state=candidate; expect 4 state=follower",
         ),
         Step::new(
-            "A higher node bullies the lower ones",
-            "n3 and n4 answer “I take over” (A), so n2 gives up. Above n4, there is only the silent n5. Therefore n4 leads, and \
-             the others follow it.",
-            "pass 170; expect 4 state=leader; expect 2 leader=4",
+            "The higher node wins",
+            "n3 and n4 answer “I take over” (A), so n2 will give up. Above n4, there is only the silent n5. Therefore n4 leads, and \
+             announces that to all (C).",
+            "pass 74; expect 4 state=leader; expect 2 state=candidate",
         ),
         Step::new(
             "Silence can mislead",
@@ -123,8 +122,8 @@ const BULLY: Chapter = Chapter {
         .after("nodes 5; pass 1700"),
         Step::new(
             "A majority prevents it",
-            "The same cut, with one more rule: a leader needs the support of a majority, three of five. Only one side can have \
-             that. n5 steps down, and then n3 is elected.",
+            "The same cut, but a leader needs the lasting support of a majority, or quorum: three of five. Only one side can have \
+             that. n5 steps down, and its polls (pre-votes) find only two. n3 is elected.",
             "isolate 4 5; pass 2100; expect 3 state=leader; expect 5 leader=none",
         )
         .after("nodes 5 quorum=on; pass 2200"),
@@ -138,8 +137,7 @@ const BULLY: Chapter = Chapter {
         wait_ms: 4000,
         goal: Goal::Leaders(3),
         moral: "No node can distinguish a crash from a cut. That is why Raft lets a majority decide everything.",
-        command: "sh -c 'for n in 1 2 3; do PEER_IDS=1=127.0.0.1:7101,2=127.0.0.1:7102,3=127.0.0.1:7103 bully-elect --id $n \
-                  --listen 127.0.0.1:710$n --loss 1 -q & ids=\"$ids $!\"; done; sleep 6; kill $ids; wait'",
+        command: "scripts/bully-split-brain.sh",
     },
 };
 
@@ -150,8 +148,8 @@ const ELECTION: Chapter = Chapter {
     steps: &[
         Step::new(
             "Each timer is random",
-            "In Raft, no node outranks another. All start as followers, with timers of random length, so that they rarely run \
-             out together. Watch the arcs: n2 has the shortest.",
+            "Raft is a protocol that needs a majority for each leader and each write. No node outranks another. All start as \
+             followers, with timers of random length. Watch the arcs: n2 has the shortest.",
             "pass 170; expect 2 state=follower",
         )
         .after("nodes 5 prevote=off checkquorum=off"),
@@ -176,8 +174,8 @@ const ELECTION: Chapter = Chapter {
         ),
         Step::new(
             "A pre-vote keeps the peace",
-            "A higher term deposes a leader. So a real raft-node first asks whether it could win: a pre-vote. n3 is cut off, \
-             gets none, and stays in term 1. Its return will not disturb n2.",
+            "A higher term deposes a leader. So a real raft-node first asks whether it could win: a pre-vote. n3 is cut off, has only \
+             its own, and stays in term 1. Its return will not disturb n2.",
             "isolate 3; pass 140; expect 3 pre_vote=true term=1; expect 2 state=leader",
         )
         .after("nodes 5; pass 400"),
@@ -218,8 +216,8 @@ const LOG: Chapter = Chapter {
         .showing(Focus::Sign("A")),
         Step::new(
             "A majority commits",
-            "The followers store x, and confirm it. Once two of three disks have it, x is committed: its box fills, and the \
-             client gets “ok”. The followers learn of the commit later.",
+            "The followers store x, and confirm it. Once two of three disks have it, x is committed: its box fills, n1 applies it to \
+             its data, and the client gets “ok”. The followers learn of that later.",
             "pass 21; expect 1 commit=2; expect 2 last=2 commit=1",
         ),
         Step::new(
@@ -251,8 +249,8 @@ const LOG: Chapter = Chapter {
         buttons: "write crash restart isolate heal",
         wait_ms: 300,
         goal: Goal::DiscardedWrite,
-        moral: "The discarded entry was never committed, so no “ok” rested on it. If its client still waits, the node forwards \
-                the write to the new leader.",
+        moral: "The discarded entry had no “ok”, so no promise was broken. A client that still waits gets its “ok” only after \
+                the new leader has committed the write anew.",
         command: "scripts/raft-partition.sh",
     },
 };
@@ -274,8 +272,8 @@ const RULES: Chapter = Chapter {
         .after(N3_LACKS_X),
         Step::new(
             "A node must never forget",
-            "Such arguments rest on one rule: a node keeps its votes and entries. Break it. In this new cluster, n2 elects n1. \
-             Then its disk is erased, and it is back in term 0.",
+            "That argument needs nodes to keep their votes and entries. Break this rule. In a new cluster, n1 cannot reach n3, and \
+             wins with the vote of n2. Then n2 loses its disk, and is back in term 0.",
             "fire 1 election; pass 61; wipe 2; expect 1 state=leader; expect 2 term=0",
         )
         .after("nodes 3 prevote=off checkquorum=off; cut 1 3; cut 3 1"),
@@ -295,8 +293,7 @@ const RULES: Chapter = Chapter {
         wait_ms: 120,
         goal: Goal::LeaderWithoutCommittedEntry,
         moral: "That is why real nodes reject a peer that returns with an empty disk.",
-        command: "netbelt cluster up && netbelt cluster kill n2 && netbelt cluster wipe n2 && \
-                  netbelt cluster restart n2 && { sleep 3; netbelt cluster status; netbelt cluster destroy; }",
+        command: "scripts/raft-lost-disk.sh",
     },
 };
 
@@ -305,7 +302,7 @@ macro_rules! network {
     ($more:literal) => {
         concat!(
             "nodes 16 n15:manner=read-only; wipe 4; wipe 4; run 12000; isolate 4 6 7 8 9 10 14 16; wipe 1; deliver all; heal; ",
-            "wipe 15; wipe 15; wipe 15; drop all; ",
+            "wipe 15; drop all; ",
             $more
         )
     };
@@ -318,15 +315,15 @@ const DHT: Chapter = Chapter {
     steps: &[
         Step::new(
             "Nodes and keys have ids",
-            "A million nodes cannot all copy one log. In a distributed hash table, each value lives on a few nodes, and no node \
-             leads. Each node has a random id, and a hash gives the key “photo” one too.",
+            "A million nodes cannot all copy one log. In a distributed hash table (DHT), each value lives on a few. Each node has a \
+             random id, which orders this ring. The key “photo” gets an id computed from its letters.",
             "",
         )
         .after(network!("")),
         Step::new(
             "Distance is XOR",
-            "Mark each bit in which two ids differ, and read the result as a number. For n4 and the key, that is 00001000, so \
-             the distance (d) is 8. The more leading bits agree, the closer the ids.",
+            "XOR has a 1 where two ids differ. For n4 and the key, 01010000 XOR 01011000 is 00001000, so the distance (d) is 8. The \
+             table marks the leading bits that agree: the more, the closer.",
             "",
         ),
         Step::new(
@@ -337,22 +334,22 @@ const DHT: Chapter = Chapter {
         ),
         Step::new(
             "Buckets sort the contacts",
-            "A node groups its contacts by the first bit that differs from its own id. Buckets are small, so in a large network \
-             it knows all near nodes, but few far ones.",
+            "A node groups the nodes that it knows by the first bit that differs from its own id. Here all fit. In a large network the \
+             far buckets overflow, so most far nodes stay unknown.",
             "",
         )
         .showing(Focus::Node(4)),
         Step::new(
             "A lookup starts anywhere",
-            "The client reads through n15, which knows only n1. n1 is far from the key, and lacks the value. It answers with \
-             its contacts that are closest to the key (N).",
+            "The client reads through the guest n15, which stores nothing and knows only n1. Asking n1 is the first hop. n1 lacks the \
+             value, and names its contacts that are closest to the key (N).",
             "get 15 photo; pass 22; expect 1 keeps=none",
         )
         .showing(Focus::Sign("N")),
         Step::new(
             "Each hop gets closer",
-            "n15 asks the closest of these, several at once. They name still closer nodes. A hop usually halves the distance at \
-             least, so even a million nodes need only a few hops.",
+            "n15 asks the closest of these, several at once. They name still closer nodes. Each hop matches at least one more \
+             bit of the key, so even a million nodes need at most about 20 hops.",
             "pass 30; expect 15 got=waits",
         ),
         Step::new(
@@ -371,7 +368,7 @@ const DHT: Chapter = Chapter {
     task: Task {
         title: "Keep the value alive",
         text: "Six of the eight holders have just crashed. n4 and n7 must go too. Crash both, without losing the value.",
-        hint: "Wait first, so that n4 and n7 can copy the value to other nodes. If it is lost or has expired, start again.",
+        hint: "Wait first, so that n4 and n7 can copy the value to other nodes. Then crash them.",
         preparation: network!("put 12 photo x; deliver all; crash 6; crash 8; crash 9; crash 10; crash 14; crash 16"),
         buttons: "crash",
         wait_ms: 1_800_000,

@@ -13,6 +13,11 @@ fn each_step_ends_as_its_text_claims() {
         let (name, view) = (&scene["name"], Page::of(&scene, END).view);
         assert_eq!(view["is_violated"], *name == "course-rules-3", "{name}: {}", view["error"]);
         assert!(!view["alerts"].to_string().contains("expects"), "{name}: {}", view["alerts"]);
+        if let Some(rows) = view["key"]["closest"].as_array().filter(|_| scene["task"].is_null()) {
+            assert_eq!([&rows[0]["id"], &rows[0]["distance"]], [4, 8], "{name}");
+            let copies = rows.iter().filter(|row| row["state"] == "holder").count();
+            assert_eq!(copies, if view["client"][0].is_null() { 0 } else { 8 }, "{name}");
+        }
         let has_sign = |sign: &Value| view["messages"].as_array().unwrap().iter().any(|one| one["sign"] == *sign);
         assert!(scene["focus"].get("sign").is_none_or(has_sign), "{name}");
     }
@@ -46,4 +51,24 @@ fn waiting_ends_when_the_task_is_solved() {
     page.act(&serde_json::json!({ "pass": 1000 }));
     assert_eq!(page.view["is_solved"], true);
     assert_eq!(page.view["time_ms"], 30);
+}
+
+#[test]
+fn attempt_without_a_chance_is_called_a_dead_end() {
+    for (chapter, open, fatal) in [("dht", "crash 4", "crash 7"), ("rules", "fire 2 election\npass 30", "pass 120")] {
+        let mut page = task(chapter);
+        page.click(open);
+        assert_eq!(page.view["dead_end"], Value::Null, "{chapter}");
+        page.click(fatal);
+        assert!(page.view["dead_end"].is_string(), "{chapter}");
+    }
+}
+
+#[test]
+fn client_of_a_discarded_write_has_its_answer_when_the_task_ends() {
+    let mut page = task("log");
+    page.click("isolate 1\nwrite 1 x\npass 600\nheal");
+    page.act(&serde_json::json!({ "pass": 300 }));
+    assert_eq!(page.view["is_solved"], true);
+    assert_eq!(page.view["client"][0]["answer"], "ok");
 }

@@ -105,3 +105,17 @@ fn lookup_gets_closer_with_each_hop_and_ends_at_the_closest_nodes() {
     let n4 = nodes(&view).iter().find(|node| node["id"] == 4).unwrap();
     assert_eq!(n4["details"][3], json!(["bucket 011…", "n7 and n10"]));
 }
+
+#[test]
+fn unusual_write_to_the_dht_is_answered_and_is_no_handover() {
+    for script in [
+        "nodes 1\nput 1 a x\npass 21000",
+        "nodes 4\nrun 3000\nput 2 a=b c\ndeliver all",
+        "nodes 4\nrun 3000\nput 2 a x\nget 3 a\ndeliver all",
+    ] {
+        let view = Page::open("dht", script, END).view;
+        assert_eq!(view["client"][0]["answer"], "ok", "{script}");
+        assert_eq!(view["alerts"], json!([]), "{script}");
+        assert!(!view["history"].to_string().contains("copies the value"), "{script}");
+    }
+}
