@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 """Takes pictures of the page of netsim play. Needs Chromium and Pillow.
 
-    scripts/play_pictures.py target/netsim-play.html docs/pictures/play.gif    # the README's picture
-    scripts/play_pictures.py target/netsim-play.html DIRECTORY                 # each lesson, on a desktop and a phone
+    scripts/play_pictures.py target/netsim-play.html docs/pictures/play.gif         # the README's picture
+    scripts/play_pictures.py target/netsim-play.html docs/pictures/play-rule.png    # a picture of STILLS
+    scripts/play_pictures.py target/netsim-play.html DIRECTORY                      # each lesson, on a desktop and a phone
 """
 
 import base64
@@ -30,6 +31,12 @@ FILM = [
     ("fire 3 election", 63, 3),
     ("write 3 y", 36, 3),
 ]
+# The pictures of the manual: the size of the window, and the scenes whose ends stand side by side.
+STILLS = {
+    "play-chapter": (360, 640, [f"course-election-{part}" for part in (1, 2, 3, 4, 5, "task")]),
+    "play-lookup": (1000, 620, ["course-dht-7"]),
+    "play-rule": (1000, 560, ["raft-figure-8"]),
+}
 
 
 class Browser:
@@ -89,6 +96,16 @@ def film(browser: Browser, out: Path) -> None:
     first.save(out, save_all=True, append_images=rest, duration=[170] * len(rest) + [2500], loop=0, optimize=True)
 
 
+def still(browser: Browser, out: Path) -> None:
+    width, height, scenes = STILLS[out.stem]
+    browser.look(width, height, "light")
+    sheet = Image.new("RGB", (width * len(scenes), height))
+    for place, name in enumerate(scenes):
+        browser.run(f"loadScene('{name}').then(() => act('show', END))")
+        sheet.paste(browser.picture(), (width * place, 0))
+    sheet.quantize(128, Image.Quantize.MAXCOVERAGE).save(out, optimize=True)
+
+
 def lessons(browser: Browser, out: Path) -> None:
     """Shows each lesson at the step with the most messages and alerts, and each broken rule at its end."""
     out.mkdir(parents=True, exist_ok=True)
@@ -114,7 +131,7 @@ def main() -> None:
         try:
             browser.open(page.resolve().as_uri())
             browser.run("queue.then(() => pending++)")  # a pending task stops the page's own clock
-            (film if out.suffix == ".gif" else lessons)(browser, out)
+            {".gif": film, ".png": still}.get(out.suffix, lessons)(browser, out)
         finally:
             browser.process.terminate()
             browser.process.wait()
