@@ -34,8 +34,8 @@ FILM = [
 # The pictures of the manual: the size of the window, and the scenes whose ends stand side by side.
 STILLS = {
     "play-chapter": (360, 640, [f"course-election-{part}" for part in (1, 2, 3, 4, 5, "task")]),
-    "play-lookup": (1000, 620, ["course-dht-7"]),
-    "play-rule": (1000, 560, ["raft-figure-8"]),
+    "play-lookup": (1366, 680, ["course-dht-7"]),
+    "play-rule": (1366, 680, ["raft-figure-8"]),
 }
 
 
