@@ -37,6 +37,7 @@ pub(super) fn view<S: Playable>(Tape { lines, run, .. }: &Tape<S>, rules: Option
         .filter(|(flight, _)| is_shown(flight))
         .take(MAX_MESSAGES)
         .map(|(flight, share)| message(nodes, &flight, share, rules));
+    let lost = story.lost.iter().filter(|flight| is_shown(flight));
     let requests = Vec::from_iter(story.clients.0.iter().rev().take(MAX_REQUESTS).rev());
     let mut view = json!({
         "script": lines.join("\n"), "line": run.place.line, "at": run.place.at, "beginning": run.place.beginning,
@@ -49,7 +50,7 @@ pub(super) fn view<S: Playable>(Tape { lines, run, .. }: &Tape<S>, rules: Option
         "links": Value::from_iter(pairs.map(|(a, b)| link(nodes, a, b, rules))),
         "repairs": buttons(rules, 0, [(("Heal network", "heal"), is_cut)]),
         "messages": Value::from_iter(messages),
-        "lost": Value::from_iter(story.lost.iter().filter(|lost| is_shown(lost)).map(|lost| json!({ "id": lost.id, "from": lost.from, "to": lost.to }))),
+        "lost": Value::from_iter(lost.map(|lost| json!({ "id": lost.id, "from": lost.from, "to": lost.to }))),
         "filled": if S::COMMITS.is_some() { "committed" } else { "in effect" },
         "news": story.news, "step": story.step, "history": story.history,
     });

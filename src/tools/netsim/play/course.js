@@ -42,7 +42,8 @@ function drawCourse() {
   show('introduction', view.is_solved ? task.moral : showsHint ? `Hint: ${task.hint}` : introduction);
   $('real').hidden = !view.is_solved;
   show('real-command', task?.command ?? '');
-  show('progress', isPlaying && !task ? '▸ playing, ' : '', element('span', {}, `${chapter}: `), `${parts.indexOf(scene) + 1}/${parts.length}`);
+  show('progress', isPlaying && !task ? '▸ playing, ' : '', element('span', {}, `${chapter}: `),
+    `${parts.indexOf(scene) + 1}/${parts.length}`);
   show('next', nextLabel());
   $('hint').hidden = $('skip').hidden = !isTaskOpen();
   set($('hint'), { 'aria-pressed': showsHint });

@@ -108,8 +108,8 @@ function drawClient({ client, key, nodes }, { centres, left, middle }) {
     element('text', { class: `speech ${status}`, x: left + 52, y: 12 + 18 * index },
       `${verb} ${shortened(object, 8)}`.trim() + (status === 'waiting' ? ' …' : `: ${status === 'failed' ? 'error' : shortened(answer, 8)}`));
   const call = ({ node, status }) => {
-    const [x, y] = centres.get(node);
-    return element('path', { class: `call ${status}`, d: `M${left + 50} 46Q${x < 0 && y < middle ? x : left / 4} ${Math.min(y, middle)} ${x} ${y}` });
+    const [x, y] = centres.get(node), bend = [x < 0 && y < middle ? x : left / 4, Math.min(y, middle)];
+    return element('path', { class: `call ${status}`, d: `M${left + 50} 46Q${bend} ${x} ${y}` });
   };
   const isCurrent = ({ node, status }) => status !== 'answered' || nodes.find(({ id }) => id === node).state !== 'down';
   show('calls', ...client.slice(-1).filter(isCurrent).map(call), element('circle', { class: 'person', cx: left + 25, cy: 11, r: 8 }),
@@ -127,8 +127,8 @@ function drawLinks(links, centres, taken) {
         tabindex: link.lines ? 0 : -1, 'aria-hidden': !link.lines,
         'aria-label': link.lines ? `${isCut ? 'Heal' : 'Cut'} the link between n${link.from} and n${link.to}` : '' });
       [grip, wire].forEach(line => set(line, way.ends));
-      set(mark, { transform: `translate(${isCut ? freePoint({ at: (share, side = LANE) => way.at(share, side - LANE) }, .5, taken) : 0}) rotate(${way.degrees})` },
-        there && back ? '//' : there ? '↛' : back ? '↚' : '');
+      const onWire = { at: (share, side = LANE) => way.at(share, side - LANE) }, place = isCut ? freePoint(onWire, .5, taken) : 0;
+      set(mark, { transform: `translate(${place}) rotate(${way.degrees})` }, there && back ? '//' : there ? '↛' : back ? '↚' : '');
     },
   });
 }
