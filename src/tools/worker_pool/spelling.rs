@@ -1,11 +1,13 @@
 //! Keeps the files of `--results` apart on a disk that finds a file under several spellings of its name, such as APFS and exFAT.
 //!
 //! Each disk has its own rules for case and Unicode form, so the disk decides: a name that exists, but is not listed in its directory, is
-//! another spelling. That also holds for the files of an earlier run.
+//! another spelling. That also holds for the files of an earlier run. HFS+ changes the Unicode form of a name, so that its listing
+//! proves nothing. There, each name outside of ASCII counts as taken.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -19,6 +21,8 @@ const MAX_KEPT_BYTES: usize = 200;
 #[derive(Default)]
 pub(super) struct Spellings {
     listings: BTreeMap<PathBuf, BTreeSet<OsString>>,
+    /// For each device, true if it changes the Unicode form of names.
+    altering: BTreeMap<u64, bool>,
 }
 
 impl Spellings {
@@ -26,8 +30,9 @@ impl Spellings {
     /// the path before the next call.
     pub(super) fn join(&mut self, dir: &Path, name: &OsStr, endings: &[&str]) -> io::Result<PathBuf> {
         let names: Vec<_> = endings.iter().map(|end| [name, end.as_ref()].join("".as_ref())).collect();
+        let is_altered = !name.is_ascii() && self.alters_names(dir);
         for whole in &names {
-            if self.is_taken(dir, whole)? {
+            if is_altered || self.is_taken(dir, whole)? {
                 let hash = blake3::hash(name.as_bytes()).to_hex();
                 let text = name.to_string_lossy();
                 let kept = text
@@ -41,6 +46,16 @@ impl Spellings {
             listing.extend(names);
         }
         Ok(dir.join(name))
+    }
+
+    fn alters_names(&mut self, dir: &Path) -> bool {
+        let Some((dir, stat)) = dir.ancestors().find_map(|dir| Some((dir, dir.metadata().ok()?))) else { return false };
+        // Linux keeps the names that its scripts expect.
+        let probe = || if netbelt_os::has_linux_calls() { Some(false) } else { probe_form(dir).ok() };
+        // A directory in which the probe fails takes no results either, and the next directory is probed again.
+        let known = self.altering.get(&stat.dev()).copied().or_else(probe);
+        self.altering.extend(known.map(|alters| (stat.dev(), alters)));
+        known == Some(true)
     }
 
     fn is_taken(&mut self, dir: &Path, name: &OsStr) -> io::Result<bool> {
@@ -61,5 +76,35 @@ impl Spellings {
             self.listings.insert(dir.to_owned(), listing);
         }
         Ok(is_taken)
+    }
+}
+
+/// Returns true if a new file with a composed letter is listed under another name.
+fn probe_form(dir: &Path) -> io::Result<bool> {
+    let probe = files::opening(|| tempfile::Builder::new().prefix(".\u{e4}").tempfile_in(dir))?.into_temp_path();
+    for entry in files::opening(|| fs::read_dir(dir))? {
+        if Some(&*entry?.file_name()) == probe.file_name() {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_forms_get_different_hashes_only_on_a_disk_that_alters_names() {
+        let (dir, mut spellings) = (tempfile::tempdir().unwrap(), Spellings::default());
+        assert!(!probe_form(dir.path()).unwrap());
+        assert_eq!(fs::read_dir(&dir).unwrap().count(), 0);
+        spellings.altering.insert(dir.path().metadata().unwrap().dev(), true);
+        let [plain, composed, decomposed] = ["a", "\u{e4}", "a\u{308}"].map(|name| {
+            let path = spellings.join(&dir.path().join("new"), name.as_ref(), &[""]).unwrap();
+            path.file_name().unwrap().to_str().unwrap().strip_suffix(name).unwrap().to_owned()
+        });
+        assert_eq!([plain.len(), composed.len(), decomposed.len()], [0, 13, 13]);
+        assert_ne!(composed, decomposed);
     }
 }
