@@ -1,6 +1,7 @@
-//! Checks that each crate waits only for the code that it needs.
+//! Checks that each crate waits only for the code that it needs, and is packed with its licences.
 
 use std::collections::BTreeSet;
+use std::fs;
 use std::process::Command;
 
 /// Returns the name and version of each crate that a program compiles if it depends on `package` alone.
@@ -25,5 +26,19 @@ fn pool_and_sync_compile_neither_node_nor_client() {
         let crates = compiled_for(package);
         let has = |name: &str| crates.iter().any(|found| found.split(' ').next() == Some(name));
         assert!(has("netbelt-base") && !has("netbelt-node") && !has("netbelt-client"), "{package}: {crates:?}");
+    }
+}
+
+#[test]
+fn each_packed_crate_has_both_licences() {
+    let members = fs::read_dir(crate::root().join("crates")).unwrap().map(|entry| entry.unwrap().path());
+    for dir in members.filter(|path| path.is_dir()).chain([crate::root().to_owned()]) {
+        let manifest = fs::read_to_string(dir.join("Cargo.toml")).unwrap();
+        let included = manifest.lines().find(|line| line.starts_with("include = "));
+        assert!(included.is_none_or(|line| line.contains(r#""/LICENSE-*""#)), "{dir:?} packs no licence");
+        for licence in ["LICENSE-APACHE", "LICENSE-MIT"] {
+            let text = fs::read(crate::root().join(licence)).unwrap();
+            assert!(fs::read(dir.join(licence)).is_ok_and(|own| own == text), "{dir:?} lacks a link to {licence}");
+        }
     }
 }
