@@ -15,13 +15,13 @@ units=
 
 usage() {
     cat <<END
-usage: scripts/install.sh [--prefix DIR]                installs binaries in DIR/bin, completions and man pages in DIR/share
+usage: scripts/install.sh [--prefix DIR]                installs the tools in DIR/bin, completions and man pages in DIR/share
        scripts/install.sh --fast [--prefix DIR]         the same with the fastest binaries: up to a quarter faster, and a longer build
        scripts/install.sh --units [--prefix DIR]        also installs systemd units, in DIR/lib/systemd and DIR/share/systemd
        scripts/install.sh --uninstall [--prefix DIR]    removes what the installation created below DIR
 
 DIR is /usr/local by default, or ~/.local if you may not write to /usr/local.
-If NETBELT_BIN names a directory, its binaries are installed, and nothing is built.
+Each tool is a link to the executable 'netbelt'. If NETBELT_BIN names a directory, 'netbelt' comes from there, and nothing is built.
 END
 }
 
@@ -82,9 +82,20 @@ build() {
     command -v cargo >/dev/null ||
         fail "cargo is missing. Install a Rust toolchain (https://rustup.rs), or set NETBELT_BIN to a directory with binaries"
     echo "The first build takes about $build_minutes minutes on two cores."
-    cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target" --profile "$profile" --locked --bins ||
+    cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target" --profile "$profile" --locked --bin netbelt ||
         fail "the build failed, and nothing was installed"
     "$root/scripts/play.sh" >/dev/null || echo "Without that file, netsim play lacks the bugs of its menu 'Break a rule'."
+}
+
+# Replaces the executable atomically, so that a full disk leaves the installed tools working.
+install_executable() {
+    new=$prefix/bin/.netbelt.new
+    trap 'rm -rf "$stage" "$new"' EXIT
+    change mkdir -p "$prefix/bin"
+    # A machine that only installs NETBELT_BIN may lack strip.
+    strip -o "$new" "$bin/netbelt" 2>/dev/null || change cp "$bin/netbelt" "$new"
+    change chmod 755 "$new"
+    change mv -f "$new" "$prefix/bin/netbelt"
 }
 
 install_tools() {
@@ -92,6 +103,7 @@ install_tools() {
     check_writable "$prefix/share"
     [ -n "${NETBELT_BIN:-}" ] || build
     bin=${NETBELT_BIN:-$root/target/$profile}
+    [ -x "$bin/netbelt" ] || fail "cannot install the tools: $bin/netbelt is missing"
 
     # Generate the completions and man pages in a temporary directory first, to learn which files will be installed.
     stage=$(mktemp -d 2>&1) || fail "cannot create a temporary directory: $stage"
@@ -101,8 +113,8 @@ install_tools() {
     mkdir -p "$stage/bin" "$stage${list%/*}"
     for source in "$root"/src/bin/*.rs; do
         tool=$(basename "$source" .rs)
-        [ -x "$bin/$tool" ] || fail "cannot install $tool: $bin/$tool is missing"
-        message=$("$bin/$tool" --generate "$stage/share" 2>&1) || fail "cannot write the man pages of $tool: $message"
+        if [ "$tool" = netbelt ]; then set --; else set -- "$tool"; fi
+        message=$("$bin/netbelt" "$@" --generate "$stage/share" 2>&1) || fail "cannot write the man pages of $tool: $message"
         : >"$stage/bin/$tool"
     done
     [ ! -f "$bin/../netsim-play.html" ] || cp "$bin/../netsim-play.html" "$stage/share/netbelt"
@@ -131,12 +143,16 @@ install_tools() {
     # Write the list before the files, so that --uninstall can also remove an installation that failed halfway.
     change mkdir -p "$prefix${list%/*}"
     change cp "$stage/list" "$prefix$list"
+    install_executable
     files=$(sed '/\/$/d' "$stage/list")
     for file in $files; do
         change mkdir -p "$prefix${file%/*}"
         case $file in
+        /bin/netbelt) echo "$prefix$file" ;;
         /bin/*)
-            change install -m 755 "$bin/${file#/bin/}" "$prefix$file"
+            change rm -f "$prefix$file"
+            # Some file systems, such as exFAT, have no links.
+            ln -s netbelt "$prefix$file" 2>/dev/null || change install -m 755 "$prefix/bin/netbelt" "$prefix$file"
             echo "$prefix$file"
             ;;
         *) change install -m 644 "$stage$file" "$prefix$file" ;;

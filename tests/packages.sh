@@ -101,15 +101,10 @@ check "its tools run" /usr/local/bin/raft-ctl --version
 links_resolve /usr/local/share/doc/netbelt
 
 step "scripts/install.sh, as an ordinary user"
-mkdir "$work/clone" "$work/home" "$work/bin"
+mkdir "$work/clone" "$work/home"
 mount --bind "$root" "$work/clone"
 chown 65534 "$work/home"
-for source in "$root"/src/bin/*.rs; do # small wrappers, because the installer would copy the executable for each tool
-    tool=$(basename "$source" .rs)
-    printf '#!/bin/sh\nexec /usr/local/bin/%s "$@"\n' "$tool" >"$work/bin/$tool"
-done
-chmod -R a+rx "$work/bin"
-as_user() { setpriv --reuid 65534 --regid 65534 --clear-groups env HOME="$work/home" NETBELT_BIN="$work/bin" "$@"; }
+as_user() { setpriv --reuid 65534 --regid 65534 --clear-groups env HOME="$work/home" NETBELT_BIN=/usr/local/bin "$@"; }
 check "it needs no option" as_user "$work/clone/scripts/install.sh"
 check "the tools are in ~/.local/bin" as_user "$work/home/.local/bin/raft-ctl" --version
 check "--uninstall finds them" as_user "$work/clone/scripts/install.sh" --uninstall

@@ -220,14 +220,8 @@ fn install(binaries: &Path, arguments: &[&str]) -> ProcessResult {
     run(script)
 }
 
-/// Creates a directory with a small wrapper script for each tool, because copies of the real binaries would fill the disk.
-fn small_binaries() -> TempDir {
-    let dir = tempfile::tempdir().unwrap();
-    for tool in tools() {
-        let script = dir.path().join(name(&tool));
-        write_script(&script, &format!("#!/bin/sh\nexec '{}' \"$@\"\n", tool.display()));
-    }
-    dir
+fn binaries() -> &'static Path {
+    Path::new(env!("CARGO_BIN_EXE_netbelt")).parent().unwrap()
 }
 
 /// Lists all files and directories below `dir`, recursively.
@@ -241,7 +235,6 @@ fn tree(dir: &Path) -> BTreeSet<PathBuf> {
 #[test]
 #[ignore = "slow"]
 fn uninstall_removes_only_installed_files() {
-    let binaries = small_binaries();
     let home = tempfile::tempdir().unwrap();
     let prefix = home.path().join("my programs");
     fs::create_dir_all(prefix.join("share/man/man1")).unwrap();
@@ -250,7 +243,7 @@ fn uninstall_removes_only_installed_files() {
     let before = tree(&prefix);
     let option = format!("--prefix={}", prefix.display());
     for _ in 0..2 {
-        install(binaries.path(), &[&option]).expect(0);
+        install(binaries(), &[&option]).expect(0);
     }
     let mut installed = Command::new(prefix.join("bin/tcp-echo"));
     installed.arg("--version");
@@ -271,18 +264,38 @@ fn uninstall_removes_only_installed_files() {
 #[test]
 #[ignore = "slow"]
 fn uninstall_removes_directory_that_installer_created() {
-    let binaries = small_binaries();
     let home = tempfile::tempdir().unwrap();
     let prefix = home.path().join("netbelt");
     let prefix = prefix.to_str().unwrap();
-    install(binaries.path(), &["--units", "--prefix", prefix]).expect(0);
-    install(binaries.path(), &["--prefix", prefix]).expect(0); // an update keeps the systemd units
+    install(binaries(), &["--units", "--prefix", prefix]).expect(0);
+    install(binaries(), &["--prefix", prefix]).expect(0); // an update keeps the systemd units
     for unit in ["lib/systemd/system/raft-node.service", "share/systemd/user/sync-peer@.service"] {
         let unit = fs::read_to_string(Path::new(prefix).join(unit)).unwrap();
         assert!(unit.contains(&format!("\nExecStart=\"{prefix}/bin/")), "{unit}");
     }
-    install(binaries.path(), &["--prefix", prefix, "--uninstall"]).expect(0);
+    install(binaries(), &["--prefix", prefix, "--uninstall"]).expect(0);
     assert_eq!(tree(home.path()), BTreeSet::new());
+}
+
+#[test]
+#[ignore = "slow"]
+fn install_replaces_older_files_with_one_stripped_executable_and_links() {
+    let prefix = tempfile::tempdir().unwrap();
+    let bin = prefix.path().join("bin");
+    fs::create_dir(&bin).unwrap();
+    for tool in tools() {
+        write_script(&bin.join(name(&tool)), "#!/bin/sh\necho 0.3.0\n");
+    }
+    install(binaries(), &["--prefix", prefix.path().to_str().unwrap()]).expect(0);
+    for tool in tools() {
+        let mut installed = Command::new(bin.join(name(&tool)));
+        installed.arg("--version");
+        assert_eq!(run(installed).expect(0).stdout, format!("{} {}\n", name(&tool), env!("CARGO_PKG_VERSION")));
+    }
+    let files: Vec<_> = tree(&bin).into_iter().filter(|path| !path.is_symlink()).collect();
+    assert_eq!(files, [bin.join("netbelt")]);
+    let size = |dir: &Path| fs::metadata(dir.join("netbelt")).unwrap().len();
+    assert!(size(&bin) < size(binaries()), "the executable is not stripped");
 }
 
 #[test]
