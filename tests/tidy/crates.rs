@@ -4,6 +4,15 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
+/// Returns false, and reports a skip, if `scripts/portable.sh` hides `/proc`.
+fn can_run_cargo() -> bool {
+    let is_hidden = fs::exists("/proc/hidden").unwrap_or(false);
+    if is_hidden {
+        crate::skip::skip("Linux (/proc, for cargo)");
+    }
+    !is_hidden
+}
+
 /// Returns the name and version of each crate that a program compiles if it depends on `package` alone.
 fn compiled_for(package: &str) -> BTreeSet<String> {
     let mut cargo = Command::new(env!("CARGO"));
@@ -16,12 +25,18 @@ fn compiled_for(package: &str) -> BTreeSet<String> {
 
 #[test]
 fn client_compiles_at_most_80_crates() {
+    if !can_run_cargo() {
+        return;
+    }
     let crates = compiled_for("netbelt-client");
     assert!((10..=80).contains(&crates.len()), "{} crates: {crates:?}", crates.len());
 }
 
 #[test]
 fn pool_and_sync_compile_neither_node_nor_client() {
+    if !can_run_cargo() {
+        return;
+    }
     for package in ["netbelt-pool", "netbelt-sync"] {
         let crates = compiled_for(package);
         let has = |name: &str| crates.iter().any(|found| found.split(' ').next() == Some(name));

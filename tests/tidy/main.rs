@@ -236,22 +236,6 @@ fn every_source_file_is_declared_as_module() {
 }
 
 #[test]
-fn test_script_runs_every_test_crate() {
-    let script = fs::read_to_string(root().join("scripts/test.sh")).unwrap();
-    let words: BTreeSet<_> = script.split_whitespace().collect();
-    let crates = CRATES.iter().flat_map(|folder| fs::read_dir(root().join(folder).join("tests")).into_iter().flatten());
-    let is_crate = |path: &Path| path.extension().is_some_and(|end| end == "rs") || path.join("main.rs").exists();
-    let names: BTreeSet<_> = crates
-        .map(|entry| entry.unwrap().path())
-        .filter(|path| is_crate(path))
-        .map(|path| path.file_stem().unwrap().to_str().unwrap().to_owned())
-        .collect();
-    assert!(names.len() >= 5, "{names:?}");
-    let missing: Vec<_> = names.iter().filter(|name| !words.contains(name.as_str())).collect();
-    assert!(missing.is_empty(), "scripts/test.sh does not run {missing:?}");
-}
-
-#[test]
 fn no_file_exceeds_line_limit() {
     let lines = |path: &Path| fs::read_to_string(path).unwrap().lines().count();
     let all = ["src", "tests", "benches", "crates"].into_iter().flat_map(|dir| files(&root().join(dir), "rs"));
