@@ -1,6 +1,5 @@
 #!/bin/sh
-# Prints the directory of a cargo and a rustc that have the targets of scripts/play.sh and scripts/macos.sh.
-# If the machine's toolchain lacks one, installs a toolchain from conda-forge, outside of PATH.
+# Installs a toolchain for scripts/play.sh and scripts/macos.sh in target/ci-cross, unless the machine's toolchain has their targets.
 set -eu
 cd "$(dirname "$0")/.."
 wasm=wasm32-unknown-unknown macos=aarch64-apple-darwin version=1.96.0
@@ -9,5 +8,4 @@ prefix=$(rustc --print sysroot)
 has_targets || prefix=$PWD/target/ci-cross
 has_targets ||
     micromamba create -y -q -p "$prefix" -c conda-forge --no-deps rust=$version "rust-std-$(rustc --print host-tuple)=$version" \
-        rust-std-$wasm=$version rust-std-$macos=$version >&2
-echo "$prefix/bin"
+        rust-std-$wasm=$version rust-std-$macos=$version

@@ -1,118 +1,221 @@
 #!/bin/sh
-# Runs all checks of CI: formatting, lints, licences, documentation, the macOS target, the demo, the exercises and the tests.
+# Runs the gate, or named groups of checks: see --help.
+# shellcheck disable=SC2317  # the groups are called by name
 set -eu
 name=check
 root=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
 cd "$root"
-need_cargo
-[ -n "${NETBELT_REPORTED:-}" ] || exec scripts/report.sh scripts/check.sh
+PATH=$PATH:$root/target/ci-tools/bin:$root/target/ci-tools/python/bin
 
-began=$(date +%s)
-step() { printf '\n== %s (after %s s)\n' "$*" $(($(date +%s) - began)); }
+gate='readme exercises lints queue'
+longer='slow browser etcd interop containers packages macos crates bugs load'
 
-# together NAME COMMAND...: runs COMMAND in the background. `finish NAME` waits for the command and prints its output.
-together() {
-    job=$1
-    shift
-    setsid "$@" </dev/null >"$outputs/$job" 2>&1 &
-    echo $! >"$outputs/$job.pid"
+usage() {
+    cat <<END
+usage: scripts/check.sh [GROUP... | --all]
+
+Runs the groups one after the other, and ends with the result and the time of each. CONTRIBUTING.md says which change needs which group.
+
+  the gate (default): $gate
+  --all adds:         $longer
+
+A check whose programs are missing reports a skip. On Debian, '.ci/install --all' installs them.
+END
 }
-finish() {
-    wait "$(cat "$outputs/$1.pid")" || { cat "$outputs/$1" >&2 && exit 1; }
-    rm "$outputs/$1.pid"
-    cat "$outputs/$1"
-}
-outputs=$(mktemp -d)
-end_jobs() {
-    for pid in "$outputs"/*.pid; do
-        [ ! -f "$pid" ] || kill -- "-$(cat "$pid")" 2>/dev/null || true
+
+# can_run PROGRAM: succeeds if it is installed, and otherwise reports a skip.
+can_run() { command -v "$1" >/dev/null || { echo "SKIPPED the check with $1: needs $1" >&2 && return 1; }; }
+
+# in_parallel LINE...: runs the command lines at once, and then prints their outputs. For scripts that mostly wait.
+in_parallel() {
+    pids='' count=0
+    end_with end_jobs
+    for line; do
+        count=$((count + 1))
+        setsid sh -ec "$line" </dev/null >"$work/job.$count" 2>&1 &
+        pids="$pids$! "
     done
-    rm -rf "$outputs"
+    count=0
+    for line; do
+        count=$((count + 1))
+        wait "${pids%% *}" || { cat "$work/job.$count" && fail "$line"; }
+        pids=${pids#* }
+        cat "$work/job.$count"
+    done
 }
-end_with end_jobs
+end_jobs() { for pid in $pids; do kill -- "-$pid" 2>/dev/null || true; done; }
 
-step "format"
-cargo fmt --all --check
-cargo fmt --manifest-path wasm/Cargo.toml --check
-step "scripts"
-if command -v shellcheck >/dev/null; then
-    find . \( -name target -o -name node_modules \) -prune -o -name '*.sh' -exec shellcheck -x .ci/run {} +
-else
-    echo "SKIPPED the check of the scripts: needs shellcheck" >&2
-fi
-if command -v ruff >/dev/null && command -v mypy >/dev/null; then
-    ruff check --no-cache benches scripts tests
-    mypy --strict --ignore-missing-imports --cache-dir "$outputs/mypy" benches/backup.py benches/libtorrent_node.py benches/memory.py benches/network.py benches/soak.py benches/store.py scripts/*.py
-else
-    echo "SKIPPED the check of the Python code: needs ruff and mypy" >&2
-fi
-step "licences and duplicate crates"
-if command -v cargo-deny >/dev/null; then
-    cargo deny --locked check licenses bans sources
-else
-    echo "SKIPPED the check of the dependencies: needs cargo-deny" >&2
-fi
-step "one build for the demo and the tests"
+# build [OPTION of cargo...]: builds the tools, so that no script compiles beside running nodes, or takes installed tools.
+build() {
+    cargo build --locked --bins "$@"
+    export NETBELT_BIN="$root/target/debug"
+}
+
+# same_commands FILE PATTERN: fails unless the lines of FILE that start with PATTERN have the README's demo and test commands.
+same_commands() {
+    documented=$(sed -n '/^## /q; /install\.sh/d; s/ *#.*//; s/^    //p' README.md)
+    called=$(sed -n "s/^$2//p" "$1")
+    [ "$called" = "${documented:-no commands}" ] || fail "README.md has '$documented', but $1 runs '$called'"
+}
+
 # features EDGES: prints the crates of a build with their features.
 features() {
     tree=$(cargo tree --locked --edges "$1" --prefix none --format '{p} {f}')
     echo "$tree" | sed 's/ (\*)$//' | sort -u
 }
-features normal,build >"$outputs/demo"
-features normal,build,dev >"$outputs/tests"
-! comm -23 "$outputs/demo" "$outputs/tests" | grep . ||
-    fail "the tests compile these crates again: add the features that dev-dependencies turn on to Cargo.toml"
-! grep async-nats "$outputs/demo" || fail "the default build has the queue's crates"
 
-step "tests"
-export FEATURES=nats
-scripts/test.sh
-step "a sample of the tests, with the portable implementation"
-if scripts/portable.sh true; then
-    scripts/test.sh --portable --lib --test cli -- disk::tests::presence:: all_tools::demo::short all_tools::stored_formats:: \
-        raft::durability:: replica::rollback:: dht::node:: echo::transfer:: udp::reply:: pool::basics:: bully::single_node:: \
-        netbelt::destroy:: sync::editors::
-else
-    echo "SKIPPED the portable tests: needs root or user namespaces" >&2
-fi
-# Let the scripts use the binaries that were built for the tests.
-export NETBELT_BIN=target/debug
+group_readme() {
+    build
+    ./scripts/demo.sh
+    ./scripts/test.sh
+}
 
-step "clippy, docs and macOS, beside the scripts, which mostly wait"
-together lints sh -c 'cargo clippy --locked --features nats --all-targets -- -D warnings &&
-    RUSTDOCFLAGS="-D warnings" cargo doc --locked --features nats --no-deps --document-private-items --quiet &&
-    cargo clippy --locked -- -D warnings &&
-    cargo check --locked -p netbelt-client' # without the features that the other crates turn on
-together macos sh -c 'nice scripts/macos.sh check -- -D warnings ||
-    { [ $? = 3 ] && echo "SKIPPED the check for macOS: needs the Rust target aarch64-apple-darwin"; }'
-# shellcheck disable=SC2016  # the inner shell expands it
-together replica sh -ec 'scripts/demo.sh replica; for exercise in faults lag election; do scripts/replica-$exercise.sh; done'
-# shellcheck disable=SC2016
-together raft sh -ec 'scripts/demo.sh raft; for exercise in basics failover partition persistence disaster lost-disk; do scripts/raft-$exercise.sh; done'
-scripts/demo.sh
-for demo in tcp udp pool bully dht sync sim; do scripts/demo.sh $demo; done
-scripts/bully-split-brain.sh </dev/null
-scripts/dht-nat.sh </dev/null
-EXAMPLES=target/debug/examples scripts/examples.sh
-finish replica
-finish raft
+group_lints() {
+    workflow=.github/workflows/ci.yml
+    same_commands .ci/run 'as_user '
+    sed -n '/^  readme-on-macos:/,$p' $workflow >"$work/ci.yml"
+    same_commands "$work/ci.yml" ' *- run: '
+    for group in $longer; do
+        grep -Eq "(group: .*|check.sh )\<$group\>" $workflow || fail "$workflow lacks the group $group"
+    done
 
-step "beside other programs, and in containers"
-for tool in raft replica queue; do together docker-$tool scripts/docker-$tool.sh; done
-together etcd tests/etcd/run.sh kubernetes differential services etcdctl keys import certificates operation alerts
-tests/interop/run.sh
-step "packages"
-scripts/play.sh || [ $? = 3 ] # 3: without the target, which the packages report
-PROFILE=dev scripts/release.sh "$outputs/packages"
-tests/packages.sh "$outputs/packages"
-for tool in raft replica queue; do finish docker-$tool; done
-finish etcd
-finish lints
-finish macos
+    features normal,build >"$work/demo"
+    features normal,build,dev >"$work/tests"
+    ! comm -23 "$work/demo" "$work/tests" | grep . ||
+        fail "the tests compile these crates again: add the features that dev-dependencies turn on to Cargo.toml"
+    ! grep async-nats "$work/demo" || fail "the default build has the queue's crates"
 
-step "slow tests"
-unset NETBELT_BIN
-scripts/test.sh --slow
-step "done"
+    set -- 'cargo fmt --all --check' 'cargo fmt --manifest-path wasm/Cargo.toml --check'
+    ! can_run shellcheck ||
+        set -- "$@" "find . \( -name target -o -name node_modules \) -prune -o -name '*.sh' -exec shellcheck -x .ci/run .ci/install {} +"
+    ! can_run actionlint || set -- "$@" "actionlint $workflow"
+    ! can_run ruff || set -- "$@" 'ruff check --no-cache benches scripts tests'
+    ! can_run mypy || set -- "$@" 'mypy --strict --ignore-missing-imports --cache-dir /dev/null benches/backup.py \
+        benches/libtorrent_node.py benches/memory.py benches/network.py benches/soak.py benches/store.py scripts/*.py'
+    ! can_run cargo-deny || set -- "$@" 'cargo deny --locked check licenses bans sources'
+    in_parallel "$@" 'cargo clippy --locked --features nats --all-targets --quiet -- -D warnings'
+}
+
+test_queue() { scripts/test.sh --features nats --no-fail-fast --package netbelt --package netbelt-pool --lib --test cli -- queue:: "$@"; }
+group_queue() { test_queue pool::usage::; }
+
+# shellcheck disable=SC2016  # the inner shells expand the variables
+group_exercises() {
+    build --examples
+    in_parallel \
+        'scripts/demo.sh replica; for exercise in faults lag election; do scripts/replica-$exercise.sh; done' \
+        'scripts/demo.sh raft; for exercise in basics failover partition persistence disaster lost-disk; do scripts/raft-$exercise.sh; done' \
+        'for demo in tcp udp pool sync sim; do scripts/demo.sh $demo; done; EXAMPLES=target/debug/examples scripts/examples.sh' \
+        'scripts/demo.sh bully; scripts/bully-split-brain.sh; scripts/demo.sh dht; scripts/dht-nat.sh'
+}
+
+# The groups slow and browser divide the slow tests by these names.
+browser_tests='netsim::course:: netsim::play:: view::page:: browser_reads real_browser'
+
+group_slow() {
+    # shellcheck disable=SC2046,SC2086 # the names are words
+    scripts/test.sh --slow $(printf -- '--skip %s ' $browser_tests)
+    test_queue --ignored
+}
+
+group_browser() {
+    scripts/play.sh || [ $? = 3 ] # 3: without the target, which the tests report
+    # shellcheck disable=SC2086
+    scripts/test.sh --tests -- --ignored $browser_tests
+}
+
+group_etcd() {
+    build
+    tests/etcd/run.sh kubernetes differential services etcdctl keys import certificates operation alerts
+}
+
+group_interop() {
+    build
+    tests/interop/run.sh
+}
+
+group_containers() {
+    build --features nats
+    in_parallel scripts/docker-raft.sh scripts/docker-replica.sh scripts/docker-queue.sh
+}
+
+group_packages() {
+    build --features nats
+    PROFILE=dev scripts/release.sh "$work/packages"
+    tests/packages.sh "$work/packages"
+}
+
+group_macos() {
+    scripts/macos.sh check -- -D warnings ||
+        { [ $? = 3 ] || exit 1 && echo "SKIPPED the check for macOS: needs the Rust target aarch64-apple-darwin"; }
+    if scripts/portable.sh true; then
+        scripts/test.sh --portable
+    else
+        echo "SKIPPED the portable tests: needs root or user namespaces" >&2
+    fi
+}
+
+# cargo unites the features of the crates in one command, so only a command for each crate shows a feature that it borrows.
+group_crates() {
+    for dir in crates/*; do
+        cargo check --locked --manifest-path "$dir/Cargo.toml" # without the features of its dev-dependencies
+        for feature in '' $(sed -n '/^\[features]/,/^$/s/ = .*//p' "$dir/Cargo.toml"); do
+            step "$dir $feature"
+            cargo check --locked --manifest-path "$dir/Cargo.toml" --features "$feature" --all-targets
+        done
+    done
+    cargo clippy --locked --package netbelt --all-targets -- -D warnings
+    RUSTDOCFLAGS='-D warnings' cargo doc --locked --features nats --no-deps --document-private-items --quiet
+}
+
+group_bugs() { FIRST=1 scripts/mutants.sh; }
+
+group_load() {
+    cargo test --locked --no-run
+    pids=''
+    end_with end_jobs
+    for _ in $(seq "$(nproc)"); do
+        timeout 1h sh -c 'while :; do :; done' &
+        pids="$pids$! "
+    done
+    scripts/test.sh --test cli
+}
+
+case $* in
+-h | --help) usage && exit ;;
+'') groups=$gate ;;
+--all) groups="$gate $longer" ;;
+*) groups=$* ;;
+esac
+for group in $groups; do
+    case " $gate $longer " in
+    *" $group "*) ;;
+    *) printf "check: there is no group '%s'\n\n%s\n" "$group" "$(usage)" >&2 && exit 2 ;;
+    esac
+done
+need_cargo
+[ -n "${NETBELT_REPORTED:-}" ] || exec scripts/report.sh scripts/check.sh "$@"
+# Each call of test.sh makes its own report, and so fails if its names match no test.
+unset NETBELT_REPORTED NETBELT_BIN FEATURES
+
+work=$(mktemp -d)
+remove_work() { rm -rf "$work"; }
+end_with remove_work
+for group in $groups; do
+    step "group $group"
+    began=$(date +%s)
+    # Inside a condition, the shell would ignore set -e.
+    set +e
+    (
+        set -e
+        "group_$group"
+    )
+    case $? in 0) result=passed ;; *) result=FAILED ;; esac
+    set -e
+    printf '%-10s  %s in %4d s\n' "$group" $result $(($(date +%s) - began)) | tee -a "$work/results"
+done
+step Groups
+cat "$work/results"
+! grep -q FAILED "$work/results"

@@ -29,7 +29,9 @@ out=${1:-$root/target/netsim-play.html}
 PATH=${WASM_TOOLCHAIN:+$WASM_TOOLCHAIN:}$PATH
 need gzip base64
 need_cargo
-if [ ! -d "$(rustc --print target-libdir --target $target)" ]; then
+has_target() { [ -d "$(rustc --print target-libdir --target $target)" ]; }
+has_target || PATH=$root/target/ci-cross/bin:$PATH # from .ci/cross.sh
+if ! has_target; then
     echo "no HTML file of netsim play: run rustup target add $target" >&2
     exit 3
 fi

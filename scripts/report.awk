@@ -1,4 +1,4 @@
-# Reads the output of test.sh or check.sh, and prints the failed tests and the totals. Exits with 1 if no test ran.
+# Reads the output of test.sh or check.sh, and prints the failed tests and the totals. Exits with 1 if neither a test nor a group ran.
 # Variables: status is the command's exit code, and seconds its duration.
 
 function add_failure(test, arguments) {
@@ -13,7 +13,8 @@ function add_test(test) {
 
 { gsub(/\033(\[[0-9;]*m|\(B)/, "") }
 
-/^== (cargo test |.* \(after [0-9]+ s\)$)/ {
+/^== group [a-z]+$/ { has_groups = 1 }
+/^== (cargo test |group [a-z]+$)/ {
     cargo = $2 == "cargo" ? "cargo test" : ""
     if ($NF == "(portable)") cargo = "scripts/test.sh --portable"
     for (at = 3; cargo != "" && at < NF; at++)
@@ -52,11 +53,11 @@ END {
     }
     for (test in is_left) left += is_left[test]
     if (failures != "") printf "\n== Failed tests, and the commands that repeat them\n%s", failures
-    is_empty = status == 0 && passed + failed + skipped == 0
+    is_empty = status == 0 && !has_groups && passed + failed + skipped == 0
     printf "\n%s: %d passed, %d failed, %d skipped in %d s.", (status == 0 && !is_empty ? "PASS" : "FAIL"), passed, failed, skipped, seconds
     if (is_empty) printf " No test ran."
     else if (status != 0 && failures == "") printf " The error is above."
-    else if (left) printf " --all adds %d slow tests.", left
+    else if (left && !has_groups) printf " --all adds %d slow tests.", left
     print ""
     exit is_empty
 }

@@ -97,6 +97,11 @@ fn slow_tests_are_counted_unless_they_run_later() {
 }
 
 #[test]
+fn group_without_tests_passes() {
+    assert_eq!(run(None, "== group lints\n", 0), (0, "PASS: 0 passed, 0 failed, 0 skipped.\n".to_owned()));
+}
+
+#[test]
 fn name_that_matches_no_test_fails() {
     let output = "test result: ok. 0 passed; 0 failed; 0 ignored\n";
     assert_eq!(run(None, output, 0), (1, "FAIL: 0 passed, 0 failed, 0 skipped. No test ran.\n".to_owned()));
