@@ -329,11 +329,12 @@ impl Client {
 
     /// Opens a connection for a single message. A local port stays blocked for one second after use, so one source address can open only
     /// about 14,000 connections per second to one server. On loopback, each client therefore uses its own source address.
+    /// macOS has only 127.0.0.1.
     async fn reconnect(&self) -> io::Result<TcpStream> {
         let route = &self.shared.load.route;
         let Route::Tcp { to, from: None, keep_alive: None } = route else { return route.connect().await };
         match to[..] {
-            [SocketAddr::V4(server)] if server.ip().is_loopback() => {
+            [SocketAddr::V4(server)] if netbelt_os::IS_LINUX && server.ip().is_loopback() => {
                 let [_, _, high, low] = u32::try_from(self.number % 60_000 + 256).unwrap_or_default().to_be_bytes();
                 tcp::connect_from((Ipv4Addr::new(127, 0, high, low), 0).into(), to).await
             }
