@@ -56,6 +56,27 @@ fn code_that_linux_never_compiles_is_in_files_named_macos() {
     }
 }
 
+/// Returns the lines that use `/dev/full` or a memory limit without an earlier check for Linux in the same function.
+fn unguarded_lines(code: &[Token]) -> Vec<usize> {
+    let needs_linux = |at: &usize| ["/dev/full", "ulimit -d", "ulimit -v"].iter().any(|it| code[*at].text.contains(it));
+    let is_unguarded = |at: &usize| {
+        let mut earlier = code[..*at].iter().rev().take_while(|token| token.text != "fn");
+        !earlier.any(|token| token.text.starts_with("has_linux"))
+    };
+    (0..code.len()).filter(needs_linux).filter(is_unguarded).map(|at| code[at].line).collect()
+}
+
+#[test]
+fn cli_tests_skip_what_macos_lacks() {
+    let example = r#"fn guarded() { if has_linux_kernel("/dev/full") { open("/dev/full") } }
+        fn unguarded() { sh("ulimit -d 1") }"#;
+    assert_eq!(unguarded_lines(&tokens(example)), [2]);
+    for file in load_module_tree(&root().join("tests/cli/main.rs"), &[], true) {
+        let lines = unguarded_lines(&file.tokens);
+        assert!(lines.is_empty(), "{}: guard the lines {lines:?} with has_linux_kernel", file.path.display());
+    }
+}
+
 #[test]
 fn checks_find_known_faults() {
     let pattern = specific_pattern();

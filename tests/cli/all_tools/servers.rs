@@ -89,7 +89,7 @@ fn failed_start_removes_ready_file_only_if_its_server_has_ended() {
 /// Returns the paths in and below `dir` that other users can access.
 fn exposed(dir: &Path) -> String {
     let mut find = Command::new("find");
-    find.arg(dir).args(["-perm", "/077"]);
+    find.arg(dir).args("-perm -040 -o -perm -020 -o -perm -010 -o -perm -004 -o -perm -002 -o -perm -001".split(' '));
     run(find).stdout
 }
 

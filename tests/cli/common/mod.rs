@@ -144,11 +144,14 @@ pub(crate) fn inside(mut outer: Command, inner: &Command) -> Command {
     outer
 }
 
-/// Returns a command whose allocations fail beyond 128 MiB.
-pub(crate) fn with_128_mib(command: &Command) -> Command {
+/// Returns a command whose allocations fail beyond 128 MiB, or `None` if the test must be skipped.
+pub(crate) fn with_128_mib(command: &Command) -> Option<Command> {
+    if !system::has_linux_kernel("ulimit -d") {
+        return None;
+    }
     let mut shell = Command::new("sh");
     shell.args(["-c", "ulimit -c 0 && ulimit -d 131072 && exec \"$@\"", "sh"]);
-    inside(shell, command)
+    Some(inside(shell, command))
 }
 
 /// Returns a `raft-node` command for node `id`, with a free port and data in `dir`.

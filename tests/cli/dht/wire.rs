@@ -12,6 +12,7 @@ use netbelt::kademlia::{Body, Id, Method, Reply};
 use super::fake::{self, reply};
 use super::large::noise;
 use super::{Network, configure, node_command};
+use crate::common::system::has_linux_kernel;
 use crate::common::{Server, dht_get, dht_node, dht_put, run, run_with};
 
 const PING: &[u8] = b"d1:ad2:id20:aaaaaaaaaaaaaaaaaaaae1:q4:ping2:roi1e1:t2:aa1:y1:qe";
@@ -24,6 +25,9 @@ fn socket() -> UdpSocket {
 
 #[test]
 fn node_responds_from_address_that_received_query() {
+    if !has_linux_kernel("127.0.0.2") {
+        return;
+    }
     for listen in ["0.0.0.0:0", "[::]:0"].into_iter().filter(|listen| UdpSocket::bind(listen).is_ok()) {
         let mut command = dht_node();
         command.args(["--json", "--listen", listen]);

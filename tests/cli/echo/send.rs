@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use super::{dial, echo, random_bytes, read_bytes, reset, serving};
 use crate::common::cluster::reserve_port;
+use crate::common::system::has_linux_kernel;
 use crate::common::{Process, ProcessResult, ReadMode, Server, WAIT_TIMEOUT, run, run_with, tcp_echo};
 
 fn send(server: &Server, arguments: &[&str]) -> ProcessResult {
@@ -152,6 +153,9 @@ fn unterminated_last_line_does_not_cause_panic() {
 
 #[test]
 fn unwritable_stderr_does_not_change_exit_code() {
+    if !has_linux_kernel("/dev/full") {
+        return;
+    }
     let mut command = Command::new("sh");
     command.args(["-c", "exec \"$@\" 2>/dev/full", "sh"]).arg(tcp_echo().get_program());
     command.args(["send", "127.0.0.1:1", "x", "--retries", "1"]).env_remove("RUST_LOG");
@@ -311,6 +315,9 @@ fn client_reports_io_errors_on_stdin_and_stdout() {
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(6), "{stderr}");
     assert!(stderr.contains("cannot read stdin: Is a directory"), "{stderr}");
+    if !has_linux_kernel("/dev/full") {
+        return;
+    }
     let mut full = tcp_echo();
     full.args(["send", &server.addr.to_string(), "--frame", "lines", "x"]);
     full.stdout(File::create("/dev/full").unwrap());

@@ -7,6 +7,7 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::Command;
 
 use super::{assert_echoes, dial, echo, random_bytes, read_bytes, read_until_closed, reset, serving};
+use crate::common::system::has_linux_kernel;
 use crate::common::{Process, ProcessResult, Server, eventually, run_with, tcp_echo};
 
 fn send(addr: impl Display, arguments: &[&str]) -> Command {
@@ -66,6 +67,9 @@ fn terminal_gets_escaped_data() {
 
 #[test]
 fn full_disk_fails_server_and_sender() {
+    if !has_linux_kernel("/dev/full") {
+        return;
+    }
     let mut server = serving(&["--discard", "--out", "/dev/full"]);
     upload(&server, b"hello").expect(5);
     assert_eq!(server.process.wait_for_exit().code(), Some(6));

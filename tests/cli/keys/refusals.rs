@@ -4,6 +4,7 @@ use std::process::Command;
 
 use super::{Keys, has};
 use crate::common::cluster::Cluster;
+use crate::common::system::has_linux_kernel;
 use crate::common::{TestNode, run};
 
 const SAME: &str = "Use the same key file on both sides";
@@ -100,7 +101,7 @@ fn sign(keys: &Keys, name: &str, signer: Option<&str>) {
 
 #[test]
 fn only_the_certificate_of_a_node_can_act_as_that_node() {
-    if !has(&["curl", "openssl"]) {
+    if !has_linux_kernel("openssl req -CA") || !has(&["curl", "openssl"]) {
         return;
     }
     let keys = Keys::new();

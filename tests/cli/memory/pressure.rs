@@ -15,8 +15,8 @@ use crate::common::{Server, data_dir, eventually, http, node_in, with_128_mib};
 const LIMIT: u64 = 16 * MIB;
 const VALUE: usize = 500_000;
 
-fn start_limited(command: &Command) -> Server {
-    Server::start(with_128_mib(command))
+fn start_limited(command: &Command) -> Option<Server> {
+    with_128_mib(command).map(Server::start)
 }
 
 fn wait_until_ready(node: &Server) {
@@ -31,7 +31,7 @@ fn bytes_in(dir: &Path) -> u64 {
 
 /// Fills the store, and overwrites more than a node's memory while a follower is down. That follower then needs a snapshot.
 fn check_endless_writes(store: Store, commands: &[Command; 3], dir_of: impl Fn(usize) -> std::path::PathBuf) {
-    let mut nodes = commands.each_ref().map(start_limited);
+    let Some(mut nodes) = commands.iter().map(start_limited).collect::<Option<Vec<_>>>() else { return };
     nodes.iter().for_each(wait_until_ready);
     let leads = |node: &Server| metric(node.addr, "is_leader") == 1;
     let leader = eventually("a leader", || nodes.iter().position(leads).ok_or("none"));
@@ -41,7 +41,7 @@ fn check_endless_writes(store: Store, commands: &[Command; 3], dir_of: impl Fn(u
 
     nodes[follower].process.kill();
     (0..8 * keys).for_each(|number| assert_ne!(store.put(addr, &format!("k{}", number % keys), VALUE).status, 507));
-    nodes[follower] = start_limited(&commands[follower]);
+    nodes[follower] = start_limited(&commands[follower]).unwrap();
     wait_until_ready(&nodes[follower]);
     assert_eq!(metric(nodes[follower].addr, "keys"), 33);
 
@@ -77,7 +77,7 @@ fn replica_nodes_survive_endless_writes_and_free_deleted_data() {
 #[test]
 fn concurrent_large_writes_take_turns() {
     let dir = data_dir();
-    let node = start_limited(&node_in(dir.path(), "n1"));
+    let Some(node) = start_limited(&node_in(dir.path(), "n1")) else { return };
     wait_until_ready(&node);
     let body = http::set_body("k", &"x".repeat(VALUE));
     let request = http::request("POST", "/kv", &[], body.as_bytes());
@@ -96,7 +96,7 @@ fn concurrent_large_writes_take_turns() {
 #[test]
 fn escapes_and_quoted_input_stay_within_the_memory() {
     let dir = data_dir();
-    let node = start_limited(&node_in(dir.path(), "n1"));
+    let Some(node) = start_limited(&node_in(dir.path(), "n1")) else { return };
     wait_until_ready(&node);
     let send = |method, path, body: Value| http::send_request(node.addr, method, path, &body.to_string()).unwrap();
     let zeros = "A".repeat(1_000_000);

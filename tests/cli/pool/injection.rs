@@ -6,6 +6,7 @@ use proptest::test_runner::RngSeed;
 
 use super::*;
 use crate::common::run;
+use crate::common::system::has_linux_kernel;
 
 /// Commands that print `<`, the job and `>`, and then a NUL byte.
 const USES: [&str; 16] = [
@@ -138,6 +139,9 @@ fn text_that_reaches_a_shell_indirectly_is_whole_or_refused() {
         "bash <<< \"printf [%s] \"{1}",
         "script -qc \"@\" /dev/null",
     ] {
+        if script.starts_with("script") && !has_linux_kernel("script -c") {
+            continue;
+        }
         if script.starts_with("script") && Command::new("script").arg("--version").output().is_err() {
             return crate::common::skip("bsdutils");
         }

@@ -3,6 +3,7 @@
 use std::io::Write;
 
 use super::*;
+use crate::common::system::has_linux_kernel;
 use crate::common::{Process, has, inside, run, signal};
 
 const HEADER: &str = "Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand";
@@ -169,6 +170,9 @@ fn unwritable_log_is_reported_before_any_job_runs() {
         result.expect_stderr(&["--joblog", log]);
     }
     assert!(!dir.path().join("a").exists());
+    if !has_linux_kernel("/dev/full") {
+        return;
+    }
     let full = run_pool_in(dir.path(), "a\n", &["--joblog", "/dev/full", "--", "true"]).expect(6);
     full.expect_stderr(&["/dev/full", "No space left"]);
 }

@@ -1,6 +1,7 @@
 //! Tests that the output of each job is complete and is not mixed with other output, whatever its size.
 
 use super::*;
+use crate::common::system::has_linux_kernel;
 use crate::common::{Process, run};
 
 /// A command that prints 2 MiB and one byte, which exceeds the 1 MiB of output that a job may keep in memory.
@@ -66,6 +67,9 @@ fn long_output_is_saved_to_file_in_json_mode() {
 
 #[test]
 fn temporary_file_is_removed_if_stdout_write_fails() {
+    if !has_linux_kernel("/dev/full") {
+        return;
+    }
     let dir = tempfile::tempdir().unwrap();
     let mut command = Command::new("sh");
     // Use /dev/full to make writes to stdout fail. A closed pipe is unsuitable, because the pool would then stop the job too early.

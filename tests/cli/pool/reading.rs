@@ -26,6 +26,9 @@ fn parameter_in_braces_belongs_to_the_inner_shell() {
         r#"-n 1 'sh -c "rm -r ./build/\${1}" _ {}'"#,
         r#"-n 1 perl -e '"{}" =~ /(.+)/; rmdir "./build/${1}"'"#,
     ] {
+        if arguments.contains("flock") && !crate::common::has(&["flock"]) {
+            continue;
+        }
         let (result, left) = beside_build(&format!("echo old | worker-pool {arguments}"));
         assert_eq!((result.code, &*left), (Some(0), "keep"), "{arguments}: {}", result.stderr);
     }
@@ -115,7 +118,7 @@ fn one_word_with_blanks_runs_in_a_shell() {
         assert_eq!((&*result.stdout, &*result.stderr), (job, ""), "{script}");
         assert_eq!(dir.path().read_dir().unwrap().count(), 0, "{script}");
     }
-    assert_eq!(run_pool("a\nb\n", &["--pipe", "cat | wc -l"]).expect(0).stdout, "2\n");
+    assert_eq!(run_pool("a\nb\n", &["--pipe", "cat | wc -l"]).expect(0).stdout.trim_start_matches(' '), "2\n");
     run_pool("a", &["echo $'{}\\n'"]).expect(2).expect_stderr(&["single quotes"]);
 }
 

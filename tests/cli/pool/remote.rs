@@ -359,6 +359,9 @@ fn tilde_in_workdir_is_the_home_on_the_host() {
 /// The stand-in for ssh behaves like a jump host: it drops the first login to each host, and notes how many logins are open.
 #[test]
 fn logins_at_a_jump_host_are_limited_and_repeated() {
+    if !crate::common::has(&["setsid"]) {
+        return;
+    }
     let dir = tempfile::tempdir().unwrap();
     let ssh = r#"#!/bin/sh
 [ "$1" = -G ] && exec echo proxyjump jump
@@ -379,7 +382,7 @@ exec "$AGENT" --remote
     detached.arg("--wait");
     assert_eq!(jobs_and_summary(&run(inside(detached, &command)).expect(0)).1["lost_hosts"], json!(["locked"]));
     let read = |name| fs::read_to_string(dir.path().join(name)).unwrap();
-    assert!(read("counts").lines().all(|open| open.parse::<u32>().unwrap() <= 6), "{}", read("counts"));
+    assert!(read("counts").lines().all(|open| open.trim().parse::<u32>().unwrap() <= 6), "{}", read("counts"));
     assert_eq!(read("dialled").matches("locked").count(), 1);
 }
 

@@ -3,6 +3,7 @@
 use super::*;
 use crate::common::Process;
 use crate::common::mount::Mount;
+use crate::common::system::has_linux_kernel;
 
 #[test]
 fn each_value_has_its_own_directory_below_the_base() {
@@ -150,6 +151,9 @@ fn seq_is_retracted_with_the_line_in_the_job_log() {
 
 #[test]
 fn job_is_not_logged_if_the_disk_fills_while_it_runs() {
+    if !has_linux_kernel("/dev/full") {
+        return;
+    }
     let dir = tempfile::tempdir().unwrap();
     std::os::unix::fs::symlink("/dev/full", dir.path().join("1")).unwrap();
     let result = run_pool_in(dir.path(), "a\n", &["--results", "{#}", "--joblog", "log", "echo"]).expect(6);

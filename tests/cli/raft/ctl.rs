@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use crate::common::cluster::Cluster;
 use crate::common::http::{self, Http};
+use crate::common::system::has_linux_kernel;
 use crate::common::{
     Process, ProcessResult, ReadMode, TestNode, data_dir, eventually, has, node_in, raft_ctl, run, run_with,
 };
@@ -517,8 +518,10 @@ fn control_characters_are_escaped_in_output() {
     assert_eq!(fixture.prints(&["list", "--keys"]), format!("{shown_key}\n"));
     assert_eq!(fixture.prints(&["get", key]), format!("{value}\n"), "a pipe gets every byte");
     assert_eq!(fixture.ctl(&["--json", "list"]).json()["value"], value, "JSON has its own escapes");
-    let on_screen = run(on_a_terminal(&fixture, &["get", key])).expect(0).stdout;
-    assert_eq!(on_screen, "two\r\nlines\t\\x1b]0;title\\x07\\ \\u{9b}é\r\n", "lines stay lines");
+    if has_linux_kernel("script --command") {
+        let on_screen = run(on_a_terminal(&fixture, &["get", key])).expect(0).stdout;
+        assert_eq!(on_screen, "two\r\nlines\t\\x1b]0;title\\x07\\ \\u{9b}é\r\n", "lines stay lines");
+    }
     let failed = fixture.ctl(&["cas", key, "old", "new"]).expect(1);
     assert!(failed.expect_stderr(&[shown_key, shown]).stderr.matches('\n').count() == 1);
     assert_eq!(fixture.prints(&["del", key]), format!("deleted {shown_key}\n"));
@@ -558,7 +561,7 @@ fn live_status_keeps_updating_after_node_crashes() {
 
 #[test]
 fn live_status_table_is_redrawn_on_terminal() {
-    if !has(&["script"]) {
+    if !has_linux_kernel("script --command") || !has(&["script"]) {
         return;
     }
     let fixture = Fixture::new();

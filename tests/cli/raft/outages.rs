@@ -197,7 +197,7 @@ fn node_whose_log_was_overwritten_acknowledges_no_write_and_does_not_restart() {
         node.set("k", &"v".repeat(10_000));
         // A child that another test starts could inherit a file of this process, and delay its close.
         let mut overwrite = Command::new("dd");
-        overwrite.arg(format!("of={}", segment.display())).args(["bs=1M", "conv=notrunc"]);
+        overwrite.arg(format!("of={}", segment.display())).args(["bs=1024k", "conv=notrunc"]);
         run_with(overwrite, older).expect(0);
         if !is_stopped_at_once {
             let next = node.request("POST", "/kv?timeout=60s", &set_body("k", "new"));

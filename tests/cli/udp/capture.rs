@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::{client, events, listen_command, listener, send, stop_listener};
 use crate::common::cluster::reserve_port;
-use crate::common::system::{has_proc, proc};
+use crate::common::system::{has_linux_kernel, has_proc, proc};
 use crate::common::{Process, Server, eventually, udp_listen};
 
 /// Parses a pcap file. Returns the seconds, the nanoseconds and the IP packet of each record.
@@ -110,13 +110,15 @@ fn tshark_reads_capture_without_errors() {
 
 #[test]
 fn listener_exits_with_error_if_pcap_file_is_unwritable() {
-    let mut server = listener(&["--pcap", "/dev/full"]);
-    client("127.0.0.1:0").send_to(b"x", server.addr).unwrap();
-    assert_eq!(server.process.wait_for_exit().code(), Some(6));
-    let error = server.process.out.event("error");
-    let message = error["message"].as_str().unwrap();
-    assert!(message.contains("--pcap /dev/full") && message.contains("No space"), "{error}");
-    assert_eq!(events(&server.process, "summary").len(), 1);
+    if has_linux_kernel("/dev/full") {
+        let mut server = listener(&["--pcap", "/dev/full"]);
+        client("127.0.0.1:0").send_to(b"x", server.addr).unwrap();
+        assert_eq!(server.process.wait_for_exit().code(), Some(6));
+        let error = server.process.out.event("error");
+        let message = error["message"].as_str().unwrap();
+        assert!(message.contains("--pcap /dev/full") && message.contains("No space"), "{error}");
+        assert_eq!(events(&server.process, "summary").len(), 1);
+    }
 
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("packets.pcap");

@@ -8,7 +8,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use serde_json::json;
 
 use super::{BURST, client, events, listen_command, listener, no_drops, stop_listener, without_drops};
-use crate::common::system::process_state;
+use crate::common::system::{has_linux_kernel, process_state};
 use crate::common::{Process, ReadMode, Server, eventually, udp_listen};
 
 /// Starts a listener with text output. Returns the ready listener and a socket that is connected to it.
@@ -300,6 +300,9 @@ fn listener_fails_if_output_file_is_unwritable() {
     let stderr = Server::try_start(listen_command(&["--out", path])).unwrap_err();
     assert!(stderr.contains("--out") && stderr.contains(path) && stderr.contains("directory"), "{stderr}");
 
+    if !has_linux_kernel("/dev/full") {
+        return;
+    }
     let mut server = listener(&["--out", "/dev/full"]);
     client("127.0.0.1:0").send_to(b"x", server.addr).unwrap();
     assert_eq!(server.process.wait_for_exit().code(), Some(6));

@@ -47,10 +47,10 @@ fn streams(count: u32, each: impl Fn(u32) -> Vec<u8>) -> Vec<u8> {
     (0..count).map(|number| each(2 * number + 1)).collect::<Vec<_>>().concat()
 }
 
-pub(super) fn small_node(dir: &tempfile::TempDir) -> TestNode {
-    let node = TestNode::start(with_128_mib(&node_in(dir.path(), "n1")));
+pub(super) fn small_node(dir: &tempfile::TempDir) -> Option<TestNode> {
+    let node = TestNode::start(with_128_mib(&node_in(dir.path(), "n1"))?);
     node.wait_healthy();
-    node
+    Some(node)
 }
 
 /// Sends `frames` on several connections, which read nothing. Meanwhile, each `probe` of another client must succeed.
@@ -76,7 +76,7 @@ async fn flood(node: &TestNode, what: &str, frames: &[u8], probe: (&str, &Proto)
 #[ignore = "slow"]
 async fn floods_leave_the_node_serving_within_its_memory() {
     let dir = data_dir();
-    let node = small_node(&dir);
+    let Some(node) = small_node(&dir) else { return };
     node.set("large", &"x".repeat(1_000_000));
     let (put, watch) = (proto(1, "k").with(2, "v"), proto(1, proto(1, "idle")).framed());
     let unfinished = &proto(1, vec![0; 1 << 20]).framed()[..60_000];
@@ -103,7 +103,7 @@ async fn requests_that_wait_for_a_leader_stay_within_the_memory() {
     let mut cluster = Cluster::of_three();
     cluster.node(0).set("k", "v");
     (0..3).for_each(|number| cluster.kill(number));
-    let node = TestNode::start(with_128_mib(&cluster.command(0)));
+    let Some(node) = with_128_mib(&cluster.command(0)).map(TestNode::start) else { return };
     let repeated = |count, operation: &Proto| (0..count).fold(Proto::default(), |txn, _| txn.with(2, operation));
     let txn = repeated(9, &proto(4, repeated(65, &proto(1, proto(1, "k")))));
     let probe = ("Cluster/MemberList", &Proto::default());
@@ -117,7 +117,7 @@ async fn requests_that_wait_for_a_leader_stay_within_the_memory() {
 #[tokio::test]
 async fn bad_message_gets_a_status_and_the_connection_stays() {
     let dir = data_dir();
-    let node = small_node(&dir);
+    let Some(node) = small_node(&dir) else { return };
     let grpc = Grpc::connect(node.addr).await.unwrap();
     let nested = (0..3000).fold(Proto::default(), |inner, _| proto(2, proto(4, inner)));
     let many = (0..100_000).fold(Proto::default(), |txn, _| txn.with(2, ""));

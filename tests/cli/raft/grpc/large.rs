@@ -46,7 +46,7 @@ async fn only(mut responses: Responses) -> Proto {
 #[tokio::test]
 async fn range_of_several_batches_honours_all_options() {
     let dir = data_dir();
-    let node = small_node(&dir);
+    let Some(node) = small_node(&dir) else { return };
     let grpc = Grpc::connect(node.addr).await.unwrap();
     for hundred in (0..10).rev() {
         fill(&grpc, 100 * hundred..100 * hundred + 100, 1000).await;
@@ -75,7 +75,7 @@ async fn range_of_several_batches_honours_all_options() {
 #[tokio::test]
 async fn count_of_each_page_follows_the_changes_between_pages() {
     let dir = data_dir();
-    let node = small_node(&dir);
+    let Some(node) = small_node(&dir) else { return };
     let grpc = Grpc::connect(node.addr).await.unwrap();
     for hundred in 0..10 {
         fill(&grpc, 100 * hundred..100 * hundred + 100, 0).await;
@@ -95,7 +95,7 @@ async fn count_of_each_page_follows_the_changes_between_pages() {
 #[tokio::test]
 async fn large_calls_wait_for_room_and_each_write_is_answered() {
     let dir = data_dir();
-    let node = small_node(&dir);
+    let Some(node) = small_node(&dir) else { return };
     let grpc = Grpc::connect(node.addr).await.unwrap();
     let mut calls = JoinSet::new();
     for numbers in [0..6, 6..12] {

@@ -124,7 +124,7 @@ fn full_store_rejects_whole_transaction_and_accepts_deletes() {
 #[ignore = "slow"]
 fn costly_transaction_is_rejected_before_it_harms_the_node() {
     let dir = data_dir();
-    let node = &TestNode::start(with_128_mib(&node_in(dir.path(), "n1")));
+    let Some(node) = &with_128_mib(&node_in(dir.path(), "n1")).map(TestNode::start) else { return };
     node.wait_healthy();
     rejects(node, "POST /txn", &json!({ "if": vec![json!({}); 300_000] }), 400, Some("too_many_operations"));
 
