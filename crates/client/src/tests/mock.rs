@@ -144,12 +144,14 @@ impl Mock {
         let _ = TcpStream::connect(&self.addr).unwrap().read(&mut [0]);
     }
 
-    /// Makes the kernel drop each packet of the present connections, without an acknowledgement or a reset.
+    /// Makes the kernel drop each packet of the present connections, without an acknowledgement or a reset. A socket filter would do the
+    /// same, but recent kernels allow one on a TCP socket only with `CAP_NET_ADMIN`.
     pub(super) fn vanish(&self) {
         #[cfg(target_os = "linux")]
         for socket in &self.state().sockets {
-            const RETURN: u16 = 6;
-            SockRef::from(socket).attach_filter(&[socket2::SockFilter::new(RETURN, 0, 0, 0)]).unwrap();
+            use nix::{libc, setsockopt_impl, sockopt_impl};
+            sockopt_impl!(MinTtl, SetOnly, libc::IPPROTO_IP, libc::IP_MINTTL, libc::c_int);
+            nix::sys::socket::setsockopt(socket, MinTtl, &255).unwrap();
         }
     }
 

@@ -121,7 +121,7 @@ async fn outcome_is_unknown_if_the_node_dies_with_a_write() {
 }
 
 #[tokio::test]
-#[cfg_attr(target_os = "macos", ignore = "needs a socket filter")]
+#[cfg_attr(target_os = "macos", ignore = "needs IP_MINTTL")]
 async fn silently_dead_connections_cost_one_short_wait() {
     let mock = Mock::start();
     let client = warm(&mock).await;
@@ -141,7 +141,7 @@ async fn silently_dead_connections_cost_one_short_wait() {
 }
 
 #[tokio::test]
-#[cfg_attr(target_os = "macos", ignore = "needs a socket filter")]
+#[cfg_attr(target_os = "macos", ignore = "needs IP_MINTTL")]
 async fn request_without_idempotency_key_avoids_idle_connections_and_is_sent_once() {
     let mock = Mock::start();
     let client = warm(&mock).await;
