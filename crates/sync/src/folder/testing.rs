@@ -39,11 +39,16 @@ pub(crate) fn make_fifo(path: &Path) {
     nix::unistd::mkfifo(path, nix::sys::stat::Mode::S_IRWXU).unwrap();
 }
 
+/// Reports that the current test, or a part of it, is skipped. Writes past the harness, which would hide the output of a passed test.
+pub(crate) fn skip(needs: &str) {
+    let line = format!("SKIPPED {}: needs {needs}\n", std::thread::current().name().unwrap_or("a test"));
+    stderr().write_all(line.as_bytes()).unwrap();
+}
+
 /// Returns true, and prints that the test is skipped, if the portable implementation runs.
 pub(crate) fn skips_portable(needs: &str) -> bool {
     if netbelt_os::is_portable() {
-        let line = format!("SKIPPED {}: needs {needs}\n", std::thread::current().name().unwrap_or("a test"));
-        stderr().write_all(line.as_bytes()).unwrap();
+        skip(needs);
     }
     netbelt_os::is_portable()
 }

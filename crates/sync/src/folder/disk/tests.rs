@@ -4,7 +4,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::folder::is_absent;
-use crate::folder::testing::{make_fifo, run_unprivileged};
+use crate::folder::testing::{make_fifo, run_unprivileged, skip};
 use crate::sim::net::path;
 
 /// A temporary `root` directory, and a sibling directory `outside` that the code under test must never access.
@@ -194,10 +194,6 @@ fn setuid_and_setgid_bits_are_cleared_on_files() {
 
 #[test]
 fn new_file_version_inherits_owner_and_attributes() {
-    let skip_part = |needs: &str| {
-        let line = format!("SKIPPED a part of new_file_version_inherits_owner_and_attributes: needs {needs}\n");
-        io::Write::write_all(&mut io::stderr(), line.as_bytes()).unwrap();
-    };
     let place = Fixture::new();
     let disk = Disk::open(&place.root).unwrap();
     let (old, new) = (File::open(place.root.join("file")).unwrap(), disk.create(&path("new")).unwrap());
@@ -211,13 +207,13 @@ fn new_file_version_inherits_owner_and_attributes() {
     let is_set = |(name, value): &(&str, &[u8])| fs::fsetxattr(&old, *name, value, fs::XattrFlags::empty()).is_ok();
     let set: Vec<_> = attributes.into_iter().filter(is_set).collect();
     if set.len() < 2 {
-        skip_part("extended attributes and ACLs in TMPDIR");
+        skip("extended attributes and ACLs in TMPDIR, for a part");
     }
     let is_root = rustix::process::geteuid().is_root();
     if is_root {
         std::os::unix::fs::chown(place.root.join("file"), Some(12), Some(34)).unwrap();
     } else {
-        skip_part("root");
+        skip("root, for a part");
     }
     disk.copy_unsynchronised(&path("file"), &path("new"));
     for (name, value) in set {

@@ -8,6 +8,7 @@ use proptest::sample::select;
 use proptest::test_runner::RngSeed;
 
 use super::IgnoreRules;
+use crate::folder::testing::skip;
 use crate::folder::{Disk, FileSystem};
 use crate::merge::RelPath;
 use crate::sim::disk::{Quirks, SimDisk};
@@ -187,8 +188,7 @@ fn generated_rules_match_as_in_git() {
         git.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()
     };
     let Ok(mut init) = git(&["init", "-q"]) else {
-        // The harness would hide the output of `eprintln!`.
-        return std::io::stderr().write_all(b"SKIPPED generated_rules_match_as_in_git: needs git\n").unwrap();
+        return skip("git");
     };
     assert!(init.wait().unwrap().success());
     let disk = Disk::open(place.path()).unwrap();
