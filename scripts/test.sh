@@ -65,6 +65,7 @@ case ${1:-} in
     if [ "$1" = --all ]; then slow=--include-ignored; else slow=--ignored; fi
     shift
     run --no-fail-fast --workspace --exclude netbelt-sim -- "$slow" "$@"
+    FEATURES='' # the simulator has none
     # The large model checks are among the long runs of docs/testing.md.
     run --no-fail-fast --package netbelt-sim --config .cargo/optimised.toml -- "$slow" --skip large_model_check "$@"
     ;;
