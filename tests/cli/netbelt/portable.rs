@@ -46,7 +46,7 @@ fn failed_up_without_proc_leaves_no_node() {
     TcpListener::bind(("127.0.0.1", place.port)).unwrap();
 }
 
-/// Release 0.3 does not lock the pid file.
+/// Release 0.2 does not lock the pid file.
 #[test]
 fn node_without_a_lock_is_found_by_its_command_line() {
     if !System::are_available() {
