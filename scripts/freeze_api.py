@@ -23,6 +23,8 @@ Key = tuple[str, ...]
 
 ROOT = Path(__file__).resolve().parent.parent
 RELEASED = Path("tests/api/released")
+# The crates on which users depend directly, each with the module of netbelt that re-exports it.
+STANDALONE = {"netbelt_client": "client"}
 # The version of rustdoc's JSON in the Rust of `rust-version`.
 FORMAT = 57
 # rustdoc names a foreign item by its definition. These tables turn that into a public path.
@@ -402,8 +404,10 @@ def item_lines(out: Printer, path: str, item: Json) -> Iterator[str]:
         case "constant":
             yield f"const _: {out.type(inner['type'])} = {path};"
         case "type_alias":
-            generics = out.generics(inner["generics"])
-            yield generics.function(f"x: {path}{angled(generics.names())}", out.type(inner["type"]), "x")
+            generics, target = out.generics(inner["generics"]), out.type(inner["type"])
+            # An alias leaves out the bounds that its associated types need.
+            generics.conditions += [f"{name}: {trait}" for name, trait in re.findall(r"<(\w+) as ([\w:]+)>", target)]
+            yield generics.function(f"x: {path}{angled(generics.names())}", target, "x")
         case _:
             sys.exit(f"cannot freeze the {kind} {path}")
 
@@ -431,8 +435,19 @@ def impl_lines(out: Printer, item: Json, frozen: set[Key]) -> Iterator[str]:
         yield line.replace("BOUNDS", " + ".join(sorted(bounds - AUTO | {"Auto"} if AUTO <= bounds else bounds)))
 
 
+def standalone_lines(api: Api) -> Iterator[str]:
+    """Checks that a crate's names exist, and mean the same items as in netbelt. Otherwise the two globs are ambiguous."""
+    for crate, facade in STANDALONE.items():
+        for module, names in api.walk((crate,), f"{crate}::", with_hidden=False):
+            group = f"{{{', '.join(names)}}}"
+            twin = f"netbelt::{facade}{module.removeprefix(crate)}"
+            yield f"fn f() {{ use {module}{group}; }}"
+            yield f"fn f() {{ mod both {{ pub(super) use {{{module}*, {twin}*}}; }} use both::{group}; }}"
+
+
 def all_lines(api: Api) -> list[str]:
     lines = [f"fn f() {{ use netbelt::{module}{{{', '.join(names)}}}; }}" for module, names in api.names.items()]
+    lines += standalone_lines(api)
     needed = set(api.documented)
     while True:
         frozen = set(needed)

@@ -7,6 +7,7 @@
 //! | item | line |
 //! |---|---|
 //! | module | `use` of each name |
+//! | `netbelt-client` | `use` of each name, which must be the same item as in `netbelt::client` |
 //! | function, method | a caller with the same signature; `send(..)` if its future is `Send` |
 //! | constant, alias | a binding of the same type |
 //! | struct | a literal, or the type of each public field if a literal is impossible |
