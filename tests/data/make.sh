@@ -2,7 +2,7 @@
 # Writes a sample of a stored format into a directory next to this file: make.sh KIND BINARIES NAME
 #
 # KIND is one of the functions below. BINARIES is a directory with the tools of the release and its example replicated_counter.
-# tests/cli/all_tools/stored_formats.rs opens the samples. Never replace a sample: add one when a format changes.
+# tests/cli/all_tools/stored_formats opens the samples. Never replace a sample: add one when a format changes.
 #
 #   NAME               KIND     build
 #   raft-node-1        raft     7f6ea27, the last with data format 1
@@ -19,6 +19,7 @@
 #   dht-node           values   2eeec434
 #   key-file           keys     2eeec434
 #   0.2.0/KIND         KIND     e34e3173
+#   0.3.0/KIND         KIND     763a5c1a
 set -eu
 name=make.sh
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -129,6 +130,21 @@ restored() {
     done
     rctl list --json >"$sample/list.jsonl"
     stop n1
+    pack n1
+}
+
+# A directory from `raft-node restore` that no node has opened yet. Its source is a dump with leases and a key that was written twice.
+founded() {
+    nodes=127.0.0.1:21911
+    rctl() { raft-ctl --nodes "$nodes" -q --timeout 60s "$@"; }
+    start old raft-node --id n1 --listen "$nodes" --data-dir old
+    for value in 1 2; do rctl set twice $value; done
+    rctl set leased 3 --lease "$(rctl lease grant 50years)"
+    rctl set ttl 4 --ttl 50years
+    rctl list --json >"$sample/list.jsonl"
+    stop old
+    raft-node dump --data-dir old --out "$sample/dump.backup"
+    raft-node restore "$sample/dump.backup" --id n1 --data-dir n1
     pack n1
 }
 
@@ -307,11 +323,41 @@ packed() {
     pack ada
 }
 
+# A directory and its mirror, both prepared by --with. The mirror has its own limits and ignore rule, and has reverted an edit.
+mirror() {
+    pull() { sync-peer once mirror --with source --receive-only --keep 36500d --ignore '*.own'; }
+    mkdir source
+    echo first >source/note
+    echo '*.o' >source/.gitignore
+    echo built >source/main.o
+    sync-peer once source --with mirror --gitignore
+    pull
+    echo local edit >mirror/note
+    echo private >mirror/notes.own
+    pull
+    sed -i "s|\"[^\"]*:$work|\"PLACE|" source/.sync/peers.jsonl mirror/.sync/peers.jsonl
+    pack source mirror
+}
+
 # Four jobs, of which one has failed.
 joblog() {
     # shellcheck disable=SC2016
     printf '%s\n' one 'two words' "it's" fails |
         worker-pool -j 1 --joblog "$sample/jobs.log" -- sh -c 'echo "$1"; [ "$1" != fails ]' sh {} || [ $? = 1 ]
+}
+
+# Jobs that have succeeded, failed, timed out, and been interrupted.
+interrupted() {
+    cat >job <<'END'
+echo "first $1"
+case $1 in
+fails) exit 1 ;;
+slow) exec sleep 60 ;;
+TERM | KILL) kill "-$1" $$ ;;
+143) exit 143 ;;
+esac
+END
+    worker-pool -j 1 --timeout 3s --joblog "$sample/jobs.log" sh job ::: works fails slow TERM KILL 143 || [ $? = 1 ]
 }
 
 # A node's id and contact, an owner's key, and a signed value for --keep.

@@ -1,0 +1,130 @@
+//! The `.sync` directories of `sync-peer`.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
+use serde_json::Value;
+use sha2::{Digest, Sha256};
+
+use super::{edit, in_dir, json_lines, sample_text, unpack};
+use crate::common::{Server, run, sync_peer};
+
+#[test]
+fn sync_peers_keep_files_history_and_trust() {
+    assert_peers_open("sync-peer", "both.sync-conflict-992a2a73-dcc0506");
+    assert_peers_open("0.2.0/peers", "both.sync-conflict-992a2a73-3289e42");
+    assert_peers_open("0.3.0/peers", "both.sync-conflict-992a2a73-367a9cf");
+}
+
+fn assert_peers_open(sample: &str, conflict_copy: &str) {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    unpack(sample, dir);
+    let sync = |arguments: &[&str]| run(in_dir(sync_peer(), dir, arguments)).expect(0);
+    let start = |peer: &str, more: &[&str]| {
+        let arguments = ["run", peer, "--json", "--no-discovery", "--listen", "127.0.0.1:0", "--keep", "36500d"];
+        Server::start(in_dir(sync_peer(), dir, &[&arguments, more].concat()))
+    };
+    let ada = start("ada", &[]);
+    let _ben = start("ben", &["--peer", &ada.addr.to_string()]);
+    let text = |path: &str| fs::read_to_string(dir.join(path)).unwrap();
+    let history = json_lines(&sample_text(sample, "log.jsonl"));
+    // Each peer lists concurrent changes in its own order.
+    let facts = |log: &[Value]| -> BTreeSet<_> {
+        let fields = ["id", "time", "device", "what", "path", "bytes"];
+        log.iter().map(|change| fields.map(|field| change[field].to_string())).collect()
+    };
+    for peer in ["ada", "ben"] {
+        sync(&["wait", peer]);
+        sync(&["verify", peer]);
+        assert_eq!(facts(&json_lines(&sync(&["log", peer, "--json"]).stdout)), facts(&history), "{peer}");
+        let files = ["edited", "both", conflict_copy, "link"];
+        assert_eq!(
+            files.map(|file| text(&format!("{peer}/{file}"))),
+            ["second\n", "by ben\n", "by ada\n", "grün ☕\n"]
+        );
+        assert!(dir.join(peer).join("empty").is_dir() && !dir.join(peer).join("gone").exists());
+        assert_eq!(dir.join(peer).join("deep/tea").metadata().unwrap().permissions().mode() & 0o777, 0o755);
+    }
+    // Only ada has stored these old versions, so ben must fetch them.
+    for (file, old) in [("edited", "first\n"), ("gone", "deleted\n")] {
+        let first = history.iter().find(|change| change["path"] == file).unwrap();
+        sync(&["restore", "ben", file, "--at", first["id"].as_str().unwrap()]);
+        sync(&["wait", "ben"]);
+        assert_eq!([text(&format!("ada/{file}")), text(&format!("ben/{file}"))], [old, old]);
+    }
+}
+
+#[test]
+fn sync_peer_opens_compressed_log_checkpoint_and_chunks() {
+    assert_packed_peer_opens("0.2.0/packed");
+    assert_packed_peer_opens("0.3.0/packed");
+}
+
+fn assert_packed_peer_opens(sample: &str) {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    unpack(sample, dir);
+    let sync = |arguments: &[&str]| run(in_dir(sync_peer(), dir, arguments)).expect(0).stdout;
+    let arguments = ["run", "ada", "--json", "--no-discovery", "--listen", "127.0.0.1:0", "--keep", "36500d"];
+    let mut ada = Server::start(in_dir(sync_peer(), dir, &[&arguments[..], &["--copies", "always"]].concat()));
+    ada.process.out.line_with(r#""event":"idle""#);
+    sync(&["verify", "ada"]);
+    assert!(ada.stop().success());
+
+    let log = json_lines(&sync(&["log", "ada", "--json"]));
+    let ids: BTreeSet<_> = log.iter().map(|change| format!("{}\n", change["id"].as_str().unwrap())).collect();
+    let hash: String = Sha256::digest(String::from_iter(ids)).iter().map(|byte| format!("{byte:02x}")).collect();
+    assert_eq!(hash, sample_text(sample, "log.sha256").trim_end(), "no event is lost or added");
+
+    // `gone` is stored whole, and the first `large` as chunks. The edit of the ignored `later.tmp` was never published.
+    let created = |path: &str| log.iter().position(|change| change["path"] == path).unwrap();
+    let all_created = &log[created("large").max(created("later.tmp"))];
+    sync(&["checkout", "ada", "past", "--at", all_created["id"].as_str().unwrap()]);
+    let text = |path: &str| fs::read_to_string(dir.join(path)).unwrap();
+    assert!(text("past/gone") == "gone\n".repeat(20_000) && text("past/large") == "first\n".repeat(500_000));
+    assert!(text("ada/large") == text("past/large") + "tail\n");
+    assert_eq!([text("past/later.tmp"), text("ada/later.tmp")], ["shared\n", "private\n"]);
+
+    // Only the stored copy has the old content of a file that the user overwrites.
+    fs::write(dir.join("ada/tail"), "changed\n").unwrap();
+    sync(&["checkout", "ada", "present", "--at", log.last().unwrap()["id"].as_str().unwrap()]);
+    assert_eq!(text("present/tail"), "last\n");
+}
+
+#[test]
+fn sync_peer_keeps_mirror_role_limits_and_rules() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = &dir.path().canonicalize().unwrap();
+    unpack_mirror(dir);
+    let text = |path: &str| fs::read_to_string(dir.join(path)).unwrap();
+
+    // The command has neither the mirror's `--receive-only` nor its longer `--keep`.
+    fs::write(dir.join("source/new"), "new\n").unwrap();
+    fs::write(dir.join("mirror/note"), "another edit\n").unwrap();
+    run(in_dir(sync_peer(), dir, &["once", "source", "--with", "mirror", "--keep", "1s"])).expect(0);
+    assert_eq!(["source/note", "mirror/new", "mirror/notes.own"].map(text), ["first\n", "new\n", "private\n"]);
+    assert!(!dir.join("mirror/main.o").exists() && !dir.join("source/notes.own").exists());
+    let reverted = &json_lines(&text("mirror/.sync/reverted.jsonl"))[0];
+    assert_eq!(text(&format!("mirror/{}", reverted["kept"].as_str().unwrap())), "local edit\n");
+}
+
+#[test]
+fn sync_peer_refuses_known_place_without_its_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = &dir.path().canonicalize().unwrap();
+    unpack_mirror(dir);
+    fs::rename(dir.join("mirror"), dir.join("unmounted")).unwrap();
+    let refusal = run(in_dir(sync_peer(), dir, &["once", "source", "--with", "mirror"])).expect(5).stderr;
+    assert!(refusal.contains("was synchronised before"), "{refusal}");
+}
+
+fn unpack_mirror(dir: &Path) {
+    unpack("0.3.0/mirror", dir);
+    let place = format!("{}:{}", netbelt_os::machine::host_name(), dir.display());
+    for peer in ["source", "mirror"] {
+        edit(&dir.join(peer).join(".sync/peers.jsonl"), "PLACE", &place);
+    }
+}
