@@ -7,7 +7,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
@@ -97,6 +97,7 @@ fn truncated_request_has_no_effect() {
     let (node, _dir) = alone();
     let whole = request("POST", "/kv", &[], set_body("half", "x").as_bytes());
     let connections: Vec<_> = (0..whole.len()).map(|end| start_raw(&node, &whole[..end])).collect();
+    let sent = Instant::now();
     for (end, mut connection) in connections.into_iter().enumerate() {
         let response = connection.until_closed().unwrap();
         let status = status_of(&response);
@@ -104,6 +105,7 @@ fn truncated_request_has_no_effect() {
             response.is_empty() || status.is_some_and(|status| (400..500).contains(&status)),
             "{end}: {response:?}"
         );
+        assert!(sent.elapsed() < Duration::from_secs(30), "{end}: closed only by the timeout for a request head");
     }
     assert_serves(&node);
     assert_eq!(node.value("half"), None);

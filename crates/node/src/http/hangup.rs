@@ -11,7 +11,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use socket2::SockRef;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
@@ -149,8 +149,10 @@ impl HangupAware {
     pub(super) async fn starts_with<const N: usize>(&self, start: &[u8; N]) -> io::Result<bool> {
         let mut head = [0; N];
         loop {
+            // A peek does not show the end of the stream behind unread bytes.
+            let has_ended = self.stream.ready(Interest::READABLE).await?.is_read_closed();
             let length = self.stream.peek(&mut head).await?;
-            if length == 0 || length == N || head[..length] != start[..length] {
+            if has_ended || length == 0 || length == N || head[..length] != start[..length] {
                 return Ok(length == N && head == *start);
             }
             tokio::time::sleep(PEEK_PAUSE).await;
