@@ -57,6 +57,7 @@ async_stale=$stale async_ms=$(median) async_read=$read_ms
 row '' 'stale reads' 'ms per write' 'ms per read'
 row "read at $follower at once" "$stale of $rounds" "$async_ms" "$read_ms"
 check "some reads at $follower are stale" [ "$async_stale" -gt 0 ]
+eventually has "$follower" counter "$rounds" || fail "the last write does not reach $follower"
 check "a follower reports the age of its data" [ "$(ask_of "$follower" /key/counter | jq '.lagMs | type == "number"')" = true ]
 
 step "Read your writes"
