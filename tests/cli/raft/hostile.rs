@@ -93,6 +93,7 @@ fn valid_request_is_answered_even_if_garbage_follows() {
 }
 
 #[test]
+#[expect(clippy::disallowed_methods, reason = "the test measures real time")]
 fn truncated_request_has_no_effect() {
     let (node, _dir) = alone();
     let whole = request("POST", "/kv", &[], set_body("half", "x").as_bytes());
