@@ -452,8 +452,8 @@ fn append_fails_if_next_segment_cannot_be_created() {
     assert_eq!(reopened(&small.dir, small.options), ([small.batches.concat(), vec![vec![1; 8]]].concat(), None));
 }
 
-#[cfg(target_os = "linux")]
 #[test]
+#[cfg_attr(target_os = "macos", ignore = "needs /dev/full")]
 fn full_disk_is_reported_as_out_of_space() {
     let error = |code| Error::io("fill", Path::new("a"))(io::Error::from_raw_os_error(code));
     assert!(matches!(error(28), Error::NoSpace { .. }));
