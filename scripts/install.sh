@@ -133,6 +133,12 @@ install_tools() {
 
     : >"$stage/old"
     [ ! -f "$prefix$list" ] || cp "$prefix$list" "$stage/old"
+    for file in "$stage"/bin/*; do
+        file=${file#"$stage"}
+        [ ! -d "$prefix$file" ] || fail "cannot install to $prefix: $prefix$file is a directory"
+        [ ! -e "$prefix$file" ] || grep -qxF "$file" "$stage/old" ||
+            echo "install.sh: replacing $prefix$file, which this script did not install" >&2
+    done
     {
         for directory in / $(cd "$stage" && find . -mindepth 1 -type d | sed 's|^\.\(.*\)|\1/|'); do
             [ -d "$prefix$directory" ] || echo "$directory"

@@ -286,7 +286,9 @@ fn install_replaces_older_files_with_one_stripped_executable_and_links() {
     for tool in tools() {
         write_script(&bin.join(name(&tool)), "#!/bin/sh\necho 0.3.0\n");
     }
-    install(binaries(), &["--prefix", prefix.path().to_str().unwrap()]).expect(0);
+    let arguments = ["--prefix", prefix.path().to_str().unwrap()];
+    install(binaries(), &arguments).expect(0).expect_stderr(&["bin/netsim, which this script did not install"]);
+    assert_eq!(install(binaries(), &arguments).expect(0).stderr, "");
     for tool in tools() {
         let mut installed = Command::new(bin.join(name(&tool)));
         installed.arg("--version");
@@ -296,6 +298,17 @@ fn install_replaces_older_files_with_one_stripped_executable_and_links() {
     assert_eq!(files, [bin.join("netbelt")]);
     let size = |dir: &Path| fs::metadata(dir.join("netbelt")).unwrap().len();
     assert!(size(&bin) < size(binaries()), "the executable is not stripped");
+}
+
+#[test]
+#[ignore = "slow"]
+fn directory_with_name_of_tool_stops_install_before_any_change() {
+    let prefix = tempfile::tempdir().unwrap();
+    fs::create_dir_all(prefix.path().join("bin/netbelt")).unwrap();
+    let before = tree(prefix.path());
+    let refusal = install(binaries(), &["--prefix", prefix.path().to_str().unwrap()]);
+    refusal.expect(1).expect_stderr(&["bin/netbelt is a directory"]);
+    assert_eq!(tree(prefix.path()), before);
 }
 
 #[test]
