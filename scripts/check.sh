@@ -18,7 +18,7 @@ usage: scripts/check.sh [GROUP... | --all]
 
 Runs the groups one after the other, and ends with the result and the time of each. CONTRIBUTING.md says which change needs which group.
 
-  the gate (default): $gate
+  gate (the default): $gate
   --all adds:         $longer
 
 A check whose programs are missing reports a skip. On Debian, '.ci/install --all' installs them.
@@ -183,16 +183,16 @@ group_load() {
     scripts/test.sh --test cli
 }
 
-case $* in
--h | --help) usage && exit ;;
-'') groups=$gate ;;
---all) groups="$gate $longer" ;;
-*) groups=$* ;;
-esac
-for group in $groups; do
+groups=''
+for word in "${@:-gate}"; do
+    case $word in
+    -h | --help) usage && exit ;;
+    gate) word=$gate ;;
+    --all) word="$gate $longer" ;;
+    esac
     case " $gate $longer " in
-    *" $group "*) ;;
-    *) printf "check: there is no group '%s'\n\n%s\n" "$group" "$(usage)" >&2 && exit 2 ;;
+    *" $word "*) groups="$groups $word" ;;
+    *) printf "check: there is no group '%s'\n\n%s\n" "$word" "$(usage)" >&2 && exit 2 ;;
     esac
 done
 need_cargo
