@@ -46,7 +46,8 @@ fn follower_rejects_leader_with_stale_term() {
 fn leader_with_lower_id_wins_if_terms_are_equal() {
     let mut node = leader(config(1));
     let term = node.machine.term();
-    node.append_in_epoch(2, Epoch { term, history: 77 }, Position::ORIGIN, Vec::new(), 0);
+    // An empty message would count as a bare heartbeat, which does not reach the tie-break.
+    node.append(2, Position::ORIGIN, entries(term.0, 1..=1, "a"), 0);
     assert_eq!(node.machine.role(), RoleName::Leader, "1 comes before 2");
 }
 
