@@ -28,6 +28,7 @@ use super::share::Pools;
 use crate::net::budget::Budget;
 use netbelt_client::http::connection::transmission_time;
 use netbelt_protocols::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use netbelt_protocols::mutant;
 
 /// Timeout for the body of a request. A large body has longer while it keeps arriving.
 pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(20);
@@ -148,8 +149,11 @@ impl Memory {
     /// Reserves memory for a response that repeats the data of its request. If no memory is free, the response takes over the request's
     /// reservation. It is at most 4.5 times as large as the request, if that had control characters in base64.
     pub(super) fn reserve_or_reuse(&self, request: Reservation, reply: Reply) -> Reply {
-        let reservation = self.reservation_for(&reply).unwrap_or(request);
-        attach_reservation(reply, reservation)
+        let reservation = self.reservation_for(&reply);
+        if reservation.is_none() && mutant!("refused_after_proposal") {
+            return Refusal::overloaded().into_reply();
+        }
+        attach_reservation(reply, reservation.unwrap_or(request))
     }
 
     /// Reserves memory for `reply` if it is large. Returns `None` if the budget is exhausted.

@@ -24,7 +24,6 @@ use crate::http::upgrade;
 use crate::http::{monitor, partition, peers, probe, welcome};
 use crate::net::driver::Stopped;
 use netbelt_protocols::kv::{self, KeyValue};
-use netbelt_protocols::mutant;
 use netbelt_protocols::replicated::Ask;
 
 /// The HTTP API of a Raft node.
@@ -102,7 +101,7 @@ impl AsyncHandler for Api {
             Some(_) | None => Box::pin(route_store(node, request)).await,
         };
         let reply = reply.unwrap_or_else(Refusal::into_reply);
-        if !is_read && !mutant!("refused_after_proposal") {
+        if !is_read {
             return reply;
         }
         node.memory.try_reserve(reply).unwrap_or_else(|| Refusal::overloaded().into_reply())
