@@ -48,7 +48,7 @@ pub(crate) fn skip(needs: &str) {
 /// Returns true, and prints that the test is skipped, if the portable implementation runs.
 pub(crate) fn skips_portable(needs: &str) -> bool {
     if netbelt_os::is_portable() {
-        skip(needs);
+        skip(&format!("Linux ({needs})"));
     }
     netbelt_os::is_portable()
 }

@@ -158,7 +158,7 @@ fn compare(real: &Disk, calls: &[Call]) -> Result<(), TestCaseError> {
 #[test]
 #[ignore = "slow"]
 fn simulated_disk_behaves_like_real_disk() {
-    if skips_portable("the error codes of Linux") {
+    if skips_portable("its error codes") {
         return;
     }
     let place = TempDir::new().unwrap();

@@ -495,7 +495,8 @@ fn direct_io_preserves_earlier_records_in_same_block() {
         let (mut log, recovered) = open(&dir, options).expect("open");
         assert_eq!(recovered.records, expected, "round {round}");
         if !log.appender.is_direct() {
-            let line = format!("SKIPPED {}: needs direct I/O in TMPDIR\n", std::thread::current().name().unwrap());
+            let needs = if netbelt_os::is_portable() { "Linux (direct I/O)" } else { "direct I/O in TMPDIR" };
+            let line = format!("SKIPPED {}: needs {needs}\n", std::thread::current().name().unwrap());
             return io::Write::write_all(&mut io::stderr(), line.as_bytes()).unwrap();
         }
         for (number, bytes) in [1, 30, 700, 4000, 4096, 9000, 13].into_iter().enumerate() {
