@@ -17,7 +17,9 @@ import time
 
 OLD, NEW = sys.argv[1:]
 # 7e886a0 and 2eeec434 are both 0.1.0. Since 0.2.0 (e34e3173), a cluster has data format 3 from its start.
-NEEDS_SWITCH = subprocess.check_output([f"{OLD}/raft-node", "--version"], text=True).split()[1] == "0.1.0"
+OLD_VERSION = subprocess.check_output([f"{OLD}/raft-node", "--version"], text=True).split()[1]
+NEEDS_SWITCH = OLD_VERSION == "0.1.0"
+LACKS_FORMAT_4 = OLD_VERSION in ("0.1.0", "0.2.0")
 HOME = tempfile.TemporaryDirectory()
 SOCKETS = [socket.create_server(("127.0.0.1", 0)) for _ in range(4)]
 PORTS = [listener.getsockname()[1] for listener in SOCKETS]
@@ -168,6 +170,10 @@ def main():
 
     joiner = [*command(OLD, 3), "--join", f"127.0.0.1:{PORTS[0]}"]
     processes[3] = subprocess.Popen(joiner, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
+    if not LACKS_FORMAT_4:
+        until(lambda: sum(member["voter"] for member in call(0, "GET", "/members")[1]["members"]) == 4)
+        print("an older node joins")
+        return
     signal.signal(signal.SIGALRM, lambda *_: sys.exit("the older node was not refused"))
     signal.alarm(30)
     print("an older node:", next(line for line in processes[3].stderr if "too old" in line).split(": ", 1)[1], end="")
