@@ -119,6 +119,25 @@ fn node_that_is_cut_off_fails_requests_early_unless_they_ask_to_wait() {
 }
 
 #[test]
+#[expect(clippy::disallowed_methods, reason = "the client must not wait for its deadline")]
+fn node_that_loses_its_first_leader_at_once_fails_requests_early() {
+    let (mut cluster, _, follower) = cluster_with_key();
+    cluster.kill(follower);
+    // With this timeout, the leader comes and goes between two checks for an outage.
+    cluster.restart_with(follower, &["--cut", "--heartbeat", "10ms", "--election-timeout", "30ms..40ms"]);
+    let node = cluster.node(follower);
+    eventually("a leader", || node.get("/status").json()["leaderId"].as_str().map(drop).ok_or("none"));
+    cut_off(node, true);
+    eventually("an early rejection", || {
+        let (mut connection, asked) = (Http::connect(node.addr).unwrap(), Instant::now());
+        let status =
+            connection.request("GET", "/kv/k?timeout=3s", &["netbelt-has-other-nodes: 1"], b"").unwrap().status;
+        let took = asked.elapsed();
+        if status == 503 && took < Duration::from_secs(2) { Ok(()) } else { Err(format!("{status} after {took:?}")) }
+    });
+}
+
+#[test]
 fn request_of_etcd_waits_for_an_election() {
     let mut cluster = Cluster::of_three_not_started().with_timeout("1s..2s").started();
     let leader = cluster.leader();

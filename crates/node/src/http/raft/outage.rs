@@ -148,6 +148,10 @@ pub(super) async fn supervise(
         let info = node.info.clone();
         let check = move |machine: &StoreNode| (find(&info, machine), *machine.raft().election_timeout().end());
         let (found, election_timeout) = node.machine.handle.inspect(check).await?;
+        // The first leader can come and go between two checks.
+        if !grace.has_had_leader && node.tally.has_seen_leader() {
+            grace.filter(None, election_timeout);
+        }
         let outage = grace.filter(found, election_timeout);
         if let Some(outage) = &outage {
             watchers.end_all(&outage.why);

@@ -22,6 +22,10 @@ impl Tally {
         self.leader_changes.inc_by(u64::from(leader.is_some() && leader != previous));
     }
 
+    pub(super) fn has_seen_leader(&self) -> bool {
+        self.leader_changes.get() > 0
+    }
+
     pub(super) fn propose(&self) -> Proposal<'_> {
         self.pending.inc();
         Proposal { tally: self, is_applied: false }
