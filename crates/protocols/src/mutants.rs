@@ -26,6 +26,9 @@ pub const NAMES: &[&str] = &[
     // Slow and far links.
     "timeouts_ignore_the_network",
     "only_whole_messages_are_contact",
+    "pace_takes_pulses_for_progress",
+    "pace_follows_own_disk",
+    "pace_ignores_slow_followers",
     "slow_chunk_is_resent",
     // Reads.
     "read_without_majority",

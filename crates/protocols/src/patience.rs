@@ -14,7 +14,7 @@ const OUTAGE_MARGIN: Duration = Duration::from_millis(350);
 /// A large message fills the queues of a slow link, which then drops packets. The link counts as congested for this time.
 const CONGESTION: Duration = Duration::from_secs(2);
 /// A longer round trip is a fault of the measurement, or of the peer.
-const MAX_ROUND_TRIP: Duration = Duration::from_secs(5);
+pub(crate) const MAX_ROUND_TRIP: Duration = Duration::from_secs(5);
 /// Queues drain within seconds.
 const ROUND_TRIP_HALF_LIFE: u64 = 2;
 /// The longest silences of a lossy link are rare.
@@ -47,17 +47,17 @@ struct Link {
 
 /// The largest recent sample, halved every `HALF_LIFE` seconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Peak<const HALF_LIFE: u64> {
+pub(crate) struct Peak<const HALF_LIFE: u64> {
     value: Duration,
     since: Time,
 }
 
 impl<const HALF_LIFE: u64> Peak<HALF_LIFE> {
-    fn at(self, now: Time) -> Duration {
+    pub(crate) fn at(self, now: Time) -> Duration {
         self.value / (1 << (now.since(self.since).as_secs() / HALF_LIFE).min(31))
     }
 
-    fn raise(&mut self, now: Time, value: Duration) {
+    pub(crate) fn raise(&mut self, now: Time, value: Duration) {
         if value >= self.at(now) {
             *self = Self { value, since: now };
         }
@@ -125,7 +125,7 @@ impl<P: Copy + Ord> Patience<P> {
                 link.longest_round_trip.raise(now, took.min(link.round_trips[1].unwrap_or_default()));
             }
             Observation::Refused(peer) => drop(self.links.remove(&peer)),
-            Observation::Late(_) => {}
+            Observation::Report(..) | Observation::Late(_) => {}
         }
     }
 

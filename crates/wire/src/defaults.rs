@@ -73,6 +73,9 @@ pub const RESTORE_WRITERS: usize = 64;
 
 /// Default time that a request may wait for a leader and for its result.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// A leader warns of a follower that has been behind for this time.
+#[doc(hidden)]
+pub const LASTING_LAG: Duration = Duration::from_secs(10);
 /// Longest timeout that a request may specify.
 pub const MAX_REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum number of concurrent requests per node. Further requests are rejected, so that they do not pile up in a stalled cluster.

@@ -1,7 +1,9 @@
 //! Injects faults: strace makes system calls fail or delays them, and relays block connections.
 
+use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use super::{Process, TestNode};
@@ -12,6 +14,10 @@ pub(crate) struct FaultInjector(pub(crate) Process);
 impl FaultInjector {
     /// Attaches strace to every thread of the node, with `-e inject=<injection>`. Returns `None` if strace is missing or cannot attach.
     pub(crate) fn attach(node: &TestNode, injection: &str) -> Option<Self> {
+        Self::attach_to(&node.process, injection)
+    }
+
+    pub(crate) fn attach_to(process: &Process, injection: &str) -> Option<Self> {
         if !Command::new("strace").arg("--version").stdout(Stdio::null()).status().is_ok_and(|status| status.success())
         {
             crate::common::skip("strace");
@@ -21,15 +27,7 @@ impl FaultInjector {
             return None;
         }
         let mut command = Command::new("strace");
-        command.args([
-            "-f",
-            "-o",
-            "/dev/null",
-            "-e",
-            &format!("inject={injection}"),
-            "-p",
-            &node.process.pid().to_string(),
-        ]);
+        command.args(["-f", "-o", "/dev/null", "-e", &format!("inject={injection}"), "-p", &process.pid().to_string()]);
         let process = Process::start(super::system::with_proc(command));
         let first_line = process.err.line_with("strace");
         if !first_line.contains("attached") {
@@ -42,15 +40,35 @@ impl FaultInjector {
 
 /// TCP relays that stand for a firewall. Once it has closed, it has ended all connections through it, and ends each new one.
 #[derive(Clone, Debug)]
-pub(crate) struct Firewall(Arc<Mutex<Option<Vec<TcpStream>>>>);
+pub(crate) struct Firewall {
+    streams: Arc<Mutex<Option<Vec<TcpStream>>>>,
+    is_narrow: Arc<AtomicBool>,
+}
 
 impl Firewall {
     pub(crate) fn open() -> Self {
-        Self(Arc::new(Mutex::new(Some(Vec::new()))))
+        Self { streams: Arc::new(Mutex::new(Some(Vec::new()))), is_narrow: Arc::default() }
+    }
+
+    /// While set, a connection hangs at its first message of more than 8 KiB.
+    pub(crate) fn set_narrow(&self, is_narrow: bool) {
+        self.is_narrow.store(is_narrow, Ordering::Relaxed);
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "the connection hangs")]
+    fn relay(&self, mut from: &TcpStream, mut to: &TcpStream) -> std::io::Result<()> {
+        let mut buffer = [0; 8 << 10];
+        while let len @ 1.. = from.read(&mut buffer)? {
+            while len == buffer.len() && self.is_narrow.load(Ordering::Relaxed) {
+                std::thread::sleep(std::time::Duration::from_millis(100));
+            }
+            to.write_all(&buffer[..len])?;
+        }
+        Ok(())
     }
 
     pub(crate) fn close(&self) {
-        for stream in self.0.lock().unwrap().take().into_iter().flatten() {
+        for stream in self.streams.lock().unwrap().take().into_iter().flatten() {
             let _ = stream.shutdown(Shutdown::Both);
         }
     }
@@ -61,13 +79,13 @@ impl Firewall {
         let (addr, firewall) = (listener.local_addr().unwrap(), self.clone());
         std::thread::spawn(move || {
             for near in listener.incoming().map_while(Result::ok) {
-                let mut streams = firewall.0.lock().unwrap();
+                let mut streams = firewall.streams.lock().unwrap();
                 let Some(streams) = streams.as_mut() else { continue };
                 let Ok(far) = TcpStream::connect(to) else { continue };
                 for (from, to) in [(&near, &far), (&far, &near)] {
-                    let (mut from, mut to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
+                    let (from, to, firewall) = (from.try_clone().unwrap(), to.try_clone().unwrap(), firewall.clone());
                     std::thread::spawn(move || {
-                        let _ = std::io::copy(&mut from, &mut to);
+                        let _ = firewall.relay(&from, &to);
                         let _ = to.shutdown(Shutdown::Both);
                     });
                 }

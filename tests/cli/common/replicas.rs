@@ -25,6 +25,7 @@ pub(crate) struct Replicas {
     nodes: Vec<Option<Server>>,
     dir: TempDir,
     flags: Vec<String>,
+    times: &'static [&'static str],
     /// True if `--peer` gives only the URL of each node, without its ID.
     by_url: bool,
 }
@@ -39,6 +40,14 @@ impl Replicas {
             return replicas;
         }
         replicas.make_first_lead();
+        replicas
+    }
+
+    /// Starts three nodes without [`TIMES`].
+    pub(crate) fn with_default_times(flags: &[&str]) -> Self {
+        let mut replicas = Self::not_started(3, flags, false);
+        replicas.times = &[];
+        (0..3).for_each(|number| replicas.start(number));
         replicas
     }
 
@@ -69,6 +78,7 @@ impl Replicas {
             nodes: (0..count).map(|_| None).collect(),
             dir: super::data_dir(),
             flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
+            times: &TIMES,
             by_url,
         }
     }
@@ -83,7 +93,7 @@ impl Replicas {
     pub(crate) fn command(&self, number: usize) -> Command {
         let mut command = replica_node();
         command.args(["--id", &Self::id(number), "--listen", &self.addr(number).to_string(), "--json"]);
-        command.args(TIMES).args(&self.flags).arg("--data-dir").arg(self.data_dir(number));
+        command.args(self.times).args(&self.flags).arg("--data-dir").arg(self.data_dir(number));
         for (other, addr) in self.addrs.iter().enumerate() {
             let addr = self.routes.get(&(number, other)).unwrap_or(addr);
             match self.by_url {

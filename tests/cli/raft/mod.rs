@@ -23,6 +23,7 @@ mod origin;
 mod outages;
 mod partition;
 mod probes;
+mod progress;
 mod restore;
 mod store;
 mod switch;

@@ -7,6 +7,7 @@ mod failover;
 mod firewall;
 mod keys;
 mod peers;
+mod progress;
 mod reports;
 mod rollback;
 mod usage;

@@ -25,9 +25,9 @@ pub(super) trait Monitored<P>: Clone + Send + Sync + 'static {
     fn status_of(&self, machine: &P, halted: Option<&str>) -> Self::Status;
     /// Returns [`HEALTHY`], or the reason why the node cannot serve requests.
     fn health_of(&self, machine: &P, halted: Option<&str>) -> String;
-    /// Returns false while the node has not applied the data of its cluster.
-    fn has_caught_up(&self, _machine: &P) -> bool {
-        true
+    /// Returns the reason why a healthy node cannot answer a read.
+    fn read_fault(&self, _machine: &P) -> Option<String> {
+        None
     }
     /// Returns the metrics in the OpenMetrics text format.
     fn metrics_of(&self, machine: &P, is_halted: bool) -> String;
@@ -42,6 +42,12 @@ pub(super) struct Transfer {
     /// An upper bound, which only the leader has.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) total_bytes: Option<u64>,
+}
+
+pub(super) fn lag_warning(member: impl std::fmt::Display, entries: u64) -> Option<String> {
+    (entries > 0).then(|| {
+        format!("{member} stays behind, by {entries} entries. Check its disk, and the bandwidth and MTU of its link")
+    })
 }
 
 pub(super) fn handles_path(path: &str) -> bool {
@@ -71,7 +77,7 @@ pub(super) async fn get<P: Protocol>(
         path => {
             let needs_data = path == "/readyz";
             let health = move |machine: &P| match own.health_of(machine, halted.as_deref()) {
-                health if health == HEALTHY && needs_data && !own.has_caught_up(machine) => CATCHING_UP.to_owned(),
+                health if health == HEALTHY && needs_data => own.read_fault(machine).unwrap_or(health),
                 health => health,
             };
             inspect_with_timeout(handle, health).await?

@@ -22,7 +22,7 @@ pub(super) const DRIVER_QUEUE: usize = 4096;
 const DRIVER_BATCH: usize = 1024;
 
 /// The shortest interval at which the driver shows its transport that it still runs.
-const CONFIRM_INTERVAL: Duration = Duration::from_millis(40);
+pub(super) const CONFIRM_INTERVAL: Duration = Duration::from_millis(40);
 
 /// Lets other tasks send inputs to the protocol state machine and inspect its state.
 pub struct Handle<P: Protocol> {
@@ -197,7 +197,7 @@ where
     /// Fails if a disk write fails, or if the disk stalls during shutdown. Messages and events that waited for that write are dropped.
     pub async fn run(&mut self, stop: CancellationToken) -> Result<(), disk::Error> {
         let ran = self.run_until_stopped(stop).await;
-        self.transport.confirm_audience(Audience::Nobody);
+        self.transport.confirm_audience(Audience::Nobody, None);
         ran?;
         while self.journal.is_writing() {
             let done = tokio::time::timeout(DISK_STALL_TIMEOUT, self.journal.done()).await;
@@ -250,7 +250,7 @@ where
             let audience = self.host.machine().audience();
             if audience != confirmed.0 || now.since(confirmed.1) >= CONFIRM_INTERVAL {
                 confirmed = (audience, now);
-                self.transport.confirm_audience(audience);
+                self.transport.confirm_audience(audience, self.host.machine().pulse_report(now));
             }
             watches.retain_mut(|watch| watch(self.host.machine()));
         }

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::driver::DRIVER_QUEUE;
 use super::transport::Transport;
-use netbelt_protocols::protocol::{Audience, Protocol};
+use netbelt_protocols::protocol::{Audience, Protocol, Report};
 
 /// Wraps a transport, drops some messages at random and delays the rest.
 #[derive(Debug)]
@@ -75,9 +75,9 @@ impl<P: Protocol, T: Transport<P>> Transport<P> for FaultyTransport<P, T> {
     }
 
     /// Pulses bypass the faults, so with a fault they only measure round trips.
-    fn confirm_audience(&mut self, audience: Audience<P::Peer>) {
+    fn confirm_audience(&mut self, audience: Audience<P::Peer>, report: Option<Report>) {
         if self.delayed.is_none() && self.loss <= 0.0 {
-            self.inner.confirm_audience(audience);
+            self.inner.confirm_audience(audience, report);
         }
     }
 }

@@ -27,15 +27,14 @@ use super::session::{Session, SessionError};
 use netbelt_base::backoff::Backoff;
 pub use netbelt_client::http::socket::KEEP_ALIVE;
 use netbelt_protocols::defaults::{LINK_STABLE_AFTER, RECONNECT};
-use netbelt_protocols::protocol::Protocol;
+use netbelt_protocols::protocol::{PART_BYTES, Protocol, Report};
 use netbelt_protocols::wire::{Wire, WireError};
 
 /// A near peer is unreachable once the link to it has been down for this time. A shorter gap is a reconnect.
 pub(crate) const UNREACHABLE_AFTER: Duration = Duration::from_secs(1);
 /// The round trips of a reconnect: the reset, TCP, TLS and the upgrade.
 const RECONNECT_ROUND_TRIPS: u32 = 4;
-/// An incomplete message is reported once so much of it has arrived, and then at most once in each interval.
-const LARGE_BYTES: usize = 8 << 10;
+/// An incomplete message is reported at most once in this time.
 const REPORT_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The queue of outgoing messages for one peer.
@@ -110,8 +109,8 @@ impl Outbox {
         self.dropped.load(Ordering::Relaxed)
     }
 
-    pub(super) fn send_pulse(&self, is_contact: bool) {
-        let pulse = self.timing().pulses.next(Instant::now(), is_contact);
+    pub(super) fn send_pulse(&self, is_contact: bool, report: Option<Report>) {
+        let pulse = self.timing().pulses.next(Instant::now(), is_contact, report);
         if pulse.is_some_and(|pulse| self.urgent.put(|out| pulse.encode(out))) {
             self.urgent.flush();
         }
@@ -294,6 +293,7 @@ where
     // The session runs the scanner itself, not `FrameCodec`: it decrypts first, and rejects a wrong version before the frame is whole.
     let mut buffer = BytesMut::with_capacity(4 * room);
     let mut next_report = Instant::now();
+    let mut unreported = 0;
     loop {
         let mut latest_pulse = None; // the earlier ones have waited for this node
         while let Some(content) = session.open(&mut buffer)? {
@@ -311,13 +311,15 @@ where
         if let Some(pulse) = latest_pulse {
             on_sign(Sign::Pulse(pulse));
         }
-        if buffer.len() >= LARGE_BYTES && Instant::now() >= next_report {
+        if buffer.len().min(unreported) >= PART_BYTES && Instant::now() >= next_report {
             next_report = Instant::now() + REPORT_INTERVAL;
+            unreported %= PART_BYTES;
             on_sign(Sign::PartOfLargeMessage);
         }
         buffer.reserve(room);
-        if stream.read_buf(&mut buffer).await? == 0 {
-            return Ok(());
+        match stream.read_buf(&mut buffer).await? {
+            0 => return Ok(()),
+            count => unreported = unreported.saturating_add(count),
         }
     }
 }

@@ -9,10 +9,10 @@ use prometheus_client::metrics::histogram::Histogram;
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::driver::Handle;
+use super::driver::{CONFIRM_INTERVAL, Handle};
 use super::link::{Outbox, Sign};
 use super::transport::Transport;
-use netbelt_protocols::protocol::{Audience, Observation, Protocol};
+use netbelt_protocols::protocol::{Audience, Observation, Protocol, Report};
 use netbelt_protocols::wire::Wire;
 
 /// A driver that has not run for this time, beyond one heartbeat interval, is stuck. Its pulses then stop counting as contact.
@@ -34,6 +34,7 @@ type Observer<P> = Box<dyn Fn(Observation<P>) + Send>;
 struct Pulsing<P> {
     outboxes: Vec<(P, Arc<Outbox>)>,
     audience: Audience<P>,
+    report: Option<Report>,
     confirmed_at: Instant,
 }
 
@@ -100,9 +101,12 @@ impl<P: Copy + Ord> Links<P> {
         let pulsing = lock(&self.0.pulsing);
         let is_stuck = pulsing.confirmed_at.elapsed() > heartbeat + DRIVER_STUCK;
         let (outboxes, audience) = (pulsing.outboxes.clone(), pulsing.audience);
+        // A follower that computes is not waiting for its leader.
+        let is_idle = pulsing.confirmed_at.elapsed() / 2 < heartbeat + CONFIRM_INTERVAL;
+        let report = pulsing.report.filter(|_| is_idle);
         drop(pulsing);
         for (peer, outbox) in outboxes {
-            outbox.send_pulse(!is_stuck && audience.contains(&peer));
+            outbox.send_pulse(!is_stuck && audience.contains(&peer), report);
         }
     }
 
@@ -124,6 +128,7 @@ impl<P: Copy + Ord> Links<P> {
                 }
                 if pulse.is_contact {
                     self.observe(Observation::Pulse(from));
+                    pulse.report.into_iter().for_each(|report| self.observe(Observation::Report(from, report)));
                 }
             }
         }
@@ -180,15 +185,16 @@ impl<P: Protocol<Message: Wire>> Transport<P> for Links<P::Peer> {
         self.lock().values().for_each(|link| link.outbox.flush());
     }
 
-    fn confirm_audience(&mut self, audience: Audience<P::Peer>) {
+    fn confirm_audience(&mut self, audience: Audience<P::Peer>, report: Option<Report>) {
         let mut pulsing = lock(&self.0.pulsing);
-        (pulsing.audience, pulsing.confirmed_at) = (audience, Instant::now());
+        (pulsing.audience, pulsing.report, pulsing.confirmed_at) = (audience, report, Instant::now());
     }
 }
 
 impl<P> Default for Links<P> {
     fn default() -> Self {
-        let pulsing = Pulsing { outboxes: Vec::new(), audience: Audience::Nobody, confirmed_at: Instant::now() };
+        let pulsing =
+            Pulsing { outboxes: Vec::new(), audience: Audience::Nobody, report: None, confirmed_at: Instant::now() };
         Self(Arc::new(Shared { links: Mutex::default(), pulsing: Mutex::new(pulsing), observer: Mutex::default() }))
     }
 }

@@ -1,9 +1,11 @@
 //! Pulses show that a node runs, and measure round trips. They travel on the [urgent lane](super::lane), whose frames start with a tag:
 //!
 //! ```text
-//! 0  contact (u8)  sent (u64)  echo (u64)  held (u64)    a pulse; times in microseconds, and later releases may append fields
+//! 0  contact (u8)  sent (u64)  echo (u64)  held (u64)  [bytes (u64)  delay (u64)]    a pulse, with a follower's report
 //! 1  message
 //! ```
+//!
+//! Times are in microseconds, and the largest `delay` stands for none. Further bytes are ignored.
 //!
 //! As in NTP, `echo` is the latest `sent` of the receiver, and `held` the time since that pulse arrived. No clocks are compared.
 
@@ -12,6 +14,7 @@ use std::time::Duration;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use tokio::time::Instant;
 
+use netbelt_protocols::protocol::Report;
 use netbelt_protocols::wire::WireError;
 
 const PULSE: u8 = 0;
@@ -27,6 +30,7 @@ pub(crate) struct Pulse {
     /// Zero if no pulse has arrived.
     echo: u64,
     held: u64,
+    pub(super) report: Option<Report>,
 }
 
 /// The content of a frame on the urgent lane.
@@ -44,6 +48,10 @@ impl Urgent {
                 sent: bytes.try_get_u64()?,
                 echo: bytes.try_get_u64()?,
                 held: bytes.try_get_u64()?,
+                report: (bytes.len() >= 16).then(|| Report {
+                    bytes: bytes.get_u64(),
+                    delay: Some(bytes.get_u64()).filter(|delay| *delay < u64::MAX).map(Duration::from_micros),
+                }),
             })),
             MESSAGE => Ok(Self::Message(bytes)),
             value => Err(WireError::Unknown { what: "urgent frame", value }),
@@ -61,6 +69,10 @@ impl Pulse {
         out.put_u64(self.sent);
         out.put_u64(self.echo);
         out.put_u64(self.held);
+        if let Some(report) = self.report {
+            out.put_u64(report.bytes);
+            out.put_u64(report.delay.map_or(u64::MAX, micros));
+        }
     }
 }
 
@@ -83,13 +95,13 @@ impl Default for Exchange {
 
 impl Exchange {
     /// Returns the pulse to send, if one is due.
-    pub(super) fn next(&mut self, now: Instant, is_contact: bool) -> Option<Pulse> {
+    pub(super) fn next(&mut self, now: Instant, is_contact: bool, report: Option<Report>) -> Option<Pulse> {
         if !is_contact && self.last_sent.is_some_and(|last| now - last < PROBE_INTERVAL) {
             return None;
         }
         self.last_sent = Some(now);
         let (echo, held) = self.to_echo.map_or((0, 0), |(sent, arrived)| (sent, micros(now - arrived)));
-        Some(Pulse { is_contact, sent: self.clock(now), echo, held })
+        Some(Pulse { is_contact, sent: self.clock(now), echo, held, report })
     }
 
     /// Returns the round trip, if the pulse measures one.
@@ -119,7 +131,7 @@ mod tests {
     fn transmitted(pulse: Option<Pulse>) -> Pulse {
         let mut bytes = BytesMut::new();
         pulse.expect("a pulse is due").encode(&mut bytes);
-        assert!((0..bytes.len()).all(|length| Urgent::decode(Bytes::copy_from_slice(&bytes[..length])).is_err()));
+        assert!((0..26).all(|length| Urgent::decode(Bytes::copy_from_slice(&bytes[..length])).is_err()));
         bytes.put_u8(7);
         let Ok(Urgent::Pulse(pulse)) = Urgent::decode(bytes.freeze()) else { panic!("not a pulse") };
         pulse
@@ -130,16 +142,24 @@ mod tests {
         let (mut near, mut far) = (Exchange::default(), Exchange::default());
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
-        assert_eq!(far.on_pulse(at(100), transmitted(near.next(at(0), true))), None);
-        let took = near.on_pulse(at(430), transmitted(far.next(at(300), false)));
+        assert_eq!(far.on_pulse(at(100), transmitted(near.next(at(0), true, None))), None);
+        let took = near.on_pulse(at(430), transmitted(far.next(at(300), false, None)));
         assert_eq!(took, Some(Duration::from_millis(230)));
-        assert_eq!(far.next(at(350), false), None);
-        assert_eq!(near.on_pulse(at(480), transmitted(far.next(at(350), true))), None);
+        assert_eq!(far.next(at(350), false, None), None);
+        assert_eq!(near.on_pulse(at(480), transmitted(far.next(at(350), true, None))), None);
+    }
+
+    #[test]
+    fn pulse_carries_its_report() {
+        let with_delay = |delay| Some(Report { bytes: 7, delay });
+        for report in [None, with_delay(None), with_delay(Some(Duration::from_millis(3)))] {
+            assert_eq!(transmitted(Exchange::default().next(Instant::now(), true, report)).report, report);
+        }
     }
 
     proptest::proptest! {
         #[test]
-        fn any_frame_is_decoded_or_rejected(tag in 0..3_u8, rest in proptest::collection::vec(proptest::num::u8::ANY, 0..40)) {
+        fn any_frame_is_decoded_or_rejected(tag in 0..3_u8, rest in proptest::collection::vec(proptest::num::u8::ANY, 0..60)) {
             let decoded = Urgent::decode([&[tag], &rest[..]].concat().into());
             assert_eq!(decoded.is_ok(), tag == MESSAGE || tag == PULSE && rest.len() >= 25);
             if let Ok(Urgent::Pulse(pulse)) = decoded {
@@ -152,8 +172,8 @@ mod tests {
     fn echo_for_earlier_process_is_no_round_trip() {
         let (mut peer, start) = (Exchange::default(), Instant::now());
         let at = |ms| start + Duration::from_millis(ms);
-        peer.on_pulse(at(10), transmitted(Exchange::default().next(at(10), true)));
+        peer.on_pulse(at(10), transmitted(Exchange::default().next(at(10), true, None)));
         let mut restarted = Exchange { epoch: at(20), ..Exchange::default() };
-        assert_eq!(restarted.on_pulse(at(900), transmitted(peer.next(at(900), true))), None);
+        assert_eq!(restarted.on_pulse(at(900), transmitted(peer.next(at(900), true, None))), None);
     }
 }

@@ -1,6 +1,6 @@
 //! The interface through which a driver sends messages.
 
-use netbelt_protocols::protocol::{Audience, Protocol};
+use netbelt_protocols::protocol::{Audience, Protocol, Report};
 
 /// Sends the messages of a protocol state machine. A transport never blocks: it drops any message that it cannot send.
 pub trait Transport<P: Protocol> {
@@ -10,7 +10,7 @@ pub trait Transport<P: Protocol> {
     /// Sends the queued messages. The driver calls this after the last message of a batch.
     fn flush(&mut self);
 
-    /// Sets the peers that may count this node's pulses as contact. A running driver repeats the call.
+    /// Sets the peers that may count this node's pulses as contact, and the report for them. A running driver repeats the call.
     #[doc(hidden)]
-    fn confirm_audience(&mut self, _audience: Audience<P::Peer>) {}
+    fn confirm_audience(&mut self, _audience: Audience<P::Peer>, _report: Option<Report>) {}
 }

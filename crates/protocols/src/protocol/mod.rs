@@ -151,6 +151,12 @@ pub trait Protocol: Sized {
         Audience::Nobody
     }
 
+    /// Returns the report for this node's pulses.
+    #[doc(hidden)]
+    fn pulse_report(&self, _now: Time) -> Option<Report> {
+        None
+    }
+
     /// Returns true if `message` is small, and should overtake the messages that wait for a slow link.
     #[doc(hidden)]
     fn is_urgent(_message: &Self::Message) -> bool {
@@ -164,7 +170,9 @@ pub trait Protocol: Sized {
 pub enum Observation<P> {
     /// The peer runs, and has this node in its [`Audience`]. Its driver sends a pulse in each heartbeat interval, beside the messages.
     Pulse(P),
-    /// Bytes of a large message have arrived from the peer, and the message is not complete yet.
+    /// The content of a pulse. A peer whose driver is busy sends none.
+    Report(P, Report),
+    /// At least [`PART_BYTES`] more of a large message have arrived from the peer, and the message is not complete yet.
     Receiving(P),
     /// A measured round trip to the peer, without the time for its disk.
     RoundTrip(P, Duration),
@@ -172,6 +180,20 @@ pub enum Observation<P> {
     Refused(P),
     /// The earliest timer is overdue by this time, because this process did not run. Messages may be waiting.
     Late(Duration),
+}
+
+/// The least data that an [`Observation::Receiving`] stands for.
+#[doc(hidden)]
+pub const PART_BYTES: usize = 8 << 10;
+
+/// A follower's figures, from which its leader decides whether to give way.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Report {
+    /// Grows with the data that the follower receives or stores.
+    pub bytes: u64,
+    /// The longest time for an entry among members like this follower. `None` if it reaches no majority without its leader.
+    pub delay: Option<Duration>,
 }
 
 /// The peers that receive an [`Observation::Pulse`] from a node.

@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use super::message::Timer;
+use super::reason::Reason;
 use super::role::{Follower, Role};
 use super::state::Raft;
 use super::types::Position;
@@ -36,7 +37,7 @@ impl Raft {
     /// Returns the election timeout, extended for a slow disk, for failed elections and for the links.
     #[doc(hidden)]
     pub fn election_timeout(&self) -> RangeInclusive<Duration> {
-        let usual = self.timeouts.election_timeout(&self.config.election_timeout);
+        let usual = self.timeouts.election_timeout(self.pace.disk(), &self.config.election_timeout);
         let (shortest, spread) = (*usual.start(), *usual.end() - *usual.start());
         if let Role::Follower(Follower { leader: Some((leader, _)), .. }) = self.role {
             // Pulses do not wait for a disk.
@@ -55,7 +56,8 @@ impl Raft {
     /// Returns the time within which `peer` can be expected to store an entry and respond. Its disk is assumed to be like this node's.
     pub(super) fn response_time(&self, peer: NodeId) -> Duration {
         let shortest = *self.config.election_timeout.start();
-        let for_disk = *self.timeouts.election_timeout(&self.config.election_timeout).start() - shortest;
+        let for_disk =
+            *self.timeouts.election_timeout(self.pace.disk(), &self.config.election_timeout).start() - shortest;
         self.patience.response_time(peer) + for_disk
     }
 
@@ -75,7 +77,9 @@ impl Raft {
             return;
         }
         self.patience.observe(now, observation);
+        self.pace.observe(now, observation);
         match observation {
+            Observation::Report(peer, report) => self.on_report(now, peer, report),
             Observation::Pulse(peer) | Observation::Receiving(peer) => self.on_contact(now, peer, out),
             Observation::Refused(peer) => self.on_peer_gone(peer, out),
             Observation::Late(late) => self.on_late(now, late, out),
@@ -135,6 +139,9 @@ impl Raft {
             Role::Candidate { .. } | Role::Leader(_) => false,
         };
         if is_outranked && self.patience.round_trip(rival).is_some() && self.timeouts.try_give_way() {
+            if self.leader().is_some() {
+                self.reason = Reason::HeartbeatTimeout;
+            }
             self.become_follower(self.term(), None, out);
             out.set_timer(Timer::Election, self.election_timeout());
         }

@@ -24,6 +24,7 @@
 //! - the leader writes to its disk in parallel with its followers (thesis §10.2.1)
 //! - learners, which become voters when they have caught up (thesis §4.2.1)
 //! - timeouts that follow the network ([`contact`](self)) and the disk ([`timeouts`](self))
+//! - a leader without progress gives way ([`resignation`](self))
 //!
 //! Client sessions (thesis §6.3) are implemented by the application, in [`kv`](crate::kv).
 
@@ -31,7 +32,7 @@
 
 use crate::mutant;
 use crate::node_id::NodeId;
-use crate::protocol::{Audience, Effect, Effects, Input, Observation, Protocol, Time};
+use crate::protocol::{Audience, Effects, Input, Observation, Protocol, Report, Time};
 
 mod commit;
 mod config;
@@ -49,6 +50,7 @@ mod reads;
 mod reason;
 pub mod record;
 mod replication;
+mod resignation;
 mod role;
 mod snapshot;
 mod state;
@@ -172,7 +174,7 @@ impl Protocol for Raft {
             Input::Elapsed(Timer::Apply) => self.apply(out),
             Input::Elapsed(Timer::Compact) => self.compact(out),
             Input::Elapsed(Timer::Note) => self.on_persist_commit_timer(out),
-            Input::Synced { took, more } => self.timeouts.on_synced(now, took, more),
+            Input::Synced { took, more } => self.pace.on_synced(now, took, more),
             Input::Requested(Command::Propose { ticket, command }) => self.propose(ticket, command, out),
             Input::Requested(Command::Read { ticket }) => self.read(ticket, out),
             Input::Requested(Command::Change { ticket, change }) => self.change(now, ticket, change, out),
@@ -193,9 +195,7 @@ impl Protocol for Raft {
             let (role, term, leader) = after;
             out.emit(Event::RoleChanged { role, term, leader });
         }
-        if out.as_slice().iter().any(|effect| matches!(effect, Effect::Persist(_))) {
-            self.timeouts.on_persist(now);
-        }
+        self.pace.on_effects(now, out);
         invariants::check_local(self);
     }
 
@@ -211,10 +211,18 @@ impl Protocol for Raft {
         self.pulse_audience()
     }
 
+    fn pulse_report(&self, now: Time) -> Option<Report> {
+        self.own_report(now)
+    }
+
     fn is_urgent(message: &Message) -> bool {
         matches!(
             message.body,
-            Body::Heartbeat { .. } | Body::HeartbeatReply { .. } | Body::RequestVote { .. } | Body::Vote { .. }
+            Body::Heartbeat { .. }
+                | Body::HeartbeatReply { .. }
+                | Body::RequestVote { .. }
+                | Body::Vote { .. }
+                | Body::TimeoutNow
         )
     }
 }

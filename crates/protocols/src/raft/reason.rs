@@ -18,7 +18,7 @@ pub enum Reason {
     LeaderHeard,
     /// A message with a higher term arrived.
     HigherTerm,
-    /// This leader had no response from a majority for an election timeout.
+    /// This leader had no response from a majority in time, to its heartbeats or to its entries.
     LostMajority,
     /// The disk of this leader has stalled.
     DiskStalled,

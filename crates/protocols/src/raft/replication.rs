@@ -34,6 +34,7 @@ impl Raft {
             transfer: None,
         });
         self.timeouts.on_leader_known();
+        self.pace.on_lead();
         out.cancel_timer(Timer::Election);
         out.set_timer(Timer::Heartbeat, self.config.heartbeat..=self.config.heartbeat);
         self.append_and_send(vec![noop], out);
@@ -197,15 +198,9 @@ impl Raft {
             progress.reachable &= is_responsive && now.since(progress.answered) < for_answer;
             responsive.extend(is_responsive.then_some(*peer));
         }
-        // If the leader's disk has stalled, the leader steps down, provided that the other responsive nodes form a majority. Their disks
-        // may have stalled too, but the leader cannot check that: it would have to send entries, which its own stalled disk prevents.
-        let others: BTreeSet<_> = responsive.iter().copied().filter(|id| *id != self.config.id).collect();
-        if self.configuration().is_majority(&others)
-            && self.disk_stands_still(now)
-            && !mutant!("leads_with_a_disk_that_stands_still")
-        {
-            self.reason = Reason::DiskStalled;
-            return self.become_follower(self.term(), None, out);
+        self.pace.review(now, |peer| leader.progress.contains_key(&peer));
+        if let Some(successor) = self.better_leader(now, &responsive) {
+            return self.resign(now, successor, out);
         }
         if self.config.check_quorum && !mutant!("no_check_quorum") && !self.configuration().is_majority(&responsive) {
             self.reason = Reason::LostMajority;
@@ -263,6 +258,7 @@ impl Raft {
             AppendOutcome::Matched(index) => {
                 let installed = matches!(progress.flow, Flow::Snapshot(_));
                 let has_advanced = progress.matched(index);
+                self.pace.on_stored(now, from, progress.match_index.0, last_index.0);
                 if installed && !matches!(progress.flow, Flow::Snapshot(_)) {
                     leader.pipelines.remove(&from);
                     out.emit(Event::ChunksUnwanted { to: from });

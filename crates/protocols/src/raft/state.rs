@@ -11,9 +11,10 @@ use super::progress::Progress;
 use super::reason::Reason;
 use super::record::{HardState, Record, Recovery, Stored};
 use super::role::{Follower, Role};
-use super::timeouts::AdaptiveTimeouts;
+use super::timeouts::{AdaptiveTimeouts, is_disk_stalled};
 use super::types::{Index, Position, Term};
 use crate::node_id::NodeId;
+use crate::pace::Pace;
 use crate::patience::Patience;
 use crate::protocol::{Effects, Time};
 use crate::tally::Tally;
@@ -42,6 +43,7 @@ pub struct Raft {
     pub(super) next_read_request_id: u64,
     pub(super) timeouts: AdaptiveTimeouts,
     pub(super) patience: Patience<NodeId>,
+    pub(super) pace: Pace,
     pub(crate) log_memory: LogMemory,
     pub(super) counters: Counters,
 }
@@ -112,6 +114,7 @@ impl Raft {
         let (next_read_request_id, counters) = (config.boot_nonce, Counters::default());
         Ok(Self {
             patience: Patience::new(config.heartbeat, *config.election_timeout.start()),
+            pace: Pace::new(config.heartbeat),
             config,
             hard_state,
             log,
@@ -206,7 +209,7 @@ impl Raft {
 
     /// Returns true if the disk has stalled: a write has been pending for much longer than is usual for this disk.
     pub fn disk_stands_still(&self, now: Time) -> bool {
-        self.timeouts.is_disk_stalled(now, self.config.disk_patience)
+        is_disk_stalled(self.pace.disk(), now, self.config.disk_patience)
     }
 
     pub(super) const fn term(&self) -> Term {

@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::mutant;
+use crate::pace::Disk;
 use crate::protocol::Time;
 
 /// The election timeout stops growing after this number of consecutive failed elections.
@@ -13,13 +14,9 @@ const MAX_FAILED_ELECTIONS: u32 = 4;
 /// Upper limit on the disk sync time that is used to extend timeouts, so that a node with a very slow disk still detects a dead leader.
 const MAX_SYNC_TIME: Duration = Duration::from_secs(1);
 
-/// Disk sync times and the number of failed elections. Both are used to extend the configured timeouts.
+/// The course of the elections since this node last knew a leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct AdaptiveTimeouts {
-    /// When the disk started its current write. `None` if all records are durable.
-    busy_since: Option<Time>,
-    /// Durations of the last two disk syncs.
-    sync_times: [Duration; 2],
     failed_elections: u32,
     /// True if the node has postponed its election for a rival since it last knew a leader.
     has_given_way: bool,
@@ -31,16 +28,6 @@ impl Hash for AdaptiveTimeouts {
 }
 
 impl AdaptiveTimeouts {
-    pub(super) fn on_persist(&mut self, now: Time) {
-        self.busy_since.get_or_insert(now);
-    }
-
-    /// Records the duration of a finished disk sync. `more` is true if further records are waiting for the disk.
-    pub(super) fn on_synced(&mut self, now: Time, took: Duration, more: bool) {
-        self.sync_times = [took, self.sync_times[0]];
-        self.busy_since = more.then_some(now);
-    }
-
     /// Extends the election timeout, because the election may have failed only for lack of time.
     pub(super) fn on_election_failed(&mut self) {
         self.failed_elections = (self.failed_elections + 1).min(MAX_FAILED_ELECTIONS);
@@ -55,28 +42,27 @@ impl AdaptiveTimeouts {
         !std::mem::replace(&mut self.has_given_way, true)
     }
 
-    /// Returns the duration of the faster of the last two disk syncs, so that a single slow sync is ignored.
-    fn usual_sync(&self) -> Duration {
-        if mutant!("impatient_with_slow_disks") {
-            return Duration::ZERO;
-        }
-        self.sync_times[0].min(self.sync_times[1]).min(MAX_SYNC_TIME)
-    }
-
     /// Returns the configured election timeout, extended for a slow disk and for failed elections.
     ///
     /// An election takes up to four syncs: the candidate persists its vote, then the voters persist theirs, and each write may first wait
     /// for a sync in progress. So the minimum timeout is raised to four sync times if necessary. A candidate does not know how slow the
     /// voters' disks are, so it also extends the timeout after each failed election.
-    pub(super) fn election_timeout(&self, configured: &RangeInclusive<Duration>) -> RangeInclusive<Duration> {
-        let slow_disk = (4 * self.usual_sync()).saturating_sub(*configured.start());
+    pub(super) fn election_timeout(
+        &self,
+        disk: &Disk,
+        configured: &RangeInclusive<Duration>,
+    ) -> RangeInclusive<Duration> {
+        let slow_disk = (4 * usual_sync(disk)).saturating_sub(*configured.start());
         let more = slow_disk + *configured.start() * self.failed_elections;
         *configured.start() + more..=*configured.end() + more
     }
+}
 
-    /// Returns true if a disk write has been pending for longer than both `configured` and four times the usual sync time.
-    pub(super) fn is_disk_stalled(&self, now: Time, configured: Duration) -> bool {
-        let timeout = configured.max(self.usual_sync().saturating_mul(4));
-        self.busy_since.is_some_and(|since| now.since(since) >= timeout)
-    }
+fn usual_sync(disk: &Disk) -> Duration {
+    if mutant!("impatient_with_slow_disks") { Duration::ZERO } else { disk.usual_sync().min(MAX_SYNC_TIME) }
+}
+
+/// Returns true if a disk write has been pending for longer than both `configured` and four times the usual sync time.
+pub(super) fn is_disk_stalled(disk: &Disk, now: Time, configured: Duration) -> bool {
+    disk.pending(now).is_some_and(|pending| pending >= configured.max(4 * usual_sync(disk)))
 }

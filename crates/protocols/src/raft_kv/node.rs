@@ -9,7 +9,7 @@ use crate::kv::command::DecodeError;
 use crate::kv::request::Reply;
 use crate::kv::{Changes, KeyValue, SnapshotError, State, Store, StoreNode};
 use crate::node_id::NodeId;
-use crate::protocol::{Audience, Effect, Effects, Input, Observation, Protocol, Time};
+use crate::protocol::{Audience, Effect, Effects, Input, Observation, Protocol, Report, Time};
 use crate::raft::{Config, Configuration, Index, Raft, Record};
 use crate::replicated::{self as typed, Application, Counters, RecoverError, Replay, RequestId, Timer};
 
@@ -149,6 +149,10 @@ impl Protocol for RaftKv {
 
     fn audience(&self) -> Audience<NodeId> {
         self.node.audience()
+    }
+
+    fn pulse_report(&self, now: Time) -> Option<Report> {
+        self.node.pulse_report(now)
     }
 
     fn is_urgent(message: &Message) -> bool {

@@ -146,6 +146,12 @@ impl Config {
         *self.election_timeout.start()
     }
 
+    /// Returns the time between two pulses. It is short enough to notice a leader without progress before its writes time out.
+    #[doc(hidden)]
+    pub fn pulse_interval(&self) -> Duration {
+        self.heartbeat.min(Duration::from_millis(200))
+    }
+
     /// Returns the range for the random delay before a candidate retries an election. The delay is short, to resolve a split vote quickly.
     /// It is one to two times the width of the range `election_timeout`, but never longer than an election timeout. If that range is a
     /// single value, the delay equals this value.

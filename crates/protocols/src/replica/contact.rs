@@ -65,8 +65,13 @@ impl Replica {
 
     pub(super) fn on_observation(&mut self, now: Time, observation: Observation<NodeId>, out: &mut Effects<Self>) {
         self.patience.observe(now, observation);
+        self.pace.observe(now, observation);
         match observation {
-            Observation::Pulse(peer) => self.set_last_pulse(peer, Some(now)),
+            Observation::Pulse(peer) => {
+                self.set_last_pulse(peer, Some(now));
+                self.urge_successor(peer, out);
+            }
+            Observation::Report(peer, report) => self.on_report(now, peer, report, out),
             Observation::Refused(peer) => self.set_last_pulse(peer, None),
             Observation::Receiving(peer) => self.prolong_contact(now, peer, out),
             Observation::RoundTrip(..) | Observation::Late(_) => {}

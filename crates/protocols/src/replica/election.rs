@@ -50,8 +50,7 @@ impl Replica {
             // A candidate ignores heartbeats and keeps waiting for votes.
         } else if self.config.rule != Rule::Vote && (leader.is_none() || other.is_some()) && self.is_peer_ahead(from) {
             // The peer has newer writes, perhaps because this leader lost its data or was isolated. Step down so as not to overwrite them.
-            self.send(from, Body::TakeOver, out);
-            self.step_down(now, Reason::Behind, out);
+            self.resign(now, from, Reason::Behind, out);
         } else if term > self.term() {
             self.on_newer_term(now, other, out);
         } else if self.config.rule != Rule::Vote && leader.is_none() {
@@ -239,7 +238,7 @@ impl Replica {
             self.step_down(now, Reason::HandedOver, out);
         }
         self.record_vote(vote, out);
-        self.wait_for_leader(Reason::HeartbeatTimeout, out);
+        self.wait_for_leader(if transfer { Reason::HandedOver } else { Reason::HeartbeatTimeout }, out);
         self.send(from, Body::Promise, out);
     }
 

@@ -24,6 +24,7 @@ impl Replica {
         let epoch = Epoch { term: self.term(), history: self.rng.next_u64() };
         let last = self.log.last().offset;
         self.one_way.on_lead(now);
+        self.pace.on_lead();
         self.role = Role::Leader(Leader {
             epoch,
             first: last.next(),
@@ -88,7 +89,7 @@ impl Replica {
     /// Becomes a follower without a leader, and restarts the election timer.
     pub(super) fn wait_for_leader(&mut self, reason: Reason, out: &mut Effects<Self>) {
         let previous = (self.role(), self.leader());
-        self.role = Role::follower(reason);
+        self.role = Role::follower(Reason::HeartbeatTimeout);
         out.set_timer(Timer::Election, self.election_timeout());
         if previous != (self.role(), self.leader()) {
             self.emit_role(reason, out);

@@ -16,6 +16,7 @@
 //! | A leader steps down if it loses contact with the majority (Raft thesis §6.2) | `has_lost_its_majority` in [`leadership`](self) |
 //! | A link counts only if it works in both directions (OSPF's 2-Way state) | [`pings`](self) |
 //! | A slow peer is not a dead peer | [`contact`](self) |
+//! | A live leader is not a working leader | [`resignation`](self) |
 //! | Hashes detect a state that differs from the leader's state (etcd's consistency check) | [`hash`](self) |
 //!
 //! # Rules without votes
@@ -52,6 +53,7 @@ mod pings;
 mod record;
 mod replication;
 mod requests;
+mod resignation;
 mod role;
 mod scaling;
 mod snapshot;

@@ -20,6 +20,7 @@ use crate::kv::store::Store;
 use crate::memory::Limits;
 use crate::node_id::NodeId;
 use crate::one_way::OneWay;
+use crate::pace::Pace;
 use crate::patience::Patience;
 use crate::protocol::Time;
 use crate::tally::Tally;
@@ -46,6 +47,7 @@ pub struct Replica {
     pub(super) peers: BTreeMap<NodeId, Peer>,
     pub(super) one_way: OneWay<NodeId>,
     pub(super) patience: Patience<NodeId>,
+    pub(super) pace: Pace,
     /// Number of peers whose names are not known yet.
     pub(super) unnamed: usize,
     pub(super) lag: Lag,
@@ -155,6 +157,7 @@ impl Replica {
             peers: config.peers.iter().map(|peer| (*peer, Peer::default())).collect(),
             one_way: OneWay::new(),
             patience: Patience::new(config.heartbeat, config.timeout()),
+            pace: Pace::new(config.pulse_interval()),
             unnamed: config.unnamed,
             lag: Lag::default(),
             started_at: Time::ZERO,

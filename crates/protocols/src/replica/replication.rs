@@ -203,6 +203,7 @@ impl Replica {
             self.state.close_view(view);
         }
         progress.on_matched(matched, last, now);
+        self.pace.on_stored(now, from, matched.0, last.0);
         self.advance_commit(now, out);
         self.send_entries(now, from, out);
         self.readmit_if_caught_up(now, from, out);

@@ -38,6 +38,8 @@ pub(super) struct Follower {
     pub(super) incoming: Option<Box<Incoming>>,
     /// The leader that has timed out. If it returns, `incoming` goes on.
     pub(super) silent_leader: Option<Leadership>,
+    /// The node in whose favour this one has resigned.
+    pub(super) successor: Option<NodeId>,
 }
 
 /// A follower's information about its current leader.
@@ -301,6 +303,7 @@ impl Role {
             has_unsaved_writes: false,
             incoming: None,
             silent_leader: None,
+            successor: None,
         })
     }
 

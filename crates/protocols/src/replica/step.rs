@@ -9,7 +9,7 @@ use super::role::Role;
 use super::types::{Position, Rule, Term};
 use crate::node_id::NodeId;
 use crate::one_way::Pinging;
-use crate::protocol::{Audience, Effects, Input, Observation, Protocol, Time};
+use crate::protocol::{Audience, Effects, Input, Observation, Protocol, Report, Time};
 
 impl Protocol for Replica {
     type Peer = NodeId;
@@ -38,10 +38,14 @@ impl Protocol for Replica {
                 self.forget_unnamed();
                 self.finish_rejoin(out); // the removed peer may have been the last one that this node was waiting for
             }
-            Input::Synced { .. } => self.snapshot.in_progress.iter_mut().for_each(|taking| taking.written.on_synced()),
+            Input::Synced { took, more } => {
+                self.pace.on_synced(now, took, more);
+                self.snapshot.in_progress.iter_mut().for_each(|taking| taking.written.on_synced());
+            }
         }
         self.begin_snapshot_if_due(out);
         self.trim();
+        self.pace.on_effects(now, out);
         invariants::check_local(self);
     }
 
@@ -57,8 +61,12 @@ impl Protocol for Replica {
         Audience::All
     }
 
+    fn pulse_report(&self, now: Time) -> Option<Report> {
+        self.own_report(now)
+    }
+
     fn is_urgent(message: &Message) -> bool {
-        as_bare_heartbeat(message).is_some()
+        as_bare_heartbeat(message).is_some() || matches!(message.body, Body::TakeOver)
     }
 }
 

@@ -31,6 +31,8 @@ pub enum Ask<A: Application> {
     ReadStale(A::Read),
     /// Read the version of the state linearizably.
     Version,
+    /// Like `Version`, but for the node itself, so no metric counts it.
+    Probe,
     /// Change the membership or the leader.
     Administer(Administration),
     /// Write a snapshot to this node's log, and compact the entries that the snapshot replaces.

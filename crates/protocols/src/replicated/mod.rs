@@ -17,18 +17,17 @@
 //! | local requests and forwarded requests | [`requests`](self), [`forwarding`](self) |
 //! | Raft events, applying entries | [`raft_events`](self) |
 //! | local snapshots, snapshot installs, backups | [`own_snapshot`](self), [`install`](self), [`backups`](self) |
-//! | recovery after a restart, and readiness | [`recovery`](self), [`catch_up`](self) |
+//! | recovery after a restart | [`recovery`](self) |
 //! | the application's own writes and reports, prompt commits | [`duties`](self) |
 //! | memory | [`limits`](self) |
 
 use crate::node_id::NodeId;
-use crate::protocol::{Audience, Effects, Input, Observation, Protocol, Time};
+use crate::protocol::{Audience, Effects, Input, Observation, Protocol, Report, Time};
 use crate::raft::{self, Raft};
 
 mod application;
 mod backups;
 mod bugs;
-mod catch_up;
 mod duties;
 mod forwarding;
 mod forwards;
@@ -70,7 +69,6 @@ impl<A: Application> Protocol for Replicated<A> {
                 self.step_raft(now, Input::Started, out);
             }
             Input::Received { from, message: Message::Raft(message) } => {
-                self.note_leader_commit(&message);
                 if self.validate_chunk(now, from, &message, out) {
                     self.step_raft(now, Input::Received { from, message }, out);
                 }
@@ -98,7 +96,6 @@ impl<A: Application> Protocol for Replicated<A> {
         }
         self.do_duties(now, out);
         self.check_backlog(now, out);
-        self.check_catch_up();
         self.drop_abandoned_snapshot();
         self.begin_snapshot_if_due(now, out);
     }
@@ -115,6 +112,10 @@ impl<A: Application> Protocol for Replicated<A> {
 
     fn audience(&self) -> Audience<NodeId> {
         self.raft.audience()
+    }
+
+    fn pulse_report(&self, now: Time) -> Option<Report> {
+        self.raft.pulse_report(now)
     }
 
     fn is_urgent(message: &Self::Message) -> bool {

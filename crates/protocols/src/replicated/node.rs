@@ -44,7 +44,6 @@ pub struct Replicated<A: Application> {
     pub(super) counters: Counters,
     pub(super) limits: Limits,
     pub(super) in_flight: InFlight,
-    pub(super) catch_up: CatchUp,
     pub(super) duties: Duties,
     pub(super) backlog: Backlog<A>,
 }
@@ -60,14 +59,6 @@ pub(super) struct Backlog<A: Application> {
     pub(super) commands: Vec<Command<A>>,
     /// The followers that need the first chunk of a snapshot.
     pub(super) installs: BTreeSet<NodeId>,
-}
-
-/// How far a node must apply the log before it is ready for clients.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum CatchUp {
-    Unknown,
-    To(Index),
-    Done,
 }
 
 #[derive(Debug)]
@@ -100,6 +91,7 @@ pub(super) enum Work<A: Application> {
     Administer(Administration),
     Read(A::Read),
     Version,
+    Probe,
     OpenView,
 }
 
@@ -158,7 +150,6 @@ impl<A: Application> Replicated<A> {
             counters: Counters::default(),
             limits: Limits::default(),
             in_flight: InFlight::default(),
-            catch_up: CatchUp::Unknown,
             duties: Duties::default(),
             backlog: Backlog::default(),
         }
@@ -193,7 +184,7 @@ impl<A: Application> Replicated<A> {
 
     /// Returns the number of pending local requests.
     pub fn requests_in_hand(&self) -> usize {
-        self.requests.len()
+        self.requests.values().filter(|request| !matches!(request.work, Work::Probe)).count()
     }
 
     /// Returns true if too many requests are pending. Requests that have timed out still count while they are pending in Raft.

@@ -261,7 +261,7 @@ impl<A: Application> Replicated<A> {
             let Some(Origin::Local(id)) = self.tickets.remove(ticket) else { continue };
             let answer = match self.requests.get(&id) {
                 Some(Request { work: Work::Read(read), .. }) => Ok(Answer::Reply(self.state.read(read))),
-                Some(Request { work: Work::Version, .. }) => Ok(Answer::Version(self.state.version())),
+                Some(Request { work: Work::Version | Work::Probe, .. }) => Ok(Answer::Version(self.state.version())),
                 Some(Request { work: Work::OpenView, .. }) => self.open_backup(now, false, out),
                 Some(_) | None => continue,
             };

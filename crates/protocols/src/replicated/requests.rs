@@ -34,6 +34,7 @@ impl<A: Application> Replicated<A> {
                 self.counters.reads += 1;
                 Work::Version
             }
+            Ask::Probe => Work::Probe,
             Ask::OpenView => {
                 self.counters.reads += 1;
                 Work::OpenView
@@ -101,7 +102,7 @@ impl<A: Application> Replicated<A> {
                     out.send(leader, Message::Administer { id, term, what: administration });
                 }
             }
-            Work::Read(_) | Work::Version | Work::OpenView => {
+            Work::Read(_) | Work::Version | Work::Probe | Work::OpenView => {
                 request.stage = Stage::InRaft;
                 let ticket = self.take_ticket(Origin::Local(id));
                 self.step_raft(now, Input::Requested(raft::Command::Read { ticket }), out);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use netbelt_protocols::kv::request::Reply;
 use netbelt_protocols::kv::{KeyValue, StoreNode};
 use netbelt_protocols::node_id::NodeId;
-use netbelt_protocols::protocol::{Audience, Effect, Effects, Input, Observation, Protocol, Time};
+use netbelt_protocols::protocol::{self, Audience, Effect, Effects, Input, Observation, Protocol, Time};
 use netbelt_protocols::raft::{Entry, Position, Record, RoleName};
 use netbelt_protocols::replicated::{self, Message, Timer};
 
@@ -178,6 +178,10 @@ impl Protocol for Node {
 
     fn audience(&self) -> Audience<NodeId> {
         self.machine.audience()
+    }
+
+    fn pulse_report(&self, _: Time) -> Option<protocol::Report> {
+        self.machine.pulse_report(self.stepped)
     }
 
     fn is_urgent(message: &Self::Message) -> bool {

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use hyper::Uri;
-use netbelt_protocols::kv::StoreNode;
 
 use super::call::{Receiver, Sender};
 use super::context::{Context, invalid};
@@ -58,6 +57,6 @@ async fn serving_status(node: &StoreApi) -> ServingStatus {
     let is_serving = !node.shutdown.is_cancelled()
         && node.info.disk.stall_reason().is_none()
         && node.outage(Kind::Starting).await.is_none()
-        && node.machine.inspect(StoreNode::has_caught_up).await.unwrap_or(false);
+        && node.info.members.readiness.fault().is_none();
     if is_serving { ServingStatus::Serving } else { ServingStatus::NotServing }
 }

@@ -114,7 +114,9 @@ fn answer_while_halted(machine: &mut StoreNode, ask: &Ask<KeyValue>) -> Option<A
     let raft = machine.raft();
     let (through, last) = (raft.last_applied(), raft.log().last().index);
     let is_alone = raft.configuration().members().keys().eq([&raft.config().id]);
-    let is_current = is_alone && machine.has_caught_up();
+    let is_current = is_alone
+        && raft.leader().is_some()
+        && raft.log().position(through).is_some_and(|at| at.term == raft.hard_state().current_term);
     let state = machine.application_mut();
     match *ask {
         Ask::OpenView if !is_current => None,
@@ -128,7 +130,13 @@ fn answer_while_halted(machine: &mut StoreNode, ask: &Ask<KeyValue>) -> Option<A
             state.close_view(view);
             Some(Answer::Done)
         }
-        Ask::Write(_) | Ask::Administer(_) | Ask::Read(_) | Ask::ReadStale(_) | Ask::Version | Ask::Snapshot => None,
+        Ask::Write(_)
+        | Ask::Administer(_)
+        | Ask::Read(_)
+        | Ask::ReadStale(_)
+        | Ask::Version
+        | Ask::Probe
+        | Ask::Snapshot => None,
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use super::history::Ages;
+use super::readiness::Readiness;
 use crate::http::quota::Quota;
 use crate::http::upgrade::Version;
 use crate::net::identity::known_peers::{KnownPeers, PeerRejected};
@@ -42,6 +43,7 @@ pub struct Members {
     /// `None` for a user's service.
     pub(crate) quota: Option<Arc<Quota>>,
     pub(super) ages: Arc<Ages>,
+    pub(in crate::http) readiness: Readiness,
 }
 
 #[derive(Clone, Debug)]
@@ -95,6 +97,7 @@ impl Members {
             keyring,
             quota: None,
             ages: Arc::default(),
+            readiness: Readiness::default(),
         };
         members.set_configuration(configuration)?;
         Ok(members)

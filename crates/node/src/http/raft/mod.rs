@@ -43,6 +43,7 @@ mod members_table;
 mod node;
 pub(super) mod outage;
 mod peers;
+mod readiness;
 mod restore;
 mod routes;
 mod service;

@@ -27,7 +27,7 @@ use netbelt_protocols::replicated::{
 };
 
 pub(crate) struct RaftApi<A: Application> {
-    pub(in crate::http) machine: Machine<Replicated<A>, RequestResult<A::Reply>>,
+    pub(in crate::http) machine: Arc<Machine<Replicated<A>, RequestResult<A::Reply>>>,
     pub(in crate::http) info: NodeInfo,
     pub(super) feed: Feed,
     pub(in crate::http) tally: Arc<Tally>,
@@ -45,15 +45,11 @@ impl<A: Application> RaftApi<A> {
     ) -> Self {
         let Listeners { requests, shutdown, feed, tally, .. } = listeners.clone();
         let events = events::publish(handle.clone(), Arc::clone(&info.members), feed.clone());
-        tokio::spawn(shutdown.run_until_cancelled_owned(events));
-        Self {
-            machine: Machine::new(handle, requests, first_request, halted, info.disk.clone()),
-            info,
-            feed,
-            tally,
-            memory: Memory::default(),
-            peer_streams: Arc::default(),
-        }
+        tokio::spawn(shutdown.clone().run_until_cancelled_owned(events));
+        let machine = Arc::new(Machine::new(handle, requests, first_request, halted, info.disk.clone()));
+        let (members, reader) = (Arc::clone(&info.members), Arc::clone(&machine));
+        tokio::spawn(shutdown.run_until_cancelled_owned(async move { members.readiness.measure(&reader).await }));
+        Self { machine, info, feed, tally, memory: Memory::default(), peer_streams: Arc::default() }
     }
 
     /// Sends a request to the state machine at once.
@@ -68,6 +64,7 @@ impl<A: Application> RaftApi<A> {
             Ask::Read(_)
             | Ask::ReadStale(_)
             | Ask::Version
+            | Ask::Probe
             | Ask::OpenView
             | Ask::OpenStaleView
             | Ask::NextChunk(_)

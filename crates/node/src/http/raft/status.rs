@@ -14,7 +14,7 @@ use super::members_table::Members;
 use crate::http::checks::Faults;
 use crate::http::leadership::{health_code, no_leader};
 use crate::http::metrics::{self, NodeMetrics, gauge};
-use crate::http::monitor::{CATCHING_UP, HEALTHY, Monitored};
+use crate::http::monitor::{HEALTHY, Monitored, lag_warning};
 use crate::http::quota::{Quota, Usage};
 use crate::net::disk::Reserve;
 use crate::net::identity::data_dir;
@@ -102,8 +102,8 @@ impl<A: Served> Monitored<Replicated<A>> for NodeInfo {
         self.health(machine, halted)
     }
 
-    fn has_caught_up(&self, machine: &Replicated<A>) -> bool {
-        machine.has_caught_up()
+    fn read_fault(&self, _: &Replicated<A>) -> Option<String> {
+        self.members.readiness.fault()
     }
 
     fn metrics_of(&self, machine: &Replicated<A>, is_halted: bool) -> String {
@@ -191,7 +191,7 @@ impl NodeInfo {
     pub(in crate::http) fn faults<A: Served>(&self, machine: &Replicated<A>, halted: Option<String>) -> Faults {
         let (raft, state) = (machine.raft(), machine.application());
         let unhealthy = Some(self.health(machine, halted.as_deref())).filter(|health| health != HEALTHY);
-        let unready = unhealthy.clone().or_else(|| (!machine.has_caught_up()).then(|| CATCHING_UP.to_owned()));
+        let unready = unhealthy.clone().or_else(|| self.members.readiness.fault());
         let has_data = state.cluster().is_some() || state.version() > 0;
         Faults {
             unreadable: unready.clone().filter(|_| halted.is_some() || !has_data || self.removal(raft).is_some()),
@@ -274,12 +274,20 @@ impl NodeInfo {
             }
         };
         let mut warnings: Vec<_> = rows(machine, &self.members, &self.addr).iter().filter_map(warning).collect();
+        warnings.extend(self.lag_warnings(machine.raft()));
         warnings.extend(timeout_warning(machine.raft()));
         if self.reserve.bytes() == 0 {
             warnings.push("no space is reserved for a full disk: free some space".to_owned());
         }
         warnings.extend(self.usage(machine).and_then(|usage| usage.warning()));
         warnings
+    }
+
+    fn lag_warnings(&self, raft: &Raft) -> impl Iterator<Item = String> {
+        let followers = raft.progress().into_iter().flatten();
+        followers
+            .filter(|(id, _)| raft.stays_behind(**id) && !self.cannot_connect_to(**id))
+            .filter_map(|(id, progress)| lag_warning(id, raft.log().last().index.0 - progress.match_index.0))
     }
 
     pub(super) fn cannot_connect_to(&self, peer: NodeId) -> bool {
@@ -295,7 +303,7 @@ impl NodeInfo {
             (None, Some(leader)) if self.cannot_connect_to(leader) => {
                 format!("this node cannot connect to its leader {leader}")
             }
-            (None, Some(_)) => HEALTHY.to_owned(),
+            (None, Some(_)) => self.members.readiness.stall().unwrap_or_else(|| HEALTHY.to_owned()),
             (None, None) => match self.members.known_peers().refusal() {
                 Some(refusal) => refusal,
                 None if configuration.members().is_empty() => {

@@ -12,12 +12,13 @@ use super::rejected::RejectedFiles;
 use super::values::text;
 use crate::http::leadership::{NO_LEADER, health_code, no_leader};
 use crate::http::metrics::{self, Metric, NodeMetrics, gauge};
-use crate::http::monitor::{HEALTHY, Monitored, Transfer, fractional_ms, ms};
+use crate::http::monitor::{CATCHING_UP, HEALTHY, Monitored, Transfer, fractional_ms, lag_warning, ms};
 use crate::http::quota::{Quota, Usage};
 use crate::http::roster::Roster;
 use crate::net::disk::Reserve;
 use crate::net::identity::data_dir;
 use crate::net::writer::DiskMetrics;
+use netbelt_protocols::defaults::LASTING_LAG;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::Time;
 use netbelt_protocols::quorum::majority;
@@ -267,8 +268,8 @@ impl Monitored<Replica> for NodeInfo {
         }
     }
 
-    fn has_caught_up(&self, machine: &Replica) -> bool {
-        machine.lag(self.clock().read()).is_some() && !machine.is_resyncing()
+    fn read_fault(&self, machine: &Replica) -> Option<String> {
+        (machine.lag(self.clock().read()).is_none() || machine.is_resyncing()).then(|| CATCHING_UP.to_owned())
     }
 
     fn metrics_of(&self, machine: &Replica, is_halted: bool) -> String {
@@ -345,6 +346,11 @@ impl NodeInfo {
             None => format!("the node at {addr} has not reported its name yet"),
         });
         warnings.extend(unnamed);
+        for follower in machine.followers(self.clock().read()) {
+            if follower.behind >= Some(LASTING_LAG) && machine.peers().any(|peer| peer == (follower.id, true)) {
+                warnings.extend(lag_warning(follower.id, follower.entries));
+            }
+        }
         warnings.extend(timeout_warning(machine));
         let config = machine.config();
         if config.replication == Replication::SemiSync && config.rule != Rule::Vote {

@@ -75,7 +75,7 @@ pub fn start(site: Site, mut config: Config, print: Print) -> Result<Node, Error
     };
     let transport = FaultyTransport::new(links.clone(), config.delay, 0.0, entropy()?);
     let (driver, handle) = Driver::new(machine, entropy()?, site.busy_poll, writer, transport, on_event);
-    links.measure_for(&handle, config.machine.heartbeat);
+    links.measure_for(&handle, config.machine.pulse_interval());
     tasks.spawn(warn_once(handle.clone(), timeout_warning));
 
     tasks.spawn(warn_if_unreachable(place.clone(), config.named.values().chain(&config.unnamed).cloned().collect()));

@@ -41,6 +41,15 @@ fn pulses_and_bytes_of_the_leader_are_contact() {
 }
 
 #[test]
+fn follower_that_grants_a_pre_vote_reports_the_timeout_of_its_leader() {
+    let mut node = follower();
+    node.observe(Observation::RoundTrip(n(2), MS));
+    node.advance_time(160 * MS);
+    node.request_vote(2, 3, Ballot::PreVote, (1, 1));
+    assert_eq!((node.machine.leader(), node.machine.reason().as_str()), (None, "heartbeat-timeout"));
+}
+
+#[test]
 fn slow_disk_extends_elections_but_not_the_wait_for_pulses() {
     let mut node = follower();
     for _ in 0..2 {

@@ -434,18 +434,3 @@ fn retry_of_applied_write_needs_no_room() {
     state.apply(SessionRequest::once(Operation::Delete { key: "k".into(), condition: None }));
     assert_eq!([1, 2].map(|sequence| state.would_exceed(&write(id(sequence)), 0)), [false, true]);
 }
-
-#[test]
-fn follower_has_caught_up_once_it_has_applied_the_first_commit_index_of_its_leader() {
-    let config = Config::new(NodeId::numbered(1), 0, (1..=3).map(NodeId::numbered));
-    let mut node = StoreNode::recover(config, u64::MAX, []).unwrap();
-    step(&mut node, Input::Started);
-    let at = |index: u64| Position { term: Term(index.min(1)), index: Index(index) };
-    let caught_up = [1, 2, 3, 4].map(|index| {
-        let entries = vec![Entry { position: at(index), payload: Payload::Noop }];
-        let append = raft::Append { prev: at(index - 1), entries, commit: Index(index + 2), round: raft::Round(0) };
-        receive(&mut node, Message::Raft(raft::Message { term: Term(1), body: Body::Append(append) }));
-        node.has_caught_up()
-    });
-    assert_eq!(caught_up, [false, false, true, true]);
-}

@@ -1,0 +1,61 @@
+//! A leader that [starves](crate::pace) its followers hands over to one of them. This affects only timing, not safety.
+
+use std::collections::BTreeSet;
+
+use super::message::{Body, Message, Timer};
+use super::reason::Reason;
+use super::state::Raft;
+use crate::mutant;
+use crate::node_id::NodeId;
+use crate::protocol::{Effects, Report, Time};
+use crate::quorum::majority;
+
+/// A leader that has resigned has the longest log, and could win again. It waits for so many election timeouts.
+const ABSTENTION: u32 = 8;
+
+impl Raft {
+    /// Returns true if this node leads, and `member` has long been too far behind to answer a request.
+    #[doc(hidden)]
+    pub fn stays_behind(&self, member: NodeId) -> bool {
+        self.progress().is_some() && self.pace.stays_behind(member)
+    }
+
+    pub(super) fn own_report(&self, now: Time) -> Option<Report> {
+        let leader = self.leader().filter(|leader| *leader != self.config.id)?;
+        let voters = || self.configuration().voters();
+        Some(self.pace.report(now, voters().filter(|voter| *voter != leader), majority(voters().count()) - 1))
+    }
+
+    pub(super) fn on_report(&mut self, now: Time, from: NodeId, report: Report) {
+        if self.progress().is_some() {
+            let limit = self.config.disk_patience.max(*self.config.election_timeout.start());
+            self.pace.on_report(now, from, report, limit);
+        }
+    }
+
+    /// Returns a successor if this leader supplies no majority, and the other `responsive` members are one.
+    pub(super) fn better_leader(&self, now: Time, responsive: &BTreeSet<NodeId>) -> Option<NodeId> {
+        // Without reports, the leader can only compare its disk with its own past.
+        let is_stalled = self.disk_stands_still(now) && !mutant!("leads_with_a_disk_that_stands_still");
+        let is_starved = |id: &NodeId| *id != self.config.id && self.pace.is_starved(now, *id).unwrap_or(is_stalled);
+        let supplied = responsive.iter().copied().filter(|id| !is_starved(id)).collect();
+        let others = responsive.iter().copied().filter(|id| *id != self.config.id).collect();
+        let (members, progress) = (self.configuration(), self.progress()?);
+        if members.is_majority(&supplied) || !members.is_majority(&others) {
+            return None;
+        }
+        let voters = others.into_iter().filter(|id| members.is_voter(*id));
+        voters.max_by_key(|id| (progress[id].match_index, is_starved(id)))
+    }
+
+    /// Unlike a leadership transfer, this waits neither for the successor's log nor for this node's disk.
+    pub(super) fn resign(&mut self, now: Time, successor: NodeId, out: &mut Effects<Self>) {
+        self.pace.log_resignation(now, successor);
+        self.reason = if self.pace.disk().is_slow(now) { Reason::DiskStalled } else { Reason::LostMajority };
+        out.meanwhile(successor, Message { term: self.term(), body: Body::TimeoutNow });
+        self.send(successor, Body::TimeoutNow, out);
+        self.become_follower(self.term(), None, out);
+        let wait = self.election_timeout().end().saturating_mul(ABSTENTION);
+        out.set_timer(Timer::Election, wait..=wait);
+    }
+}
