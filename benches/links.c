@@ -4,7 +4,8 @@
  *
  * Prints the paths of the namespaces. The device `wire` of namespace N receives the packets for 10.0.0.N, from N = 1. Each direction
  * between two nodes has its own rate and its own queue, which holds 100 full packets or one round trip, whichever is more.
- * A byte N on stdin drops all packets from and to that node, 0 ends that, and the end of stdin ends the program. */
+ * A byte N on stdin drops all packets from and to that node, 64 + N only the full-sized ones, and 128 + N limits its links to 5 Mbit/s.
+ * 0 ends the fault, and the end of stdin ends the program. */
 #define _GNU_SOURCE
 #include <err.h>
 #include <fcntl.h>
@@ -22,6 +23,7 @@
 #include <unistd.h>
 
 enum { MAX_NODES = 16, MTU = 1500, QUEUE_PACKETS = 100 };
+enum { CUT = 0, NARROW = 64, SLOW = 128, NARROW_MTU = 1420, SLOW_MBIT = 5 };
 /* A packet may arrive this much too early or too late, so that one wake-up delivers several. All times are in milliseconds. */
 static const double TOLERANCE = 0.5;
 
@@ -39,14 +41,16 @@ static struct link {
 
 static struct pollfd files[MAX_NODES + 1]; /* stdin, and the device of each node */
 static int nodes;
-static unsigned char cut;
-static double delay, time_per_byte, max_backlog, loss;
+static unsigned char fault;
+static double delay, mbit, loss;
 
 static double now(void) {
     struct timespec time;
     clock_gettime(CLOCK_MONOTONIC, &time);
     return time.tv_sec * 1e3 + time.tv_nsec / 1e6;
 }
+
+static int has(int kind, int from, int to) { return fault == kind + from || fault == kind + to; }
 
 static void add_node(int node) {
     struct ifreq request = {.ifr_name = "wire", .ifr_flags = IFF_TUN | IFF_NO_PI};
@@ -62,10 +66,10 @@ static void receive(int from) {
     ssize_t size;
     for (int count = 0; count < 64 && (size = read(files[from].fd, bytes, MTU)) >= 20; count++) {
         int to = bytes[19];
-        if (bytes[0] >> 4 != 4 || to < 1 || to > nodes || drand48() < loss) continue;
+        if (bytes[0] >> 4 != 4 || to < 1 || to > nodes || drand48() < loss || (has(NARROW, from, to) && size > NARROW_MTU)) continue;
         struct link *link = &links[from][to];
-        double time = now();
-        if (link->busy_until - time > max_backlog) continue;
+        double time = now(), backlog = link->busy_until - time, time_per_byte = 8e-3 / (has(SLOW, from, to) ? SLOW_MBIT : mbit);
+        if (backlog > QUEUE_PACKETS * MTU * time_per_byte && backlog > 2 * delay) continue;
         link->busy_until = (link->busy_until > time ? link->busy_until : time) + size * time_per_byte;
         struct packet *packet = malloc(sizeof *packet + size);
         if (!packet) err(1, "cannot queue a packet");
@@ -84,7 +88,7 @@ static int deliver(void) {
         for (int to = 1; to <= nodes; to++) {
             struct packet *packet;
             while ((packet = links[from][to].first) && packet->arrival <= time) {
-                if (from != cut && to != cut && write(files[to].fd, packet->bytes, packet->size) < 0) warn("lost a packet");
+                if (!has(CUT, from, to) && write(files[to].fd, packet->bytes, packet->size) < 0) warn("lost a packet");
                 links[from][to].first = packet->next;
                 free(packet);
             }
@@ -98,10 +102,8 @@ int main(int argc, char **argv) {
     if (argc != 5 || (nodes = atoi(argv[1])) < 1 || nodes > MAX_NODES || atof(argv[3]) <= 0)
         errx(2, "usage: links NODES ROUND_TRIP_MS MBIT_PER_S LOSS_PERCENT");
     delay = atof(argv[2]) / 2;
-    time_per_byte = 8e-3 / atof(argv[3]);
+    mbit = atof(argv[3]);
     loss = atof(argv[4]) / 100;
-    max_backlog = QUEUE_PACKETS * MTU * time_per_byte;
-    if (max_backlog < 2 * delay) max_backlog = 2 * delay;
     signal(SIGINT, SIG_IGN); /* the network outlasts its nodes */
     signal(SIGTERM, SIG_IGN);
     srand48(getpid());
@@ -111,7 +113,7 @@ int main(int argc, char **argv) {
     fflush(stdout);
     for (;;) {
         if (poll(files, nodes + 1, deliver()) < 0) err(1, "cannot poll");
-        if (files[0].revents && read(0, &cut, 1) != 1) return 0;
+        if (files[0].revents && read(0, &fault, 1) != 1) return 0;
         for (int node = 1; node <= nodes; node++)
             if (files[node].revents) receive(node);
     }

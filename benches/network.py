@@ -1,18 +1,22 @@
 #!/usr/bin/env python3
 """Compares raft-node with etcd 3.5 on slow, far and lossy links, both with default options. Prints JSON lines, and then a table.
 
-    BIN=target/release benches/network.py                        # about 17 minutes
+    BIN=target/release benches/network.py                        # about 21 minutes
     BIN=target/release benches/network.py 400ms busy --seconds 60
+    BIN=target/release benches/network.py --parts degrade --old DIR    # beside an older release
     benches/network.py 5mbit --run 'nsenter --net=$NODE1 ping -c 3 10.0.0.2'
 
-Each node has its own network namespace. links.c connects each pair at the rate in the table, which also gives the limits of a join.
+Each node has its own network namespace. links.c connects each pair at the rate in the table.
 Clients use etcd's JSON API from the namespace of their node.
 
   writes    Three nodes get five writes per second, of 100 bytes to 1 MB: 0.15 MB/s, on 6.2 MB of keys.
-  join      The writes go on. The time ends when a fourth node votes and answers a linearizable read. The limit is 1.5 times the
-            link's time, plus 5 s, once for the live data and once for the store's own figure of the data with its history
-            (`snapshot`). `tcp_s` is the time of that many bytes on a plain TCP connection.
+  join      The writes go on. The time ends when a fourth node votes and answers a linearizable read.
+            `snapshot` is the store's own figure of its data and history, and `tcp_s` their time on a plain TCP connection.
   failover  The leader of a new, idle cluster is killed, or loses all packets. The time ends with the first acknowledged write.
+  degrade   Runs last, on links without delay, and has its own table. Each round has a new cluster for each fault:
+            mtu      The leader's links lose full-sized packets, and it gets 3 KB. The time ends when another node acknowledges 3 KB.
+            flushes  The leader's flushes take 0.8 s for 10 s, and then 2.5 s for 20 s. Each node gets five writes per second.
+            lag      A follower's links have 5 Mbit/s, and the leader gets 2 MB/s. After 15 s, the follower gets reads and probes.
 
 It needs root, cc, ip and strace. The conditions run at once, except for the failover of 0ms, and then busy.
 """
@@ -25,6 +29,7 @@ import ctypes
 import dataclasses
 import itertools
 import json
+import math
 import os
 import random
 import re
@@ -46,7 +51,8 @@ CLONE_NEWNET = 0x40000000
 FOUNDERS, JOINER = (1, 2, 3), 4
 WRITES_PER_SECOND = 5
 SIZES = [100] * 20 + [1000] * 15 + [10_000] * 10 + [100_000] * 4 + [1_000_000]
-KEYS = {size: 4 if size == max(SIZES) else 20 for size in SIZES}
+ABOVE_MTU = 3000
+KEYS = {size: 4 if size == max(SIZES) else 20 for size in (*SIZES, ABOVE_MTU)}
 VALUES = {size: base64.b64encode(random.randbytes(size)) for size in KEYS}
 COLUMNS = {
     "elections": "elections",
@@ -55,12 +61,18 @@ COLUMNS = {
     "p99_ms": "p99, ms",
     "join_s": "join, s",
     "join_mb": "sent, MB",
-    "live_mb": "live, MB",
-    "live_limit_s": "its limit, s",
     "snapshot_mb": "snapshot, MB",
-    "snapshot_limit_s": "its limit, s",
     "tcp_s": "plain TCP, s",
 }
+DEGRADE_COLUMNS = {
+    "resume_s": "mtu: writes resume, s",
+    "failed_percent": "flushes: failed at the others, %",
+    "slow_failed_percent": "at the slow node, %",
+    "flush_p50_ms": "p50 at the others, ms",
+    "reads": "lag: reads of 5",
+    "ready": "ready of 5",
+}
+CUT, NARROW, SLOW = 0, 64, 128  # the faults of links.c
 
 
 @dataclasses.dataclass(frozen=True)
@@ -131,9 +143,9 @@ class Network:
             if LIBC.setns(space.fileno(), CLONE_NEWNET):
                 raise RuntimeError(f"cannot enter a namespace: {os.strerror(ctypes.get_errno())}")
 
-    def cut(self, node: int) -> None:
+    def cut(self, node: int, fault: int = CUT) -> None:
         assert self.links.stdin
-        self.links.stdin.write(bytes([node]))
+        self.links.stdin.write(bytes([fault + node]))
 
     def received_bytes(self, node: int) -> int:
         self.enter(node)
@@ -169,6 +181,7 @@ class Network:
 class Cluster:
     def __init__(self, options: argparse.Namespace, name: str, store: str, stack: contextlib.AsyncExitStack) -> None:
         self.options, self.condition, self.is_etcd = options, CONDITIONS[name], store == "etcd"
+        self.directories = [options.old] * JOINER if store == "old" else options.mixed
         self.home = Path(tempfile.mkdtemp(dir=options.home))
         stack.push_async_callback(asyncio.to_thread, shutil.rmtree, self.home)
         self.logs = f"{options.logs or self.home}/{name}-{store}"
@@ -189,7 +202,7 @@ class Cluster:
                 *(f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}"),
                 f"--initial-cluster-state={'existing' if node == JOINER else 'new'}",
             ]
-        directory = self.options.mixed[node - 1] if node <= len(self.options.mixed) else os.environ["BIN"]
+        directory = self.directories[node - 1] if node <= len(self.directories) else os.environ["BIN"]
         peers = [f"--peer=n{other}=10.0.0.{other}:7001" for other in FOUNDERS if other != node]
         others = ["--join=10.0.0.1:7001"] if node == JOINER else peers
         return [f"{directory}/raft-node", f"--id=n{node}", f"--listen=10.0.0.{node}:7001", "--insecure", data, *others]
@@ -281,14 +294,12 @@ class Load:
         self.cluster = cluster
         self.latencies: list[float] = []
         self.failed_sizes: list[int] = []
-        self.keys: set[tuple[int, int]] = set()
         self.written_bytes = 0
 
     async def write(self, node: int, size: int, number: int) -> None:
         began = time.monotonic()
         if await self.cluster.put(node, size, number):
             self.latencies.append(time.monotonic() - began)
-            self.keys.add((size, number % KEYS[size]))
             self.written_bytes += size
         else:
             self.failed_sizes.append(size)
@@ -325,9 +336,7 @@ async def measure_writes(cluster: Cluster, row: Json) -> None:
         leader = await cluster.leader()
         snapshot = await cluster.snapshot_bytes(leader)
         row["written_mb"] = round(load.written_bytes / 1e6, 1)
-        for name, size in ("live", sum(size for size, _ in load.keys)), ("snapshot", snapshot):
-            row[f"{name}_mb"] = round(size / 1e6, 1)
-            row[f"{name}_limit_s"] = round(1.5 * size * 8e-6 / cluster.condition.mbit + 5, 1)
+        row["snapshot_mb"] = round(snapshot / 1e6, 1)
         term, failed = await cluster.term(), len(load.failed_sizes)
         try:
             row["join_s"] = round(await cluster.join(leader), 1)
@@ -339,13 +348,13 @@ async def measure_writes(cluster: Cluster, row: Json) -> None:
         row["tcp_s"] = round(await cluster.network.tcp_seconds(snapshot), 1)
 
 
-async def first_write(cluster: Cluster, nodes: list[int]) -> float:
+async def first_write(cluster: Cluster, nodes: list[int], size: int = 100) -> float:
     """Does not wait for responses, because a store may hold a write for seconds that it has forwarded to the lost leader."""
     began = time.monotonic()
     times: list[float] = []
 
     async def write(node: int) -> None:
-        if await cluster.put(node):
+        if await cluster.put(node, size):
             times.append(time.monotonic() - began)
 
     async with background() as start:
@@ -377,6 +386,79 @@ async def measure_failover(cluster: Cluster, row: Json) -> None:
             cluster.start(leader)
 
 
+async def measure_mtu(cluster: Cluster, leader: int, others: list[int]) -> Json:
+    cluster.network.cut(leader, NARROW)
+    await asyncio.sleep(0.1)
+    async with background() as start:
+        start(Load(cluster).write(leader, ABOVE_MTU, 0))
+        try:
+            return {"resume_s": await first_write(cluster, others, ABOVE_MTU)}
+        except TimeoutError:
+            return {"resume_s": None}
+
+
+async def measure_flushes(cluster: Cluster, leader: int, others: list[int]) -> Json:
+    healthy, slow = Load(cluster), Load(cluster)
+    async with contextlib.AsyncExitStack() as tracers, asyncio.TaskGroup() as writes:
+        for flush_ms, seconds in (800, 10), (2500, 20):
+            await tracers.aclose()
+            delay = f"--inject=fsync,fdatasync:delay_enter={flush_ms}ms"
+            command = ["strace", "-fqq", "-o/dev/null", "--trace=fsync,fdatasync", delay, f"-p{cluster.processes[leader].pid}"]
+            tracer = await asyncio.create_subprocess_exec(*command)
+            tracers.push_async_callback(tracer.wait)
+            tracers.callback(tracer.terminate)
+            for number in range(seconds * WRITES_PER_SECOND):
+                await asyncio.sleep(1 / WRITES_PER_SECOND)
+                for node in FOUNDERS:
+                    writes.create_task((healthy if node in others else slow).write(node, 100, number))
+
+    def failed_percent(load: Load) -> float:
+        return round(100 * len(load.failed_sizes) / (len(load.failed_sizes) + len(load.latencies)), 1)
+
+    p50 = round(1000 * statistics.median(healthy.latencies)) if healthy.latencies else None
+    return {"failed_percent": failed_percent(healthy), "slow_failed_percent": failed_percent(slow), "flush_p50_ms": p50}
+
+
+async def measure_lag(cluster: Cluster, leader: int, others: list[int]) -> Json:
+    async def write() -> None:
+        for number in itertools.count():
+            await asyncio.gather(cluster.put(leader, 100_000, number), asyncio.sleep(0.05))
+
+    async def successes(method: str, path: str, body: bytes) -> int:
+        async def after(seconds: int) -> bool:
+            await asyncio.sleep(seconds)
+            return bool(await cluster.request(others[0], method, path, body))
+
+        return sum(await asyncio.gather(*map(after, range(15, 20))))
+
+    cluster.network.cut(others[0], SLOW)
+    async with background() as start:
+        start(write())
+        reads, ready = await asyncio.gather(successes("POST", "/v3/kv/range", b'{"key":"AA=="}'), successes("GET", "/readyz", b""))
+    return {"reads": reads, "ready": ready}
+
+
+async def compare_degraded(options: argparse.Namespace) -> None:
+    rows: dict[str, Json] = {store: {column: [] for column in DEGRADE_COLUMNS} for store in options.stores}
+
+    async def run(store: str, measure: Callable[[Cluster, int, list[int]], Awaitable[Json]]) -> None:
+        async with contextlib.AsyncExitStack() as stack:
+            cluster = Cluster(options, "0ms", store, stack)
+            await cluster.leader()
+            await asyncio.sleep(2 + random.random())
+            leader = await cluster.leader()
+            figures = await measure(cluster, leader, [node for node in FOUNDERS if node != leader])
+        print(json.dumps({"store": store, "part": "degrade", **figures}), flush=True)
+        for column, figure in figures.items():
+            rows[store][column].append(math.inf if figure is None else figure)
+
+    for _ in range(options.rounds):
+        async with asyncio.TaskGroup() as group:
+            for store, measure in itertools.product(options.stores, (measure_mtu, measure_flushes, measure_lag)):
+                group.create_task(run(store, measure))
+    print(markdown(["store", *DEGRADE_COLUMNS.values()], [[store, *map(spread, row.values())] for store, row in rows.items()]))
+
+
 async def record_lateness(row: Json) -> None:
     """Records how long this program had to wait for a processor. A figure near a timeout means that the machine was overloaded."""
     while True:
@@ -385,16 +467,20 @@ async def record_lateness(row: Json) -> None:
         row["client_late_ms"] = max(row.get("client_late_ms", 0), round((time.monotonic() - due) * 1000))
 
 
-def table(rows: dict[tuple[str, str], Json]) -> str:
-    def spread(times: list[float] | None) -> str:
-        return f"{statistics.median(times):.2f} ({min(times):.2f} to {max(times):.2f})" if times else "-"
+def spread(figures: list[float] | None) -> str:
+    return f"{statistics.median(figures):.4g} ({min(figures):.4g} to {max(figures):.4g})" if figures else "-"
 
-    lines = [["condition", "link, Mbit/s", "store", *COLUMNS.values(), "failover after a kill, s", "after a silence, s"]]
-    lines.append(["---"] * len(lines[0]))
+
+def markdown(header: list[str], lines: list[list[str]]) -> str:
+    return "\n".join(f"| {' | '.join(line)} |" for line in [header, ["---"] * len(header), *lines])
+
+
+def table(rows: dict[tuple[str, str], Json]) -> str:
+    lines = []
     for (name, store), row in rows.items():
         cells = [str(row.get(column, "-")) for column in COLUMNS]
         lines.append([name, str(CONDITIONS[name].mbit), store, *cells, spread(row.get("kill_s")), spread(row.get("silence_s"))])
-    return "\n".join(f"| {' | '.join(line)} |" for line in lines)
+    return markdown(["condition", "link, Mbit/s", "store", *COLUMNS.values(), "failover after a kill, s", "after a silence, s"], lines)
 
 
 async def compare(options: argparse.Namespace) -> None:
@@ -453,7 +539,7 @@ async def run_command(options: argparse.Namespace) -> None:
 
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    add, parts, stores = parser.add_argument, ["writes", "join", "failover"], ["raft-node", "etcd"]
+    add, parts, stores = parser.add_argument, ["writes", "join", "failover", "degrade"], ["raft-node", "etcd"]
     add("conditions", nargs="*", default=list(CONDITIONS), help=f"among {', '.join(CONDITIONS)} (all)")
     add("--skip", nargs="+", default=[], choices=CONDITIONS, metavar="CONDITION", help="conditions to leave out")
     add("--parts", nargs="+", default=parts, choices=parts, help="join includes writes (all)")
@@ -461,9 +547,10 @@ def parse_options() -> argparse.Namespace:
     add("--seconds", type=float, default=300, help="duration of the writes (%(default)s)")
     add("--warm-up", type=float, default=30, help="seconds in which elections count as early (%(default)s)")
     add("--join-seconds", type=float, default=150, help="time after which a join has failed (%(default)s)")
-    add("--rounds", type=int, default=5, help="failovers of each kind (%(default)s)")
+    add("--rounds", type=int, default=5, help="failovers and degradations of each kind (%(default)s)")
     add("--jobs", type=int, default=18, help="clusters at once (%(default)s)")
     add("--etcd", default="etcd", help="the program, which tests/etcd/install.sh unpacks (%(default)s)")
+    add("--old", metavar="DIR", help="also measure the raft-node in this directory")
     add("--mixed", nargs="+", default=[], metavar="DIR", help="directories that replace BIN for the first nodes")
     add("--congestion", metavar="NAME", help="TCP's congestion control, such as cubic (that of the machine)")
     add("--logs", type=Path, metavar="DIR", help="keep the logs of the nodes")
@@ -471,6 +558,7 @@ def parse_options() -> argparse.Namespace:
     options = parser.parse_args()
     if unknown := set(options.conditions) - set(CONDITIONS):
         parser.error(f"unknown conditions: {', '.join(unknown)}")
+    options.stores += ["old"] * bool(options.old)
     options.conditions = [name for name in options.conditions if name not in options.skip]
     if not options.run and "raft-node" in options.stores and "BIN" not in os.environ:
         parser.error("set BIN to the directory of raft-node")
@@ -484,7 +572,12 @@ async def run_until_signal(options: argparse.Namespace) -> None:
     assert task
     for number in signal.SIGTERM, signal.SIGHUP:
         asyncio.get_running_loop().add_signal_handler(number, task.cancel)
-    await (run_command if options.run else compare)(options)
+    if options.run:
+        return await run_command(options)
+    if options.parts != ["degrade"]:
+        await compare(options)
+    if "degrade" in options.parts:
+        await compare_degraded(options)
 
 
 def main() -> None:
