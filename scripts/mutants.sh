@@ -84,7 +84,7 @@ row() {
         bully_*) unit=netbelt_protocols tests=bully:: storms=protocols seeds=simulation::bully:: ;;
         dht_*) unit=netbelt_protocols tests='dht:: kademlia::' storms=protocols seeds=simulation::dht:: NETBELT_SEEDS=$((SEEDS / 4)) ;; # these simulations are slow
         replica_*) unit=netbelt_protocols tests=replica:: storms=protocols seeds=simulation::replica:: ;;
-        timeouts_ignore_* | only_whole_* | slow_chunk_*) unit=netbelt_protocols tests='patience:: raft' storms=protocols seeds=simulation::links:: ;;
+        timeouts_ignore_* | only_whole_* | slow_chunk_* | pace_*) unit=netbelt_protocols tests='patience:: raft' storms=protocols seeds=simulation::links:: ;;
         wiped_*) unit=netbelt_protocols tests='founding:: raft replicated::' storms=protocols seeds=simulation::wipes:: ;;
         retry_* | failed_* | forgotten_* | snapshot_forgets_sessions)
             unit=netbelt_protocols tests='kv:: replicated::' storms=protocols seeds=simulation::
@@ -105,7 +105,7 @@ row() {
     case $mutant in
         bully_*) instrument model "$MUTANTS_OUT/protocols" --nocapture bully_model:: ;;
         dht_* | merge_* | plan_* | replica_* | sync_* | watch_* | refused_after_proposal) ;;
-        timeouts_ignore_* | only_whole_* | slow_chunk_*) ;; # the model checker has no time
+        timeouts_ignore_* | only_whole_* | slow_chunk_* | pace_*) ;; # the model checker has no time
         # The model checker has no store of data format 3. Its place is taken by the comparison with the store's model.
         txn_* | history_* | compaction_* | lease_*) instrument model "$MUTANTS_OUT/netbelt_sim" store:: ;;
         lock_* | follower_answers_* | commit_not_announced* | lost_write_*) ;;

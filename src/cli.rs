@@ -143,6 +143,7 @@ pub fn main<T: Tool>() -> ExitCode {
     let traits = command::Traits {
         name: T::NAME,
         takes_all_files: T::TAKES_ALL_FILES,
+        log_overrides: "",
         shortens_help: false,
         tip: T::tip,
         complete: T::complete,

@@ -96,6 +96,9 @@ impl Common {
 
 /// A command-line tool. The type that implements this trait holds the parsed arguments.
 pub(crate) trait Tool: Parser {
+    /// Directives that are added to the default filter of the log.
+    const LOG_OVERRIDES: &'static str = "";
+
     /// The name of the tool in messages.
     const NAME: &'static str;
 
@@ -124,6 +127,7 @@ pub(crate) fn main_as_task<T: Tool + 'static>() -> ExitCode {
     let traits = Traits {
         name: T::NAME,
         takes_all_files: T::TAKES_ALL_FILES,
+        log_overrides: T::LOG_OVERRIDES,
         shortens_help: true,
         tip: T::tip,
         complete: T::complete,
@@ -139,6 +143,7 @@ pub(crate) fn main_as_task<T: Tool + 'static>() -> ExitCode {
 pub(crate) struct Traits<T> {
     pub(crate) name: &'static str,
     pub(crate) takes_all_files: bool,
+    pub(crate) log_overrides: &'static str,
     /// False for the tools of other crates, whose `-h` is their own.
     pub(crate) shortens_help: bool,
     pub(crate) tip: fn(&str) -> Option<&'static str>,
@@ -171,7 +176,7 @@ pub(crate) fn main_with<T: Parser>(
         }
     };
     let common = (traits.common)(&tool).clone();
-    start_logging(&common);
+    start_logging(&common, traits.log_overrides);
     if traits.takes_all_files {
         raise_file_limit();
     }
@@ -237,14 +242,15 @@ fn print_usage(error: &clap::Error) -> std::io::Result<()> {
 }
 
 /// Sends the log to stderr. `RUST_LOG` overrides `-v` and `-q`.
-fn start_logging(common: &Common) {
+fn start_logging(common: &Common, overrides: &str) {
     let level = match (common.quiet, common.verbose) {
         (true, _) => "error",
         (false, 0) => "netbelt=info,warn",
         (false, 1) => "netbelt=debug,warn",
         (false, _) => "debug",
     };
-    let filter = tracing_subscriber::EnvFilter::try_from_default_env().unwrap_or_else(|_| level.into());
+    let filter =
+        tracing_subscriber::EnvFilter::try_from_default_env().unwrap_or_else(|_| format!("{level},{overrides}").into());
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(|| bar::Log)

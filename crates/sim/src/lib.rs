@@ -9,10 +9,13 @@
 //! - [`sweep`](mod@sweep): runs many seeds in parallel, and `summary` reports them;
 //! - [`observe`], [`trace`], [`jsonl`]: describe machines and messages, record them in order, and write them as JSON for `draw`;
 //! - [`script`]: runs nodes under the control of a script, one command at a time; `play` steps through a script for a page;
+//! - `degradation`: checks that writes resume while the link or the disk of one member degrades;
 //! - [`history`]: checks client histories for linearizability;
 //! - [`raft`], `store`, [`bully`], `replica`, `kademlia`: the scenarios and scripts of each protocol. The other modules are generic.
 
 pub mod bully;
+#[doc(hidden)]
+pub mod degradation;
 #[doc(hidden)]
 pub mod draw;
 #[warn(missing_docs)]

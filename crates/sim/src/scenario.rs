@@ -118,6 +118,26 @@ pub trait Scenario: fmt::Display + Sized + 'static {
     }
 }
 
+/// Builds the result of a run in `world`.
+pub(crate) fn conclude<P: Observable, F>(
+    world: &mut World<P>,
+    recovery: Result<Duration, String>,
+    figures: F,
+) -> Result<Report<F>, Violation> {
+    let trace = world.take_moments();
+    match recovery {
+        Ok(recovery) => Ok(Report {
+            faults: world.tally().clone(),
+            recovery,
+            trace_hash: world.trace().hash(),
+            trace,
+            virtual_time: world.now().since_epoch(),
+            figures,
+        }),
+        Err(what) => Err(Violation { what, trace }),
+    }
+}
+
 /// Implements `AddAssign` for a struct of counters. Every field must be listed.
 #[doc(hidden)]
 #[macro_export]

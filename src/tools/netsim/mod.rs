@@ -52,6 +52,7 @@ enum Command {
     Raft(protocols::RaftOptions),
     Store(protocols::StoreOptions),
     Progress(protocols::ProgressOptions),
+    Degrade(protocols::DegradeOptions),
     Bully(protocols::BullyOptions),
     Replica(protocols::ReplicaOptions),
     Dht(dht::Options),
@@ -61,6 +62,9 @@ enum Command {
 }
 
 impl Tool for Args {
+    /// The warnings of simulated nodes are not for the user.
+    const LOG_OVERRIDES: &'static str = "netbelt_protocols::pace=off";
+
     const NAME: &'static str = "netsim";
     const TAKES_ALL_FILES: bool = false;
 
@@ -72,6 +76,7 @@ impl Tool for Args {
         match self.what {
             Command::Raft(options) => protocols::raft(options, &self.common, output).await,
             Command::Store(options) => protocols::store(options, &self.common, output).await,
+            Command::Degrade(options) => protocols::degrade(options, &self.common, output).await,
             Command::Progress(options) => protocols::progress(options, &self.common, output).await,
             Command::Bully(options) => protocols::bully(options, &self.common, output).await,
             Command::Replica(options) => protocols::replica(options, &self.common, output).await,

@@ -1,4 +1,4 @@
-//! The options of `netsim raft`, `store`, `progress`, `bully`, `replica` and `sync`.
+//! The options of `netsim raft`, `store`, `progress`, `degrade`, `bully`, `replica` and `sync`.
 
 use std::time::Duration;
 
@@ -14,6 +14,7 @@ use crate::sim::replica::{self, script::ReplicaScript};
 use crate::sim::store;
 use crate::sim::sync::storm::Storm;
 use crate::sim::{scenario::Experiment, script::Scripted};
+use netbelt_sim::degradation::Degradation;
 
 #[derive(Debug, clap::Args)]
 struct Files {
@@ -146,6 +147,32 @@ pub(super) struct ProgressOptions {
 pub(super) async fn progress(options: ProgressOptions, common: &Common, output: &Output) -> Result<(), Failure> {
     let results = Results { output, common, trace: options.trace.as_deref() };
     sweep::run("progress", "--seeds 0..100 or --seed 17", &options.sweep, &[], &results).await
+}
+
+/// Check that writes resume while a link or a disk degrades
+///
+/// The links of one member pass only small messages, or its links or its disk slow down step by step. The other members must serve
+/// every write again, although the fault stays. If a follower degrades, or all members equally, the leader must stay.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:\n  \
+    netsim degrade --seeds 0..100\n  \
+    netsim degrade --seeds 0..100 --protocol replica --nodes 5 --faults mtu")]
+pub(super) struct DegradeOptions {
+    #[command(flatten)]
+    sweep: SeedOptions<Degradation>,
+    /// Simulate raft-node, or replica-node with votes [default: raft]
+    #[arg(long, value_name = "NAME", value_parser = ["raft", "replica"])]
+    protocol: Option<String>,
+    /// Write all events to FILE as JSON lines, or to stdout instead of the results if FILE is -. With --seeds, only the first
+    /// seed that fails has a trace
+    #[arg(long, value_name = "FILE")]
+    trace: Option<String>,
+}
+
+pub(super) async fn degrade(options: DegradeOptions, common: &Common, output: &Output) -> Result<(), Failure> {
+    let results = Results { output, common, trace: options.trace.as_deref() };
+    sweep::run("degrade", "--seeds 0..100 or --seed 17", &options.sweep, &[("protocol", options.protocol)], &results)
+        .await
 }
 
 const BULLY_EXAMPLES: &[&str] = &[

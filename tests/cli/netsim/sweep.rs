@@ -57,6 +57,17 @@ fn member_catches_up_on_slow_links() {
 }
 
 #[test]
+fn leader_with_a_wrong_mtu_is_replaced_in_both_stores() {
+    for protocol in ["raft", "replica"] {
+        let result =
+            sim(&["degrade", "--seeds", "0..3", "--until", "1s", "--faults", "mtu", "--protocol", protocol, "--json"])
+                .expect(0);
+        let summary = json_lines(&result).pop().unwrap();
+        assert!(summary["elections"].as_u64() > Some(0) && result.stderr.is_empty(), "{summary} {}", result.stderr);
+    }
+}
+
+#[test]
 fn trace_lines_are_sorted_by_time() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("run.jsonl");

@@ -24,7 +24,7 @@ use serde::Serialize;
 
 use super::checker::Checker;
 use crate::faults::{Kind, TICK, happens, pick};
-use crate::scenario::{Experiment, Plan, Report, Violation, catch_panic};
+use crate::scenario::{Experiment, Plan, Report, Violation, catch_panic, conclude};
 use crate::world::{Network, Occurrence, Spawn, World};
 
 /// The connections of the member break in the middle of its snapshot.
@@ -136,18 +136,7 @@ impl Experiment for Progress {
     fn run(seed: u64, plan: &Plan) -> Result<Report<Figures>, Violation> {
         let mut run = Self::new(Settings::draw(seed, plan), plan);
         let recovery = catch_panic(|| run.run_phases(plan));
-        let (trace, world) = (run.world.take_moments(), &run.world);
-        match recovery {
-            Ok(recovery) => Ok(Report {
-                faults: world.tally().clone(),
-                recovery,
-                trace_hash: world.trace().hash(),
-                trace,
-                virtual_time: world.now().since_epoch(),
-                figures: run.figures,
-            }),
-            Err(what) => Err(Violation { what, trace }),
-        }
+        conclude(&mut run.world, recovery, run.figures)
     }
 }
 

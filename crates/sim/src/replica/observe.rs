@@ -86,7 +86,7 @@ impl Observable for Replica {
     }
 
     fn pulse_interval(&self) -> Duration {
-        self.config().heartbeat
+        self.config().pulse_interval()
     }
 
     fn label(message: &Message) -> Label {

@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use netbelt_protocols::defaults::RECONNECT;
-use netbelt_protocols::protocol::{Observation, Protocol, Time};
+use netbelt_protocols::protocol::{Observation, PART_BYTES, Protocol, Report, Time};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
@@ -20,16 +20,21 @@ use crate::trace::{Loss, What};
 
 /// The time between two short silences.
 const SILENCE_GAP: RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_secs(2);
-// The next three are the constants of the real driver.
-const LARGE_BYTES: usize = 8 << 10;
+/// The largest message that a narrow link passes.
+const SMALL_BYTES: usize = 1400;
+/// TCP measures a stall from its first retransmission.
+const RETRANSMISSION: Duration = Duration::from_millis(200);
+// The next two are the constants of the real driver.
 const REPORT_INTERVAL: Duration = Duration::from_millis(20);
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The properties of all links of a run.
+/// The properties of a link.
 #[derive(Clone, Copy, Debug)]
 pub struct Network {
     /// Bandwidth of each direction of each link.
-    pub(crate) megabits: u64,
+    pub(crate) kilobits: u64,
+    /// True if the link loses full-sized packets, as with a wrong MTU.
+    pub(crate) is_narrow: bool,
     pub(crate) round_trip: Duration,
     /// The longest time that urgent packets wait in a router behind those of the main lane.
     queueing: Duration,
@@ -46,11 +51,11 @@ impl Network {
         rng.set_stream(1);
         let [round_trip, queueing, silence] = [[1, 50, 200, 400], [0, 0, 20, 100], [0, 0, 100, 300]]
             .map(|millis| Duration::from_millis(pick(rng, &millis)));
-        Self { megabits: pick(rng, &[5, 10, 20, 100]), round_trip, queueing, silence }
+        Self { kilobits: 1000 * pick(rng, &[5, 10, 20, 100]), is_narrow: false, round_trip, queueing, silence }
     }
 
     pub(crate) const fn transmission_time(&self, bytes: usize) -> Duration {
-        Duration::from_micros(bytes as u64 * 8 / self.megabits)
+        Duration::from_micros(bytes as u64 * 8000 / self.kilobits)
     }
 
     /// Returns the silence after which a connection breaks.
@@ -61,7 +66,8 @@ impl Network {
 
 impl fmt::Display for Network {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { megabits, round_trip, queueing, silence } = self;
+        let Self { kilobits, round_trip, queueing, silence, is_narrow: _ } = self;
+        let megabits = kilobits / 1000;
         write!(
             f,
             "links of {megabits} Mbit/s, round trip {round_trip:?}, queues up to {queueing:?}, silences up to {silence:?}"
@@ -71,6 +77,8 @@ impl fmt::Display for Network {
 
 pub(super) struct Links<P: Protocol> {
     network: Network,
+    /// The nodes whose links differ from `network`.
+    degraded: BTreeMap<P::Peer, Network>,
     by_direction: BTreeMap<Direction<P::Peer>, Link<P::Message>>,
 }
 
@@ -80,6 +88,11 @@ type Direction<Peer> = (Peer, Peer);
 #[derive(Clone, Copy)]
 pub(super) enum LinkEvent<Peer> {
     Deliver {
+        from: Peer,
+        to: Peer,
+    },
+    /// A blocked connection times out.
+    Stalled {
         from: Peer,
         to: Peer,
     },
@@ -102,6 +115,8 @@ struct Link<M> {
     reports_refusal: bool,
     dialled_at: Option<Time>,
     deliver_at: Option<Time>,
+    /// Set while a message that cannot pass blocks the main lane.
+    breaks_at: Option<Time>,
     main: VecDeque<Parcel<M>>,
     urgent: VecDeque<Parcel<M>>,
     /// When the main lane has transmitted its last byte.
@@ -132,6 +147,7 @@ enum Content<M> {
         sent: Time,
         is_contact: bool,
         echo: Option<Duration>,
+        report: Option<Report>,
     },
 }
 
@@ -142,6 +158,7 @@ impl<M> Link<M> {
             reports_refusal: false,
             dialled_at: None,
             deliver_at: None,
+            breaks_at: None,
             main: VecDeque::new(),
             urgent: VecDeque::new(),
             idle_at: Time::ZERO,
@@ -176,7 +193,7 @@ impl<M> Link<M> {
     /// Returns the time of the next report of an incomplete message.
     fn report_at(&self, network: &Network) -> Option<Time> {
         let parcel = self.main.front()?;
-        let rest = network.transmission_time(parcel.bytes.checked_sub(LARGE_BYTES)?);
+        let rest = network.transmission_time(parcel.bytes.checked_sub(PART_BYTES)?);
         Some(Time::after_epoch(parcel.arrives_at.since_epoch().saturating_sub(rest)).max(self.next_report))
     }
 
@@ -196,11 +213,17 @@ impl<M> Link<M> {
 impl<P: Observable> World<P> {
     /// Connects the nodes by links. Call this before the first event.
     pub(crate) fn set_network(&mut self, network: Network) {
-        self.links = Some(Links { network, by_direction: BTreeMap::new() });
+        self.links = Some(Links { network, degraded: BTreeMap::new(), by_direction: BTreeMap::new() });
         for node in self.peers.clone() {
             self.open_links(node);
         }
         self.schedule_link_event(*SILENCE_GAP.start(), LinkEvent::Silence);
+    }
+
+    /// Replaces the properties of the links of `node`, for later messages.
+    pub(crate) fn degrade(&mut self, node: P::Peer, network: Network) {
+        self.trace.hash_in(self.now, format_args!("{node:?} has {network:?}"));
+        self.links.as_mut().expect("the world has links").degraded.insert(node, network);
     }
 
     /// Returns the time that a forwarded write spends on the links. It is zero without links.
@@ -264,7 +287,7 @@ impl<P: Observable> World<P> {
         if !std::mem::take(&mut link.is_up) {
             return;
         }
-        (link.idle_at, link.to_echo) = (Time::ZERO, None);
+        (link.idle_at, link.to_echo, link.breaks_at) = (Time::ZERO, None, None);
         for parcel in std::mem::take(&mut link.main).into_iter().chain(std::mem::take(&mut link.urgent)) {
             if let Content::Message { id, message, .. } = parcel.content {
                 self.drop_message(id, from, to, &message);
@@ -274,13 +297,18 @@ impl<P: Observable> World<P> {
     }
 
     pub(super) fn send_on_link(&mut self, id: u64, from: P::Peer, to: P::Peer, message: &P::Message, delay: Duration) {
-        let (now, network, link) = (self.now, self.network(), self.link(from, to));
-        if !link.is_up {
+        let (now, network, link) = (self.now, self.network_between(from, to), self.link(from, to));
+        if !link.is_up || link.breaks_at.is_some() && !P::is_urgent(message) {
             return self.drop_message(id, from, to, message);
         }
         let content = Content::Message { id, message: message.clone(), delay };
         if P::is_urgent(message) {
             link.push_urgent(now, &network, content);
+        } else if network.is_narrow && P::message_bytes(message) > SMALL_BYTES {
+            let stall = RETRANSMISSION + network.stall_timeout();
+            link.breaks_at = Some(now + stall);
+            self.schedule_link_event(stall, LinkEvent::Stalled { from, to });
+            self.drop_message(id, from, to, message);
         } else {
             link.push_main(now, &network, P::message_bytes(message), content);
         }
@@ -302,6 +330,11 @@ impl<P: Observable> World<P> {
     pub(super) fn on_link_event(&mut self, event: LinkEvent<P::Peer>) {
         match event {
             LinkEvent::Deliver { from, to } => self.deliver(from, to),
+            LinkEvent::Stalled { from, to } => {
+                if Some(self.now) == self.link(from, to).breaks_at {
+                    self.break_link(from, to);
+                }
+            }
             LinkEvent::Dialled { from, to } => self.on_dialled(from, to),
             LinkEvent::Pulse { node, boot } if self.nodes[&node].boot == boot => self.send_pulses(node, boot),
             LinkEvent::Silence if !self.network().silence.is_zero() => self.draw_silence(),
@@ -311,6 +344,11 @@ impl<P: Observable> World<P> {
 
     fn network(&self) -> Network {
         self.links.as_ref().expect("the world has links").network
+    }
+
+    fn network_between(&self, from: P::Peer, to: P::Peer) -> Network {
+        let Links { network, degraded, .. } = self.links.as_ref().expect("the world has links");
+        *degraded.get(&from).or_else(|| degraded.get(&to)).unwrap_or(network)
     }
 
     fn link(&mut self, from: P::Peer, to: P::Peer) -> &mut Link<P::Message> {
@@ -339,7 +377,7 @@ impl<P: Observable> World<P> {
     }
 
     fn on_dialled(&mut self, from: P::Peer, to: P::Peer) {
-        let (now, round_trip) = (self.now, self.network().round_trip);
+        let (now, round_trip) = (self.now, self.network_between(from, to).round_trip);
         if self.link(from, to).dialled_at.take_if(|at| *at == now).is_none() || self.machine(from).is_none() {
             return;
         }
@@ -363,24 +401,25 @@ impl<P: Observable> World<P> {
 
     fn send_pulses(&mut self, node: P::Peer, boot: u64) {
         let machine = self.machine(node).expect("it is up");
-        let (now, network, audience) = (self.now, self.network(), machine.audience());
+        let (now, audience, report) = (self.now, machine.audience(), machine.pulse_report(self.now));
         self.schedule_link_event(machine.pulse_interval(), LinkEvent::Pulse { node, boot });
         if self.remaining_pause(node).is_some() {
             return;
         }
         for to in self.others(node) {
+            let network = self.network_between(node, to);
             let (link, is_contact) = (self.link(node, to), audience.contains(&to));
             if link.is_up && (is_contact || now >= link.next_probe) {
                 link.next_probe = now + PROBE_INTERVAL;
                 let echo = link.to_echo.take();
-                link.push_urgent(now, &network, Content::Pulse { sent: now, is_contact, echo });
+                link.push_urgent(now, &network, Content::Pulse { sent: now, is_contact, echo, report });
                 self.schedule_delivery(node, to);
             }
         }
     }
 
     fn schedule_delivery(&mut self, from: P::Peer, to: P::Peer) {
-        let (network, resumes_at) = (self.network(), self.now.max(self.nodes[&to].paused_until));
+        let (network, resumes_at) = (self.network_between(from, to), self.now.max(self.nodes[&to].paused_until));
         let link = self.link(from, to);
         if let Some(at) = link.next_at(&network).map(|at| at.max(resumes_at))
             && link.deliver_at.is_none_or(|earlier| at < earlier)
@@ -406,25 +445,26 @@ impl<P: Observable> World<P> {
     }
 
     /// Passes on the messages that have arrived, and returns the signs of life. Only the latest pulse counts.
-    fn receive(&mut self, from: P::Peer, to: P::Peer) -> [Option<Observation<P::Peer>>; 3] {
-        let (now, network) = (self.now, self.network());
-        let (mut round_trip, mut contact) = (None, None);
+    fn receive(&mut self, from: P::Peer, to: P::Peer) -> [Option<Observation<P::Peer>>; 4] {
+        let (now, network) = (self.now, self.network_between(from, to));
+        let (mut round_trip, mut contact, mut reported) = (None, None, None);
         while let Some(parcel) = self.link(from, to).pop_due(now) {
             match parcel.content {
                 Content::Message { id, message, delay } => self.schedule_arrival(delay, id, from, to, message),
-                Content::Pulse { sent, is_contact, echo } => {
+                Content::Pulse { sent, is_contact, echo, report } => {
                     self.link(to, from).to_echo = Some(now.since(sent));
                     round_trip = echo.map(|there| Observation::RoundTrip(from, there + now.since(sent)));
                     contact = is_contact.then_some(Observation::Pulse(from));
+                    reported = contact.and(report).map(|report| Observation::Report(from, report));
                 }
             }
         }
         let link = self.link(from, to);
         let is_receiving = link.report_at(&network).is_some_and(|at| at.max(link.silent_until) <= now);
         if is_receiving {
-            link.next_report = now + REPORT_INTERVAL;
+            link.next_report = now + REPORT_INTERVAL.max(network.transmission_time(PART_BYTES));
         }
-        [round_trip, contact, is_receiving.then_some(Observation::Receiving(from))]
+        [round_trip, contact, reported, is_receiving.then_some(Observation::Receiving(from))]
     }
 
     fn draw_silence(&mut self) {

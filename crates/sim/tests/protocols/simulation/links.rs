@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use netbelt_sim::degradation::Degradation;
 use netbelt_sim::faults::Kind;
 use netbelt_sim::raft::cluster::TypedCluster;
 use netbelt_sim::raft::progress::Progress;
@@ -38,6 +39,30 @@ fn chosen_seeds_make_progress() {
 #[ignore = "slow"]
 fn every_seed_makes_progress() {
     println!("{} seeds: {}", seeds() / 2, run_seeds::<Progress>("progress", 0..seeds() / 2));
+}
+
+/// Returns the number of elections.
+fn degrade(seeds: impl IntoIterator<Item = u64>) -> u64 {
+    let runs = seeds.into_iter().flat_map(|seed| [(seed, "raft"), (seed, "replica")]);
+    let run = |(seed, protocol): (u64, &str)| {
+        let nodes = [3, 3, 5, 3, 4][(seed % 5) as usize];
+        Degradation::run(seed, &Plan { choices: [("protocol", protocol.to_owned())].into(), ..plan(nodes) })
+            .unwrap_or_else(|e| {
+                panic!("{e} (netsim degrade --seed {seed} --nodes {nodes} --until 10s --protocol {protocol})")
+            })
+    };
+    runs.map(run).map(|report| report.figures.elections).sum()
+}
+
+#[test]
+fn chosen_seeds_resume_writes_beside_a_degraded_member() {
+    assert!(degrade([0, 1, 3]) > 0, "the runs must replace a leader");
+}
+
+#[test]
+#[ignore = "slow"]
+fn every_seed_resumes_writes_beside_a_degraded_member() {
+    assert!(degrade(0..seeds()) > 0, "the runs must replace a leader");
 }
 
 fn check_safety(seeds: &Range<u64>) {
