@@ -1,7 +1,7 @@
 //! Distinguishes a slow peer from a dead one, with the [observations](Observation) of the driver.
 //!
 //! - A pulse is no contact, because it shows nothing about [one-way links](crate::one_way), and no lease may rest on it.
-//! - A *bare heartbeat* overtakes the entries and chunks that wait for a slow link, and its response renews the leader's lease. It is
+//! - A *bare heartbeat* overtakes the entries and chunks that wait for a slow link or disk, and its response renews the leader's lease. It is
 //!   encoded as an append from an empty log, which no leader has. Only peers that send pulses get it, so older releases do not.
 //! - A measured link keeps the order of all other messages. Data is therefore sent again only if a later probe is answered first.
 
@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::message::{Append, Body, Message, Timer};
 use super::node::Replica;
 use super::role::{Follower, Progress, Role};
-use super::types::{Offset, Position};
+use super::types::{Offset, Position, Rule};
 use crate::node_id::NodeId;
 use crate::patience::Patience;
 use crate::protocol::{Effects, Observation, Time};
@@ -103,6 +103,10 @@ impl Replica {
         if leader.followers.get(&to).is_some_and(Progress::has_in_flight) && self.sends_pulses(now, to) {
             let (epoch, prev, zero) = (leader.epoch, Position::ORIGIN, Offset(0));
             let append = Append { epoch, sent: now, prev, entries: Vec::new(), commit: zero, last: zero, bytes: 0 };
+            // A slow disk must not cost the lease while the follower could do no better.
+            if self.pace.is_starved(now, to) == Some(false) {
+                out.meanwhile(to, Message { term: self.term(), body: Body::Append(append.clone()) });
+            }
             self.send(to, Body::Append(append), out);
         }
     }
@@ -113,7 +117,11 @@ impl Replica {
             && (leadership.leader, leadership.epoch) == (from, append.epoch)
         {
             self.prolong_contact(now, from, out);
-            self.send(from, Body::Appended { epoch: append.epoch, sent: append.sent, matched: Offset(0) }, out);
+            let body = Body::Appended { epoch: append.epoch, sent: append.sent, matched: Offset(0) };
+            if self.config.rule == Rule::Vote {
+                out.meanwhile(from, Message { term: self.term(), body: body.clone() });
+            }
+            self.send(from, body, out);
         }
     }
 }
