@@ -84,7 +84,7 @@ row() {
         bully_*) unit=netbelt_protocols tests=bully:: storms=protocols seeds=simulation::bully:: ;;
         dht_*) unit=netbelt_protocols tests='dht:: kademlia::' storms=protocols seeds=simulation::dht:: NETBELT_SEEDS=$((SEEDS / 4)) ;; # these simulations are slow
         replica_*) unit=netbelt_protocols tests=replica:: storms=protocols seeds=simulation::replica:: ;;
-        timeouts_ignore_* | only_whole_* | slow_chunk_* | pace_*) unit=netbelt_protocols tests='patience:: raft' storms=protocols seeds=simulation::links:: ;;
+        timeouts_ignore_* | only_whole_* | slow_chunk_* | pace_*) unit=netbelt_protocols tests='pace:: patience:: raft' storms=protocols seeds=simulation::links:: ;;
         wiped_*) unit=netbelt_protocols tests='founding:: raft replicated::' storms=protocols seeds=simulation::wipes:: ;;
         retry_* | failed_* | forgotten_* | snapshot_forgets_sessions)
             unit=netbelt_protocols tests='kv:: replicated::' storms=protocols seeds=simulation::

@@ -75,8 +75,8 @@ struct Follower {
     caught_up_at: Time,
     /// When it last caught up within the timeout of a request.
     timely_at: Time,
-    /// The bytes of the latest report, and its arrival.
-    reported: Option<(u64, Time)>,
+    /// The latest report, and its arrival.
+    reported: Option<(Report, Time)>,
     /// The time in which reports have arrived. It excludes outages, and pauses of either node.
     observed: Duration,
     /// How much of `observed` is covered by progress.
@@ -177,10 +177,10 @@ impl Pace {
             delay => delay,
         };
         let follower = self.follower(now, peer);
-        let Some((bytes, at)) = follower.reported.replace((report.bytes, now)) else { return };
+        let Some((previous, at)) = follower.reported.replace((report, now)) else { return };
         follower.observed += now.since(at.max(follower.caught_up_at)).min(longest_gap);
 
-        let earned = Duration::from_secs(report.bytes.saturating_sub(bytes)) / MIN_RATE;
+        let earned = Duration::from_secs(report.bytes.saturating_sub(previous.bytes)) / MIN_RATE;
         let most = follower.covered.max(follower.observed + recovery);
         follower.covered = most.min(follower.covered + earned);
 
@@ -191,10 +191,13 @@ impl Pace {
         }
     }
 
-    /// Returns `None` if `peer` sends no reports, like netbelt 0.3.0.
+    /// Returns `None` if `peer` sends no reports, like netbelt 0.3.0, or has no delay to compare with.
     pub(crate) fn is_starved(&self, now: Time, peer: NodeId) -> Option<bool> {
         let follower = self.followers.get(&peer)?;
-        follower.reported.filter(|(_, at)| self.is_recent(now, *at)).map(|_| now < follower.starved_until)
+        follower
+            .reported
+            .filter(|(report, at)| report.delay.is_some() && self.is_recent(now, *at))
+            .map(|_| now < follower.starved_until)
     }
 
     /// Forgets former members, and updates [`Pace::stays_behind`].
@@ -210,13 +213,13 @@ impl Pace {
         self.followers.get(&peer).is_some_and(|follower| follower.is_behind)
     }
 
-    pub(crate) fn log_resignation(&self, now: Time, successor: NodeId) {
+    pub(crate) fn log_resignation(&self, now: Time) {
         let cause = if self.disk.is_slow(now) {
             "its disk is too slow"
         } else {
             "its links do not carry the writes. Check their bandwidth and MTU"
         };
-        tracing::warn!("this leader hands over to {successor}, because {cause}");
+        tracing::warn!("this leader gives way, because {cause}");
     }
 
     fn follower(&mut self, now: Time, peer: NodeId) -> &mut Follower {

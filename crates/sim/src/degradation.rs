@@ -5,7 +5,7 @@
 //! | the link or the disk of the leader | the other members soon serve every write, under one leader |
 //! | those of a follower, or of all members equally | the leader stays, and serves every write |
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
@@ -187,6 +187,8 @@ struct Run<S: Store> {
     servers: Vec<NodeId>,
     /// The start of each write that was not acknowledged in time.
     open: BTreeMap<u64, Time>,
+    /// The terms in which the client has seen a leader.
+    terms: BTreeSet<u64>,
     figures: Figures,
 }
 
@@ -198,7 +200,14 @@ impl<S: Store> Run<S> {
         let spawn = Box::new(move |id, seed, _| S::start(id, seed, &members));
         let mut world = World::new(settings.seed, servers.clone(), spawn, plan.keep);
         world.set_network(settings.network);
-        let mut run = Self { settings, world, servers, open: BTreeMap::new(), figures: Figures::default() };
+        let mut run = Self {
+            settings,
+            world,
+            servers,
+            open: BTreeMap::new(),
+            terms: BTreeSet::new(),
+            figures: Figures::default(),
+        };
         let recovery = catch_panic(|| run.run_phases(plan));
         conclude(&mut run.world, recovery, run.figures)
     }
@@ -223,15 +232,20 @@ impl<S: Store> Run<S> {
                 victims.iter().for_each(|node| self.degrade(*node, fault, step));
             }
         }
-        let (degraded_at, limit) = (self.world.now(), Duration::from_secs(6) + 30 * self.settings.exchange());
+        let degraded_at = self.world.now();
+        let limit = Duration::from_secs(if fault == Some(BANDWIDTH) { 6 } else { 3 }) + 20 * self.settings.exchange();
         self.write_for(limit);
-        let stable_term = if victim == Victim::Leader { self.leadership().0 } else { first_term };
+        let stable_term = if victim == Victim::Leader && fault.is_some() { self.leadership().0 } else { first_term };
         self.write_for(plan.faults_for);
         self.wait(self.settings.write_time());
 
         let term = self.leadership().0;
-        (self.figures.elections, self.figures.late_writes) = (term - first_term, self.open.len() as u64);
+        (self.figures.elections, self.figures.late_writes) =
+            (self.terms.range(first_term + 1..).count() as u64, self.open.len() as u64);
         match self.open.values().max().map(|sent| sent.since(degraded_at)) {
+            _ if self.figures.elections > 1 => {
+                Err("progress: one fault has caused several changes of the leader".into())
+            }
             _ if term > stable_term => {
                 Err(format!("progress: term {stable_term} has ended, although no member could do better"))
             }
@@ -266,7 +280,9 @@ impl<S: Store> Run<S> {
         let end = self.world.now() + length;
         while self.world.now() < end {
             let (id, server) = (self.figures.writes, self.servers[self.figures.writes as usize % self.servers.len()]);
-            let node = self.leadership().1.filter(|_| !S::FORWARDS).unwrap_or(server);
+            let (term, leader) = self.leadership();
+            self.terms.extend(leader.map(|_| term));
+            let node = leader.filter(|_| !S::FORWARDS).unwrap_or(server);
             let set = Operation::Set { key: "key".into(), value: vec![b'v'; VALUE_BYTES].into(), condition: None };
             self.open.insert(id, self.world.now());
             self.figures.writes += 1;

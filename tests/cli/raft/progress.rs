@@ -39,7 +39,7 @@ fn leader_whose_links_pass_only_small_messages_gives_way() {
     let first = cluster.leader_among(&[0, 1, 2]);
     firewalls[first].set_narrow(true);
     nodes[first].request("POST", "/kv?timeout=500ms", &large_write()).expect(504);
-    nodes[first].process.err.line_with("this leader hands over to n");
+    nodes[first].process.err.line_with("this leader gives way");
     let second = cluster.leader_among(&[(first + 1) % 3, (first + 2) % 3]);
     nodes[second].request("POST", "/kv?timeout=30s", &large_write()).expect(200);
 }

@@ -39,6 +39,10 @@ fn leader_with_the_only_copy_of_asynchronous_writes_stays_and_warns() {
         let warnings = replicas.status(leader)["warnings"].to_string();
         if warnings.contains("stays behind") { Ok(()) } else { Err(warnings) }
     });
+    let readiness = || replicas.get((leader + 1) % 3, "/readyz").text();
+    eventually("a follower that is not ready", || {
+        readiness().contains("has been behind").then_some(()).ok_or_else(readiness)
+    });
     assert_eq!(replicas.put(leader, "small", "1")["term"], term);
 }
 

@@ -218,11 +218,7 @@ impl Protocol for Raft {
     fn is_urgent(message: &Message) -> bool {
         matches!(
             message.body,
-            Body::Heartbeat { .. }
-                | Body::HeartbeatReply { .. }
-                | Body::RequestVote { .. }
-                | Body::Vote { .. }
-                | Body::TimeoutNow
+            Body::Heartbeat { .. } | Body::HeartbeatReply { .. } | Body::RequestVote { .. } | Body::Vote { .. }
         )
     }
 }

@@ -361,11 +361,11 @@ impl Raft {
         if is_heartbeat {
             out.meanwhile(from, Message { term: self.term(), body: Body::HeartbeatReply { round } });
         }
-        // While the disk is stalled, do not respond to heartbeats with `Appended`. Such responses would pile up, waiting for the disk.
+        // While the disk is stalled, do not respond to heartbeats with `Appended`, or repeat requests. They would pile up, waiting for the disk.
         if !is_heartbeat || !self.disk_stands_still(now) {
             self.send(from, Body::Appended { round, outcome }, out);
+            self.retry_read_index_requests(now, out);
         }
-        self.retry_read_index_requests(now, out);
     }
 
     /// Handles the heartbeat that a leader sends while its disk is busy.

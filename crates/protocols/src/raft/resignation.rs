@@ -1,8 +1,9 @@
-//! A leader that [starves](crate::pace) its followers hands over to one of them. This affects only timing, not safety.
+//! A leader that [starves](crate::pace) its followers gives way to one of them. This affects only timing, not safety.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use super::message::{Body, Message, Timer};
+use super::message::{Body, Message, Round, Timer};
 use super::reason::Reason;
 use super::state::Raft;
 use crate::mutant;
@@ -10,8 +11,8 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Report, Time};
 use crate::quorum::majority;
 
-/// A leader that has resigned has the longest log, and could win again. It waits for so many election timeouts.
-const ABSTENTION: u32 = 8;
+/// A leader that has resigned has the longest log, and could win again. It waits so much longer than the others.
+const ABSTENTION: Duration = Duration::from_secs(2);
 
 impl Raft {
     /// Returns true if this node leads, and `member` has long been too far behind to answer a request.
@@ -50,12 +51,21 @@ impl Raft {
 
     /// Unlike a leadership transfer, this waits neither for the successor's log nor for this node's disk.
     pub(super) fn resign(&mut self, now: Time, successor: NodeId, out: &mut Effects<Self>) {
-        self.pace.log_resignation(now, successor);
-        self.reason = if self.pace.disk().is_slow(now) { Reason::DiskStalled } else { Reason::LostMajority };
-        out.meanwhile(successor, Message { term: self.term(), body: Body::TimeoutNow });
-        self.send(successor, Body::TimeoutNow, out);
-        self.become_follower(self.term(), None, out);
-        let wait = self.election_timeout().end().saturating_mul(ABSTENTION);
+        self.pace.log_resignation(now);
+        if self.pace.disk().is_slow(now) {
+            self.reason = Reason::DiskStalled;
+            out.meanwhile(successor, Message { term: self.term(), body: Body::TimeoutNow });
+            self.send(successor, Body::TimeoutNow, out);
+            self.become_follower(self.term(), None, out);
+        } else {
+            // `TimeoutNow` would wait behind the entries, which still count as contact. An urgent message with a new term makes them stale.
+            self.reason = Reason::LostMajority;
+            self.become_follower(self.term().next(), None, out);
+            for peer in self.peers() {
+                self.send(peer, Body::HeartbeatReply { round: Round::default() }, out);
+            }
+        }
+        let wait = self.election_timeout().end().saturating_add(ABSTENTION);
         out.set_timer(Timer::Election, wait..=wait);
     }
 }

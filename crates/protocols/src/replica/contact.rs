@@ -69,7 +69,7 @@ impl Replica {
         match observation {
             Observation::Pulse(peer) => {
                 self.set_last_pulse(peer, Some(now));
-                self.urge_successor(peer, out);
+                self.urge_successor(now, peer, out);
             }
             Observation::Report(peer, report) => self.on_report(now, peer, report, out),
             Observation::Refused(peer) => self.set_last_pulse(peer, None),

@@ -2,7 +2,7 @@
 
 use super::message::{Body, Message, Reason};
 use super::node::Replica;
-use super::role::{Role, Transfer};
+use super::role::{Follower, Role, Transfer};
 use super::types::{Offset, Rule};
 use crate::defaults::DISK_STALL_TIMEOUT;
 use crate::node_id::NodeId;
@@ -37,6 +37,7 @@ impl Replica {
             && self.is_majority(others().count())
             && let Some((&successor, progress)) =
                 others().max_by_key(|(id, progress)| (progress.matched, is_starved(id)))
+            && (waits_for_disk || progress.matched >= self.commit)
         {
             self.give_way(now, successor, progress.matched, out);
         }
@@ -46,12 +47,12 @@ impl Replica {
     fn give_way(&mut self, now: Time, successor: NodeId, matched: Offset, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         if leader.transfer.is_none() {
-            self.pace.log_resignation(now, successor);
+            self.pace.log_resignation(now);
             leader.transfer = Some(Transfer::new(Some(successor), now + self.config.timeout()));
         }
         if matched >= self.commit {
             self.resign(now, successor, Reason::HandedOver, out);
-            self.urge_successor(successor, out);
+            self.urge_successor(now, successor, out);
         }
     }
 
@@ -65,10 +66,18 @@ impl Replica {
     }
 
     /// Repeats the request to take over, if `peer` is the successor. The first one may be lost, or wait for this node's disk.
-    pub(super) fn urge_successor(&self, peer: NodeId, out: &mut Effects<Self>) {
-        if matches!(&self.role, Role::Follower(follower) if follower.successor == Some(peer)) {
-            out.meanwhile(peer, Message { term: self.term(), body: Body::TakeOver });
-            self.send(peer, Body::TakeOver, out);
+    pub(super) fn urge_successor(&self, now: Time, peer: NodeId, out: &mut Effects<Self>) {
+        let Role::Follower(Follower { successor: Some(successor), .. }) = self.role else { return };
+        // If the request has overtaken entries, the successor loses its election to the follower that has received them.
+        let reach = |id| self.peers.get(&id).map(|peer| peer.last.reach());
+        let has_campaigned = self.config.rule == Rule::Vote && self.highest_term > self.term();
+        let longest = self.peers.keys().copied().max_by_key(|id| (reach(*id), *id == successor));
+        if peer != longest.filter(|_| has_campaigned).unwrap_or(successor) {
+            return;
+        }
+        match self.pace.disk().pending(now) {
+            Some(_) => out.meanwhile(peer, Message { term: self.term(), body: Body::TakeOver }),
+            None => self.send(peer, Body::TakeOver, out),
         }
     }
 }

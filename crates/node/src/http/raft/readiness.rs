@@ -13,6 +13,8 @@ use netbelt_protocols::replicated::{Application, Ask, Command, Replicated, Reque
 
 /// The shortest time from the start of one read to the next.
 const INTERVAL: Duration = Duration::from_millis(500);
+/// Raft keeps a read after its timeout, so reads with a short one would pile up on a node that lags.
+const READ_TIMEOUT: Duration = Duration::from_hours(1);
 
 #[derive(Debug, Default)]
 pub(in crate::http) struct Readiness {
@@ -28,17 +30,19 @@ impl Readiness {
     /// Like [`Self::fault`], for a node that has been ready before.
     pub(super) fn stall(&self) -> Option<String> {
         let age = self.last_success.borrow().map(|at| at.elapsed()).filter(|age| *age >= REQUEST_TIMEOUT)?;
-        Some(format!("this node has not completed a linearizable read for {} s", age.as_secs()))
+        Some(format!("this node has not completed a linearizable read in time for {} s", age.as_secs()))
     }
 
     pub(super) async fn measure<A: Application>(&self, machine: &Machine<Replicated<A>, RequestResult<A::Reply>>) {
         loop {
-            let next = Instant::now() + INTERVAL;
-            let command = |id| Command { id: RequestId(id), ask: Ask::Probe, timeout: REQUEST_TIMEOUT };
-            if let Ok(Ok(_)) = machine.request(command, SideEffect::ReadOnly, REQUEST_TIMEOUT).await {
+            let began = Instant::now();
+            let command = |id| Command { id: RequestId(id), ask: Ask::Probe, timeout: READ_TIMEOUT };
+            if let Ok(Ok(_)) = machine.request(command, SideEffect::ReadOnly, READ_TIMEOUT).await
+                && began.elapsed() < REQUEST_TIMEOUT
+            {
                 self.last_success.send_replace(Some(Instant::now()));
             }
-            tokio::time::sleep_until(next).await;
+            tokio::time::sleep_until(began + INTERVAL).await;
         }
     }
 }

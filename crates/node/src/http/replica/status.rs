@@ -269,7 +269,11 @@ impl Monitored<Replica> for NodeInfo {
     }
 
     fn read_fault(&self, machine: &Replica) -> Option<String> {
-        (machine.lag(self.clock().read()).is_none() || machine.is_resyncing()).then(|| CATCHING_UP.to_owned())
+        let lag = machine.lag(self.clock().read()).filter(|_| !machine.is_resyncing());
+        let Some(lag) = lag else { return Some(CATCHING_UP.to_owned()) };
+        // An idle follower measures its lag only at each heartbeat.
+        (lag.saturating_sub(machine.config().heartbeat) >= LASTING_LAG)
+            .then(|| format!("this node has been behind its leader for {} s", lag.as_secs()))
     }
 
     fn metrics_of(&self, machine: &Replica, is_halted: bool) -> String {

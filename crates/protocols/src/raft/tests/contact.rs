@@ -1,7 +1,7 @@
 //! Tests of timeouts and reads on slow and far links.
 
 use super::*;
-use crate::protocol::Observation;
+use crate::protocol::{Observation, Report};
 
 const MS: Duration = Duration::from_millis(1);
 
@@ -47,6 +47,32 @@ fn follower_that_grants_a_pre_vote_reports_the_timeout_of_its_leader() {
     node.advance_time(160 * MS);
     node.request_vote(2, 3, Ballot::PreVote, (1, 1));
     assert_eq!((node.machine.leader(), node.machine.reason().as_str()), (None, "heartbeat-timeout"));
+}
+
+/// Returns the milliseconds after which a leader whose flush does not end steps down. n2 and n3 send pulses with `reports`.
+fn resignation_with_hung_disk(reports: [Option<Report>; 2]) -> Option<u32> {
+    let mut node = TestNode::established_leader();
+    node.step_with_busy_disk(Input::Requested(Command::Propose { ticket: Ticket(9), command: "x".into() }));
+    node.step_with_busy_disk(Input::Elapsed(Timer::Flush));
+    (0..10_000).step_by(50).find(|_| {
+        for (peer, report) in [n(2), n(3)].into_iter().zip(reports) {
+            node.observe(Observation::Pulse(peer));
+            if let Some(report) = report {
+                node.observe(Observation::Report(peer, report));
+            }
+        }
+        node.step_with_busy_disk(Input::Elapsed(Timer::Heartbeat));
+        node.advance_time(50 * MS);
+        node.machine.role() != RoleName::Leader
+    })
+}
+
+#[test]
+fn leader_with_hung_disk_gives_way_unless_a_needed_follower_is_as_slow() {
+    let [fast, slow, alone] =
+        [Some(Duration::ZERO), Some(60_000 * MS), None].map(|delay| Some(Report { bytes: 0, delay }));
+    let times = [[fast, fast], [fast, None], [alone, None], [fast, slow]].map(resignation_with_hung_disk);
+    assert_eq!(times, [Some(1000), Some(1000), Some(1000), None]);
 }
 
 #[test]

@@ -56,7 +56,7 @@ fn degrade(seeds: impl IntoIterator<Item = u64>) -> u64 {
 
 #[test]
 fn chosen_seeds_resume_writes_beside_a_degraded_member() {
-    assert!(degrade([0, 1, 3, 21]) > 0, "the runs must replace a leader");
+    assert!(degrade([0, 1, 3, 13, 21]) > 0, "the runs must replace a leader");
 }
 
 #[test]
