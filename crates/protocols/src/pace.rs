@@ -77,6 +77,8 @@ struct Follower {
     timely_at: Time,
     /// The latest report, and its arrival.
     reported: Option<(Report, Time)>,
+    /// The bytes of its large messages since that report.
+    inbound: u64,
     /// The time in which reports have arrived. It excludes outages, and pauses of either node.
     observed: Duration,
     /// How much of `observed` is covered by progress.
@@ -116,6 +118,11 @@ impl Pace {
         }
     }
 
+    /// Counts an append as one byte, so that the reports show whether the main lane carries anything.
+    pub(crate) const fn on_append(&mut self) {
+        self.bytes += 1;
+    }
+
     pub(crate) fn on_synced(&mut self, now: Time, took: Duration, more: bool) {
         self.disk.last_syncs = [took, self.disk.last_syncs[0]];
         self.disk.longest_sync.raise(now, took);
@@ -124,7 +131,10 @@ impl Pace {
 
     pub(crate) fn observe(&mut self, now: Time, observation: Observation<NodeId>) {
         match observation {
-            Observation::Receiving(_) => self.bytes += PART_BYTES as u64,
+            Observation::Receiving(peer) => {
+                self.bytes += PART_BYTES as u64;
+                self.followers.entry(peer).and_modify(|follower| follower.inbound += PART_BYTES as u64);
+            }
             Observation::RoundTrip(peer, took) => drop(self.round_trips.insert(peer, (took.min(MAX_ROUND_TRIP), now))),
             Observation::Refused(peer) => drop(self.round_trips.remove(&peer)),
             Observation::Pulse(_) | Observation::Report(..) | Observation::Late(_) => {}
@@ -180,7 +190,9 @@ impl Pace {
         let Some((previous, at)) = follower.reported.replace((report, now)) else { return };
         follower.observed += now.since(at.max(follower.caught_up_at)).min(longest_gap);
 
-        let earned = Duration::from_secs(report.bytes.saturating_sub(previous.bytes)) / MIN_RATE;
+        // Its acknowledgements wait behind a large forwarded write. That is an excuse only while the leader's messages reach it.
+        let (outbound, inbound) = (report.bytes.saturating_sub(previous.bytes), std::mem::take(&mut follower.inbound));
+        let earned = Duration::from_secs(if outbound > 0 { outbound.max(inbound) } else { 0 }) / MIN_RATE;
         let most = follower.covered.max(follower.observed + recovery);
         follower.covered = most.min(follower.covered + earned);
 
@@ -259,6 +271,19 @@ mod tests {
     #[test]
     fn data_is_progress_unless_it_trickles() {
         assert_eq!([4, 9].map(|rate| starved_at(0..60_000, rate, Some(Duration::ZERO))), [Some(2000), None]);
+    }
+
+    #[test]
+    fn large_forwarded_write_is_progress_only_while_appends_arrive() {
+        for appends in [0, 1] {
+            let (mut pace, peer) = (Pace::new(50 * MS), NodeId::numbered(2));
+            for pulse in 0..40 {
+                let report = Report { bytes: (appends * pulse).into(), delay: Some(Duration::ZERO) };
+                pace.observe(at(50 * pulse), Observation::Receiving(peer));
+                pace.on_report(at(50 * pulse), peer, report, 1000 * MS);
+            }
+            assert_eq!(pace.is_starved(at(2000), peer), Some(appends == 0));
+        }
     }
 
     #[test]

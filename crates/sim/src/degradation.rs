@@ -233,7 +233,8 @@ impl<S: Store> Run<S> {
             }
         }
         let degraded_at = self.world.now();
-        let limit = Duration::from_secs(if fault == Some(BANDWIDTH) { 6 } else { 3 }) + 20 * self.settings.exchange();
+        // Queued messages keep the bandwidth of the previous step, for up to 6 s.
+        let limit = Duration::from_secs(if fault == Some(BANDWIDTH) { 9 } else { 3 }) + 20 * self.settings.exchange();
         self.write_for(limit);
         let stable_term = if victim == Victim::Leader && fault.is_some() { self.leadership().0 } else { first_term };
         self.write_for(plan.faults_for);

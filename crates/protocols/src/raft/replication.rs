@@ -313,6 +313,7 @@ impl Raft {
         if !self.is_well_formed(&append) || !self.follow(now, from, out) {
             return self.count_bad_message();
         }
+        self.pace.on_append();
         let Append { mut prev, mut entries, commit, round } = append;
         let matched = Index(prev.index.0.saturating_add(entries.len() as u64));
         let is_heartbeat = entries.is_empty();

@@ -31,7 +31,7 @@ fn run_seeds<E: Experiment>(command: &str, seeds: impl IntoIterator<Item = u64>)
 
 #[test]
 fn chosen_seeds_make_progress() {
-    let sum = run_seeds::<Progress>("progress", [2, 3, 4, 6, 93]);
+    let sum = run_seeds::<Progress>("progress", [2, 3, 4, 6, 14, 93]);
     assert!(sum.needed_bytes > 20_000_000 && sum.reads > 100, "the runs must do something: {sum}");
 }
 
