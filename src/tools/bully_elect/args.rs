@@ -61,7 +61,7 @@ pub(super) struct Args {
     /// Allow a leader only with a majority of the nodes, so that a network partition cannot produce two leaders
     #[arg(long)]
     pub(super) quorum: bool,
-    /// Directory for the data of this node; only with --quorum [default: ID.bully]
+    /// Directory for the votes of --quorum, and for the number of failed runs of CMD [default: ID.bully]
     #[arg(long, env = "DATA_DIR", value_name = "DIR")]
     pub(super) data_dir: Option<PathBuf>,
     /// Accept a data directory that was moved here from another disk or machine. Use this only if no other copy of it will ever be
@@ -87,7 +87,7 @@ pub(super) struct Args {
     /// Time that CMD has to exit after its node stops being the leader. Shortly before the end of this time, CMD gets SIGKILL
     #[arg(long, value_name = "DURATION", default_value = "500ms", value_parser = args::duration_or_zero)]
     pub(super) grace: Duration,
-    /// Start CMD again when it exits, as long as this node is the leader
+    /// Start CMD again when it exits. After three failed runs in a row, another node takes over
     #[arg(long, requires = "command")]
     pub(super) restart: bool,
     /// Delay every message to a peer by this time, to simulate a slow network; only on a loopback address
@@ -171,9 +171,10 @@ impl Args {
                 "the command after -- is empty, perhaps because a variable is not set: write a command, or remove --",
             ));
         }
-        if self.data_dir.is_some() && !self.quorum && origin::name("--data-dir", "DATA_DIR") == "--data-dir" {
+        let has_data = self.quorum || !self.command.is_empty();
+        if self.data_dir.is_some() && !has_data && origin::name("--data-dir", "DATA_DIR") == "--data-dir" {
             return Err(Failure::usage(
-                "--data-dir has no effect without --quorum: add --quorum, or remove --data-dir",
+                "--data-dir has no effect without --quorum or a command: add --quorum, or remove --data-dir",
             ));
         }
         Bully::recover(self.config(), []).map(drop).map_err(|error| {

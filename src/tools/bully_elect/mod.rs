@@ -1,10 +1,12 @@
 //! `bully-elect`: a node that elects a leader by ID (bully algorithm), and runs a command only on the leader.
 
 mod args;
+mod failures;
 mod guard;
 mod invocation;
 mod report;
 mod serve;
+mod standby;
 mod status;
 mod supervisor;
 

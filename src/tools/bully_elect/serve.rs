@@ -5,8 +5,10 @@ use netbelt_node::node::{Error, Site};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::args::{Args, NAME};
+use super::failures::Failures;
 use super::guard::command_spec;
 use super::report::Reporter;
+use super::standby::Standby;
 use super::supervisor::{Supervisor, SupervisorContext};
 use crate::bully::{Event, Term};
 use crate::command::{Failure, Kind, Output, origin, ready, signals};
@@ -47,6 +49,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
 
     let ((to_supervisor, events), (command_state, command)) = (mpsc::unbounded_channel(), watch::channel(None));
     let peers = args.others().map(|(id, addr)| (id, addr.to_owned())).collect();
+    let failures = Failures::take_from(&args.data_dir(), args.restart);
     let config = Config {
         machine: args.config(),
         has_fixed_timeout: args.timeout.is_some(),
@@ -54,7 +57,9 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         first_term: Term(args.first_term),
         faults: (args.delay, args.loss),
         command,
+        command_warning: failures.warning(),
     };
+    let standby = Standby::new(&config.machine, config.peers.clone(), site.keyring.clone());
     let printer = reporter.clone();
     let on_event = Box::new(move |event: Event| {
         printer.event(&event);
@@ -72,7 +77,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let printer = reporter.clone();
     let report = Box::new(move |term, report| printer.command(term, report));
     let context = SupervisorContext { handle, epoch, events, report, command_state, stop: stop.clone() };
-    let supervisor = Supervisor::new(&args.config(), command_spec(&args), context);
+    let supervisor = Supervisor::new(&args.config(), command_spec(&args), failures, standby, context);
     let (exit_sender, mut exit) = oneshot::channel();
     tokio::spawn(async move {
         let _ = exit_sender.send(supervisor.run().await); // the receiver is read after the shutdown
@@ -85,10 +90,11 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     }
     reporter.events.finish().await;
     result.map_err(failure)?;
-    match exit.try_recv().ok().flatten() {
-        Some(code) if code != 0 => Err(Failure::new(Kind::Command { code }, "")),
-        Some(_) | None => Ok(()),
+    let Some((code, failures)) = exit.try_recv().ok().flatten() else { return Ok(()) };
+    if args.others().next().is_some() {
+        failures.store_in(&args.data_dir());
     }
+    if code == 0 { Ok(()) } else { Err(Failure::new(Kind::Command { code }, "")) }
 }
 
 fn failure(error: Error) -> Failure {

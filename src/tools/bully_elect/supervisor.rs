@@ -16,16 +16,15 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::failures::{Failures, HEALTHY_RUN_TIME};
+use super::standby::Standby;
 use crate::pool::guard::command::{CommandSpec, End, GuardedCommand, adopt_orphans};
 use crate::pool::guard::protocol::{CommandExit, Moment};
 use crate::pool::guard::watchdog::ExecError;
 
 /// If the leader's command exits, it is restarted after a delay. The delay grows exponentially within this range.
 const RESTART_PAUSE: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(30);
-/// A leader steps down if its command fails to start this many times in a row, so that another node can take over. The node then waits for
-/// the maximum restart delay before it starts an election.
-const MAX_FAILED_STARTS: u32 = 3;
-/// A command that has run this long counts as healthy, which resets the restart backoff.
+/// A run of this length resets the restart backoff. If it ends with the exit code 0, it is no failure.
 const STABLE_RUN_TIME: Duration = Duration::from_secs(10);
 
 /// Runs the command while this node is the leader.
@@ -38,6 +37,8 @@ pub(super) struct Supervisor {
     /// Time that a stopping leader waits for another node to take over.
     handover_timeout: Duration,
     lease: watch::Receiver<Lease>,
+    failures: Failures,
+    standby: Standby,
     node: SupervisorContext,
 }
 
@@ -110,7 +111,13 @@ impl SupervisorContext {
 }
 
 impl Supervisor {
-    pub(super) fn new(config: &Config, spec: Option<CommandSpec>, node: SupervisorContext) -> Self {
+    pub(super) fn new(
+        config: &Config,
+        spec: Option<CommandSpec>,
+        failures: Failures,
+        standby: Standby,
+        node: SupervisorContext,
+    ) -> Self {
         spec.iter().for_each(CommandSpec::warn_of_survivors);
         let (lease, adopts_orphans) = (config.lease(), spec.is_some() && adopt_orphans());
         let (lease_sender, lease_receiver) = watch::channel(None);
@@ -134,11 +141,22 @@ impl Supervisor {
         });
         let start_delay = if config.quorum { Duration::ZERO } else { config.grace + config.margin() };
         let handover_timeout = config.timeout.min(DRAIN / 2);
-        Self { id: config.id, spec, adopts_orphans, start_delay, handover_timeout, lease: lease_receiver, node }
+        Self {
+            id: config.id,
+            spec,
+            adopts_orphans,
+            start_delay,
+            handover_timeout,
+            lease: lease_receiver,
+            failures,
+            standby,
+            node,
+        }
     }
 
-    /// Runs until the node stops, or until the command exits and will not be restarted. In the second case, returns the exit code.
-    pub(super) async fn run(mut self) -> Option<u8> {
+    /// Runs until the node stops, or until the command exits and will not be restarted. In the second case, returns the exit code and
+    /// the failures so far.
+    pub(super) async fn run(mut self) -> Option<(u8, Failures)> {
         let code = self.follow().await;
         // Resign before exiting, so that another node can take over immediately. Otherwise the peers would have to wait for a timeout.
         let id = self.id;
@@ -155,7 +173,7 @@ impl Supervisor {
         if left.is_err() {
             tracing::warn!("no other node took over in time: the other nodes elect a leader after the timeout");
         }
-        code
+        code.map(|code| (code, self.failures))
     }
 
     async fn follow(&mut self) -> Option<u8> {
@@ -167,9 +185,8 @@ impl Supervisor {
             let mut term = self.next_leadership().await?;
             let mut restarts =
                 Restarts { start_at: Instant::now() + self.start_delay, backoff: Backoff::new(RESTART_PAUSE) };
-            let mut failures = 0;
             loop {
-                match self.run_command(&spec, term, restarts.start_at).await {
+                let code = match self.run_command(&spec, term, restarts.start_at).await {
                     EndReason::Stopped => return None,
                     // The node is shutting down. The command has probably exited because it received the same stop signal.
                     EndReason::Command(End::Exited(_)) if self.node.stop.is_cancelled() => return None,
@@ -177,50 +194,76 @@ impl Supervisor {
                         self.notify_command_ended().await;
                         continue 'idle;
                     }
-                    EndReason::NewTerm(newer) => term = newer,
+                    EndReason::NewTerm(newer) => {
+                        term = newer;
+                        continue;
+                    }
                     EndReason::Command(End::ExecFailed(error)) => {
                         let error = ExecError(spec.command[0].clone(), io::Error::from_raw_os_error(error));
                         tracing::error!("{error}");
-                        failures += 1;
-                        if !spec.restarts {
-                            return Some(error.describe().0);
-                        }
-                        if failures == MAX_FAILED_STARTS {
-                            self.give_up_leadership(*RESTART_PAUSE.end()).await; // let a healthy node take over
-                            continue 'idle;
-                        }
-                        restarts.plan(Instant::now());
-                    }
-                    EndReason::Command(End::Exited(_)) if spec.restarts => {
-                        failures = 0;
-                        restarts.plan(Instant::now());
+                        error.describe().0
                     }
                     // The exit code is the one that a shell would report.
-                    EndReason::Command(End::Exited(CommandExit::Code(code))) => return Some(code as u8),
-                    EndReason::Command(End::Exited(CommandExit::Signal(signal))) => return Some((128 + signal) as u8),
+                    EndReason::Command(End::Exited(CommandExit::Code(code))) => code as u8,
+                    EndReason::Command(End::Exited(CommandExit::Signal(signal))) => (128 + signal) as u8,
                     EndReason::Command(End::LeaseExpired | End::GuardFailed) => {
-                        self.give_up_leadership(Duration::ZERO).await;
+                        self.give_up_leadership().await;
                         continue 'idle;
                     }
+                };
+                if is_failure(code, restarts.start_at.elapsed()) {
+                    self.failures.add();
+                } else {
+                    self.failures.clear();
                 }
+                if !spec.restarts {
+                    return Some(code);
+                }
+                if self.failures.keeps_failing() && self.node.handle.inspect(has_live_peer).await.ok()? {
+                    self.give_up_leadership().await;
+                    continue 'idle;
+                }
+                restarts.plan(Instant::now());
             }
         }
     }
 
     /// Waits until this node becomes the leader, and returns the term. Returns `None` if the node stops.
     async fn next_leadership(&mut self) -> Option<Term> {
+        let machine = self.node.handle.clone();
+        self.rest_if_failing().await;
         loop {
-            match self.node.next_event().await? {
-                Event::Leader { leader, term, .. } if leader == self.id => return Some(term),
+            let event = tokio::select! {
+                biased;
+                event = self.node.next_event() => event?,
+                () = self.standby.until_peer_runs_command(&machine), if self.failures.keeps_failing() => {
+                    self.rest_if_failing().await;
+                    continue;
+                }
+            };
+            match event {
+                Event::Leader { leader, term, .. } => {
+                    self.standby.on_leader(leader);
+                    if leader == self.id {
+                        return Some(term);
+                    }
+                    self.rest_if_failing().await;
+                }
                 Event::StepDown { .. } => self.notify_command_ended().await,
-                Event::Leader { .. } | Event::Election { .. } | Event::PeerDown { .. } | Event::PeerUp { .. } => {}
+                Event::Election { .. } | Event::PeerDown { .. } | Event::PeerUp { .. } => {}
             }
         }
     }
 
-    /// Steps down as the leader, and starts no election for the duration `rest`. Called if the guard fails or the command cannot start.
-    async fn give_up_leadership(&self, rest: Duration) {
-        let _ = self.node.handle.request(Command::Lose { rest }).await; // fails only if the driver has stopped
+    async fn rest_if_failing(&self) {
+        if self.failures.keeps_failing() {
+            let _: Result<(), Stopped> = self.node.handle.request(Command::Lose { rest: self.standby.rest() }).await;
+        }
+    }
+
+    /// Steps down as the leader, after the command has ended.
+    async fn give_up_leadership(&self) {
+        let _: Result<(), Stopped> = self.node.handle.request(Command::Lose { rest: Duration::ZERO }).await;
         self.notify_command_ended().await;
     }
 
@@ -247,10 +290,12 @@ impl Supervisor {
             Ok(running) => running,
             Err(error) => {
                 tracing::error!("cannot start the guard of the command: {error}");
+                self.failures.add();
                 return EndReason::Command(End::GuardFailed);
             }
         };
         let mut has_started = false;
+        let mut is_healthy = false;
         let why = loop {
             tokio::select! {
                 biased;
@@ -259,6 +304,10 @@ impl Supervisor {
                     Ok(until) => running.renew_lease(until),
                     Err(why) => break why,
                 },
+                () = tokio::time::sleep_until(start_at + HEALTHY_RUN_TIME), if !is_healthy => {
+                    is_healthy = true;
+                    self.failures.clear();
+                }
                 event = running.next() => match event {
                     Ok(pid) => {
                         has_started = true;
@@ -310,7 +359,15 @@ async fn renewed(lease: &mut watch::Receiver<Lease>, term: Term) -> Result<Momen
 
 /// Returns true if another node is the leader, or if no peer is alive to take over.
 fn is_handover_done(machine: &Bully, id: Id) -> bool {
-    machine.leader().is_some_and(|leader| leader != id) || !machine.peers().any(|(_, is_alive)| is_alive)
+    machine.leader().is_some_and(|leader| leader != id) || !has_live_peer(machine)
+}
+
+fn has_live_peer(machine: &Bully) -> bool {
+    machine.peers().any(|(_, is_alive)| is_alive)
+}
+
+fn is_failure(code: u8, run_time: Duration) -> bool {
+    run_time < if code == 0 { STABLE_RUN_TIME } else { HEALTHY_RUN_TIME }
 }
 
 #[cfg(test)]

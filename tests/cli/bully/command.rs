@@ -211,6 +211,8 @@ fn never_two_at_once(flags: &[&str], faults: &[Fault], check: fn(&[(u64, u64)]))
                 signal(u32::try_from(pid).unwrap(), "KILL");
                 assert_eq!(electors.node_mut(best).process.wait_for_exit().code(), Some(128 + 9), "{name}");
                 electors.kill(best);
+                // After a second failure, the node would not take over.
+                let _ = fs::remove_file(electors.dir().join(format!("{best}.bully/failed-runs")));
             }
         }
         wait_for_next_command(&electors, before, &name);

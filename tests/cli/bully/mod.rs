@@ -2,5 +2,6 @@
 
 mod command;
 mod elections;
+mod failing_command;
 mod portable;
 mod single_node;

@@ -41,6 +41,7 @@ pub struct Config {
     pub faults: (Duration, f64),
     /// The state of the leader's command, for the status.
     pub command: watch::Receiver<Option<CommandState>>,
+    pub command_warning: watch::Receiver<Option<String>>,
 }
 
 /// Returns the node, its machine, and the origin of the machine's time. `on_stop` runs at the start of the shutdown.
@@ -54,7 +55,7 @@ pub fn start(
     if config.has_fixed_timeout {
         machine.fix_timeouts();
     }
-    let Config { machine: settings, peers, faults: (delay, loss), command, .. } = config;
+    let Config { machine: settings, peers, faults: (delay, loss), command, command_warning, .. } = config;
     let (mut known, mut writer) = (None, None);
     if let Some((dir, log, peers)) = stored {
         writer = Some(start_writer(log, Some(&peers), RECORDS, dir)?);
@@ -90,7 +91,7 @@ pub fn start(
         epoch,
     };
     feed.end_at(site.stop.clone());
-    let api = Api::with_feed(handle.clone(), info, feed);
+    let api = Api::with_warning(handle.clone(), info, feed, command_warning);
     let place = ServerAddress::Listening(site.addr);
     tasks.spawn(Arc::clone(&roster).follow(place.clone()));
     tasks.spawn(Arc::clone(&roster).fetch_pings(handle.clone(), (epoch, settings.heartbeat), place.clone()));

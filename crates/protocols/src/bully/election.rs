@@ -29,7 +29,7 @@ impl Bully {
         } else {
             self.config.heartbeat..=self.config.heartbeat
         };
-        self.no_election_until = now + *initial_wait.start();
+        self.no_election_until = self.no_election_until.max(now + *initial_wait.start());
         self.broadcast(Body::Alive, out);
         out.set_timer(Timer::Heartbeat, self.config.heartbeat..=self.config.heartbeat);
         out.set_timer(Timer::Silence, initial_wait);

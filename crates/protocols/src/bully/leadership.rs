@@ -215,6 +215,21 @@ impl Bully {
         }
     }
 
+    /// Leaves the elections of the time `rest` to the other nodes.
+    pub(super) fn on_command_lost(&mut self, now: Time, rest: Duration, out: &mut Effects<Self>) {
+        if rest.is_zero() || matches!(self.role, Role::Leader { .. }) {
+            return self.resign(now, Reason::CommandLost, rest, out);
+        }
+        let ends_earlier = now + rest < self.no_election_until;
+        self.no_election_until = now + rest;
+        if let Role::Follower { leader: None, reason } = &mut self.role {
+            *reason = Reason::CommandLost; // with `Reason::Start`, this node would grant no pre-vote to a lower one
+            if ends_earlier {
+                self.schedule_election(now, Reason::CommandLost, out);
+            }
+        }
+    }
+
     /// Gives up the leadership. Normally, the node neither votes nor notifies its peers until its child process has exited. In classic
     /// mode, the node skips this wait if another leader has already replaced it.
     pub(super) fn step_down(&mut self, now: Time, reason: Reason, out: &mut Effects<Self>) {

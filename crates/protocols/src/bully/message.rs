@@ -72,7 +72,7 @@ pub enum Reason {
     LostQuorum,
     /// A peer has a higher term than the leader.
     HigherTerm,
-    /// The leader's child process failed to start, or a watchdog process stopped it.
+    /// The leader's child process keeps failing, or a watchdog process stopped it.
     CommandLost,
 }
 
@@ -121,9 +121,10 @@ pub enum Command {
     /// Makes the leader step down. The former leader then waits at least one timeout before it starts an election. A node that is not the
     /// leader ignores this command.
     Resign,
-    /// Reports that the leader's child process was stopped or failed to start. The leader steps down.
+    /// Reports that the leader's child process was stopped or keeps failing. The leader steps down. Another node only rests.
     Lose {
-        /// Time during which the node starts no election. The node always waits at least one timeout.
+        /// Time during which the node starts no election, but still votes. It replaces an earlier rest, unless it is zero. A leader
+        /// always waits at least one timeout.
         rest: Duration,
     },
     /// Reports that all child processes of the former leader have exited, so the next election need not wait for the grace period.

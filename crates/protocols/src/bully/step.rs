@@ -25,7 +25,7 @@ impl Protocol for Bully {
             Input::Elapsed(Timer::Heartbeat) => self.on_heartbeat_timer(now, out),
             Input::Elapsed(Timer::Silence) => self.on_election_timeout(now, out),
             Input::Requested(Command::Resign) => self.resign(now, Reason::Resigned, Duration::ZERO, out),
-            Input::Requested(Command::Lose { rest }) => self.resign(now, Reason::CommandLost, rest, out),
+            Input::Requested(Command::Lose { rest }) => self.on_command_lost(now, rest, out),
             Input::Requested(Command::Ended) => self.on_ended(now, out),
             Input::Synced { .. } => {}
         }

@@ -6,11 +6,12 @@ use hyper::body::Incoming;
 use hyper::{Method, Request, StatusCode};
 use serde_json::json as object;
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::protocol::BullyProtocol;
-use super::status::NodeInfo;
+use super::status::{Elector, NodeInfo};
 use crate::http::feed::Feed;
 use crate::http::machine::inspect_with_timeout;
 use crate::http::memory::Memory;
@@ -29,7 +30,7 @@ pub struct Api(Arc<BullyApi>);
 
 struct BullyApi {
     handle: Handle<Bully>,
-    info: NodeInfo,
+    info: Elector,
     feed: Feed,
     memory: Memory,
     streams: Arc<Streams>,
@@ -43,6 +44,16 @@ impl Api {
 
     /// Creates an API whose route `/events` serves `feed`. A [`Publisher`](super::Publisher) fills the feed.
     pub fn with_feed(node: Handle<Bully>, info: NodeInfo, feed: Feed) -> Self {
+        Self::with_warning(node, info, feed, watch::channel(None).1)
+    }
+
+    pub(crate) fn with_warning(
+        node: Handle<Bully>,
+        info: NodeInfo,
+        feed: Feed,
+        command_warning: watch::Receiver<Option<String>>,
+    ) -> Self {
+        let info = Elector { info, command_warning };
         Self(Arc::new(BullyApi { handle: node, info, feed, memory: Memory::default(), streams: Arc::default() }))
     }
 

@@ -1,5 +1,6 @@
 //! Builds the responses to `/status`, `/health`, `/readyz` and `/metrics`.
 
+use std::ops::Deref;
 use std::sync::Arc;
 
 use prometheus_client::registry::Registry;
@@ -34,6 +35,21 @@ pub struct NodeInfo {
     pub disk: Option<DiskMetrics>,
     /// The instant that the state machine treats as time zero.
     pub epoch: Instant,
+}
+
+/// Adds the warning about a failing command to the released [`NodeInfo`].
+#[derive(Clone)]
+pub(super) struct Elector {
+    pub(super) info: NodeInfo,
+    pub(super) command_warning: watch::Receiver<Option<String>>,
+}
+
+impl Deref for Elector {
+    type Target = NodeInfo;
+
+    fn deref(&self) -> &NodeInfo {
+        &self.info
+    }
 }
 
 /// The command that a node runs while it is the leader.
@@ -93,7 +109,7 @@ struct Promised {
     to: u64,
 }
 
-impl Monitored<Bully> for NodeInfo {
+impl Monitored<Bully> for Elector {
     type Status = Status;
 
     fn status_of(&self, machine: &Bully, _: Option<&str>) -> Status {
@@ -155,7 +171,7 @@ impl Monitored<Bully> for NodeInfo {
     }
 }
 
-impl NodeInfo {
+impl Elector {
     /// Returns true if this node is the leader and its lease, if any, is valid. A lease can expire while the process is paused.
     pub(super) fn is_leader(&self, machine: &Bully) -> bool {
         let now = Time::after_epoch(self.epoch.elapsed());
@@ -167,6 +183,7 @@ impl NodeInfo {
             .reports()
             .into_values()
             .filter_map(|report| report.trouble)
+            .chain(self.command_warning.borrow().clone())
             .chain(timeout_warning(machine))
             .collect()
     }
@@ -181,7 +198,7 @@ pub(crate) fn timeout_warning(machine: &Bully) -> Option<String> {
     ))
 }
 
-fn collect_metrics(info: &NodeInfo, machine: &Bully) -> NodeMetrics {
+fn collect_metrics(info: &Elector, machine: &Bully) -> NodeMetrics {
     let reports = info.roster.reports();
     let links_up = reports.values().filter(|report| report.is_connected).count();
     let is_leader = machine.role() == RoleName::Leader;

@@ -369,6 +369,25 @@ fn leader_steps_down_temporarily_if_its_child_process_fails() {
 }
 
 #[test]
+fn resting_node_supports_lower_nodes_until_its_rest_ends() {
+    let rest = |seconds| Input::Requested(Command::Lose { rest: Duration::from_secs(seconds) });
+    for quorum in [false, true] {
+        let mut node = Bully::recover(Config { quorum, ..Config::new(Id(3), [Id(1), Id(2)]) }, []).unwrap();
+        step(&mut node, 0, rest(30));
+        step(&mut node, 0, Input::Started);
+        fire_timeout(&mut node, 500);
+        assert!(sent(&receive(&mut node, 600, 2, 0, Body::Election)).contains(&(2, Body::Willing)));
+        let heartbeat = Body::Coordinator { sent: at(700), reason: Reason::Start };
+        assert!(!sent(&receive(&mut node, 700, 2, 1, heartbeat)).contains(&(2, Body::Election)));
+        assert_eq!(node.leader(), Some(Id(2)));
+        step(&mut node, 800, rest(1));
+        assert!(events(&receive(&mut node, 1700, 2, 1, heartbeat)).is_empty());
+        let effects = receive(&mut node, 1900, 2, 1, heartbeat);
+        assert!(if quorum { sent(&effects).contains(&(2, Body::Election)) } else { node.role() == RoleName::Leader });
+    }
+}
+
+#[test]
 fn follower_starts_election_at_once_when_leader_resigns() {
     let mut node = node(2, 3, quorum);
     receive(&mut node, 600, 3, 1, coordinator(590));

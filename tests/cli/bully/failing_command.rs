@@ -1,0 +1,112 @@
+//! Tests that a command that keeps failing moves to a node where it works.
+
+use std::fs;
+use std::time::{Duration, Instant};
+
+use crate::common::electors::Electors;
+use crate::common::eventually;
+
+const TIMES: [&str; 6] = ["--heartbeat", "100ms", "--timeout", "1500ms", "--grace", "100ms"];
+/// Longer than any rest of a node among three.
+const LONGER_THAN_REST: Duration = Duration::from_secs(11);
+const SERVICE: [&str; 3] = ["sh", "-c", "echo $NETBELT_ID >>starts; [ -e works$NETBELT_ID ] && exec sleep 1000"];
+
+fn electors(flags: &[&str]) -> Electors {
+    Electors::of(3, &[&TIMES, flags].concat()).with_command(&SERVICE)
+}
+
+fn repair(electors: &Electors, id: u64) {
+    fs::write(electors.dir().join(format!("works{id}")), "").unwrap();
+}
+
+fn starts(electors: &Electors, id: u64) -> usize {
+    let log = fs::read_to_string(electors.dir().join("starts")).unwrap_or_default();
+    log.lines().filter(|line| line.parse() == Ok(id)).count()
+}
+
+fn warns(electors: &Electors, id: u64) -> bool {
+    electors.status(id).is_ok_and(|status| status["warnings"].to_string().contains("the command has failed"))
+}
+
+fn runs(electors: &Electors, id: u64) -> bool {
+    electors.status(id).is_ok_and(|status| status["command"].is_object())
+}
+
+/// Waits for `condition`, and restarts each node that exits, as systemd does.
+#[track_caller]
+fn supervise(electors: &mut Electors, what: &str, condition: impl Fn(&Electors) -> bool) {
+    eventually(what, || {
+        for id in electors.ids() {
+            if !electors.is_running(id) || electors.node_mut(id).process.has_exited() {
+                electors.start(id);
+            }
+        }
+        if condition(electors) {
+            Ok(())
+        } else {
+            Err(format!("starts: {:?}", [1, 2, 3].map(|id| starts(electors, id))))
+        }
+    });
+}
+
+fn check_move(flags: &[&str], attempts: usize) {
+    let mut electors = electors(flags);
+    repair(&electors, 1);
+    for id in [3, 2] {
+        supervise(&mut electors, "a warning", |all| warns(all, id));
+    }
+    supervise(&mut electors, "the command on 1", |all| runs(all, 1));
+    let moved = Instant::now();
+    supervise(&mut electors, "the end of all rests", |_| moved.elapsed() > LONGER_THAN_REST);
+    assert_eq!([2, 3].map(|id| starts(&electors, id)), [attempts; 2]);
+    assert!(!warns(&electors, 1));
+    repair(&electors, 3);
+    assert_eq!(electors.stop(3), Some(0));
+    supervise(&mut electors, "the return of the repaired node", |all| runs(all, 3) && !warns(all, 3));
+}
+
+#[test]
+#[ignore = "slow"]
+fn restarted_command_moves_to_healthy_node_and_stays() {
+    check_move(&["--restart"], 3);
+    check_move(&["--restart", "--quorum"], 3);
+}
+
+#[test]
+#[ignore = "slow"]
+fn restarted_nodes_leave_command_to_healthy_node() {
+    check_move(&[], 2);
+    check_move(&["--quorum"], 2);
+}
+
+#[test]
+#[ignore = "slow"]
+fn nodes_take_turns_if_command_fails_everywhere() {
+    for flags in [&["--restart", "--quorum"][..], &[]] {
+        let mut electors = electors(flags);
+        for id in [3, 2, 1] {
+            supervise(&mut electors, "a warning", |all| warns(all, id));
+        }
+        for id in [3, 2, 1] {
+            let before = starts(&electors, id);
+            supervise(&mut electors, "a further attempt", |all| starts(all, id) > before);
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn leader_without_command_does_not_end_attempts() {
+    let mut electors = electors(&["--restart", "--quorum"]).with_command(&[]);
+    electors.start(1);
+    let mut electors = electors.with_command(&SERVICE);
+    for id in [3, 2] {
+        supervise(&mut electors, "a further attempt", |all| starts(all, id) > 3);
+    }
+}
+
+#[test]
+fn single_node_warns_and_keeps_restarting() {
+    let mut electors = Electors::of(1, &["--restart"]).with_command(&SERVICE);
+    supervise(&mut electors, "a fourth attempt", |all| starts(all, 1) > 3 && warns(all, 1));
+}
