@@ -17,6 +17,8 @@ use crate::protocol::{Effects, Time};
 
 /// On a far link, a leader with a lease sends this many heartbeats in each interval. TCP detects a loss by the packets that follow it.
 const FAR_HEARTBEATS: u32 = 6;
+/// The advised lease has this many round trips to spare, because TCP can also lose a retransmission.
+const ADVISED_ROUND_TRIPS: u32 = 8;
 /// How long a node reports that a lease was too short.
 const ADVICE_LIFETIME: Duration = Duration::from_mins(10);
 
@@ -51,10 +53,11 @@ impl Bully {
     #[doc(hidden)]
     pub fn timeout_advice(&self) -> Option<(Duration, Id)> {
         let advice = |(id, peer): (&Id, &Peer)| {
-            // A lease should outlast the replacement of a lost heartbeat.
-            let round_trip = peer.last_late_response.and(self.patience.round_trip(*id));
-            let for_lease = round_trip.map(|took| self.config.heartbeat + self.config.grace + 3 * took);
-            Some((self.patience.advice(*id).max(for_lease.filter(|enough| *enough > self.config.timeout))?, *id))
+            let round_trip =
+                peer.last_late_response.and(self.patience.round_trip(*id)).filter(|took| self.is_far(*took));
+            let for_lease =
+                round_trip.map(|took| self.config.heartbeat + self.config.grace + ADVISED_ROUND_TRIPS * took);
+            Some((self.patience.advice(*id).max(for_lease)?, *id))
         };
         self.peers.iter().filter_map(advice).max()
     }
@@ -85,11 +88,14 @@ impl Bully {
         *usual.start() + growth..=*usual.end() + growth
     }
 
-    /// Returns true if this node has a lease that might not outlast a lost heartbeat. TCP needs up to two round trips to replace it.
+    /// Returns true if a lease might not outlast a lost heartbeat. TCP needs up to two round trips to replace it.
+    fn is_far(&self, round_trip: Duration) -> bool {
+        self.config.heartbeat + 3 * round_trip > self.config.lease()
+    }
+
     fn has_tight_lease(&self) -> bool {
         let has_lease = self.config.quorum && matches!(self.role, Role::Leader { .. });
-        has_lease
-            && self.longest_round_trip().is_some_and(|took| self.config.heartbeat + 3 * took > self.config.lease())
+        has_lease && self.longest_round_trip().is_some_and(|took| self.is_far(took))
     }
 
     pub(super) fn heartbeat_interval(&self) -> Duration {

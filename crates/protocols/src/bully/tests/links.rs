@@ -82,7 +82,7 @@ fn far_leader_renews_its_lease_on_both_lanes() {
 
 #[test]
 fn advice_follows_lease_that_a_far_link_has_cost() {
-    for (round_trip, advice) in [(100, None), (400, Some((ms(2200), Id(2))))] {
+    for (round_trip, advice) in [(100, None), (400, Some((ms(4200), Id(2))))] {
         let (mut node, sent) = leader(ms(round_trip));
         node.advance_time(ms(1000));
         node.fire(Timer::Silence);
@@ -100,7 +100,7 @@ fn advice_follows_vote_that_is_later_than_a_lease() {
     let mut node = node(true, ms(1100));
     node.advance_time(ms(1100));
     receive(&mut node, 1, Body::Promise { sent: Time::ZERO });
-    assert_eq!(node.machine.timeout_advice(), Some((ms(4300), Id(2))));
+    assert_eq!(node.machine.timeout_advice(), Some((ms(9800), Id(2))));
 }
 
 #[test]
