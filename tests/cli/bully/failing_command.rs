@@ -97,7 +97,7 @@ fn nodes_take_turns_if_command_fails_everywhere() {
 #[test]
 #[ignore = "slow"]
 fn leader_without_command_does_not_end_attempts() {
-    let mut electors = electors(&["--restart", "--quorum"]).with_command(&[]);
+    let mut electors = electors(&["--quorum"]).with_command(&[]);
     electors.start(1);
     let mut electors = electors.with_command(&SERVICE);
     for id in [3, 2] {
