@@ -7,8 +7,7 @@ use crate::common::electors::Electors;
 use crate::common::eventually;
 
 const TIMES: [&str; 6] = ["--heartbeat", "100ms", "--timeout", "1500ms", "--grace", "100ms"];
-/// Longer than any rest of a node among three.
-const LONGER_THAN_REST: Duration = Duration::from_secs(11);
+const LONGEST_REST: Duration = Duration::from_secs(9);
 const SERVICE: [&str; 3] = ["sh", "-c", "echo $NETBELT_ID >>starts; [ -e works$NETBELT_ID ] && exec sleep 1000"];
 
 fn electors(flags: &[&str]) -> Electors {
@@ -34,7 +33,7 @@ fn runs(electors: &Electors, id: u64) -> bool {
 
 /// Waits for `condition`, and restarts each node that exits, as systemd does.
 #[track_caller]
-fn supervise(electors: &mut Electors, what: &str, condition: impl Fn(&Electors) -> bool) {
+fn supervise(electors: &mut Electors, what: &str, mut condition: impl FnMut(&Electors) -> bool) {
     eventually(what, || {
         for id in electors.ids() {
             if !electors.is_running(id) || electors.node_mut(id).process.has_exited() {
@@ -55,10 +54,16 @@ fn check_move(flags: &[&str], attempts: usize) {
     for id in [3, 2] {
         supervise(&mut electors, "a warning", |all| warns(all, id));
     }
-    supervise(&mut electors, "the command on 1", |all| runs(all, 1));
-    let moved = Instant::now();
-    supervise(&mut electors, "the end of all rests", |_| moved.elapsed() > LONGER_THAN_REST);
-    assert_eq!([2, 3].map(|id| starts(&electors, id)), [attempts; 2]);
+    assert!(starts(&electors, 3) >= attempts);
+    // The total is not fixed, because a run that a new term interrupts is no failure.
+    let (mut broken_starts, mut since) = (0, Instant::now());
+    supervise(&mut electors, "the command to stay on 1", |all| {
+        let count = starts(all, 2) + starts(all, 3);
+        if count > broken_starts {
+            (broken_starts, since) = (count, Instant::now());
+        }
+        since.elapsed() > 2 * LONGEST_REST && runs(all, 1)
+    });
     assert!(!warns(&electors, 1));
     repair(&electors, 3);
     assert_eq!(electors.stop(3), Some(0));
