@@ -2,11 +2,14 @@
 
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use serde_json::Value;
 
 use crate::common::net::Net;
-use crate::common::{Server, bully_elect, dht_node, dht_put, eventually, raft_ctl, raft_node, replica_node, run};
+use crate::common::{
+    Server, bully_elect, dht_node, dht_put, eventually, raft_ctl, raft_node, replica_node, run, within,
+};
 
 const NAMES: [&str; 4] = ["node1", "node2", "node3", "node4"];
 
@@ -178,4 +181,26 @@ fn dht_works_over_ipv6_without_default_route() {
     net.write_etc(2, "hosts", "fd00:99::1 first\n");
     put.env("XDG_DATA_HOME", home.path()).args(["--bootstrap", "first:6881", "greeting", "hello"]);
     run(net.on(2, &put)).expect(0);
+}
+
+#[test]
+#[ignore = "slow"]
+fn dht_finds_its_first_node_at_a_new_address() {
+    let Some(net) = Net::of(3, &["first"]) else { return };
+    let start = |number, flags: &[&str]| {
+        Server::start(net.on(number, dht_node().args(["--json", "--listen", "0.0.0.0:6881"]).args(flags)))
+    };
+    let (mut first, second) = (start(1, &[]), start(2, &["--bootstrap", "first:6881"]));
+    second.process.out.event("bootstrapped");
+    // With a neighbour, the second node is never alone.
+    let flags = ["--json", "--listen", "0.0.0.0:6882", "--bootstrap", &format!("{}:6881", Net::addr(2))];
+    let neighbour = Server::start(net.on(2, dht_node().args(flags)));
+    neighbour.process.out.event("bootstrapped");
+    assert!(first.stop().success());
+    let moved = start(3, &[]);
+    net.write_etc(2, "hosts", &format!("{} first\n", Net::addr(3)));
+    within(Duration::from_mins(2), "a query at the new address", || {
+        let events = moved.process.out.text();
+        if events.contains("bootstrapped") { Ok(()) } else { Err(events) }
+    });
 }

@@ -3,6 +3,7 @@
 use std::net::{Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use tokio::task::JoinSet;
 
 use super::handle::{BootstrapState, NodeHandle, RETRY};
@@ -11,6 +12,8 @@ use netbelt_base::address::resolve;
 use netbelt_base::backoff::Backoff;
 use netbelt_base::helpers::counted;
 use netbelt_protocols::kademlia::{Command, Endpoint, Family};
+
+const RESOLVE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Returns the address families for a node that listens on `addr`.
 pub(super) fn families(addr: SocketAddr) -> Vec<Family> {
@@ -24,6 +27,22 @@ pub(super) fn families(addr: SocketAddr) -> Vec<Family> {
 /// Returns true if the host has a route to global IPv6 addresses (RFC 4291, 2.4). No packet is sent.
 pub(super) fn has_ipv6_route() -> bool {
     local_toward((Ipv6Addr::new(0x2000, 0, 0, 0, 0, 0, 0, 1), 9).into()).is_ok()
+}
+
+/// Bootstraps a node of a private network again when one of `names` gets a new address, as a restarted container does.
+pub(super) async fn follow_names(node: NodeHandle, names: Vec<String>, is_own: impl Fn(SocketAddr) -> bool) {
+    loop {
+        tokio::time::sleep(RESOLVE_INTERVAL).await;
+        let addrs = join_all(names.iter().map(|name| resolve(name))).await.into_iter().flatten().flatten();
+        let endpoints: Vec<_> =
+            addrs.filter(|addr| !is_own(*addr) && local_toward(*addr).is_ok()).map(Endpoint::from).collect();
+        let changed = node.handle.inspect(|node| node.needs_bootstrap(&endpoints).then_some(endpoints));
+        if let Ok(Some(endpoints)) = changed.await
+            && node.handle.request(Command::Bootstrap(endpoints)).await.is_err()
+        {
+            return;
+        }
+    }
 }
 
 /// Bootstraps the node whenever it has no contacts, or has lost all contacts of an address family. Each attempt resolves `names` again, and

@@ -17,6 +17,7 @@ mod node;
 mod pace;
 mod peers;
 mod pending;
+mod probes;
 mod queries;
 mod requests;
 mod round_trips;

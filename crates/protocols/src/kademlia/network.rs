@@ -7,6 +7,7 @@ use super::handover::Handovers;
 use super::id::{Distance, Id};
 use super::items::Items;
 use super::peers::Peers;
+use super::probes::Probes;
 use super::table::Table;
 use super::token::Tokens;
 use super::votes::Votes;
@@ -27,6 +28,7 @@ pub(super) struct Network {
     pub(super) items: Items,
     pub(super) handovers: Handovers,
     pub(super) peers: Peers,
+    pub(super) probes: Probes,
     pub(super) votes: Votes,
     /// True if the application has been notified that the routing table has nodes.
     pub(super) has_joined: bool,
@@ -41,6 +43,7 @@ impl Network {
             items: Items::new(limits),
             handovers: Handovers::default(),
             peers: Peers::new(id, limits),
+            probes: Probes::new(now, id.0[Id::LEN - 1].into()),
             votes: Votes::default(),
             has_joined: false,
         }

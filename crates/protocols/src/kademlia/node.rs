@@ -29,7 +29,7 @@ pub struct Kademlia {
     pub(super) rng: ChaCha8Rng,
     /// The state for IPv4 and for IPv6. The values are boxed because a `BTreeMap` allocates space for eleven values at once.
     pub(super) networks: BTreeMap<Family, Box<Network>>,
-    /// Addresses through which the node joins the network while it knows few other nodes.
+    /// Addresses through which the node joins the network.
     pub(super) bootstrap_addrs: Vec<Endpoint>,
     pub(super) queries: BTreeMap<Transaction, PendingQuery>,
     pub(super) searches: BTreeMap<SearchId, Box<SearchState>>,

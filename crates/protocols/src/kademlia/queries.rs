@@ -177,8 +177,15 @@ impl Kademlia {
     fn on_query_timeout(&mut self, now: Time, pending: &PendingQuery, out: &mut Effects<Self>) {
         self.unresponsive.on_timeout(now, pending.to);
         self.newcomers.on_end(pending.to);
-        self.suspect(now, pending, out);
         let (to, id) = (pending.to, pending.id);
+        let is_watched = self.is_watched(to, id);
+        self.suspect(now, pending, out);
+        if let Some(network) = self.networks.get_mut(&to.family())
+            && is_watched
+            && network.table.id_at(to).is_none()
+        {
+            network.probes.add_lost(to);
+        }
         match pending.purpose {
             Purpose::Ping | Purpose::Refresh(_) => {}
             Purpose::Search { search, next, .. } => {

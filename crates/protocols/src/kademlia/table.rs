@@ -255,6 +255,20 @@ impl Table {
         self.foreign.contains(&contact) && !mutant!("dht_no_pace")
     }
 
+    /// Returns true if `at` cannot belong to the public DHT: it is a local address, or at least half of the nodes run netbelt.
+    pub(super) fn is_private(&self, at: Endpoint) -> bool {
+        at.is_local() || 2 * self.foreign.iter().filter(|node| self.contains(**node)).count() <= self.len()
+    }
+
+    pub(super) fn id_at(&self, at: Endpoint) -> Option<Id> {
+        self.contacts().find(|contact| contact.at == at).map(|contact| contact.id)
+    }
+
+    /// Returns the addresses of the nodes whose last query timed out.
+    pub(super) fn suspects(&self) -> impl Iterator<Item = Endpoint> {
+        self.nodes.iter().filter(|node| node.timeouts > 0).map(|node| node.contact.at)
+    }
+
     /// Returns the node to ask for the nodes near `target`. In a small network, a close netbelt node is preferred: the refreshes of all
     /// nodes would otherwise meet at the same few nodes, and libtorrent bans a busy address.
     pub(super) fn node_for_refresh(&self, target: Id) -> Option<Contact> {
@@ -385,9 +399,14 @@ impl Table {
         }
     }
 
+    pub(super) fn schedule_full_refresh(&mut self) {
+        self.buckets.iter_mut().for_each(|bucket| bucket.last_refresh = None);
+    }
+
     /// Rebuilds the table for a new id of this node. Entries that do not fit into their new bucket are dropped.
     pub(super) fn set_id(&mut self, own: Id) {
         let before = std::mem::replace(self, Self::new(own));
+        self.foreign = before.foreign;
         for node in before.nodes {
             let index = self.bucket_index(node.contact.id);
             if self.bucket(index).len() < self.capacity(index) {

@@ -7,8 +7,10 @@ use super::api::{Event, Search};
 use super::endpoint::{Endpoint, Family};
 use super::id::Id;
 use super::message::{Contact, Message, Reply};
+use super::network::Network;
 use super::node::{Kademlia, Timer, random_id};
 use super::pending::{Purpose, SearchId, free_if_empty};
+use super::probes::PROBE_INTERVAL;
 use super::table::K;
 use crate::mutant;
 use crate::protocol::{Effects, Time};
@@ -17,7 +19,7 @@ use crate::protocol::{Effects, Time};
 const JOIN_TIMEOUT: Duration = Duration::from_secs(20);
 /// Interval between maintenance rounds while the routing table needs work.
 const BUSY_INTERVAL: RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_millis(1000);
-/// Interval between maintenance rounds while the routing table needs no work. Stale nodes and expired items can wait this long.
+/// Interval between maintenance rounds while the routing table needs no work, and no address needs probes.
 const IDLE_INTERVAL: RangeInclusive<Duration> = Duration::from_secs(30)..=Duration::from_secs(60);
 /// Maximum number of buckets refreshed in one maintenance round.
 const REFRESHES_PER_ROUND: usize = 4;
@@ -104,6 +106,9 @@ impl Kademlia {
         let family = responder.at.family();
         let Some(network) = self.networks.get_mut(&family) else { return };
         let was_alone = network.table.len() == 0;
+        let has_lost_state = self.bootstrap_addrs.contains(&responder.at)
+            && network.table.id_at(responder.at).is_some_and(|id| id != responder.id);
+        let has_returned = network.probes.remove_lost(responder.at) || has_lost_state;
         network.table.on_response(now, responder, round_trip);
         network.table.set_program(responder, response.is_from_netbelt());
         let elected = response.you_are.and_then(|seen| network.votes.vote(responder.at, seen));
@@ -118,6 +123,67 @@ impl Kademlia {
         } else if was_alone && !self.config.read_only {
             self.join(now, family, out);
         }
+        if has_returned && self.may_probe(responder.at) {
+            self.reunite(now, responder, out);
+        }
+    }
+
+    fn may_probe(&self, at: Endpoint) -> bool {
+        !self.config.read_only && self.networks.get(&at.family()).is_some_and(|network| network.table.is_private(at))
+    }
+
+    /// Returns true if the node at `at` is to be probed once it is lost.
+    pub(super) fn is_watched(&self, at: Endpoint, id: Option<Id>) -> bool {
+        let Some(Network { table, .. }) = self.networks.get(&at.family()).map(Box::as_ref) else { return false };
+        let is_in_table = id.is_some_and(|id| table.contains(Contact { id, at }));
+        // An empty table does not show whether a bootstrap address is a public router.
+        (is_in_table || table.len() > 0 && self.bootstrap_addrs.contains(&at)) && self.may_probe(at)
+    }
+
+    /// Returns true if the node would probe one of `addrs`, but lacks it among its bootstrap addresses.
+    #[doc(hidden)]
+    pub fn needs_bootstrap(&self, addrs: &[Endpoint]) -> bool {
+        addrs.iter().take(MAX_BOOTSTRAP_ADDRS).any(|&at| {
+            let has_nodes = self.contacts().any(|contact| contact.at.family() == at.family());
+            has_nodes && at.is_reachable() && self.may_probe(at) && !self.bootstrap_addrs.contains(&at)
+        })
+    }
+
+    /// Searches for the nodes that were out of reach together with `returned`.
+    fn reunite(&mut self, now: Time, returned: Contact, out: &mut Effects<Self>) {
+        let Some(network) = self.networks.get_mut(&returned.at.family()) else { return };
+        // A query for exactly the own id would signal a restart.
+        let mut nearby = network.id;
+        nearby.0[Id::LEN - 1] ^= 1;
+        if let Some(lost) = network.probes.on_return() {
+            network.table.schedule_full_refresh();
+            Self::schedule_upkeep_soon(out);
+            self.probe(now, lost, out);
+            self.start_query(now, returned.at, Some(returned.id), Purpose::Refresh(nearby), out);
+        }
+    }
+
+    fn probe(&mut self, now: Time, addrs: impl IntoIterator<Item = Endpoint>, out: &mut Effects<Self>) {
+        for at in addrs {
+            if self.may_probe(at) {
+                self.start_query(now, at, self.networks[&at.family()].table.id_at(at), Purpose::Ping, out);
+            }
+        }
+    }
+
+    /// Sends the probes that are due. Returns true if any address needs further probes.
+    fn run_probes(&mut self, now: Time, family: Family, out: &mut Effects<Self>) -> bool {
+        let is_wanted = |at: &Endpoint| at.family() == family && self.is_watched(*at, None);
+        let bootstrap_addrs: Vec<_> = self.bootstrap_addrs.iter().copied().filter(is_wanted).collect();
+        let Some(network) = self.networks.get_mut(&family) else { return false };
+        if let Some(mut round) = network.probes.next_round(now, &bootstrap_addrs) {
+            if round.follows_return {
+                network.table.schedule_full_refresh(); // the first refresh has asked nodes whose own tables were incomplete
+            }
+            round.addrs.extend(network.table.suspects());
+            self.probe(now, round.addrs, out);
+        }
+        !bootstrap_addrs.is_empty() || self.networks[&family].probes.lost().iter().any(|at| self.may_probe(*at))
     }
 
     /// Pings each node that a reply lists, if the routing table has space for that node. Returns true if any node was pinged.
@@ -183,6 +249,12 @@ impl Kademlia {
         self.unresponsive.prune(now);
         free_if_empty(&mut self.queries);
         free_if_empty(&mut self.searches);
+        let mut idle_interval = IDLE_INTERVAL;
+        for family in self.families() {
+            if self.run_probes(now, family, out) {
+                idle_interval = PROBE_INTERVAL;
+            }
+        }
         let (mut queries, mut empty_networks) = (Vec::new(), Vec::new());
         for (family, network) in &mut self.networks {
             network.tokens.rotate(now, &mut self.rng);
@@ -209,7 +281,7 @@ impl Kademlia {
             }
             queries.extend(network.table.next_stale_node(now).map(|stale| (stale, Purpose::Ping)));
         }
-        out.set_timer(Timer::Upkeep, if queries.is_empty() { IDLE_INTERVAL } else { BUSY_INTERVAL });
+        out.set_timer(Timer::Upkeep, if queries.is_empty() { idle_interval } else { BUSY_INTERVAL });
         for family in empty_networks {
             if self.bootstrap_addrs.iter().any(|at| at.family() == family) {
                 self.join(now, family, out);

@@ -5,6 +5,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
+use std::ops::Range;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -43,6 +44,8 @@ pub struct Swarm {
     pub watched: BTreeMap<Id, u64>,
     /// Target of the `find_node` query that is being handled. The size of the response is added to `watched` under this target.
     current_target: Option<Id>,
+    /// The nodes that a partition separates from the others.
+    apart: Range<Node>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -96,6 +99,7 @@ impl Swarm {
             sent: Sent::default(),
             watched: BTreeMap::new(),
             current_target: None,
+            apart: 0..0,
         }
     }
 
@@ -135,6 +139,21 @@ impl Swarm {
     /// Removes `node` from the network without notifying its peers.
     pub fn leave(&mut self, node: Node) {
         self.members[node as usize].machine = None;
+    }
+
+    /// Starts `node` again, without its state and without bootstrap addresses.
+    #[doc(hidden)]
+    pub fn restart(&mut self, node: Node) {
+        let member = &mut self.members[node as usize];
+        member.machine = Some(Box::new(Kademlia::new(Config::new(self.rng.next_u64()))));
+        (member.timers, member.wake_at) = ([None; TIMERS.len()], None);
+        self.step(node, Input::Started);
+    }
+
+    /// Drops all messages between `side` and the other nodes. An empty range ends the partition.
+    #[doc(hidden)]
+    pub const fn partition(&mut self, side: Range<Node>) {
+        self.apart = side;
     }
 
     /// Drops all further queries to `node`, as a NAT or a firewall does. The node can still send its own queries.
@@ -180,6 +199,9 @@ impl Swarm {
 
     fn arrive(&mut self, from: Endpoint, to: Endpoint, message: Message) {
         let Some(node) = node_at(to).filter(|node| self.machine(*node).is_some()) else { return };
+        if node_at(from).is_some_and(|sender| self.apart.contains(&sender) != self.apart.contains(&node)) {
+            return;
+        }
         let is_question = match message.body {
             Body::Query(_) | Body::Bad(_) => true,
             Body::Reply(_) | Body::Error(_) => false,

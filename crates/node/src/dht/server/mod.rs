@@ -8,7 +8,7 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::bootstrap::{families, has_ipv6_route, stay_joined};
+use super::bootstrap::{families, follow_names, has_ipv6_route, stay_joined};
 use super::error::Error;
 use super::handle::{NodeHandle, Notice, Observer, entropy};
 use crate::net::driver::Handle;
@@ -127,6 +127,7 @@ impl Node {
             let is_here = other.ip() == addr.ip() || addr.ip().is_unspecified() && own.contains(&other.ip());
             other.port() == addr.port() && is_here
         };
+        tasks.spawn(follow_names(node.clone(), bootstrap.clone(), is_own.clone()));
         tasks.spawn(stay_joined(node.clone(), bootstrap, Vec::new(), is_own));
         if let Some((path, items)) = keep.zip(kept) {
             tasks.spawn(keep::renew(path, items, is_first, node, observer));

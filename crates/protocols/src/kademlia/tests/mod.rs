@@ -4,4 +4,5 @@ mod availability;
 mod lookups;
 mod net;
 mod networks;
+mod probes;
 mod rules;
