@@ -1,8 +1,11 @@
 """An operator's own certificates, at a node and in an import. Needs openssl and faketime."""
 
+import contextlib
 import http.client
+import json
 import shutil
 import ssl
+import time
 from pathlib import Path
 
 import pytest
@@ -51,6 +54,23 @@ class Node(Cluster):
 
     def logs(self, text):
         until(lambda: text in (self.dir / "n1.log").read_text())
+
+    def get(self, path):
+        """The name localhost selects the certificate from the key file, which does not expire."""
+        connection = Gateway(self.addr.replace("127.0.0.1", "localhost"), self.certs / "ca.crt", self.tls["identity"]).connect()
+        with contextlib.closing(connection):
+            connection.request("GET", path)
+            return connection.getresponse().read().decode()
+
+    def metric(self, name):
+        return int(self.get("/metrics").split(f"\nnetbelt_raft_{name} ")[1].split()[0])
+
+    def warns(self, *texts):
+        def is_shown():
+            warnings = json.loads(self.get("/status"))["warnings"]
+            return len(warnings) == len(texts) == self.metric("warnings") and all(text in str(warnings) for text in texts)
+
+        until(is_shown)
 
     def serves(self, file):
         return ssl.get_server_certificate(self.addr.split(":")) == Path(file).read_text()
@@ -147,6 +167,28 @@ def test_changed_files_apply_unless_they_are_unusable():
             connected.put(b"d")
         issue("server", "ca", SERVER, clock="-2d")
         node.logs("server.crt has expired")
+
+
+def test_dates_and_failed_renewals_are_warnings_until_they_are_fixed():
+    with Node() as node:
+        node.warns()
+        for clock, text in [("-2d", "has expired at"), ("+1d", "is not valid before"), ("-23h", "expires at")]:
+            issue("server", "ca", SERVER, clock=clock)
+            node.warns(f"certificate 1 in server.crt {text}")
+        assert node.metric("certificate_expiry_timestamp_seconds") - time.time() == pytest.approx(3600, abs=300)
+        Path("server.key").unlink()
+        node.warns("keeps the old certificates: cannot use server.key", "server.crt expires at")
+
+        issue("middle", "ca", CA, clock="-23h")
+        issue("server", "middle", SERVER)
+        issue("old", None, CA, clock="-2d")
+        join("trusted.crt", "ca.crt", "old.crt")
+        node.warns("certificate 2 in server.crt expires at", "certificate 2 in trusted.crt has expired")
+
+        issue("server", "ca", SERVER)
+        run(*"openssl x509 -in old.crt -key old.key -days 1 -out extended.crt".split())
+        join("trusted.crt", "ca.crt", "old.crt", "extended.crt")
+        node.warns()
 
 
 def test_wrong_options_stop_the_start():

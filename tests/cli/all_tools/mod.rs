@@ -2,6 +2,7 @@
 
 mod conventions;
 mod demo;
+mod disk_space;
 mod host_names;
 mod install;
 mod old_kernel;

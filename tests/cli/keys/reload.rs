@@ -58,6 +58,10 @@ fn every_node_reloads_its_keys_and_keeps_them_if_a_file_is_bad() {
         eventually("a refusal", || {
             Some(view("monitor")).filter(|view| view.code == Some(5)).ok_or("another exit code")
         });
+        let warns = || eventually("a view", || succeeded(view("b"))).contains("keeps the old keys: cannot read");
+        assert!(warns());
+        switch(&keys, &node, "own", &["b"]);
+        assert!(!warns());
         assert!(node.stop().success());
     }
 }

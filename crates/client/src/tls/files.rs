@@ -6,6 +6,7 @@ use std::io::{self, Read};
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::sync::PoisonError;
 use std::time::Duration;
 
 use netbelt_wire::node_id::NodeId;
@@ -117,6 +118,14 @@ impl Keyring {
     /// Replaces the keys of a node with those of the files at `paths`. Keeps all old keys if a file is unusable.
     #[doc(hidden)]
     pub async fn reload(&self, paths: &[PathBuf]) -> Result<(), KeyFileError> {
+        let result = self.load(paths).await;
+        *self.reload_failure.lock().unwrap_or_else(PoisonError::into_inner) =
+            result.as_ref().err().map(ToString::to_string);
+        result
+            .inspect(|()| tracing::info!("reloaded the key files, and trusts these keys: {}", self.names().join(", ")))
+    }
+
+    async fn load(&self, paths: &[PathBuf]) -> Result<(), KeyFileError> {
         let mut keys = Vec::new();
         for path in paths {
             let own = path.clone();
@@ -126,9 +135,7 @@ impl Keyring {
             keys.extend(read.map_err(|source| KeyFileError::Io { path: path.clone(), source })??);
         }
         check_for_node(&keys)?;
-        self.set_keys(keys)?;
-        tracing::info!("reloaded the key files, and trusts these keys: {}", self.names().join(", "));
-        Ok(())
+        Ok(self.set_keys(keys)?)
     }
 }
 

@@ -1,7 +1,7 @@
 //! The keys of a node or a client, and the TLS settings that result from them.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use rustls::client::Resumption;
 use rustls::pki_types::CertificateDer;
@@ -27,6 +27,8 @@ pub struct Keyring {
     verifier: Arc<Verifier>,
     pub(crate) client: Arc<ClientConfig>,
     server: Option<(ServerConfigs, Arc<Leaves>)>,
+    /// Why the latest reload has failed.
+    pub(super) reload_failure: Mutex<Option<String>>,
     /// True while a cluster moves to keys. The node then also accepts and opens connections without TLS.
     #[doc(hidden)]
     pub allows_plain: bool,
@@ -64,7 +66,7 @@ impl Keyring {
             }
         };
         client.resumption = Resumption::disabled();
-        Ok(Self { trusted, verifier, client: Arc::new(client), server, allows_plain })
+        Ok(Self { trusted, verifier, client: Arc::new(client), server, reload_failure: Mutex::default(), allows_plain })
     }
 
     /// Trusts only `keys` from here on, and ends the connections of the other keys. Changes nothing if it fails.
@@ -76,6 +78,13 @@ impl Keyring {
         self.trusted.replace(&keys);
         self.verifier.update_subjects();
         Ok(())
+    }
+
+    /// Returns a warning from a failed reload until the next successful one.
+    #[doc(hidden)]
+    pub fn warning(&self) -> Option<String> {
+        let failure = self.reload_failure.lock().unwrap_or_else(PoisonError::into_inner);
+        failure.as_ref().map(|why| format!("this node keeps the old keys: {why}"))
     }
 
     /// Makes these the keys of all released functions that take no keyring. Only the first call has an effect.

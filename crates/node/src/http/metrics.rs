@@ -30,13 +30,21 @@ pub(super) fn gauge(count: u64) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }
 
-/// Registers metrics for the durations of fsyncs, both running and finished. The help texts call the written data by the name in `what`.
+/// Registers metrics for the free space and the durations of fsyncs. The help texts call the written data by the name in `what`.
 pub(super) fn register_disk(registry: &mut Registry, what: &str, disk: &DiskMetrics) {
     let fsync_age = Gauge::<f64, AtomicU64>::default();
     fsync_age.set(disk.pending_write_time().as_secs_f64());
     let help = format!("For how long the disk has had the {what} that is on its way");
     registry.register("fsync_in_hand_seconds", help, fsync_age);
     registry.register("fsync_seconds", format!("Time to make a {what} durable"), disk.fsync_seconds.clone());
+    if let Some(space) = disk.space() {
+        registry.register(
+            "disk_free_bytes",
+            "Free space on the disk of the log",
+            ConstGauge::new(gauge(space.free_bytes)),
+        );
+        registry.register("disk_size_bytes", "Size of the disk of the log", ConstGauge::new(gauge(space.total_bytes)));
+    }
 }
 
 /// Encodes `registry` and `numbers` in the OpenMetrics text format.

@@ -10,7 +10,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use tokio::sync::mpsc;
 
-use super::disk::{self, Batch, Log, LogOffset};
+use super::disk::{self, Batch, Log, LogOffset, Space};
 use netbelt_base::threads;
 use netbelt_protocols::defaults::DISK_STALL_TIMEOUT;
 use netbelt_protocols::protocol::NoRecord;
@@ -141,6 +141,7 @@ pub struct DiskMetrics {
     /// Microseconds that the latest batch took to become durable. Zero before the first batch.
     last_fsync_us: Arc<AtomicU64>,
     loss: Arc<OnceLock<String>>,
+    space: Arc<Mutex<Option<Space>>>,
 }
 
 impl Default for DiskMetrics {
@@ -154,6 +155,7 @@ impl Default for DiskMetrics {
             busy_since: Arc::default(),
             last_fsync_us: Arc::default(),
             loss: Arc::default(),
+            space: Arc::default(),
         }
     }
 }
@@ -183,6 +185,15 @@ impl DiskMetrics {
         self.loss.get()
     }
 
+    /// Returns the disk's space at the last check of the files.
+    pub(crate) fn space(&self) -> Option<Space> {
+        *self.space.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn set_space(&self, space: Option<Space>) {
+        *self.space.lock().unwrap_or_else(PoisonError::into_inner) = space;
+    }
+
     fn busy_since(&self) -> MutexGuard<'_, Option<tokio::time::Instant>> {
         self.busy_since.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -208,6 +219,7 @@ impl<R: Wire + Send + 'static> Writer<R> {
         kind: RecordKind<R>,
         held: impl Send + 'static,
     ) -> std::io::Result<Self> {
+        metrics.set_space(log.space());
         let (jobs, queue) = mpsc::unbounded_channel();
         let (report, done) = mpsc::unbounded_channel();
         let thread = Thread {
@@ -300,7 +312,10 @@ impl<R: Wire> Thread<R> {
                 }
                 Job::CheckFiles if metrics.loss().is_some() => continue,
                 Job::CheckFiles => match self.log.check_files() {
-                    Ok(()) => continue,
+                    Ok(()) => {
+                        metrics.set_space(self.log.space());
+                        continue;
+                    }
                     lost => lost,
                 },
             };

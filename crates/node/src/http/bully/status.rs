@@ -184,6 +184,8 @@ impl Elector {
             .into_values()
             .filter_map(|report| report.trouble)
             .chain(self.command_warning.borrow().clone())
+            .chain(self.roster.key_warning())
+            .chain(self.disk.as_ref().and_then(|disk| disk.space()?.warning(0)))
             .chain(timeout_warning(machine))
             .collect()
     }

@@ -15,6 +15,7 @@ use crate::net::identity::random_id::MemberAddr;
 use crate::net::link::Outbox;
 use crate::net::links::Links;
 use crate::net::peer_addrs::{PeerAddrs, is_addr};
+use crate::net::x509::Certificates;
 use netbelt_client::tls::Keyring;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::Configuration;
@@ -40,6 +41,7 @@ pub struct Members {
     /// The name of a user's service, or `None` for the key-value store.
     pub(crate) service: Option<&'static str>,
     pub(crate) keyring: Option<Arc<Keyring>>,
+    pub(crate) certificates: Option<Arc<Certificates>>,
     /// `None` for a user's service.
     pub(crate) quota: Option<Arc<Quota>>,
     pub(super) ages: Arc<Ages>,
@@ -95,6 +97,7 @@ impl Members {
             join_failure: watch::Sender::default(),
             service,
             keyring,
+            certificates: None,
             quota: None,
             ages: Arc::default(),
             readiness: Readiness::default(),

@@ -120,6 +120,10 @@ impl<A: Served> Monitored<Replicated<A>> for NodeInfo {
         let mut numbers = collect_metrics(self, machine, is_halted);
         numbers.gauges.extend(self.usage(machine).into_iter().flat_map(Usage::gauges));
         numbers.gauges.extend(self.history(machine).into_iter().flat_map(History::gauges));
+        if let Some(certificates) = &self.members.certificates {
+            let help = "Unix time at which the first certificate of --cert-file or --trusted-ca-file expires";
+            numbers.gauges.push(("certificate_expiry_timestamp_seconds", help, gauge(certificates.expiry())));
+        }
         metrics::text(registry, numbers)
     }
 
@@ -278,7 +282,11 @@ impl NodeInfo {
         warnings.extend(timeout_warning(machine.raft()));
         if self.reserve.bytes() == 0 {
             warnings.push("no space is reserved for a full disk: free some space".to_owned());
+        } else {
+            warnings.extend(self.disk.space().and_then(|space| space.warning(self.reserve.bytes())));
         }
+        warnings.extend(self.members.keyring.as_ref().and_then(|keys| keys.warning()));
+        warnings.extend(self.members.certificates.iter().flat_map(|certificates| certificates.warnings()));
         warnings.extend(self.usage(machine).and_then(|usage| usage.warning()));
         warnings
     }

@@ -362,7 +362,10 @@ impl NodeInfo {
         }
         if self.reserve.bytes() == 0 {
             warnings.push("this node has no disk space in reserve for a full disk: free some space".to_owned());
+        } else {
+            warnings.extend(self.disk.space().and_then(|space| space.warning(self.reserve.bytes())));
         }
+        warnings.extend(self.roster.key_warning());
         warnings.extend(self.usage(machine).and_then(|usage| usage.warning()));
         warnings
     }

@@ -162,6 +162,10 @@ impl<S: RosterProtocol> Roster<S> {
         Self { keyring, ..self }
     }
 
+    pub(super) fn key_warning(&self) -> Option<String> {
+        self.keyring.as_ref()?.warning()
+    }
+
     /// Adds the addresses of peers whose names are unknown. This node then rejects all connections until [`Roster::were_asked`] is called.
     #[must_use]
     pub fn and_unnamed(self, unnamed: impl IntoIterator<Item = String>) -> Self {

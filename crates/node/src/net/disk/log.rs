@@ -13,6 +13,7 @@ use super::options::Options;
 use super::presence::{Extent, Presence};
 use super::reserve::{Reserve, ReserveFile};
 use super::segment::{self, Filling, Removing, Segment};
+use super::space::Space;
 
 /// A group of records that the log writes atomically: either all of them become durable, or none.
 ///
@@ -126,6 +127,10 @@ impl Log {
     pub(crate) fn end_bulk_load(self) -> Result<(), Error> {
         self.segment.zero_from(self.offset)?;
         self.segment.write_durably(&[], self.offset)
+    }
+
+    pub(crate) fn space(&self) -> Option<Space> {
+        Space::of(&self.dir)
     }
 
     fn extent(&self) -> Extent<'_> {

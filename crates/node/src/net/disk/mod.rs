@@ -47,6 +47,7 @@ mod presence;
 mod recovery;
 mod reserve;
 mod segment;
+mod space;
 #[cfg(test)]
 mod tests;
 
@@ -56,3 +57,4 @@ pub use log::{Batch, Log};
 pub use options::Options;
 pub use recovery::{Cut, Records, Recovery};
 pub use reserve::Reserve;
+pub(crate) use space::Space;

@@ -3,13 +3,14 @@
 //! webpki rejects a leaf of version 1, and one that is marked as a CA. OpenSSL's defaults create both. So webpki gets a copy of version 3
 //! without that mark, and the issuer's signature is verified against the original.
 
-use std::ops::RangeInclusive;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rustls::CertificateError;
 use rustls::pki_types::{
     AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm, UnixTime,
 };
+
+use super::validity::Validity;
 
 /// The tags and fields of RFC 5280 §4.1 that are needed here, in DER.
 const SEQUENCE: u8 = 0x30;
@@ -29,7 +30,7 @@ pub(super) struct Certificate {
     /// The signed parts of the original and of the copy.
     signed: Vec<u8>,
     signed_copy: Vec<u8>,
-    validity: RangeInclusive<Vec<u8>>,
+    pub(super) validity: Validity,
 }
 
 impl Certificate {
@@ -58,14 +59,14 @@ impl Certificate {
         let [start, end] = items(fields.get(VALIDITY_FIELD)?)?.try_into().ok()?;
         let signed_copy = encode(SEQUENCE, &[&fields.concat(), &extensions])?;
         let as_leaf = encode(SEQUENCE, &[&signed_copy, algorithm, signature])?.into();
-        Some(Self { as_leaf, may_issue, signed: signed.to_vec(), signed_copy, validity: time(start)?..=time(end)? })
+        let validity = Validity { start: time(start)?, end: time(end)? };
+        Some(Self { as_leaf, may_issue, signed: signed.to_vec(), signed_copy, validity })
     }
 
     pub(super) fn check_dates(&self, now: UnixTime) -> Result<(), CertificateError> {
-        let now = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(now.as_secs())).to_string();
-        match Vec::from_iter(now.bytes().filter(u8::is_ascii_digit)) {
-            now if now < *self.validity.start() => Err(CertificateError::NotValidYet),
-            now if now > *self.validity.end() => Err(CertificateError::Expired),
+        match UNIX_EPOCH + Duration::from_secs(now.as_secs()) {
+            now if now < self.validity.start => Err(CertificateError::NotValidYet),
+            now if now > self.validity.end => Err(CertificateError::Expired),
             _ => Ok(()),
         }
     }
@@ -130,14 +131,19 @@ fn encode(tag: u8, parts: &[&[u8]]) -> Option<Vec<u8>> {
     Some([head, content].concat())
 }
 
-/// Returns the digits `YYYYMMDDhhmmss`, which sort like the times.
-fn time(value: &[u8]) -> Option<Vec<u8>> {
+/// A time before 1970 counts as the start of 1970.
+fn time(value: &[u8]) -> Option<SystemTime> {
     let (century, digits): (&[u8], _) = match value {
         [UTC_TIME, 13, digits @ .., b'Z'] => (if digits < b"50".as_slice() { b"20" } else { b"19" }, digits),
         [GENERALIZED_TIME, 15, digits @ .., b'Z'] => (b"", digits),
         _ => return None,
     };
-    digits.iter().all(u8::is_ascii_digit).then(|| [century, digits].concat())
+    let mut text =
+        String::from_utf8(digits.iter().all(u8::is_ascii_digit).then(|| [century, digits].concat())?).ok()?;
+    for (at, separator) in [(4, '-'), (7, '-'), (10, 'T'), (13, ':'), (16, ':'), (19, 'Z')] {
+        text.insert(at, separator);
+    }
+    if text.as_str() < "1970" { Some(UNIX_EPOCH) } else { humantime::parse_rfc3339(&text).ok() }
 }
 
 /// For the fuzzer: panics unless the copy of a copy is the same.
@@ -176,6 +182,8 @@ mod tests {
     fn damaged_certificate_causes_no_panic() {
         assert!(Certificate::parse(b"\x30\x0a\x30\x88\xff\xff\xff\xff\xff\xff\xff\xf6").is_err());
         assert_eq!(time(b"\x18\x1399991231235959-0100"), None);
+        assert_eq!(time(b"\x18\x0f00010101000000Z"), Some(UNIX_EPOCH));
+        assert!(time(b"\x18\x0f99991231235959Z").is_some());
         let whole = certificate(TRUE);
         for at in 0..whole.len() {
             assert!(Certificate::parse(&whole[..at]).is_err());

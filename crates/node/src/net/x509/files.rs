@@ -31,7 +31,7 @@ impl FileError {
 
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct PemFile {
-    path: PathBuf,
+    pub(super) path: PathBuf,
     text: Vec<u8>,
 }
 

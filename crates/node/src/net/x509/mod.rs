@@ -1,5 +1,6 @@
 //! Certificates that an operator has made with other tools. Unlike those of a key file, they have chains, dates and host names.
 //!
+//! - `validity`: the dates of a certificate, and when they cause a warning.
 //! - `certificate`: makes a certificate that etcd accepts acceptable to webpki.
 //! - `files`: reads PEM files.
 //! - `trust`: verifies a chain.
@@ -11,6 +12,7 @@ pub(crate) mod client;
 mod files;
 mod server;
 mod trust;
+mod validity;
 
 pub(crate) use certificate::fuzz;
 pub use files::FileError;

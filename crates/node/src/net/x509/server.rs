@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use netbelt_base::threads;
 use netbelt_client::tls::{self, Keyring, ServerConfigs};
@@ -17,9 +17,12 @@ use webpki::{EndEntityCert, KeyUsage};
 use super::certificate::Certificate;
 use super::files::{FileError, PemFile};
 use super::trust::{Authorities, signature_methods};
+use super::validity::Validity;
 
 /// Reading the files works with every way to replace them, such as the symbolic links of a Kubernetes Secret.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// A bundle can have hundreds of CAs.
+const MAX_DATE_WARNINGS: usize = 4;
 
 #[derive(Debug)]
 pub struct Paths {
@@ -53,6 +56,8 @@ pub(crate) struct Current {
     /// Cancelled when one of the CAs is removed.
     pub(crate) distrusted: CancellationToken,
     loaded: Arc<Loaded>,
+    /// Why the present files are not in use.
+    reload_failure: Option<FileError>,
 }
 
 impl Certificates {
@@ -72,6 +77,19 @@ impl Certificates {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
+    /// Returns warnings about a failed reload, and about the dates of the certificates in use.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let Current { loaded, reload_failure, .. } = self.current();
+        let failure = reload_failure.map(|error| format!("this node keeps the old certificates: {error}"));
+        failure.into_iter().chain(loaded.date_warnings()).collect()
+    }
+
+    /// Returns the Unix time at which the first certificate in use expires.
+    pub(crate) fn expiry(&self) -> u64 {
+        let end = self.current().loaded.dates.iter().map(|(_, validity)| validity.end).min().unwrap_or(UNIX_EPOCH);
+        end.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
+    }
+
     fn replace(&self, contents: &Contents) -> Result<(), FileError> {
         let old = self.current();
         let mut new = Current::new(contents, &old.loaded.keys)?;
@@ -89,25 +107,25 @@ impl Certificates {
 
 /// A change applies when two reads in a row agree, because a renewal writes several files.
 fn follow(certificates: &Weak<Certificates>, paths: &Paths, first: Contents) {
-    let (mut applied, mut previous, mut was_valid) = (Ok(first.clone()), Ok(first), true);
+    let (mut applied, mut previous, mut logged) = (Ok(first.clone()), Ok(first), Vec::new());
     while let Some(certificates) = certificates.upgrade() {
         let contents = paths.read();
         if contents == previous && contents != applied {
             applied = contents.clone();
             match previous.and_then(|contents| certificates.replace(&contents)) {
                 Ok(()) => tracing::info!("reloaded the certificates"),
-                Err(error) => tracing::error!("keeps the old certificates: {error}"),
+                Err(error) => {
+                    tracing::error!("keeps the old certificates: {error}");
+                    certificates.0.lock().unwrap_or_else(PoisonError::into_inner).reload_failure = Some(error);
+                }
             }
         }
         // The node keeps running, because its peers need its vote.
-        let is_valid = certificates.current().loaded.leaf.check_dates(UnixTime::now()).is_ok();
-        if was_valid && !is_valid {
-            tracing::error!(
-                "{} has expired or is not valid yet, so clients reject it. Renew it",
-                paths.chain.display()
-            );
+        let warnings = certificates.current().loaded.date_warnings();
+        for warning in warnings.iter().filter(|warning| !logged.contains(*warning)) {
+            tracing::error!("{warning}");
         }
-        (previous, was_valid) = (contents, is_valid);
+        (previous, logged) = (contents, warnings);
         #[expect(clippy::disallowed_methods, reason = "the files are polled")]
         std::thread::sleep(CHECK_INTERVAL);
     }
@@ -117,9 +135,17 @@ impl Current {
     fn new(contents: &Contents, keys: &Arc<Keyring>) -> Result<Self, FileError> {
         let (identity, leaf) = contents.chain.with_key(&contents.key)?;
         let authorities = contents.authorities.as_ref().map(Authorities::parse).transpose()?.unwrap_or_default();
-        let loaded = Arc::new(Loaded { identity: Arc::new(identity), leaf, authorities, keys: Arc::clone(keys) });
+        let name = |file: &PemFile, index: usize| format!("certificate {} in {}", index + 1, file.path.display());
+        let chain = contents.chain.certificates()?.into_iter().enumerate();
+        let mut dates: Vec<_> =
+            chain.map(|(index, (_, parsed))| (name(&contents.chain, index), parsed.validity)).collect();
+        if let Some(file) = &contents.authorities {
+            dates.extend(authorities.dates().map(|(index, validity)| (name(file, index), validity)));
+        }
+        let loaded =
+            Arc::new(Loaded { identity: Arc::new(identity), leaf, authorities, dates, keys: Arc::clone(keys) });
         let configs = ServerConfigs::new(loaded.clone(), loaded.clone());
-        Ok(Self { configs, distrusted: CancellationToken::new(), loaded })
+        Ok(Self { configs, distrusted: CancellationToken::new(), loaded, reload_failure: None })
     }
 }
 
@@ -128,7 +154,18 @@ struct Loaded {
     identity: Arc<CertifiedKey>,
     leaf: Certificate,
     authorities: Authorities,
+    /// The names and dates of the chain and the CAs, in this order.
+    dates: Vec<(String, Validity)>,
     keys: Arc<Keyring>,
+}
+
+impl Loaded {
+    fn date_warnings(&self) -> Vec<String> {
+        let now = UNIX_EPOCH + Duration::from_secs(UnixTime::now().as_secs());
+        let warnings =
+            self.dates.iter().filter_map(|(name, validity)| Some(format!("{name} {}", validity.problem(now)?)));
+        warnings.take(MAX_DATE_WARNINGS).collect()
+    }
 }
 
 impl ResolvesServerCert for Loaded {

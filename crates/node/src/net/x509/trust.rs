@@ -12,6 +12,7 @@ use webpki::{EndEntityCert, KeyUsage};
 
 use super::certificate::{Certificate, OnOriginal};
 use super::files::{FileError, PemFile};
+use super::validity::Validity;
 
 pub(super) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> =
     LazyLock::new(|| provider().signature_verification_algorithms);
@@ -31,6 +32,14 @@ impl Authorities {
     /// Returns true if each CA of `other` is here too, perhaps with other dates.
     pub(super) fn include(&self, other: &Self) -> bool {
         other.0.iter().all(|(wanted, _)| self.0.iter().any(|(anchor, _)| anchor == wanted))
+    }
+
+    /// Returns the positions and dates of the CAs, except those that the file also has with a later end.
+    pub(super) fn dates(&self) -> impl Iterator<Item = (usize, Validity)> {
+        self.0.iter().enumerate().filter_map(|(index, (anchor, ca))| {
+            let is_renewed = self.0.iter().any(|(same, other)| same == anchor && other.validity.end > ca.validity.end);
+            (!is_renewed).then_some((index, ca.validity))
+        })
     }
 
     pub(super) fn contain(&self, leaf: &Certificate) -> bool {

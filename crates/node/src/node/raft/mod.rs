@@ -87,6 +87,7 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
         links.clone(),
     )?;
     (members.service, members.keyring, members.quota) = (service, site.keyring.clone(), quota.clone());
+    members.certificates.clone_from(&site.certificates);
     members.record_client_addr(site.id, config.client_addr.take());
     let members = Arc::new(members);
     let on_event = {
