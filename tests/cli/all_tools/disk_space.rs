@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::common::mount::Mount;
-use crate::common::{TestNode, bully_elect, eventually, raft_node, replica_node};
+use crate::common::{Server, bully_elect, eventually, http, raft_node, replica_node};
 
 #[test]
 #[ignore = "slow"]
@@ -13,10 +13,10 @@ fn idle_node_warns_while_its_disk_is_nearly_full() {
         let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "200m") else { return };
         command.args(["--json", "--id", "1", "--listen", "127.0.0.1:0"]).args(flags);
         command.arg("--data-dir").arg(mount.0.join("data"));
-        let node = TestNode::start(command);
+        let node = Server::start(command);
         let expect_warnings = |count: usize| {
             eventually(&format!("{count} warnings"), || {
-                let text = format!("{}{}", node.get("/status").text(), node.get("/metrics").text());
+                let text = ["/status", "/metrics"].map(|path| http::get(node.addr, path).unwrap().text()).concat();
                 let is_shown =
                     text.matches("nearly full").count() == count && text.contains(&format!("_warnings {count}\n"));
                 if is_shown { Ok(text) } else { Err(text) }
