@@ -72,7 +72,9 @@ fn both_restores_keep_leases_counts_and_order() {
     for node in [&online, &offline, &joined] {
         assert_eq!(records(node), records(&source));
         assert!((3_000_000..=before).contains(&remaining(node)));
-        assert!(listing(node.addr, "").unwrap().values().all(|(_, version)| *version > 1 << 50));
+        assert!(
+            listing(node.addr, "").unwrap().values().all(|(_, version)| (1 << 40..10_u64.pow(14)).contains(version))
+        );
     }
 }
 

@@ -44,7 +44,7 @@ fn restored_cluster_repeats_no_version_of_earlier_clusters() {
         let force = if round % 2 == 1 { &["--force"][..] } else { &[] };
         ctl(&node, &[&["restore", &file], force].concat()).expect(0);
         let restored = listing(node.addr, "").unwrap()["stock"].1;
-        assert!(latest < restored && restored < 1 << 53, "round {round}: {latest}, then {restored}");
+        assert!(latest < restored && restored < 10_u64.pow(14), "round {round}: {latest}, then {restored}");
         ctl(&node, &["watch", "--after", &latest.to_string()]).expect(1).expect_stderr(&["are not stored"]);
         if round == 1 {
             file = back_up(&node, dir.path());

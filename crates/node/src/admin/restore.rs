@@ -22,7 +22,7 @@ use netbelt_client::request::{Request, encoded};
 use netbelt_client::{Client, Error, Status, Statuses};
 use netbelt_protocols::kv::backup::Header;
 use netbelt_protocols::kv::staging::{Scope, Summary};
-use netbelt_protocols::kv::versions::skip_target;
+use netbelt_protocols::kv::versions::{LONG, skip_target};
 
 /// The settings of [`restore_backup`].
 #[derive(Clone, Debug, Default)]
@@ -172,5 +172,6 @@ async fn replica_skip(client: &Client) -> Result<String, Error> {
             Err(error) => tracing::warn!("{error}. If that node has an older netbelt, upgrade it before it returns"),
         }
     }
-    Ok(format!("?min-version={}", skip_target(0, unix_time())))
+    // A dump does not show whether its cluster had long versions, and no client of etcd reads these.
+    Ok(format!("?min-version={}", skip_target(LONG, unix_time())))
 }
