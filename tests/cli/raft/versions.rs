@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 
+use netbelt_protocols::kv::staging::{Plan, Restore, Scope};
 use tempfile::TempDir;
 
 use crate::common::cluster::Cluster;
@@ -55,11 +56,25 @@ fn restored_cluster_repeats_no_version_of_earlier_clusters() {
 }
 
 #[test]
-fn restore_of_own_backup_continues_versions_and_watches() {
+fn restore_of_own_backup_ends_the_history_and_stays_above_long_versions() {
     let (node, dir) = alone();
     let file = back_up(&node, dir.path());
+    node.request("POST", "/version", r#"{"min":1760000000000000}"#).expect(200);
+    let latest = write(&node);
     ctl(&node, &["restore", "--force", &file]).expect(0);
-    assert_eq!(ctl(&node, &["watch", "--after", "1", "-n", "1"]).expect(0).stdout, "2\tset\tstock\t7\n");
+    assert!(listing(node.addr, "").unwrap()["stock"].1 > latest);
+    ctl(&node, &["watch", "--after", &latest.to_string(), "-n", "1"]).expect(1).expect_stderr(&["are not stored"]);
+}
+
+#[test]
+fn restore_by_older_raft_ctl_ends_the_history() {
+    let (node, _dir) = alone();
+    write(&node);
+    let plan = Plan { scope: Scope::Permanent, memory: 0, ranks: 0, skip_to: None };
+    for step in [Restore::Begin { id: 1, plan }, Restore::Commit { id: 1, parts: 0 }] {
+        Http::connect(node.addr).unwrap().request("POST", "/restore", &[], &step.encode()).unwrap().expect(200);
+    }
+    ctl(&node, &["watch", "--after", "1", "-n", "1"]).expect(1).expect_stderr(&["are not stored"]);
 }
 
 #[test]

@@ -6,8 +6,9 @@ use hyper::body::Bytes;
 use hyper::{Method, StatusCode};
 use netbelt_client::http::RESUME_TIME;
 use netbelt_client::request::Request;
-use netbelt_client::{Client, Error, Lifetime, Statuses};
+use netbelt_client::{Client, Error, Lifetime, Status, Statuses};
 use netbelt_protocols::defaults::{MAX_LIST_LIMIT, MAX_VALUE_BYTES, RECONNECT};
+use netbelt_protocols::kv::backup::Header;
 use netbelt_protocols::kv::record::Item;
 use tokio::time::sleep;
 
@@ -27,8 +28,7 @@ pub(super) struct Preparation {
     /// The memory that the backup needs.
     pub(super) memory: u64,
     pub(super) has_leases: bool,
-    /// The version of another cluster's backup.
-    pub(super) skip_beyond: Option<u64>,
+    pub(super) header: Header,
     pub(super) force: bool,
 }
 
@@ -36,7 +36,7 @@ pub(super) async fn run(
     client: &Client,
     statuses: &Statuses,
     backup: &mut Backup,
-    Preparation { memory, has_leases, skip_beyond, force }: Preparation,
+    Preparation { memory, has_leases, header, force }: Preparation,
     on_done: &OnDone,
 ) -> Result<(), RestoreError> {
     let has_transactions = statuses.values().flatten().any(|status| status.json["dataFormat"].as_u64() >= Some(3));
@@ -48,8 +48,8 @@ pub(super) async fn run(
     tracing::warn!(
         "a member has an older netbelt, so clients can see a part of the keys. If the restore fails, repeat it with --force"
     );
-    if let Some(version) = skip_beyond {
-        client.skip_versions(version).await?;
+    if !is_own_backup(statuses, header) {
+        client.skip_versions(header.version).await?;
     }
     let start = |done| Sink::start(client, has_transactions, done, on_done);
     if force {
@@ -61,6 +61,14 @@ pub(super) async fn run(
         sink.put(&key, &record.current.value).await?;
     }
     Ok(sink.finish().await?)
+}
+
+/// Returns true if the backup is from this cluster's past. It then needs no skip, which the oldest members cannot apply.
+fn is_own_backup(statuses: &Statuses, backup: Header) -> bool {
+    let Some(cluster) = backup.cluster.map(|cluster| format!("{cluster:016x}")) else { return false };
+    let has_passed =
+        |status: &Status| status.cluster_id.as_ref() == Some(&cluster) && status.version >= Some(backup.version);
+    statuses.values().flatten().any(has_passed)
 }
 
 /// A cluster before format 3 has no transactions, and takes one request for each key.

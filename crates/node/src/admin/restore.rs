@@ -19,8 +19,7 @@ use netbelt_base::escape::{escaped, escaped_bytes};
 use netbelt_base::helpers::unix_time;
 use netbelt_base::threads;
 use netbelt_client::request::{Request, encoded};
-use netbelt_client::{Client, Error, Status, Statuses};
-use netbelt_protocols::kv::backup::Header;
+use netbelt_client::{Client, Error};
 use netbelt_protocols::kv::staging::{Scope, Summary};
 use netbelt_protocols::kv::versions::{LONG, skip_target};
 
@@ -81,9 +80,8 @@ pub async fn raft(
         kept::check(client, backup, memory, limit).await?;
     }
     let Contents { header, leases, census, .. } = contents;
-    let skip_beyond = (!is_own_backup(&statuses, header)).then_some(header.version);
     let scope = if force { Scope::Permanent } else { Scope::Empty };
-    let skip_to = skip_beyond.map(|version| skip_target(version, unix_time()));
+    let skip_to = skip_target(header.version, unix_time());
     let committed = match Upload::begin(client, (census, leases.len()), scope, skip_to, &on_done).await {
         Ok(mut upload) => {
             for lease in &leases {
@@ -109,7 +107,7 @@ pub async fn raft(
                 Done::Deleted => _ = counter.fetch_add(1, Ordering::Relaxed),
                 Done::Written | Done::Kept => on_done(done),
             });
-            let preparation = Preparation { memory, has_leases: !leases.is_empty(), skip_beyond, force };
+            let preparation = Preparation { memory, has_leases: !leases.is_empty(), header, force };
             plain_restore::run(client, &statuses, backup, preparation, &on_done).await?;
             Ok(Restored { keys, deleted: deleted.load(Ordering::Relaxed), kept: 0 })
         }
@@ -119,14 +117,6 @@ pub async fn raft(
 async fn check_empty(client: &Client) -> Result<(), RestoreError> {
     let first = client.page("", None, 1, None).await?.items.pop();
     first.map_or(Ok(()), |item| Err(RestoreError::NotEmpty(escaped_bytes(&item.key))))
-}
-
-/// Returns true if the backup is from this cluster's past. Its versions then continue, and its watchers receive the restored keys.
-fn is_own_backup(statuses: &Statuses, backup: Header) -> bool {
-    let Some(cluster) = backup.cluster.map(|cluster| format!("{cluster:016x}")) else { return false };
-    let has_passed =
-        |status: &Status| status.cluster_id.as_ref() == Some(&cluster) && status.version >= Some(backup.version);
-    statuses.values().flatten().any(has_passed)
 }
 
 /// Writes JSON values to the leader of replica-nodes. `None` deletes a key. Without `force`, keys that exist are kept. `is_dump` is

@@ -83,13 +83,14 @@ impl<'a> Upload<'a> {
         client: &'a Client,
         (census, leases): (Census, usize),
         scope: Scope,
-        skip_to: Option<u64>,
+        skip_to: u64,
         on_done: &OnDone,
     ) -> Result<Self, Refused> {
         let id = getrandom::u64().map_err(|error| Error::Entropy(std::io::Error::other(error.to_string())))?;
         let memory = census.memory(leases);
         let ranks = Ranks::of(census.versions);
-        let begin = request(&Restore::Begin { id, plan: Plan { scope, memory, ranks: ranks.highest(), skip_to } });
+        let plan = Plan { scope, memory, ranks: ranks.highest(), skip_to: Some(skip_to) };
+        let begin = request(&Restore::Begin { id, plan });
         let response = retries::send(client, &mut 0, &begin, Retries::start(client.timeout, client.timeout)).await?;
         let body = response.json();
         match (response.status, body["code"].as_str()) {

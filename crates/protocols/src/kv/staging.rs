@@ -38,7 +38,8 @@ pub struct Plan {
     pub memory: u64,
     /// The highest [rank](Ranks) of a version.
     pub ranks: u64,
-    /// The restored versions follow this one, and the history ends. With `None`, all keys get one new version, and watchers receive them.
+    /// The restored versions follow this one, and the history ends. Only the logs of 0.3.0 have `None`, which gives all keys
+    /// one new version in the history.
     pub skip_to: Option<u64>,
 }
 

@@ -88,7 +88,7 @@ pub async fn run(
     let counter = Arc::clone(&sent);
     let on_done: OnDone = Arc::new(move |_| _ = counter.fetch_add(1, Ordering::Relaxed));
     let scope = if force { Scope::All } else { Scope::Empty };
-    let upload = Upload::begin(client, (census, saved.len()), scope, Some(skipped), &on_done).await?;
+    let upload = Upload::begin(client, (census, saved.len()), scope, skipped, &on_done).await?;
     import.copy(upload, &sent, &saved, start.revision, spooled).await?;
 
     let work = async {

@@ -17,11 +17,12 @@ pub(super) async fn step(node: &StoreApi, request: Request<Incoming>) -> Result<
     let (head, body) = request.into_parts();
     let call = Call::of(&Parameters::parse(head.uri.query(), &["timeout"])?, &head.headers)?;
     let (body, _reservation) = node.memory.body(body).await?;
-    let restore = Restore::decode(body).map_err(|error| {
+    let mut restore = Restore::decode(body).map_err(|error| {
         Refusal::bad_request(&format!("the body is no part of a restore: {error}. Use raft-ctl restore"))
     })?;
     switch::wait(node, 4, call.timeout).await?;
-    if let Restore::Begin { plan, .. } = &restore {
+    if let Restore::Begin { plan, .. } = &mut restore {
+        plan.skip_to.get_or_insert(0); // the history must also end for the raft-ctl of 0.3.0
         node.latest_version(call.timeout).await?; // this node may not have applied an alarm yet
         let info = node.info.clone();
         let usage = node.machine.inspect(move |machine| info.usage(machine)).await?;
