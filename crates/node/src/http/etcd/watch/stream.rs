@@ -79,7 +79,7 @@ impl Hub<Stream> {
         self.stream(id).is_some_and(|stream| !stream.is_within_revision())
     }
 
-    /// Returns the last responses of a stream. They give each idle watcher its position, so that it resumes from there.
+    /// Returns the last responses of a stream. Each idle watcher that has asked for progress gets its position, and resumes from there.
     pub(super) fn take_farewell(&mut self, id: u64) -> Vec<WatchResponse> {
         self.update(id, |stream, &mut Registry { scanned, .. }| {
             if stream.is_sending || stream.is_within_revision() {
@@ -88,7 +88,10 @@ impl Hub<Stream> {
             let is_idle = |id: &i64| !stream.due.contains(id) && !stream.later.contains(id);
             // Some clients resume at the revision of such a response, not after it, and would repeat an event of that revision.
             let is_behind = |watcher: &Watcher| watcher.after < scanned && watcher.position() < scanned;
-            let idle = stream.watchers.iter().filter(|(id, watcher)| is_idle(id) && is_behind(watcher));
+            let idle = stream
+                .watchers
+                .iter()
+                .filter(|(id, watcher)| watcher.wants_progress && is_idle(id) && is_behind(watcher));
             mem::take(&mut stream.outbox.responses)
                 .into_iter()
                 .chain(idle.map(|(id, _)| response(*id, scanned)))

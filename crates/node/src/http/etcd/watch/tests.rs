@@ -407,9 +407,11 @@ fn watcher_resumes_below_the_history_only_if_its_range_is_unchanged() {
 }
 
 #[test]
-fn farewell_has_the_position_of_idle_watchers_unless_a_page_is_unsent() {
+fn farewell_has_the_position_of_idle_watchers_that_asked_unless_a_page_is_unsent() {
     let mut node = Node::new();
-    [watch("a", "", 0), watch("b", "", 0), watch("c", "", 9)].into_iter().for_each(|request| node.create(1, request));
+    for (key, start, progress_notify) in [("a", 0, true), ("b", 0, true), ("c", 9, true), ("d", 0, false)] {
+        node.create(1, WatchCreateRequest { progress_notify, ..watch(key, "", start) });
+    }
     node.read();
     node.put(&["a"]);
     node.round();
