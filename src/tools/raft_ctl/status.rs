@@ -1,5 +1,6 @@
 //! `raft-ctl status` and `raft-ctl leader`.
 
+use std::collections::BTreeMap;
 use std::io::IsTerminal;
 use std::time::{Duration, SystemTime};
 
@@ -46,10 +47,26 @@ pub(super) async fn run(
     } else {
         output.bytes(format!("{HEADINGS}\n{}", rows(&nodes, "")).as_bytes())?;
     }
-    if nodes.values().any(Result::is_ok) {
+    if let Some(why) = different_clusters(&nodes) {
+        return Err(Failure::new(Kind::Peer, why));
+    } else if nodes.values().any(Result::is_ok) {
         return Ok(());
     }
     Err(silence(nodes, |_| Failure::new(Kind::Unreachable, "no node answers. Start them, or name others with --nodes")))
+}
+
+/// Returns a message if the nodes belong to more than one cluster.
+fn different_clusters(nodes: &Statuses) -> Option<String> {
+    let mut clusters = BTreeMap::<_, Vec<_>>::new();
+    for status in nodes.values().flatten() {
+        if let Some(cluster) = &status.cluster_id {
+            clusters.entry(escaped(cluster)).or_default().push(escaped(&status.id));
+        }
+    }
+    let groups: Vec<_> = clusters.iter().map(|(cluster, ids)| format!("{} in {cluster}", ids.join(", "))).collect();
+    let list = groups.join("; ");
+    (groups.len() > 1)
+        .then(|| format!("the nodes belong to different clusters: {list}. See docs/operation.md, 'Two clusters'"))
 }
 
 /// Explains why no node answers: by a key mismatch, or else by the first error.
@@ -86,6 +103,9 @@ async fn watch(client: &Client, interval: Duration, output: &Output) -> Result<(
             } else {
                 let headings = if rounds == 0 { format!("{:<24}  {HEADINGS}\n", "TIME") } else { String::new() };
                 output.bytes((headings + &rows(&nodes, &format!("{ts}  "))).as_bytes())?;
+            }
+            if let Some(why) = different_clusters(&nodes).filter(|_| !output.is_json()) {
+                output.line(&if in_place { why } else { format!("{ts}  {why}") })?;
             }
             rounds += 1;
             tokio::time::sleep_until(next).await;

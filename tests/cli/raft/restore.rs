@@ -13,7 +13,9 @@ use serde_json::{Value, json};
 
 use crate::common::http::{Http, listing};
 use crate::common::mount::Mount;
-use crate::common::{Process, ProcessResult, TestNode, data_dir, eventually, node_in, raft_ctl, raft_node, run};
+use crate::common::{
+    Process, ProcessResult, TestNode, belt_view, data_dir, eventually, node_in, raft_ctl, raft_node, run,
+};
 
 fn ctl_at(addr: SocketAddr, arguments: &[&str]) -> Command {
     let mut command = raft_ctl();
@@ -273,4 +275,16 @@ fn older_raft_ctl_gets_a_backup_that_it_can_read_unless_that_loses_keys() {
     assert_eq!(["", "user-agent: curl\r\n"].map(format_and_keys), [(2, 1), (3, 1)]);
     ctl(&node, &["set", "b", "2", "--ttl", "1h"]).expect(0);
     assert_eq!(format_and_keys(""), (3, 2));
+}
+
+#[test]
+fn status_and_view_fail_for_nodes_of_different_clusters() {
+    let dirs = [data_dir(), data_dir()];
+    let nodes = dirs.each_ref().map(|dir| TestNode::alone(dir.path()));
+    let addrs = nodes.each_ref().map(|node| node.addr.to_string());
+    let (mut status, mut view) = (raft_ctl(), belt_view());
+    status.args(["--nodes", &addrs.join(","), "--timeout", "60s", "status"]);
+    run(status).expect(5).expect_stderr(&["different clusters"]);
+    view.arg("--json").args(&addrs);
+    assert!(Process::start(view).out.line_with("different clusters").contains(r#""health":"down""#));
 }

@@ -30,6 +30,8 @@ pub(super) struct Node {
     pub(super) last_answer: Option<(Status, Moment)>,
     /// Why the latest poll failed. `None` if it succeeded, and before the first poll.
     pub(super) failure: Option<String>,
+    /// True if the latest poll failed because the node belongs to another cluster.
+    pub(super) is_foreign: bool,
     /// The role in the latest event about this node.
     shown_role: Option<Role>,
     /// The role that the latest poll found. `None` if the stream has reported a role since then.
@@ -136,6 +138,7 @@ impl Cluster {
 
     pub(super) fn on_status(&mut self, addr: &str, status: Result<Box<Status>, String>, now: Moment) {
         let Some(place) = self.nodes.iter().position(|node| node.addr == addr) else { return };
+        self.nodes[place].is_foreign = status.as_ref().is_ok_and(|report| self.rival_of(addr, report).is_some());
         match status.and_then(|report| self.check(&self.nodes[place], *report)) {
             Ok(report) => self.on_report(place, report, now),
             Err(why) => self.nodes[place].on_failure(&why, now, &mut self.events),
@@ -188,11 +191,18 @@ impl Cluster {
             if let Some((own, others)) = report.program.zip(other.program).filter(|(own, others)| own != others) {
                 return Err(format!("{addr} runs {own}, but {} runs {others}", other.id));
             }
-            if other.cluster_id.as_ref().zip(report.cluster_id.as_ref()).is_some_and(|(one, two)| one != two) {
-                return Err(format!("{addr} belongs to another cluster than {}", other.id));
-            }
         }
-        Ok(report)
+        match self.rival_of(addr, &report) {
+            Some(other) => Err(format!("{addr} belongs to another cluster than {}", other.id)),
+            None => Ok(report),
+        }
+    }
+
+    /// Returns the status of a node that answers, and belongs to another cluster than the node at `addr`.
+    fn rival_of(&self, addr: &str, report: &Status) -> Option<&Status> {
+        let own = report.cluster_id.as_ref()?;
+        let mut others = self.nodes.iter().filter(|other| other.addr != addr).filter_map(Node::report);
+        others.find(|other| other.cluster_id.as_ref().is_some_and(|cluster| cluster != own))
     }
 
     fn on_report(&mut self, place: usize, report: Status, now: Moment) {

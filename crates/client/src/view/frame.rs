@@ -46,7 +46,7 @@ pub enum Health {
     Ok,
     /// The cluster works, but a member does not answer, is not healthy, or disagrees.
     Degraded,
-    /// The cluster has no leader that answers, several leaders, or too few voters.
+    /// The cluster has no leader that answers, several leaders, or too few voters, or a node belongs to another cluster.
     Down,
 }
 
@@ -109,7 +109,11 @@ impl Frame {
             nodes: rows,
             events,
         };
-        (frame.headline, frame.health) = (frame.headline(needed), frame.health());
+        (frame.headline, frame.health) = if nodes.iter().any(|node| node.is_foreign) {
+            ("The nodes belong to different clusters".to_owned(), Health::Down)
+        } else {
+            (frame.headline(needed), frame.health())
+        };
         frame
     }
 
