@@ -60,6 +60,7 @@ pub(super) async fn verify(options: &Verify, output: &Output) -> Result<(), Fail
     let summary = json!({
         "event": "summary", "file": file, "keys": keys, "leases": leases, "version": header.version,
         "cluster": header.cluster.map(RandomId), "dataBytes": memory, "stale": may_be_stale,
+        "mayLackLeases": contents.may_lack_leases,
     });
     output.result(&summary, || {
         let doubt = if may_be_stale { ", possibly stale" } else { "" };

@@ -267,7 +267,12 @@ fn older_raft_ctl_gets_a_backup_that_it_can_read_unless_that_loses_keys() {
         let body = &response[response.windows(8).position(|start| start == backup::MAGIC).unwrap()..];
         let file = dir.path().join("backup");
         fs::write(&file, body).unwrap();
-        let shown = ctl(&node, &["verify", file.to_str().unwrap(), "--json"]).expect(0).json();
+        let verified = ctl(&node, &["verify", file.to_str().unwrap(), "--json"]).expect(0);
+        let (shown, is_old) = (verified.json(), body[30 + 8] == 2);
+        assert_eq!(
+            [shown["mayLackLeases"] == true, verified.stderr.contains("lacks all keys with a lease")],
+            [is_old; 2]
+        );
         (body[30 + 8], shown["keys"].as_u64().unwrap()) // after the header of the file and that of the first chunk
     };
     node.set("a", "1");

@@ -69,7 +69,17 @@ pub async fn copy<E>(
             Err(error) => return Ok(Err(error)),
         }
     }
+    warn_of_missing_leases("the backup", &content);
     Ok(content.finish().map_err(|error| BackupError::Interrupted(error.into())).and_then(|_| download.finish()))
+}
+
+fn warn_of_missing_leases(name: &str, content: &snapshot::Reader) {
+    if content.may_lack_leases() {
+        tracing::warn!(
+            "{name} has an old format: if its node ran netbelt 0.2.0, it lacks all keys with a lease or TTL. For a complete backup, stop \
+             a member, and run this release's raft-node dump on its directory"
+        );
+    }
 }
 
 /// What a backup contains.
@@ -78,6 +88,8 @@ pub struct Contents {
     pub header: Header,
     /// True if the node may have lacked acknowledged writes.
     pub may_be_stale: bool,
+    /// True if the node may have omitted the keys with a lease.
+    pub may_lack_leases: bool,
     pub(super) leases: Vec<SavedLease>,
     pub(super) census: Census,
 }
@@ -128,7 +140,14 @@ impl Backup {
             return Err(self.invalid(snapshot::SnapshotError::Bad("lease of a key")));
         }
         let header = self.header.expect("the header precedes the chunks");
-        Ok(Contents { header, may_be_stale: self.content.may_be_stale(), leases, census })
+        warn_of_missing_leases(&self.name, &self.content);
+        Ok(Contents {
+            header,
+            may_be_stale: self.content.may_be_stale(),
+            may_lack_leases: self.content.may_lack_leases(),
+            leases,
+            census,
+        })
     }
 
     /// Reads all but the values into memory.
