@@ -126,6 +126,24 @@ fn offline_restore_onto_a_full_disk_removes_its_log_and_names_the_remedy() {
     assert!(!disk.join("n1/log").exists());
 }
 
+fn large_backup(dir: &Path, megabytes: u32) -> String {
+    let source = TestNode::alone(dir);
+    (0..megabytes).for_each(|number| source.set(&number.to_string(), &"x".repeat(1_000_000)));
+    back_up(&source, dir)
+}
+
+#[test]
+fn online_restore_that_exceeds_the_disk_is_rejected_first() {
+    let dir = data_dir();
+    let disk = dir.path().join("disk");
+    let Some(mount) = Mount::tmpfs(&disk, "52m") else { return };
+    let (file, node) = (large_backup(dir.path(), 20), TestNode::alone(&disk));
+    ctl(&node, &["restore", &file]).expect(5).expect_stderr(&["the disk of n1 needs", "nothing was changed"]);
+    node.set("still", "works");
+    mount.grow("128m");
+    ctl(&node, &["restore", "--force", &file]).expect(0);
+}
+
 #[test]
 fn forced_restore_leaves_a_lock_with_its_holder() {
     let dir = data_dir();

@@ -82,7 +82,7 @@ pub async fn raft(
     let Contents { header, leases, census, .. } = contents;
     let scope = if force { Scope::Permanent } else { Scope::Empty };
     let skip_to = skip_target(header.version, unix_time());
-    let committed = match Upload::begin(client, (census, leases.len()), scope, skip_to, &on_done).await {
+    let committed = match Upload::begin(client, &statuses, (census, leases.len()), scope, skip_to, &on_done).await {
         Ok(mut upload) => {
             for lease in &leases {
                 upload.add_lease(*lease).await?;

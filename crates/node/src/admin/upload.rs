@@ -1,11 +1,14 @@
 //! The client of a [staged restore](netbelt_protocols::kv::staging). The cluster changes only at the commit.
 
+use std::collections::BTreeMap;
 use std::mem;
 
+use futures_util::future::join_all;
 use hyper::{Method, StatusCode};
+use netbelt_base::escape::escaped;
 use netbelt_client::http::RESUME_TIME;
 use netbelt_client::request::{Request, parse};
-use netbelt_client::{Client, Error};
+use netbelt_client::{Client, Error, Statuses};
 use netbelt_protocols::kv::leases::SavedLease;
 use netbelt_protocols::kv::record::{Item, Record};
 use netbelt_protocols::kv::staging::{Part, Plan, Ranks, Restore, Scope, Summary, memory_of_key, memory_of_leases};
@@ -13,6 +16,7 @@ use serde::Deserialize;
 
 use super::retries::{self, Retries};
 use super::writers::{Done, OnDone, Writers};
+use crate::net::disk_room::{self, DiskRoom};
 
 /// More than the encoding of a key or a lease adds to its bytes.
 const ENTRY_BYTES: usize = 48;
@@ -23,12 +27,15 @@ pub(super) struct Census {
     pub(super) keys: u64,
     /// Without the leases.
     memory: u64,
+    /// More than the size of the encoded keys.
+    bytes: u64,
     versions: Vec<u64>,
 }
 
 impl Census {
     pub(super) fn count(&mut self, key: &[u8], record: &Record) {
         self.keys += 1;
+        self.bytes += (ENTRY_BYTES + key.len() + record.current.value.len()) as u64;
         self.memory += memory_of_key(key.len(), record.current.value.len(), record.lease.is_some());
         self.versions.push(record.created);
         self.versions.extend(Some(record.current.version).filter(|version| *version != record.created));
@@ -81,11 +88,13 @@ impl<'a> Upload<'a> {
     /// `skip_to` is as in [`Plan`]. `on_done` is called for each key that is staged.
     pub(super) async fn begin(
         client: &'a Client,
+        statuses: &Statuses,
         (census, leases): (Census, usize),
         scope: Scope,
         skip_to: u64,
         on_done: &OnDone,
     ) -> Result<Self, Refused> {
+        check_disks(client, statuses, census.bytes + (leases * ENTRY_BYTES) as u64).await?;
         let id = getrandom::u64().map_err(|error| Error::Entropy(std::io::Error::other(error.to_string())))?;
         let memory = census.memory(leases);
         let ranks = Ranks::of(census.versions);
@@ -151,6 +160,22 @@ impl<'a> Upload<'a> {
         let Committed { version, written, deleted, kept } = parse(&response, "a restore")?;
         Ok((version, Summary { written, deleted, kept }))
     }
+}
+
+/// Fails if a node that reports its free space has too little for this many `bytes`.
+async fn check_disks(client: &Client, statuses: &Statuses, bytes: u64) -> Result<(), Error> {
+    let request = &Request::new(Method::GET, retries::RESTORE);
+    let mut asking = BTreeMap::new(); // a node can have two addresses
+    for (addr, status) in statuses {
+        let Ok(status) = status else { continue };
+        asking.insert(&status.id, async move {
+            let response = client.ask(addr, request, client.timeout).await.ok()?;
+            Some((escaped(&status.id).into_owned(), parse::<DiskRoom>(&response, "").ok()?))
+        });
+    }
+    let rooms: Vec<_> = join_all(asking.into_values()).await.into_iter().flatten().collect();
+    let rejection = |why| Err(Error::Rejected(StatusCode::INSUFFICIENT_STORAGE.as_u16(), why));
+    disk_room::shortage(&rooms, bytes).map_or(Ok(()), rejection)
 }
 
 pub(super) fn request(restore: &Restore) -> Request {

@@ -96,6 +96,10 @@ impl Quota {
         }
     }
 
+    pub(crate) fn data_dir(&self) -> &Path {
+        self.file.parent().expect("the file is in the data directory")
+    }
+
     /// Replaces the limit of the history that follows from the memory. It applies while this node leads.
     pub(crate) fn with_max_history(self, max_history: Option<u64>) -> Self {
         if let Some(given) = max_history.filter(|given| *given > Budget::of_process().data()) {

@@ -20,6 +20,7 @@
 pub mod advertise;
 pub(crate) mod budget;
 pub mod disk;
+pub(crate) mod disk_room;
 #[warn(missing_docs)]
 pub mod driver;
 pub mod fault_injection;

@@ -61,7 +61,8 @@ pub async fn run(
 ) -> Result<Progress, ImportError> {
     let has_certificate = access.identity.is_some();
     let source = Source::new(access)?;
-    let client = &leader_first(client, &client.statuses().await);
+    let statuses = client.statuses().await;
+    let client = &leader_first(client, &statuses);
     let mut target = Target::new(client);
     let ((cluster_id, has_keys), start) = (target.inspect().await?, source.header().await?);
     if cluster_id == start.cluster_id {
@@ -88,7 +89,7 @@ pub async fn run(
     let counter = Arc::clone(&sent);
     let on_done: OnDone = Arc::new(move |_| _ = counter.fetch_add(1, Ordering::Relaxed));
     let scope = if force { Scope::All } else { Scope::Empty };
-    let upload = Upload::begin(client, (census, saved.len()), scope, skipped, &on_done).await?;
+    let upload = Upload::begin(client, &statuses, (census, saved.len()), scope, skipped, &on_done).await?;
     import.copy(upload, &sent, &saved, start.revision, spooled).await?;
 
     let work = async {

@@ -1,7 +1,9 @@
-//! `POST /restore` takes one request of a [staged restore](netbelt_protocols::kv::staging), in its binary encoding.
+//! `POST /restore` takes one request of a [staged restore](netbelt_protocols::kv::staging), in its binary encoding. `GET /restore`
+//! shows how much room the disk has for one.
 
 use hyper::body::Incoming;
 use hyper::{Request, StatusCode};
+use netbelt_base::threads;
 use netbelt_protocols::kv::request::{Reply as StoreReply, Request as StoreRequest};
 use netbelt_protocols::kv::room::ceiling;
 use netbelt_protocols::kv::staging::{Restore, Summary};
@@ -12,6 +14,19 @@ use super::store::{Call, StoreApi};
 use super::switch;
 use crate::http::reply::{self, Refusal, Reply};
 use crate::http::request::Parameters;
+use crate::net::disk_room::DiskRoom;
+
+pub(super) async fn room(node: &StoreApi) -> Result<Reply, Refusal> {
+    let snapshot_bytes = node.machine.inspect(|machine| machine.state().snapshot_bytes()).await?;
+    let (quota, reserve_bytes) = (node.info.members.quota.clone(), node.info.reserve.bytes());
+    let measure =
+        move || quota.map_or(Ok(None), |quota| DiskRoom::measure(quota.data_dir(), reserve_bytes, snapshot_bytes));
+    let _turn = node.memory.turn_to_copy().await?; // limits the threads that wait for a stalled disk
+    match threads::blocking("disk-room", measure).await {
+        Ok(room) => Ok(reply::json(StatusCode::OK, &room)),
+        Err(error) => Err(Refusal::unavailable(&format!("cannot measure the free disk space: {error}"))),
+    }
+}
 
 pub(super) async fn step(node: &StoreApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
