@@ -7,15 +7,16 @@ use std::thread;
 use netbelt_base::helpers::unix_time;
 use netbelt_base::threads;
 use netbelt_node::net::disk;
-use netbelt_node::net::identity::data_dir::Fresh;
+use netbelt_node::net::identity::data_dir::{Fresh, Origin};
 use netbelt_node::net::identity::random_id::{MemberAddr, RandomId};
-use netbelt_node::node::{Error, raft};
-use netbelt_protocols::kv::versions::skip_target;
+use netbelt_node::node::Error;
+use netbelt_node::node::raft::{self, restored};
+use netbelt_protocols::kv::versions::{LONG, skip_target};
 use serde_json::json;
 
 use crate::command::{Failure, Kind, OrFail, Output, args, signals};
 use crate::node_id::NodeId;
-use crate::raft::{Checkpoint, HardState, Index, Member, Position, Term};
+use crate::raft::{Configuration, Member, Record};
 use crate::replicated::PROTOCOL;
 use crate::tools::node::{data_dir_failure, node_failure};
 use crate::tools::{backup_source, entropy};
@@ -23,9 +24,9 @@ use crate::tools::{backup_source, entropy};
 /// How far the reading can go on while the disk flushes.
 const CHUNKS_AHEAD: usize = 16;
 
-/// Create the first node of a new cluster from a backup
+/// Create a member of a new cluster from a backup
 #[derive(Clone, Debug, clap::Args)]
-#[command(after_help = "Start the node afterwards, and let the others join it with empty directories.\n\n\
+#[command(after_help = "Restore the same backup on each member, and start them with --peer.\n\n\
     Examples:\n  \
     raft-node restore today.backup --id n1\n  \
     zstd -dc today.backup.zst | raft-node restore - --id n1 --data-dir /var/lib/netbelt\n\n\
@@ -35,21 +36,28 @@ pub(crate) struct Options {
     /// Backup file, or - for stdin, which is first copied to $TMPDIR
     file: PathBuf,
     /// Name of the node
-    #[arg(long)]
+    #[arg(long, env = "NODE_ID")]
     id: NodeId,
     /// New or empty directory [default: ID.raft]
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, env = "DATA_DIR", value_name = "DIR")]
     data_dir: Option<PathBuf>,
     /// Address at which the other nodes will reach this one [default: the one that it states when they join]
-    #[arg(long, value_name = "HOST:PORT", value_parser = args::node_address)]
+    #[arg(long, env = "ADVERTISE", value_name = "HOST:PORT", value_parser = args::node_address)]
     advertise: Option<String>,
+    /// Shorten versions of 16 digits, which Lua clients round. Clients must then forget all versions and fencing tokens
+    #[arg(long)]
+    renumber: bool,
+    /// Accept a backup that exceeds the memory of this command, because the node will have more
+    #[arg(long)]
+    ignore_memory: bool,
 }
 
 pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure> {
     signals::interruptible(restore(options, output)).await
 }
 
-async fn restore(Options { file, id, data_dir, advertise }: Options, output: &Output) -> Result<(), Failure> {
+async fn restore(options: Options, output: &Output) -> Result<(), Failure> {
+    let Options { file, id, data_dir, advertise, renumber, ignore_memory } = options;
     let dir = data_dir.unwrap_or_else(|| format!("{id}.raft").into());
     let mut backup = backup_source::open(&file).await?;
     let fresh = Fresh::take(&dir).map_err(data_dir_failure)?.ok_or_else(|| {
@@ -61,32 +69,38 @@ async fn restore(Options { file, id, data_dir, advertise }: Options, output: &Ou
     })?;
     let (cluster, incarnation) = (RandomId(entropy()?), RandomId(entropy()?));
     let own = MemberAddr { addr: advertise.unwrap_or_default(), incarnation: Some(incarnation) };
-    let checkpoint = Checkpoint {
-        hard_state: HardState { current_term: Term(1), voted_for: None },
-        last: Position { term: Term(1), index: Index(1) },
-        configuration: [(id, Member { voter: true, addr: own.to_string() })].into_iter().collect(),
-    };
-    let (sender, chunks) = mpsc::sync_channel(CHUNKS_AHEAD);
+    let members: Configuration = [(id, Member { voter: true, addr: own.to_string() })].into_iter().collect();
+    // Work on other threads, so that the runtime's thread can still handle signals.
+    let verify = move || Ok(backup.verify().map(|contents| (backup, contents)));
+    let (mut backup, contents) = threads::blocking("restore", verify).await.or_fail(Kind::Local)??;
+    let (keys, leases, memory) = (contents.keys(), contents.leases(), contents.memory());
+    if !ignore_memory {
+        check_memory(&file, memory)?;
+    }
+    let known = Some(contents.header.version).filter(|version| !renumber || *version < LONG);
+    let skip_to = skip_target(known.unwrap_or(0), unix_time());
+    let (sender, records) = mpsc::sync_channel(CHUNKS_AHEAD);
+    let first = restored::first_record(members.clone());
     let read = move || {
-        let state = backup.load_keys()?;
-        let base = skip_target(state.store().version(), unix_time());
-        let state = state.restored_as(cluster.0, base);
-        let figures = (state.store().len(), state.store().leases().count(), state.store().version());
-        backup.add_values(state, |chunk| sender.send(chunk).is_ok()).map(|()| figures)
+        let seeded = backup.seed(contents, |chunk| sender.send(Record::SnapshotChunk(chunk)).is_ok());
+        if let Ok(Some((seed, _))) = &seeded {
+            for record in restored::last_records(id, members, seed, skip_to, cluster.0) {
+                drop(sender.send(record)); // the writer reports its own failure
+            }
+        }
+        seeded
     };
     let write = move || {
         let reader = thread::Builder::new().spawn(read).or_fail(Kind::Local)?;
-        // A backup that fails the first pass gives no chunk. After a later failure, the directory stays unfinished.
-        let mut chunks = chunks.into_iter().peekable();
-        if chunks.peek().is_some() {
-            raft::write_chunks(&fresh.log(), chunks, checkpoint).map_err(|error| abandon(&fresh.log(), error))?;
-        }
-        let figures = reader.join().expect("the reader does not panic")?;
-        fresh.finish(id.as_str(), incarnation, PROTOCOL).map_err(data_dir_failure)?;
-        Ok::<_, Failure>(figures)
+        raft::write_log(&fresh.log(), [first].into_iter().chain(records))
+            .map_err(|error| abandon(&fresh.log(), error))?;
+        let (seed, fingerprint) =
+            reader.join().expect("the reader does not panic")?.expect("the log has taken each chunk");
+        let origin = Origin { fingerprint: RandomId(fingerprint), memory };
+        fresh.finish(id.as_str(), incarnation, PROTOCOL, origin).map_err(data_dir_failure)?;
+        Ok::<_, Failure>(seed.version(skip_to))
     };
-    // Work on another thread, so that the runtime's thread can still handle signals.
-    let (keys, leases, version) = threads::blocking("restore", move || Ok(write())).await.or_fail(Kind::Local)??;
+    let version = threads::blocking("restore", move || Ok(write())).await.or_fail(Kind::Local)??;
     let dir = dir.display().to_string();
     let summary = json!({
         "event": "summary", "id": id.as_str(), "dataDir": dir, "cluster": cluster, "keys": keys, "leases": leases, "version": version,
@@ -94,9 +108,21 @@ async fn restore(Options { file, id, data_dir, advertise }: Options, output: &Ou
     output.result(&summary, || {
         format!(
             "{dir}: {keys} keys and {leases} leases restored\n\
-             Next: start {id} on this directory, and the other nodes on empty ones with --join"
+             Next: restore the same backup on the other members, and start all with --peer. An empty member also needs --join"
         )
     })
+}
+
+fn check_memory(file: &Path, memory: u64) -> Result<(), Failure> {
+    restored::check_memory(file, memory)
+        .map_err(|error| node_failure(error).remedy(", or pass --ignore-memory if it has them"))?;
+    if restored::exceeds_default_limit(memory) {
+        tracing::warn!(
+            "the backup exceeds the default --max-data of this machine, so the node would reject new keys. Give it more than {} MiB",
+            restored::needed_mebibytes(memory)
+        );
+    }
+    Ok(())
 }
 
 /// Frees the space of a log that could not be written.

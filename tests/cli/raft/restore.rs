@@ -110,9 +110,9 @@ fn backup_that_is_overwritten_between_the_two_passes_is_rejected() {
         back_up(&node, dirs[number].path())
     });
     let mut backup = netbelt_node::admin::backup::Backup::new(old.clone(), fs::File::open(&old).unwrap());
-    let keys = backup.load_keys().unwrap();
+    let contents = backup.verify().unwrap();
     fs::write(old, fs::read(new).unwrap()).unwrap();
-    let error = backup.add_values(keys, |_| true).unwrap_err();
+    let error = backup.seed(contents, |_| true).unwrap_err();
     assert!(format!("{error:?}").contains("has changed"), "{error:?}");
 }
 

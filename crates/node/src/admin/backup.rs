@@ -4,14 +4,17 @@ use std::collections::{BTreeSet, VecDeque};
 use std::fs::File;
 use std::io::{self, Read, Seek};
 
-use hyper::body::Bytes;
+use hyper::body::{Buf, Bytes};
 
-use super::upload::Census;
+use super::upload::{Census, ENTRY_BYTES};
 use netbelt_client::{BackupError, BackupInfo, Download, Error};
+use netbelt_protocols::defaults::CHUNK_BYTES;
 use netbelt_protocols::kv::backup::{self, Header, Part};
 use netbelt_protocols::kv::leases::SavedLease;
 use netbelt_protocols::kv::record::Item;
-use netbelt_protocols::kv::{Restorer, State, snapshot};
+use netbelt_protocols::kv::seed::Seed;
+use netbelt_protocols::kv::snapshot;
+use netbelt_protocols::kv::staging::{self, Ranks};
 
 type Cause = Box<dyn std::error::Error + Send + Sync>;
 
@@ -92,6 +95,8 @@ pub struct Contents {
     pub may_lack_leases: bool,
     pub(super) leases: Vec<SavedLease>,
     pub(super) census: Census,
+    /// The number of keys in each chunk of a [`Seed`].
+    part_lengths: Vec<usize>,
 }
 
 impl Contents {
@@ -131,9 +136,18 @@ impl Backup {
         self.rewind()?;
         let mut census = Census::default();
         let mut used_leases = BTreeSet::new();
+        let (mut part_lengths, mut part_bytes) = (Vec::new(), 0);
         while let Some(Item { key, record }) = self.next_item()? {
             census.count(&key, &record);
             used_leases.extend(record.lease);
+            let bytes = ENTRY_BYTES + key.len() + record.current.value.len();
+            part_bytes += bytes;
+            if let Some(keys) = part_lengths.last_mut().filter(|_| part_bytes <= CHUNK_BYTES) {
+                *keys += 1;
+            } else {
+                part_lengths.push(1);
+                part_bytes = bytes;
+            }
         }
         let leases: Vec<_> = self.content.leases().collect();
         if !used_leases.iter().all(|id| leases.binary_search_by_key(id, |lease| lease.id).is_ok()) {
@@ -147,45 +161,48 @@ impl Backup {
             may_lack_leases: self.content.may_lack_leases(),
             leases,
             census,
+            part_lengths,
         })
     }
 
-    /// Reads all but the values into memory.
-    pub fn load_keys(&mut self) -> Result<State, RestoreError> {
-        self.rewind()?;
-        let mut restorer = Restorer::default();
-        while let Some(chunk) = self.next_chunk()? {
-            restorer.push_without_values(chunk).map_err(|error| self.invalid(error))?;
+    /// Passes the chunks of the first snapshot of a new cluster to `take`. Returns its seed and a fingerprint of the chunks, or `None` once
+    /// `take` returns false.
+    pub fn seed(
+        &mut self,
+        contents: Contents,
+        mut take: impl FnMut(Bytes) -> bool,
+    ) -> Result<Option<(Seed, u64)>, RestoreError> {
+        self.warn_if(contents.may_be_stale);
+        let memory = contents.memory();
+        let Contents { header, leases, census, part_lengths, .. } = contents;
+        let (ranks, leases) = (Ranks::of(census.versions), leases.chunks(CHUNK_BYTES / ENTRY_BYTES));
+        let seed = Seed::new(memory, ranks.highest(), (leases.len() + part_lengths.len()) as u64);
+        let mut hasher = blake3::Hasher::new();
+        hasher.update(&backup::Writer::begin(header).1);
+        if !take(seed.first_chunk()) {
+            return Ok(None);
         }
-        self.warn_if(restorer.may_be_stale());
-        restorer.finish().map_err(|error| self.invalid(error))
-    }
-
-    /// Passes a snapshot of `keys`, with the values of this backup, to `take`. Stops if that returns false.
-    pub fn add_values(&mut self, mut keys: State, mut take: impl FnMut(Bytes) -> bool) -> Result<(), RestoreError> {
         self.rewind()?;
-        let view = keys.open_view();
-        loop {
-            let mut failure = None;
-            let chunk = keys.next_chunk_with(view, &mut |key| match failure {
-                None => self.next_value(Some(key)).map_err(|error| failure = Some(error)).ok()?,
-                Some(_) => None,
-            });
-            failure.map_or(Ok(()), Err)?;
-            let Some(chunk) = chunk else { return self.next_value(None).map(drop) };
+        let parts =
+            leases.map(|leases| (leases.to_vec(), 0)).chain(part_lengths.into_iter().map(|keys| (Vec::new(), keys)));
+        for (number, (leases, keys)) in (0..).zip(parts) {
+            let mut part = staging::Part { leases, items: Vec::with_capacity(keys) };
+            for _ in 0..keys {
+                let mut item = self.next_item()?.ok_or_else(|| self.invalid(CHANGED))?;
+                ranks.renumber(&mut item.record);
+                part.items.push(item);
+            }
+            let chunk =
+                seed.chunk(number, &part).ok_or_else(|| self.invalid(snapshot::SnapshotError::Bad("record")))?;
+            hasher.update(&crc32c::crc32c(&chunk).to_be_bytes());
             if !take(chunk) {
-                return Ok(());
+                return Ok(None);
             }
         }
-    }
-
-    /// Fails unless the next key is `expected`, where `None` is the end.
-    fn next_value(&mut self, expected: Option<&[u8]>) -> Result<Option<Bytes>, RestoreError> {
-        let item = self.next_item()?;
-        if item.as_ref().map(|item| &item.key[..]) != expected {
+        if self.next_item()?.is_some() {
             return Err(self.invalid(CHANGED));
         }
-        Ok(item.map(|item| item.record.current.value))
+        Ok(Some((seed, hasher.finalize().as_bytes().as_slice().get_u64())))
     }
 
     pub(super) fn warn_if(&self, may_be_stale: bool) {

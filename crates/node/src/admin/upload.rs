@@ -19,7 +19,7 @@ use super::writers::{Done, OnDone, Writers};
 use crate::net::disk_room::{self, DiskRoom};
 
 /// More than the encoding of a key or a lease adds to its bytes.
-const ENTRY_BYTES: usize = 48;
+pub(super) const ENTRY_BYTES: usize = 48;
 
 /// What a first pass over the keys must find out.
 #[derive(Debug, Default)]
@@ -29,7 +29,7 @@ pub(super) struct Census {
     memory: u64,
     /// More than the size of the encoded keys.
     bytes: u64,
-    versions: Vec<u64>,
+    pub(super) versions: Vec<u64>,
 }
 
 impl Census {
@@ -124,7 +124,7 @@ impl<'a> Upload<'a> {
     /// Takes a key of the [`Census`], with its original versions.
     pub(super) async fn add_key(&mut self, mut item: Item) -> Result<(), Error> {
         self.make_room(item.key.len() + item.record.current.value.len()).await?;
-        self.ranks.renumber(&mut item.record, 0);
+        self.ranks.renumber(&mut item.record);
         self.part.items.push(item);
         Ok(())
     }

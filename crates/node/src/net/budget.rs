@@ -37,6 +37,16 @@ impl Budget {
         self.0 < 4 << 30
     }
 
+    /// Returns true if a node can load this much data, although it may then reject writes.
+    pub(crate) const fn can_load(self, data: u64) -> bool {
+        data <= self.0
+    }
+
+    /// Returns the memory of a node whose default limit is `data`.
+    pub(crate) const fn memory_for(data: u64) -> u64 {
+        data.saturating_mul(4).saturating_add(BASE)
+    }
+
     /// The default limit of the store. A follower holds two copies while it receives a snapshot.
     pub(crate) const fn data(self) -> u64 {
         self.0 / 4

@@ -191,10 +191,6 @@ impl ExtensionReader {
             && self.changes.end() > self.extension.steps
     }
 
-    pub(super) const fn has_steps(&self) -> bool {
-        self.extension.steps > 0
-    }
-
     pub(super) const fn may_be_stale(&self) -> bool {
         self.extension.history_limit == MAY_BE_STALE
     }

@@ -8,7 +8,7 @@
 //!   `deletions` lets a quiet watch resume below its floor.
 //! - `request`, `txn`, `leases`: what data format 3 adds. `entry` and `codec` encode it, `execute` applies it, and `results` answers it.
 //! - `slices`, `job`: apply a large entry in parts.
-//! - `staging`, `parts`, `commit`, `follow`: a restore or an import through the log, in data format 4.
+//! - `staging`, `parts`, `commit`, `follow`: a restore or an import through the log, in data format 4. `seed` starts a cluster so.
 //! - `lock`: fair locks, as transactions.
 //! - `versions`: skips versions when the data moves to another cluster.
 //! - `machine`: the store as the state of a `replicated` node, with the `lease_clock` and the `upgrade` of old clusters. `forwarded`
@@ -53,6 +53,8 @@ pub mod restore;
 mod results;
 #[doc(hidden)]
 pub mod room;
+#[doc(hidden)]
+pub mod seed;
 pub mod sessions;
 mod slices;
 pub mod snapshot;

@@ -23,24 +23,6 @@ impl Restorer {
         self.reader.read_records(chunk, |key, record| self.items.push((Key::new(key), record)))
     }
 
-    /// Like [`Self::push`], but may leave the values empty. [`State::next_chunk_with`] puts them back.
-    #[doc(hidden)]
-    pub fn push_without_values(&mut self, chunk: Bytes) -> Result<(), SnapshotError> {
-        let first = self.items.len();
-        self.push(chunk)?;
-        // `finish` compares the values with those in the history.
-        if self.reader.extension.as_ref().is_none_or(|extension| !extension.has_steps()) {
-            self.items[first..].iter_mut().for_each(|(_, record)| record.current.value = Bytes::new());
-        }
-        Ok(())
-    }
-
-    /// See [`Reader::may_be_stale`].
-    #[doc(hidden)]
-    pub fn may_be_stale(&self) -> bool {
-        self.reader.may_be_stale()
-    }
-
     /// Returns the restored state. Fails if chunks are missing, or if two clients have the same name.
     pub fn finish(self) -> Result<State, SnapshotError> {
         let header = self.reader.check_complete()?;

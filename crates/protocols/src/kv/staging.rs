@@ -86,10 +86,10 @@ impl Ranks {
         self.0.len() as u64
     }
 
-    /// Replaces the versions of `record` with `base` plus their ranks.
-    pub fn renumber(&self, record: &mut Record, base: u64) {
+    /// Replaces the versions of `record` with their ranks.
+    pub fn renumber(&self, record: &mut Record) {
         for version in [&mut record.created, &mut record.current.version] {
-            *version = base + self.0.partition_point(|other| other <= version) as u64;
+            *version = self.0.partition_point(|other| other <= version) as u64;
         }
     }
 }

@@ -151,14 +151,6 @@ impl State {
         Self { cluster: Some(cluster), ..self }
     }
 
-    /// Turns the state from a backup into that of a new cluster, whose keys have the versions after `base`.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn restored_as(mut self, cluster: u64, base: u64) -> Self {
-        self.store.renumber(base);
-        Self::restore(self.store, Sessions::default(), Some(cluster))
-    }
-
     /// Opens a point-in-time view of the state, which later writes do not affect. The view uses memory until it is closed.
     pub fn open_view(&mut self) -> ViewId {
         self.insert_view(View::open(&self.store, &self.sessions, self.cluster, Purpose::Snapshot))
@@ -181,12 +173,6 @@ impl State {
     /// has been read to the end or is closed.
     pub fn next_chunk(&mut self, id: ViewId) -> Option<Bytes> {
         self.views.get_mut(&id)?.next_chunk(&self.store)
-    }
-
-    /// Like [`Self::next_chunk`]. `value_of` gets each key in order, and can replace its value.
-    #[doc(hidden)]
-    pub fn next_chunk_with(&mut self, id: ViewId, value_of: &mut dyn FnMut(&[u8]) -> Option<Bytes>) -> Option<Bytes> {
-        self.views.get_mut(&id)?.next_chunk_with(&self.store, value_of)
     }
 
     /// Records changes, within `limit` bytes. After the switch, the log sets the limit instead.

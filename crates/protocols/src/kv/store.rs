@@ -14,7 +14,7 @@ use super::leases::{LeaseId, Leases};
 #[doc(hidden)]
 pub use super::record::KEY_MEMORY;
 use super::record::Record;
-use super::staging::{Ranks, Staging};
+use super::staging::Staging;
 use crate::defaults::MAX_LIST_BYTES;
 use crate::memory::MAX_HISTORY_BYTES;
 
@@ -192,21 +192,6 @@ impl Store {
 
     pub(super) const fn has_format_4(&self) -> bool {
         matches!(self.switch, Some(Switch { has_format_4: true, .. }))
-    }
-
-    /// Moves the keys to the versions after `base`, in the same order. The history ends, and so do the alarms.
-    pub(super) fn renumber(&mut self, base: u64) {
-        let records = self.map.values().map(|slot| &slot.record);
-        let ranks = Ranks::of(records.flat_map(|record| [record.created, record.current.version]).collect());
-        let base = base.max(self.version);
-        for slot in self.map.values_mut() {
-            ranks.renumber(&mut slot.record, base);
-            slot.step = 0;
-        }
-        let version = base + ranks.highest() + 1;
-        let (map, leases) = (std::mem::take(&mut self.map), std::mem::take(&mut self.leases));
-        *self = Self { map, leases, bytes: self.bytes, ..Self::restore(version, Vec::new()) };
-        self.switch();
     }
 
     /// Undoes the latest change of a store without a history: restores `key` to `before`, and resets the store to `version`.

@@ -10,7 +10,6 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::codec::Field;
-use super::command::Versioned;
 use super::extension::{self, Extension, FrozenSteps};
 use super::record::Record;
 use super::sessions::Sessions;
@@ -123,15 +122,6 @@ impl View {
     }
 
     pub(super) fn next_chunk(&mut self, store: &Store) -> Option<Bytes> {
-        self.next_chunk_with(store, &mut |_| None)
-    }
-
-    /// `value_of` gets each key in order, and can replace its value.
-    pub(super) fn next_chunk_with(
-        &mut self,
-        store: &Store,
-        value_of: &mut dyn FnMut(&[u8]) -> Option<Bytes>,
-    ) -> Option<Bytes> {
         if let Some(chunk) = self.head.pop_front() {
             return Some(chunk);
         }
@@ -144,10 +134,7 @@ impl View {
             }
         }
         let (is_extended, first_step) = (self.is_extended, self.first_step);
-        let mut put = |chunk: &mut BytesMut, key: &Bytes, record: &Record| {
-            let version = record.current.version;
-            let replaced = value_of(key).map(|value| Record { current: Versioned { value, version }, ..*record });
-            let record = replaced.as_ref().unwrap_or(record);
+        let put = |chunk: &mut BytesMut, key: &Bytes, record: &Record| {
             if is_extended {
                 extension::put_item(chunk, key, record, first_step);
             } else {

@@ -100,6 +100,11 @@ async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> 
     }
     let id = node_id(&id)?;
     checked_addr(&addr)?;
+    if let Some(founders) = node.info.members.founders_with(id).filter(|_| incarnation.is_some()) {
+        let why = format!("{} was restored from a backup, and waits for all its peers", node.info.id);
+        let body = serde_json::json!({ "error": why, "founders": founders });
+        return Err(Refusal::with_body(StatusCode::SERVICE_UNAVAILABLE, &body));
+    }
     require_cluster(node).await?;
     // This node's configuration may be stale, so perform a linearizable read first.
     barrier(node, timeout).await?;

@@ -4,10 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use hyper::HeaderMap;
 use tokio::sync::watch;
 
+use super::beginning::{self, Beginning, Side};
 use super::history::Ages;
 use super::readiness::Readiness;
+use crate::http::hello::hello_in;
 use crate::http::quota::Quota;
 use crate::http::upgrade::Version;
 use crate::net::identity::known_peers::{KnownPeers, PeerRejected};
@@ -44,6 +47,7 @@ pub struct Members {
     pub(crate) certificates: Option<Arc<Certificates>>,
     /// `None` for a user's service.
     pub(crate) quota: Option<Arc<Quota>>,
+    pub(crate) beginning: Beginning,
     pub(super) ages: Arc<Ages>,
     pub(in crate::http) readiness: Readiness,
 }
@@ -99,6 +103,7 @@ impl Members {
             keyring,
             certificates: None,
             quota: None,
+            beginning: Beginning::Empty,
             ages: Arc::default(),
             readiness: Readiness::default(),
         };
@@ -141,6 +146,21 @@ impl Members {
     /// Returns the address and the data directory id of member `id`, according to the cluster configuration.
     pub(super) fn member_addr(&self, id: NodeId) -> Option<MemberAddr> {
         self.view.borrow().configuration.members().get(&id).map(|member| MemberAddr::of(&member.addr))
+    }
+
+    /// Returns the reason if a restore separates this node from `peer`, which has sent `headers`.
+    pub(super) fn backup_conflict(&self, peer: NodeId, headers: &HeaderMap) -> Option<String> {
+        let own = Side { id: self.id, beginning: self.beginning, cluster: self.known_peers.cluster() };
+        let other = Side { id: peer, beginning: Beginning::in_headers(headers), cluster: hello_in(headers)?.cluster };
+        beginning::conflict(own, other).or_else(|| beginning::conflict(other, own))
+    }
+
+    /// Returns the members with their addresses, if this node was restored and needs the vote of `joiner` for its first election.
+    pub(super) fn founders_with(&self, joiner: NodeId) -> Option<BTreeMap<String, String>> {
+        let view = self.view.borrow();
+        let waits = matches!(self.beginning, Beginning::Backup(_)) && self.known_peers.cluster().is_none();
+        let members = view.configuration.members().iter().map(|(id, member)| (id.to_string(), member.addr.clone()));
+        (waits && joiner != self.id && view.configuration.contains(joiner)).then(|| members.collect())
     }
 
     pub fn known_peers(&self) -> &KnownPeers {

@@ -28,6 +28,7 @@
 
 mod answers;
 pub mod backup;
+mod beginning;
 mod compat;
 mod cost;
 mod events;
@@ -56,6 +57,7 @@ mod tests;
 mod versions;
 mod watch;
 
+pub(crate) use beginning::Beginning;
 pub use compat::Subscribers;
 pub(crate) use figures::Served;
 pub(crate) use listeners::Listeners;

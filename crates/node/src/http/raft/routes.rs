@@ -174,7 +174,11 @@ pub(super) async fn route(node: &RaftApi<impl Served>, request: Request<Incoming
             let (from, format) = (upgrade::dialler(&request), applied_format(request.headers()));
             let client_addr = upgrade::parse_header(request.headers(), &CLIENTS);
             node.info.members.wait_for_join_response().await;
-            let reply = peers::accept(request, &node.info.members, &node.peer_streams, &node.machine.handle);
+            if let Some(why) = from.and_then(|from| node.info.members.backup_conflict(from, request.headers())) {
+                return Err(Refusal::new(StatusCode::CONFLICT, &why));
+            }
+            let mut reply = peers::accept(request, &node.info.members, &node.peer_streams, &node.machine.handle);
+            node.info.members.beginning.introduce(reply.headers_mut());
             // A founder may have received its peers' calls without having dialled them, and can lead at once.
             if let Some(from) =
                 from.filter(|_| !reply.status().is_client_error() && reply.headers().contains_key(APPLIES))

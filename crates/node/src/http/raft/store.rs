@@ -192,10 +192,7 @@ impl StoreApi {
     async fn read_durable(&self, request: Request) -> Result<Option<Reply>, Refusal> {
         let published = self.watchers.published_version();
         let read = self.machine.inspect(move |machine| {
-            // A node can have data but no cluster id, because the first write can be applied before the id is assigned.
-            let state = machine.state();
-            let has_data = state.cluster().is_some() || state.store().version() > 0;
-            has_data.then(|| {
+            machine.state().has_data().then(|| {
                 let Request::Txn(txn) = &request else { return None };
                 read_published(machine.application(), txn, published)
             })

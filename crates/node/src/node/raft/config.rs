@@ -59,8 +59,12 @@ impl Config {
 
     /// Returns the initial members of a new cluster. The map is empty if this node joins an existing cluster.
     pub(super) fn first_members(&self) -> BTreeMap<String, String> {
+        if self.join.is_none() { self.listed_members() } else { BTreeMap::new() }
+    }
+
+    /// Returns the peers and this node.
+    pub(super) fn listed_members(&self) -> BTreeMap<String, String> {
         let own = (self.raft.id.to_string(), self.advertised().unwrap_or_default());
-        let all = self.peers.iter().map(|(id, addr)| (id.to_string(), addr.clone())).chain([own]);
-        all.filter(|_| self.join.is_none()).collect()
+        self.peers.iter().map(|(id, addr)| (id.to_string(), addr.clone())).chain([own]).collect()
     }
 }

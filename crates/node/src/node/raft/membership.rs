@@ -1,5 +1,6 @@
 //! Background tasks of a Raft node: connecting to the other members, joining a cluster and storing the cluster ID.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
@@ -7,9 +8,11 @@ use std::time::Duration;
 
 use hyper::body::Bytes;
 use hyper::{Method, StatusCode};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::config::Notice;
+use super::recovery::voters;
 use crate::http::hello::APPLIES;
 use crate::http::raft::{self, Dialler, Members, Served};
 use crate::net::driver::{Handle, Stopped};
@@ -209,6 +212,12 @@ impl Joiner {
             )
             .await?;
         let json: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+        if let Ok(founders) = BTreeMap::<String, String>::deserialize(&json["founders"]) {
+            // They need the vote of this node. Raft learns of them only from their leader, so this node cannot campaign.
+            let configuration = voters(&founders, &self.at, |_| None)?;
+            members.known_peers().expect_new(founders.into_keys())?;
+            members.set_configuration(configuration)?;
+        }
         if !answer.status.is_success() {
             return Err(Refused(json["error"].as_str().unwrap_or("no reason given").to_owned()).into());
         }

@@ -3,13 +3,15 @@
 mod config;
 mod membership;
 mod recovery;
+#[doc(hidden)]
+pub mod restored;
 
 use std::sync::Arc;
 
 pub use config::{Config, Notice, timing};
 use netbelt_protocols::raft::Record;
 use netbelt_protocols::replicated::{Event, PROTOCOL, Replicated};
-pub use recovery::{LogContents, read, write_chunks, write_snapshot};
+pub use recovery::{LogContents, read, write_log, write_snapshot};
 use tokio::net::TcpListener;
 use tokio_util::sync::DropGuard;
 
@@ -20,7 +22,7 @@ use super::storage::{first_request, reserve, start_writer};
 use super::{loading, upkeep};
 use crate::http::machine::Halted;
 use crate::http::quota::{Quota, Usage};
-use crate::http::raft::{Api, Dialler, Listeners, Members, NodeInfo, RaftApi, Served, usage};
+use crate::http::raft::{Api, Beginning, Dialler, Listeners, Members, NodeInfo, RaftApi, Served, usage};
 use crate::http::server::{self, AsyncHandler};
 use crate::net::budget::Budget;
 use crate::net::driver::Driver;
@@ -77,6 +79,7 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     machine.set_limits(quota.as_ref().map_or(own_limits, |quota| quota.limits(usage(&machine, quota).max_data_bytes)));
     let reserve = reserve(&mut log, machine.application().snapshot_bytes());
     let path = quota.as_ref().map(|_| dir.path().to_owned());
+    let beginning = Beginning::of(&dir);
     let (writer, disk) = start_writer(log, Some(&known), RECORDS, (dir, released))?;
     let (links, listeners, halted, tasks) = (Links::default(), Listeners::default(), Halted::default(), site.tasks());
     let mut members = Members::new(
@@ -88,6 +91,7 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     )?;
     (members.service, members.keyring, members.quota) = (service, site.keyring.clone(), quota.clone());
     members.certificates.clone_from(&site.certificates);
+    members.beginning = beginning;
     members.record_client_addr(site.id, config.client_addr.take());
     let members = Arc::new(members);
     let on_event = {

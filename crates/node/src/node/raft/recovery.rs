@@ -6,17 +6,18 @@ use std::path::Path;
 use bytes::Bytes;
 use netbelt_protocols::kv::{SnapshotError, State, StoreNode};
 use netbelt_protocols::node_id::NodeId;
-use netbelt_protocols::raft::{self, Checkpoint, Configuration, HardState, Index, Member, Payload, Record};
+use netbelt_protocols::raft::{self, Checkpoint, Configuration, HardState, Index, Member, Payload, Raft, Record};
 use netbelt_protocols::replicated::{Application, RecoverError, Replay, Replicated};
 use netbelt_protocols::wire::Wire;
 
 use super::config::Config;
+use super::restored;
 use crate::net::disk::{self, Batch, Log};
 use crate::net::identity::data_dir::{DataDir, Remains};
 use crate::net::identity::known_peers::KnownPeers;
 use crate::net::identity::random_id::MemberAddr;
 use crate::node::error::{Error, entropy};
-use crate::node::site::Site;
+use crate::node::site::{SettingNames, Site};
 use crate::node::storage::{open_log, replay};
 
 /// Restores the Raft log, the state machine and the list of known peers. If the node has never taken part in a cluster, the configured
@@ -26,13 +27,19 @@ pub(super) fn recover<A: Application>(
     config: &Config,
     dir: &mut DataDir,
 ) -> Result<(Log, Replicated<A>, KnownPeers), Error> {
-    let (mut log, mut machine) = load::<A>(config, dir)?;
     let mut known = site.known_peers(dir)?;
-    let is_untouched =
-        machine.raft().hard_state() == HardState::default() && machine.raft().log().last().index == Index(0);
-    if dir.is_founding() && is_untouched && !known.has_waited() {
+    if let Some(backup) = dir.backup().filter(|_| known.cluster().is_none()) {
+        restored::check_memory(dir.path(), backup.memory)?;
+    }
+    let (mut log, mut machine) = load::<A>(config, dir)?;
+    if is_untouched(dir, machine.raft()) && !known.has_waited() {
         let members = config.first_members();
-        if (config.join.is_some() || !config.peers.is_empty()) && *dir.first_members() != members {
+        if dir.backup().is_some() {
+            if set_restored_members(site, config, dir, &mut log, machine.raft())? {
+                drop((log, machine));
+                (log, machine) = load(config, dir)?;
+            }
+        } else if (config.join.is_some() || !config.peers.is_empty()) && *dir.first_members() != members {
             drop((log, machine));
             dir.begin_with(&members)?;
             (log, machine) = load(config, dir)?;
@@ -40,12 +47,54 @@ pub(super) fn recover<A: Application>(
         if dir.is_founding() {
             let peers = dir.first_members().keys().filter(|id| *id != site.id.as_str()).cloned().collect();
             known = known.waiting_for(peers, site.peers_have_no_data);
+            if dir.backup().is_some() {
+                known.set_restored();
+            }
         }
     } else if site.peers_have_no_data {
         tracing::info!("{} has no effect, because {} has been started before", site.names.peers_have_no_data, site.id);
     }
     check_members(&config.peers, site.names.peers, dir, machine.raft().configuration())?;
     Ok((log, machine, known))
+}
+
+/// Returns true if the node is a first member, and has taken part in no election.
+pub(super) fn is_untouched(dir: &DataDir, raft: &Raft) -> bool {
+    if dir.backup().is_some() {
+        return restored::is_untouched(raft);
+    }
+    let is_first = dir.is_founding() || dir.first_members().len() == 1;
+    is_first && raft.hard_state() == HardState::default() && raft.log().last().index == Index(0)
+}
+
+/// Makes the configured peers the members of a restored node. Returns true if that has changed the log.
+fn set_restored_members(
+    site: &Site,
+    config: &Config,
+    dir: &mut DataDir,
+    log: &mut Log,
+    raft: &Raft,
+) -> Result<bool, Error> {
+    let place = dir.path().display().to_string();
+    if !config.peers.is_empty() {
+        dir.begin_with(&config.listed_members())?;
+    } else if config.join.is_some() {
+        let SettingNames { join, peers, .. } = site.names;
+        return Err(Error::config(format!(
+            "{place} was restored from a backup, so it cannot join a cluster. Use an empty directory with {join}, or name the other \
+             restored members in {peers}"
+        )));
+    }
+    let members = voters(dir.first_members(), &place, |_| None)?;
+    if !dir.is_founding() || members == *raft.configuration() {
+        return Ok(false);
+    }
+    let mut batch = Batch::new();
+    for record in restored::with_members(raft, members) {
+        batch.push_with(|out| record.encode(out));
+    }
+    log.append(&mut batch)?;
+    Ok(true)
 }
 
 /// Checks that each of the `peers`, which the setting `name` lists, is a member. If one is not, and the membership has never changed, the
@@ -78,7 +127,7 @@ fn check_members(
 }
 
 /// Returns the first members as voters. `addr_of` can replace a stored address. `place` names the directory in errors.
-fn voters(
+pub(super) fn voters(
     members: &BTreeMap<String, String>,
     place: &str,
     addr_of: impl Fn(NodeId) -> Option<String>,
@@ -132,17 +181,17 @@ pub fn read(remains: &Remains) -> Result<LogContents, Error> {
 /// Writes a new log that contains only a snapshot of `state`.
 pub fn write_snapshot(dir: &Path, mut state: State, checkpoint: Checkpoint) -> Result<(), Error> {
     let view = state.open_view();
-    write_chunks(dir, std::iter::from_fn(|| state.next_chunk(view)), checkpoint)
+    let chunks = std::iter::from_fn(|| state.next_chunk(view)).map(Record::SnapshotChunk);
+    write_log(dir, [Record::SnapshotBegin(checkpoint)].into_iter().chain(chunks).chain([Record::SnapshotEnd]))
 }
 
-/// Like [`write_snapshot`], for a snapshot that is encoded already.
+/// Writes a new log.
 #[doc(hidden)]
-pub fn write_chunks(dir: &Path, chunks: impl Iterator<Item = Bytes>, checkpoint: Checkpoint) -> Result<(), Error> {
+pub fn write_log(dir: &Path, records: impl Iterator<Item = Record>) -> Result<(), Error> {
     let (mut log, _) = open_log(dir)?.finish()?;
     log.begin_bulk_load();
     let mut batch = Batch::new();
-    let chunks = chunks.map(Record::SnapshotChunk);
-    for record in [Record::SnapshotBegin(checkpoint)].into_iter().chain(chunks).chain([Record::SnapshotEnd]) {
+    for record in records {
         batch.push_with(|out| record.encode(out));
         // Each append flushes. The rest of a segment has room for the largest chunk.
         if batch.bytes() >= log.max_batch_bytes() / 8 {

@@ -11,6 +11,7 @@ use crate::kv::follow::{Changed, Update};
 use crate::kv::leases::{LeaseId, MAX_TICK, SavedLease};
 use crate::kv::record::Item;
 use crate::kv::request::{Rejection, Reply, Request};
+use crate::kv::seed::Seed;
 use crate::kv::snapshot::Reader;
 use crate::kv::staging::{Part, Plan, Ranks, Restore, Scope, Summary};
 use crate::kv::txn::{Delete, Get, Lifetime, Op, Put, Span, Txn};
@@ -112,7 +113,7 @@ fn answers(state: &State) -> Part {
 fn rank(part: &mut Part) -> u64 {
     let ranks =
         Ranks::of(part.items.iter().flat_map(|item| [item.record.created, item.record.current.version]).collect());
-    part.items.iter_mut().for_each(|item| ranks.renumber(&mut item.record, 0));
+    part.items.iter_mut().for_each(|item| ranks.renumber(&mut item.record));
     ranks.highest()
 }
 
@@ -127,6 +128,20 @@ fn requests(source: &mut State, scope: Scope, skip_to: Option<u64>) -> Vec<Reque
     steps.reverse(); // the order of arrival does not matter
     steps.push(Restore::Commit { id: 7, parts: steps.len() as u64 });
     [Restore::Begin { id: 7, plan }].into_iter().chain(steps).map(Request::Restore).collect()
+}
+
+/// Returns the state of a cluster that has started from a backup of `source`.
+fn seeded(source: &mut State) -> State {
+    let mut all = read(backup(source));
+    let memory = source.store.memory();
+    let seed = Seed::new(memory, rank(&mut all), u64::from(memory > 0));
+    let mut state = restore([seed.first_chunk()].into_iter().chain(seed.chunk(0, &all)).collect::<Vec<_>>()).unwrap();
+    for (entry, has_data) in seed.entries(SKIP, 9).into_iter().zip([false, true, true]) {
+        state.apply_entry(Entry::decode(entry.into_bytes()).unwrap(), false);
+        assert_eq!(state.has_data(), has_data);
+    }
+    assert_eq!((state.store.version(), state.cluster()), (seed.version(SKIP), Some(9)));
+    state
 }
 
 fn run_all(state: &mut State, requests: &[Request]) -> Summary {
@@ -152,7 +167,7 @@ proptest! {
     #[test]
     fn restored_store_gives_the_same_answers(source in entries(), target in entries()) {
         let (mut source, mut target) = (state_after(source), state_after(target));
-        let offline = restore(backup(&mut source)).unwrap().restored_as(9, SKIP);
+        let offline = seeded(&mut source);
         let mut online = new_state();
         run_all(&mut online, &requests(&mut source, Scope::Empty, Some(SKIP)));
         run_all(&mut target, &requests(&mut source, Scope::All, Some(SKIP)));
@@ -162,20 +177,6 @@ proptest! {
             prop_assert!(restored.store.after(None).all(|(_, record)| record.created > SKIP));
             prop_assert_eq!(restore(snapshot(&mut restored)).unwrap(), restored);
         }
-    }
-
-    #[test]
-    fn values_that_are_put_back_give_the_same_snapshot(source in entries(), has_history in any::<bool>()) {
-        let mut source = state_after(source);
-        let chunks = if has_history { snapshot(&mut source) } else { backup(&mut source) };
-        let mut restorer = crate::kv::Restorer::default();
-        chunks.iter().try_for_each(|chunk| restorer.push_without_values(chunk.clone())).unwrap();
-        let mut keys = restorer.finish().unwrap().restored_as(9, SKIP);
-        prop_assert!(has_history || keys.store.after(None).all(|(_, record)| record.current.value.is_empty()));
-        let view = keys.open_view();
-        let mut values = source.store.after(None).map(|(_, record)| record.current.value.clone());
-        let streamed: Vec<_> = std::iter::from_fn(|| keys.next_chunk_with(view, &mut |_| values.next())).collect();
-        prop_assert_eq!(streamed, snapshot(&mut restore(chunks).unwrap().restored_as(9, SKIP)));
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use super::identity::{FileId, Identity, LOCK, STORE_FORMAT, lock};
+use super::identity::{FileId, Identity, LOCK, Origin, STORE_FORMAT, lock};
 use super::replacement::LOG;
 use crate::net::identity::files::{DataDirError, VERSION, create_durably, io_error, sync};
 use crate::net::identity::random_id::RandomId;
@@ -57,8 +57,8 @@ impl Fresh {
         self.path.join(LOG)
     }
 
-    /// Makes the directory that of the raft-node `id`. The log defines the members.
-    pub fn finish(self, id: &str, incarnation: RandomId, protocol: u32) -> Result<(), DataDirError> {
+    /// Makes the directory that of the raft-node `id`, as the only member.
+    pub fn finish(self, id: &str, incarnation: RandomId, protocol: u32, backup: Origin) -> Result<(), DataDirError> {
         sync(&self.path)?;
         let mut identity = Identity {
             format: STORE_FORMAT,
@@ -68,8 +68,9 @@ impl Fresh {
             id: id.to_owned(),
             incarnation,
             file: FileId { inode: 0, born: None },
-            members: BTreeMap::new(),
+            members: BTreeMap::from([(id.to_owned(), String::new())]),
             founding: false,
+            backup: Some(backup),
         };
         identity.write(&self.path)?;
         fs::remove_file(self.path.join(UNFINISHED)).map_err(io_error("write to", &self.path))

@@ -37,6 +37,16 @@ pub(super) struct Identity {
     /// `peers.json` records whether that contact has happened. Always false in a directory that an older netbelt version created.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) founding: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) backup: Option<Origin>,
+}
+
+/// The backup from which `raft-node restore` has created a directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Origin {
+    pub fingerprint: RandomId,
+    /// The bytes that its keys and leases take in memory.
+    pub memory: u64,
 }
 
 /// Identifies a file in the file system. A copy of the file has a different inode or a different creation time.

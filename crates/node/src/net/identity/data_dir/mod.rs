@@ -39,6 +39,8 @@ pub use files::{DataDirError, VERSION};
 #[doc(hidden)]
 pub use fresh::Fresh;
 pub use identity::FORMAT;
+#[doc(hidden)]
+pub use identity::Origin;
 pub(crate) use identity::STORE_FORMAT;
 pub use remains::Remains;
 
@@ -107,6 +109,7 @@ impl DataDir {
             file: FileId { inode: 0, born: None },
             members: claim.members.clone(),
             founding: claim.members.len() > 1,
+            backup: None,
         });
         let file = || fs::metadata(&identity_file).map(|file| FileId::of(&file));
         if is_new || !identity.file.may_be_same_file(file().map_err(io_error("examine", &identity_file))?) {
@@ -146,6 +149,10 @@ impl DataDir {
     /// that they are new too.
     pub const fn is_founding(&self) -> bool {
         self.identity.founding
+    }
+
+    pub(crate) const fn backup(&self) -> Option<Origin> {
+        self.identity.backup
     }
 
     /// Replaces the initial members of the cluster. Call this only before the node has voted or stored any log entry.

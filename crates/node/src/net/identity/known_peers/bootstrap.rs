@@ -26,6 +26,7 @@ pub(super) struct Bootstrap {
     statuses: BTreeMap<String, PeerStatus>,
     /// The disk write error that prevented this node from starting in the new cluster.
     error: Option<String>,
+    is_restored: bool,
 }
 
 /// The result of the latest contact with a peer while a new node waits for its peers.
@@ -55,7 +56,18 @@ impl PeerStatus {
 
 impl Bootstrap {
     pub(super) const fn new(peers: BTreeSet<String>, peers_have_no_data: bool) -> Self {
-        Self { peers, unnamed: BTreeSet::new(), peers_have_no_data, statuses: BTreeMap::new(), error: None }
+        Self {
+            peers,
+            unnamed: BTreeSet::new(),
+            peers_have_no_data,
+            statuses: BTreeMap::new(),
+            error: None,
+            is_restored: false,
+        }
+    }
+
+    pub(super) const fn set_restored(&mut self) {
+        self.is_restored = true;
     }
 
     /// Sets the addresses of the peers whose names are not known yet.
@@ -147,7 +159,8 @@ impl Bootstrap {
         });
         let unnamed = self.unnamed.iter().map(|addr| format!("the node at {addr} (has not reported its name)"));
         let missing: Vec<_> = missing.chain(unnamed).collect();
-        let message = format!("{me} has a new, empty data directory and waits for {}", missing.join(", "));
+        let state = if self.is_restored { "was restored from a backup" } else { "has a new, empty data directory" };
+        let message = format!("{me} {state} and waits for {}", missing.join(", "));
         // The advice on starting without a peer would be wrong if a peer has rejected this node. A rejection means a wrong configuration.
         if is_rejected {
             message

@@ -354,6 +354,21 @@ impl KnownPeers {
         self
     }
 
+    /// Changes the messages of a waiting node, whose directory is new but has a backup.
+    pub(crate) fn set_restored(&self) {
+        if let Some(bootstrap) = lock(&self.bootstrap).as_mut() {
+            bootstrap.set_restored();
+        }
+    }
+
+    /// Lets `peers` connect while they are new, because this node joins them before their first election.
+    pub(crate) fn expect_new(&self, peers: impl Iterator<Item = String>) -> Result<(), PeerRejected> {
+        self.persist(&mut self.file(), "the members", |file| {
+            file.awaited = peers.filter(|peer| *peer != self.me).collect();
+            file.peers.clear();
+        })
+    }
+
     /// Makes a new node also wait for the peers at `addrs`, whose names are not known yet.
     #[must_use]
     pub fn waiting_for_unnamed(self, addrs: BTreeSet<String>) -> Self {
