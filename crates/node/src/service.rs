@@ -211,7 +211,7 @@ impl<S: JsonMachine> Service<S> {
             max_data: None,
             max_history: None,
         };
-        let (node, api) =
+        let (node, api, _) =
             raft::start(site, None, raft, Some(released.clone().drop_guard()), Arc::new(|_| ()), |api, _| {
                 ServiceApi(api)
             })?;

@@ -66,6 +66,7 @@ impl Tool for Args {
         }
         let printer = output.clone();
         let node = raft::start_store(site, probes, config, Arc::new(move |notice| report(&printer, id, notice)))
+            .await
             .map_err(failure)?;
         ready::announce_with(output, Self::NAME, Some(id.as_str()), addr, metrics_addr, self.ready_file.as_deref())?;
         node.await.map_err(failure)

@@ -52,7 +52,7 @@ use netbelt_protocols::defaults::CONNECT_TIMEOUT;
 use netbelt_protocols::node_id::NodeId;
 
 /// The path that peers dial.
-pub(super) const PATH: &str = "/peer";
+pub(crate) const PATH: &str = "/peer";
 
 /// The code of a [`DialError::Refused`] that is caused by keys or certificates instead of an HTTP response.
 pub(super) const KEY_REFUSAL: &str = "key";
@@ -90,6 +90,11 @@ impl fmt::Display for PeerProtocol {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.name, self.number)
     }
+}
+
+/// Returns true if the dialler that has sent `headers` expects the node `id`.
+pub(super) fn is_call_for(id: NodeId, headers: &HeaderMap) -> bool {
+    parse_header(headers, &TO) == Some(id)
 }
 
 /// The name, address and keys of the node that dials.

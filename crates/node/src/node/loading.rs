@@ -1,6 +1,8 @@
 //! Answers probes while a node loads its data directory, which blocks the node's own thread.
 
 use std::os::fd::AsFd;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use std::{io, net};
 
@@ -11,9 +13,9 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use super::site::Site;
-use crate::http::loading;
 use crate::http::reply::Reply;
 use crate::http::server::{self, AsyncHandler};
+use crate::http::{loading, upgrade};
 use netbelt_base::threads;
 
 /// Connections wait this long for the node itself, so that a small directory causes no error responses.
@@ -21,17 +23,20 @@ const PATIENCE: Duration = Duration::from_millis(300);
 /// Time for the responses in flight when the directory is loaded.
 const DRAIN: Duration = Duration::from_millis(100);
 
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(super) enum Loading {
-    /// The store of a Raft node, which has etcd's probes.
-    Store,
+    /// The store of a Raft node, which has etcd's probes. The flag is set if a peer calls.
+    Store(Arc<AtomicBool>),
     Other,
 }
 
 impl AsyncHandler for Loading {
     async fn answer(&self, request: Request<Incoming>, _: bool) -> Reply {
         match self {
-            Self::Store => loading::answer_for_store(&request).await,
+            Self::Store(was_dialled) => {
+                was_dialled.fetch_or(request.uri().path() == upgrade::PATH, Ordering::Relaxed);
+                loading::answer_for_store(&request).await
+            }
             Self::Other => loading::answer(&request).await,
         }
     }
@@ -54,7 +59,7 @@ pub(super) fn serve_during<T>(
             if loaded.run_until_cancelled(tokio::time::sleep(PATIENCE)).await.is_some() {
                 let server = tokio::spawn(server::serve_with(
                     TcpListener::from_std(listener)?,
-                    handler,
+                    handler.clone(),
                     credentials,
                     loaded.clone(),
                 ));

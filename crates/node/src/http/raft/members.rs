@@ -100,6 +100,9 @@ async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> 
     }
     let id = node_id(&id)?;
     checked_addr(&addr)?;
+    if let Some(claims) = node.info.members.claims.as_ref().filter(|_| incarnation.is_some()) {
+        claims.withdraw(id);
+    }
     if let Some(founders) = node.info.members.founders_with(id).filter(|_| incarnation.is_some()) {
         let why = format!("{} was restored from a backup, and waits for all its peers", node.info.id);
         let body = serde_json::json!({ "error": why, "founders": founders });

@@ -8,11 +8,12 @@ use hyper::HeaderMap;
 use tokio::sync::watch;
 
 use super::beginning::{self, Beginning, Side};
+use super::claims::Claims;
 use super::history::Ages;
 use super::readiness::Readiness;
 use crate::http::hello::hello_in;
 use crate::http::quota::Quota;
-use crate::http::upgrade::Version;
+use crate::http::upgrade::{self, Version};
 use crate::net::identity::known_peers::{KnownPeers, PeerRejected};
 use crate::net::identity::random_id::MemberAddr;
 use crate::net::link::Outbox;
@@ -48,6 +49,8 @@ pub struct Members {
     /// `None` for a user's service.
     pub(crate) quota: Option<Arc<Quota>>,
     pub(crate) beginning: Beginning,
+    /// `None` unless this node has founded its cluster alone.
+    pub(crate) claims: Option<Claims>,
     pub(super) ages: Arc<Ages>,
     pub(in crate::http) readiness: Readiness,
 }
@@ -104,6 +107,7 @@ impl Members {
             certificates: None,
             quota: None,
             beginning: Beginning::Empty,
+            claims: None,
             ages: Arc::default(),
             readiness: Readiness::default(),
         };
@@ -146,6 +150,29 @@ impl Members {
     /// Returns the address and the data directory id of member `id`, according to the cluster configuration.
     pub(super) fn member_addr(&self, id: NodeId) -> Option<MemberAddr> {
         self.view.borrow().configuration.members().get(&id).map(|member| MemberAddr::of(&member.addr))
+    }
+
+    fn claims_while_alone(&self) -> Option<&Claims> {
+        self.claims.as_ref().filter(|_| self.view.borrow().configuration.members().len() == 1)
+    }
+
+    /// Returns the reason why this node must not serve, if another cluster has it as a member.
+    pub(super) fn claim(&self, has_leader: bool) -> Option<String> {
+        self.claims_while_alone()?.reason(has_leader)
+    }
+
+    /// Records and returns a message if this node is alone, and the `headers` of its caller know it by another directory.
+    pub(super) fn record_claim(&self, peer: NodeId, headers: &HeaderMap) -> Option<String> {
+        let (id, claims) = (self.id, self.claims_while_alone()?);
+        let hello = hello_in(headers).filter(|_| upgrade::is_call_for(id, headers))?;
+        let cluster = hello.cluster?;
+        hello.knows.filter(|known| known.incarnation != self.known_peers.incarnation())?;
+        let why = format!(
+            "{id} serves no clients, because {peer} knows it by another data directory, in cluster {cluster}. Keep the data directory \
+             of {peer}, and see docs/operation.md, 'A lost data directory'"
+        );
+        claims.record(peer, &why);
+        Some(why)
     }
 
     /// Returns the reason if a restore separates this node from `peer`, which has sent `headers`.

@@ -29,6 +29,7 @@
 mod answers;
 pub mod backup;
 mod beginning;
+mod claims;
 mod compat;
 mod cost;
 mod events;
@@ -58,6 +59,7 @@ mod versions;
 mod watch;
 
 pub(crate) use beginning::Beginning;
+pub(crate) use claims::Claims;
 pub use compat::Subscribers;
 pub(crate) use figures::Served;
 pub(crate) use listeners::Listeners;

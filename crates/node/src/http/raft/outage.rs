@@ -165,6 +165,9 @@ pub(super) async fn supervise(
 /// Returns the outage that the node has if its present state lasts.
 fn find(info: &NodeInfo, machine: &StoreNode) -> Option<Outage> {
     let (leader, members) = (machine.raft().leader(), machine.raft().configuration().members());
+    if let Some(why) = info.members.claim(leader.is_some()) {
+        return Some(Outage { kind: Kind::Removed, why, lacks_only_leader: false });
+    }
     let is_stalled = members.len() > 1 && info.disk.stall_reason().is_some();
     if leader.is_some_and(|leader| !info.cannot_connect_to(leader)) && !is_stalled {
         info.members.known_peers().forget_removal(); // it came from a lagging peer

@@ -174,7 +174,10 @@ pub(super) async fn route(node: &RaftApi<impl Served>, request: Request<Incoming
             let (from, format) = (upgrade::dialler(&request), applied_format(request.headers()));
             let client_addr = upgrade::parse_header(request.headers(), &CLIENTS);
             node.info.members.wait_for_join_response().await;
-            if let Some(why) = from.and_then(|from| node.info.members.backup_conflict(from, request.headers())) {
+            let (members, headers) = (&node.info.members, request.headers());
+            let conflict =
+                |from| members.record_claim(from, headers).or_else(|| members.backup_conflict(from, headers));
+            if let Some(why) = from.and_then(conflict) {
                 return Err(Refusal::new(StatusCode::CONFLICT, &why));
             }
             let mut reply = peers::accept(request, &node.info.members, &node.peer_streams, &node.machine.handle);

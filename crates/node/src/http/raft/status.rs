@@ -305,8 +305,8 @@ impl NodeInfo {
     /// Returns `ok`, or the reason why the node cannot serve requests.
     pub fn health<A: Served>(&self, machine: &Replicated<A>, halted: Option<&str>) -> String {
         let configuration = machine.raft().configuration();
-        let stands_still = self.disk.stall_reason();
-        match (halted.or(stands_still.as_deref()), machine.raft().leader()) {
+        let obstacle = self.disk.stall_reason().or_else(|| self.members.claim(machine.raft().leader().is_some()));
+        match (halted.or(obstacle.as_deref()), machine.raft().leader()) {
             (Some(why), _) => why.to_owned(),
             (None, Some(leader)) if self.cannot_connect_to(leader) => {
                 format!("this node cannot connect to its leader {leader}")

@@ -10,6 +10,7 @@ use hyper::body::Bytes;
 use hyper::{Method, StatusCode};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use super::config::Notice;
 use super::recovery::voters;
@@ -22,7 +23,7 @@ use crate::net::link::Outbox;
 use crate::node::site::{SettingNames, Tasks};
 use crate::node::waiting::{ProgressLog, wait_for_founding};
 use netbelt_client::http::connection::Client;
-use netbelt_protocols::defaults::{JOIN_PAUSE, REQUEST_TIMEOUT};
+use netbelt_protocols::defaults::{JOIN_PAUSE, RECONNECT, REQUEST_TIMEOUT};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::Configuration;
 use netbelt_protocols::replicated::{Application, Replicated};
@@ -51,8 +52,24 @@ pub(super) async fn follow(dialler: Dialler, tasks: Tasks) {
     dialler.members.follow(keep_up).await;
 }
 
+/// Returns the time by which each member that knows this node has called it. A call that was answered during the loading must be repeated.
+pub(super) fn end_of_listening(started: Instant, was_dialled: bool) -> Instant {
+    const HANDSHAKE: Duration = Duration::from_millis(50);
+    let now = Instant::now();
+    let since = if was_dialled { now } else { started };
+    now.max(since + *RECONNECT.end()) + HANDSHAKE
+}
+
 /// Starts the Raft state machine. If the data directory is new, waits beforehand until the peers confirm that they have no data.
-pub(super) async fn begin(machine: Handle<Replicated<impl Application>>, members: Arc<Members>) {
+pub(super) async fn begin(
+    machine: Handle<Replicated<impl Application>>,
+    members: Arc<Members>,
+    listens_until: Option<Instant>,
+) {
+    if let Some((end, claims)) = listens_until.zip(members.claims.as_ref()) {
+        tokio::time::sleep_until(end).await;
+        claims.wait_until_none().await;
+    }
     wait_for_founding(members.known_peers()).await;
     let _ = machine.start().await; // fails only if the driver has stopped
 }

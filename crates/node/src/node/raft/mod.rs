@@ -7,12 +7,14 @@ mod recovery;
 pub mod restored;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 pub use config::{Config, Notice, timing};
 use netbelt_protocols::raft::Record;
 use netbelt_protocols::replicated::{Event, PROTOCOL, Replicated};
 pub use recovery::{LogContents, read, write_log, write_snapshot};
 use tokio::net::TcpListener;
+use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::DropGuard;
 
 use super::error::{Error, entropy};
@@ -22,7 +24,7 @@ use super::storage::{first_request, reserve, start_writer};
 use super::{loading, upkeep};
 use crate::http::machine::Halted;
 use crate::http::quota::{Quota, Usage};
-use crate::http::raft::{Api, Beginning, Dialler, Listeners, Members, NodeInfo, RaftApi, Served, usage};
+use crate::http::raft::{Api, Beginning, Claims, Dialler, Listeners, Members, NodeInfo, RaftApi, Served, usage};
 use crate::http::server::{self, AsyncHandler};
 use crate::net::budget::Budget;
 use crate::net::driver::Driver;
@@ -47,11 +49,20 @@ fn usage_with_deleted(machine: &Replicated<impl Served>, quota: &Quota) -> Usage
 }
 
 /// The listener `probes` serves only probes and metrics.
-pub fn start_store(site: Site, probes: Option<TcpListener>, config: Config, notify: Notify) -> Result<Node, Error> {
-    start(site, probes, config, None, notify, Api::of_store).map(|(node, _)| node)
+pub async fn start_store(
+    site: Site,
+    probes: Option<TcpListener>,
+    config: Config,
+    notify: Notify,
+) -> Result<Node, Error> {
+    let (node, _, listens_until) = start(site, probes, config, None, notify, Api::of_store)?;
+    if let Some(end) = listens_until {
+        sleep_until(end).await;
+    }
+    Ok(node)
 }
 
-/// `routes` adds the routes of the application.
+/// `routes` adds the routes of the application. A new store without peers waits for their calls until the returned time.
 ///
 /// A node inside a user's program has the guard `released`, which is dropped when the directory is free. It accepts only peers of that
 /// program, and ends if its disk is full.
@@ -62,11 +73,14 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     released: Option<DropGuard>,
     notify: Notify,
     routes: impl FnOnce(Arc<RaftApi<A>>, &Listeners<A::Reply>) -> H,
-) -> Result<(Node, H), Error> {
+) -> Result<(Node, H, Option<Instant>), Error> {
+    let started = Instant::now();
     let service = released.is_some().then_some(site.program);
     config.raft.window.bytes = Budget::of_process().window(config.raft.window.bytes);
     let mut dir = site.open_data_dir(PROTOCOL, &config.first_members())?;
-    let handler = if service.is_none() { loading::Loading::Store } else { loading::Loading::Other };
+    let was_dialled = Arc::new(AtomicBool::new(false));
+    let handler =
+        if service.is_none() { loading::Loading::Store(Arc::clone(&was_dialled)) } else { loading::Loading::Other };
     let (mut log, mut machine, known) =
         loading::serve_during(&site, handler, probes.as_ref(), || recovery::recover::<A>(&site, &config, &mut dir))?;
     if config.has_fixed_timeout {
@@ -79,6 +93,10 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     machine.set_limits(quota.as_ref().map_or(own_limits, |quota| quota.limits(usage(&machine, quota).max_data_bytes)));
     let reserve = reserve(&mut log, machine.application().snapshot_bytes());
     let path = quota.as_ref().map(|_| dir.path().to_owned());
+    let is_lone_founder = service.is_none() && dir.first_members().len() == 1;
+    let may_be_known = !site.given_addrs.iter().any(|addr| addr.ends_with(":0"));
+    let listens_until = (is_lone_founder && may_be_known && recovery::is_untouched(&dir, machine.raft()))
+        .then(|| membership::end_of_listening(started, was_dialled.load(Ordering::Relaxed)));
     let beginning = Beginning::of(&dir);
     let (writer, disk) = start_writer(log, Some(&known), RECORDS, (dir, released))?;
     let (links, listeners, halted, tasks) = (Links::default(), Listeners::default(), Halted::default(), site.tasks());
@@ -92,6 +110,7 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     (members.service, members.keyring, members.quota) = (service, site.keyring.clone(), quota.clone());
     members.certificates.clone_from(&site.certificates);
     members.beginning = beginning;
+    members.claims = is_lone_founder.then(Claims::default);
     members.record_client_addr(site.id, config.client_addr.take());
     let members = Arc::new(members);
     let on_event = {
@@ -119,7 +138,7 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
         reserve: reserve.clone(),
     };
     tasks.spawn(warn_if_unreachable(config.place.clone(), config.peers.into_values().collect()));
-    tasks.spawn(membership::begin(handle.clone(), Arc::clone(&members)));
+    tasks.spawn(membership::begin(handle.clone(), Arc::clone(&members), listens_until));
     tasks.spawn(membership::learn_cluster(handle.clone(), Arc::clone(&members)));
     if config.has_fixed_timeout {
         tasks.spawn(membership::warn_of_short_timeout(handle.clone()));
@@ -169,5 +188,5 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
             failing.fail(Error::Halted { reason: error.to_string() });
         }
     };
-    Ok((Box::pin(site.launch(tasks, routes.clone(), driver, on_stop, halt)), routes))
+    Ok((Box::pin(site.launch(tasks, routes.clone(), driver, on_stop, halt)), routes, listens_until))
 }
