@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::common::http::{Http, listing};
 use crate::common::mount::Mount;
 use crate::common::{
-    Process, ProcessResult, TestNode, belt_view, data_dir, eventually, node_in, raft_ctl, raft_node, run,
+    Process, ProcessResult, TestNode, belt_view, data_dir, eventually, node_in, raft_ctl, raft_node, run, with_128_mib,
 };
 
 fn ctl_at(addr: SocketAddr, arguments: &[&str]) -> Command {
@@ -142,6 +142,39 @@ fn online_restore_that_exceeds_the_disk_is_rejected_first() {
     node.set("still", "works");
     mount.grow("128m");
     ctl(&node, &["restore", "--force", &file]).expect(0);
+}
+
+#[test]
+#[ignore = "slow"]
+fn offline_restore_that_exceeds_the_memory_is_rejected_first() {
+    let dirs = [data_dir(), data_dir()];
+    let Some(node) = with_128_mib(&node_in(dirs[1].path(), "n1")) else { return };
+    let mut restore = raft_node();
+    restore
+        .args(["restore", &large_backup(dirs[0].path(), 70), "--id=n1", "--data-dir"])
+        .arg(dirs[1].path().join("n1"));
+    run(with_128_mib(&restore).unwrap()).expect(6).expect_stderr(&["exceeds the memory", "--ignore-memory"]);
+    run(with_128_mib(restore.arg("--ignore-memory")).unwrap()).expect(0);
+    run(node).expect(6).expect_stderr(&["exceeds the memory"]);
+}
+
+#[test]
+fn offline_restore_keeps_long_versions_unless_it_renumbers() {
+    const LONG: u64 = 1_760_000_000_000_000;
+    let dir = data_dir();
+    let source = TestNode::alone(dir.path());
+    source.request("POST", "/version", &json!({ "min": LONG }).to_string()).expect(200);
+    source.set("key", "value");
+    let file = back_up(&source, dir.path());
+    for (option, range) in [(None, LONG + 2..1 << 53), (Some("--renumber"), 1..10_u64.pow(14))] {
+        let (dir, mut restore) = (data_dir(), raft_node());
+        restore.current_dir(&dir).args(["restore", &file, "--id=n1", "--data-dir=n1", "--json"]).args(option);
+        let summary = run(restore).expect(0).json();
+        let node = TestNode::alone(dir.path());
+        assert!(range.contains(&listing(node.addr, "").unwrap()["key"].1));
+        let status = node.get("/status").json();
+        assert_eq!([&summary["version"], &summary["cluster"]], [&status["version"], &status["clusterId"]]);
+    }
 }
 
 #[test]
