@@ -16,7 +16,7 @@ async fn watch(grpc: &Grpc, request: Proto) -> Responses {
 }
 
 #[tokio::test]
-async fn large_delete_arrives_as_one_response_and_a_stop_sends_the_position() {
+async fn large_delete_arrives_as_one_response_and_a_stop_sends_no_unrequested_progress() {
     let dir = data_dir();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--max-history", "64KiB"]);
@@ -34,7 +34,5 @@ async fn large_delete_arrives_as_one_response_and_a_stop_sends_the_position() {
     assert_eq!(sizes, [1 << 20; 7]);
     assert_eq!(next(&mut own).await.get(11).get(2).number(3), 10);
     node.process.signal("TERM");
-    let position = next(&mut quiet).await;
-    assert_eq!((position.get(1).number(3), position.all(11).len(), position.number(4)), (10, 0, 0));
     assert_eq!(quiet.next().await.unwrap_err().to_string(), "code 14: etcdserver: server stopped");
 }
