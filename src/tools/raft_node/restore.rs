@@ -108,7 +108,8 @@ async fn restore(options: Options, output: &Output) -> Result<(), Failure> {
     output.result(&summary, || {
         format!(
             "{dir}: {keys} keys and {leases} leases restored\n\
-             Next: restore the same backup on the other members, and start all with --peer. An empty member also needs --join"
+             Next: start {id} with --peer. It forms a new cluster with peers that have the same backup, or are empty and have --join\n\
+             A member of a working cluster needs no backup: see docs/operation.md, 'Replace a member of raft-node'"
         )
     })
 }
