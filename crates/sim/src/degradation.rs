@@ -137,6 +137,10 @@ impl Settings {
         let fault = (!faults.is_empty()).then(|| pick(rng, &faults));
         let victims = [Victim::Leader, Victim::Leader, Victim::Follower, Victim::All];
         let victim = pick(rng, if fault == Some(MTU) { &victims[..3] } else { &victims });
+        if victim == Victim::Leader {
+            // The successor has no warm-up in which its followers measure its silences, so a longer one looks like a crash.
+            network.silence = network.silence.min(Duration::from_millis(80));
+        }
         Self { seed: rng.next_u64(), network, fault, victim }
     }
 
