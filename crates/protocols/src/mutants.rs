@@ -135,6 +135,7 @@ pub const NAMES: &[&str] = &[
     "dht_counts_nodes_without_store",
     "dht_no_pace",
     "dht_full_store_evicts",
+    "dht_no_probes",
     // sync-peer: merging events into files.
     "merge_copy_of_copy",
     "merge_delete_beats_edit",

@@ -165,7 +165,7 @@ impl Kademlia {
 
     fn probe(&mut self, now: Time, addrs: impl IntoIterator<Item = Endpoint>, out: &mut Effects<Self>) {
         for at in addrs {
-            if self.may_probe(at) {
+            if self.may_probe(at) && !mutant!("dht_no_probes") {
                 self.start_query(now, at, self.networks[&at.family()].table.id_at(at), Purpose::Ping, out);
             }
         }
