@@ -4,7 +4,7 @@
 //! copies the item there. It first sends a `get` query. If the other node lacks the item, a `put` follows. The `put` contains the remaining
 //! lifetime of the item, because otherwise an item would never expire in a network that keeps changing.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -28,6 +28,11 @@ const MAX_OFFERS_PER_NODE: usize = 4;
 /// Number of stored items that a scan examines before it pauses to let other work run.
 const ITEMS_AT_ONCE: usize = 1024;
 const PAUSE: Duration = Duration::from_millis(10);
+/// Times from the `put` of a misplaced item to its offers. An immediate offer could overtake the writer and fail its compare-and-swap. One
+/// offer is not enough, because a partition can end after the offer has failed and before the recipient is evicted.
+const MISPLACED_DELAYS: [Duration; 2] = [Duration::from_secs(20), Duration::from_secs(40)];
+/// Maximum number of waiting offers of misplaced items.
+const MAX_MISPLACED: usize = 1 << 16;
 
 /// Copies stored items to the nodes that have become responsible for them, in either the IPv4 or the IPv6 network.
 #[derive(Clone, Debug, Default)]
@@ -38,7 +43,9 @@ pub(super) struct Handovers {
     offers: BTreeMap<(Endpoint, Id), Option<Bytes>>,
     /// The items that wait for nodes of other programs.
     trickle: Trickle,
-    /// Time when the paused scans of the stored items or the trickle continue.
+    /// The waiting offers of misplaced items: due time, item id and recipient.
+    misplaced: BTreeSet<(Time, Id, Contact)>,
+    /// Time when the paused scans of the stored items or the waiting offers continue.
     pub(super) resume_at: Option<Time>,
 }
 
@@ -65,6 +72,17 @@ impl Handovers {
 
     fn is_busy(&self, to: Endpoint) -> bool {
         self.offers.range((to, Id([0; Id::LEN]))..=(to, Id([u8::MAX; Id::LEN]))).count() >= MAX_OFFERS_PER_NODE
+    }
+
+    /// Schedules offers if the item is misplaced: `K` nodes are closer to it, so a partition may have hidden some from the writer. If the
+    /// partition lasts, the offers get those nodes evicted, and their return starts a scan. The public DHT gets no such offers.
+    pub(super) fn on_put(&mut self, now: Time, own: Id, table: &Table, target: Id) {
+        let closest = table.closest(target, K);
+        if closest.get(K - 1).is_some_and(|last| last.id.distance(target) < own.distance(target)) {
+            let recipients = closest.into_iter().filter(|to| !table.is_foreign(*to) && table.is_private(to.at));
+            let offers = recipients.flat_map(|to| MISPLACED_DELAYS.map(|delay| (now + delay, target, to)));
+            self.misplaced.extend(offers.take(MAX_MISPLACED - self.misplaced.len()));
+        }
     }
 
     /// Finds stored items that other nodes may need, and returns the recipient and the id of each item. Each routing table change starts
@@ -99,8 +117,19 @@ impl Handovers {
             foreign.into_iter().for_each(|to| self.trickle.add(now, own, table, to, target));
             offers.extend(recipients.into_iter().map(|to| (to, target)).filter(|offer| self.begin_offer(*offer)));
         }
+        while let Some(&(due, target, to)) = self.misplaced.first()
+            && due <= now
+            && self.offers.len() < MAX_OFFERS
+            && !self.is_busy(to.at)
+        {
+            self.misplaced.pop_first();
+            if table.contains(to) && self.begin_offer((to, target)) {
+                offers.push((to, target));
+            }
+        }
+        let next_misplaced = self.misplaced.first().map(|(due, ..)| *due).filter(|due| *due > now);
         offers.extend(self.trickle.take_due(now, table).into_iter().filter(|offer| self.begin_offer(*offer)));
-        self.resume_at = self.resume_at.into_iter().chain(self.trickle.next_due()).min();
+        self.resume_at = self.resume_at.into_iter().chain(self.trickle.next_due()).chain(next_misplaced).min();
         offers
     }
 

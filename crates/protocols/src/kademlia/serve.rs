@@ -137,6 +137,10 @@ impl Kademlia {
             Method::Put { token, item, cas } => {
                 self.check_token(from, item.target(), token)?;
                 self.store_item(&StoredItem { item: item.clone(), from, expires: now + LIFETIME }, *cas, out)?;
+                if let Some(network) = self.networks.get_mut(&from.family()) {
+                    network.handovers.on_put(now, network.id, &network.table, item.target());
+                    self.hand_over(now, out);
+                }
                 Reply::default()
             }
             Method::HandOver { token, item, seconds } => {

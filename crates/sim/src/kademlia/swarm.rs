@@ -1,6 +1,6 @@
 //! A lightweight simulator for DHT networks of ten thousand nodes.
 //!
-//! Unlike the [`World`](crate::world::World), this simulator has no disks, partitions or trace. It needs almost no time or memory
+//! Unlike the [`World`](crate::world::World), this simulator has no disks or trace. It needs almost no time or memory
 //! beyond what the simulated nodes use.
 
 use std::cmp::Reverse;
@@ -123,7 +123,13 @@ impl Swarm {
 
     /// Starts a new node that bootstraps from the addresses in `known`.
     pub fn join(&mut self, known: Vec<Endpoint>) -> Node {
-        let machine = Kademlia::new(Config::new(self.rng.next_u64()));
+        let config = Config::new(self.rng.next_u64());
+        self.join_with(config, known)
+    }
+
+    #[doc(hidden)]
+    pub fn join_with(&mut self, config: Config, known: Vec<Endpoint>) -> Node {
+        let machine = Kademlia::new(config);
         let node = self.members.len() as Node;
         self.members.push(Member {
             machine: Some(Box::new(machine)),

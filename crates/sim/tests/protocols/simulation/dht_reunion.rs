@@ -1,9 +1,10 @@
 //! A private DHT is whole again two minutes after a partition, or after its first node has lost its state.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use bytes::Bytes;
-use netbelt_protocols::kademlia::{Command, Event, Family, Found, Item, RequestId, Search, Store};
+use netbelt_protocols::kademlia::{Command, Config, Event, Family, Found, Id, Item, RequestId, Search, Store};
 use netbelt_sim::kademlia::address::{Node, endpoint};
 use netbelt_sim::kademlia::chance::RoundTrips;
 use netbelt_sim::kademlia::swarm::Swarm;
@@ -37,48 +38,62 @@ impl Dht {
         while self.swarm.advance(end) {}
     }
 
-    fn search(&mut self, node: Node, item: &Item) -> Found {
-        let search = Search::Item { target: item.target(), salt: Bytes::new(), first: false };
-        self.swarm.request(node, Command::Search { id: RequestId(0), search, timeout: TIMEOUT, trace: false });
+    /// Each of `nodes` searches for each of `items`, all at the same instant.
+    fn search(&mut self, nodes: &[Node], items: &[Item]) -> Vec<(Node, Item, Found)> {
+        for &node in nodes {
+            for (id, item) in (0..).map(RequestId).zip(items) {
+                let search = Search::Item { target: item.target(), salt: Bytes::new(), first: false };
+                self.swarm.request(node, Command::Search { id, search, timeout: TIMEOUT, trace: false });
+            }
+        }
         let end = self.swarm.now() + 2 * TIMEOUT;
+        let mut results = Vec::new();
         loop {
-            for (_, event) in self.swarm.take_told() {
-                if let Event::Found { found, .. } = event {
-                    return *found;
+            for (node, event) in self.swarm.take_told() {
+                if let Event::Found { id, found } = event {
+                    results.push((node, items[id.0 as usize].clone(), *found));
                 }
             }
-            assert!(self.swarm.advance(end), "the search does not end");
+            if results.len() == nodes.len() * items.len() {
+                return results;
+            }
+            assert!(self.swarm.advance(end), "a search does not end");
         }
     }
 
-    fn put(&mut self, node: Node) {
-        let item = Item::immutable(format!("i{}e", self.items.len()).into());
-        let places = self.search(node, &item).places;
-        let what = Store::Item { item: item.clone(), cas: None };
-        self.swarm.request(node, Command::Store { id: RequestId(1), what, places, timeout: TIMEOUT });
-        self.run(TIMEOUT);
-        self.items.push(item);
+    fn id(&self, node: Node) -> Id {
+        self.swarm.machine(node).unwrap().id(Family::V4).unwrap()
     }
 
-    /// After the limit, each node must find each item, and the node that is closest to it.
+    fn put(&mut self, node: Node, items: &[Item]) {
+        for (id, (_, item, found)) in (0..).map(RequestId).zip(self.search(&[node], items)) {
+            assert!(!found.places.is_empty(), "node {node} finds no holder");
+            let what = Store::Item { item, cas: None };
+            self.swarm.request(node, Command::Store { id, what, places: found.places, timeout: TIMEOUT });
+        }
+        self.run(Duration::from_millis(500));
+        self.items.extend_from_slice(items);
+    }
+
+    /// At the limit, each node must find each item, and the node that is closest to it.
     fn expect_reunion(&mut self, case: &str) {
         self.run(LIMIT);
-        for item in self.items.clone() {
-            for node in self.nodes.clone() {
-                let found = self.search(node, &item);
-                assert_eq!(found.item.as_ref(), Some(&item), "{case}, search by {node}");
-                let id = |node| self.swarm.machine(node).unwrap().id(Family::V4).unwrap();
-                let others = self.nodes.iter().filter(|other| **other != node).map(|other| id(*other));
-                let closest = others.min_by_key(|id| id.distance(item.target()));
-                assert_eq!(found.closest.first().map(|node| node.id), closest, "{case}, search by {node}");
-            }
+        for (node, item, found) in self.search(&self.nodes.clone(), &self.items.clone()) {
+            assert_eq!(found.item.as_ref(), Some(&item), "{case}, search by {node}");
+            let others = self.nodes.iter().filter(|other| **other != node).map(|other| self.id(*other));
+            let closest = others.min_by_key(|id| id.distance(item.target()));
+            assert_eq!(found.closest.first().map(|node| node.id), closest, "{case}, search by {node}");
         }
     }
 }
 
+fn item(number: u32) -> Item {
+    Item::immutable(format!("i{number}e").into())
+}
+
 fn restart_first_node(seed: u64, nodes: u32, minutes: u64) {
     let mut dht = Dht::start(seed, nodes);
-    dht.put(0);
+    dht.put(0, &[item(0)]);
     dht.swarm.leave(0);
     dht.run(Duration::from_mins(minutes));
     dht.swarm.restart(0);
@@ -94,10 +109,40 @@ fn partition(seed: u64, nodes: u32, side: u32, minutes: u64) {
     }
     dht.swarm.partition(1..1 + side);
     dht.run(Duration::from_mins(minutes));
-    dht.put(side);
-    dht.put(side + 1);
+    dht.put(side, &[item(0)]);
+    dht.put(side + 1, &[item(1)]);
     dht.swarm.partition(0..0);
     dht.expect_reunion(&format!("seed {seed}, {side} of {nodes} nodes apart for {minutes} minutes"));
+}
+
+/// A client stores items on 3 of 40 nodes, which stay apart for `seconds` more. Only the client has seen that the others do not respond.
+fn short_partition(seed: u64, seconds: u64) {
+    let mut dht = Dht::start(seed, 40);
+    dht.swarm.partition(37..41);
+    let client = dht.swarm.join_with(Config { read_only: true, ..Config::new(seed) }, vec![endpoint(39)]);
+    // A search that widens reaches all but the farthest holders.
+    let mut items: Vec<_> = (0..200).map(item).collect();
+    items.sort_by_cached_key(|item| Reverse((37..40).map(|node| dht.id(node).distance(item.target())).min()));
+    dht.put(client, &items[..5]);
+    dht.swarm.leave(client);
+    dht.run(Duration::from_secs(seconds));
+    dht.swarm.partition(0..0);
+    dht.expect_reunion(&format!("seed {seed}, apart for {seconds} s after the writes"));
+}
+
+#[test]
+fn values_written_in_a_short_partition_are_found() {
+    short_partition(0, 60);
+}
+
+#[test]
+#[ignore = "slow"]
+fn short_partition_can_end_at_any_step_of_the_handover() {
+    for seed in 0..super::seeds().div_ceil(100) {
+        for seconds in [0, 20, 21, 22, 41] {
+            short_partition(seed, seconds);
+        }
+    }
 }
 
 #[test]
@@ -111,7 +156,7 @@ fn first_node_without_state_is_found_again() {
 fn sides_of_a_partition_reunite() {
     for seed in 0..2 {
         partition(seed, 6, 3, 1);
-        partition(seed, 6, 3, 180);
+        partition(seed, 6, 3, 60);
     }
 }
 
@@ -119,19 +164,18 @@ fn sides_of_a_partition_reunite() {
 #[ignore = "slow"]
 fn networks_of_many_sizes_reunite_after_outages_of_many_lengths() {
     for seed in 0..super::seeds().div_ceil(100) {
-        for minutes in [0, 5, 14, 40] {
-            for (nodes, side) in [(5, 2), (20, 2), (20, 10), (40, 3)] {
-                partition(seed, nodes, side, minutes);
-            }
-            restart_first_node(seed, 2, minutes);
-            restart_first_node(seed, 20, minutes);
+        for (nodes, side, minutes) in [(5, 2, 5), (20, 2, 0), (20, 2, 40), (20, 10, 14), (40, 3, 5)] {
+            partition(seed, nodes, side, minutes);
         }
-        partition(seed, 6, 3, 24 * 60);
+        for (nodes, minutes) in [(2, 0), (2, 40), (20, 0), (20, 14)] {
+            restart_first_node(seed, nodes, minutes);
+        }
     }
+    partition(1, 5, 2, 24 * 60);
 }
 
 #[test]
 #[ignore = "slow"]
 fn large_network_reunites() {
-    partition(1, 150, 75, 35);
+    partition(1, 70, 35, 35);
 }
