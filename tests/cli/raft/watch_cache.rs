@@ -162,7 +162,7 @@ impl World {
         match step {
             Step::Put(key) => self.put(KEYS[key], &json!(0)),
             Step::PutWithLease(key) => {
-                self.put(KEYS[key], &call(self.node.addr, "lease/grant", &json!({ "TTL": 3600 }))["ID"])
+                self.put(KEYS[key], &call(self.node.addr, "lease/grant", &json!({ "TTL": 3600 }))["ID"]);
             }
             Step::Delete(key) => drop(call(self.node.addr, "kv/deleterange", &json!({ "key": KEYS[key] }))),
             Step::PutUnwatched => self.put("eg==", &json!(0)),
