@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::time::Duration;
 
+use netbelt_node::node::bully::FailedRuns;
 use tokio::sync::watch;
 
 /// A run of this length clears the count. It is long enough for a service that gives up after a connection timeout.
@@ -15,18 +16,20 @@ const FILE: &str = "failed-runs";
 pub(super) struct Failures {
     count: u64,
     limit: u64,
-    warning: watch::Sender<Option<String>>,
+    status: watch::Sender<FailedRuns>,
 }
 
 impl Failures {
-    /// Removes the count of the previous process from `dir`, and continues it.
-    pub(super) fn take_from(dir: &Path, restarts: bool) -> Self {
-        let path = dir.join(FILE);
-        let count = fs::metadata(&path).and_then(|file| fs::remove_file(&path).map(|()| file.len())).unwrap_or(0);
+    pub(super) fn new(restarts: bool) -> Self {
         // Without `--restart`, each further attempt interrupts the command of a healthy node.
-        let failures = Self { count, limit: if restarts { 3 } else { 2 }, warning: watch::Sender::new(None) };
-        failures.publish();
-        failures
+        Self { count: 0, limit: if restarts { 3 } else { 2 }, status: watch::Sender::default() }
+    }
+
+    /// Removes the count of the previous process from `dir`, and continues it.
+    pub(super) fn take_from(&mut self, dir: &Path) {
+        let path = dir.join(FILE);
+        self.count = fs::metadata(&path).and_then(|file| fs::remove_file(&path).map(|()| file.len())).unwrap_or(0);
+        self.publish();
     }
 
     /// Leaves the count in `dir` for the next process.
@@ -42,8 +45,8 @@ impl Failures {
         }
     }
 
-    pub(super) fn warning(&self) -> watch::Receiver<Option<String>> {
-        self.warning.subscribe()
+    pub(super) fn subscribe(&self) -> watch::Receiver<FailedRuns> {
+        self.status.subscribe()
     }
 
     pub(super) const fn keeps_failing(&self) -> bool {
@@ -63,10 +66,11 @@ impl Failures {
     fn publish(&self) {
         let warning = self.keeps_failing().then(|| {
             format!(
-                "the command has failed {} times in a row, so this node leads only if no other node runs it. Fix the command, and restart this node",
+                "the command has failed in its last {} runs here, so this node leads only if no other node runs it. Once the cause is gone, restart this node while it is running",
                 self.count
             )
         });
-        self.warning.send_replace(warning.inspect(|warning| tracing::warn!("{warning}")));
+        let warning = warning.inspect(|warning| tracing::warn!("{warning}"));
+        self.status.send_replace(FailedRuns { count: Some(self.count), warning });
     }
 }

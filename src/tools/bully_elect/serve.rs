@@ -49,7 +49,10 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
 
     let ((to_supervisor, events), (command_state, command)) = (mpsc::unbounded_channel(), watch::channel(None));
     let peers = args.others().map(|(id, addr)| (id, addr.to_owned())).collect();
-    let failures = Failures::take_from(&args.data_dir(), args.restart);
+    let mut failures = Failures::new(args.restart);
+    if !args.command.is_empty() {
+        failures.take_from(&args.data_dir());
+    }
     let config = Config {
         machine: args.config(),
         has_fixed_timeout: args.timeout.is_some(),
@@ -57,9 +60,9 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         first_term: Term(args.first_term),
         faults: (args.delay, args.loss),
         command,
-        command_warning: failures.warning(),
+        failed_runs: failures.subscribe(),
     };
-    let standby = Standby::new(&config.machine, config.peers.clone(), site.keyring.clone());
+    let standby = Standby::new(&config.machine, config.peers.clone(), site.keyring.as_ref());
     let printer = reporter.clone();
     let on_event = Box::new(move |event: Event| {
         printer.event(&event);

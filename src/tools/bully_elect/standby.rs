@@ -1,4 +1,4 @@
-//! Decides how long a node whose command keeps failing stays out of the elections.
+//! Decides how long a node stays out of the elections if its command keeps failing, or if it has none.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,34 +7,40 @@ use std::time::Duration;
 use netbelt_client::Client;
 use netbelt_client::tls::Keyring;
 use netbelt_node::net::driver::Handle;
-use netbelt_protocols::bully::{Bully, Config, Id};
+use netbelt_protocols::bully::{Bully, Config, Id, RoleName};
 
 use super::args::NAME;
 
 pub(super) struct Standby {
-    peers: BTreeMap<Id, String>,
+    config: Config,
+    /// The address of each peer, and a client that keeps its connection.
+    peers: BTreeMap<Id, (String, Client)>,
     /// The peers that have led since this node last did.
     successors: BTreeSet<Id>,
-    /// Time in which a peer can win an election and start its command.
-    turn: Duration,
-    poll_interval: Duration,
-    status_timeout: Duration,
-    keyring: Option<Arc<Keyring>>,
+    /// True if the latest status of the leader showed no running command.
+    is_leader_idle: bool,
+    /// True if the leader has run the command with no failed run on record.
+    was_leader_healthy: bool,
 }
 
 impl Standby {
-    pub(super) fn new(config: &Config, peers: BTreeMap<Id, String>, keyring: Option<Arc<Keyring>>) -> Self {
+    pub(super) fn new(config: &Config, peers: BTreeMap<Id, String>, keyring: Option<&Arc<Keyring>>) -> Self {
+        let with_client = |(id, addr): (Id, String)| {
+            let mut client = Client::new([&addr]);
+            (client.server, client.keyring, client.status_timeout) = (NAME, keyring.cloned(), config.timeout);
+            (id, (addr, client))
+        };
         Self {
-            peers,
+            config: config.clone(),
+            peers: peers.into_iter().map(with_client).collect(),
             successors: BTreeSet::new(),
-            turn: 2 * config.timeout,
-            poll_interval: config.heartbeat,
-            status_timeout: config.lease(),
-            keyring,
+            is_leader_idle: false,
+            was_leader_healthy: false,
         }
     }
 
     pub(super) fn on_leader(&mut self, leader: Id) {
+        (self.is_leader_idle, self.was_leader_healthy) = (false, false);
         if self.peers.contains_key(&leader) {
             self.successors.insert(leader);
         } else {
@@ -45,21 +51,57 @@ impl Standby {
     /// Returns how long the command must run nowhere before this node tries again. The node with the oldest attempt has the shortest rest,
     /// so that two broken nodes cannot starve a repaired one.
     pub(super) fn rest(&self) -> Duration {
-        self.turn * (1 + self.peers.len() - self.successors.len()) as u32
+        self.turns(1 + self.peers.len() - self.successors.len())
+    }
+
+    /// In one turn, a peer can win an election and start its command.
+    fn turns(&self, count: usize) -> Duration {
+        2 * self.config.timeout * count as u32
+    }
+
+    /// Waits for a reason to replace the rest of a standby, and returns the new rest.
+    pub(super) async fn next_rest(&mut self, machine: &Handle<Bully>) -> Duration {
+        let was_leader_healthy = self.was_leader_healthy;
+        tokio::select! {
+            _ = machine.until(|machine| machine.leader().is_none().then_some(())), if was_leader_healthy => {
+                self.was_leader_healthy = false;
+                self.config.timeout / 2 // the head start of the nodes that are no standbys
+            }
+            () = self.until_peer_runs_command(machine) => self.rest(),
+        }
     }
 
     /// Waits until a peer leads and runs its command. A leader without one, such as a tie-breaker, must not keep this node from trying.
-    pub(super) async fn until_peer_runs_command(&self, machine: &Handle<Bully>) {
+    async fn until_peer_runs_command(&mut self, machine: &Handle<Bully>) {
         loop {
-            tokio::time::sleep(self.poll_interval).await;
+            tokio::time::sleep(self.config.heartbeat).await;
             let leader = machine.inspect(Bully::leader).await.ok().flatten();
-            let Some(addr) = leader.and_then(|leader| self.peers.get(&leader)) else { continue };
-            let mut client = Client::new([addr]);
-            (client.server, client.keyring, client.status_timeout) = (NAME, self.keyring.clone(), self.status_timeout);
-            // A failed request is no reason to interrupt a leader whose heartbeats arrive.
-            if !client.status(addr).await.is_ok_and(|status| status.json["command"].is_null()) {
+            let Some((addr, client)) = leader.and_then(|leader| self.peers.get(&leader)) else { continue };
+            if let Ok(status) = client.status(addr).await {
+                self.is_leader_idle = status.json["command"].is_null();
+                self.was_leader_healthy |= !self.is_leader_idle && status.json["failedRuns"].as_u64().unwrap_or(0) == 0;
+            }
+            if !self.is_leader_idle {
                 return;
             }
+        }
+    }
+
+    /// For a node without a command: waits until it is a sticky leader, which no peer can replace, while a peer has a command. Returns a
+    /// rest that outlasts that of every standby.
+    pub(super) async fn until_blocking_command(&self, machine: &Handle<Bully>) -> Duration {
+        let blocked_peers = |machine: &Bully| {
+            let blocks = machine.config().sticky && machine.role() == RoleName::Leader;
+            blocks.then(|| machine.peers().filter_map(|(id, is_alive)| is_alive.then_some(id)).collect::<Vec<_>>())
+        };
+        loop {
+            let blocked = machine.until(blocked_peers).await.unwrap_or_default();
+            for (addr, client) in blocked.iter().filter_map(|id| self.peers.get(id)) {
+                if client.status(addr).await.is_ok_and(|status| status.json["failedRuns"].is_u64()) {
+                    return self.turns(2 + self.peers.len());
+                }
+            }
+            tokio::time::sleep(self.config.timeout).await;
         }
     }
 }

@@ -206,7 +206,10 @@ impl Supervisor {
                     // The exit code is the one that a shell would report.
                     EndReason::Command(End::Exited(CommandExit::Code(code))) => code as u8,
                     EndReason::Command(End::Exited(CommandExit::Signal(signal))) => (128 + signal) as u8,
-                    EndReason::Command(End::LeaseExpired | End::GuardFailed) => {
+                    EndReason::Command(end @ (End::LeaseExpired | End::GuardFailed)) => {
+                        if matches!(end, End::GuardFailed) && restarts.start_at.elapsed() < HEALTHY_RUN_TIME {
+                            self.failures.add();
+                        }
                         self.give_up_leadership().await;
                         continue 'idle;
                     }
@@ -233,11 +236,18 @@ impl Supervisor {
         let machine = self.node.handle.clone();
         self.rest_if_failing().await;
         loop {
+            let next_rest = async {
+                match self.spec {
+                    None => self.standby.until_blocking_command(&machine).await,
+                    Some(_) if self.failures.keeps_failing() => self.standby.next_rest(&machine).await,
+                    Some(_) => std::future::pending().await,
+                }
+            };
             let event = tokio::select! {
                 biased;
                 event = self.node.next_event() => event?,
-                () = self.standby.until_peer_runs_command(&machine), if self.failures.keeps_failing() => {
-                    self.rest_if_failing().await;
+                rest = next_rest => {
+                    machine.request(Command::Lose { rest }).await.ok()?;
                     continue;
                 }
             };
@@ -290,7 +300,6 @@ impl Supervisor {
             Ok(running) => running,
             Err(error) => {
                 tracing::error!("cannot start the guard of the command: {error}");
-                self.failures.add();
                 return EndReason::Command(End::GuardFailed);
             }
         };

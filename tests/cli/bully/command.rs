@@ -221,6 +221,11 @@ fn never_two_at_once(flags: &[&str], faults: &[Fault], check: fn(&[(u64, u64)]))
             Fault::Stop => electors.node(best).process.signal("CONT"),
             Fault::Cut => electors.cut(best, &[]),
             Fault::Kill | Fault::End | Fault::KillCommand => electors.start(best),
+            // A standby would not take over.
+            Fault::KillGuard | Fault::StopGuard if electors.status(best).unwrap()["failedRuns"] == 2 => {
+                assert_eq!(electors.stop(best), Some(0), "{name}");
+                electors.start(best);
+            }
             Fault::KillGuard | Fault::StopGuard => {}
         }
         let longest_stall = stall_meter.take_longest_stall();

@@ -48,6 +48,7 @@ fn supervise(electors: &mut Electors, what: &str, mut condition: impl FnMut(&Ele
     });
 }
 
+#[expect(clippy::disallowed_methods, reason = "the rests of real processes need a real clock")]
 fn check_move(flags: &[&str], attempts: usize) {
     let mut electors = electors(flags);
     repair(&electors, 1);
@@ -108,6 +109,51 @@ fn leader_without_command_does_not_end_attempts() {
     for id in [3, 2] {
         supervise(&mut electors, "a further attempt", |all| starts(all, id) > 3);
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn sticky_leader_without_command_yields_after_shared_outage() {
+    for flags in [&["--sticky", "--quorum"][..], &["--sticky"]] {
+        let mut electors = electors(flags).with_command(&[]);
+        electors.start(1);
+        let mut electors = electors.with_flag("--restart").with_command(&SERVICE);
+        supervise(&mut electors, "two standbys", |all| warns(all, 2) && warns(all, 3));
+        let before = starts(&electors, 2);
+        supervise(&mut electors, "a further attempt", |all| starts(all, 2) > before);
+        repair(&electors, 3);
+        supervise(&mut electors, "the command to run", |all| runs(all, 3));
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+#[expect(clippy::disallowed_methods, reason = "the rests of real processes need a real clock")]
+fn standby_replaces_healthy_leader_without_full_rest() {
+    // Node 1 stays down, so the full rest is four timeouts, or 6 s.
+    let mut electors = electors(&["--restart"]);
+    repair(&electors, 2);
+    electors.start(3);
+    electors.start(2);
+    let mut since = Instant::now();
+    eventually("the command to stay on 2", || {
+        if !(warns(&electors, 3) && runs(&electors, 2)) {
+            since = Instant::now();
+        }
+        if since.elapsed() > Duration::from_secs(2) { Ok(()) } else { Err(format!("{:?}", electors.status(2))) }
+    });
+    repair(&electors, 3);
+    let stopped = Instant::now();
+    assert_eq!(electors.stop(2), Some(0));
+    electors.wait_for(3);
+    assert!(stopped.elapsed() < Duration::from_secs(5), "{:?}", stopped.elapsed());
+}
+
+#[test]
+#[ignore = "slow"]
+fn dying_guard_counts_as_failed_run() {
+    let mut electors = Electors::of(1, &TIMES).with_command(&["sh", "-c", "kill -KILL $PPID"]);
+    supervise(&mut electors, "a warning", |all| warns(all, 1));
 }
 
 #[test]

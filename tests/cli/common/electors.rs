@@ -37,6 +37,12 @@ impl Electors {
         }
     }
 
+    /// Adds a flag for the nodes that start later.
+    pub(crate) fn with_flag(mut self, flag: &str) -> Self {
+        self.flags.push(flag.to_owned());
+        self
+    }
+
     /// Sets the command that each node runs while it is the leader.
     pub(crate) fn with_command(self, command: &[&str]) -> Self {
         Self { command: command.iter().map(|word| (*word).to_owned()).collect(), ..self }

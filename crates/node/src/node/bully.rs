@@ -41,7 +41,16 @@ pub struct Config {
     pub faults: (Duration, f64),
     /// The state of the leader's command, for the status.
     pub command: watch::Receiver<Option<CommandState>>,
-    pub command_warning: watch::Receiver<Option<String>>,
+    pub failed_runs: watch::Receiver<FailedRuns>,
+}
+
+/// The failed runs of the command in a row, for the status.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct FailedRuns {
+    /// `None` on a node without a command.
+    pub count: Option<u64>,
+    pub warning: Option<String>,
 }
 
 /// Returns the node, its machine, and the origin of the machine's time. `on_stop` runs at the start of the shutdown.
@@ -55,7 +64,7 @@ pub fn start(
     if config.has_fixed_timeout {
         machine.fix_timeouts();
     }
-    let Config { machine: settings, peers, faults: (delay, loss), command, command_warning, .. } = config;
+    let Config { machine: settings, peers, faults: (delay, loss), command, failed_runs, .. } = config;
     let (mut known, mut writer) = (None, None);
     if let Some((dir, log, peers)) = stored {
         writer = Some(start_writer(log, Some(&peers), RECORDS, dir)?);
@@ -91,7 +100,7 @@ pub fn start(
         epoch,
     };
     feed.end_at(site.stop.clone());
-    let api = Api::with_warning(handle.clone(), info, feed, command_warning);
+    let api = Api::with_failed_runs(handle.clone(), info, feed, failed_runs);
     let place = ServerAddress::Listening(site.addr);
     tasks.spawn(Arc::clone(&roster).follow(place.clone()));
     tasks.spawn(Arc::clone(&roster).fetch_pings(handle.clone(), (epoch, settings.heartbeat), place.clone()));

@@ -22,6 +22,7 @@ use crate::http::roster::RosterProtocol;
 use crate::http::server::{self, AsyncHandler};
 use crate::http::{origin, partition, replace, upgrade, welcome};
 use crate::net::driver::Handle;
+use crate::node::bully::FailedRuns;
 use netbelt_protocols::bully::Bully;
 
 /// The HTTP API of a `bully-elect` node.
@@ -44,16 +45,16 @@ impl Api {
 
     /// Creates an API whose route `/events` serves `feed`. A [`Publisher`](super::Publisher) fills the feed.
     pub fn with_feed(node: Handle<Bully>, info: NodeInfo, feed: Feed) -> Self {
-        Self::with_warning(node, info, feed, watch::channel(None).1)
+        Self::with_failed_runs(node, info, feed, watch::channel(FailedRuns::default()).1)
     }
 
-    pub(crate) fn with_warning(
+    pub(crate) fn with_failed_runs(
         node: Handle<Bully>,
         info: NodeInfo,
         feed: Feed,
-        command_warning: watch::Receiver<Option<String>>,
+        failed_runs: watch::Receiver<FailedRuns>,
     ) -> Self {
-        let info = Elector { info, command_warning };
+        let info = Elector { info, failed_runs };
         Self(Arc::new(BullyApi { handle: node, info, feed, memory: Memory::default(), streams: Arc::default() }))
     }
 

@@ -15,6 +15,7 @@ use crate::http::monitor::{HEALTHY, Monitored, fractional_ms, ms};
 use crate::http::roster::Roster;
 use crate::net::identity::data_dir;
 use crate::net::writer::DiskMetrics;
+use crate::node::bully::FailedRuns;
 use netbelt_protocols::bully::{Bully, Id, RoleName};
 use netbelt_protocols::protocol::Time;
 
@@ -37,11 +38,11 @@ pub struct NodeInfo {
     pub epoch: Instant,
 }
 
-/// Adds the warning about a failing command to the released [`NodeInfo`].
+/// Adds the failures of the command to the released [`NodeInfo`].
 #[derive(Clone)]
 pub(super) struct Elector {
     pub(super) info: NodeInfo,
-    pub(super) command_warning: watch::Receiver<Option<String>>,
+    pub(super) failed_runs: watch::Receiver<FailedRuns>,
 }
 
 impl Deref for Elector {
@@ -83,6 +84,8 @@ pub(in crate::http) struct Status {
     #[serde(skip_serializing_if = "Option::is_none")]
     promised: Option<Promised>,
     command: Option<CommandState>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failed_runs: Option<u64>,
     health: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     health_code: Option<&'static str>,
@@ -127,6 +130,7 @@ impl Monitored<Bully> for Elector {
             }
         };
         let health = self.health_of(machine, None);
+        let failed_runs = self.failed_runs.borrow().count;
         Status {
             node_id: self.id.0,
             role: machine.role().as_str(),
@@ -143,6 +147,7 @@ impl Monitored<Bully> for Elector {
             grace_ms: ms(config.grace),
             promised: machine.promise().map(|promise| Promised { term: promise.term.0, to: promise.to.0 }),
             command: *self.command.borrow(),
+            failed_runs,
             health_code: health_code(&health),
             health,
             warnings: self.warnings(machine),
@@ -183,9 +188,9 @@ impl Elector {
             .reports()
             .into_values()
             .filter_map(|report| report.trouble)
-            .chain(self.command_warning.borrow().clone())
             .chain(self.roster.key_warning())
             .chain(self.disk.as_ref().and_then(|disk| disk.space()?.warning(0)))
+            .chain(self.failed_runs.borrow().warning.clone())
             .chain(timeout_warning(machine))
             .collect()
     }
