@@ -399,18 +399,21 @@ async def measure_mtu(cluster: Cluster, leader: int, others: list[int]) -> Json:
 
 async def measure_flushes(cluster: Cluster, leader: int, others: list[int]) -> Json:
     healthy, slow = Load(cluster), Load(cluster)
-    async with contextlib.AsyncExitStack() as tracers, asyncio.TaskGroup() as writes:
-        for flush_ms, seconds in (800, 10), (2500, 20):
-            await tracers.aclose()
-            delay = f"--inject=fsync,fdatasync:delay_enter={flush_ms}ms"
-            command = ["strace", "-fqq", "-o/dev/null", "--trace=fsync,fdatasync", delay, f"-p{cluster.processes[leader].pid}"]
-            tracer = await asyncio.create_subprocess_exec(*command)
-            tracers.push_async_callback(tracer.wait)
-            tracers.callback(tracer.terminate)
-            for number in range(seconds * WRITES_PER_SECOND):
-                await asyncio.sleep(1 / WRITES_PER_SECOND)
-                for node in FOUNDERS:
-                    writes.create_task((healthy if node in others else slow).write(node, 100, number))
+    for flush_ms, seconds in (800, 10), (2500, 20):
+        delay = f"--inject=fsync,fdatasync:delay_enter={flush_ms}ms"
+        command = ["strace", "-fqq", "-o/dev/null", "--trace=fsync,fdatasync", delay, f"-p{cluster.processes[leader].pid}"]
+        tracer = await asyncio.create_subprocess_exec(*command)
+        try:
+            await asyncio.sleep(0.5)
+            async with asyncio.TaskGroup() as writes:
+                for number in range(seconds * WRITES_PER_SECOND):
+                    await asyncio.sleep(1 / WRITES_PER_SECOND)
+                    for node in FOUNDERS:
+                        writes.create_task((healthy if node in others else slow).write(node, 100, number))
+            await asyncio.sleep(3)  # so that no flush is fast between two tracers
+        finally:
+            tracer.terminate()
+            await tracer.wait()
 
     def failed_percent(load: Load) -> float:
         return round(100 * len(load.failed_sizes) / (len(load.failed_sizes) + len(load.latencies)), 1)
