@@ -19,6 +19,8 @@ use netbelt_node::net::identity::random_id::RandomId;
 #[derive(Clone, Debug, clap::Args)]
 #[command(
     after_help = "Clients see the old keys or the new ones. raft-node restore creates a new cluster instead.\n\n\
+    If clients have seen versions of 16 digits and the backup has shorter ones, fencing tokens can go back.\n\
+    See docs/operation.md, 'Backups', before clients connect.\n\n\
     Examples:\n  \
     raft-ctl restore today.backup\n  \
     raft-ctl restore today.backup --force\n  \
@@ -105,8 +107,13 @@ pub(super) async fn run(client: &Client, options: &Options, output: &Output) -> 
 }
 
 pub(super) async fn skip_versions(client: &Client, output: &Output) -> Result<(), Failure> {
-    let known = client.statuses().await.into_values().filter_map(|status| status.ok()?.version).max();
-    let version = client.skip_versions(known.unwrap_or_default()).await?;
+    let known = match client.page("", None, 1, None).await?.version {
+        Some(version) => Some(version),
+        // A store without a history shows its version only in its status.
+        None => client.statuses().await.into_values().filter_map(|status| status.ok()?.version).max(),
+    };
+    let unknown = || Failure::new(Kind::Unreachable, "no node has reported its version. Run the command again");
+    let version = client.skip_versions(known.ok_or_else(unknown)?).await?;
     output.result(&json!({ "version": version }), || format!("ok, new writes get versions above {version}"))
 }
 

@@ -27,6 +27,8 @@ const CHUNKS_AHEAD: usize = 16;
 /// Create a member of a new cluster from a backup
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Restore the same backup on each member, and start them with --peer.\n\n\
+    If clients have seen versions of 16 digits and the backup has shorter ones, fencing tokens go back.\n\
+    See docs/operation.md, 'Backups', before clients connect.\n\n\
     Examples:\n  \
     raft-node restore today.backup --id n1\n  \
     zstd -dc today.backup.zst | raft-node restore - --id n1 --data-dir /var/lib/netbelt\n\n\

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use netbelt_protocols::kv::staging::{Plan, Restore, Scope};
 use tempfile::TempDir;
@@ -9,7 +10,9 @@ use tempfile::TempDir;
 use crate::common::cluster::Cluster;
 use crate::common::http::{self, Http, listing, set_body};
 use crate::common::replicas::Replicas;
-use crate::common::{ProcessResult, TestNode, data_dir, eventually, raft_ctl, replica_node, run, run_with};
+use crate::common::{
+    Process, ProcessResult, TestNode, data_dir, eventually, raft_ctl, replica_node, run, run_with, throughout,
+};
 
 fn alone() -> (TestNode, TempDir) {
     let dir = data_dir();
@@ -62,8 +65,24 @@ fn restore_of_own_backup_ends_the_history_and_stays_above_long_versions() {
     node.request("POST", "/version", r#"{"min":1760000000000000}"#).expect(200);
     let latest = write(&node);
     ctl(&node, &["restore", "--force", &file]).expect(0);
-    assert!(listing(node.addr, "").unwrap()["stock"].1 > latest);
+    assert!(listing(node.addr, "").unwrap()["stock"].1 > latest + 1_000_000, "it skips to the time");
     ctl(&node, &["watch", "--after", &latest.to_string(), "-n", "1"]).expect(1).expect_stderr(&["are not stored"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn skip_stays_long_if_the_node_answers_late() {
+    let (node, _dir) = alone();
+    node.request("POST", "/version", r#"{"min":1760000000000000}"#).expect(200);
+    let latest = write(&node);
+    node.process.signal("STOP");
+    let mut command = raft_ctl();
+    command.args(["--nodes", &node.addr.to_string(), "--timeout=60s", "skip-versions"]);
+    let mut skip = Process::start(command);
+    throughout(Duration::from_secs(3), || assert!(!skip.has_exited())); // longer than the wait for a status
+    node.process.signal("CONT");
+    assert!(skip.wait_for_exit().success());
+    assert!(write(&node) > latest + 1_000_000);
 }
 
 #[test]

@@ -6,12 +6,14 @@ use std::mem;
 use futures_util::future::join_all;
 use hyper::{Method, StatusCode};
 use netbelt_base::escape::escaped;
+use netbelt_base::helpers::unix_time;
 use netbelt_client::http::RESUME_TIME;
 use netbelt_client::request::{Request, parse};
 use netbelt_client::{Client, Error, Statuses};
 use netbelt_protocols::kv::leases::SavedLease;
 use netbelt_protocols::kv::record::{Item, Record};
 use netbelt_protocols::kv::staging::{Part, Plan, Ranks, Restore, Scope, Summary, memory_of_key, memory_of_leases};
+use netbelt_protocols::kv::versions::{LONG, skip_target};
 use serde::Deserialize;
 
 use super::retries::{self, Retries};
@@ -95,6 +97,9 @@ impl<'a> Upload<'a> {
         on_done: &OnDone,
     ) -> Result<Self, Refused> {
         check_disks(client, statuses, census.bytes + (leases * ENTRY_BYTES) as u64).await?;
+        // A short target would skip nothing in a store with long versions.
+        let long = client.page("", None, 1, None).await?.version.filter(|version| *version >= LONG);
+        let skip_to = long.map_or(skip_to, |version| skip_to.max(skip_target(version, unix_time())));
         let id = getrandom::u64().map_err(|error| Error::Entropy(std::io::Error::other(error.to_string())))?;
         let memory = census.memory(leases);
         let ranks = Ranks::of(census.versions);
