@@ -76,9 +76,11 @@ fn set_restored_members(
     raft: &Raft,
 ) -> Result<bool, Error> {
     let place = dir.path().display().to_string();
+    let is_other = |at: &String| *at != site.addr.to_string() && Some(at) != config.advertised().as_ref();
     if !config.peers.is_empty() {
         dir.begin_with(&config.listed_members())?;
-    } else if config.join.is_some() {
+    } else if !dir.is_founding() && config.join.as_ref().is_some_and(is_other) {
+        // The node would serve alone, beside the cluster that it was meant to join.
         let SettingNames { join, peers, .. } = site.names;
         return Err(Error::config(format!(
             "{place} was restored from a backup, so it cannot join a cluster. Use an empty directory with {join}, or name the other \
@@ -118,7 +120,8 @@ fn check_members(
     if given.is_empty() || stored.is_empty() {
         return Ok(());
     }
-    if stored.iter().eq(dir.first_members().keys()) {
+    let awaits_joiners = dir.backup().is_some() && !dir.is_founding();
+    if !awaits_joiners && stored.iter().eq(dir.first_members().keys()) {
         return Err(Error::OtherMembers { dir: dir.path().to_owned(), stored, given, term: 0 });
     }
     let (unknown, members) = (given.join(", "), stored.join(", "));
