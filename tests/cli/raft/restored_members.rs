@@ -3,6 +3,9 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use netbelt_protocols::defaults::CONNECT_TIMEOUT;
 
 use crate::common::cluster::{Cluster, assert_no_leader, status, wait_for_health};
 use crate::common::http::{self, set_body};
@@ -118,6 +121,81 @@ fn member_that_is_restored_late_needs_the_same_backup() {
     restore(&mut cluster, 2, &file);
     cluster.restart(2);
     assert_one_cluster(&cluster);
+}
+
+#[test]
+fn joined_member_rejects_another_backup_after_its_restart() {
+    let mut cluster = Cluster::of_three_not_started();
+    let [file, other] = ["old", "other"].map(|value| backup(&cluster, value));
+    restore(&mut cluster, 0, &file);
+    cluster.restart_with(0, &["--peers-have-no-data"]);
+    cluster.restart_with(2, &["--join", &cluster.addr(0).to_string()]);
+    cluster.leader();
+    cluster.node(2).set("n3", "x");
+    cluster.kill(0);
+    cluster.kill(2);
+    cluster.restart(2);
+    restore(&mut cluster, 1, &other);
+    cluster.restart_with(1, &["--peers-have-no-data"]);
+    wait_for_health(&cluster, 1, &["n3 (answers: ", "restored from"]);
+    assert_no_leader(&cluster, &[1, 2]);
+    restore(&mut cluster, 1, &file);
+    cluster.restart_with(1, &["--peers-have-no-data"]);
+    assert_eq!(cluster.node(cluster.leader()).value("saved").unwrap(), "old");
+}
+
+#[test]
+fn joiner_follows_a_member_that_is_restored_again() {
+    let mut cluster = Cluster::of_three_not_started();
+    let [file, other] = ["old", "other"].map(|value| backup(&cluster, value));
+    restore(&mut cluster, 1, &file);
+    cluster.restart(1);
+    cluster.restart_with(2, &["--join", &cluster.addr(0).to_string()]);
+    for file in [&other, &other, &file] {
+        restore(&mut cluster, 0, file);
+        cluster.restart(0);
+        eventually("the confirmation by n3", || {
+            let health = status(cluster.addr(0)).unwrap()["health"].to_string();
+            if health.contains("n3") { Err(health) } else { Ok(()) }
+        });
+    }
+    assert_one_cluster(&cluster);
+}
+
+#[test]
+fn restored_node_keeps_the_members_of_its_first_start() {
+    let mut cluster = Cluster::of_three_not_started();
+    let file = backup(&cluster, "old");
+    let start_joining = |cluster: &Cluster, number| {
+        let mut command = cluster.joining(0);
+        command.args(["--join", &cluster.addr(number).to_string()]);
+        TestNode::start(command)
+    };
+    restore(&mut cluster, 0, &file);
+    cluster.restart(0);
+    cluster.kill(0);
+    let waiting = start_joining(&cluster, 1);
+    wait_for_health(&cluster, 0, &["waits for n2"]);
+    drop(waiting);
+    restore(&mut cluster, 0, &file);
+    start_joining(&cluster, 0).set("n1", "x");
+    cluster.restart(0);
+    cluster.node(0).process.err.line_with("Ignoring n2, n3");
+    assert_eq!(cluster.node(cluster.leader()).value("n1").unwrap(), "x");
+}
+
+#[test]
+fn empty_member_without_peers_never_leads_beside_running_ones() {
+    let mut cluster = Cluster::of_three();
+    cluster.kill(0);
+    let (listen, started) = (format!("0.0.0.0:{}", cluster.addr(0).port()), Instant::now());
+    let mut command = cluster.command_without_peers(0, &listen, &cluster.dir().join("empty"));
+    command.arg("--insecure");
+    let _alone = TestNode::start(command);
+    assert!(started.elapsed() > CONNECT_TIMEOUT, "off loopback, it outwaits a lost call");
+    wait_for_health(&cluster, 0, &["knows it by another data directory"]);
+    assert_no_leader(&cluster, &[0]);
+    assert_eq!(status(cluster.addr(0)).unwrap()["term"], 0);
 }
 
 #[test]

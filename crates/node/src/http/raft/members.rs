@@ -103,9 +103,10 @@ async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> 
     if let Some(claims) = node.info.members.claims.as_ref().filter(|_| incarnation.is_some()) {
         claims.withdraw(id);
     }
+    let backup = incarnation.and(node.info.members.beginning().0);
     if let Some(founders) = node.info.members.founders_with(id).filter(|_| incarnation.is_some()) {
         let why = format!("{} was restored from a backup, and waits for all its peers", node.info.id);
-        let body = serde_json::json!({ "error": why, "founders": founders });
+        let body = serde_json::json!({ "error": why, "founders": founders, "backup": backup });
         return Err(Refusal::with_body(StatusCode::SERVICE_UNAVAILABLE, &body));
     }
     require_cluster(node).await?;
@@ -145,7 +146,7 @@ async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> 
     if let Some(why) = address_conflict(&configuration, &rows, id, &wanted.addr) {
         return Err(Refusal::new(StatusCode::CONFLICT, &why));
     }
-    let added = Added { id: id.as_str(), addr: &wanted.addr, voter, cluster };
+    let added = Added { id: id.as_str(), addr: &wanted.addr, voter, cluster, backup };
     if has.as_ref() == Some(&wanted) {
         return Ok(json(StatusCode::OK, &added));
     }
@@ -256,6 +257,8 @@ struct Added<'a> {
     addr: &'a str,
     voter: bool,
     cluster: Option<RandomId>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    backup: Option<RandomId>,
 }
 
 /// Returns an error message if another member has the address `addr`, or if `id` is a connected member at a different address.

@@ -1,6 +1,7 @@
 //! Tracks the members of a Raft cluster, their addresses and the links to them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use crate::http::hello::hello_in;
 use crate::http::quota::Quota;
 use crate::http::upgrade::{self, Version};
 use crate::net::identity::known_peers::{KnownPeers, PeerRejected};
-use crate::net::identity::random_id::MemberAddr;
+use crate::net::identity::random_id::{MemberAddr, RandomId};
 use crate::net::link::Outbox;
 use crate::net::links::Links;
 use crate::net::peer_addrs::{PeerAddrs, is_addr};
@@ -48,7 +49,9 @@ pub struct Members {
     pub(crate) certificates: Option<Arc<Certificates>>,
     /// `None` for a user's service.
     pub(crate) quota: Option<Arc<Quota>>,
-    pub(crate) beginning: Beginning,
+    pub(crate) restored_from: Beginning,
+    /// True while this empty node joins restored members, and has had no link that could bring it a log.
+    is_undecided: AtomicBool,
     /// `None` unless this node has founded its cluster alone.
     pub(crate) claims: Option<Claims>,
     pub(super) ages: Arc<Ages>,
@@ -106,7 +109,8 @@ impl Members {
             keyring,
             certificates: None,
             quota: None,
-            beginning: Beginning::Empty,
+            restored_from: Beginning(None),
+            is_undecided: AtomicBool::new(false),
             claims: None,
             ages: Arc::default(),
             readiness: Readiness::default(),
@@ -175,17 +179,49 @@ impl Members {
         Some(why)
     }
 
-    /// Returns the reason if a restore separates this node from `peer`, which has sent `headers`.
-    pub(super) fn backup_conflict(&self, peer: NodeId, headers: &HeaderMap) -> Option<String> {
-        let own = Side { id: self.id, beginning: self.beginning, cluster: self.known_peers.cluster() };
-        let other = Side { id: peer, beginning: Beginning::in_headers(headers), cluster: hello_in(headers)?.cluster };
-        beginning::conflict(own, other).or_else(|| beginning::conflict(other, own))
+    pub(super) fn beginning(&self) -> Beginning {
+        Beginning(self.restored_from.0.or_else(|| self.known_peers.backup()))
+    }
+
+    /// Returns true if the response to a join request can still decide where this node belongs.
+    pub(crate) fn may_join(&self) -> bool {
+        self.is_empty() || self.is_undecided.load(Ordering::Relaxed)
+    }
+
+    /// Adopts the `backup` of the node that this one joins, and its `founders` if they wait for their first election.
+    pub(crate) fn adopt(&self, backup: Option<RandomId>, founders: Option<Configuration>) -> Result<(), PeerRejected> {
+        let is_news = backup != self.known_peers.backup() || (founders.is_some() && self.is_empty());
+        if !is_news || !self.may_join() || self.known_peers.cluster().is_some() {
+            return Ok(());
+        }
+        // Raft learns of the founders only from their leader, so this node can vote but cannot campaign.
+        let founders = founders.unwrap_or_default();
+        self.known_peers.join_restored(backup, founders.members().keys().map(NodeId::to_string))?;
+        self.is_undecided.store(!founders.members().is_empty(), Ordering::Relaxed);
+        self.set_configuration(founders)
+    }
+
+    /// Returns the reason if a restore separates this node from `peer`, which has sent `headers`. Call it before each handshake.
+    pub(super) fn check_backup(&self, peer: NodeId, headers: &HeaderMap) -> Option<String> {
+        let (known, hello) = (&self.known_peers, hello_in(headers)?);
+        let own = Side { id: self.id, beginning: self.beginning(), cluster: known.cluster() };
+        let other = Side { id: peer, beginning: Beginning::in_headers(headers), cluster: hello.cluster };
+        let conflict = beginning::conflict(own, other).or_else(|| beginning::conflict(other, own));
+        if conflict.is_none() && self.is_undecided.load(Ordering::Relaxed) {
+            if !known.may_take_name(peer.as_str(), hello.incarnation)
+                && let Err(error) = known.replace(peer.as_str())
+            {
+                return Some(error.to_string());
+            }
+            self.is_undecided.store(hello.has_begun == Some(false), Ordering::Relaxed);
+        }
+        conflict
     }
 
     /// Returns the members with their addresses, if this node was restored and needs the vote of `joiner` for its first election.
     pub(super) fn founders_with(&self, joiner: NodeId) -> Option<BTreeMap<String, String>> {
         let view = self.view.borrow();
-        let waits = matches!(self.beginning, Beginning::Backup(_)) && self.known_peers.cluster().is_none();
+        let waits = self.restored_from.0.is_some() && self.known_peers.cluster().is_none();
         let members = view.configuration.members().iter().map(|(id, member)| (id.to_string(), member.addr.clone()));
         (waits && joiner != self.id && view.configuration.contains(joiner)).then(|| members.collect())
     }

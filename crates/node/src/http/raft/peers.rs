@@ -68,7 +68,7 @@ struct RaftCall<'a> {
 impl Call for RaftCall<'_> {
     fn introduce(&self, headers: &mut HeaderMap) {
         self.handshake.introduce(headers);
-        self.from.members.beginning.introduce(headers);
+        self.from.members.beginning().introduce(headers);
         self.from.members.quota().inspect(|quota| quota.introduce(headers));
         let client_addr = self.from.members.client_addr(self.from.id);
         headers.extend(client_addr.and_then(|addr| addr.try_into().ok()).map(|addr| (CLIENTS, addr)));
@@ -77,7 +77,7 @@ impl Call for RaftCall<'_> {
     fn judge(&mut self, status: StatusCode, headers: &HeaderMap) -> Verdict {
         let members = &self.from.members;
         // Only an older netbelt identifies itself in spite of a conflict.
-        if members.backup_conflict(self.to, headers).is_some() {
+        if members.check_backup(self.to, headers).is_some() {
             let own = Verdict::Reject("it has not started from the same backup");
             return if status.is_client_error() { Verdict::RejectedByPeer } else { own };
         }

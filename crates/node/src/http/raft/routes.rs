@@ -175,13 +175,12 @@ pub(super) async fn route(node: &RaftApi<impl Served>, request: Request<Incoming
             let client_addr = upgrade::parse_header(request.headers(), &CLIENTS);
             node.info.members.wait_for_join_response().await;
             let (members, headers) = (&node.info.members, request.headers());
-            let conflict =
-                |from| members.record_claim(from, headers).or_else(|| members.backup_conflict(from, headers));
+            let conflict = |from| members.record_claim(from, headers).or_else(|| members.check_backup(from, headers));
             if let Some(why) = from.and_then(conflict) {
                 return Err(Refusal::new(StatusCode::CONFLICT, &why));
             }
             let mut reply = peers::accept(request, &node.info.members, &node.peer_streams, &node.machine.handle);
-            node.info.members.beginning.introduce(reply.headers_mut());
+            node.info.members.beginning().introduce(reply.headers_mut());
             // A founder may have received its peers' calls without having dialled them, and can lead at once.
             if let Some(from) =
                 from.filter(|_| !reply.status().is_client_error() && reply.headers().contains_key(APPLIES))

@@ -1,6 +1,7 @@
 //! Background tasks of a Raft node: connecting to the other members, joining a cluster and storing the cluster ID.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
@@ -23,7 +24,7 @@ use crate::net::link::Outbox;
 use crate::node::site::{SettingNames, Tasks};
 use crate::node::waiting::{ProgressLog, wait_for_founding};
 use netbelt_client::http::connection::Client;
-use netbelt_protocols::defaults::{JOIN_PAUSE, RECONNECT, REQUEST_TIMEOUT};
+use netbelt_protocols::defaults::{CONNECT_TIMEOUT, JOIN_PAUSE, RECONNECT, REQUEST_TIMEOUT};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::Configuration;
 use netbelt_protocols::replicated::{Application, Replicated};
@@ -52,12 +53,14 @@ pub(super) async fn follow(dialler: Dialler, tasks: Tasks) {
     dialler.members.follow(keep_up).await;
 }
 
-/// Returns the time by which each member that knows this node has called it. A call that was answered during the loading must be repeated.
-pub(super) fn end_of_listening(started: Instant, was_dialled: bool) -> Instant {
+/// Returns the time by which each running member that can reach `addr` has called it. A call during the loading must be repeated.
+pub(super) fn end_of_listening(addr: SocketAddr, started: Instant, was_dialled: bool) -> Instant {
     const HANDSHAKE: Duration = Duration::from_millis(50);
     let now = Instant::now();
     let since = if was_dialled { now } else { started };
-    now.max(since + *RECONNECT.end()) + HANDSHAKE
+    // A host that was down has dropped the packets of a call, which must time out first.
+    let pending = if addr.ip().is_loopback() { Duration::ZERO } else { CONNECT_TIMEOUT };
+    now.max(since + pending + *RECONNECT.end()) + HANDSHAKE
 }
 
 /// Starts the Raft state machine. If the data directory is new, waits beforehand until the peers confirm that they have no data.
@@ -177,7 +180,7 @@ impl Joiner {
         if is_receiving && known.cluster().is_some() {
             return; // the data can take minutes, and the member list comes with them
         }
-        if !self.dialler.members.is_empty() {
+        if !self.dialler.members.may_join() {
             known.refused_by(at, None);
             let why = known.refusal().map(|why| format!(": {why}")).unwrap_or_default();
             return progress.report(&format!("{id} waits for the leader of its cluster{why}"), why.is_empty());
@@ -229,11 +232,10 @@ impl Joiner {
             )
             .await?;
         let json: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
-        if let Ok(founders) = BTreeMap::<String, String>::deserialize(&json["founders"]) {
-            // They need the vote of this node. Raft learns of them only from their leader, so this node cannot campaign.
-            let configuration = voters(&founders, &self.at, |_| None)?;
-            members.known_peers().expect_new(founders.into_keys())?;
-            members.set_configuration(configuration)?;
+        let founders = BTreeMap::<String, String>::deserialize(&json["founders"]).ok();
+        if founders.is_some() || answer.status.is_success() {
+            let founders = founders.map(|founders| voters(&founders, &self.at, |_| None)).transpose()?;
+            members.adopt(RandomId::deserialize(&json["backup"]).ok(), founders)?;
         }
         if !answer.status.is_success() {
             return Err(Refused(json["error"].as_str().unwrap_or("no reason given").to_owned()).into());

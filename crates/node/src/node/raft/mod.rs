@@ -96,7 +96,7 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     let is_lone_founder = service.is_none() && dir.first_members().len() == 1;
     let may_be_known = !site.given_addrs.iter().any(|addr| addr.ends_with(":0"));
     let listens_until = (is_lone_founder && may_be_known && recovery::is_untouched(&dir, machine.raft()))
-        .then(|| membership::end_of_listening(started, was_dialled.load(Ordering::Relaxed)));
+        .then(|| membership::end_of_listening(site.addr, started, was_dialled.load(Ordering::Relaxed)));
     let beginning = Beginning::of(&dir);
     let (writer, disk) = start_writer(log, Some(&known), RECORDS, (dir, released))?;
     let (links, listeners, halted, tasks) = (Links::default(), Listeners::default(), Halted::default(), site.tasks());
@@ -109,7 +109,7 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     )?;
     (members.service, members.keyring, members.quota) = (service, site.keyring.clone(), quota.clone());
     members.certificates.clone_from(&site.certificates);
-    members.beginning = beginning;
+    members.restored_from = beginning;
     members.claims = is_lone_founder.then(Claims::default);
     members.record_client_addr(site.id, config.client_addr.take());
     let members = Arc::new(members);

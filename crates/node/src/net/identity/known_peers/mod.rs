@@ -361,9 +361,18 @@ impl KnownPeers {
         }
     }
 
-    /// Lets `peers` connect while they are new, because this node joins them before their first election.
-    pub(crate) fn expect_new(&self, peers: impl Iterator<Item = String>) -> Result<(), PeerRejected> {
+    pub(crate) fn backup(&self) -> Option<RandomId> {
+        self.file().backup
+    }
+
+    /// Stores the `backup` of the cluster that this empty node joins, and lets `peers` connect while they are new.
+    pub(crate) fn join_restored(
+        &self,
+        backup: Option<RandomId>,
+        peers: impl Iterator<Item = String>,
+    ) -> Result<(), PeerRejected> {
         self.persist(&mut self.file(), "the members", |file| {
+            file.backup = backup;
             file.awaited = peers.filter(|peer| *peer != self.me).collect();
             file.peers.clear();
         })

@@ -27,6 +27,9 @@ const FORMAT: u32 = 2;
 pub(super) struct PeersFile {
     pub(super) format: u32,
     pub(super) cluster: Option<RandomId>,
+    /// The hash of the backup from which the cluster was restored, on a node that has joined it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) backup: Option<RandomId>,
     /// True once this node has finished waiting for its peers at the first start of the cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) begun: bool,
