@@ -1,8 +1,9 @@
 //! Tests that no version is issued again after data has moved to another cluster.
 
-use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream};
 use std::path::Path;
-use std::time::Duration;
+use std::{fs, io, thread};
 
 use netbelt_protocols::kv::staging::{Plan, Restore, Scope};
 use tempfile::TempDir;
@@ -10,9 +11,7 @@ use tempfile::TempDir;
 use crate::common::cluster::Cluster;
 use crate::common::http::{self, Http, listing, set_body};
 use crate::common::replicas::Replicas;
-use crate::common::{
-    Process, ProcessResult, TestNode, data_dir, eventually, raft_ctl, replica_node, run, run_with, throughout,
-};
+use crate::common::{ProcessResult, TestNode, data_dir, eventually, raft_ctl, replica_node, run, run_with};
 
 fn alone() -> (TestNode, TempDir) {
     let dir = data_dir();
@@ -70,18 +69,27 @@ fn restore_of_own_backup_ends_the_history_and_stays_above_long_versions() {
 }
 
 #[test]
-#[ignore = "slow"]
-fn skip_stays_long_if_the_node_answers_late() {
+fn skip_stays_long_if_no_status_arrives() {
     let (node, _dir) = alone();
     node.request("POST", "/version", r#"{"min":1760000000000000}"#).expect(200);
     let latest = write(&node);
-    node.process.signal("STOP");
+    let (proxy, target) = (TcpListener::bind("127.0.0.1:0").unwrap(), node.addr);
     let mut command = raft_ctl();
-    command.args(["--nodes", &node.addr.to_string(), "--timeout=60s", "skip-versions"]);
-    let mut skip = Process::start(command);
-    throughout(Duration::from_secs(3), || assert!(!skip.has_exited())); // longer than the wait for a status
-    node.process.signal("CONT");
-    assert!(skip.wait_for_exit().success());
+    command.args(["--nodes", &proxy.local_addr().unwrap().to_string(), "--timeout=60s", "skip-versions"]);
+    thread::spawn(move || {
+        for mut client in proxy.incoming().flatten() {
+            let mut requests = BufReader::new(client.try_clone().unwrap());
+            if requests.fill_buf().unwrap().starts_with(b"GET /status") {
+                client.write_all(b"HTTP/1.1 503 Loading\r\nconnection: close\r\ncontent-length: 0\r\n\r\n").unwrap();
+                continue;
+            }
+            let mut server = TcpStream::connect(target).unwrap();
+            let mut responses = server.try_clone().unwrap();
+            thread::spawn(move || io::copy(&mut requests, &mut server));
+            thread::spawn(move || io::copy(&mut responses, &mut client));
+        }
+    });
+    run(command).expect(0);
     assert!(write(&node) > latest + 1_000_000);
 }
 
