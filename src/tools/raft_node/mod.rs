@@ -89,9 +89,10 @@ fn failure(error: Error) -> Failure {
     let (members, unknown) = (stored.join(", "), given.join(", "));
     Failure::local(format!(
         "{} belongs to a cluster of {members}, and {} names {unknown}. Choose another --data-dir, or leave {unknown} out and let it join \
-         later (raft-node --id {unknown} --join HOST:PORT)",
+         later (raft-node --id {} --join HOST:PORT)",
         dir.display(),
         args::peers_option_name(),
+        if given.len() == 1 { &unknown } else { "ID" },
     ))
 }
 

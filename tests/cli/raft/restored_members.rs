@@ -238,3 +238,17 @@ fn member_without_peers_serves_no_new_directory_while_the_others_know_it() {
         assert!(!(alone.process.err.text() + &cluster.node(1).process.err.text()).contains("empty --data-dir"));
     }
 }
+
+#[test]
+#[ignore = "slow"]
+fn emptied_member_that_has_led_alone_serves_nothing_after_its_removal() {
+    let mut cluster = Cluster::of_three();
+    (0..3).for_each(|number| cluster.kill(number));
+    fs::remove_dir_all(cluster.dir().join("n1")).unwrap();
+    let alone = TestNode::start(cluster.joining(0));
+    alone.wait_healthy();
+    (1..3).for_each(|number| cluster.restart(number));
+    eventually("a refusal", || (alone.get("/members").status == 503).then_some(()).ok_or("none"));
+    cluster.node(cluster.leader_among(&[1, 2])).request("DELETE", "/members/n1", "").expect(200);
+    crate::common::throughout(std::time::Duration::from_secs(10), || assert_serves_nothing(alone.addr));
+}

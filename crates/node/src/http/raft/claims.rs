@@ -7,17 +7,25 @@ use netbelt_protocols::node_id::NodeId;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// A node that has had a leader serves again this long after the last call, because a wrong address may have caused it.
+/// A node that has started with its own data serves again this long after the last call, because a wrong address may have caused it.
 const EXPIRY: Duration = Duration::from_secs(5);
 const MAX_CLAIMS: usize = 16;
 
-/// The peers that know this node by another directory, each with the time and the message of its latest call.
-#[derive(Debug, Default)]
-pub(crate) struct Claims(watch::Sender<BTreeMap<NodeId, (Instant, String)>>);
+#[derive(Debug)]
+pub(crate) struct Claims {
+    /// The peers that know this node by another directory, each with the time and the message of its latest call.
+    calls: watch::Sender<BTreeMap<NodeId, (Instant, String)>>,
+    /// Claims on a new directory never expire, because the calls also end when the operator removes the member.
+    is_new: bool,
+}
 
 impl Claims {
+    pub(crate) fn new(is_new: bool) -> Self {
+        Self { calls: watch::Sender::default(), is_new }
+    }
+
     pub(super) fn record(&self, peer: NodeId, why: &str) {
-        self.0.send_modify(|claims| {
+        self.calls.send_modify(|claims| {
             if claims.len() == MAX_CLAIMS {
                 claims.pop_first();
             } else if !claims.contains_key(&peer) {
@@ -29,15 +37,15 @@ impl Claims {
 
     /// Drops the claim of a peer that has given up its own directory.
     pub(super) fn withdraw(&self, peer: NodeId) {
-        self.0.send_if_modified(|claims| claims.remove(&peer).is_some());
+        self.calls.send_if_modified(|claims| claims.remove(&peer).is_some());
     }
 
     /// Returns the reason why this node must not serve.
-    pub(super) fn reason(&self, has_leader: bool) -> Option<String> {
-        self.0.borrow().values().find(|(at, _)| !has_leader || at.elapsed() < EXPIRY).map(|(_, why)| why.clone())
+    pub(super) fn reason(&self) -> Option<String> {
+        self.calls.borrow().values().find(|(at, _)| self.is_new || at.elapsed() < EXPIRY).map(|(_, why)| why.clone())
     }
 
     pub(crate) async fn wait_until_none(&self) {
-        let _ = self.0.subscribe().wait_for(BTreeMap::is_empty).await; // cannot fail: `self` owns the sender
+        let _ = self.calls.subscribe().wait_for(BTreeMap::is_empty).await; // cannot fail: `self` owns the sender
     }
 }

@@ -161,8 +161,8 @@ impl Members {
     }
 
     /// Returns the reason why this node must not serve, if another cluster has it as a member.
-    pub(super) fn claim(&self, has_leader: bool) -> Option<String> {
-        self.claims_while_alone()?.reason(has_leader)
+    pub(super) fn claim(&self) -> Option<String> {
+        self.claims_while_alone()?.reason()
     }
 
     /// Records and returns a message if this node is alone, and the `headers` of its caller know it by another directory.

@@ -165,7 +165,7 @@ pub(super) async fn supervise(
 /// Returns the outage that the node has if its present state lasts.
 fn find(info: &NodeInfo, machine: &StoreNode) -> Option<Outage> {
     let (leader, members) = (machine.raft().leader(), machine.raft().configuration().members());
-    if let Some(why) = info.members.claim(leader.is_some()) {
+    if let Some(why) = info.members.claim() {
         return Some(Outage { kind: Kind::Removed, why, lacks_only_leader: false });
     }
     let is_stalled = members.len() > 1 && info.disk.stall_reason().is_some();
@@ -194,6 +194,8 @@ pub(super) async fn screen(
     let route = uri.path().split('/').nth(1)?;
     let needs_store = match route {
         "kv" | "txn" | "leases" | "locks" => true,
+        // `POST` is the request to join, which ends a claim.
+        "members" => method != Method::POST && node.info.members.claim().is_some(),
         "version" => method == Method::POST,
         "snapshot" => method != Method::POST && !is_stale && !has("resume="),
         _ => false,

@@ -305,7 +305,7 @@ impl NodeInfo {
     /// Returns `ok`, or the reason why the node cannot serve requests.
     pub fn health<A: Served>(&self, machine: &Replicated<A>, halted: Option<&str>) -> String {
         let configuration = machine.raft().configuration();
-        let obstacle = self.disk.stall_reason().or_else(|| self.members.claim(machine.raft().leader().is_some()));
+        let obstacle = self.disk.stall_reason().or_else(|| self.members.claim());
         match (halted.or(obstacle.as_deref()), machine.raft().leader()) {
             (Some(why), _) => why.to_owned(),
             (None, Some(leader)) if self.cannot_connect_to(leader) => {

@@ -110,7 +110,7 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     (members.service, members.keyring, members.quota) = (service, site.keyring.clone(), quota.clone());
     members.certificates.clone_from(&site.certificates);
     members.restored_from = beginning;
-    members.claims = is_lone_founder.then(Claims::default);
+    members.claims = is_lone_founder.then(|| Claims::new(listens_until.is_some()));
     members.record_client_addr(site.id, config.client_addr.take());
     let members = Arc::new(members);
     let on_event = {
