@@ -215,12 +215,12 @@ impl Pace {
     /// Forgets former members, and updates [`Pace::stays_behind`].
     pub(crate) fn review(&mut self, now: Time, is_member: impl Fn(NodeId) -> bool) {
         self.followers.retain(|peer, follower| {
-            follower.is_behind = now.since(follower.timely_at) >= LASTING_LAG;
+            follower.is_behind = now.since(follower.timely_at) >= LASTING_LAG || now < follower.starved_until;
             is_member(*peer)
         });
     }
 
-    /// Returns true if `peer` has long been too far behind to answer a request.
+    /// Returns true if `peer` is starved, or has long been too far behind to answer a request.
     pub(crate) fn stays_behind(&self, peer: NodeId) -> bool {
         self.followers.get(&peer).is_some_and(|follower| follower.is_behind)
     }
@@ -282,7 +282,8 @@ mod tests {
                 pace.observe(at(50 * pulse), Observation::Receiving(peer));
                 pace.on_report(at(50 * pulse), peer, report, 1000 * MS);
             }
-            assert_eq!(pace.is_starved(at(2000), peer), Some(appends == 0));
+            pace.review(at(2000), |_| true);
+            assert_eq!((pace.is_starved(at(2000), peer), pace.stays_behind(peer)), (Some(appends == 0), appends == 0));
         }
     }
 

@@ -1,8 +1,10 @@
 //! Tests members that run and send pulses, but get no work done.
 
+use std::time::Duration;
+
 use crate::common::cluster::{Cluster, status};
 use crate::common::fault_injector::{FaultInjector, Firewall};
-use crate::common::{TestNode, eventually};
+use crate::common::{TestNode, eventually, throughout};
 
 /// Starts three nodes. All links of a node pass its firewall.
 fn start() -> (Cluster, [TestNode; 3], [Firewall; 3]) {
@@ -57,6 +59,24 @@ fn leader_whose_disk_slows_down_step_by_step_gives_way() {
     }
     nodes[first].process.err.line_with("because its disk is too slow");
     assert_ne!(cluster.leader_among(&[0, 1, 2]), first);
+}
+
+#[test]
+#[ignore = "slow"]
+fn equally_slow_disks_change_neither_the_leader_nor_its_readiness() {
+    let (cluster, nodes, _) = start();
+    let leader = &nodes[cluster.leader_among(&[0, 1, 2])];
+    let term = status(leader.addr).unwrap()["term"].take();
+    for millis in [600, 1300] {
+        let slow = nodes.iter().map(|node| FaultInjector::attach(node, &format!("fdatasync:delay_enter={millis}ms")));
+        let Some(_slow) = slow.collect::<Option<Vec<_>>>() else { return };
+        (0..2).for_each(|_| leader.set("k", "v"));
+        std::thread::scope(|scope| {
+            scope.spawn(|| leader.set("k", "v"));
+            throughout(Duration::from_millis(3 * millis), || drop(leader.get("/readyz").expect(200)));
+        });
+    }
+    assert_eq!(status(leader.addr).unwrap()["term"], term);
 }
 
 #[test]

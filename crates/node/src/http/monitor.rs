@@ -44,10 +44,8 @@ pub(super) struct Transfer {
     pub(super) total_bytes: Option<u64>,
 }
 
-pub(super) fn lag_warning(member: impl std::fmt::Display, entries: u64) -> Option<String> {
-    (entries > 0).then(|| {
-        format!("{member} stays behind, by {entries} entries. Check its disk, and the bandwidth and MTU of its link")
-    })
+pub(super) fn lag_warning(member: impl std::fmt::Display) -> String {
+    format!("{member} stays behind. Check its disk, and the bandwidth and MTU of its link to the leader")
 }
 
 pub(super) fn handles_path(path: &str) -> bool {

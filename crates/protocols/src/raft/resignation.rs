@@ -15,10 +15,10 @@ use crate::quorum::majority;
 const ABSTENTION: Duration = Duration::from_secs(2);
 
 impl Raft {
-    /// Returns true if this node leads, and `member` has long been too far behind to answer a request.
+    /// On a leader, returns the members that are starved, or have long been too far behind to answer a request.
     #[doc(hidden)]
-    pub fn stays_behind(&self, member: NodeId) -> bool {
-        self.progress().is_some() && self.pace.stays_behind(member)
+    pub fn laggards(&self) -> impl Iterator<Item = NodeId> {
+        self.progress().into_iter().flatten().map(|(id, _)| *id).filter(|id| self.pace.stays_behind(*id))
     }
 
     pub(super) fn own_report(&self, now: Time) -> Option<Report> {

@@ -11,7 +11,7 @@ use super::progress::Progress;
 use super::reason::Reason;
 use super::record::{HardState, Record, Recovery, Stored};
 use super::role::{Follower, Role};
-use super::timeouts::{AdaptiveTimeouts, is_disk_stalled};
+use super::timeouts::{AdaptiveTimeouts, disk_stall_timeout};
 use super::types::{Index, Position, Term};
 use crate::node_id::NodeId;
 use crate::pace::Pace;
@@ -209,7 +209,12 @@ impl Raft {
 
     /// Returns true if the disk has stalled: a write has been pending for much longer than is usual for this disk.
     pub fn disk_stands_still(&self, now: Time) -> bool {
-        is_disk_stalled(self.pace.disk(), now, self.config.disk_patience)
+        self.pace.disk().pending(now).is_some_and(|pending| pending >= self.disk_stall_timeout())
+    }
+
+    #[doc(hidden)]
+    pub fn disk_stall_timeout(&self) -> Duration {
+        disk_stall_timeout(self.pace.disk(), self.config.disk_patience)
     }
 
     pub(super) const fn term(&self) -> Term {

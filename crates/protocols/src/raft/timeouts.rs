@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use crate::mutant;
 use crate::pace::Disk;
-use crate::protocol::Time;
 
 /// The election timeout stops growing after this number of consecutive failed elections.
 const MAX_FAILED_ELECTIONS: u32 = 4;
@@ -62,7 +61,7 @@ fn usual_sync(disk: &Disk) -> Duration {
     if mutant!("impatient_with_slow_disks") { Duration::ZERO } else { disk.usual_sync().min(MAX_SYNC_TIME) }
 }
 
-/// Returns true if a disk write has been pending for longer than both `configured` and four times the usual sync time.
-pub(super) fn is_disk_stalled(disk: &Disk, now: Time, configured: Duration) -> bool {
-    disk.pending(now).is_some_and(|pending| pending >= configured.max(4 * usual_sync(disk)))
+/// Returns the age at which a write counts as stalled. On a slow disk, it is longer than `configured`.
+pub(super) fn disk_stall_timeout(disk: &Disk, configured: Duration) -> Duration {
+    configured.max(4 * usual_sync(disk))
 }

@@ -54,8 +54,9 @@ pub(super) async fn watch(
 
 /// An election does not count: calls wait for its end, whereas a client's balancer would drop all endpoints at once.
 async fn serving_status(node: &StoreApi) -> ServingStatus {
+    let info = node.info.clone();
     let is_serving = !node.shutdown.is_cancelled()
-        && node.info.disk.stall_reason().is_none()
+        && node.machine.inspect(move |machine| info.disk_stall(machine.raft()).is_none()).await.unwrap_or(false)
         && node.outage(Kind::Starting).await.is_none()
         && node.info.members.readiness.fault().is_none();
     if is_serving { ServingStatus::Serving } else { ServingStatus::NotServing }

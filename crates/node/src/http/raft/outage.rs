@@ -168,7 +168,7 @@ fn find(info: &NodeInfo, machine: &StoreNode) -> Option<Outage> {
     if let Some(why) = info.members.claim() {
         return Some(Outage { kind: Kind::Removed, why, lacks_only_leader: false });
     }
-    let is_stalled = members.len() > 1 && info.disk.stall_reason().is_some();
+    let is_stalled = members.len() > 1 && info.disk_stall(machine.raft()).is_some();
     if leader.is_some_and(|leader| !info.cannot_connect_to(leader)) && !is_stalled {
         info.members.known_peers().forget_removal(); // it came from a lagging peer
         return None;

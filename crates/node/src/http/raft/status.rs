@@ -278,7 +278,7 @@ impl NodeInfo {
             }
         };
         let mut warnings: Vec<_> = rows(machine, &self.members, &self.addr).iter().filter_map(warning).collect();
-        warnings.extend(self.lag_warnings(machine.raft()));
+        warnings.extend(machine.raft().laggards().filter(|id| !self.cannot_connect_to(*id)).map(lag_warning));
         warnings.extend(timeout_warning(machine.raft()));
         if self.reserve.bytes() == 0 {
             warnings.push("no space is reserved for a full disk: free some space".to_owned());
@@ -291,11 +291,9 @@ impl NodeInfo {
         warnings
     }
 
-    fn lag_warnings(&self, raft: &Raft) -> impl Iterator<Item = String> {
-        let followers = raft.progress().into_iter().flatten();
-        followers
-            .filter(|(id, _)| raft.stays_behind(**id) && !self.cannot_connect_to(**id))
-            .filter_map(|(id, progress)| lag_warning(id, raft.log().last().index.0 - progress.match_index.0))
+    /// A disk that is always slow has not stalled. The node's reads show whether it is too slow.
+    pub(in crate::http) fn disk_stall(&self, raft: &Raft) -> Option<String> {
+        self.disk.stall_reason().filter(|_| self.disk.pending_write_time() >= raft.disk_stall_timeout())
     }
 
     pub(super) fn cannot_connect_to(&self, peer: NodeId) -> bool {
@@ -305,7 +303,7 @@ impl NodeInfo {
     /// Returns `ok`, or the reason why the node cannot serve requests.
     pub fn health<A: Served>(&self, machine: &Replicated<A>, halted: Option<&str>) -> String {
         let configuration = machine.raft().configuration();
-        let obstacle = self.disk.stall_reason().or_else(|| self.members.claim());
+        let obstacle = self.disk_stall(machine.raft()).or_else(|| self.members.claim());
         match (halted.or(obstacle.as_deref()), machine.raft().leader()) {
             (Some(why), _) => why.to_owned(),
             (None, Some(leader)) if self.cannot_connect_to(leader) => {

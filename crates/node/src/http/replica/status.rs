@@ -352,7 +352,7 @@ impl NodeInfo {
         warnings.extend(unnamed);
         for follower in machine.followers(self.clock().read()) {
             if follower.behind >= Some(LASTING_LAG) && machine.peers().any(|peer| peer == (follower.id, true)) {
-                warnings.extend(lag_warning(follower.id, follower.entries));
+                warnings.push(lag_warning(follower.id));
             }
         }
         warnings.extend(timeout_warning(machine));
