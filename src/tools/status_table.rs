@@ -116,9 +116,12 @@ fn is_long(health: &str) -> bool {
     health.chars().count() > HEALTH_WIDTH
 }
 
-/// Returns a line to print below the table if the node is unreachable or its health message is too long for the table.
+/// Returns a line to print below the table if the node is unreachable, its command fails, or its health message is too long for the table.
 fn details(addr: &str, answer: &Result<Status, Error>) -> Option<String> {
     match answer {
+        Ok(Status { id, warnings, json, .. }) if json["failedRuns"].as_u64() > Some(0) && !warnings.is_empty() => {
+            Some(format!("{} at {addr}: {}", escaped(id), escaped(&warnings.join("; "))))
+        }
         Ok(Status { id, health, .. }) => {
             is_long(health).then(|| format!("{} at {addr}: {}", escaped(id), escaped(health)))
         }
