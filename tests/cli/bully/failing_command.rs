@@ -4,7 +4,7 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use crate::common::electors::Electors;
-use crate::common::eventually;
+use crate::common::{bully_elect, eventually, run};
 
 const TIMES: [&str; 6] = ["--heartbeat", "100ms", "--timeout", "1500ms", "--grace", "100ms"];
 const LONGEST_REST: Duration = Duration::from_secs(9);
@@ -66,6 +66,9 @@ fn check_move(flags: &[&str], attempts: usize) {
         since.elapsed() > 2 * LONGEST_REST && runs(all, 1)
     });
     assert!(!warns(&electors, 1));
+    let mut status = bully_elect();
+    status.args(["status", &electors.addr(3).to_string()]);
+    assert!(run(status).expect(0).stdout.contains("the command has failed"));
     repair(&electors, 3);
     assert_eq!(electors.stop(3), Some(0));
     supervise(&mut electors, "the return of the repaired node", |all| runs(all, 3) && !warns(all, 3));

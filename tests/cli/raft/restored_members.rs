@@ -185,6 +185,7 @@ fn restored_node_keeps_the_members_of_its_first_start() {
 }
 
 #[test]
+#[expect(clippy::disallowed_methods, reason = "the wait is what the test is about")]
 fn empty_member_without_peers_never_leads_beside_running_ones() {
     let mut cluster = Cluster::of_three();
     cluster.kill(0);
