@@ -41,6 +41,11 @@ pub(super) struct Node {
 }
 
 impl Node {
+    /// Returns the expected name if `report` comes from a stranger on the address of a discovered member.
+    fn missed_id(&self, report: &Status) -> Option<&String> {
+        self.id.as_ref().filter(|id| !self.is_given && **id != report.id)
+    }
+
     /// Returns the node's id, or its address while the id is unknown.
     pub(super) fn name(&self) -> &str {
         self.id.as_deref().unwrap_or(&self.addr)
@@ -138,7 +143,9 @@ impl Cluster {
 
     pub(super) fn on_status(&mut self, addr: &str, status: Result<Box<Status>, String>, now: Moment) {
         let Some(place) = self.nodes.iter().position(|node| node.addr == addr) else { return };
-        self.nodes[place].is_foreign = status.as_ref().is_ok_and(|report| self.rival_of(addr, report).is_some());
+        self.nodes[place].is_foreign = status
+            .as_ref()
+            .is_ok_and(|report| self.nodes[place].missed_id(report).is_none() && self.rival_of(addr, report).is_some());
         match status.and_then(|report| self.check(&self.nodes[place], *report)) {
             Ok(report) => self.on_report(place, report, now),
             Err(why) => self.nodes[place].on_failure(&why, now, &mut self.events),
@@ -184,7 +191,7 @@ impl Cluster {
     /// Rejects the status if it comes from another node than expected, or from another cluster than the nodes that answer.
     fn check(&self, node: &Node, report: Status) -> Result<Status, String> {
         let addr = &node.addr;
-        if let Some(id) = node.id.as_ref().filter(|id| !node.is_given && **id != report.id) {
+        if let Some(id) = node.missed_id(&report) {
             return Err(format!("{addr} is {}, not {id}", report.id));
         }
         for other in self.nodes.iter().filter(|other| other.addr != *addr).filter_map(Node::report) {
