@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::time::Duration;
 
-use netbelt_node::node::bully::FailedRuns;
+use netbelt_node::http::bully::FailedRuns;
 use tokio::sync::watch;
 
 /// A run of this length clears the count. It is long enough for a service that gives up after a connection timeout.

@@ -15,7 +15,9 @@ use super::reach::warn_if_unreachable;
 use super::site::{Node, Site};
 use super::storage::{open_log, replay, set_members, start_writer};
 use super::waiting::{wait_until_admitted, warn_once};
-use crate::http::bully::{Api, BullyProtocol, CommandState, NodeInfo, PROTOCOL, Publisher, name_of, timeout_warning};
+use crate::http::bully::{
+    Api, BullyProtocol, CommandState, FailedRuns, NodeInfo, PROTOCOL, Publisher, name_of, timeout_warning,
+};
 use crate::http::feed::Feed;
 use crate::http::roster::Settings;
 use crate::net::advertise::ServerAddress;
@@ -42,15 +44,6 @@ pub struct Config {
     /// The state of the leader's command, for the status.
     pub command: watch::Receiver<Option<CommandState>>,
     pub failed_runs: watch::Receiver<FailedRuns>,
-}
-
-/// The failed runs of the command in a row, for the status.
-#[doc(hidden)]
-#[derive(Debug, Default)]
-pub struct FailedRuns {
-    /// `None` on a node without a command.
-    pub count: Option<u64>,
-    pub warning: Option<String>,
 }
 
 /// Returns the node, its machine, and the origin of the machine's time. `on_stop` runs at the start of the shutdown.

@@ -21,7 +21,7 @@ pub use events::Publisher;
 pub use protocol::{BullyProtocol, PROTOCOL, name_of};
 pub use routes::Api;
 pub(crate) use status::timeout_warning;
-pub use status::{CommandState, NodeInfo};
+pub use status::{CommandState, FailedRuns, NodeInfo};
 
 /// Deprecated: renamed to [`BullyProtocol`].
 #[doc(hidden)]

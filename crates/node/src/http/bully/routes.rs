@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::protocol::BullyProtocol;
-use super::status::{Elector, NodeInfo};
+use super::status::{Elector, FailedRuns, NodeInfo};
 use crate::http::feed::Feed;
 use crate::http::machine::inspect_with_timeout;
 use crate::http::memory::Memory;
@@ -22,7 +22,6 @@ use crate::http::roster::RosterProtocol;
 use crate::http::server::{self, AsyncHandler};
 use crate::http::{origin, partition, replace, upgrade, welcome};
 use crate::net::driver::Handle;
-use crate::node::bully::FailedRuns;
 use netbelt_protocols::bully::Bully;
 
 /// The HTTP API of a `bully-elect` node.

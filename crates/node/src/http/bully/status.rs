@@ -15,7 +15,6 @@ use crate::http::monitor::{HEALTHY, Monitored, fractional_ms, ms};
 use crate::http::roster::Roster;
 use crate::net::identity::data_dir;
 use crate::net::writer::DiskMetrics;
-use crate::node::bully::FailedRuns;
 use netbelt_protocols::bully::{Bully, Id, RoleName};
 use netbelt_protocols::protocol::Time;
 
@@ -51,6 +50,15 @@ impl Deref for Elector {
     fn deref(&self) -> &NodeInfo {
         &self.info
     }
+}
+
+/// The failed runs of the command in a row, for the status.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct FailedRuns {
+    /// `None` on a node without a command.
+    pub count: Option<u64>,
+    pub warning: Option<String>,
 }
 
 /// The command that a node runs while it is the leader.
