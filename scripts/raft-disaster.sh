@@ -10,7 +10,7 @@ begin_cluster
 
 node() { "$NETBELT_BIN/raft-node" --id "$survivor" --data-dir "$RAFT_DIR/$survivor" "$@"; }
 dump() { "$NETBELT_BIN/raft-node" dump --data-dir "$1" --out "$RAFT_DIR/$2"; }
-jumps() { ctl_at "$survivor" set after x | grep -Eq 'version [0-9]{16}$'; }
+jumps() { ctl_at "$survivor" set after x | grep -Eq 'version [0-9]{13,14}$'; }
 recommended() { ctl_at "$survivor" status | grep -q "continue with $survivor"; }
 others() { ids | grep -vx "$survivor"; }
 # Prints the test keys on the surviving node, with their values and versions.
