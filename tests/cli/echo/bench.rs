@@ -6,7 +6,8 @@ use std::net::{SocketAddr, TcpListener};
 use serde_json::Value;
 
 use super::running_bench::RunningBench;
-use super::{LIGHT_LOAD, echo, peak_memory, serving, with_file_limit};
+use super::{LIGHT_LOAD, echo, peak_memory, serving, serving_at, with_file_limit};
+use crate::common::cluster::reserve_port;
 use crate::common::system::{has_proc, proc};
 use crate::common::{Process, ProcessResult, ReadMode, eventually, run, tcp_echo};
 use crate::pool::terminal::Terminal;
@@ -164,7 +165,8 @@ fn benchmark_counts_errors_if_server_crashes() {
 #[test]
 fn summary_shows_time_of_last_reply_if_server_crashes() {
     for load_flags in [&["--rate", "300"] as &[_], &[], &["--reconnect"]] {
-        let mut server = serving(&[]);
+        // Another test could take an ephemeral port after the crash, and accept the reconnect.
+        let mut server = serving_at(&format!("127.0.0.1:{}", reserve_port()), &[]);
         let bench = RunningBench::start(server.addr, &[&["--conns", "1"], load_flags].concat());
         bench.wait_for("ops", 1.0);
         server.process.kill();
