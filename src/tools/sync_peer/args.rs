@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::builder::{ArgPredicate, OsStringValueParser, TypedValueParser};
 use clap::{Args as Arguments, Parser, Subcommand, ValueEnum};
+use netbelt_base::ssh::Program;
 use netbelt_sync::peer::with::Target;
 
 use super::ignore_options::IgnoreOptions;
@@ -398,6 +399,9 @@ pub(super) struct WithArgs {
     /// Copy this program to ~/.cache/netbelt on the HOST, and use it instead of an installed sync-peer
     #[arg(long, requires = "with")]
     pub(super) bring: bool,
+    /// Path of sync-peer on the HOST [default: search PATH, ~/.local/bin, ~/.cargo/bin and /usr/local/bin]
+    #[arg(long, value_name = "PROGRAM", value_parser = Program::parse_path, requires = "with", conflicts_with = "bring")]
+    pub(super) remote_path: Option<String>,
 }
 
 /// Parses a rate such as `10MiB` or `10MiB/s`.

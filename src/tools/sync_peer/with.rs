@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use netbelt_base::ssh::{self, Binary};
+use netbelt_base::ssh::{self, Program};
 use netbelt_sync::peer::engine::{Config, Event};
 use netbelt_sync::peer::home::Home;
 use netbelt_sync::peer::with::{AGENT, Mismatch, Partner, PartnerError, Settings, Target, agent};
@@ -31,8 +31,8 @@ impl WithArgs {
         is_once: bool,
         output: &Output,
     ) -> Result<(Home, Partner), Failure> {
-        let binary = self.bring.then(|| Binary::own(AGENT.name)).transpose();
-        let binary = binary.or_local(|| "--bring cannot read this program")?;
+        let program = Program::new(AGENT.name, self.bring, self.remote_path.clone());
+        let program = program.or_local(|| "--bring cannot read this program")?;
         let (name, output) = (target.to_string(), output.clone());
         let on_warning = Arc::new(move |text: &str| {
             if output.is_json() {
@@ -44,7 +44,7 @@ impl WithArgs {
         });
         let connected = async {
             let mut partner =
-                Partner::new(dir, target.clone(), binary, Settings::of(config, is_once), on_warning).await?;
+                Partner::new(dir, target.clone(), program, Settings::of(config, is_once), on_warning).await?;
             Ok::<_, PartnerError>((partner.set_up().await?, partner))
         };
         connected.await.map_err(|error| failure(error, dir))
@@ -71,7 +71,9 @@ pub(super) fn failure(error: PartnerError, dir: &Path) -> Failure {
         PartnerError::Ssh(ssh::Error::Unreachable { .. }) | PartnerError::Lost { .. } => {
             (Kind::Unreachable, String::new())
         }
-        PartnerError::Ssh(ssh::Error::NoAgent { .. }) => (Kind::Peer, ": install it there, or add --bring".to_owned()),
+        PartnerError::Ssh(ssh::Error::NoAgent { .. }) => {
+            (Kind::Peer, ": install it there, or add --bring or --remote-path".to_owned())
+        }
         PartnerError::Ssh(ssh::Error::Version { .. }) => (Kind::Peer, ": add --bring".to_owned()),
         PartnerError::Ssh(ssh::Error::Failed { is_copy: true, .. }) => {
             (Kind::Peer, " (its C library may be too old: install sync-peer there)".to_owned())

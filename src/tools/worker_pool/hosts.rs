@@ -9,7 +9,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use netbelt_base::ssh::{Binary, Error};
+use netbelt_base::ssh::{Error, Program};
 
 use super::console::Console;
 use crate::command::escape::harmless;
@@ -39,6 +39,9 @@ pub(super) struct RemoteArgs {
     /// Copy this program to ~/.cache/netbelt on each host, and use it instead of an installed worker-pool
     #[arg(long)]
     bring: bool,
+    /// Path of worker-pool on the hosts [default: search PATH, ~/.local/bin, ~/.cargo/bin and /usr/local/bin]
+    #[arg(long, value_name = "PROGRAM", value_parser = Program::parse_path, conflicts_with = "bring")]
+    remote_path: Option<String>,
     /// The hosts of all options. The files are read only once, because they can be pipes.
     #[arg(skip)]
     logins: OnceLock<Vec<Login>>,
@@ -46,7 +49,7 @@ pub(super) struct RemoteArgs {
 
 impl RemoteArgs {
     pub(super) const fn is_used(&self) -> bool {
-        !self.hosts.is_empty() || !self.sshloginfile.is_empty() || self.bring
+        !self.hosts.is_empty() || !self.sshloginfile.is_empty() || self.bring || self.remote_path.is_some()
     }
 
     pub(super) fn has_local_jobs(&self) -> Result<bool, Failure> {
@@ -62,10 +65,11 @@ impl RemoteArgs {
     ) -> Result<HostOptions, Failure> {
         setup.workdir_base64 = workdir.map(|dir| Base64(keep_tilde(dir).into_os_string().into_vec()));
         setup.variables_base64 = self.env.iter().map(|name| variable(name)).collect::<Result<_, _>>()?;
-        let (logins, binary) = (self.logins()?.to_vec(), self.bring.then(|| Binary::own("worker-pool")).transpose());
-        let binary = binary.or_local(|| "--bring cannot read this program")?.map(Arc::new);
+        let logins = self.logins()?.to_vec();
+        let program = Program::new("worker-pool", self.bring, self.remote_path.clone());
+        let program = program.or_local(|| "--bring cannot read this program")?;
         let describe = |error| harmless(&host_failure(error).to_string()).into_owned();
-        Ok(HostOptions { logins, jobs, binary, setup, notify: Arc::new(console.notifier()), describe })
+        Ok(HostOptions { logins, jobs, program, setup, notify: Arc::new(console.notifier()), describe })
     }
 
     fn logins(&self) -> Result<&[Login], Failure> {
@@ -77,7 +81,8 @@ impl RemoteArgs {
             logins.extend(read_hosts(path)?);
         }
         if logins.is_empty() {
-            return Err(Failure::usage("--bring needs hosts. Name them with --hosts (-S) or --sshloginfile"));
+            let option = if self.bring { "--bring" } else { "--remote-path" };
+            return Err(Failure::usage(format!("{option} needs hosts. Name them with --hosts (-S) or --sshloginfile")));
         }
         Ok(self.logins.get_or_init(|| merge_repeated(logins)))
     }
@@ -102,7 +107,7 @@ pub(super) fn host_failure(error: Error) -> Failure {
         Error::NoSsh => return Failure::local("-S requires the command ssh: install the OpenSSH client"),
         Error::Start(_) => (Kind::Local, ""),
         Error::Unreachable { .. } => (Kind::Unreachable, ""),
-        Error::NoAgent { .. } => (Kind::Peer, ": install it there, or add --bring"),
+        Error::NoAgent { .. } => (Kind::Peer, ": install it there, or add --bring or --remote-path"),
         Error::Version { .. } => (Kind::Peer, ": add --bring"),
         Error::Failed { is_copy: true, .. } => {
             (Kind::Peer, " (its C library may be too old: install worker-pool there)")

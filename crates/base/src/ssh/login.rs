@@ -1,7 +1,6 @@
 //! Logs in to a host, and starts the agent there.
 
 use std::io;
-use std::sync::Arc;
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
@@ -10,9 +9,15 @@ use tokio::time::{sleep, timeout};
 
 use super::binary::Binary;
 use super::process::{Exit, OnStderr, Output, ReadError, Ssh};
+use super::program::Program;
+use super::prompt::{PendingLogin, can_prompt};
 
 /// Interval in seconds between ssh keepalive messages. Used only if the user's ssh configuration sets no interval.
 const ALIVE_INTERVAL: u64 = 5;
+/// The default `ConnectTimeout` in seconds.
+const CONNECT_TIMEOUT: u64 = 10;
+/// The same if a jump host can prompt, because the limit covers the whole login there. It equals sshd's `LoginGraceTime`.
+const PROMPTING_JUMP_TIMEOUT: u64 = 120;
 /// Login timeout in seconds, long enough to type a password.
 pub const LOGIN_TIMEOUT: u64 = 60;
 /// Maximum number of lines of shell start-up output to skip before the first message of the agent.
@@ -49,8 +54,8 @@ pub enum Error {
     /// ssh cannot log in. If `is_refused` is true, the login must not be repeated.
     #[error("cannot connect to {host}: {why}")]
     Unreachable { host: String, why: String, is_refused: bool },
-    #[error("{host} has no {} in its PATH", .agent.name)]
-    NoAgent { host: String, agent: Agent },
+    #[error("{host} has no {missing}")]
+    NoAgent { host: String, missing: String },
     #[error("{} on {host} is {version}, and this is version {}", .agent.name, .agent.version)]
     Version { host: String, agent: Agent, version: String },
     /// `is_copy` is true if the copy of this program does not start.
@@ -63,7 +68,7 @@ pub struct Login {
     host: String,
     agent: Agent,
     options: Vec<String>,
-    binary: Option<Arc<Binary>>,
+    program: Program,
     /// Identifies the sshd that this machine dials, which is a jump host or the host itself.
     pub first_hop: String,
     /// ssh gives up one keepalive interval after this time without an answer.
@@ -75,7 +80,7 @@ pub struct Login {
 
 impl Login {
     /// Reads the user's ssh configuration for `host` (`ssh -G`), and adds defaults for any missing timeouts.
-    pub async fn new(host: &str, agent: Agent, binary: Option<Arc<Binary>>) -> Result<Self, Error> {
+    pub async fn new(host: &str, agent: Agent, program: Program) -> Result<Self, Error> {
         let mut ssh = Ssh::start(&["-G", host], None)?;
         let mut configuration = Vec::new();
         while let (Ok(line), ..MAX_NOISE) = (ssh.output.line(LOGIN_TIMEOUT).await, configuration.len()) {
@@ -96,21 +101,29 @@ impl Login {
         let first_hop = proxy.map_or_else(direct, str::to_owned);
         let interval = number("serveraliveinterval");
         options.extend(interval.is_none().then(|| format!("-oServerAliveInterval={ALIVE_INTERVAL}")));
-        options.extend(number("connecttimeout").is_none().then(|| "-oConnectTimeout=10".to_owned()));
+        let patience = if proxy.is_some() && can_prompt() { PROMPTING_JUMP_TIMEOUT } else { CONNECT_TIMEOUT };
+        options.extend(number("connecttimeout").is_none().then(|| format!("-oConnectTimeout={patience}")));
         let alive_seconds =
             interval.unwrap_or(ALIVE_INTERVAL).saturating_mul(number("serveralivecountmax").unwrap_or(3));
         let host = host.to_owned();
-        Ok(Self { host, agent, options, binary, first_hop, alive_seconds, may_prompt: false, on_stderr: None })
+        Ok(Self { host, agent, options, program, first_hop, alive_seconds, may_prompt: false, on_stderr: None })
     }
 
     /// Starts the agent, and returns the result of `greet`, which reads its first message.
     pub async fn start<T>(&self, greet: impl AsyncFn(&mut Ssh) -> Result<T, ReadError>) -> Result<(Ssh, T), Error> {
-        match (redial(|| self.start_agent(&greet)).await?, &self.binary) {
+        let Agent { name, argument, .. } = self.agent;
+        let command = self.program.command(name, argument);
+        match (redial(|| self.start_agent(&command, &greet)).await?, &self.program) {
             // The host's copy of the executable is missing or damaged.
-            (Err(Exit { code: Some(..SSH_FAILED), .. }), Some(binary)) => {
+            (Err(Exit { code: Some(..SSH_FAILED), .. }), Program::Brought(binary)) => {
                 let installed = redial(|| self.install(binary)).await?;
                 installed.map_err(|exit| self.failure(exit, &format!("cannot copy {} to", self.agent.name), false))?;
-                redial(|| self.start_agent(&greet)).await?
+                redial(|| self.start_agent(&command, &greet)).await?
+            }
+            // A restricted shell or key may allow only the bare command.
+            (Err(Exit { code: Some(..2 | 3..NOT_FOUND), .. }), Program::Installed) => {
+                let bare = format!("{name} {argument}");
+                redial(|| self.start_agent(&bare, &greet)).await?
             }
             (started, _) => started,
         }
@@ -119,16 +132,20 @@ impl Login {
 
     async fn start_agent<T>(
         &self,
+        command: &str,
         greet: &impl AsyncFn(&mut Ssh) -> Result<T, ReadError>,
     ) -> Result<Result<(Ssh, T), Exit>, Error> {
-        let program = self.binary.as_ref().map_or(self.agent.name, |binary| &binary.path);
-        // Appending `; exit` keeps the remote shell running as the program's parent. If the program crashes, the shell turns the crash into
-        // an exit code, which ssh passes on.
-        let end = if self.binary.is_some() { "; exit" } else { "" };
-        let mut ssh = self.ssh(&format!("{program} {}{end}", self.agent.argument))?;
+        let mut ssh = self.ssh(command)?;
+        let pending = PendingLogin::new(ssh.id());
+        let greeted = greet(&mut ssh).await;
+        if matches!(greeted, Err(ReadError::Timeout(_))) {
+            drop(pending)
+        } else {
+            pending.finish()
+        }
         let exit =
             |code, why: ReadError| Exit { code, message: Some(why.to_string()), is_dropped: false, is_refused: false };
-        Ok(match greet(&mut ssh).await {
+        Ok(match greeted {
             Ok(greeting) => Ok((ssh, greeting)),
             Err(ReadError::Closed) => Err(ssh.close().await),
             Err(why @ ReadError::Timeout(_)) => Err(exit(None, why)),
@@ -155,10 +172,13 @@ impl Login {
     }
 
     fn no_agent(&self, exit: Exit) -> Error {
-        match (exit.code, &self.binary) {
-            (Some(NOT_FOUND), None) => Error::NoAgent { host: self.host.clone(), agent: self.agent },
-            (Some(2), None) => self.other_version(format!("a version without {}", self.agent.feature)),
-            (_, binary) => self.failure(exit, &format!("cannot start {} on", self.agent.name), binary.is_some()),
+        let (name, is_copy) = (self.agent.name, matches!(self.program, Program::Brought(_)));
+        let no_agent = |missing| Error::NoAgent { host: self.host.clone(), missing };
+        match (exit.code, &self.program) {
+            (Some(NOT_FOUND), Program::Installed) => no_agent(format!("{name} in its PATH")),
+            (Some(NOT_FOUND), Program::At(path)) => no_agent(path.clone()),
+            (Some(2), _) if !is_copy => self.other_version(format!("a version without {}", self.agent.feature)),
+            _ => self.failure(exit, &format!("cannot start {name} on"), is_copy),
         }
     }
 

@@ -103,6 +103,10 @@ impl Ssh {
         Ok(Self { input, output, process: Process { child, is_killed_on_drop: false, stderr, stderr_reader } })
     }
 
+    pub(super) fn id(&self) -> u32 {
+        self.process.child.id()
+    }
+
     /// Closes stdin, and waits briefly for ssh to exit.
     pub async fn close(self) -> Exit {
         let Self { input, output: _output, process } = self;

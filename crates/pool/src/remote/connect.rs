@@ -10,7 +10,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::messages::{self, Event, Request, Setup, VERSION};
-use netbelt_base::ssh::{Agent, Binary, Error, LOGIN_TIMEOUT, Login, ReadError, Ssh, first_message};
+use netbelt_base::ssh::{Agent, Error, LOGIN_TIMEOUT, Login, Program, ReadError, Ssh, first_message};
 
 const AGENT: Agent = Agent { name: "worker-pool", argument: "--remote", feature: "--remote", version: VERSION };
 /// Maximum number of concurrent logins at one sshd. By default, sshd starts to drop connections at 10 (`MaxStartups`).
@@ -29,8 +29,8 @@ pub(super) struct Connector {
 }
 
 impl Connector {
-    pub(super) async fn new(host: &str, binary: Option<Arc<Binary>>, gates: &Gates) -> Result<Self, Error> {
-        let login = Login::new(host, AGENT, binary).await?;
+    pub(super) async fn new(host: &str, program: Program, gates: &Gates) -> Result<Self, Error> {
+        let login = Login::new(host, AGENT, program).await?;
         let new_gate = || Semaphore::new(MAX_LOGINS).into();
         let gate = Arc::clone(gates.0.borrow_mut().entry(login.first_hop.clone()).or_insert_with(new_gate));
         // If the connection is lost, the remote jobs must get SIGTERM before the pool retries them on another host. So choose the limit

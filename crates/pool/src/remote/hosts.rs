@@ -21,7 +21,7 @@ use crate::process::TERMINAL;
 use crate::runner::ending::MAX_SUSPECTS;
 use crate::runner::local::Local;
 use crate::runner::workers::{Concurrency, processors};
-use netbelt_base::ssh::{Binary, Error, ReadError, Ssh};
+use netbelt_base::ssh::{Error, Program, ReadError, Ssh};
 
 /// Delays in seconds before each reconnection attempt. The last delay repeats.
 const RECONNECT_DELAYS: [u64; 6] = [1, 1, 2, 5, 10, 30];
@@ -58,8 +58,7 @@ pub struct HostOptions {
     pub logins: Vec<Login>,
     /// Number of concurrent jobs for hosts that have no number of their own.
     pub jobs: Concurrency,
-    /// The program that runs on the hosts instead of an installed one.
-    pub binary: Option<Arc<Binary>>,
+    pub program: Program,
     /// The settings of all hosts. `jobs` and `patience` are replaced for each.
     pub setup: Setup,
     /// Receives the messages for the user. They can contain control characters from a host.
@@ -173,7 +172,7 @@ impl HostOptions {
     }
 
     async fn connect(self, login: Login, gates: Gates) -> Result<Connection, Error> {
-        let mut connector = Connector::new(&login.name, self.binary.clone(), &gates).await?;
+        let mut connector = Connector::new(&login.name, self.program.clone(), &gates).await?;
         let patience = connector.max_missed_heartbeats;
         let setup = |processors| Setup { jobs: self.slots(&login, processors), patience, ..self.setup.clone() };
         let _turn = connector.turn().await;

@@ -19,7 +19,7 @@ use crate::peer::home::{self, Home};
 use crate::peer::noise::{End, HandshakeError};
 use netbelt_base::backoff::Backoff;
 use netbelt_base::escape::harmless;
-use netbelt_base::ssh::{self, Agent, Binary, Exit, Login, OnStderr, Ssh};
+use netbelt_base::ssh::{self, Agent, Exit, Login, OnStderr, Program, Ssh};
 
 pub const AGENT: Agent =
     Agent { name: "sync-peer", argument: "agent", feature: "--with", version: env!("CARGO_PKG_VERSION") };
@@ -80,7 +80,7 @@ impl Partner {
     pub async fn new(
         dir: &Path,
         target: Target,
-        binary: Option<Binary>,
+        program: Program,
         settings: Settings,
         on_warning: OnStderr,
     ) -> Result<Self, PartnerError> {
@@ -92,7 +92,7 @@ impl Partner {
         });
         let mut login = None;
         if let Some(host) = &target.host {
-            let login = login.insert(Login::new(host, AGENT, binary.map(Arc::new)).await?);
+            let login = login.insert(Login::new(host, AGENT, program).await?);
             (login.may_prompt, login.on_stderr) = (true, Some(Arc::clone(&on_stderr)));
         }
         Ok(Self { dir: dir.to_owned(), target, settings, login, on_stderr, stderr, is_first_login: true, link: None })
