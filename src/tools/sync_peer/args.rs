@@ -7,7 +7,8 @@ use std::time::Duration;
 use clap::builder::{ArgPredicate, OsStringValueParser, TypedValueParser};
 use clap::{Args as Arguments, Parser, Subcommand, ValueEnum};
 use netbelt_base::ssh::Program;
-use netbelt_sync::peer::with::Target;
+use netbelt_sync::peer::compare::{Direction, Where};
+use netbelt_sync::peer::with::{Preference, Target};
 
 use super::ignore_options::IgnoreOptions;
 use crate::command::{Common, args};
@@ -23,8 +24,11 @@ use crate::sync::{Copies, Keep};
     version,
     propagate_version = true,
     after_help = "Examples:\n  \
-        # Keep a directory the same here and on a server, through ssh\n  \
-        sync-peer run notes --with server:notes\n  \
+        # Keep code the same here and on a server, through ssh\n  \
+        sync-peer run app --with server:app --gitignore --ignore .git\n  \
+        # Make a backup, and bring a file back\n  \
+        sync-peer once docs --with nas:docs --send-only\n  \
+        sync-peer restore docs thesis.tex --with nas:docs\n  \
         # Without ssh, on both machines: prepare a directory, compare a code, synchronise\n  \
         sync-peer init notes\n  \
         sync-peer pair notes\n  \
@@ -95,9 +99,12 @@ pub(super) enum Command {
     Once {
         #[command(flatten)]
         run: Run,
-        /// List what would be sent, but change nothing and contact no peer
-        #[arg(long, short = 'n', conflicts_with = "receive_only")]
+        /// List what would change, but change nothing. Without --with, the changes of peers are unknown
+        #[arg(long, short = 'n')]
         dry_run: bool,
+        /// sync-peer sets this option itself if the user omits the subcommand
+        #[arg(long, hide = true)]
+        bare: bool,
         /// Time limit; with --with, there is none by default
         #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = args::duration)]
         #[arg(default_value_if("with", ArgPredicate::IsPresent, None))]
@@ -203,17 +210,30 @@ pub(super) enum Command {
     /// Restore an earlier version of a file or directory, here and on all peers
     ///
     /// Files that were created later stay. If this directory does not have the old version, a peer sends it.
+    ///
+    /// With --with, DIR can be any directory, and the default is the last version in the backup. A replaced file that the backup lacks
+    /// stays as NAME.orig.
     Restore {
         /// Synchronised directory
         dir: PathBuf,
         /// File or directory to restore; . restores everything
         path: OsString,
-        /// Time (2026-01-02T03:04:05Z), age (2h), or first digits of the id of an event in the log [default: before the last change]
+        /// Time (2026-01-02T03:04:05Z), end of a day in UTC (2026-01-02), age (2h), or first digits of the id of an event in the log
+        /// [default: before the last change]
         #[arg(long, value_name = "TIME|EVENT")]
         at: Option<String>,
-        /// Time limit
+        /// Copy the files from this backup or peer, which does not change
+        #[arg(long, value_name = "[HOST:]PATH", value_parser = OsStringValueParser::new().try_map(Target::parse))]
+        with: Option<Target>,
+        #[command(flatten)]
+        remote: RemoteProgram,
+        /// Copy the local changes that the mirror of --with has reverted
+        #[arg(long, requires = "with")]
+        reverted: bool,
+        /// Time limit; with --with, there is none by default
         #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = args::duration)]
-        timeout: Duration,
+        #[arg(default_value_if("with", ArgPredicate::IsPresent, None))]
+        timeout: Option<Duration>,
     },
     /// Delete a file or directory with all its old versions, here and on all peers
     ///
@@ -349,8 +369,18 @@ pub(super) struct Run {
     /// More synchronised directories, for this process to synchronise, too
     #[arg(value_name = "DIR")]
     pub(super) more: Vec<PathBuf>,
+    /// Synchronise with this directory, through ssh if it has a HOST. Prepares both sides, and opens no port
+    #[arg(long, value_name = "[HOST:]PATH", conflicts_with_all = ["more", "listen", "peer", "interface"])]
+    #[arg(value_parser = OsStringValueParser::new().try_map(Target::parse))]
+    pub(super) with: Option<Target>,
+    /// Make the directory of --with a backup, and never change DIR
+    #[arg(long, conflicts_with = "receive_only")]
+    pub(super) send_only: bool,
+    /// Which version wins if DIR and the directory of --with differ at their first meeting. Two .git that differ are left out
+    #[arg(long, value_name = "SIDE", value_enum)]
+    pub(super) prefer: Option<Prefer>,
     #[command(flatten)]
-    pub(super) with: WithArgs,
+    pub(super) remote: RemoteProgram,
     /// Address on which peers connect; port 0 selects a free port. Each further directory uses the next port
     #[arg(long, value_name = "HOST:PORT", default_value = "[::]:0", value_parser = args::address)]
     pub(super) listen: String,
@@ -390,12 +420,38 @@ pub(super) struct Run {
     pub(super) ready_file: Option<PathBuf>,
 }
 
+impl Run {
+    pub(super) const fn direction(&self) -> Direction {
+        match (self.send_only, self.receive_only) {
+            (true, _) => Direction::SendOnly,
+            (_, true) => Direction::ReceiveOnly,
+            _ => Direction::Both,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum Prefer {
+    /// That of DIR
+    Here,
+    /// That of --with
+    There,
+    /// The one with the later date. The other becomes a conflict copy
+    Newer,
+}
+
+impl From<Prefer> for Preference {
+    fn from(prefer: Prefer) -> Self {
+        match prefer {
+            Prefer::Here => Self::Side(Where::Here),
+            Prefer::There => Self::Side(Where::There),
+            Prefer::Newer => Self::Newer,
+        }
+    }
+}
+
 #[derive(Clone, Debug, Arguments)]
-pub(super) struct WithArgs {
-    /// Synchronise with this directory, through ssh if it has a HOST. Prepares both sides, and opens no port
-    #[arg(id = "with", long = "with", value_name = "[HOST:]PATH", conflicts_with_all = ["more", "listen", "peer", "interface"])]
-    #[arg(value_parser = OsStringValueParser::new().try_map(Target::parse))]
-    pub(super) target: Option<Target>,
+pub(super) struct RemoteProgram {
     /// Copy this program to ~/.cache/netbelt on the HOST, and use it instead of an installed sync-peer
     #[arg(long, requires = "with")]
     pub(super) bring: bool,

@@ -1,47 +1,88 @@
 //! `sync-peer once --dry-run`.
 
+use std::path::Path;
+
+use netbelt_sync::peer::add_rules::check_lines;
+use netbelt_sync::peer::compare::{Action, Where};
 use netbelt_sync::peer::paths::path_event;
-use netbelt_sync::peer::preview::{Action, preview};
+use netbelt_sync::peer::preview::preview;
 use netbelt_sync::peer::status::Amount;
+use netbelt_sync::peer::with::PartnerError;
 use serde_json::json;
 
 use super::args::Run;
-use crate::command::{Failure, Output};
-use crate::merge::RelPath;
+use super::first_meeting::FirstMeeting;
+use super::{synchronise, with};
+use crate::command::{Failure, Output, escape};
 use crate::tools::counted;
 
-pub(super) fn dry_run(run: &Run, output: &Output) -> Result<(), Failure> {
-    for dir in std::iter::once(&run.dir).chain(&run.more) {
-        let actions = preview(dir, &run.rules.lines(), run.with.target.as_ref())?;
-        let named = (!run.more.is_empty()).then(|| dir.display().to_string());
-        let json = |(path, action): &(&RelPath, &Action)| {
-            let bytes = if let Action::Send(bytes) = action { *bytes } else { None };
-            let mut json = path_event("dry_run", path, json!({ "action": verb(**action), "bytes": bytes }));
-            if let Some(dir) = &named {
-                json["dir"] = dir.as_str().into();
+pub(super) async fn dry_run(run: &Run, output: &Output) -> Result<(), Failure> {
+    let dirs = || std::iter::once(&run.dir).chain(&run.more);
+    dirs().try_for_each(|dir| check_lines(dir, &run.rules.lines()))?;
+    if let Some(target) = &run.with {
+        let mut partner = with::partner_of(run, target, &synchronise::config(run.history.into()), true, output).await?;
+        match partner.preview().await {
+            Ok((meeting, is_first)) => {
+                print(&meeting.actions, None, output)?;
+                let [here, there] = [Where::Here, Where::There].map(|at| total(&meeting.actions, at));
+                tracing::info!("{} would get {here}; {target} would get {there}", run.dir.display());
+                if let Some(why) = FirstMeeting::of(run, target, output).refusal(&meeting).filter(|_| is_first) {
+                    tracing::warn!("{why}");
+                }
+                return Ok(());
             }
-            json
-        };
-        let prefix = named.as_ref().map_or_else(String::new, |dir| format!("{dir}/"));
-        output.results(&actions, json, |(path, action)| format!("{:<7}  {prefix}{path}", verb(**action)))?;
-        let (mut sent, mut deleted) = (Amount::default(), 0);
-        for action in actions.values() {
-            match action {
-                Action::Send(Some(size)) => sent.add_file(*size),
-                Action::Delete => deleted += 1,
-                Action::Send(None) | Action::Receive => {}
+            Err(error @ (PartnerError::Ssh(_) | PartnerError::OldAgent { .. }))
+                if !run.send_only && !run.receive_only =>
+            {
+                tracing::error!("{}. Only the changes here are listed", escape::harmless(&error.to_string()));
             }
+            Err(error) => return Err(with::failure(error, &run.dir)),
         }
-        let (dir, deleted) = (dir.display(), counted(deleted, "deletion"));
-        tracing::info!("{dir} would send {sent}, and {deleted}. No peer was contacted, so its changes are unknown");
+    }
+    for dir in dirs() {
+        let actions = preview(dir, &run.rules.lines(), run.direction(), run.with.as_ref())?;
+        print(&actions, (!run.more.is_empty()).then_some(dir), output)?;
+        let (verb, at) = if run.receive_only { ("get", Where::Here) } else { ("send", Where::There) };
+        let (dir, total) = (dir.display(), total(&actions, at));
+        tracing::info!("{dir} would {verb} {total}. No peer was contacted, so its changes and deletions are unknown");
     }
     Ok(())
 }
 
-const fn verb(action: Action) -> &'static str {
-    match action {
-        Action::Send(_) => "send",
-        Action::Delete => "delete",
-        Action::Receive => "receive",
+fn print(actions: &[Action], dir: Option<&Path>, output: &Output) -> Result<(), Failure> {
+    let json = |action: &&Action| {
+        let rest = json!({ "action": verb(action), "bytes": action.bytes(), "conflict": action.is_loss });
+        let mut json = path_event("dry_run", &action.path, rest);
+        if let Some(dir) = dir {
+            json["dir"] = dir.to_string_lossy().into();
+        }
+        json
+    };
+    let prefix = dir.map_or_else(String::new, |dir| format!("{}/", dir.display()));
+    output.results(actions, json, |action| {
+        let remark = match action.at {
+            _ if !action.is_loss => "",
+            Where::Here => "  (over a change here)",
+            Where::There => "  (over a change there)",
+        };
+        format!("{:<7}  {prefix}{}{remark}", verb(action), action.path)
+    })
+}
+
+fn total(actions: &[Action], at: Where) -> String {
+    let (mut files, mut deletions) = (Amount::default(), 0);
+    for action in actions.iter().filter(|action| action.at == at) {
+        action.bytes().into_iter().for_each(|bytes| files.add_file(bytes));
+        deletions += u64::from(action.entry.is_none());
+    }
+    format!("{files}, and {}", counted(deletions, "deletion"))
+}
+
+const fn verb(action: &Action) -> &'static str {
+    match (action.at, &action.entry) {
+        (Where::There, Some(_)) => "send",
+        (Where::There, None) => "delete",
+        (Where::Here, Some(_)) => "receive",
+        (Where::Here, None) => "remove",
     }
 }

@@ -6,10 +6,10 @@ use crate::folder::IgnoreRules;
 
 #[derive(Clone, Debug, Args)]
 pub(super) struct IgnoreOptions {
-    /// Add this rule to .syncignore, where it stays and applies on all peers; repeatable
+    /// Ignore this on both sides; repeatable. In both directions, the rule is also added to .syncignore for later runs
     #[arg(long, value_name = "RULE", value_parser = rule)]
     ignore: Vec<String>,
-    /// Ignore what the .gitignore files ignore, on all peers. It adds the line '#include .gitignore' to .syncignore
+    /// Ignore what the .gitignore files ignore, like --ignore with the line '#include .gitignore'
     #[arg(long)]
     gitignore: bool,
 }

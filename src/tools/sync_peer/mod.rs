@@ -8,6 +8,7 @@ use netbelt_sync::peer::home::Home;
 use netbelt_sync::peer::paths::display_path;
 use netbelt_sync::peer::request::Request;
 use netbelt_sync::peer::status::SyncStatus;
+use netbelt_sync::peer::with::Selection;
 use netbelt_sync::peer::worker::{self, BLOCKED_TIMEOUT};
 use netbelt_sync::peer::{Error, control, trace::trace};
 use serde_json::{Value, json};
@@ -24,11 +25,14 @@ mod args;
 mod dry_run;
 mod errors;
 mod event_output;
+mod first_meeting;
 mod history;
 mod ignore_options;
+mod mistakes;
 mod pair;
 mod path_args;
 mod report;
+mod restore_with;
 mod stop;
 mod synchronise;
 mod top;
@@ -55,10 +59,11 @@ impl Tool for Args {
     }
 
     fn complete(arguments: Vec<OsString>) -> Vec<OsString> {
-        path_args::add_directory(arguments)
+        path_args::add_directory(mistakes::add_subcommand(arguments))
     }
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
+        mistakes::check(&self.what)?;
         let (dir, below) = (&self.what.dir().clone(), self.below.as_deref());
         let home = || Home::open(dir);
         let path_in = |path: &OsStr| path_args::path_in(dir, below, path);
@@ -90,9 +95,11 @@ impl Tool for Args {
             Command::Run(run) => {
                 until_signal(false, |stop| synchronise(run, Mode { once: None, stop, shows_progress }, output)).await
             }
-            Command::Once { run, dry_run: true, .. } => dry_run::dry_run(&run, output),
+            Command::Once { run, dry_run: true, timeout, .. } => {
+                within(timeout.filter(|_| run.with.is_some()), dry_run::dry_run(&run, output)).await
+            }
             // For `sync-peer once`, a signal is an error, because the synchronisation is then incomplete.
-            Command::Once { run, timeout, dry_run: false } => {
+            Command::Once { run, timeout, dry_run: false, .. } => {
                 let once = Some(timeout.unwrap_or(NO_TIME_LIMIT));
                 until_signal(true, |stop| synchronise(run, Mode { once, stop, shows_progress }, output)).await
             }
@@ -131,8 +138,12 @@ impl Tool for Args {
                 let (home, path) = (home()?, path_args::unambiguous_path_in(dir, below, &path)?);
                 interruptible(forget(&home, &path, timeout, output)).await
             }
+            Command::Restore { path, at, with: Some(target), remote, reverted, timeout, .. } => {
+                let selection = Selection { path: path_in(&path)?, at, reverted };
+                within(timeout, restore_with::restore(dir, selection, (&target, &remote), output)).await
+            }
             Command::Restore { path, at, timeout, .. } => {
-                interruptible(restore(&home()?, &path_in(&path)?, at, timeout, output)).await
+                interruptible(restore(&home()?, &path_in(&path)?, at, timeout.unwrap_or(NO_TIME_LIMIT), output)).await
             }
             Command::Agent { .. } => with::serve(synchronise::config(KEEP_ALL)).await,
             Command::Verify { .. } => report::verify(&home()?, output),
@@ -141,6 +152,12 @@ impl Tool for Args {
             }
         }
     }
+}
+
+/// Runs `command` until a signal arrives or `limit` expires.
+async fn within(limit: Option<Duration>, command: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
+    let late = |_| Failure::new(Kind::Deadline, "timed out: raise --timeout");
+    interruptible(async { timeout(limit.unwrap_or(NO_TIME_LIMIT), command).await.map_err(late)? }).await
 }
 
 fn print_id(home: &Home, output: &Output) -> Result<(), Failure> {

@@ -99,7 +99,8 @@ pub(super) fn unambiguous_path_in(dir: &Path, below: Option<&OsStr>, path: &OsSt
 
 /// Returns true if the event log contains `path` or a path below it.
 fn is_logged(dir: &Path, path: &RelPath) -> Result<bool, Failure> {
-    let paths = Home::open(dir)?.read_log(false)?.paths();
+    let Ok(home) = Home::open(dir) else { return Ok(false) };
+    let paths = home.read_log(false)?.paths();
     Ok(paths.range(path..).next().is_some_and(|at| at == path || at.is_below(path)))
 }
 

@@ -43,6 +43,7 @@ pub(super) async fn status(home: &Home, output: &Output) -> Result<(), Failure> 
         json!({
             "id": id, "name": peer.name, "read_only": peer.read_only, "connected": now.peers.contains_key(id), "in_step": now.is_in_step(id),
             "lacking": now.lacking.contains(id), "refused": now.refused.contains(id), "ignores_changes": now.ignoring.contains(id),
+            "backup": peer.backup,
         })
     });
     let json = json!({
@@ -93,7 +94,13 @@ pub(super) async fn status(home: &Home, output: &Output) -> Result<(), Failure> 
                 None if runs => ": not connected",
                 None => "",
             };
-            let may = if peer.read_only { " (read-only)" } else { "" };
+            let may = if peer.read_only {
+                " (read-only)"
+            } else if peer.backup {
+                " (backup)"
+            } else {
+                ""
+            };
             let name = peer.name.as_ref().map_or_else(String::new, |name| format!("{name}, "));
             text += &format!("\npeer {name}{id}{may}{is}");
         }

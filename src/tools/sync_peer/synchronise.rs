@@ -7,13 +7,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use netbelt_sync::peer::add_rules::add_rules;
+use netbelt_sync::peer::Error;
+use netbelt_sync::peer::add_rules::{add_rules, check_lines};
 use netbelt_sync::peer::connect::{Connections, Miss};
 use netbelt_sync::peer::discover::discover;
 use netbelt_sync::peer::engine::Config;
-use netbelt_sync::peer::home::Home;
+use netbelt_sync::peer::home::{Home, is_locked};
 use netbelt_sync::peer::rate::RateLimiter;
 use netbelt_sync::peer::status::{Amount, SyncStatus};
+use netbelt_sync::peer::with::Partner;
 use netbelt_sync::peer::worker::{Worker, wait_until_all_blocked};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
@@ -44,6 +46,7 @@ pub(super) fn config(keep: Keep) -> Config {
         yes_delete: None,
         has_guard: true,
         receives_only: None,
+        sends_only: false,
         compresses: true,
         expects_peer: false,
         verifies_peers: false,
@@ -138,16 +141,27 @@ async fn synchronise_one(
         yes_delete: run.yes_delete,
         has_guard: !run.no_delete_guard,
         receives_only: Some(run.receive_only),
+        sends_only: run.send_only,
         compresses: !run.no_compression,
         verifies_peers: once.is_some(),
         ..config(run.history.into())
     };
-    let (home, mut partner) = match &run.with.target {
+    let rules = run.rules.lines();
+    check_lines(&run.dir, &rules)?;
+    if is_locked(&run.dir) {
+        return Err(Error::Locked(run.dir).into());
+    }
+    let set_up = async |target| {
+        let mut partner = with::partner_of(&run, target, &config, once.is_some(), output).await?;
+        let home = partner.set_up().await.map_err(|error| with::failure(error, &run.dir))?;
+        Ok::<_, Failure>((home, Some(partner)))
+    };
+    let (home, mut partner) = match &run.with {
         None => (Home::open(&run.dir)?, None),
         Some(target) => tokio::select! {
             () = stop.cancelled() => return Ok(()),
             () = crate::tools::at(deadline) => return Err(Failure::new(Kind::Unreachable, format!("{target} was not reached in time"))),
-            set_up = run.with.set_up(&run.dir, target, &config, once.is_some(), output) => set_up.map(|(home, partner)| (home, Some(partner)))?,
+            both = set_up(target) => both?,
         },
     };
     let can_reach_peers = partner.is_some() || !run.no_discovery || !run.peer.is_empty() || !home.addrs()?.is_empty();
@@ -158,14 +172,17 @@ async fn synchronise_one(
     }
     let port = if partner.is_some() { None } else { Some(open_port(&run).await?) };
     let has_peers = partner.is_some() || !home.trusted()?.is_empty();
-    let config = Config { expects_peer: can_reach_peers && has_peers, ..config };
+    let yes_delete = partner.as_ref().and_then(|partner| partner.confirmed_deletions).or(run.yes_delete);
+    let config = Config { expects_peer: can_reach_peers && has_peers, yes_delete, ..config };
     if !run.receive_only && home.is_mirror()? {
         tracing::warn!("{} was a mirror: without --receive-only, its changes are sent", run.dir.display());
     }
-    add_rules(&home.root, &run.rules.lines(), run.receive_only)?;
+    if !run.send_only {
+        add_rules(&home.root, &partner.as_ref().map_or(rules.clone(), Partner::rules_to_store), run.receive_only)?;
+    }
     let start = if once.is_some() && partner.is_some() { Worker::start_unwatched } else { Worker::start };
     let mut printer = printer.with_stop(stop.clone());
-    let mut worker = start(&home, config, Box::new(move |event| printer.print(event)))?;
+    let mut worker = start(&home, config, &rules, Box::new(move |event| printer.print(event)))?;
     if !has_peers {
         let dir = run.dir.display();
         tracing::warn!("{dir} has no peers yet: add one with sync-peer pair {dir}");
@@ -196,8 +213,7 @@ async fn synchronise_one(
         opened = &mut worker.opened => if opened.is_err() { return Err(worker.failed().await.into()) },
     }
     let id = Some(home.id().to_string());
-    let addr =
-        port.as_ref().map(|(_, addr)| addr.to_string()).or_else(|| run.with.target.as_ref().map(ToString::to_string));
+    let addr = port.as_ref().map(|(_, addr)| addr.to_string()).or_else(|| run.with.as_ref().map(ToString::to_string));
     if let Err(failure) = ready::announce(output, "sync-peer", id, addr.unwrap_or_default(), run.ready_file.as_deref())
     {
         worker.stop().await;

@@ -7,30 +7,40 @@ use std::time::Duration;
 
 use netbelt_base::ssh::{self, Program};
 use netbelt_sync::peer::engine::{Config, Event};
-use netbelt_sync::peer::home::Home;
-use netbelt_sync::peer::with::{AGENT, Mismatch, Partner, PartnerError, Settings, Target, agent};
+use netbelt_sync::peer::with::{AGENT, Mismatch, Partner, PartnerError, Settings, Target, Terms, agent};
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::args::WithArgs;
+use super::args::{RemoteProgram, Run};
 use super::errors::fail_if_skipped;
 use super::event_output::EventPrinter;
+use super::first_meeting::FirstMeeting;
 use crate::command::{Failure, Kind, OrFail, Output, signals};
 use crate::sync::Notice;
 
 /// How long a command that has failed or was stopped waits for the agent, which also stops on its own.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-impl WithArgs {
-    /// Connects to `target`, and prepares both directories.
-    pub(super) async fn set_up(
+pub(super) async fn partner_of(
+    run: &Run,
+    target: &Target,
+    config: &Config,
+    is_once: bool,
+    output: &Output,
+) -> Result<Partner, Failure> {
+    let settings = Settings::of(config, is_once, run.direction(), run.rules.lines());
+    run.remote.partner(&run.dir, target, settings, FirstMeeting::of(run, target, output).terms(), output).await
+}
+
+impl RemoteProgram {
+    pub(super) async fn partner(
         &self,
         dir: &Path,
         target: &Target,
-        config: &Config,
-        is_once: bool,
+        settings: Settings,
+        terms: Terms,
         output: &Output,
-    ) -> Result<(Home, Partner), Failure> {
+    ) -> Result<Partner, Failure> {
         let program = Program::new(AGENT.name, self.bring, self.remote_path.clone());
         let program = program.or_local(|| "--bring cannot read this program")?;
         let (name, output) = (target.to_string(), output.clone());
@@ -42,12 +52,9 @@ impl WithArgs {
                 tracing::warn!("{name}: {text}");
             }
         });
-        let connected = async {
-            let mut partner =
-                Partner::new(dir, target.clone(), program, Settings::of(config, is_once), on_warning).await?;
-            Ok::<_, PartnerError>((partner.set_up().await?, partner))
-        };
-        connected.await.map_err(|error| failure(error, dir))
+        Partner::new(dir, target.clone(), program, settings, terms, on_warning)
+            .await
+            .map_err(|error| failure(error, dir))
     }
 }
 
@@ -74,14 +81,18 @@ pub(super) fn failure(error: PartnerError, dir: &Path) -> Failure {
         PartnerError::Ssh(ssh::Error::NoAgent { .. }) => {
             (Kind::Peer, ": install it there, or add --bring or --remote-path".to_owned())
         }
-        PartnerError::Ssh(ssh::Error::Version { .. }) => (Kind::Peer, ": add --bring".to_owned()),
+        PartnerError::Ssh(ssh::Error::Version { .. }) | PartnerError::OldAgent { .. } => {
+            (Kind::Peer, ": add --bring".to_owned())
+        }
         PartnerError::Ssh(ssh::Error::Failed { is_copy: true, .. }) => {
             (Kind::Peer, " (its C library may be too old: install sync-peer there)".to_owned())
         }
         PartnerError::Failed { code: Some(code), .. } if code == i32::from(Kind::No.code()) => {
             (Kind::No, String::new())
         }
-        PartnerError::Ssh(ssh::Error::Failed { .. }) | PartnerError::Failed { .. } => (Kind::Peer, String::new()),
+        PartnerError::Ssh(ssh::Error::Failed { .. }) | PartnerError::Failed { .. } | PartnerError::Refused(_) => {
+            (Kind::Peer, String::new())
+        }
         PartnerError::Mismatch(ref mismatch) => match mismatch {
             Mismatch::GoneHere { folder, .. } => (Kind::Local, format!("{anew} init {dir} --folder '{folder}'")),
             Mismatch::GoneThere { id, .. } => (Kind::Peer, format!("{anew} untrust {dir} {id}")),
@@ -95,6 +106,14 @@ pub(super) fn failure(error: PartnerError, dir: &Path) -> Failure {
                 (Kind::Peer, format!(". Check the path, or to join that folder, run sync-peer trust {dir} {id}"))
             }
             Mismatch::SameId { .. } => (Kind::Peer, ". For a copy, run sync-peer init --new-id there".to_owned()),
+            Mismatch::Backup { .. } => (
+                Kind::Usage,
+                ": use --send-only to update it, restore --with to get files back, or --prefer to make it a peer"
+                    .to_owned(),
+            ),
+            Mismatch::EmptySource { .. } => {
+                (Kind::Local, format!(". Mount its disk, or run sync-peer restore {dir} . --with BACKUP"))
+            }
             Mismatch::Nested(..) => (Kind::Usage, ": choose a directory outside".to_owned()),
             Mismatch::Untrusted { .. } => (Kind::Peer, ": to renew the trust, run this command again".to_owned()),
         },

@@ -22,7 +22,7 @@ use super::paths::put_path;
 use super::request::{PendingRequest, RecentNotices, Request, Response};
 use super::rules_channel::RulesSender;
 use super::status::{Amount, SyncStatus};
-use crate::folder::{Change, Disk};
+use crate::folder::{Change, Disk, is_in_repository};
 use crate::merge::{DeviceId, RelPath, WallTime};
 use crate::sync::{BUNDLE_BYTES, Clock, Copies, Engine, Keep, Notice, Packet, Work};
 use netbelt_base::helpers::{counted, unix_time};
@@ -46,6 +46,8 @@ const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of waiting paths in a status update, and in the response to a command.
 const WAITING_IN_UPDATE: usize = 5;
 const WAITING_IN_RESPONSE: usize = 1000;
+const REPOSITORY_CONFLICT: &str = "git ran on two peers, so the next commit may undo work. Add --ignore .git or delete this copy, \
+                                   and then check git log and run git reset on both";
 
 pub(super) enum Input {
     Joined {
@@ -147,6 +149,7 @@ pub struct Config {
     pub has_guard: bool,
     /// `None` keeps the setting of the last start.
     pub receives_only: Option<bool>,
+    pub sends_only: bool,
     /// False if contents are sent as they are, even to a peer that accepts bundles.
     pub compresses: bool,
     /// True if a peer will probably connect soon.
@@ -220,6 +223,12 @@ pub(super) fn run(
                 Notice::Recovered => home.mark_recovered(),
                 _ => Ok(()),
             };
+            if let Notice::Conflict { copy, .. } = &notice
+                && is_in_repository(copy.as_bytes())
+                && engine.repository_conflicts().next().is_some()
+            {
+                tracing::error!("{copy}: {REPOSITORY_CONFLICT}");
+            }
             recorded.unwrap_or_else(|error| tracing::error!("{}", (config.explain)(error)));
             pending_requests.iter_mut().for_each(|request| request.on_notice(&notice));
             on_event(&Event::Notice(&notice));
@@ -326,6 +335,7 @@ pub(super) fn run(
                 Input::Writable => {}
                 Input::Request { request, reply_to } => {
                     if matches!(request, Request::Trust) {
+                        engine.touch_rules();
                         reload_trusted(home, engine, &mut outboxes, &mut on_event);
                     }
                     let now = current_status(engine, outboxes.keys(), has_watcher, &mut left, WAITING_IN_RESPONSE);
@@ -415,6 +425,7 @@ fn current_status<'a>(
         );
         json!({ "path": counted(files as u64, "file"), "why": why })
     });
+    let repositories = engine.repository_conflicts().map(|copy| (copy, REPOSITORY_CONFLICT));
     let settled = engine.is_settled();
     SyncStatus {
         lacking: those(&|peer| engine.is_lacking(peer) || engine.has_failed_barrier(peer)),
@@ -425,7 +436,7 @@ fn current_status<'a>(
         waiting: engine.delays().take(max_waiting).map(with_reason).collect(),
         peers: peers.map(|peer| (peer.to_string(), has_watcher && engine.is_in_step(*peer))).collect(),
         settled,
-        skipped: engine.troubles().map(with_reason).chain(doubtful).collect(),
+        skipped: engine.troubles().chain(repositories).map(with_reason).chain(doubtful).collect(),
         left: left.count(engine, settled),
         unwatched: engine.unwatched().iter().filter(|_| has_watcher).map(ToString::to_string).collect(),
     }

@@ -29,8 +29,8 @@ const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(5);
 /// Interval between checks that the directory has not been moved or replaced.
 const PATH_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The local ignore rules of a new directory. An editor's temporary file can hold the text of an ignored file.
-const EDITOR_RULES: &str = "\
-# Rules for this peer only, in the syntax of .gitignore. These are the temporary files of editors.
+pub(super) const EDITOR_RULES: &str = "\
+# Rules for this peer only, in the syntax of .gitignore. These are the temporary files of editors and of the Finder.
 *~
 .*.sw[a-p]
 .*.swx
@@ -42,6 +42,7 @@ const EDITOR_RULES: &str = "\
 *.kate-swp
 *___jb_tmp___
 *___jb_old___
+.DS_Store
 ";
 
 /// A synchronised directory that `init` has prepared.
@@ -71,6 +72,9 @@ struct Folder {
     /// `--keep` and `--max-size` of that command. A peer's `--with` must not remove what they keep.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     limits: Option<(Duration, u64)>,
+    /// The peer whose `--send-only` has made this directory a mirror.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    source: Option<String>,
 }
 
 /// What an engine needs to know at its start.
@@ -94,6 +98,9 @@ pub struct Peer {
     /// Each `MACHINE:PATH` at which `--with` has met the peer.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) places: Vec<String>,
+    /// True if `--send-only` has made the peer a mirror of this directory.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub backup: bool,
 }
 
 /// An exclusive lock on the directory, held until this value is dropped.
@@ -137,8 +144,17 @@ impl Home {
         let (inode, device, key_time) = (at.ino(), at.dev(), modified(&own.join("key")));
         let receive_only = is_ready && read_folder(root).is_ok_and(|before| before.receive_only);
         let incarnation = entropy()?;
-        let folder =
-            Folder { format: FORMAT, folder, incarnation, inode, device, key_time, receive_only, limits: None };
+        let folder = Folder {
+            format: FORMAT,
+            folder,
+            incarnation,
+            inode,
+            device,
+            key_time,
+            receive_only,
+            limits: None,
+            source: None,
+        };
         write_folder(root, &folder)?;
         hide_from_git(root)?;
         if !is_ready {
@@ -217,6 +233,7 @@ impl Home {
             key_time,
             receive_only: receives_only.unwrap_or(before.receive_only),
             limits: receives_only.map(|_| (keep.age, keep.bytes)).or(before.limits),
+            source: before.source.clone().filter(|_| receives_only != Some(false)),
             ..before.clone()
         };
         if folder != before {
@@ -235,6 +252,21 @@ impl Home {
     /// Returns true if the last `run` or `once` had `--receive-only`.
     pub fn is_mirror(&self) -> Result<bool, Error> {
         Ok(read_folder(&self.root)?.receive_only)
+    }
+
+    /// Returns the id of the peer of which this directory is a backup.
+    pub fn source(&self) -> Result<Option<String>, Error> {
+        Ok(read_folder(&self.root)?.source)
+    }
+
+    /// Makes the directory a backup of `source`, or ends that state. A running process would not follow, so this needs the lock.
+    pub(super) fn set_source(&self, source: Option<String>) -> Result<(), Error> {
+        let before = read_folder(&self.root)?;
+        if before.source == source {
+            return Ok(());
+        }
+        let _lock = lock(&self.root)?;
+        write_folder(&self.root, &Folder { receive_only: source.is_some(), source, ..before })
     }
 
     /// Raises `keep` to the limits of the last `run` or `once` in this directory.
@@ -339,7 +371,7 @@ fn lock(root: &Path) -> Result<LockedFile, Error> {
 }
 
 /// Returns true if a process holds the lock of the directory.
-pub(super) fn is_locked(root: &Path) -> bool {
+pub fn is_locked(root: &Path) -> bool {
     File::open(root.join(".sync/lock"))
         .map(LockedFile)
         .is_ok_and(|lock| flock(&*lock, FlockOperation::NonBlockingLockShared) == Err(Errno::WOULDBLOCK))

@@ -5,11 +5,13 @@
 //! - `beacon`, `noise` and `pairing` have the announcements, the handshake and the exchange of a code that they use.
 //! - `with` sets up and connects a peer through ssh.
 //! - `control` carries a `request` from another process, and returns the `status`.
+//! - `survey` describes a directory without changing it, and `compare` predicts the synchronisation of two.
 //! - `past`, `preview`, `trace` and `verify` read the log.
 
 pub mod add_rules;
 pub mod beacon;
 mod boot;
+pub mod compare;
 pub mod connect;
 pub mod control;
 pub mod device_names;
@@ -35,6 +37,7 @@ mod roaming;
 mod rules_channel;
 mod socket_path;
 pub mod status;
+mod survey;
 pub mod trace;
 pub mod verify;
 mod watch;

@@ -25,7 +25,7 @@ pub enum Request {
     Verify,
     /// Waits until the scans of `Verify` have finished.
     Verified,
-    /// Reloads the list of trusted peers.
+    /// Reloads the list of trusted peers, and the pinned rules.
     Trust,
     /// Returns the data for `sync-peer top`: the status, the pending downloads, and the notifications with a number above `after`.
     Watch {
@@ -345,7 +345,7 @@ fn watch_response(engine: &Engine<Disk>, status: &SyncStatus, recent: &RecentNot
     now
 }
 
-fn path_of(hexadecimal: &str) -> Result<RelPath, String> {
+pub(super) fn path_of(hexadecimal: &str) -> Result<RelPath, String> {
     let bytes = hex::parse(hexadecimal.as_bytes())?;
     if bytes.is_empty() { Ok(RelPath::root()) } else { RelPath::new(bytes).map_err(|bad| bad.to_string()) }
 }
@@ -358,6 +358,19 @@ fn versions(
     at: Option<&str>,
 ) -> Result<Vec<(RelPath, Entry)>, String> {
     let path = path_of(path)?;
+    let mut versions = past_versions(history, &path, at)?;
+    // Older rules would release ignored files, so a current file with rules is restored only if it is named.
+    versions.retain(|(at, _)| *at == path || rules.levels_of(at).is_empty() || history.tree().at(at).is_none());
+    Ok(versions)
+}
+
+/// Like [`versions`], with the files that have rules.
+pub(super) fn past_versions(
+    history: &History,
+    path: &RelPath,
+    at: Option<&str>,
+) -> Result<Vec<(RelPath, Entry)>, String> {
+    let path = path.clone();
     let is_file = !path.is_root() && history.tree().at(&path).is_none_or(|node| !node.entry.is_directory());
     let last_edit = || history.before_last_edit(&path).filter(|_| is_file);
     let last = history.before_last_change(&path).or_else(last_edit);
@@ -373,10 +386,7 @@ fn versions(
         then = history.path_in(&past, &path).unwrap_or(then);
     }
     let here = past.at(&then).map(|node| (path.clone(), node.entry.clone()));
-    // Older rules would release ignored files, so a current file with rules is restored only if it is named.
-    let has_rules = |path: &RelPath| !rules.levels_of(path).is_empty() && history.tree().at(path).is_some();
     let below = past.below(&then).filter_map(|(old, node)| Some((old.renamed(&then, &path)?, node.entry.clone())));
-    let below = below.filter(|(path, _)| !has_rules(path));
     let versions: Vec<_> = here.into_iter().chain(below).collect();
     if versions.is_empty() {
         return Err(format!("'{path}' did not exist at this time: sync-peer log lists its changes"));
@@ -384,7 +394,7 @@ fn versions(
     Ok(versions)
 }
 
-/// Parses a time (`2026-01-02T03:04:05Z`), an age (`2h`) or a prefix of an event id.
+/// Parses a time (`2026-01-02T03:04:05Z`), a day, an age (`2h`) or a prefix of an event id.
 pub(super) fn parse_moment(history: &History, at: &str) -> Result<Moment, String> {
     // `1234567d` is both a valid id prefix and a valid age. Prefer the id, because such an age is implausible.
     if at.len() >= 8
@@ -392,7 +402,7 @@ pub(super) fn parse_moment(history: &History, at: &str) -> Result<Moment, String
     {
         return Ok(Moment::After(event));
     }
-    if let Ok(WallTime(nanos)) = at.parse() {
+    if let Ok(WallTime(nanos)) = at.parse().or_else(|_| format!("{at}T23:59:59Z").parse()) {
         // Event times are printed in whole seconds. If the user enters such a time, include all events of that second.
         let rest = if at.contains('.') { 0 } else { 999_999_999 };
         return Ok(Moment::At(WallTime(nanos.saturating_add(rest))));
@@ -407,7 +417,7 @@ pub(super) fn parse_moment(history: &History, at: &str) -> Result<Moment, String
         [event] if at.len() >= 4 => Ok(Moment::After(event)),
         [_, ..] => Err(format!("'{at}' is too short to identify an event: pass more digits of its id")),
         [] => Err(format!(
-            "'{at}' is not a time (2026-01-02T03:04:05Z), an age (2h) or an event: sync-peer log lists the events"
+            "'{at}' is not a time (2026-01-02T03:04:05Z), a day (2026-01-02), an age (2h) or an event: sync-peer log lists the events"
         )),
     }
 }

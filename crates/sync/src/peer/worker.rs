@@ -12,6 +12,7 @@ use tokio::sync::{Semaphore, SetOnce, oneshot, watch};
 use tokio::time::{Instant, timeout};
 use tracing::Span;
 
+use super::add_rules::pin;
 use super::connect::Connections;
 use super::control;
 use super::engine::{self, Config, Event, Input};
@@ -24,7 +25,7 @@ use super::status::SyncStatus;
 use crate::folder::Disk;
 use crate::merge::RelPath;
 use crate::peer::noise::End;
-use crate::sync::Engine;
+use crate::sync::{Engine, Source};
 use netbelt_base::tcp;
 use netbelt_base::threads;
 
@@ -51,9 +52,9 @@ pub struct Worker {
 type OnEvent = Box<dyn FnMut(&Event<'_>) + Send>;
 
 impl Worker {
-    /// Starts the engine, the file watcher and the control socket.
-    pub fn start(home: &Home, config: Config, on_event: OnEvent) -> Result<Self, Error> {
-        let (worker, new_rules) = Self::start_engine(home, config, on_event)?;
+    /// Starts the engine, the file watcher and the control socket. `rules` replace the pinned rules.
+    pub fn start(home: &Home, config: Config, rules: &[String], on_event: OnEvent) -> Result<Self, Error> {
+        let (worker, new_rules) = Self::start_engine(home, config, Some(rules), on_event)?;
         if netbelt_os::is_portable() {
             tracing::info!("this system does not report all writes, so the directory is also scanned at intervals");
         }
@@ -68,8 +69,8 @@ impl Worker {
 
     /// Like [`Self::start`], but scans at intervals. For a short run, a watcher would cost a second scan, a check of each installed file,
     /// and a wait for the kernel at the exit.
-    pub fn start_unwatched(home: &Home, config: Config, on_event: OnEvent) -> Result<Self, Error> {
-        let (worker, _) = Self::start_engine(home, config, on_event)?;
+    pub fn start_unwatched(home: &Home, config: Config, rules: &[String], on_event: OnEvent) -> Result<Self, Error> {
+        let (worker, _) = Self::start_engine(home, config, Some(rules), on_event)?;
         let _ = worker.to_engine.send(Input::Unwatched(BTreeSet::from([RelPath::root()]))); // `failed` reports a stopped engine
         Ok(worker.with_control_socket())
     }
@@ -81,9 +82,15 @@ impl Worker {
         self
     }
 
-    fn start_engine(home: &Home, config: Config, mut on_event: OnEvent) -> Result<(Self, RulesReceiver), Error> {
+    fn start_engine(
+        home: &Home,
+        config: Config,
+        rules: Option<&[String]>,
+        mut on_event: OnEvent,
+    ) -> Result<(Self, RulesReceiver), Error> {
         let (to_watcher, new_rules) = rules_channel().map_err(spawn_error)?;
         let (claim, Start { life, past, receives_only }) = home.lock_for_engine(config.receives_only, config.keep)?;
+        rules.map_or(Ok(()), |rules| pin(&home.root, rules))?;
         if !netbelt_os::folder::can_find_writers() {
             tracing::warn!("open files cannot be listed here, so only sync-peer gc --force removes old versions");
         }
@@ -91,6 +98,10 @@ impl Worker {
         let (status_sender, status) = watch::channel(SyncStatus::default());
         let ((open_now, opened), (ended, end)) = (oneshot::channel(), oneshot::channel());
         let (own, trusted, disk) = (home.clone(), home.trusted()?, open(home)?);
+        let peers = home.peers()?;
+        let has_only_backups = peers.values().all(|peer| peer.backup);
+        // Commands such as `gc` must not change a source either.
+        let sends_only = config.sends_only || config.receives_only.is_none() && has_only_backups && !peers.is_empty();
         let (epoch, span) = (Instant::now(), Span::current());
         let work = move || {
             let _span = span.enter();
@@ -102,6 +113,8 @@ impl Worker {
                     engine.allow(trusted);
                     if receives_only {
                         engine.receive_only();
+                    } else if sends_only {
+                        engine.send_only(if has_only_backups { Source::Sole } else { Source::Shared });
                     }
                     let status = |now| drop(status_sender.send_replace(now));
                     Ok(engine::run(&own, (engine, to_watcher), epoch, config, &inbox, &mut on_event, status)?)
@@ -184,7 +197,7 @@ pub async fn request_or_run(home: &Home, request: Request, config: Config, on_ev
         Ok(None) | Err(Error::Unreachable(..)) => {} // if an unreachable process holds the lock, the start reports that
         Err(error) => return Err(error),
     }
-    let (mut worker, _) = Worker::start_engine(home, config, on_event)?;
+    let (mut worker, _) = Worker::start_engine(home, config, None, on_event)?;
     let (reply_to, answer) = oneshot::channel();
     let _ = worker.to_engine.send(Input::Request { request, reply_to });
     let Ok(answer) = answer.await else { return Err(worker.failed().await) };
@@ -218,6 +231,7 @@ mod tests {
             yes_delete: None,
             has_guard: true,
             receives_only: None,
+            sends_only: false,
             compresses: true,
             expects_peer: false,
             verifies_peers: false,
@@ -225,7 +239,7 @@ mod tests {
             explain: |error| error.to_string(),
         };
         let home = Home::init(dir.path(), None, false).unwrap();
-        let (worker, _) = Worker::start_engine(&home, config, Box::new(|_| {})).unwrap();
+        let (worker, _) = Worker::start_engine(&home, config, None, Box::new(|_| {})).unwrap();
         let status = worker.status.clone();
         worker.close().await.unwrap();
         assert_eq!(status.borrow().skipped[0]["path"], "pipe");

@@ -12,7 +12,7 @@ use serde_json::json;
 use super::disk::{Quirks, SimDisk};
 use crate::folder::{FileSystem, Kind};
 use crate::merge::{DeviceId, PRIVATE, RelPath, WallTime};
-use crate::sync::{Clock, Engine, Life, Message, Notice, Packet, Past, Work};
+use crate::sync::{Clock, Engine, Life, Message, Notice, Packet, Past, Source, Work};
 use netbelt_protocols::protocol::Time;
 use netbelt_sim::observe::{Facts, Label, Look, facts};
 use netbelt_sim::trace::{Flight, Keep, Loss, Trace, What};
@@ -38,6 +38,8 @@ pub struct Net {
     pub(super) secrets: BTreeSet<Vec<u8>>,
     /// True if a peer has stopped before it had recovered from a power failure. Its next start also doubts the work of that run.
     pub(super) has_cut_recovery: bool,
+    /// True if peer 0 starts as a source, and the others as mirrors.
+    pub(crate) is_one_way: bool,
     /// The messages in flight on each connection, by sender and receiver.
     links: BTreeMap<(usize, usize), VecDeque<(u64, Packet)>>,
     last_message_id: u64,
@@ -108,6 +110,7 @@ impl Net {
             trace: Trace::new(keep),
             secrets: BTreeSet::new(),
             has_cut_recovery: false,
+            is_one_way: false,
             links: BTreeMap::new(),
             last_message_id: 0,
             last_incarnation: 0,
@@ -174,6 +177,11 @@ impl Net {
         match Engine::open_with(one.disk.peer(), key(peer), life, std::mem::take(&mut one.past), clock, self.unloads) {
             Ok(mut engine) => {
                 engine.pack_log_from(PACK_THRESHOLD);
+                match (self.is_one_way, peer) {
+                    (true, 0) => engine.send_only(Source::Sole),
+                    (true, _) => engine.receive_only(),
+                    (false, _) => {}
+                }
                 one.engine = Some(engine);
             }
             Err(_) if one.disk.has_errors() || one.disk.is_full() || one.disk.has_stopped() => {}

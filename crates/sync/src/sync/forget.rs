@@ -69,7 +69,11 @@ impl<F: FileSystem> Engine<F> {
         let forgetters: BTreeMap<_, _> = shared.history.forgetters().collect();
         let forgotten = shared.index.all_dormant().filter_map(|(path, known)| {
             let device = known.on_disk.base.iter().find_map(|event| forgetters.get(event))?;
-            Some((path.clone(), known.on_disk.entry.clone(), *device == shared.author.device))
+            Some((
+                path.clone(),
+                known.on_disk.entry.clone(),
+                *device == shared.author.device || shared.source.is_some(),
+            ))
         });
         for (path, entry, stays) in forgotten.collect::<Vec<_>>().into_iter().rev() {
             match if stays { Ok(()) } else { remove_if_unchanged(shared, &path, &entry) } {

@@ -9,7 +9,7 @@ use super::Engine;
 use super::index::{IndexEntry, Stamp};
 use super::rules::Editor;
 use super::shared::Shared;
-use crate::folder::{FileSystem, IgnoreRules};
+use crate::folder::{FileSystem, IgnoreRules, is_in_repository};
 use crate::merge::{Change, Entry, EventId, OnDisk, PRIVATE, Recall, RelPath};
 
 impl<F: FileSystem> Shared<F> {
@@ -115,6 +115,14 @@ impl<F: FileSystem> Engine<F> {
     #[doc(hidden)]
     pub const fn ignore_rules(&self) -> (&IgnoreRules, u64) {
         (self.shared.rules.in_force(), self.shared.rules.version())
+    }
+
+    /// Returns the conflict copies inside a synchronised `.git`. In one direction, they are files like any other.
+    pub(crate) fn repository_conflicts(&self) -> impl Iterator<Item = &RelPath> {
+        let Shared { history, rules, mirror, source, .. } = &self.shared;
+        history.tree().conflicts().map(|(copy, _)| copy).filter(|copy| {
+            mirror.is_none() && source.is_none() && is_in_repository(copy.as_bytes()) && !rules.is_ignored(copy, false)
+        })
     }
 
     /// Notifies the engine that a peer will probably connect soon. A new directory then waits for that peer's rules before it publishes.

@@ -337,6 +337,16 @@ impl Installer {
     /// directory. If it contains only ignored files, only this peer keeps the directory.
     fn keep_directory<F: FileSystem>(&mut self, shared: &mut Shared<F>, path: &RelPath) -> io::Result<StepOutcome> {
         let names = shared.disk.list(path)?;
+        // The Finder's settings for a window are no reason to keep its directory.
+        if let [(name, Stat { kind: crate::folder::Kind::File, .. })] = &names[..]
+            && **name == *b".DS_Store"
+            && let Ok(file) = path.join(name)
+            && shared.rules.is_ignored(&file, false)
+        {
+            self.with_writable_parent(shared, &file, |disk| disk.remove_file(&file))?;
+            self.with_writable_parent(shared, path, |disk| disk.remove_directory(path))?;
+            return self.record_removed(shared, path);
+        }
         let is_synchronised = |(name, stat): &(Box<[u8]>, Stat)| {
             let is_directory = stat.kind == crate::folder::Kind::Directory;
             let stays_too = |path: &RelPath| {

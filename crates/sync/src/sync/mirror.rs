@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::json;
 
 use super::index::IndexEntry;
 use super::log::{read_all, write_atomically};
@@ -18,7 +19,30 @@ use crate::merge::{ContentId, OnDisk, RelPath, WallTime};
 const REVERTED: &str = "reverted.jsonl";
 /// For this time, the size limit spares a reverted version, because no peer has a copy.
 const SPARED_FOR: Duration = Duration::from_secs(24 * 3600);
-const REFUSAL: &str = "this directory only receives changes: do this on another peer";
+const REFUSAL: &str =
+    "this directory only receives changes: do this on another peer, where restore --with reads from this one";
+
+/// A line of the list of reverted files.
+#[derive(Deserialize)]
+pub(crate) struct Reverted {
+    pub(crate) time: WallTime,
+    pub(crate) path: String,
+    pub(crate) kept: String,
+    pub(crate) content: ContentId,
+}
+
+/// Returns the reverted versions, the oldest first.
+pub(crate) fn reverted_versions(disk: &impl FileSystem) -> io::Result<Vec<Reverted>> {
+    Ok(read_reverted(disk)?.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()).collect())
+}
+
+fn read_reverted(disk: &impl FileSystem) -> io::Result<Vec<u8>> {
+    let list = RelPath::private(REVERTED);
+    if disk.find(&list)?.is_none() {
+        return Ok(Vec::new());
+    }
+    read_all(disk, &disk.open(&list)?)
+}
 
 impl<F: FileSystem> Engine<F> {
     /// Makes the engine revert local changes, and publish nothing.
@@ -108,7 +132,9 @@ impl<F: FileSystem> Shared<F> {
     /// Reports where a local change is kept. The log cannot lead the user there.
     pub(super) fn report_reverted(&mut self, path: &RelPath, content: ContentId) {
         let place = self.store.whole_file(&self.disk, content).unwrap_or_else(|| RelPath::private("chunks"));
-        let why = format!("this directory only receives changes, so the local version was moved to {place}");
+        let why = format!(
+            "this directory only receives changes. For restore --reverted, the local version was moved to {place}"
+        );
         self.notices.push_back(Notice::Skipped { path: path.clone(), why });
         let line =
             json!({ "time": self.clock.wall, "path": path.to_string(), "kept": place.to_string(), "content": content });
@@ -125,30 +151,17 @@ impl<F: FileSystem> Shared<F> {
     /// Returns the reverted versions that the size limit spares, without those from before `since`.
     pub(super) fn spared_versions(&self, since: WallTime) -> io::Result<BTreeSet<ContentId>> {
         let since = since.max(WallTime(self.clock.wall.0.saturating_sub(SPARED_FOR.as_nanos() as i64)));
-        let spared = |line: &[u8]| {
-            let line: Value = serde_json::from_slice(line).ok()?;
-            let time: WallTime = line["time"].as_str()?.parse().ok()?;
-            line["content"].as_str()?.parse().ok().filter(|_| time > since)
-        };
-        Ok(self.read_reverted()?.split(|byte| *byte == b'\n').filter_map(spared).collect())
-    }
-
-    fn read_reverted(&self) -> io::Result<Vec<u8>> {
-        let list = RelPath::private(REVERTED);
-        if self.disk.find(&list)?.is_none() {
-            return Ok(Vec::new());
-        }
-        read_all(&self.disk, &self.disk.open(&list)?)
+        Ok(reverted_versions(&self.disk)?.into_iter().filter(|it| it.time > since).map(|it| it.content).collect())
     }
 
     /// Shortens the list of reverted files to the last line of each version that is still kept.
     pub(super) fn prune_reverted(&self) -> io::Result<()> {
-        let text = self.read_reverted()?;
+        let text = read_reverted(&self.disk)?;
         let mut seen = BTreeSet::new();
         let mut is_needed = |line: &[u8]| {
-            let line: Value = serde_json::from_slice(line).ok()?;
-            let kept = RelPath::private(line["kept"].as_str()?.strip_prefix(".sync/")?);
-            Some(!matches!(self.disk.find(&kept), Ok(None)) && seen.insert((line["path"].to_string(), kept)))
+            let line: Reverted = serde_json::from_slice(line).ok()?;
+            let kept = RelPath::private(line.kept.strip_prefix(".sync/")?);
+            Some(!matches!(self.disk.find(&kept), Ok(None)) && seen.insert((line.path, kept)))
         };
         let lines = text.split_inclusive(|byte| *byte == b'\n');
         let mut lines: Vec<_> = lines.rev().filter(|line| is_needed(line) == Some(true)).collect();

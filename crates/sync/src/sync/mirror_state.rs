@@ -1,5 +1,6 @@
-//! What a [mirror](super::mirror) knows about its peers.
+//! The state of a directory that only receives, or only sends.
 
+/// What a [mirror](super::mirror) knows about its peers.
 #[derive(Default)]
 pub(super) struct Mirror {
     pub(super) has_met_idle_peer: bool,
@@ -15,4 +16,13 @@ pub(super) enum Reach {
     /// Those in the way of an install. A peer may still be scanning the others.
     Tree,
     All,
+}
+
+/// How a [source](super::source) treats an event that differs from its files.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Source {
+    /// All its peers are its backups, so it supersedes the event.
+    Sole,
+    /// It is also synchronised in both directions, and the event may be work that it has yet to receive. It reports the difference.
+    Shared,
 }

@@ -21,7 +21,7 @@
 //! | `guard`, `deletions` | holds a mass deletion until the user confirms it |
 //! | `recovery`, `leftovers` | distinguish local changes from unfinished installs after a crash |
 //! | `flush` | makes changes durable |
-//! | `mirror` | reverts the local changes of a directory that only receives |
+//! | `mirror`, `source` | make a directory only receive, or only send |
 //! | `keep_copies` | keeps copies of the current files, which later become old versions |
 //! | `compact`, `checkpoint` | keep old events out of memory |
 //! | `restore`, `forget`, `clean` | restore or remove old versions |
@@ -81,6 +81,7 @@ mod rules;
 mod scan;
 mod serve;
 mod shared;
+mod source;
 mod space;
 mod successors;
 #[cfg(test)]
@@ -114,11 +115,14 @@ use guard::Guard;
 use index::Index;
 #[doc(hidden)]
 pub use index::fuzzing;
+pub(crate) use index::peek::{Indexed, read_index};
 use install::{Available, Installer};
 use late::LateWrites;
 use log::Log;
 pub use log::{LogError, log_bytes, read_log};
 pub use message::{MAX_MESSAGE, Message};
+pub(crate) use mirror::reverted_versions;
+pub(crate) use mirror_state::Source;
 use modes::Modes;
 use netbelt_protocols::protocol::Time;
 pub use notice::Notice;
@@ -270,6 +274,7 @@ impl<F: FileSystem> Engine<F> {
             log,
             recovery: Recovery::new(index.was_closed, lost_power, is_copy, past),
             mirror: None,
+            source: None,
             index,
             store,
             rules,

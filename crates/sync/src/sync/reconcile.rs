@@ -244,6 +244,10 @@ impl<F: FileSystem> Engine<F> {
             last.1 && is_free(path)
         };
         let mut paths: BTreeSet<_> = self.shared.todo.wanted.ready().iter().filter(can_change).cloned().collect();
+        if self.keep_own_files(&mut paths)? {
+            self.plan = Plan::default();
+            return Ok(true);
+        }
         if paths.is_empty() {
             return Ok(false);
         }

@@ -202,8 +202,7 @@ impl<F: FileSystem> Engine<F> {
                     if self.fetches.waits_for(*content) =>
                 {
                     if self.shared.peers.is_empty() {
-                        let why =
-                            "this directory does not have that version, and no peer is connected: see sync-peer run";
+                        let why = "this directory does not have that version, and no peer is connected: add --with BACKUP, or start sync-peer run";
                         ended.push((path.clone(), Some(why.to_owned())));
                     } else if self.shared.peers.values().all(|peer| peer.lacks(content)) {
                         ended.push((path.clone(), Some("no connected peer has that version".to_owned())));

@@ -238,7 +238,7 @@ impl Rules {
         let mut new = Vec::new();
         while let Some((directory, (by, mut candidates))) = self.next_stale(history) {
             candidates.extend(self.on_disk.level(&directory).into_iter().flat_map(|level| &level.paths).cloned());
-            let (mut level, unreadable) = self.in_force.read_level(disk, &directory, &candidates, b"");
+            let (mut level, unreadable) = self.in_force.read_level(disk, &directory, &candidates, None);
             let originals: BTreeSet<_> = self.in_force.files_of(&directory).chain(level.paths.clone()).collect();
             let copies = history.tree().conflicts().filter(|(_, of)| originals.contains(of)).map(|(copy, _)| copy);
             let is_missing = |path: &&RelPath| is_awaited(history, index, path) && !self.is_ignored(path, false);

@@ -123,6 +123,8 @@ impl Level {
 impl IgnoreRules {
     /// The file in `.sync` with the rules for this peer only.
     pub(crate) const LOCAL_FILE: &str = "ignore";
+    /// The file in `.sync` with the pinned rules.
+    pub(crate) const PINNED_FILE: &str = "pinned";
     /// The line that makes the rules of git apply. Earlier releases read it as a comment.
     #[doc(hidden)]
     pub const INCLUDE_GIT: &str = "#include .gitignore";
@@ -140,6 +142,10 @@ impl IgnoreRules {
 
     /// Returns the rule that ignores `path`, and the file that contains the rule. Returns `None` if the path is synchronised.
     pub fn why(&self, path: &RelPath, is_directory: bool) -> Option<(&str, &Path)> {
+        // On another machine, a lock blocks git, and its removal there would release the lock here.
+        if path.as_bytes().ends_with(b".lock") && !is_directory && is_in_repository(path.as_bytes()) {
+            return Some(("*.lock", Path::new(".git")));
+        }
         if !self.may_match(path) || path.is_root() || path.is_private() {
             return None;
         }
@@ -259,7 +265,7 @@ impl IgnoreRules {
 }
 
 /// Returns true if `path` is below a directory `.git`.
-fn is_in_repository(path: &[u8]) -> bool {
+pub(crate) fn is_in_repository(path: &[u8]) -> bool {
     path.rsplit(|byte| *byte == b'/').skip(1).any(|name| name == b".git")
 }
 

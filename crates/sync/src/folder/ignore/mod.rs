@@ -5,6 +5,8 @@
 //! conflict copies, and then ignores what any of them ignores.
 //!
 //! The line `#include .gitignore` adds each `.gitignore` in and below its directory to the level of that file's directory.
+//!
+//! The rules of `--ignore` and `--gitignore` are *pinned*: the `.syncignore` of the root counts as having them, even if it is missing.
 
 mod matching;
 mod read;
@@ -13,5 +15,5 @@ mod tests;
 mod text;
 
 pub use matching::IgnoreRules;
-pub(crate) use matching::{Level, RuleFile};
+pub(crate) use matching::{Level, RuleFile, is_in_repository};
 pub(crate) use read::{Unreadable, remember, remembered};

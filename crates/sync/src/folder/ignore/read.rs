@@ -31,11 +31,11 @@ impl IgnoreRules {
     /// # Errors
     /// Fails if a file with rules cannot be read or understood. The caller must then send nothing to peers.
     pub fn read<F: FileSystem>(disk: &F) -> io::Result<(Self, Vec<String>)> {
-        Ok((Self::read_with(disk, b"")?, Vec::new()))
+        Ok((Self::read_with(disk, None)?, Vec::new()))
     }
 
-    /// Like [`Self::read`], as if the `.syncignore` of the root ended with `addition`.
-    pub(crate) fn read_with<F: FileSystem>(disk: &F, addition: &[u8]) -> io::Result<Self> {
+    /// Like [`Self::read`], as if these lines were `pinned`.
+    pub(crate) fn read_with<F: FileSystem>(disk: &F, pinned: Option<&[String]>) -> io::Result<Self> {
         let (mut rules, remembered) = (Self::default(), remembered(disk)?);
         let mut open = vec![RelPath::root(), Self::local_level()];
         while let Some(directory) = open.pop() {
@@ -43,9 +43,8 @@ impl IgnoreRules {
             let paths = names.iter().filter_map(|(name, stat)| Some((directory.join(name).ok()?, stat.kind)));
             let paths: Vec<_> = paths.collect();
             if directory.is_private() || !paths.is_empty() {
-                let (candidates, addition) =
-                    (paths.iter().map(|(path, _)| path), if directory.is_root() { addition } else { b"" });
-                let (mut level, unreadable) = rules.read_level(disk, &directory, candidates, addition);
+                let candidates = paths.iter().map(|(path, _)| path);
+                let (mut level, unreadable) = rules.read_level(disk, &directory, candidates, pinned);
                 if let Some(unreadable) = unreadable {
                     return Err(io::Error::other(unreadable));
                 }
@@ -72,37 +71,49 @@ impl IgnoreRules {
                 return Err(io::Error::other(format!("it is not a regular file; {remedy}")));
             }
         };
-        let is_missing = |line: &&String| {
-            let opposite = line.strip_prefix('!').map_or_else(|| format!("!{line}"), str::to_owned);
-            let mut both = text::lines(&text).filter(|other| [line.as_bytes(), opposite.as_bytes()].contains(other));
-            both.next_back() != Some(line.as_bytes())
-        };
-        let mut addition: Vec<_> =
-            lines.iter().filter(is_missing).flat_map(|line| [line.as_bytes(), b"\n"].concat()).collect();
+        let addition = missing_lines(&text, lines);
         if !addition.is_empty() && text.contains(&0) {
             return Err(io::Error::other("it is not text in UTF-8: convert it, or add the rules with an editor"));
-        }
-        if !addition.is_empty() && text.last().is_some_and(|last| *last != b'\n') {
-            addition.insert(0, b'\n');
         }
         Ok(addition)
     }
 
+    /// Uses `text` as the rules for this peer only.
+    pub(crate) fn set_local(&mut self, text: &str) {
+        let files = vec![RuleFile::new(RelPath::private(Self::LOCAL_FILE), text.into())];
+        self.set_level(&Self::local_level(), Level { files, ..Level::default() });
+    }
+
+    pub(crate) fn pinned<F: FileSystem>(disk: &F) -> io::Result<Vec<String>> {
+        let path = RelPath::private(Self::PINNED_FILE);
+        let Some(stat) = disk.find(&path)? else { return Ok(Vec::new()) };
+        Ok(String::from_utf8_lossy(&read(disk, &path, stat.size)?).lines().map(str::to_owned).collect())
+    }
+
     /// Reads the level of `directory`, with those `candidates` that are conflict copies of its files. Also returns the first unreadable
-    /// file. The `.syncignore` counts as ending with `addition`.
+    /// file. `pinned` takes the place of the pinned rules on the disk.
     pub(crate) fn read_level<'a, F: FileSystem>(
         &self,
         disk: &F,
         directory: &RelPath,
         candidates: impl IntoIterator<Item = &'a RelPath> + Clone,
-        addition: &[u8],
+        pinned: Option<&[String]>,
     ) -> (Level, Option<Unreadable>) {
         let mut level = Level::default();
         let Some(main) = Self::file_of(directory) else { return (level, None) };
         let mut unreadable = follow_with_copies(disk, &main, candidates.clone(), &mut level);
-        if !addition.is_empty() {
-            let old = level.files.extract_if(.., |file| *file.path() == main).next();
-            level.files.push(RuleFile::new(main, [old.as_ref().map_or(&[][..], |old| old.text()), addition].concat()));
+        if directory.is_root() {
+            match pinned.map_or_else(|| Self::pinned(disk), |lines| Ok(lines.to_vec())) {
+                Ok(lines) if lines.is_empty() => {}
+                Ok(lines) => {
+                    let old = level.files.extract_if(.., |file| *file.path() == main).next();
+                    let text = old.as_ref().map_or(&[][..], |old| old.text());
+                    level.files.insert(0, RuleFile::new(main, [text, &missing_lines(text, &lines)].concat()));
+                }
+                Err(error) => {
+                    unreadable = Some(Unreadable { path: RelPath::private(Self::PINNED_FILE), why: error.to_string() });
+                }
+            }
         }
         if (level.includes_git() || self.includes_git(directory))
             && let Some(git) = Self::git_file_of(directory).filter(|git| !level.paths.contains(git))
@@ -111,6 +122,20 @@ impl IgnoreRules {
         }
         (level, unreadable)
     }
+}
+
+/// Returns the bytes with which `text` must continue to have all `lines` in force.
+fn missing_lines(text: &[u8], lines: &[String]) -> Vec<u8> {
+    let is_missing = |line: &&String| {
+        let opposite = line.strip_prefix('!').map_or_else(|| format!("!{line}"), str::to_owned);
+        let mut both = text::lines(text).filter(|other| [line.as_bytes(), opposite.as_bytes()].contains(other));
+        both.next_back() != Some(line.as_bytes())
+    };
+    let mut missing: Vec<_> = lines.iter().filter(is_missing).flat_map(|line| line.bytes().chain([b'\n'])).collect();
+    if !missing.is_empty() && text.last().is_some_and(|last| *last != b'\n') {
+        missing.insert(0, b'\n');
+    }
+    missing
 }
 
 /// Adds the file at `main` to the level, and those `candidates` that are its conflict copies. Returns the first unreadable file.

@@ -16,13 +16,15 @@ use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf, pipe};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::messages::{self, Greeting, PROTOCOL, Settings, Start};
+use super::messages::{self, Greeting, LONG_TIMEOUT, Name, Order, PROTOCOL, Query, QueryError, Settings, Start};
 use super::side::{self, Side};
-use super::{AGENT, target};
+use super::{AGENT, meeting, queries, target};
+use crate::peer::add_rules::{pin, pinned};
+use crate::peer::compare::Direction;
 use crate::peer::control::{self, START_TIMEOUT};
 use crate::peer::engine::{Config, Event};
 use crate::peer::error::{Error, cannot};
-use crate::peer::home::Home;
+use crate::peer::home::{self, Home};
 use crate::peer::noise::End;
 use crate::peer::rate::RateLimiter;
 use crate::peer::request::Request;
@@ -65,7 +67,7 @@ pub async fn serve(config: Config, on_event: fn(&Event<'_>), stop: &Cancellation
     let config = Config { keep: home.at_least_own(config.keep)?, ..config };
     let mut worker = loop {
         let is_last_attempt = Instant::now() >= deadline;
-        let locked = match start(&home, config, Box::new(on_event)) {
+        let locked = match start(&home, config, &settings.rules, Box::new(on_event)) {
             Err(locked @ Error::Locked(_)) => locked,
             started => break started?,
         };
@@ -74,8 +76,15 @@ pub async fn serve(config: Config, on_event: fn(&Event<'_>), stop: &Cancellation
             if let Some(files) = settings.yes_delete {
                 control::send_quick::<Value>(&home, &Request::Confirm { files }).await?;
             }
+            // The rules of this caller join those of the process, for as long as the caller is connected.
+            pin(&home.root, &[pinned(&home.root)?, settings.rules.clone()].concat())?;
+            control::send_quick::<Value>(&home, &Request::Trust).await?;
             stop.run_until_cancelled(relay(stdio, running)).await;
-            return Ok(Vec::new());
+            let mut lines = pinned(&home.root)?;
+            for rule in settings.rules.iter().filter(|_| home::is_locked(&home.root)) {
+                lines.iter().rposition(|line| line == rule).map(|at| lines.remove(at));
+            }
+            return pin(&home.root, &lines).map(|()| Vec::new());
         }
         if is_last_attempt {
             return Err(locked);
@@ -100,16 +109,40 @@ pub async fn serve(config: Config, on_event: fn(&Event<'_>), stop: &Cancellation
 }
 
 async fn set_up(Stdio { input, output }: &mut Stdio) -> Result<(Home, Settings), Error> {
-    messages::send(output, &Greeting { sync_peer: PROTOCOL, version: AGENT.version.to_owned() })
+    messages::send(output, &Greeting { sync_peer: PROTOCOL, version: AGENT.version.to_owned(), answers_queries: true })
         .await
         .map_err(broken)?;
     let path = PathBuf::from(OsString::from_vec(messages::receive(input).await.map_err(broken)?));
     let root = target::resolve(&path).map_err(|error| Error::System("resolve the path", error))?;
     let side = Side::of(&root)?;
     messages::send(output, &side).await.map_err(broken)?;
-    let Start { folder, mode, id, place, settings } = messages::receive(input).await.map_err(broken)?;
+    let mut losers = Vec::new();
+    let Start { folder, mode, id, place, settings, leaves_out_git } = loop {
+        let answered = match messages::receive_within(LONG_TIMEOUT, input).await.map_err(broken)? {
+            Order::Start(start) => break *start,
+            Order::Query(Query::Compare { rules }) => queries::compare(&root, &rules, input, output).await,
+            Order::Query(Query::Retrieve { path, at, reverted }) => {
+                queries::retrieve(&root, (&path.0, at.as_deref(), reverted), input, output).await
+            }
+            Order::Query(Query::SetAside) => {
+                losers.extend(messages::receive_list(input).await.map_err(broken)?.into_iter().map(|Name(path)| path));
+                Ok(())
+            }
+        };
+        answered.map_err(|error| match error {
+            QueryError::Link(error) => broken(error),
+            QueryError::Local(error) => error,
+        })?;
+    };
     let home = side::prepare(&root, &side, folder, mode)?;
-    side::trust(&home, &id, &place)?;
+    match settings.direction {
+        Some(Direction::Both) => home.set_source(None)?,
+        Some(Direction::SendOnly) => home.set_source(Some(id.clone()))?,
+        Some(Direction::ReceiveOnly) | None => {}
+    }
+    meeting::apply(&home, leaves_out_git, &losers)?;
+    let is_backup = settings.direction.filter(|direction| *direction != Direction::ReceiveOnly).map(|_| false);
+    side::trust(&home, &id, &place, is_backup)?;
     messages::send(output, &home.id().to_string()).await.map_err(broken)?;
     Ok((home, settings))
 }

@@ -1,4 +1,5 @@
 //! The lines that set up a connection: the path as an array of bytes, [`Greeting`], [`Side`](super::side::Side), [`Start`], and the agent's id.
+//! Any number of [`Query`] can come before `Start`.
 
 use std::io;
 use std::os::fd::AsFd;
@@ -6,13 +7,18 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncBufRead, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncBufRead, AsyncWrite, AsyncWriteExt, BufWriter};
 use tokio::time::timeout;
 
 use super::side::Place;
+use crate::merge::RelPath;
+use crate::peer::compare::Direction;
 use crate::peer::engine::Config;
+use crate::peer::error::Error;
 use crate::sync::{Copies, Keep};
 use netbelt_base::line_reader::{Line, LineReader};
+use netbelt_base::threads;
+use netbelt_protocols::wire::hex;
 
 /// Increase this number if earlier releases cannot ignore a change of the messages.
 pub(super) const PROTOCOL: u32 = 1;
@@ -21,12 +27,56 @@ pub(super) const GREETING: &str = r#"{"sync_peer":"#;
 const MAX_LINE: usize = 1 << 20;
 const PIPE_BYTES: usize = 1 << 20;
 const TIMEOUT: Duration = Duration::from_secs(60);
+/// The limit while the other side reads all its files, or waits for its user. The keepalive messages of ssh detect a dead link.
+pub(super) const LONG_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+const MAX_LIST_ITEMS: usize = 50_000_000;
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Greeting {
     /// The agent's `PROTOCOL`.
     pub(super) sync_peer: u32,
     pub(super) version: String,
+    /// False before 0.4.0. Such an agent also ignores the fields of `Start` and `Settings` that have a default.
+    #[serde(default)]
+    pub(super) answers_queries: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(untagged)]
+pub(super) enum Order {
+    Start(Box<Start>),
+    Query(Query),
+}
+
+/// A request to the agent before its start. Lists follow it, and make up the answer.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "query", rename_all = "snake_case")]
+pub(super) enum Query {
+    /// The survey comes back. Then the agent reads a list of files, and applies its rules to a list of paths.
+    Compare { rules: Vec<String> },
+    /// The entries and the missing paths come back. Then the agent looks up a list of contents, and sends another.
+    Retrieve { path: Name, at: Option<String>, reverted: bool },
+    /// The agent sets a list of paths aside at its start.
+    SetAside,
+}
+
+/// A path in a message.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub(super) struct Name(pub(super) RelPath);
+
+impl TryFrom<String> for Name {
+    type Error = String;
+
+    fn try_from(digits: String) -> Result<Self, String> {
+        crate::peer::request::path_of(&digits).map(Self)
+    }
+}
+
+impl From<Name> for String {
+    fn from(name: Name) -> Self {
+        hex::of(name.0.as_bytes())
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -38,6 +88,8 @@ pub(super) struct Start {
     pub(super) id: String,
     pub(super) place: Place,
     pub(super) settings: Settings,
+    #[serde(default)]
+    pub(super) leaves_out_git: bool,
 }
 
 /// The options that also apply to the other directory.
@@ -52,21 +104,24 @@ pub struct Settings {
     has_guard: bool,
     compresses: bool,
     pub(super) is_once: bool,
-    /// True if the caller only receives.
-    #[serde(skip)]
-    pub(super) is_mirror: bool,
+    /// The caller's direction.
+    #[serde(default)]
+    pub(super) direction: Option<Direction>,
+    /// The ignore rules to pin.
+    #[serde(default)]
+    pub(super) rules: Vec<String>,
 }
 
 impl Settings {
-    pub const fn of(config: &Config, is_once: bool) -> Self {
+    pub const fn of(config: &Config, is_once: bool, direction: Direction, rules: Vec<String>) -> Self {
         let keeps_copies = match config.copies {
             Copies::Always => Some(true),
             Copies::Never => Some(false),
             Copies::Shared | Copies::Existing => None,
         };
         let Config { rate, keep, yes_delete, has_guard, compresses, .. } = *config;
-        let (Keep { age: keep, bytes: max_size }, is_mirror) = (keep, matches!(config.receives_only, Some(true)));
-        Self { rate, keep, max_size, keeps_copies, yes_delete, has_guard, compresses, is_once, is_mirror }
+        let (Keep { age: keep, bytes: max_size }, direction) = (keep, Some(direction));
+        Self { rate, keep, max_size, keeps_copies, yes_delete, has_guard, compresses, is_once, direction, rules }
     }
 
     pub(super) fn apply(&self, config: Config) -> Config {
@@ -88,9 +143,55 @@ pub(super) async fn send(to: &mut (impl AsyncWrite + Unpin), message: &impl Seri
 }
 
 pub(super) async fn receive<T: DeserializeOwned>(from: &mut (impl AsyncBufRead + Unpin)) -> io::Result<T> {
-    match timeout(TIMEOUT, LineReader::new(from, MAX_LINE).next_line()).await?? {
+    receive_within(TIMEOUT, from).await
+}
+
+/// Sends a line for each item, and then `null`.
+pub(super) async fn send_list(
+    to: &mut (impl AsyncWrite + Unpin),
+    items: impl IntoIterator<Item = impl Serialize>,
+) -> io::Result<()> {
+    let mut to = BufWriter::new(to);
+    for item in items.into_iter().map(Some).chain([None]) {
+        send(&mut to, &item).await?;
+    }
+    to.flush().await
+}
+
+pub(super) async fn receive_list<T: DeserializeOwned>(from: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Vec<T>> {
+    let mut items = Vec::new();
+    while let Some(item) = receive_within(LONG_TIMEOUT, from).await? {
+        if items.len() == MAX_LIST_ITEMS {
+            return Err(io::ErrorKind::InvalidData.into());
+        }
+        items.push(item);
+    }
+    Ok(items)
+}
+
+pub(super) async fn receive_within<T: DeserializeOwned>(
+    limit: Duration,
+    from: &mut (impl AsyncBufRead + Unpin),
+) -> io::Result<T> {
+    match timeout(limit, LineReader::new(from, MAX_LINE).next_line()).await?? {
         Some(Line::Whole(line)) => Ok(serde_json::from_slice(&line)?),
         Some(Line::TooLong(_)) => Err(io::ErrorKind::InvalidData.into()),
         Some(Line::Unterminated(_)) | None => Err(io::ErrorKind::UnexpectedEof.into()),
     }
+}
+
+/// The reason why a query has ended early.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum QueryError {
+    #[error(transparent)]
+    Link(#[from] io::Error),
+    #[error(transparent)]
+    Local(#[from] Error),
+}
+
+/// Runs long work on another thread, so that a signal or a time limit can end the command meanwhile.
+pub(super) async fn in_thread<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
+) -> Result<T, Error> {
+    threads::blocking("query", || Ok(work())).await.map_err(|error| Error::System("use a thread", error))?
 }

@@ -4,16 +4,23 @@
 //! - `partner` starts the agent, and starts it again after a lost connection. `agent` is the other end.
 //! - `messages` has the JSON lines that both exchange before the usual handshake. The path is in them, so no shell ever sees it.
 //! - `side` decides whether two directories belong together before either is changed, and sets them up.
+//! - `meeting` compares their files before the first synchronisation, and `retrieve` copies old versions out of the other directory. Both
+//!   send `queries`, which the agent answers without an engine.
 //!
 //! The agent logs to stderr. At the end of its input, it closes its engine, and its exit code is the result.
 
 pub mod agent;
+mod meeting;
 mod messages;
 mod partner;
+mod queries;
+mod retrieve;
 mod side;
 mod target;
 
+pub use meeting::{Answer, Meeting, Preference, Terms};
 pub use messages::Settings;
 pub use partner::{AGENT, Partner, PartnerError};
+pub use retrieve::{Outcome, Selection};
 pub use side::Mismatch;
 pub use target::Target;

@@ -10,13 +10,19 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
-use super::messages::{self, GREETING, Greeting, PROTOCOL, Settings, Start};
+use super::meeting::{self, Answer, Meeting, Preference, Terms};
+use super::messages::{self, GREETING, Greeting, Name, PROTOCOL, Query, QueryError, Settings, Start};
+use super::retrieve::{Outcome, Selection, retrieve};
 use super::side::{self, Located, Mismatch, Place, Side};
 use super::target::Target;
+use crate::merge::RelPath;
+use crate::peer::add_rules::pinned;
+use crate::peer::compare::{Direction, Role, Where};
 use crate::peer::connect::{Connections, RECONNECT_BACKOFF, SHORT_CONNECTION};
 use crate::peer::error::Error;
-use crate::peer::home::{self, Home};
+use crate::peer::home::Home;
 use crate::peer::noise::{End, HandshakeError};
+use crate::peer::preview::add_rule_file;
 use netbelt_base::backoff::Backoff;
 use netbelt_base::escape::harmless;
 use netbelt_base::ssh::{self, Agent, Exit, Login, OnStderr, Program, Ssh};
@@ -41,6 +47,11 @@ pub enum PartnerError {
     Ssh(#[from] ssh::Error),
     #[error(transparent)]
     Mismatch(#[from] Mismatch),
+    /// The reason comes from [`Terms::decide`].
+    #[error("{0}")]
+    Refused(String),
+    #[error("sync-peer for {target} is older than 0.4.0, and cannot {task}")]
+    OldAgent { target: Target, task: &'static str },
     #[error("lost the connection to {target}: {why}")]
     Lost { target: Target, why: String },
     /// The agent has exited with `code`, or has rejected the handshake.
@@ -59,6 +70,13 @@ pub struct Partner {
     dir: PathBuf,
     target: Target,
     settings: Settings,
+    terms: Terms,
+    /// The rules of the previous command.
+    earlier_rules: Vec<String>,
+    /// True once an agent has been told to start.
+    has_started: bool,
+    /// False if the last agent was of a release before 0.4.0.
+    answers_queries: bool,
     /// `None` if the directory is on this machine.
     login: Option<Login>,
     on_stderr: OnStderr,
@@ -66,6 +84,24 @@ pub struct Partner {
     stderr: mpsc::Receiver<String>,
     is_first_login: bool,
     link: Option<Link>,
+    /// The deletions that the user has confirmed, with an option or at the first meeting.
+    pub confirmed_deletions: Option<usize>,
+}
+
+struct Sides {
+    here: Side,
+    there: Side,
+    own_machine: String,
+    machine: String,
+}
+
+impl Sides {
+    fn located(&self) -> [Located<'_>; 2] {
+        [
+            Located { side: &self.here, machine: &self.own_machine },
+            Located { side: &self.there, machine: &self.machine },
+        ]
+    }
 }
 
 /// An agent that has been told to start.
@@ -82,6 +118,7 @@ impl Partner {
         target: Target,
         program: Program,
         settings: Settings,
+        terms: Terms,
         on_warning: OnStderr,
     ) -> Result<Self, PartnerError> {
         let (others, stderr) = mpsc::channel(MAX_STDERR_LINES);
@@ -95,21 +132,78 @@ impl Partner {
             let login = login.insert(Login::new(host, AGENT, program).await?);
             (login.may_prompt, login.on_stderr) = (true, Some(Arc::clone(&on_stderr)));
         }
-        Ok(Self { dir: dir.to_owned(), target, settings, login, on_stderr, stderr, is_first_login: true, link: None })
+        let earlier_rules = pinned(dir).unwrap_or_default();
+        Ok(Self {
+            dir: dir.to_owned(),
+            target,
+            settings,
+            terms,
+            earlier_rules,
+            has_started: false,
+            answers_queries: true,
+            login,
+            on_stderr,
+            stderr,
+            is_first_login: true,
+            link: None,
+            confirmed_deletions: None,
+        })
     }
 
-    /// Connects, and prepares both directories if they belong together. Otherwise changes nothing. `run` waits for a host that is down,
-    /// if it has met that host before.
+    /// Connects, and prepares both directories if they belong together. Otherwise changes nothing. `run` starts without a host that is
+    /// down, if it has met that host before.
     pub async fn set_up(&mut self) -> Result<Home, PartnerError> {
-        if home::is_locked(&self.dir) {
-            return Err(Error::Locked(self.dir.clone()).into());
-        }
-        match self.open(false).await {
+        match self.open().await {
             Err(error) if error.may_pass() && !self.settings.is_once && self.knows_machine() => {
-                self.reopen(error, &mut Backoff::new(RECONNECT_BACKOFF), &mut 0, false).await
+                tracing::warn!("{}; recording changes, and trying again", harmless(&error.to_string()));
+                Ok(Home::open(&self.dir)?)
             }
             opened => opened,
         }
+    }
+
+    /// Returns the rules to add to `.syncignore`. Those of the previous command are left out, because `git stash pop` fails if the file has
+    /// come back meanwhile.
+    pub fn rules_to_store(&self) -> Vec<String> {
+        let is_new = |rule: &&String| !self.answers_queries || !self.earlier_rules.contains(rule);
+        self.settings.rules.iter().filter(is_new).cloned().collect()
+    }
+
+    /// Returns what a synchronisation would do, and true if that would be a first meeting. Changes nothing.
+    pub async fn preview(&mut self) -> Result<(Meeting, bool), PartnerError> {
+        let (ssh, sides) = self.greet().await?;
+        self.check(&sides)?;
+        self.require_queries("compare the directories")?;
+        let is_first = self.is_first_meeting(&sides);
+        let preference = self.terms.preference.filter(|_| is_first);
+        let (ssh, mut meeting) = self.meet(ssh, &sides, preference.and_then(Preference::side)).await?;
+        ssh.close().await;
+        if preference.is_some() && meeting.mixes_git() {
+            meeting.actions.retain(|action| !meeting::is_git(&action.path));
+        }
+        if self.direction() == Direction::Both {
+            add_rule_file(&self.dir, &self.rules_to_store(), &mut meeting.actions)?;
+        }
+        Ok((meeting, is_first))
+    }
+
+    /// Copies versions from the other directory, which does not change.
+    pub async fn restore(
+        &mut self,
+        selection: Selection,
+        report: impl FnMut(&RelPath, Outcome),
+    ) -> Result<(), PartnerError> {
+        let (mut ssh, sides) = self.greet().await?;
+        let [ours, theirs] = sides.located();
+        side::check_apart(ours, theirs)?;
+        if sides.there.id().is_none() {
+            let why = "it has no .sync, so the path is wrong or its disk is not mounted".to_owned();
+            return Err(Mismatch::Unusable { place: self.target.to_string(), why, is_here: false }.into());
+        }
+        self.require_queries("restore files")?;
+        let done = retrieve(&mut ssh, (&self.dir, sides.there.mode), selection, report).await;
+        self.answered(ssh, done).await?.0.close().await;
+        Ok(())
     }
 
     fn knows_machine(&self) -> bool {
@@ -124,11 +218,16 @@ impl Partner {
         let (mut backoff, mut attempts) = (Backoff::new(RECONNECT_BACKOFF), 0);
         loop {
             let began = Instant::now();
-            let error = self.carry(&connections).await;
+            let error = if self.link.is_some() {
+                self.carry(&connections).await
+            } else {
+                let Err(error) = self.open().await else { continue };
+                error
+            };
             if began.elapsed() >= SHORT_CONNECTION {
                 backoff.reset();
             }
-            if let Err(error) = self.reopen(error, &mut backoff, &mut attempts, true).await {
+            if let Err(error) = self.reopen(error, &mut backoff, &mut attempts).await {
                 return error;
             }
             tracing::info!("connected to {} again", self.target);
@@ -150,7 +249,6 @@ impl Partner {
         mut error: PartnerError,
         backoff: &mut Backoff,
         attempts: &mut u32,
-        is_again: bool,
     ) -> Result<Home, PartnerError> {
         let mut logged = String::new();
         while error.may_pass() && *attempts < MAX_ATTEMPTS {
@@ -159,7 +257,7 @@ impl Partner {
                 tracing::warn!("{}; trying again", harmless(&logged));
             }
             backoff.wait().await;
-            match self.open(is_again).await {
+            match self.open().await {
                 Ok(home) => return Ok(home),
                 Err(next) => error = next,
             }
@@ -167,8 +265,8 @@ impl Partner {
         Err(error)
     }
 
-    /// Starts an agent, compares both sides, and tells the agent to start. Does not wait for its answer, so both engines start at once.
-    async fn open(&mut self, is_again: bool) -> Result<Home, PartnerError> {
+    /// Starts an agent, and reads the state of both directories.
+    async fn greet(&mut self) -> Result<(Ssh, Sides), PartnerError> {
         let unresolved = |error| Error::System("resolve the path", error);
         let root: PathBuf = std::path::absolute(&self.dir).map_err(unresolved)?.components().collect();
         let here = Side::of(&root)?;
@@ -177,27 +275,123 @@ impl Partner {
         messages::widen(ssh.output.0.get_ref());
         let Ok(there) = messages::receive(&mut ssh.output.0).await else { return Err(self.explain(ssh.close().await)) };
         let own_machine = netbelt_os::machine::host_name();
-        let ours = Located { side: &here, machine: &own_machine };
-        let theirs = Located { side: &there, machine: self.target.machine().unwrap_or(&own_machine) };
-        let folder = side::common_folder(ours, theirs)?;
-        if self.settings.is_mirror {
-            side::check_source(theirs)?;
+        let machine = self.target.machine().unwrap_or(&own_machine).to_owned();
+        Ok((ssh, Sides { here, there, own_machine, machine }))
+    }
+
+    /// Returns the name of the folder, if the directories may be synchronised.
+    fn check(&self, sides: &Sides) -> Result<String, PartnerError> {
+        let ([ours, theirs], direction) = (sides.located(), self.direction());
+        let is_chosen = self.terms.preference.is_some() && !self.has_started;
+        let may_be_restored = direction == Direction::SendOnly && sides.there.is_backup() && !is_chosen;
+        let folder = side::common_folder(ours, theirs, may_be_restored)?;
+        side::check_direction(ours, theirs, direction, is_chosen)?;
+        if direction == Direction::SendOnly {
+            self.require_queries("be the target of --send-only")?;
         }
-        if is_again {
+        if self.has_started {
             side::check_trust(ours, theirs)?;
         }
-        let home = side::prepare(&self.dir, &here, folder.clone(), there.mode)?;
+        Ok(folder)
+    }
+
+    /// The files that a dropped option has ignored also meet for the first time.
+    fn is_first_meeting(&self, sides: &Sides) -> bool {
+        let drops_rule = self.earlier_rules.iter().any(|rule| !self.settings.rules.contains(rule));
+        !sides.here.has_met(&sides.there, self.direction())
+            || drops_rule && !self.has_started && self.answers_queries && self.direction() == Direction::Both
+    }
+
+    async fn meet(
+        &mut self,
+        mut ssh: Ssh,
+        sides: &Sides,
+        preferred: Option<Where>,
+    ) -> Result<(Ssh, Meeting), PartnerError> {
+        let other = if sides.there.is_mirror { Role::Mirror } else { Role::Peer };
+        let roles = match self.direction() {
+            Direction::Both if sides.there.is_backup() => [Role::Peer; 2],
+            Direction::Both => [Role::Peer, other],
+            Direction::SendOnly => [Role::Source, Role::Mirror],
+            Direction::ReceiveOnly => [Role::Mirror, other],
+        };
+        let meeting = meeting::meet(&mut ssh, &self.dir, self.settings.rules.clone(), roles, preferred).await;
+        self.answered(ssh, meeting).await
+    }
+
+    /// Returns the answer to a first meeting, and the paths to set aside here. Sends the others to the agent.
+    async fn negotiate(&mut self, ssh: Ssh, sides: &Sides) -> Result<(Ssh, Answer, Vec<RelPath>), PartnerError> {
+        let may_differ = !sides.here.is_empty() && !sides.there.is_empty();
+        let may_ask = self.terms.is_interactive && self.answers_queries && self.direction() == Direction::Both;
+        if !self.is_first_meeting(sides) || !may_differ && !may_ask {
+            return Ok((ssh, Answer::default(), Vec::new()));
+        }
+        if let Err(error) = self.require_queries("compare the directories before their first synchronisation") {
+            let is_repository = self.dir.join(".git").exists();
+            let needs_comparison = self.terms.preference.map_or(is_repository, |it| it != Preference::Newer);
+            if needs_comparison && self.direction() == Direction::Both {
+                return Err(error);
+            }
+            tracing::error!("{error}");
+            return Ok((ssh, Answer::default(), Vec::new()));
+        }
+        let (mut ssh, meeting) = self.meet(ssh, sides, None).await?;
+        let decide = Arc::clone(&self.terms.decide);
+        let (answer, meeting) = messages::in_thread(move || Ok((decide(&meeting), meeting))).await?;
+        let answer = answer.map_err(PartnerError::Refused)?;
+        if !meeting.is_mutual && answer.preference.is_some() {
+            self.settings.yes_delete = self.settings.yes_delete.max(Some(meeting.losses(false).count()));
+        }
+        let sent = async {
+            messages::send(&mut ssh.input, &Query::SetAside).await?;
+            Ok(messages::send_list(&mut ssh.input, meeting.losers(answer, Where::There).into_iter().map(Name)).await?)
+        };
+        let sent = sent.await;
+        Ok((self.answered(ssh, sent).await?.0, answer, meeting.losers(answer, Where::Here)))
+    }
+
+    /// Starts an agent, compares both sides, and tells the agent to start. Does not wait for its answer, so both engines start at once.
+    async fn open(&mut self) -> Result<Home, PartnerError> {
+        let (ssh, sides) = self.greet().await?;
+        let folder = self.check(&sides)?;
+        let (mut ssh, Answer { leaves_out_git, .. }, losers) = self.negotiate(ssh, &sides).await?;
+        let home = side::prepare(&self.dir, &sides.here, folder.clone(), sides.there.mode)?;
+        meeting::apply(&home, leaves_out_git, &losers)?;
+        let [ours, theirs] = sides.located();
+        let place = theirs.seen_from(ours);
+        // The engine needs the role of a known peer at its start.
+        if let Some(id) = sides.there.id().filter(|_| self.direction() == Direction::SendOnly) {
+            side::trust(&home, id, &place, Some(true))?;
+        }
         let start = Start {
             folder,
-            mode: here.mode,
+            mode: sides.here.mode,
             id: home.id().to_string(),
             place: ours.seen_from(theirs),
             settings: self.settings.clone(),
+            leaves_out_git,
         };
         let _ = messages::send(&mut ssh.input, &start).await; // reading the answer then fails too
-        self.settings.yes_delete = None; // it confirms only deletions from before the first start
-        self.link = Some(Link { ssh, place: theirs.seen_from(ours) });
+        self.confirmed_deletions = self.settings.yes_delete.take(); // it confirms only deletions from before the first start
+        (self.link, self.has_started) = (Some(Link { ssh, place }), true);
         Ok(home)
+    }
+
+    fn direction(&self) -> Direction {
+        self.settings.direction.unwrap_or(Direction::Both)
+    }
+
+    fn require_queries(&self, task: &'static str) -> Result<(), PartnerError> {
+        if self.answers_queries { Ok(()) } else { Err(PartnerError::OldAgent { target: self.target.clone(), task }) }
+    }
+
+    /// If the connection has broken during a query, returns the agent's reason.
+    async fn answered<T>(&mut self, ssh: Ssh, result: Result<T, QueryError>) -> Result<(Ssh, T), PartnerError> {
+        match result {
+            Ok(answer) => Ok((ssh, answer)),
+            Err(QueryError::Link(_)) => Err(self.explain(ssh.close().await)),
+            Err(QueryError::Local(error)) => Err(error.into()),
+        }
     }
 
     async fn start_agent(&mut self) -> Result<Ssh, PartnerError> {
@@ -230,14 +424,18 @@ impl Partner {
         if greeting.sync_peer != PROTOCOL {
             return Err(login.other_version(format!("version {}", greeting.version)).into());
         }
+        self.answers_queries = greeting.answers_queries;
         Ok(ssh)
     }
 
     /// Exchanges messages until the connection ends, and returns the reason.
     async fn carry(&mut self, connections: &Connections) -> PartnerError {
+        let is_backup = Some(self.direction() == Direction::SendOnly);
         let link = self.link.as_mut().expect("`open` has succeeded");
         let ended = match messages::receive::<String>(&mut link.ssh.output.0).await {
-            Ok(id) if let Err(error) = side::trust(&connections.home, &id, &link.place) => return error.into(),
+            Ok(id) if let Err(error) = side::trust(&connections.home, &id, &link.place, is_backup) => {
+                return error.into();
+            }
             Ok(_) => connections.run_tunnel(&mut link.ssh.output.0, &mut link.ssh.input, End::Dials).await,
             Err(error) => Err(error.into()),
         };

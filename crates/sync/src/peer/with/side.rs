@@ -11,6 +11,7 @@ use rustix::fs::{Access, access};
 use serde::{Deserialize, Serialize};
 
 use crate::merge::DeviceId;
+use crate::peer::compare::Direction;
 use crate::peer::error::{Error, cannot};
 use crate::peer::home::{self, Home};
 
@@ -23,6 +24,11 @@ pub(super) struct Side {
     pub(super) mode: Option<u32>,
     position: Position,
     state: State,
+    #[serde(default)]
+    pub(super) is_mirror: bool,
+    /// The id of the directory of which this is a backup.
+    #[serde(default)]
+    source: Option<String>,
 }
 
 /// Shows whether two directories contain each other. Their paths cannot, because ssh may lead to this machine.
@@ -104,13 +110,19 @@ pub enum Mismatch {
     Nested(String, String),
     #[error("{place} and this directory no longer trust each other")]
     Untrusted { place: String },
+    #[error("{place} is a backup, which only receives")]
+    Backup { place: String },
+    #[error("{place} is missing or empty, so its backup would lose all files")]
+    EmptySource { place: String },
 }
 
 impl Side {
     /// Reads the state of the directory at the absolute path `root`, and changes nothing.
     pub(super) fn of(root: &Path) -> Result<Self, Error> {
+        let (mut is_mirror, mut source) = (false, None);
         let state = match Home::open(root) {
             Ok(home) => {
+                (is_mirror, source) = (home.is_mirror()?, home.source()?);
                 let peers = home.peers()?.into_iter().map(|(id, peer)| (id.to_string(), peer.places)).collect();
                 State::Prepared { id: home.id().to_string(), folder: home.folder, peers }
             }
@@ -122,7 +134,41 @@ impl Side {
             },
         };
         let mode = fs::metadata(root).ok().map(|found| found.mode() & 0o777);
-        Ok(Self { path: root.to_string_lossy().into_owned(), mode, position: Position::of(root), state })
+        Ok(Self {
+            path: root.to_string_lossy().into_owned(),
+            mode,
+            position: Position::of(root),
+            state,
+            is_mirror,
+            source,
+        })
+    }
+
+    pub(super) fn id(&self) -> Option<&String> {
+        if let State::Prepared { id, .. } = &self.state { Some(id) } else { None }
+    }
+
+    pub(super) const fn is_empty(&self) -> bool {
+        matches!(self.state, State::Unprepared { is_empty: true, .. })
+    }
+
+    pub(super) const fn is_backup(&self) -> bool {
+        self.source.is_some()
+    }
+
+    fn is_backup_of(&self, other: &Self) -> bool {
+        self.is_backup() && self.source.as_ref() == other.id()
+    }
+
+    /// Returns true if `--with` has synchronised the two directories before, and `direction` changes the role of neither.
+    pub(super) fn has_met(&self, there: &Self, direction: Direction) -> bool {
+        let State::Prepared { peers, .. } = &self.state else { return false };
+        let is_known = there.id().and_then(|id| peers.get(id)).is_some_and(|places| !places.is_empty());
+        match direction {
+            Direction::Both => is_known && !self.is_backup() && !there.is_backup(),
+            Direction::SendOnly => there.is_backup_of(self),
+            Direction::ReceiveOnly => is_known && self.is_mirror,
+        }
     }
 
     fn name(&self) -> &str {
@@ -177,18 +223,17 @@ impl Located<'_> {
     }
 }
 
-/// Returns the name of the folder to which both directories belong or may be added.
-pub(super) fn common_folder(here: Located<'_>, there: Located<'_>) -> Result<String, Mismatch> {
+/// Returns the name of the folder to which both directories belong or may be added. If `may_be_restored` is true, DIR may have lost its
+/// `.sync`, because the caller compares the files before anything changes.
+pub(super) fn common_folder(here: Located<'_>, there: Located<'_>, may_be_restored: bool) -> Result<String, Mismatch> {
     use State::{Prepared, Unprepared};
     let place = there.place();
-    if here.side.position.contains(&there.side.position) || there.side.position.contains(&here.side.position) {
-        return Err(Mismatch::Nested(here.side.path.clone(), place));
-    }
+    check_apart(here, there)?;
     match (&here.side.state, &there.side.state) {
         (Prepared { .. }, Unprepared { .. }) if let Some(id) = here.peer_at(there) => {
             Err(Mismatch::GoneThere { place, id })
         }
-        (Unprepared { .. }, Prepared { folder, .. }) if there.peer_at(here).is_some() => {
+        (Unprepared { .. }, Prepared { folder, .. }) if there.peer_at(here).is_some() && !may_be_restored => {
             Err(Mismatch::GoneHere { place: here.side.path.clone(), folder: folder.clone() })
         }
         (Unprepared { obstacle: Some(why), .. }, _) => {
@@ -205,7 +250,7 @@ pub(super) fn common_folder(here: Located<'_>, there: Located<'_>) -> Result<Str
         (Prepared { folder, .. }, Unprepared { .. }) => Ok(folder.clone()),
         // Files join an existing folder only if a name shows that they belong to it.
         (Unprepared { is_empty, .. }, Prepared { folder, .. }) => {
-            if *is_empty || [folder.as_str(), there.side.name()].contains(&here.side.name()) {
+            if *is_empty || may_be_restored || [folder.as_str(), there.side.name()].contains(&here.side.name()) {
                 return Ok(folder.clone());
             }
             Err(Mismatch::OtherFolder { place, ours: here.side.name().to_owned(), theirs: folder.clone() })
@@ -225,11 +270,33 @@ pub(super) fn common_folder(here: Located<'_>, there: Located<'_>) -> Result<Str
     }
 }
 
-/// Fails if a mirror of `there` would only be emptied.
-pub(super) fn check_source(there: Located<'_>) -> Result<(), Mismatch> {
-    let State::Unprepared { is_empty: true, .. } = there.side.state else { return Ok(()) };
-    let why = "it is missing or empty, so --receive-only would remove all files here".to_owned();
-    Err(Mismatch::Unusable { place: there.place(), why, is_here: false })
+pub(super) fn check_apart(here: Located<'_>, there: Located<'_>) -> Result<(), Mismatch> {
+    if here.side.position.contains(&there.side.position) || there.side.position.contains(&here.side.position) {
+        return Err(Mismatch::Nested(here.side.path.clone(), there.place()));
+    }
+    Ok(())
+}
+
+/// Fails if a mirror would only be emptied, or if a backup would change its source although the user has not chosen that.
+pub(super) fn check_direction(
+    here: Located<'_>,
+    there: Located<'_>,
+    direction: Direction,
+    is_chosen: bool,
+) -> Result<(), Mismatch> {
+    let place = there.place();
+    match direction {
+        Direction::Both if there.side.is_backup() && !is_chosen => Err(Mismatch::Backup { place }),
+        Direction::SendOnly if here.side.is_empty() && !there.side.is_empty() => {
+            Err(Mismatch::EmptySource { place: here.side.path.clone() })
+        }
+        Direction::ReceiveOnly if there.side.is_backup_of(here.side) => Err(Mismatch::Backup { place }),
+        Direction::ReceiveOnly if there.side.is_empty() => {
+            let why = "it is missing or empty, so --receive-only would remove all files here".to_owned();
+            Err(Mismatch::Unusable { place, why, is_here: false })
+        }
+        Direction::Both | Direction::SendOnly | Direction::ReceiveOnly => Ok(()),
+    }
 }
 
 /// Fails unless both sides trust each other. A reconnection must not undo an `untrust`.
@@ -244,33 +311,40 @@ pub(super) fn check_trust(here: Located<'_>, there: Located<'_>) -> Result<(), M
     }
 }
 
-/// Opens the directory, and prepares it if `side` has found it unprepared. A new directory is as private as the other side, whose
-/// permissions are `mode`.
+/// Opens the directory, and prepares it if `side` has found it unprepared.
 pub(super) fn prepare(root: &Path, side: &Side, folder: String, mode: Option<u32>) -> Result<Home, Error> {
     match side.state {
         State::Prepared { .. } => Home::open(root),
-        State::Unprepared { exists, .. } => {
-            if !exists {
-                fs::DirBuilder::new()
-                    .mode(mode.unwrap_or(0o777) | 0o700)
-                    .create(root)
-                    .map_err(cannot("create", root))?;
-            }
-            Home::init(root, Some(folder), false)
-        }
+        State::Unprepared { .. } => create(root, mode).and_then(|()| Home::init(root, Some(folder), false)),
     }
 }
 
-/// Trusts the other side, and records its place. A known peer keeps its name and its rights.
-pub(super) fn trust(home: &Home, id: &str, Place { name, place }: &Place) -> Result<(), Error> {
+/// Creates the directory if it is missing. It is as private as the other side, whose permissions are `mode`.
+pub(super) fn create(root: &Path, mode: Option<u32>) -> Result<(), Error> {
+    if root.exists() {
+        return Ok(());
+    }
+    fs::DirBuilder::new().mode(mode.unwrap_or(0o777) | 0o700).create(root).map_err(cannot("create", root))
+}
+
+/// Trusts the other side, and records its place. A known peer keeps its name and its rights, and without `is_backup` also
+/// its role.
+pub(super) fn trust(
+    home: &Home,
+    id: &str,
+    Place { name, place }: &Place,
+    is_backup: Option<bool>,
+) -> Result<(), Error> {
     let id: DeviceId =
         id.parse().map_err(|_| Error::System("read the id of the peer", io::ErrorKind::InvalidData.into()))?;
-    if home.peers()?.get(&id).is_some_and(|peer| peer.places.contains(place)) {
+    if home.peers()?.get(&id).is_some_and(|peer| peer.places.contains(place) && is_backup != Some(!peer.backup)) {
         return Ok(());
     }
     home.trust(id, |peer| {
         peer.name.get_or_insert_with(|| name.clone());
+        peer.places.retain(|other| other != place);
         peer.places.push(place.clone());
+        peer.backup = is_backup.unwrap_or(peer.backup);
     })
 }
 
@@ -285,12 +359,14 @@ mod tests {
             mode: None,
             position: Position::default(),
             state: State::Prepared { id: id.to_owned(), folder: folder.to_owned(), peers },
+            is_mirror: false,
+            source: None,
         }
     }
 
     fn plain(path: &str, is_empty: bool) -> Side {
         let state = State::Unprepared { exists: true, is_empty, obstacle: None };
-        Side { path: path.to_owned(), mode: None, position: Position::default(), state }
+        Side { path: path.to_owned(), mode: None, position: Position::default(), state, is_mirror: false, source: None }
     }
 
     #[test]
@@ -314,8 +390,11 @@ mod tests {
             (prepared("/c", "c", "src", &[("d", "")]), server(), "Unrelated"),
             (laptop(), laptop(), "SameId"),
         ] {
-            let found =
-                common_folder(Located { side: &here, machine: "here" }, Located { side: &there, machine: "there" });
+            let found = common_folder(
+                Located { side: &here, machine: "here" },
+                Located { side: &there, machine: "there" },
+                false,
+            );
             let found = found.unwrap_or_else(|mismatch| format!("{mismatch:?}"));
             assert_eq!(found.split(' ').next(), Some(expected), "{} with {}", here.path, there.path);
         }

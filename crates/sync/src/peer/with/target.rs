@@ -42,7 +42,7 @@ impl Target {
     }
 
     /// Returns the host without the user.
-    pub(super) fn machine(&self) -> Option<&str> {
+    pub fn machine(&self) -> Option<&str> {
         self.host.as_deref()?.rsplit('@').next()
     }
 }

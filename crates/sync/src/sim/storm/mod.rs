@@ -3,6 +3,7 @@
 //! After the faults end, all peers must have the same files and become idle. Data that a user saved may be missing only if a user overwrote
 //! or deleted it. No file may contain data that no user saved. At all times, no peer sends an ignored file, and "in sync" is true.
 
+mod backup;
 mod in_sync;
 mod restarts;
 mod rules;
@@ -48,6 +49,8 @@ const REBOOT: Kind = Kind::Own("reboot");
 const COPY: Kind = Kind::Own("copy");
 /// From then on, a flush of the whole file system does nothing.
 const SYNCFS: Kind = Kind::Own("syncfs");
+/// After the storm, a peer begins to send only.
+const BACKUP: Kind = Kind::Own("backup");
 
 const FAULTS: [Kind; 9] = [Kind::Partition, Kind::Crash, Kind::Pause, POWER, FULL, ERROR, MOUNT, CLOCK, RESTORE];
 /// These have random numbers of their own, so that a run without them is the same whether or not they are drawn.
@@ -159,7 +162,7 @@ impl Experiment for Storm {
     const DONE: &'static str = "had the same files";
 
     fn faults() -> Vec<Kind> {
-        [&FAULTS[..], &HABITS, &RESTARTS].concat()
+        [&FAULTS[..], &HABITS, &RESTARTS, &[BACKUP]].concat()
     }
 
     fn draws(seed: u64, plan: &Plan) -> String {
@@ -171,7 +174,7 @@ impl Experiment for Storm {
         let mut storm = Self::draw(seed, plan);
         let most = plan.choice("steps").and_then(|steps| steps.parse().ok()).unwrap_or(u64::MAX);
         let began = storm.net.now;
-        catch_panic(|| storm.run_and_check(began + plan.faults_for, most))
+        catch_panic(|| storm.run_and_check(began + plan.faults_for, most, plan.has(BACKUP) && seed.is_multiple_of(3)))
             .map(|recovery| Report {
                 faults: storm.tally.clone(),
                 recovery,
@@ -241,7 +244,7 @@ impl Storm {
     }
 
     /// Runs actions until `end` or `max_actions` is reached, ends the faults, and checks the result. Returns the recovery time.
-    fn run_and_check(&mut self, end: Duration, max_actions: u64) -> Result<Duration, String> {
+    fn run_and_check(&mut self, end: Duration, max_actions: u64, has_backups: bool) -> Result<Duration, String> {
         if self.weights.iter().any(|(kind, weight)| *kind == MOUNT && *weight > 0) {
             let disk = self.net.peers[0].disk.editor();
             crate::folder::FileSystem::make_directory(&disk, &path(MOUNTED), 0o755).expect("the disk is empty");
@@ -272,6 +275,9 @@ impl Storm {
             ));
         }
         self.check()?;
+        if has_backups {
+            self.run_backups(actions.min(max_actions - actions))?;
+        }
         Ok(recovery)
     }
 

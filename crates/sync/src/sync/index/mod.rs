@@ -12,6 +12,7 @@
 mod devices;
 pub mod fuzzing;
 mod path_table;
+pub(super) mod peek;
 mod record;
 mod transitions;
 mod unflushed;

@@ -1,0 +1,164 @@
+//! Compares two directories before their first synchronisation. Without a common history, only dates would decide between two versions,
+//! and a fresh copy of old content has the newer date.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use super::messages::{Name, Query, QueryError, in_thread, receive_list, send, send_list};
+use crate::folder::{Disk, FileSystem, IgnoreRules};
+use crate::merge::{ContentId, Entry, RelPath};
+use crate::peer::add_rules::add_rules;
+use crate::peer::compare::{Action, Role, Where, compare, undecided};
+use crate::peer::device_names::format_time;
+use crate::peer::engine::wall_time;
+use crate::peer::error::{Error, cannot};
+use crate::peer::home::{Home, entropy};
+use crate::peer::survey::{Survey, Surveyor, Version};
+use netbelt_base::ssh::Ssh;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Preference {
+    Side(Where),
+    Newer,
+}
+
+impl Preference {
+    pub(super) const fn side(self) -> Option<Where> {
+        if let Self::Side(side) = self { Some(side) } else { None }
+    }
+}
+
+type Decide = dyn Fn(&Meeting) -> Result<Answer, String> + Send + Sync;
+
+/// How a first meeting is decided.
+pub struct Terms {
+    pub preference: Option<Preference>,
+    /// True if `decide` has a question even if one directory is empty.
+    pub is_interactive: bool,
+    /// May block. Its error is the reason for a refusal.
+    pub decide: Arc<Decide>,
+}
+
+#[derive(Clone, Copy, Default)]
+pub struct Answer {
+    pub leaves_out_git: bool,
+    /// Set if the user has accepted the losses.
+    pub preference: Option<Preference>,
+}
+
+pub struct Meeting {
+    pub actions: Vec<Action>,
+    /// False if a directory is a mirror.
+    pub is_mutual: bool,
+    /// The directories that have a `.git` on both sides.
+    repositories: Vec<RelPath>,
+}
+
+impl Meeting {
+    /// Returns the actions that replace or delete a version which only one directory has had.
+    pub fn losses(&self, leaves_out_git: bool) -> impl Iterator<Item = &Action> {
+        self.actions.iter().filter(move |action| action.is_loss && !(leaves_out_git && is_git(&action.path)))
+    }
+
+    pub fn copies_git(&self) -> bool {
+        self.is_mutual && self.actions.iter().any(|action| is_git(&action.path))
+    }
+
+    /// Returns true if the files of two `.git` would be mixed.
+    pub fn mixes_git(&self) -> bool {
+        self.is_mutual && self.losses(false).any(|action| is_git(&action.path))
+    }
+
+    pub fn has_differing_repositories(&self) -> bool {
+        self.is_mutual && self.losses(false).any(|action| self.repositories.iter().any(|top| action.path.is_below(top)))
+    }
+
+    /// Returns the paths that the directory `at` must set aside.
+    pub(super) fn losers(&self, answer: Answer, at: Where) -> Vec<RelPath> {
+        let loses = self.is_mutual && answer.preference.and_then(Preference::side).is_some_and(|winner| winner != at);
+        self.losses(answer.leaves_out_git).filter(|_| loses).map(|action| action.path.clone()).collect()
+    }
+}
+
+pub(super) fn is_git(path: &RelPath) -> bool {
+    path.as_bytes().split(|byte| *byte == b'/').any(|name| name == b".git")
+}
+
+/// Compares `root` with the agent's directory. Both sides read their disks at the same time.
+pub(super) async fn meet(
+    ssh: &mut Ssh,
+    root: &Path,
+    rules: Vec<String>,
+    [own_role, other_role]: [Role; 2],
+    preferred: Option<Where>,
+) -> Result<Meeting, QueryError> {
+    let (to, from, root) = (&mut ssh.input, &mut ssh.output.0, root.to_owned());
+    send(to, &Query::Compare { rules: rules.clone() }).await?;
+    let (mut here, surveyor) = in_thread(move || {
+        let surveyor = Surveyor::open(&root, &rules)?;
+        Ok((surveyor.survey().map_err(cannot("read", &root))?, surveyor))
+    })
+    .await?;
+    let mut there = Survey {
+        paths: receive_list(from).await?.into_iter().map(|(Name(path), state)| (path, state)).collect(),
+        tips: receive_list(from).await?.into_iter().collect(),
+        repositories: receive_list(from).await?.into_iter().map(|Name(path)| path).collect(),
+    };
+
+    let (own_files, other_files) = (undecided(&here, &there), undecided(&there, &here));
+    send_list(to, other_files.iter().cloned().map(Name)).await?;
+    let (here, own_rules) = in_thread(move || {
+        set_contents(&mut here, &own_files, own_files.iter().map(|file| surveyor.content(file)));
+        Ok((here, surveyor.rules))
+    })
+    .await?;
+    set_contents(&mut there, &other_files, receive_list(from).await?);
+
+    let mut actions = compare([(&here, own_role), (&there, other_role)], preferred);
+    actions.retain(|action| !own_rules.is_ignored(&action.path, action.is_directory));
+    send_list(to, actions.iter().map(|action| (Name(action.path.clone()), action.is_directory))).await?;
+    let mut are_ignored = receive_list(from).await?.into_iter();
+    actions.retain(|_| are_ignored.next() != Some(true));
+    let repositories = here.repositories.intersection(&there.repositories).filter_map(RelPath::parent).collect();
+    Ok(Meeting { actions, is_mutual: [own_role, other_role] == [Role::Peer; 2], repositories })
+}
+
+fn set_contents(survey: &mut Survey, files: &[RelPath], contents: impl IntoIterator<Item = ContentId>) {
+    for (file, read) in files.iter().zip(contents) {
+        if let Some(Version(Entry::File { content, .. })) =
+            survey.paths.get_mut(file).and_then(|it| it.on_disk.as_mut())
+        {
+            *content = read;
+        }
+    }
+}
+
+/// Carries out the answer in one directory.
+pub(super) fn apply(home: &Home, leaves_out_git: bool, losers: &[RelPath]) -> Result<(), Error> {
+    if leaves_out_git {
+        add_rules(&home.root, &[".git".to_owned()], true)?;
+    }
+    if losers.is_empty() {
+        return Ok(());
+    }
+    let top = RelPath::private(&format!("replaced/{}", format_time(wall_time()).replace(':', "")));
+    let (disk, random) = (home.disk()?, entropy()? as u32);
+    for path in losers {
+        // The rules of a conflict copy stay in force.
+        let aside = if IgnoreRules::are_at(path) || path.name() == b".gitignore" {
+            path.with_suffix(format!(".sync-conflict-{random:08x}-{}", &home.id().to_string()[..7]).as_bytes())
+        } else {
+            top.with_suffix(&[b"/", path.as_bytes()].concat())
+        };
+        set_aside(&disk, path, &aside).map_err(cannot("move", &home.root.join(path.to_string())))?;
+    }
+    tracing::warn!("the replaced files stay in {}/{top} until you delete them", home.root.display());
+    Ok(())
+}
+
+fn set_aside(disk: &Disk, path: &RelPath, aside: &RelPath) -> io::Result<()> {
+    let missing: Vec<_> = aside.ancestors().take_while(|at| disk.stat(at).is_err()).collect();
+    missing.iter().rev().try_for_each(|directory| disk.make_directory(directory, 0o700))?;
+    disk.write_into(&path.parent().unwrap_or_default(), || disk.rename_new(path, aside))
+}

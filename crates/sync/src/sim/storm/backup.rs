@@ -1,0 +1,44 @@
+//! A second storm, in which the first peer only sends and the others are its mirrors.
+
+use std::time::Duration;
+
+use super::{BACKUP, FAULTS, Storm};
+use crate::merge::RelPath;
+
+impl Storm {
+    /// Checks that the source never changes, and that the mirrors end with its files.
+    pub(super) fn run_backups(&mut self, actions: u64) -> Result<(), String> {
+        self.tally.count(BACKUP);
+        self.weights.retain(|(kind, _)| FAULTS.contains(kind));
+        // The mirrors begin with events that the source lacks.
+        let peers = 0..self.net.peers.len();
+        peers.clone().for_each(|peer| self.net.cut(0, peer));
+        peers.clone().cycle().take(8).for_each(|peer| self.edit(peer));
+        self.net.run(Duration::from_secs(2));
+        peers.clone().for_each(|peer| self.net.stop(peer, true));
+        self.net.is_one_way = true;
+        self.end_faults();
+        for _ in 0..actions {
+            self.random_action();
+            self.check_source(Self::let_time_pass)?;
+        }
+        self.end_faults();
+        self.scheduled_saves[0] = None;
+        self.check_source(|storm| {
+            storm.recover(storm.net.now);
+            storm.must_survive.clear(); // the mirrors revert the work of their users
+            storm.check()
+        })
+    }
+
+    fn check_source(&mut self, run: impl FnOnce(&mut Self) -> Result<(), String>) -> Result<(), String> {
+        let (before, is_user_due) = (self.net.peers[0].tree(&RelPath::root()), self.scheduled_saves[0].is_some());
+        run(self)?;
+        let after = self.net.peers[0].tree(&RelPath::root());
+        if before == after || is_user_due {
+            Ok(())
+        } else {
+            Err(format!("source: peer 1 changes from {before:?} to {after:?}"))
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! Reads the index without an engine, and writes nothing.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use super::record::{IndexEntry, Record, Stamp, read_frame, take_record};
+use super::{MAGIC, file};
+use crate::folder::{FileSystem, Stat};
+use crate::merge::{OnDisk, RelPath};
+
+pub(crate) struct Indexed {
+    known: IndexEntry,
+    /// True if the path was ignored at the last run.
+    pub(crate) is_dormant: bool,
+}
+
+impl Indexed {
+    pub(crate) const fn on_disk(&self) -> &OnDisk {
+        &self.known.on_disk
+    }
+
+    /// Returns true if a scan would not read the file.
+    pub(crate) fn is_untouched(&self, stat: &Stat) -> bool {
+        self.known.stamp == Some(Stamp::of(stat)) && !self.known.is_racy
+    }
+
+    /// Returns true if the mode and the date are those of the last scan. The disk may have rounded those of the entry.
+    pub(crate) fn has_attributes(&self, stat: &Stat) -> bool {
+        let now = Stamp::of(stat);
+        self.known.stamp.is_some_and(|then| then.mode == now.mode && (now.is_directory || then.mtime == now.mtime))
+    }
+}
+
+pub(crate) fn read_index(disk: &impl FileSystem) -> io::Result<BTreeMap<RelPath, Indexed>> {
+    let mut paths = BTreeMap::new();
+    if disk.find(&file())?.is_none() {
+        return Ok(paths);
+    }
+    let (file, mut at) = (disk.open(&file())?, MAGIC.len() as u64);
+    let size = disk.stat_file(&file)?.size;
+    while let Some(mut frame) = read_frame(disk, &file, at, size)? {
+        at += 8 + frame.len() as u64;
+        while let Ok((path, record)) = take_record(&mut frame) {
+            match record {
+                Record::Present(known) => paths.insert(path, Indexed { known, is_dormant: false }),
+                Record::Dormant(known) => paths.insert(path, Indexed { known, is_dormant: true }),
+                Record::Removed => paths.remove(&path),
+                _ => None,
+            };
+        }
+    }
+    Ok(paths)
+}

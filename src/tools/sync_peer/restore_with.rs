@@ -1,0 +1,66 @@
+//! `sync-peer restore --with`.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use netbelt_sync::peer::compare::Direction;
+use netbelt_sync::peer::home::Home;
+use netbelt_sync::peer::paths::{path_event, put_path};
+use netbelt_sync::peer::with::{Answer, Outcome, Selection, Settings, Target, Terms};
+use serde_json::json;
+
+use super::args::RemoteProgram;
+use super::{KEEP_ALL, synchronise, with};
+use crate::command::{Failure, Kind, Output};
+use crate::merge::RelPath;
+use crate::tools::counted;
+
+pub(super) async fn restore(
+    dir: &Path,
+    selection: Selection,
+    (target, remote): (&Target, &RemoteProgram),
+    output: &Output,
+) -> Result<(), Failure> {
+    if Home::open(dir).and_then(|home| home.is_mirror()).unwrap_or(false) {
+        let dir = dir.display();
+        let why = format!(
+            "{dir} is a mirror, which would revert the files: run sync-peer restore OTHER-DIR PATH --with {dir}"
+        );
+        return Err(Failure::usage(why));
+    }
+    let settings = Settings::of(&synchronise::config(KEEP_ALL), true, Direction::ReceiveOnly, Vec::new());
+    let terms = Terms { preference: None, is_interactive: false, decide: Arc::new(|_| Ok(Answer::default())) };
+    let (named, mut restored, mut failed) = (selection.path.clone(), 0, 0);
+    let report = |path: &RelPath, outcome| {
+        // A closed stdout must not leave the restore half done.
+        let _ = match outcome {
+            Outcome::Restored { kept } => {
+                restored += 1;
+                let mut json = path_event("restore", path, json!({}));
+                if let Some(kept) = &kept {
+                    put_path(&mut json, "kept", kept);
+                    tracing::warn!("the replaced version of {path} stays as {kept}");
+                }
+                output.result(&json, || path.to_string())
+            }
+            Outcome::Failed(why) => {
+                failed += 1;
+                tracing::error!("{path}: {why}");
+                if output.is_json() {
+                    output.line(&path_event("skip", path, json!({ "why": why })).to_string())
+                } else {
+                    Ok(())
+                }
+            }
+        };
+    };
+    let mut partner = remote.partner(dir, target, settings, terms, output).await?;
+    partner.restore(selection, report).await.map_err(|error| with::failure(error, dir))?;
+    if failed > 0 {
+        return Err(Failure::new(Kind::No, format!("{} could not be restored", counted(failed, "file"))));
+    }
+    if restored == 0 {
+        tracing::info!("'{named}' already has this version: --at selects an earlier one");
+    }
+    Ok(())
+}
