@@ -1,7 +1,12 @@
 //! Tests of `--with`.
 
+mod backup;
+mod git;
+mod login;
+mod meeting;
+
 use super::*;
-use crate::common::{Process, signal, skip, write_script};
+use crate::common::{Process, has, signal, skip, write_script};
 
 /// Stands in for ssh. It prints a banner and the output of a start-up file, and appends the process id of each session to `sessions`.
 const SSH: &str = r#"[ "$1" = -G ] && exit
@@ -20,6 +25,42 @@ impl Site {
         symlink(env!("CARGO_BIN_EXE_sync-peer"), site.path("host/bin/sync-peer")).unwrap();
         site.set_ssh(SSH);
         site
+    }
+
+    /// Like [`Self::new`], with the real ssh and sshd. The host has `sync-peer` only where cargo installs it.
+    fn with_sshd() -> Option<Self> {
+        let needs_directory = rustix::process::geteuid().is_root();
+        if !Path::new("/usr/sbin/sshd").exists() || needs_directory && fs::create_dir_all("/run/sshd").is_err() {
+            skip("openssh-server");
+            return None;
+        }
+        let site = Self::new();
+        let at = site.0.path().display();
+        site.shell("ssh-keygen -q -t ed25519 -N '' -f key; mkdir host/.cargo; mv host/bin host/.cargo");
+        let server = format!(
+            "HostKey {at}/key\nAuthorizedKeysFile {at}/key.pub\nStrictModes no\nSetEnv HOME={at}/host PATH=/usr/bin:/bin\n"
+        );
+        let client = format!(
+            "ProxyCommand /usr/sbin/sshd -i -f {at}/server\nIdentityFile {at}/key\nUserKnownHostsFile {at}/known\n\
+             StrictHostKeyChecking no\nRequestTTY force\nRemoteCommand tmux\nKexAlgorithms curve25519-sha256\n"
+        );
+        save(site.0.path(), &[("server", &server), ("client", &client)]);
+        site.set_ssh(&format!("exec /usr/bin/ssh -F {at}/client \"$@\""));
+        Some(site)
+    }
+
+    /// Runs a script that must succeed, and returns the words of its output.
+    #[track_caller]
+    fn shell(&self, script: &str) -> String {
+        let mut command = Command::new("sh");
+        command.args(["-ec", script]).current_dir(&self.0).env("GIT_CONFIG_GLOBAL", "/dev/null");
+        command.envs(["GIT_AUTHOR_NAME", "GIT_COMMITTER_NAME", "EMAIL"].map(|name| (name, "test")));
+        run(command).expect(0).stdout.split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+
+    /// Runs `sync-peer` with the words of `line`.
+    fn run(&self, line: &str) -> ProcessResult {
+        run(self.command(&Vec::from_iter(line.split_whitespace())))
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -106,7 +147,9 @@ fn wrong_directory_is_reported_and_nothing_changes() {
     refuse("notes", "ada@web:~/disk/", 5, "was synchronised before, but now it has no .sync");
     assert!(!site.path("host/disk/.sync").exists());
     fs::remove_file(site.path("host/bin/sync-peer")).unwrap();
-    refuse("photos", "web:new", 5, "web has no sync-peer in its PATH: install it there, or add --bring");
+    if !Path::new("/usr/local/bin/sync-peer").exists() {
+        refuse("photos", "web:new", 5, "web has no sync-peer in its PATH: install it there, or add --bring");
+    }
 }
 
 #[test]
@@ -191,23 +234,8 @@ fn options_apply_to_the_other_directory() {
 #[test]
 #[ignore = "slow"]
 fn program_is_brought_through_real_sshd() {
-    if !Path::new("/usr/sbin/sshd").exists() || fs::create_dir_all("/run/sshd").is_err() {
-        return skip("openssh-server");
-    }
-    let site = Site::new();
-    let at = site.0.path().display();
-    let mut keygen = Command::new("ssh-keygen");
-    keygen.args(["-q", "-t", "ed25519", "-N", "", "-f", &format!("{at}/key")]);
-    run(keygen).expect(0);
-    let server = format!(
-        "HostKey {at}/key\nAuthorizedKeysFile {at}/key.pub\nStrictModes no\nSetEnv HOME={at}/host PATH=/usr/bin:/bin\n"
-    );
-    let client = format!(
-        "ProxyCommand /usr/sbin/sshd -i -f {at}/server\nIdentityFile {at}/key\nUserKnownHostsFile {at}/known\n\
-         StrictHostKeyChecking no\nRequestTTY force\nRemoteCommand tmux\n"
-    );
-    save(site.0.path(), &[("server", &server), ("client", &client), ("notes/a", "1")]);
-    site.set_ssh(&format!("exec /usr/bin/ssh -F {at}/client \"$@\""));
+    let Some(site) = Site::with_sshd() else { return };
+    site.shell("rm -r host/.cargo; mkdir notes; echo 1 >notes/a");
     run(site.command(&["once", "notes", "--with", "web:~/notes", "--bring"])).expect(0);
     assert_eq!(tree(&site.path("host/notes")), tree(&site.path("notes")));
 }

@@ -92,7 +92,7 @@ impl Surveyor {
         let (index, mut unreadable) = (read_index(disk)?, BTreeSet::new());
         let (mut found, mut open) = (BTreeMap::new(), vec![RelPath::root()]);
         while let Some(directory) = open.pop() {
-            let names = disk.list(&directory).inspect_err(|_| drop(unreadable.insert(directory.clone())));
+            let names = disk.list(&directory).inspect_err(|_| unreadable.extend([directory.clone()]));
             for (name, stat) in names.unwrap_or_default() {
                 let Ok(path) = directory.join(&name) else { continue };
                 survey.repositories.extend((*name == *b".git").then(|| path.clone()));

@@ -283,7 +283,7 @@ impl Partner {
     fn check(&self, sides: &Sides) -> Result<String, PartnerError> {
         let ([ours, theirs], direction) = (sides.located(), self.direction());
         let is_chosen = self.terms.preference.is_some() && !self.has_started;
-        let may_be_restored = direction == Direction::SendOnly && sides.there.is_backup() && !is_chosen;
+        let may_be_restored = direction == Direction::SendOnly && sides.there.is_backup();
         let folder = side::common_folder(ours, theirs, may_be_restored)?;
         side::check_direction(ours, theirs, direction, is_chosen)?;
         if direction == Direction::SendOnly {

@@ -1,0 +1,117 @@
+//! `--send-only` and `restore --with`.
+
+use super::*;
+use crate::common::mount::Mount;
+
+const BACKUP: &str = "once docs --with web:docs --send-only";
+
+/// Returns all files with their inodes and change times, which any write alters.
+fn stamps(root: &Path) -> Vec<(String, String, u64, i64, i64)> {
+    let stamp = |(path, text): (String, String)| {
+        let stat = root.join(&path).symlink_metadata().unwrap();
+        (path, text, stat.ino(), stat.ctime(), stat.ctime_nsec())
+    };
+    tree(root).into_iter().map(stamp).collect()
+}
+
+#[test]
+#[ignore = "slow"]
+fn thirty_nights_leave_the_source_alone_and_can_be_restored() {
+    let Some(site) = Site::with_sshd() else { return };
+    let Some(_disk) = Mount::tmpfs(&site.path("host/disk"), "40m") else { return };
+    let (docs, with) = (site.path("docs"), "--with web:~/disk/docs");
+    site.shell(
+        "mkdir -p docs/album0; seq 100000 >docs/mail; echo 1 >docs/album0/a; echo 2 >docs/deed; ln -s deed docs/link",
+    );
+    let mut nights = Vec::new();
+    for night in 1..=30 {
+        if night == 21 {
+            site.shell("rm -r docs");
+            site.run(&format!("once docs {with} --send-only")).expect(6).expect_stderr(&["restore"]);
+            site.run(&format!("restore docs . {with}")).expect(0);
+            assert_eq!(nights.last().map(|(_, last)| last), Some(&tree(&docs)));
+            site.run(&format!("once docs {with} --send-only")).expect(0);
+        }
+        site.shell(&format!(
+            "cd docs; echo {night} | tee -a mail diary note{night}; rm -f note{}; mv album* album{night}",
+            night - 3
+        ));
+        site.shell(match night {
+            4 | 24 => "cd host/disk/docs; echo damage >deed; echo stray >stray",
+            7 | 27 => "cd host/disk/docs; rm -r album* link; chmod 600 diary",
+            9 => "cd host/disk/docs; touch -r deed ../date; echo 3 >deed; touch -r ../date deed",
+            12 => "head -c 50000000 /dev/urandom >docs/video",
+            13 => "rm docs/video",
+            _ => "",
+        });
+        let before = stamps(&docs);
+        let result = site.run(&format!("once docs {with} --send-only"));
+        assert_eq!(stamps(&docs), before, "night {night}");
+        if night == 12 {
+            result.expect(1).expect_stderr(&["video"]);
+            site.shell("cmp docs/diary host/disk/docs/diary");
+            continue;
+        }
+        result.expect(0);
+        assert_eq!(tree(&site.path("host/disk/docs")), tree(&docs), "night {night}");
+        let log = site.run("log docs").stdout;
+        nights.push((log.lines().last().unwrap().split(' ').next().unwrap().to_owned(), tree(&docs)));
+    }
+    site.shell("rm -r docs; cat /dev/zero >host/disk/filler || :");
+    for (number, (time, files)) in nights.iter().enumerate() {
+        site.run(&format!("restore night{number} . --at {time} {with}")).expect(0);
+        assert_eq!(tree(&site.path(&format!("night{number}"))), *files, "{time}");
+    }
+}
+
+#[test]
+fn restore_keeps_what_the_backup_lacks_and_changes_nothing_there() {
+    let site = Site::new();
+    site.shell("mkdir -p docs/d; echo 1 | tee docs/a docs/d/b; seq 50000 >docs/d/large");
+    site.run(BACKUP).expect(0);
+    let first = tree(&site.path("docs/d"));
+    site.shell("rm -r docs/d; echo 2 >docs/a; echo note >host/docs/note");
+    site.run(BACKUP).expect(0);
+    let before = stamps(&site.path("host/docs/.sync"));
+    site.shell("echo unsaved >docs/a");
+    assert_eq!(site.run("restore docs d --with web:docs").expect(0).stdout, "d\nd/b\nd/large\n");
+    site.run("restore docs a --with web:docs").expect(0).expect_stderr(&["a.orig"]);
+    site.run("restore docs note --with web:docs --reverted").expect(0);
+    site.run("restore new a --with web:docs --at 2200-01-01").expect(0);
+    assert_eq!(site.shell("cat docs/a docs/a.orig docs/note new/a; ls -A new"), "2 unsaved note 2 a");
+    assert_eq!((tree(&site.path("docs/d")), stamps(&site.path("host/docs/.sync"))), (first, before));
+    site.run("restore typo none --with web:docs").expect(1).expect_stderr(&["the log has no path 'none'"]);
+    site.shell("test ! -e typo; echo 3 >host/docs/a; echo mine >new/a");
+    site.run("restore new a --with web:docs").expect(1).expect_stderr(&["damaged"]);
+    assert_eq!(site.shell("cat new/a; ls -A new"), "mine a");
+}
+
+#[test]
+fn backup_is_protected_from_wrong_directions_and_other_sources() {
+    let site = Site::new();
+    site.shell("mkdir docs other; echo 1 >docs/a; echo 2 >other/b");
+    site.run(BACKUP).expect(0);
+    for line in ["docs --with web:docs", "docs --with web:docs --receive-only", "host/docs --with docs"] {
+        site.run(&format!("once {line}")).expect(2).expect_stderr(&["is a backup", "--send-only"]);
+    }
+    site.run("once other --with web:docs --send-only").expect(5).expect_stderr(&["delete in web:docs: a"]);
+    site.run("once other --with web:docs --send-only --prefer here").expect(0);
+    assert_eq!(site.shell("ls host/docs other"), "host/docs: b other: b");
+    site.run(BACKUP).expect(5);
+    site.shell("echo 3 >host/docs/c");
+    site.run("once other --with web:docs --prefer newer").expect(0);
+    assert_eq!(site.shell("ls other"), "b c");
+}
+
+#[test]
+fn source_does_not_undo_the_work_of_its_peer() {
+    let site = Site::new();
+    site.shell("mkdir docs; echo 1 >docs/a");
+    site.once("docs", "desktop").expect(0);
+    site.shell("echo 2 >desktop/a");
+    site.run("once desktop --with web:docs --send-only").expect(0);
+    site.run(&format!("{BACKUP} --prefer here")).expect(1).expect_stderr(&["the work of a peer"]);
+    assert_eq!(site.shell("cat docs/a"), "1");
+    site.once("docs", "desktop").expect(0);
+    assert_eq!(site.shell("cat docs/a desktop/a"), "2 2");
+}
