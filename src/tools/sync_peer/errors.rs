@@ -10,6 +10,7 @@ use crate::command::{Failure, Kind};
 use crate::sync::LogError;
 
 const MAX_WAITING_LINES: usize = 5;
+const MAX_SKIPPED_LINES: usize = 20;
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
@@ -54,12 +55,17 @@ pub(super) fn not_running_error(home: &Home) -> Failure {
     Failure::new(Kind::Unreachable, format!("sync-peer run is not running for {}: start it first", home.root.display()))
 }
 
-/// Fails with exit code 1 if files cannot be synchronised. The error gives the reason for each file.
+/// Fails with exit code 1 if files cannot be synchronised. The error gives the reason for the first files.
 pub(super) fn fail_if_skipped(skipped: &[Value]) -> Result<(), Failure> {
+    let skipped: Vec<_> = skipped.iter().filter(|one| one["harmless"] != true).collect();
     if skipped.is_empty() {
         return Ok(());
     }
-    let lines: String = skipped.iter().map(|one| format!("\n  {}", path_and_reason(one))).collect();
+    let mut lines: String =
+        skipped.iter().take(MAX_SKIPPED_LINES).map(|one| format!("\n  {}", path_and_reason(one))).collect();
+    if skipped.len() > MAX_SKIPPED_LINES {
+        lines += &format!("\n  and {} more", skipped.len() - MAX_SKIPPED_LINES);
+    }
     Err(Failure::new(Kind::No, format!("some files could not be synchronised:{lines}")))
 }
 

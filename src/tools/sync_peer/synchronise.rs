@@ -247,7 +247,10 @@ async fn synchronise_one(
         ready::stopping();
     }
     drop(link_failure);
-    let must_confirm = once.is_some() && result.is_ok() && !stop.is_cancelled();
+    // Only the other side can name its missing files.
+    let is_blocked_there = result.as_ref().is_err_and(|failure| failure.kind == Kind::No)
+        && fail_if_skipped(&last.borrow().skipped).is_ok();
+    let must_confirm = once.is_some() && (result.is_ok() || is_blocked_there) && !stop.is_cancelled();
     let closed = async {
         let Some(partner) = partner else { return Ok(()) };
         tokio::select! {
@@ -257,7 +260,7 @@ async fn synchronise_one(
         }
     };
     let (closed, ()) = tokio::join!(closed, worker.stop());
-    result.and(closed)
+    closed.and(result)
 }
 
 async fn open_port(run: &Run) -> Result<(TcpListener, SocketAddr), Failure> {

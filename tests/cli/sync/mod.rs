@@ -5,6 +5,7 @@ mod control;
 mod copies;
 mod disks;
 mod editors;
+mod full_disk;
 mod history;
 mod hostile;
 mod ignoring;
@@ -304,6 +305,8 @@ fn exit_code_shows_whether_one_time_sync_succeeded() {
     run(folder.command(1, &[&first], "once")).expect(0);
     assert_eq!(fs::read_to_string(folder.dir(1).join("a")).unwrap(), "text");
     assert!(Command::new("mkfifo").arg(folder.dir(1).join("pipe")).status().unwrap().success());
+    run(folder.command(1, &[&first], "once")).expect(0);
+    save(&folder.dir(0), &[("pipe", "text")]);
     run(folder.command(1, &[&first], "once")).expect(1).expect_stderr(&["pipe", "a FIFO"]);
     let mut command = folder.command(1, &[], "once");
     command.args(["--peer", "127.0.0.1:9", "--timeout", "2s"]);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt};
 use std::os::unix::net::UnixListener;
 use std::path::Path;
 use std::process::Command;
@@ -179,6 +179,42 @@ fn fifos_and_sockets_do_not_block_other_files() {
     let _second = folder.start(1, &[&first]);
     fs::remove_file(a.join("pipe")).unwrap();
     eventually("what has room now", || fs::read(a.join("pipe")));
+}
+
+#[test]
+fn mirror_leaves_fifos_and_lost_and_found_alone() {
+    let folder = Folder::of(2);
+    let (source, mirror) = (folder.dir(0), folder.dir(1));
+    save(&source, &[("own/lost+found/a", "1")]);
+    for name in ["lost+found", "stray"] {
+        fs::DirBuilder::new().mode(0o700).create(mirror.join(name)).unwrap();
+    }
+    assert!(Command::new("mkfifo").args([source.join("pipe"), mirror.join("stray/pipe")]).status().unwrap().success());
+    let result =
+        sync(&["once", mirror.to_str().unwrap(), "--with", source.to_str().unwrap(), "--receive-only"]).expect(0);
+    assert_eq!(result.stderr.matches("it is a FIFO").count(), 2, "{result:?}");
+    assert!(["lost+found", "stray/pipe", "own/lost+found/a"].iter().all(|name| mirror.join(name).exists()));
+}
+
+#[test]
+#[ignore = "slow"]
+fn once_names_the_file_that_changes_during_each_read() {
+    let folder = Folder::in_memory(2);
+    let (a, b) = (folder.dir(0), folder.dir(1));
+    let once = || sync(&["once", b.to_str().unwrap(), "--with", a.to_str().unwrap()]);
+    fs::write(a.join("db"), vec![1; 64 << 20]).unwrap();
+    once().expect(0);
+    save(&a, &[("note", "1")]);
+    let db = File::options().write(true).open(a.join("db")).unwrap();
+    let result = std::thread::scope(|scope| {
+        let once = scope.spawn(once);
+        (0..u64::MAX)
+            .take_while(|_| !once.is_finished())
+            .for_each(|count| db.write_all_at(&count.to_be_bytes(), 0).unwrap());
+        once.join().unwrap()
+    });
+    result.expect(1).expect_stderr(&["\n  db: "]);
+    assert!(b.join("note").exists());
 }
 
 #[test]

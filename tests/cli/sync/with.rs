@@ -105,7 +105,7 @@ fn once_sets_up_both_sides_and_no_shell_reads_the_path() {
 
     assert!(Command::new("mkfifo").arg(there.join("pipe")).status().unwrap().success());
     let result = run(site.command(&["once", "notes", "--with", &format!("web:{odd}"), "--json"]));
-    let result = result.expect(1).expect_stderr(&["web:-a b", "pipe: it is a FIFO"]);
+    let result = result.expect(0);
     assert!(result.stdout.lines().any(|line| line.contains(r#""warning""#) && line.contains("FIFO")), "{result:?}");
     fs::remove_file(there.join("pipe")).unwrap();
     // The exit code arrives long after the end of the output.

@@ -4,10 +4,12 @@ use super::file_system::{FileSystem, Kind, Stat};
 use super::ignore::IgnoreRules;
 use crate::merge::RelPath;
 
-/// Returns true for a directory that has only ignored files. It stays if a peer renames or deletes it.
+/// Returns true for a directory that has only ignored or special files. It stays if a peer renames or deletes it.
 pub(crate) fn is_left_behind(disk: &impl FileSystem, rules: &IgnoreRules, directory: &RelPath, stat: &Stat) -> bool {
     let stays = |path: RelPath, stat: &Stat| {
-        rules.is_ignored(&path, stat.kind == Kind::Directory) || is_left_behind(disk, rules, &path, stat)
+        matches!(stat.kind, Kind::Other(_))
+            || rules.is_ignored(&path, stat.kind == Kind::Directory)
+            || is_left_behind(disk, rules, &path, stat)
     };
     stat.kind == Kind::Directory
         && disk.list(directory).is_ok_and(|names| {

@@ -415,6 +415,9 @@ fn current_status<'a>(
         let mut object = json!({});
         put_path(&mut object, "path", path);
         object["why"] = why.into();
+        if engine.is_harmless(path) {
+            object["harmless"] = true.into();
+        }
         object
     };
     let those =

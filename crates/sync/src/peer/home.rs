@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::boot::{boot_mark, boot_time, is_this_boot};
 use super::error::{Error, cannot, no_randomness};
-use crate::folder::{Disk, is_absent};
+use crate::folder::{Disk, is_absent, is_full, reserve};
 use crate::merge::{DeviceId, History};
 use crate::sync::{self, Access, Keep, Life, LogError, Past};
 use netbelt_base::atomic_file::AtomicFile;
@@ -241,7 +241,8 @@ impl Home {
         }
         let lost_power = fs::read(&boot).is_ok_and(|before| !is_this_boot(&before));
         if !lost_power {
-            write(&boot, boot_mark())?;
+            // An empty mark needs no block, and only makes the next start more careful.
+            write(&boot, boot_mark()).or_else(|_| write(&boot, b""))?;
         }
         let life = Life { incarnation: folder.incarnation, next: entropy()?, lost_power };
         let booted_at = Some(boot_time()).filter(|time| modified(&boot).is_some_and(|started| started < time.0));
@@ -432,7 +433,10 @@ pub(super) fn write(path: &Path, bytes: &[u8]) -> Result<(), Error> {
         file.write_all(bytes)?;
         file.commit()
     });
-    written.map(drop).map_err(cannot("write", path))
+    match written {
+        Err(error) if is_full(&error) && reserve::write_into_piece(path, bytes).is_some() => Ok(()),
+        written => written.map(drop).map_err(cannot("write", path)),
+    }
 }
 
 pub(super) fn entropy() -> Result<u64, Error> {

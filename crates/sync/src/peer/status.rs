@@ -17,7 +17,7 @@ pub struct SyncStatus {
     pub refused: BTreeSet<String>,
     /// True if the event log records all local changes, and all logged changes are applied. Files that cannot be synchronised do not count.
     pub settled: bool,
-    /// Paths that cannot be synchronised, as JSON objects with the path and the reason.
+    /// Paths that cannot be synchronised, as JSON objects with the path and the reason. Those with `"harmless":true` fail no command.
     pub skipped: Vec<Value>,
     /// Connected peers that ignore this device's changes, because they have given this device only read-only access.
     pub ignoring: BTreeSet<String>,

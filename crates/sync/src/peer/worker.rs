@@ -22,10 +22,10 @@ use super::rate::RateLimiter;
 use super::request::Request;
 use super::rules_channel::{RulesReceiver, rules_channel};
 use super::status::SyncStatus;
-use crate::folder::Disk;
+use crate::folder::{Disk, is_full, reserve};
 use crate::merge::RelPath;
 use crate::peer::noise::End;
-use crate::sync::{Engine, Source};
+use crate::sync::{Engine, LogError, Source};
 use netbelt_base::tcp;
 use netbelt_base::threads;
 
@@ -106,19 +106,24 @@ impl Worker {
         let work = move || {
             let _span = span.enter();
             let mut freed_last = None;
-            let result =
-                Engine::open_with(disk, own.key.clone(), life, past, engine::clock(epoch), true).and_then(|engine| {
-                    let engine = freed_last.insert(engine);
-                    let _ = open_now.send(()); // the receiver may have been dropped
-                    engine.allow(trusted);
-                    if receives_only {
-                        engine.receive_only();
-                    } else if sends_only {
-                        engine.send_only(if has_only_backups { Source::Sole } else { Source::Shared });
-                    }
-                    let status = |now| drop(status_sender.send_replace(now));
-                    Ok(engine::run(&own, (engine, to_watcher), epoch, config, &inbox, &mut on_event, status)?)
-                });
+            let open = |disk| Engine::open_with(disk, own.key.clone(), life, past, engine::clock(epoch), true);
+            let opened = open(disk).or_else(|error| match (&error, own.disk()) {
+                (LogError::Disk(cause), Ok(disk)) if is_full(cause) && reserve::release(&disk) => open(disk),
+                _ => Err(error),
+            });
+            let result = opened.and_then(|engine| {
+                fill_reserve(&own);
+                let engine = freed_last.insert(engine);
+                let _ = open_now.send(()); // the receiver may have been dropped
+                engine.allow(trusted);
+                if receives_only {
+                    engine.receive_only();
+                } else if sends_only {
+                    engine.send_only(if has_only_backups { Source::Sole } else { Source::Shared });
+                }
+                let status = |now| drop(status_sender.send_replace(now));
+                Ok(engine::run(&own, (engine, to_watcher), epoch, config, &inbox, &mut on_event, status)?)
+            });
             on_event(&Event::Stopped(epoch.elapsed()));
             let _ = ended.send(result.map_err(|error| own.log_error(error))); // the `Worker` may have been dropped
         };
@@ -162,8 +167,9 @@ impl Worker {
     /// Like [`Self::stop`], but without a time limit, and fails unless the files are durable.
     pub(super) async fn close(self) -> Result<(), Error> {
         let _ = self.to_engine.send(Input::Stop); // fails only if the engine has already stopped
-        self.end.await.map_err(|_| Error::Crashed(self.home.root))??;
+        self.end.await.map_err(|_| Error::Crashed(self.home.root.clone()))??;
         self.claim.release();
+        fill_reserve(&self.home);
         Ok(())
     }
 
@@ -175,7 +181,10 @@ impl Worker {
     pub async fn stop(self) {
         let _ = self.to_engine.send(Input::Stop); // fails only if the engine has already stopped
         match timeout(STOP_TIMEOUT, self.end).await {
-            Ok(Ok(Ok(()))) => self.claim.release(),
+            Ok(Ok(Ok(()))) => {
+                self.claim.release();
+                fill_reserve(&self.home);
+            }
             Ok(Ok(Err(error))) => tracing::warn!("{}", (self.config.explain)(error)),
             Ok(Err(_)) | Err(_) => {} // the next start recovers
         }
@@ -184,6 +193,11 @@ impl Worker {
 
 fn open(home: &Home) -> Result<Disk, Error> {
     Disk::open(&home.root).map_err(cannot("open", &home.root))
+}
+
+/// Also call this after a stop, so that no other program takes what the run has left of the reserve.
+fn fill_reserve(home: &Home) {
+    home.disk().iter().for_each(reserve::fill);
 }
 
 fn spawn_error(error: io::Error) -> Error {

@@ -215,8 +215,15 @@ impl<F: FileSystem> Assembly<F> {
         self.manifest = Some(manifest);
     }
 
-    pub(super) fn len_of(&self, chunk: ChunkId) -> u64 {
-        self.wanted.get(&chunk).map_or(0, |ranges| ranges[0].end - ranges[0].start)
+    /// Returns the bytes that peers have yet to send.
+    pub(super) fn missing_bytes(&self) -> u64 {
+        self.wanted.values().map(|ranges| ranges[0].end - ranges[0].start).sum()
+    }
+
+    /// Returns the size without the repetitions of missing chunks, which are usually holes.
+    pub(super) fn space(&self) -> u64 {
+        let repeated = self.wanted.values().flat_map(|ranges| &ranges[1..]);
+        self.size.saturating_sub(repeated.map(|range| range.end - range.start).sum())
     }
 
     pub(super) fn want(&mut self, chunk: ChunkId, range: Range<u64>) {

@@ -6,6 +6,7 @@ use std::io;
 
 use super::fetch::Fetches;
 use super::shared::Shared;
+use super::space::in_blocks;
 use crate::folder::{FileSystem, WHOLE};
 use crate::merge::{Entry, RelPath};
 
@@ -58,6 +59,36 @@ impl Backlog {
         }
         Ok(())
     }
+}
+
+/// Takes the new small files and directories that would use up the headroom out of `paths`. A large file is checked by its download.
+pub(super) fn refuse_excess<F: FileSystem>(
+    shared: &mut Shared<F>,
+    paths: &mut BTreeSet<RelPath>,
+    is_staged: impl Fn(&RelPath) -> bool,
+) -> io::Result<()> {
+    let headroom @ 1.. = shared.headroom() else { return Ok(()) };
+    let mut room = shared.disk.space()?.saturating_sub(headroom);
+    if room / WHOLE >= paths.len() as u64 {
+        return Ok(());
+    }
+    let is_excess = |path: &RelPath| {
+        let may_move =
+            |content| shared.index.with_content(content).next().is_some_and(|from| shared.todo.wanted.contains(from));
+        let size = match new_entry(shared, path) {
+            Some(&Entry::File { size: size @ 1..=WHOLE, content, .. }) if !may_move(content) && !is_staged(path) => {
+                size
+            }
+            Some(Entry::Directory { .. }) => 0,
+            Some(Entry::File { .. } | Entry::Symlink { .. }) | None => return false,
+        };
+        room.checked_sub(in_blocks(size)).map(|left| room = left).is_none()
+    };
+    for path in paths.extract_if(.., is_excess).collect::<Vec<_>>() {
+        shared.todo.wanted.wait(&path);
+        shared.record_content_error(path, &io::ErrorKind::StorageFull.into());
+    }
+    Ok(())
 }
 
 /// Rules are never deferred, because other paths wait for them.

@@ -12,6 +12,8 @@
 //!
 //! Each stage covers only the work that was pending at its start, so later changes cannot prolong it.
 
+use std::collections::BTreeMap;
+
 use super::index::Stamp;
 use crate::merge::{RelPath, WallTime};
 use netbelt_protocols::protocol::Time;
@@ -37,6 +39,16 @@ pub(super) struct Calls {
     pub(super) since: Option<CallTime>,
     /// True if a file was written after that time, here or on a peer.
     pub(super) is_overtaken: bool,
+    /// The files that rounds have given up on, each with its indexed version at that time.
+    pub(super) given_up: BTreeMap<RelPath, (Obstacle, Option<Stamp>)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Obstacle {
+    /// The file changes during each read.
+    Busy,
+    /// No peer can send the published version.
+    Lacking,
 }
 
 /// The barriers of one connection.
@@ -51,6 +63,8 @@ pub(super) struct Barriers {
     pub(super) rounds: u64,
     /// The end of the last round, if it found files that cannot be synchronised.
     pub(super) failed_at: Option<Time>,
+    /// Number of such rounds since the last call.
+    pub(super) failures: u32,
     pub(super) theirs: Option<Round>,
     /// The peer's last request to scan, until the peer has learnt of a later write.
     pub(super) question: Option<(u64, CallTime)>,

@@ -4,7 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use super::agreement::{Mark, Scan};
-use super::barrier::{CallTime, Calls, EarlierChange, EarlierChanges, Round, Stage};
+use super::barrier::{CallTime, EarlierChange, EarlierChanges, Obstacle, Round, Stage};
 use super::index::Stamp;
 use super::peer::Peer;
 use super::scan::Hashing;
@@ -17,6 +17,10 @@ use netbelt_protocols::protocol::Time;
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// Time for which the result of such a round counts. A longer round has work to do, so the cause may have ended.
 const FAILURE_LIFETIME: Duration = Duration::from_secs(2);
+/// After this many such rounds, the result counts for good, because a large file that keeps changing makes each round long.
+const MAX_FAILURES: u32 = 3;
+/// A round gives up on a file that has changed during this many reads.
+const MAX_READS: u32 = 4;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Role {
@@ -32,7 +36,7 @@ impl<F: FileSystem> Engine<F> {
         self.calls.count += 1;
         self.calls.since.get_or_insert(CallTime::NEXT_STEP);
         if let Some(peer) = self.shared.peers.get_mut(&peer) {
-            peer.barriers.requested = self.calls.count;
+            (peer.barriers.requested, peer.barriers.failures) = (self.calls.count, 0);
         }
         self.ask(peer, Scan::All);
     }
@@ -44,7 +48,7 @@ impl<F: FileSystem> Engine<F> {
 
     /// Stops waiting for all peers.
     pub(crate) fn end_calls(&mut self) {
-        self.calls = Calls { count: self.calls.count, ..Calls::default() };
+        (self.calls.since, self.calls.is_overtaken) = (None, false);
         for peer in self.shared.peers.values_mut() {
             (peer.barriers.requested, peer.barriers.own, peer.barriers.failed_at) = (0, None, None);
         }
@@ -63,8 +67,11 @@ impl<F: FileSystem> Engine<F> {
 
     /// Returns true if only files that cannot be synchronised keep the peer from catching up.
     pub(crate) fn has_failed_barrier(&self, peer: DeviceId) -> bool {
-        let failed_at = self.shared.peers.get(&peer).and_then(|peer| peer.barriers.failed_at);
-        failed_at.is_some_and(|at| self.shared.clock.now < at + FAILURE_LIFETIME)
+        self.shared.peers.get(&peer).is_some_and(|Peer { barriers, .. }| {
+            barriers
+                .failed_at
+                .is_some_and(|at| barriers.failures >= MAX_FAILURES || self.shared.clock.now < at + FAILURE_LIFETIME)
+        })
     }
 
     pub(super) fn next_barrier_at(&self) -> Option<Time> {
@@ -87,7 +94,10 @@ impl<F: FileSystem> Engine<F> {
     /// Returns `work`, corrected for the work that the barriers have added.
     pub(super) fn advance_barriers(&mut self, work: Work) -> io::Result<Work> {
         let mut has_round = false;
-        let (write, now) = (self.shared.todo.last_write, self.shared.clock.wall);
+        self.prune_given_up();
+        let now = self.shared.clock.wall;
+        // Digests cannot agree either while events are dropped.
+        let write = if self.shared.drops_events() { now } else { self.shared.todo.last_write };
         self.calls.is_overtaken |= self.calls.since.as_mut().is_some_and(|call| call.is_before(write, now));
         for id in self.shared.peers.keys().copied().collect::<Vec<_>>() {
             let barriers = &mut self.peer(id).barriers;
@@ -99,7 +109,9 @@ impl<F: FileSystem> Engine<F> {
             self.advance_their_round(id)?;
         }
         Ok(match work {
-            Work::Until(_) if has_round && !self.shared.todo.listings.is_empty() => Work::More,
+            Work::Until(_) if has_round && (!self.shared.todo.listings.is_empty() || self.cleaning.is_some()) => {
+                Work::More
+            }
             Work::Until(_) if has_round => Work::Until(self.next_deadline()),
             Work::Until(_) | Work::More => work,
         })
@@ -128,7 +140,7 @@ impl<F: FileSystem> Engine<F> {
             (barriers.passed, barriers.failed_at) = (call, None);
             return self.advance_own_round(id); // a later call needs its own round
         } else {
-            barriers.failed_at = Some(now);
+            (barriers.failed_at, barriers.failures) = (Some(now), barriers.failures + 1);
         }
         Ok(())
     }
@@ -157,7 +169,10 @@ impl<F: FileSystem> Engine<F> {
             match &mut round.stage {
                 Stage::Reading(changes) => {
                     if !self.read_earlier(changes) {
-                        return Ok(false);
+                        if !self.give_up_reading(changes) {
+                            return Ok(false);
+                        }
+                        round.is_complete = false;
                     }
                     round.stage = Stage::Sending(self.shared.log.batches());
                 }
@@ -173,9 +188,12 @@ impl<F: FileSystem> Engine<F> {
                 Stage::Asking if self.has_same_events(&self.shared.peers[&id]) => round.on_answer(true),
                 Stage::Asking if self.is_incomplete(&self.shared.peers[&id]) => round.on_answer(false),
                 Stage::Asking => return Ok(false),
-                Stage::Installing(None) if self.on_scanned_peer() => return Ok(false),
+                Stage::Installing(None) if !self.shared.drops_events() && self.on_scanned_peer() => return Ok(false),
                 Stage::Installing(left) => {
                     let Some(is_installed) = self.install_earlier(left) else { return Ok(false) };
+                    if self.make_room_at_once()? {
+                        return Ok(false);
+                    }
                     round.is_complete &= is_installed;
                     if round.is_complete {
                         self.shared.flush_all()?;
@@ -211,11 +229,44 @@ impl<F: FileSystem> Engine<F> {
         left.is_empty()
     }
 
-    fn is_published(&self, EarlierChange { path, stale }: &EarlierChange) -> bool {
-        let is_pending = self.shared.todo.checks.contains_key(path)
+    /// Returns true if only files that change during each read are left of `changes`.
+    fn give_up_reading(&mut self, changes: &EarlierChanges) -> bool {
+        let Some(left) = &changes.0 else { return false };
+        left.iter().rev().all(|change @ EarlierChange { path, .. }| {
+            if self.is_published(change) {
+                return true;
+            }
+            if self.shared.todo.checks.get(path).is_some_and(|check| check.tries >= MAX_READS) {
+                self.calls.given_up.insert(path.clone(), (Obstacle::Busy, self.indexed_stamp(path)));
+            }
+            self.is_busy(path)
+        })
+    }
+
+    fn is_busy(&self, path: &RelPath) -> bool {
+        matches!(self.calls.given_up.get(path), Some((Obstacle::Busy, _)))
+    }
+
+    fn prune_given_up(&mut self) {
+        let mut given_up = std::mem::take(&mut self.calls.given_up);
+        given_up.retain(|path, (obstacle, stamp)| {
+            *stamp == self.indexed_stamp(path)
+                && match obstacle {
+                    Obstacle::Busy => self.is_pending(path),
+                    Obstacle::Lacking => self.shared.todo.wanted.contains(path),
+                }
+        });
+        self.calls.given_up = given_up;
+    }
+
+    fn is_pending(&self, path: &RelPath) -> bool {
+        self.shared.todo.checks.contains_key(path)
             || self.scanner.missing.contains(path)
-            || self.scanner.hashing.iter().any(|hashing| hashing.path() == path);
-        !is_pending || self.indexed_stamp(path).is_some_and(|stamp| !stale.contains(&Some(stamp)))
+            || self.scanner.hashing.iter().any(|hashing| hashing.path() == path)
+    }
+
+    fn is_published(&self, EarlierChange { path, stale }: &EarlierChange) -> bool {
+        !self.is_pending(path) || self.indexed_stamp(path).is_some_and(|stamp| !stale.contains(&Some(stamp)))
     }
 
     fn indexed_stamp(&self, path: &RelPath) -> Option<Stamp> {
@@ -232,7 +283,22 @@ impl<F: FileSystem> Engine<F> {
         let is_installed =
             |path: &RelPath| !shared.todo.wanted.contains(path) || shared.index.matches(shared.history.tree(), path);
         while left.pop_if(|path| is_installed(path)).is_some() {}
-        left.iter().rev().all(|path| is_installed(path) || self.cannot_install(path)).then_some(left.is_empty())
+        let is_lacking = |path: &RelPath| {
+            let content = shared.history.tree().at(path).and_then(|node| node.entry.content());
+            content.is_some_and(|content| {
+                self.fetches.waits_for(content) && shared.peers.values().all(|peer| peer.lacks(&content))
+            })
+        };
+        let is_halted = shared.drops_events() && shared.must_revert_first();
+        let is_stuck = |path| is_halted || self.cannot_install(path) || self.is_busy(path) || is_lacking(path);
+        if !left.iter().rev().all(|path| is_installed(path) || is_stuck(path)) {
+            return None;
+        }
+        for path in left.iter().filter(|path| is_lacking(path)) {
+            let stamp = self.indexed_stamp(path);
+            self.calls.given_up.entry(path.clone()).or_insert((Obstacle::Lacking, stamp));
+        }
+        Some(left.is_empty())
     }
 
     /// Earlier releases take an unknown mark for a digest, so the real one must follow.

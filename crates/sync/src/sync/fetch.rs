@@ -14,10 +14,9 @@ use super::index::{IndexEntry, Stamp};
 use super::patch::{self, Guesses};
 use super::peer::Peer;
 use super::shared::Shared;
-use super::space::Shortage;
 use super::successors::successors;
 use super::{Message, Notice};
-use crate::folder::{Difference, FileSystem, Manifest, WHOLE};
+use crate::folder::{Difference, FileSystem, Manifest, WHOLE, is_full};
 use crate::merge::{ChunkId, ContentId, DeviceId, Entry, History, RelPath};
 
 /// Local files up to this size are copied in one step. Larger files are copied incrementally, between other work.
@@ -217,10 +216,13 @@ impl<F: FileSystem> Fetches<F> {
         }
     }
 
-    /// Records a download error for each path that needs the content. The next attempt reuses the chunks that are already on the disk.
+    /// Records a download error for each path that needs the content. The next attempt reuses the chunks, unless they fill the disk.
     fn fail_download(&mut self, shared: &mut Shared<F>, content: ContentId, why: &io::Error) {
         let waiting = self.waiting.remove(&content).unwrap_or_default();
-        waiting.into_iter().for_each(|path| shared.record_error(path, why));
+        if is_full(why) {
+            let _ = shared.disk.remove_file(&partial_path(content));
+        }
+        waiting.into_iter().for_each(|path| shared.record_content_error(path, why));
     }
 
     /// Handles a manifest (a file's list of chunks) from a peer. Returns `Ok(Err(reason))` if the peer violated the protocol.
@@ -375,6 +377,11 @@ impl<F: FileSystem> Fetches<F> {
         Ok(false)
     }
 
+    /// Returns the space that the running downloads still need.
+    fn promised_bytes(&self) -> u64 {
+        self.large.values().filter(|assembly| !assembly.in_flight.is_empty()).map(Assembly::missing_bytes).sum()
+    }
+
     fn advance_assembly(
         &mut self,
         shared: &mut Shared<F>,
@@ -397,15 +404,19 @@ impl<F: FileSystem> Fetches<F> {
             return Ok(true);
         }
         // Fail early if the disk has no space for the file. A partial download would fill the disk and keep the user from saving files.
-        let needed: u64 = if assembly.in_flight.is_empty() {
-            assembly.unrequested.iter().map(|chunk| assembly.len_of(*chunk)).sum()
-        } else {
-            0
+        let can_ask = |chunk| {
+            let range = &assembly.wanted[chunk][0];
+            shared
+                .peers
+                .values()
+                .any(|peer| peer.may_send(&content) && peer.has_room(shared.clock.now, range.end - range.start))
         };
-        if needed > 0
-            && let Some(bytes @ 1..) = needed.checked_sub(shared.disk.space()?)
+        if assembly.in_flight.is_empty()
+            && assembly.unrequested.front().is_some_and(can_ask)
+            && assembly.missing_bytes() + self.promised_bytes() + shared.headroom() > shared.disk.space()?
         {
-            shared.space.request(Shortage::Bytes(bytes));
+            let (paths, bytes) = (self.waiting.get(&content).into_iter().flatten(), assembly.space());
+            shared.space.downloads.extend(paths.map(|path| (path.clone(), bytes)));
             return Err(io::ErrorKind::StorageFull.into());
         }
         let mut has_asked = false;

@@ -15,7 +15,9 @@ use crate::merge::{Change, Entry, EventId, OnDisk, PRIVATE, Recall, RelPath};
 impl<F: FileSystem> Shared<F> {
     /// Returns true if the path must not be scanned or written, because it is ignored or its rules are unknown.
     pub(super) fn is_excluded(&mut self, path: &RelPath, is_directory: bool) -> bool {
-        self.rules.skips(path, is_directory) || self.rules.is_paused(path)
+        self.rules.skips(path, is_directory)
+            || self.rules.is_paused(path)
+            || is_directory && self.is_lost_and_found(path)
     }
 
     /// Drops the unpublished changes that the rules exclude. Reads the rules first, because the watcher may not have reported them yet.

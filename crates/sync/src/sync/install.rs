@@ -12,7 +12,7 @@ use super::Notice;
 use super::index::{IndexEntry, Placement, Stamp};
 use super::rules::Editor;
 use super::shared::Shared;
-use crate::folder::{FileSystem, Stat, is_absent, is_left_behind};
+use crate::folder::{FileSystem, Kind, Stat, is_absent, is_left_behind};
 use crate::merge::{ContentId, Entry, EventId, OnDisk, RelPath, Step};
 use netbelt_protocols::mutant;
 use netbelt_protocols::protocol::Time;
@@ -348,23 +348,26 @@ impl Installer {
             return self.record_removed(shared, path);
         }
         let is_synchronised = |(name, stat): &(Box<[u8]>, Stat)| {
-            let is_directory = stat.kind == crate::folder::Kind::Directory;
+            let is_directory = stat.kind == Kind::Directory;
             let stays_too = |path: &RelPath| {
                 shared.index.get(path).is_some()
                     && shared.history.tree().at(path).is_none()
                     && is_left_behind(&shared.disk, shared.rules.in_force(), path, stat)
             };
-            path.join(name).is_ok_and(|path| !shared.rules.is_ignored(&path, is_directory) && !stays_too(&path))
+            !matches!(stat.kind, Kind::Other(_))
+                && path.join(name).is_ok_and(|path| !shared.rules.is_ignored(&path, is_directory) && !stays_too(&path))
         };
         if names.iter().any(is_synchronised) {
             shared.todo.listings.insert(path.clone()); // scan the new files first; the deletion is retried later
             return Ok(StepOutcome::Deferred);
         }
         if shared.history.tree().at(path).is_some() {
-            return Err(io::Error::other("a peer replaced this directory by a file, but it contains ignored files"));
+            return Err(io::Error::other(
+                "a peer replaced this directory by a file, but it contains ignored files or special files",
+            ));
         }
         shared.index.set_base(path, shared.history.tree().heads(path));
-        let why = "a peer deleted this directory, but it stays here because it contains ignored files";
+        let why = "a peer deleted this directory, but it stays here because it contains ignored files or special files";
         shared.notices.push_back(Notice::Skipped { path: path.clone(), why: why.to_owned() });
         Ok(StepOutcome::Applied)
     }

@@ -674,7 +674,7 @@ impl<F: FileSystem> Engine<F> {
             let _ = self.compact(); // a failure only slows the next start
         }
         self.shared.flush_all()?;
-        self.shared.index.save(&self.shared.disk, self.shared.indexed_events(), !self.shared.recovery.is_active()) // the next start repeats an unfinished recovery
+        self.shared.close_index()
     }
 
     pub fn next_notice(&mut self) -> Option<Notice> {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
+use std::time::Duration;
 
 use super::attributes::keep_originals;
 use super::guard::Verdict;
@@ -10,13 +11,17 @@ use super::install::{Available, Staged, StepOutcome, path_of};
 use super::scan::Hashing;
 use super::shared::Shared;
 use super::todo::INSTALL_RETRY_DELAY;
-use super::{Engine, move_directory, new_directory};
+use super::{Engine, backlog, move_directory, new_directory};
 use crate::folder::{FileSystem, WHOLE, is_absent};
 use crate::merge::{Entry, EventId, Recall, RelPath, Step, plan};
 use netbelt_protocols::mutant;
 
 /// Maximum number of install steps before other work can run. Tests use a small number to interleave the steps with other work.
 const MAX_STEPS: usize = if cfg!(test) { 3 } else { 1000 };
+/// With less free space, installs wait for a pause in a long series of events. Files could otherwise take the room of the later events,
+/// without which their deletion can never arrive.
+const LOW_SPACE: u64 = 256 << 20;
+const EVENT_PAUSE: Duration = Duration::from_secs(2);
 
 /// The steps that bring the disk up to date with the changes of all peers. Changes that arrive after planning go into the next plan.
 #[derive(Default)]
@@ -42,6 +47,9 @@ impl Plan {
 impl<F: FileSystem> Engine<F> {
     /// Executes the next steps that apply changes to the disk. Returns false if no step is ready.
     pub(super) fn install_some(&mut self) -> io::Result<bool> {
+        if std::mem::take(&mut self.shared.space.expects_events) && self.shared.disk.space()? < LOW_SPACE {
+            self.shared.todo.install_at = self.shared.clock.now + EVENT_PAUSE;
+        }
         // Finish scanning before replacing any file.
         if self.shared.clock.now < self.shared.todo.install_at
             || !self.shared.todo.listings.is_empty()
@@ -109,6 +117,10 @@ impl<F: FileSystem> Engine<F> {
             if troubles.has(&path) && history.tree().at(&path).is_none() && index.get(&path).is_none() {
                 // The version that could not be installed is gone. The check finds an error that remains.
                 self.shared.troubles.clear(&path);
+                self.shared.recheck(path.clone());
+            }
+            if self.shared.troubles.lacks_room(&path) {
+                self.shared.troubles.clear(&path); // the new version may fit
                 self.shared.recheck(path.clone());
             }
             self.installer.received_at.entry(path.clone()).or_insert(self.shared.clock.now);
@@ -251,6 +263,7 @@ impl<F: FileSystem> Engine<F> {
         if paths.is_empty() {
             return Ok(false);
         }
+        backlog::refuse_excess(&mut self.shared, &mut paths, |path| self.installer.staged.contains_key(path))?;
         self.backlog.defer(&mut self.shared, &self.fetches, &mut paths);
         self.shared.log.sync(&self.shared.disk)?;
         let mut steps = plan(self.shared.history.tree(), &self.shared.index, &paths);
@@ -326,7 +339,11 @@ impl<F: FileSystem> Engine<F> {
         // This path has no temporary file yet. Check whether its content has just arrived, in another file or in a saved old version.
         let is_here = self.shared.index.with_content(*content).next().is_some()
             || !self.fetches.waits_for(*content) && !self.shared.troubles.has(path);
-        Some(if is_here { StepOutcome::Deferred } else { StepOutcome::NeedsContent })
+        Some(if is_here && !self.shared.troubles.lacks_room(path) {
+            StepOutcome::Deferred
+        } else {
+            StepOutcome::NeedsContent
+        })
     }
 
     /// Collects the file contents that the installer has just written to the disk, and retries the paths that were waiting for them.
@@ -368,7 +385,7 @@ impl<F: FileSystem> Engine<F> {
                     self.installer.staged.insert(path.clone(), staged);
                 }
                 Ok(None) => {}
-                Err(error) => self.shared.record_error(path.clone(), &error),
+                Err(error) => self.shared.record_content_error(path.clone(), &error),
             }
         }
         let fresh: Vec<_> = self.installer.staged.values_mut().filter(|staged| !staged.is_durable).collect();

@@ -1,10 +1,13 @@
 //! Describes the state of the engine to its caller.
 
+use super::barrier::Obstacle;
 use super::shared::Shared;
 use super::todo::Todo;
-use super::{Engine, fetch};
-use crate::folder::FileSystem;
+use super::{Engine, fetch, waiting};
+use crate::folder::{FileSystem, Kind};
 use crate::merge::{Entry, History, RelPath};
+
+const LACKING: &str = "no connected peer can send this version, usually because the file keeps changing there";
 
 impl<F: FileSystem> Engine<F> {
     /// Describes the pending work, for debugging.
@@ -28,13 +31,34 @@ impl<F: FileSystem> Engine<F> {
 
     /// Returns the paths that cannot be synchronised at present, each with the reason.
     pub fn troubles(&self) -> impl Iterator<Item = (&RelPath, &str)> {
-        let unavailable = self.fetches.unavailable.iter().filter(|path| !self.shared.troubles.has(path));
+        let unavailable = self
+            .fetches
+            .unavailable
+            .iter()
+            .filter(|path| !self.shared.troubles.has(path) && !self.calls.given_up.contains_key(*path));
+        let given_up = self.calls.given_up.iter().filter(|(path, _)| !self.shared.troubles.has(path));
+        let given_up = given_up.map(|(path, (obstacle, _))| match obstacle {
+            Obstacle::Busy => (path, waiting::BUSY),
+            Obstacle::Lacking => (path, LACKING),
+        });
         let errors = self
             .shared
             .troubles
             .iter()
             .filter(|(path, _)| self.shared.rules.unreadable().all(|(file, _)| file != *path));
-        errors.chain(self.shared.rules.unreadable()).chain(unavailable.map(|path| (path, fetch::UNAVAILABLE)))
+        errors
+            .chain(self.shared.rules.unreadable())
+            .chain(unavailable.map(|path| (path, fetch::UNAVAILABLE)))
+            .chain(given_up)
+    }
+
+    /// Returns true if one of [`Self::troubles`] is a socket, FIFO or device that is in no file's way.
+    pub(crate) fn is_harmless(&self, path: &RelPath) -> bool {
+        self.shared.troubles.is_no_difference(path)
+            && !self.shared.todo.wanted.contains(path)
+            && self.shared.rules.unreadable().all(|(file, _)| file != path)
+            && !path.is_private()
+            && !self.shared.disk.stat(path).is_ok_and(|stat| stat.kind == Kind::Directory)
     }
 
     /// Returns the paths that cannot be updated yet, usually because no connected peer has their content.

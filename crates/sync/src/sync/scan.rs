@@ -137,6 +137,7 @@ impl<F: FileSystem> Scanner<F> {
                 shared.todo.checks.entry(directory.clone()).or_insert(check);
                 return Ok(());
             }
+            Err(_) if shared.is_lost_and_found(directory) => return Ok(()),
             // The contents of the directory are unknown, so none of its files count as deleted.
             Err(error) => {
                 if !self.unlisted.contains(directory) {

@@ -153,9 +153,11 @@ impl Rights {
         let (number, ids) = (shared.log.batches(), batch.events.iter().map(|event| event.id).collect::<Vec<_>>());
         if let Err(error) = shared.log.append(&shared.disk, text) {
             // The event log cannot be written, so drop this batch of events. It is requested again when the disk has space.
+            shared.space.dropped_bytes = text.len() as u64;
             shared.record_error(log, &error);
             return Ok(Ok(()));
         }
+        shared.space.expects_events |= ids.len() >= LARGE_BATCH;
         shared.todo.moves.note(&batch, |path| shared.index.get(path).is_some());
         let added = shared.add_to_history(batch)?;
         if added.forked {
@@ -216,7 +218,16 @@ impl<F: FileSystem> Engine<F> {
 
     pub(crate) fn next_packet(&mut self, to: DeviceId) -> io::Result<Option<Packet>> {
         self.rights.check_caught_up(&mut self.shared);
-        next_packet(&mut self.shared, &mut self.secrets, &mut self.shared_chunks, to)
+        let packet = next_packet(&mut self.shared, &mut self.secrets, &mut self.shared_chunks, to)?;
+        // Without a watcher, this is the first sign that a published file has changed again.
+        if let Some(Packet::Plain(Message::Lacking(content))) = packet
+            && !self.unwatched().is_empty()
+            && let Some(path) = { self.shared.index.with_content(content).next().cloned() }
+            && matches!(self.shared.entry_if_unchanged(&path), Ok(None))
+        {
+            self.shared.touch(path);
+        }
+        Ok(packet)
     }
 
     /// Registers a newly connected peer, and sends it a summary of the local events as soon as they include the local ignore rules.
@@ -336,6 +347,8 @@ impl<F: FileSystem> Engine<F> {
     }
 }
 
+/// A batch with this many events is probably one of a series.
+const LARGE_BATCH: usize = 500;
 /// Maximum number of unanswered `GetContent` and `GetManifest` requests from one peer.
 const MAX_OPEN_REQUESTS: usize = 1 << 20;
 /// Maximum number of rejected events that are remembered.

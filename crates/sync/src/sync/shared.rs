@@ -20,10 +20,10 @@ use super::notice::Notice;
 use super::peer::{Peer, Push};
 use super::recovery_state::Recovery;
 use super::rules::{Editor, Rules};
-use super::space::{Shortage, Space};
+use super::space::Space;
 use super::todo::{Todo, Writer};
 use super::troubles::Troubles;
-use crate::folder::{FileHasher, FileSystem, Manifest, Stat, Store};
+use crate::folder::{FileHasher, FileSystem, Kind, Manifest, Stat, Store, is_full};
 use crate::merge::{Added, Author, Batch, Change, ContentId, DeviceId, Entry, History, Recall, RelPath};
 use netbelt_protocols::mutant;
 use netbelt_protocols::protocol::Time;
@@ -32,6 +32,8 @@ use netbelt_protocols::protocol::Time;
 pub(super) const SAVE_INTERVAL: Duration = Duration::from_millis(200);
 /// Delay before a failed save of the index is retried.
 const SAVE_RETRY_DELAY: Duration = Duration::from_secs(5);
+/// A full disk is reported for this many paths. The status lists all.
+const MAX_FULL_NOTICES: usize = 5;
 
 /// Retention limits for old versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,18 +88,61 @@ pub(super) struct Shared<F: FileSystem> {
 impl<F: FileSystem> Shared<F> {
     /// Records an error at a path and schedules a retry. The user is notified once per distinct error.
     pub(super) fn record_error(&mut self, path: RelPath, why: &io::Error) {
-        // The engine raises this error itself, without a code, if it predicts that a download will not fit. It then knows the shortage.
-        if matches!(why.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
-            && why.raw_os_error().is_some()
-        {
-            self.space.request(Shortage::Unknown);
-        }
         match why.kind() {
             io::ErrorKind::CrossesDevices => {
                 self.record_error_message(path, "sync-peer writes no changes into a file system that is mounted here");
             }
+            _ if is_full(why) => {
+                self.space.lacks_records = true;
+                self.wait_for_room(path, why);
+            }
             _ => self.record_error_message(path, why.to_string()),
         }
+    }
+
+    /// Like `record_error`, for a content that could not be written. It has no claim to the reserve.
+    pub(super) fn record_content_error(&mut self, path: RelPath, why: &io::Error) {
+        match is_full(why) {
+            true if self.todo.wanted.contains(&path) => self.wait_for_room(path, why),
+            true => self.record_error_message(path, why.to_string()),
+            false => self.record_error(path, why),
+        }
+    }
+
+    fn wait_for_room(&mut self, path: RelPath, why: &io::Error) {
+        self.space.is_over_quota |= why.kind() == io::ErrorKind::QuotaExceeded;
+        self.space.free = self.disk.space().unwrap_or(0);
+        self.space.poll_at.get_or_insert(self.clock.now);
+        self.space.notices += 1;
+        if path.is_private() || self.space.notices <= MAX_FULL_NOTICES {
+            self.record_error_message(path.clone(), why.to_string());
+        } else {
+            self.troubles.record(self.clock.now, path.clone(), why.to_string(), true);
+        }
+        self.troubles.wait_for_room(self.clock.now, &path);
+    }
+
+    /// Returns the space that new files must leave free.
+    pub(super) fn headroom(&mut self) -> u64 {
+        self.space.headroom(&self.disk, self.todo.wanted.len())
+    }
+
+    /// Returns true if the log has no room for the events of peers.
+    pub(super) fn drops_events(&self) -> bool {
+        self.troubles.lacks_room(&RelPath::private("events.jsonl"))
+    }
+
+    /// Returns true for the `lost+found` of a file system: only its owner can read it, or it is empty and a mirror would remove it.
+    pub(super) fn is_lost_and_found(&self, path: &RelPath) -> bool {
+        let device = |at: &RelPath| self.disk.stat(at).ok().map(|stat| stat.device);
+        let is_top = |at: RelPath| at.parent().is_none_or(|above| device(&above) != device(&at));
+        path.name() == b"lost+found"
+            && path.parent().is_some_and(is_top)
+            && self.disk.stat(path).is_ok_and(|stat| stat.kind == Kind::Directory && stat.mode & 0o707 == 0o700)
+            && match self.disk.names(path) {
+                Ok(names) => names.is_empty() && self.mirror.is_some() && self.history.tree().at(path).is_none(),
+                Err(error) => error.kind() == io::ErrorKind::PermissionDenied,
+            }
     }
 
     /// Like `record_error`, but takes a message instead of an I/O error.
@@ -331,6 +376,16 @@ impl<F: FileSystem> Shared<F> {
         if let Err(error) = self.index.save(&self.disk, self.indexed_events(), false) {
             self.save_at = self.clock.now + SAVE_RETRY_DELAY;
             self.record_error(RelPath::private("index"), &error);
+        }
+    }
+
+    /// Saves the index at a shutdown. The next start repeats an unfinished recovery.
+    pub(super) fn close_index(&mut self) -> io::Result<()> {
+        loop {
+            match self.index.save(&self.disk, self.indexed_events(), !self.recovery.is_active()) {
+                Err(error) if is_full(&error) && self.space.release_reserve(&self.disk) => {}
+                saved => return saved,
+            }
         }
     }
 

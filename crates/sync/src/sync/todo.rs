@@ -61,6 +61,10 @@ impl InstallQueue {
         self.ready.contains(path) || self.waiting.contains(path)
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.ready.len() + self.waiting.len()
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.ready.is_empty() && self.waiting.is_empty()
     }

@@ -16,6 +16,8 @@ pub struct Trouble {
     pub why: String,
     /// False for what is never synchronised, such as a socket, and for the engine's own files except the log.
     is_difference: bool,
+    /// True if the disk is full.
+    lacks_room: bool,
     backoff: Duration,
     retry_at: Time,
     /// True if the backoff has expired and the retry has started.
@@ -30,7 +32,7 @@ impl Troubles {
     pub(super) fn record(&mut self, now: Time, path: RelPath, why: String, is_difference: bool) -> bool {
         let before = self.0.get(&path);
         let is_new = before.is_none_or(|before| before.why != why);
-        let (backoff, retry_at) = match before {
+        let (backoff, retry_at) = match before.filter(|before| !before.lacks_room) {
             None => (MIN_BACKOFF, now + MIN_BACKOFF),
             Some(before) if !before.is_retrying => (before.backoff, before.retry_at),
             Some(before) => {
@@ -38,8 +40,27 @@ impl Troubles {
                 (backoff, now + backoff)
             }
         };
-        self.0.insert(path, Trouble { why, is_difference, backoff, retry_at, is_retrying: false });
+        self.0.insert(path, Trouble { why, is_difference, lacks_room: false, backoff, retry_at, is_retrying: false });
         is_new
+    }
+
+    /// Postpones the retry of a recorded error. The engine retries the path when there is room.
+    pub(super) fn wait_for_room(&mut self, now: Time, path: &RelPath) {
+        if let Some(trouble) = self.0.get_mut(path) {
+            (trouble.lacks_room, trouble.retry_at) = (true, now + MAX_BACKOFF);
+        }
+    }
+
+    pub(super) fn lacks_room(&self, path: &RelPath) -> bool {
+        self.0.get(path).is_some_and(|trouble| trouble.lacks_room)
+    }
+
+    pub(super) fn lacking_room(&self) -> impl Iterator<Item = &RelPath> {
+        self.0.iter().filter(|(_, trouble)| trouble.lacks_room).map(|(path, _)| path)
+    }
+
+    pub(super) fn is_no_difference(&self, path: &RelPath) -> bool {
+        self.0.get(path).is_some_and(|trouble| !trouble.is_difference)
     }
 
     pub(super) fn has(&self, path: &RelPath) -> bool {
@@ -73,16 +94,12 @@ impl Troubles {
         self.0.get_mut(path).map(|trouble| trouble.is_retrying = true).is_some()
     }
 
-    /// Makes all retries due.
-    pub(super) fn retry_all(&mut self, now: Time) {
-        self.0.values_mut().filter(|trouble| !trouble.is_retrying).for_each(|trouble| trouble.retry_at = now);
-    }
-
     /// Starts the retries that are due, and returns their paths. An error in `.sync` ends if its retry has not failed for a whole backoff.
     pub(super) fn take_due(&mut self, now: Time) -> Vec<RelPath> {
         self.0.retain(|path, trouble| !path.is_private() || trouble.retry_at > now || !trouble.is_retrying);
         let start = |(path, trouble): (&RelPath, &mut Trouble)| {
-            (trouble.retry_at, trouble.is_retrying) = (now + trouble.backoff, true);
+            let backoff = if trouble.lacks_room && !path.is_private() { MAX_BACKOFF } else { trouble.backoff };
+            (trouble.retry_at, trouble.is_retrying) = (now + backoff, true);
             path.clone()
         };
         self.0.iter_mut().filter(|(_, trouble)| trouble.retry_at <= now).map(start).collect()

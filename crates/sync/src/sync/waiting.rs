@@ -5,6 +5,8 @@ use super::todo::Check;
 use crate::folder::FileSystem;
 use crate::merge::RelPath;
 
+pub(super) const BUSY: &str = "it changes during each read, and is sent when its program pauses";
+
 impl<F: FileSystem> Engine<F> {
     /// Returns the paths that wait, each with the reason. Local changes come first. [`Self::troubles`] has those that cannot go on.
     pub(crate) fn delays(&self) -> impl Iterator<Item = (&RelPath, &'static str)> {
@@ -26,7 +28,7 @@ impl<F: FileSystem> Engine<F> {
     fn delay_of(&self, path: &RelPath, check: &Check) -> Option<&'static str> {
         let (shared, now) = (&self.shared, self.shared.clock.now);
         Some(match check {
-            Check { tries: 1.., .. } => "it changes during each read, and is sent when its program pauses",
+            Check { tries: 1.., .. } => BUSY,
             Check { deadline: Some(_), .. } => "a program is writing it",
             Check { is_second: true, .. } => "it was just deleted or renamed",
             _ if check.due <= now => return None,

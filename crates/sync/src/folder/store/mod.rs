@@ -18,6 +18,7 @@
 //!
 //! All data that is read from the store is verified against its id. Damaged data counts as missing.
 
+pub(crate) mod reserve;
 mod stamps;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -280,8 +281,9 @@ impl Store {
         let file = disk.open(path)?;
         let dropped_bytes: u64 = dropped_chunks.values().map(|range| range.end - range.start).sum();
         let is_unsearched = !disk.reports_writes() && size <= MAX_UNSEARCHED_SIZE;
+        let is_too_much = 2 * dropped_bytes > size || dropped_bytes > disk.space()? / 2;
         // Call `has_writer` before `is_written`. In the opposite order, a program could write and close the file between the two checks.
-        if 2 * dropped_bytes > size || is_unsearched || disk.has_writer(&file) || is_written(path)? {
+        if is_too_much || is_unsearched || disk.has_writer(&file) || is_written(path)? {
             self.added_bytes += stat.size;
             let kept = self.free_item_path(disk, FILES, content)?;
             move_in(disk, path, &kept, &stat)?;

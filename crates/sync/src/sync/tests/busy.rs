@@ -174,6 +174,38 @@ fn file_that_cannot_be_read_or_written_fails_the_barrier_until_it_arrives() {
 }
 
 #[test]
+fn full_log_fails_the_barrier_until_there_is_room() {
+    for full in 0..2 {
+        let mut busy = Busy::new(&[]);
+        busy.net.peers[full].disk.set_space(0);
+        busy.net.save(1 - full, "new", "text");
+        busy.run(30);
+        busy.call();
+        assert!(busy.run_until(30, |net| net.engine(0).has_failed_barrier(id(1))), "{full}");
+        busy.net.peers[full].disk.heal();
+        assert!(busy.run_until(30, |net| net.engine(0).is_in_step(id(1))), "{full}");
+    }
+}
+
+#[test]
+fn file_that_changes_before_each_download_fails_the_barrier_and_is_named() {
+    let mut busy = Busy::new(&[]);
+    busy.net.save_bytes(1, &path("db"), &random("", 70_000)).unwrap();
+    busy.net.save(1, "note", "text");
+    busy.call();
+    let mut writes = 0_u32;
+    assert!(busy.run_until(40, |net| {
+        writes += 1;
+        net.write_bytes(1, &path("db"), &writes.to_be_bytes(), 0).unwrap();
+        net.engine(0).has_failed_barrier(id(1))
+    }));
+    assert_eq!(Vec::from_iter(busy.net.engine(0).troubles().map(|(path, _)| path.to_string())), ["db"]);
+    assert_eq!(busy.net.tree(0)["note"], "text");
+    assert!(busy.run_until(200, |net| net.engine(0).is_in_step(id(1))));
+    assert_eq!(busy.net.engine(0).troubles().count(), 0);
+}
+
+#[test]
 fn restore_waits_only_for_the_earlier_changes() {
     let (mut busy, mut earlier) = (Busy::new(&[(0, "a"), (0, "b")]), EarlierChanges::default());
     let size = busy.net.peers[0].disk.contents(&path("a")).len() as u64;

@@ -2,6 +2,7 @@
 
 mod apfs;
 mod busy;
+mod full_disk;
 mod ignoring;
 mod in_step;
 mod joining;

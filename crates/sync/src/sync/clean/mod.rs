@@ -1,5 +1,7 @@
 //! Removes expired file versions from the version store. The event log is never shortened.
 
+mod room;
+
 use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
@@ -7,7 +9,7 @@ use std::time::Duration;
 use super::restore::Restore;
 use super::shared::Keep;
 use super::space::Shortage;
-use super::{Engine, Notice, keep_copies};
+use super::{Engine, Notice};
 use crate::folder::{FileSystem, Inventory, Item};
 use crate::merge::{ContentId, RelPath, WallTime};
 use netbelt_protocols::protocol::Time;
@@ -93,9 +95,16 @@ impl<F: FileSystem> Engine<F> {
     pub(crate) fn clean_now(&mut self) -> io::Result<()> {
         if !self.shared.recovery.is_active() {
             self.clean_quietly(Keep { age: Duration::MAX, ..self.shared.keep });
-            while self.clean_some()? {}
+            while self.continue_cleaning()? {}
         }
         Ok(())
+    }
+
+    fn clean_for(&mut self, shortage: Shortage) {
+        self.clean_quietly(Keep { age: Duration::MAX, bytes: 0 });
+        if let Some(cleaning) = &mut self.cleaning {
+            cleaning.shortage = Some(shortage);
+        }
     }
 
     fn clean_quietly(&mut self, keep: Keep) {
@@ -103,8 +112,12 @@ impl<F: FileSystem> Engine<F> {
         self.cleaning.iter_mut().for_each(|cleaning| cleaning.is_quiet = true);
     }
 
-    /// Returns the time of the next clean-up, if the store may exceed its size limit.
     pub(super) fn next_clean_at(&self) -> Option<Time> {
+        self.next_limit_at().into_iter().chain(self.shared.space.poll_at).min()
+    }
+
+    /// Returns the time of the next clean-up, if the store may exceed its size limit.
+    fn next_limit_at(&self) -> Option<Time> {
         let (SizeLimit { left, added_before, next_at }, max) = (self.size_limit, self.shared.keep.bytes);
         let added = self.shared.store.added_bytes() - added_before;
         (added > 0 && max < u64::MAX && left.is_none_or(|left| left + added > max)).then_some(next_at)
@@ -113,17 +126,21 @@ impl<F: FileSystem> Engine<F> {
     /// Performs one step of the clean-up. Returns false if no clean-up is in progress.
     pub(super) fn clean_some(&mut self) -> io::Result<bool> {
         let now = self.shared.clock.now;
-        if self.cleaning.is_none()
-            && let Some(shortage) = self.shared.space.take_request(now)
-            && !keep_copies::free_space(&mut self.shared)
-        {
-            self.clean(Keep { age: Duration::MAX, bytes: u64::MAX }, false);
-            self.cleaning.iter_mut().for_each(|cleaning| cleaning.shortage = Some(shortage));
+        if self.cleaning.is_none() && self.make_room()? {
+            return Ok(true);
         }
-        if self.cleaning.is_none() && self.next_clean_at().is_some_and(|at| now >= at) {
+        if self.cleaning.is_none() && self.next_limit_at().is_some_and(|at| now >= at) {
             self.size_limit.next_at = now + LIMIT_INTERVAL;
             self.clean_quietly(Keep { age: Duration::MAX, ..self.shared.keep });
         }
+        let has_worked = self.continue_cleaning()?;
+        if std::mem::take(&mut self.shared.space.has_made_room) {
+            self.retry_lacking_room();
+        }
+        Ok(has_worked)
+    }
+
+    fn continue_cleaning(&mut self) -> io::Result<bool> {
         let Some(mut cleaning) = self.cleaning.take() else { return Ok(false) };
         match &mut cleaning.phase {
             Phase::Counting(inventory) => {
@@ -132,11 +149,11 @@ impl<F: FileSystem> Engine<F> {
                     let spared = self.shared.spared_versions(self.oldest_kept(cleaning.keep))?;
                     inventory.leave_out(&spared);
                     cleaning.total_bytes = inventory.bytes();
-                    if let Some(shortage) = cleaning.shortage {
-                        let Some(bytes) = shortage.bytes_to_keep(cleaning.total_bytes) else { return Ok(true) };
-                        cleaning.keep.bytes = bytes;
+                    let mut garbage = self.garbage(std::mem::take(inventory), cleaning.keep, spared)?;
+                    if let Some(shortage) = &cleaning.shortage {
+                        let Some(selected) = shortage.select(garbage) else { return Ok(true) };
+                        garbage = selected;
                     }
-                    let garbage = self.garbage(std::mem::take(inventory), cleaning.keep, spared)?;
                     cleaning.phase = Phase::Removing(garbage);
                 }
             }
@@ -160,8 +177,9 @@ impl<F: FileSystem> Engine<F> {
                 }
                 if garbage.is_empty() {
                     let Cleaning { removed: contents, bytes, total_bytes, .. } = cleaning;
-                    if contents > 0 && !cleaning.is_dry {
-                        self.shared.troubles.retry_all(now);
+                    self.shared.space.has_made_room = contents > 0 && !cleaning.is_dry || cleaning.shortage.is_some();
+                    if matches!(cleaning.shortage, Some(Shortage::Bytes { .. })) {
+                        self.shared.space.refill_reserve(&self.shared.disk);
                     }
                     if !cleaning.is_dry {
                         let _ = self.shared.prune_reverted(); // on a full disk, the next clean-up does it
