@@ -86,7 +86,7 @@ pub(super) enum Command {
     /// Run the command on both sides. On the same local network, they find each other. On different networks, pass the address of the
     /// side that waits.
     Pair(Pair),
-    /// Stop trusting a peer, and disconnect it
+    /// Stop trusting a peer, and disconnect it. A backup of that peer becomes an ordinary directory
     Untrust {
         /// Synchronised directory
         dir: PathBuf,
@@ -211,15 +211,14 @@ pub(super) enum Command {
     ///
     /// Files that were created later stay. If this directory does not have the old version, a peer sends it.
     ///
-    /// With --with, DIR can be any directory, and the default is the last version in the backup. A replaced file that the backup lacks
-    /// stays as NAME.orig.
+    /// With --with, DIR can be any directory. A replaced file that the backup lacks stays as NAME.orig.
     Restore {
         /// Synchronised directory
         dir: PathBuf,
         /// File or directory to restore; . restores everything
         path: OsString,
         /// Time (2026-01-02T03:04:05Z), end of a day in UTC (2026-01-02), age (2h), or first digits of the id of an event in the log
-        /// [default: before the last change]
+        /// [default: before the last change; with --with, the last version there]
         #[arg(long, value_name = "TIME|EVENT")]
         at: Option<String>,
         /// Copy the files from this backup or peer, which does not change

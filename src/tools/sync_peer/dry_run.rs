@@ -11,7 +11,7 @@ use netbelt_sync::peer::with::PartnerError;
 use serde_json::json;
 
 use super::args::Run;
-use super::first_meeting::FirstMeeting;
+use super::first_meeting::{FirstMeeting, warn_always};
 use super::{synchronise, with};
 use crate::command::{Failure, Output, escape};
 use crate::tools::counted;
@@ -29,12 +29,15 @@ pub(super) async fn dry_run(run: &Run, output: &Output) -> Result<(), Failure> {
                 if let Some(why) = FirstMeeting::of(run, target, output).refusal(&meeting).filter(|_| is_first) {
                     tracing::warn!("{why}");
                 }
+                let changes =
+                    |file| format!("the rules in {file} change, and the files that they release are not listed");
+                meeting.changed_rules().into_iter().for_each(|file| warn_always(&changes(file), output));
                 return Ok(());
             }
             Err(error @ (PartnerError::Ssh(_) | PartnerError::OldAgent { .. }))
                 if !run.send_only && !run.receive_only =>
             {
-                tracing::error!("{}. Only the changes here are listed", escape::harmless(&error.to_string()));
+                warn_always(&escape::harmless(&format!("{error}. Only the changes here are listed")), output);
             }
             Err(error) => return Err(with::failure(error, &run.dir)),
         }

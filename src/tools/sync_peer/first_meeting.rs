@@ -43,9 +43,11 @@ impl FirstMeeting {
         let Self { dir, target, .. } = self;
         if self.preference.is_some() {
             None
+        } else if meeting.has_differing_repositories() && meeting.differences(true).next().is_none() {
+            Some(format!("{dir} and {target} have the same files, but different .git: add --ignore .git"))
         } else if meeting.has_differing_repositories() {
             Some(format!("{dir} and {target} are git repositories that differ: add --prefer here or --prefer there"))
-        } else if self.direction == Direction::SendOnly && meeting.losses(false).next().is_some() {
+        } else if self.direction == Direction::SendOnly && meeting.differences(false).next().is_some() {
             Some(format!(
                 "{target} has files that {dir} would replace or delete: check the paths, and add --prefer here"
             ))
@@ -58,20 +60,14 @@ impl FirstMeeting {
         if let Some(why) = self.refusal(meeting) {
             return Err(why + &self.list(meeting, meeting.mixes_git()));
         }
-        if self.preference.is_none() && meeting.losses(false).next().is_some() {
+        if self.preference.is_none() && meeting.differences(false).next().is_some() {
             let fate = if meeting.is_mutual {
                 "The older versions become conflict copies"
             } else {
                 "restore --reverted brings back the versions of the mirror"
             };
             let message = format!("{}. {fate}:{}", self.headline(meeting, false), self.list(meeting, false));
-            // The log would be hidden by -q. A closed output must not stop the synchronisation.
-            let _ = writeln!(io::stderr(), "sync-peer: warning: {message}");
-            if self.output.is_json() {
-                let _ = self
-                    .output
-                    .line(&json!({ "event": "warning", "with": self.target, "message": message }).to_string());
-            }
+            warn_always(&message, &self.output);
         }
         Ok(Answer { leaves_out_git: meeting.mixes_git(), preference: self.preference })
     }
@@ -87,7 +83,7 @@ impl FirstMeeting {
             let question = "A synchronised .git breaks if git runs on both sides. Leave .git out? [Y/n]";
             meeting.copies_git() && choose(question, &[("", true), ("yes", true), ("no", false)], "quit")?
         };
-        if meeting.losses(leaves_out_git).next().is_none() {
+        if meeting.differences(leaves_out_git).next().is_none() {
             return Ok(Answer { leaves_out_git, preference: None });
         }
         let _ =
@@ -104,25 +100,34 @@ impl FirstMeeting {
     }
 
     fn headline(&self, meeting: &Meeting, leaves_out_git: bool) -> String {
-        let paths = counted(meeting.losses(leaves_out_git).count() as u64, "path");
+        let paths = counted(meeting.differences(leaves_out_git).count() as u64, "path");
         format!("{} and {} differ in {paths}", self.dir, self.target)
     }
 
     fn list(&self, meeting: &Meeting, leaves_out_git: bool) -> String {
-        let line = |Action { path, at, entry, .. }: &Action| {
+        let line = |Action { path, at, entry, is_loss, .. }: &Action| {
             let what = match entry {
+                _ if !is_loss => "missing",
                 _ if meeting.is_mutual => "older",
                 Some(_) => "replace",
                 None => "delete",
             };
             format!("\n  {what} in {}: {path}", if *at == Where::Here { &self.dir } else { &self.target })
         };
-        let mut losses = meeting.losses(leaves_out_git);
-        let lines: String = losses.by_ref().take(MAX_LISTED).map(line).collect();
-        match losses.count() {
+        let mut differences = meeting.differences(leaves_out_git);
+        let lines: String = differences.by_ref().take(MAX_LISTED).map(line).collect();
+        match differences.count() {
             0 => lines,
             more => format!("{lines}\n  and {more} more, which once --dry-run lists"),
         }
+    }
+}
+
+/// Prints a warning that `-q` does not hide. A closed output must not stop the synchronisation.
+pub(super) fn warn_always(message: &str, output: &Output) {
+    let _ = writeln!(io::stderr(), "sync-peer: warning: {message}");
+    if output.is_json() {
+        let _ = output.line(&json!({ "event": "warning", "message": message }).to_string());
     }
 }
 

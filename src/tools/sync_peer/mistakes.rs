@@ -73,7 +73,7 @@ fn mistake(verb: &str, run: &Run) -> Option<String> {
         (_, true, Some(Prefer::Here | Prefer::Newer)) => {
             Some("with --receive-only, DIR never wins: use --prefer there".to_owned())
         }
-        (true, _, _) | (_, false, None) => dirs().find(|dir| is_backup(dir)).map(quoted).map(|dir| {
+        (_, false, _) => dirs().find(|dir| is_backup(dir)).map(quoted).map(|dir| {
             format!("{dir} is a backup, which only receives: run sync-peer {verb} SOURCE --with {dir} --send-only")
         }),
         _ => None,

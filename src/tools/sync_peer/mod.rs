@@ -89,6 +89,7 @@ impl Tool for Args {
                     let why = format!("{dir} does not trust {id}: sync-peer status {dir} lists the trusted peers");
                     return Err(Failure::new(Kind::No, why));
                 }
+                home.set_source(home.source()?.filter(|source| *source != id.to_string()))?;
                 home.set_peers(&peers)?;
                 reload_trusted(&home).await
             }

@@ -22,9 +22,9 @@ pub(super) async fn restore(
     output: &Output,
 ) -> Result<(), Failure> {
     if Home::open(dir).and_then(|home| home.is_mirror()).unwrap_or(false) {
-        let dir = dir.display();
+        let (dir, path, option) = (dir.display(), &selection.path, if selection.reverted { " --reverted" } else { "" });
         let why = format!(
-            "{dir} is a mirror, which would revert the files: run sync-peer restore OTHER-DIR PATH --with {dir}"
+            "{dir} is a mirror, which would revert the files: run sync-peer restore OTHER-DIR {path} --with {dir}{option}"
         );
         return Err(Failure::usage(why));
     }

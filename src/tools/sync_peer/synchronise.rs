@@ -15,7 +15,6 @@ use netbelt_sync::peer::engine::Config;
 use netbelt_sync::peer::home::{Home, is_locked};
 use netbelt_sync::peer::rate::RateLimiter;
 use netbelt_sync::peer::status::{Amount, SyncStatus};
-use netbelt_sync::peer::with::Partner;
 use netbelt_sync::peer::worker::{Worker, wait_until_all_blocked};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
@@ -177,8 +176,8 @@ async fn synchronise_one(
     if !run.receive_only && home.is_mirror()? {
         tracing::warn!("{} was a mirror: without --receive-only, its changes are sent", run.dir.display());
     }
-    if !run.send_only {
-        add_rules(&home.root, &partner.as_ref().map_or(rules.clone(), Partner::rules_to_store), run.receive_only)?;
+    if partner.is_none() || run.receive_only {
+        add_rules(&home.root, &rules, run.receive_only)?;
     }
     let start = if once.is_some() && partner.is_some() { Worker::start_unwatched } else { Worker::start };
     let mut printer = printer.with_stop(stop.clone());

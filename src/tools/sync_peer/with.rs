@@ -81,8 +81,11 @@ pub(super) fn failure(error: PartnerError, dir: &Path) -> Failure {
         PartnerError::Ssh(ssh::Error::NoAgent { .. }) => {
             (Kind::Peer, ": install it there, or add --bring or --remote-path".to_owned())
         }
-        PartnerError::Ssh(ssh::Error::Version { .. }) | PartnerError::OldAgent { .. } => {
+        PartnerError::Ssh(ssh::Error::Version { .. }) | PartnerError::OldAgent { is_optional: false, .. } => {
             (Kind::Peer, ": add --bring".to_owned())
+        }
+        PartnerError::OldAgent { .. } => {
+            (Kind::Peer, ": add --bring, or --prefer newer to let the dates decide".to_owned())
         }
         PartnerError::Ssh(ssh::Error::Failed { is_copy: true, .. }) => {
             (Kind::Peer, " (its C library may be too old: install sync-peer there)".to_owned())
@@ -106,11 +109,9 @@ pub(super) fn failure(error: PartnerError, dir: &Path) -> Failure {
                 (Kind::Peer, format!(". Check the path, or to join that folder, run sync-peer trust {dir} {id}"))
             }
             Mismatch::SameId { .. } => (Kind::Peer, ". For a copy, run sync-peer init --new-id there".to_owned()),
-            Mismatch::Backup { .. } => (
-                Kind::Usage,
-                ": use --send-only to update it, restore --with to get files back, or --prefer to make it a peer"
-                    .to_owned(),
-            ),
+            Mismatch::Backup { .. } => {
+                (Kind::Usage, ": use --send-only to update it, or restore --with to get files back".to_owned())
+            }
             Mismatch::EmptySource { .. } => {
                 (Kind::Local, format!(". Mount its disk, or run sync-peer restore {dir} . --with BACKUP"))
             }

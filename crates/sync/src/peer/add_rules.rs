@@ -15,6 +15,11 @@ pub(super) fn shared_file() -> RelPath {
     IgnoreRules::file_of(&RelPath::root()).expect("the name is valid")
 }
 
+/// Returns true if `.sync/ignore` has all `lines` in force.
+pub(super) fn are_local(root: &Path, lines: &[String]) -> bool {
+    addition(root, &RelPath::private(IgnoreRules::LOCAL_FILE), lines).is_ok_and(|missing| missing.is_empty())
+}
+
 pub(super) fn pinned(root: &Path) -> Result<Vec<String>, Error> {
     Disk::open(root).and_then(|disk| IgnoreRules::pinned(&disk)).map_err(cannot("read", root))
 }

@@ -26,6 +26,15 @@ pub enum Where {
     There,
 }
 
+impl Where {
+    pub const fn other(self) -> Self {
+        match self {
+            Self::Here => Self::There,
+            Self::There => Self::Here,
+        }
+    }
+}
+
 /// Which of a directory's states competes with the other directory.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
@@ -45,13 +54,14 @@ pub struct Action {
     pub entry: Option<Entry>,
     /// True if the path loses a version that the other directory has never had.
     pub is_loss: bool,
+    pub(super) is_new: bool,
     pub(super) is_directory: bool,
 }
 
 impl Action {
     pub(super) fn new(path: &RelPath, at: Where, entry: Option<&Entry>) -> Self {
         let is_directory = entry.is_some_and(Entry::is_directory);
-        Self { path: path.clone(), at, entry: entry.cloned(), is_loss: false, is_directory }
+        Self { path: path.clone(), at, entry: entry.cloned(), is_loss: false, is_new: false, is_directory }
     }
 
     pub fn bytes(&self) -> Option<u64> {
@@ -146,7 +156,12 @@ pub(super) fn compare(sides: [(&Survey, Role); 2], preferred: Option<Where>) -> 
             if !stays {
                 let is_directory = result.or(before).is_some_and(Entry::is_directory);
                 let is_loss = before.is_some() && !is_alike && is_unknown;
-                actions.push(Action { is_loss, is_directory, ..Action::new(path, own.at, result) });
+                actions.push(Action {
+                    is_loss,
+                    is_new: before.is_none(),
+                    is_directory,
+                    ..Action::new(path, own.at, result)
+                });
             }
         }
     }

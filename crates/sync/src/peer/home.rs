@@ -30,7 +30,7 @@ const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(5);
 const PATH_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The local ignore rules of a new directory. An editor's temporary file can hold the text of an ignored file.
 pub(super) const EDITOR_RULES: &str = "\
-# Rules for this peer only, in the syntax of .gitignore. These are the temporary files of editors and of the Finder.
+# Rules for this peer only, in the syntax of .gitignore. These are the temporary files of editors.
 *~
 .*.sw[a-p]
 .*.swx
@@ -215,6 +215,10 @@ impl Home {
     pub(super) fn lock_for_engine(&self, receives_only: Option<bool>, keep: Keep) -> Result<(DirLock, Start), Error> {
         let lock = lock(&self.root)?;
         hide_from_git(&self.root)?;
+        let rules = self.root.join(".sync/ignore");
+        if fs::read_to_string(&rules).is_ok_and(|text| text + ".DS_Store\n" == EDITOR_RULES) {
+            write(&rules, EDITOR_RULES.as_bytes())?; // the unedited rules of an earlier release
+        }
         let before = read_folder(&self.root)?;
         let at = fs::metadata(&self.root).map_err(cannot("access", &self.root))?;
         let boot = self.root.join(".sync/boot");
@@ -233,7 +237,6 @@ impl Home {
             key_time,
             receive_only: receives_only.unwrap_or(before.receive_only),
             limits: receives_only.map(|_| (keep.age, keep.bytes)).or(before.limits),
-            source: before.source.clone().filter(|_| receives_only != Some(false)),
             ..before.clone()
         };
         if folder != before {
@@ -261,7 +264,7 @@ impl Home {
     }
 
     /// Makes the directory a backup of `source`, or ends that state. A running process would not follow, so this needs the lock.
-    pub(super) fn set_source(&self, source: Option<String>) -> Result<(), Error> {
+    pub fn set_source(&self, source: Option<String>) -> Result<(), Error> {
         let before = read_folder(&self.root)?;
         if before.source == source {
             return Ok(());

@@ -95,6 +95,12 @@ impl Surveyor {
             let names = disk.list(&directory).inspect_err(|_| unreadable.extend([directory.clone()]));
             for (name, stat) in names.unwrap_or_default() {
                 let Ok(path) = directory.join(&name) else { continue };
+                if *name == *b"lost+found"
+                    && tree.at(&path).is_none()
+                    && disk.names(&path).unwrap_or_default().is_empty()
+                {
+                    continue;
+                }
                 survey.repositories.extend((*name == *b".git").then(|| path.clone()));
                 if !matches!(stat.kind, Kind::Other(_)) && !self.rules.is_ignored(&path, stat.kind == Kind::Directory) {
                     open.extend((stat.kind == Kind::Directory).then(|| path.clone()));

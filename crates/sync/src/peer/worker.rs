@@ -98,7 +98,7 @@ impl Worker {
         let (status_sender, status) = watch::channel(SyncStatus::default());
         let ((open_now, opened), (ended, end)) = (oneshot::channel(), oneshot::channel());
         let (own, trusted, disk) = (home.clone(), home.trusted()?, open(home)?);
-        let peers = home.peers()?;
+        let (peers, is_backup) = (home.peers()?, home.source()?.is_some());
         let has_only_backups = peers.values().all(|peer| peer.backup);
         // Commands such as `gc` must not change a source either.
         let sends_only = config.sends_only || config.receives_only.is_none() && has_only_backups && !peers.is_empty();
@@ -116,7 +116,9 @@ impl Worker {
                 let engine = freed_last.insert(engine);
                 let _ = open_now.send(()); // the receiver may have been dropped
                 engine.allow(trusted);
-                if receives_only {
+                if is_backup {
+                    engine.receive_backups();
+                } else if receives_only {
                     engine.receive_only();
                 } else if sends_only {
                     engine.send_only(if has_only_backups { Source::Sole } else { Source::Shared });

@@ -179,6 +179,7 @@ impl Net {
                 engine.pack_log_from(PACK_THRESHOLD);
                 match (self.is_one_way, peer) {
                     (true, 0) => engine.send_only(Source::Sole),
+                    (true, 1) => engine.receive_backups(),
                     (true, _) => engine.receive_only(),
                     (false, _) => {}
                 }

@@ -155,6 +155,7 @@ impl<F: FileSystem> Engine<F> {
             self.is_idle = false;
             self.hide_ignored(&directory);
             self.wake_dormant(&directory);
+            self.retire_finder_files()?;
             let Shared { history, index, todo, rules, .. } = &mut self.shared;
             for (path, _) in history.tree().below(&directory).filter(|(path, _)| index.get(path).is_none()) {
                 rules.touch(path, Editor::User);
@@ -195,6 +196,22 @@ impl<F: FileSystem> Engine<F> {
         }
         self.scanner.unlisted.retain(|path| !rules.is_ignored(path, true));
         self.fetches.unavailable.retain(|path| !rules.is_ignored(path, false));
+    }
+
+    /// Takes each ignored `.DS_Store` out of the tree, where it would bring its directory back after a rename.
+    fn retire_finder_files(&mut self) -> io::Result<()> {
+        let Shared { history, index, rules, .. } = &self.shared;
+        let is_it = |path: &&RelPath| {
+            path.name().starts_with(b".DS_Store")
+                && history.tree().at(path).is_some()
+                && rules.in_force().why(path, false).is_some_and(|(rule, _)| rule == ".DS_Store")
+        };
+        let paths: Vec<_> = index.all_dormant().map(|(path, _)| path).filter(is_it).cloned().collect();
+        let changes = paths.iter().map(|path| Change::new(path.clone(), None, history.tree().heads(path))).collect();
+        if !paths.is_empty() && self.shared.publish_before_install(changes)?.is_ok() {
+            paths.iter().for_each(|path| drop(self.shared.index.remove(path)));
+        }
+        Ok(())
     }
 
     /// Indexes the files whose rule has ended. A missing one stays dormant, and is fetched instead of being treated as deleted.

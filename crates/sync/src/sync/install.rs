@@ -338,7 +338,7 @@ impl Installer {
     fn keep_directory<F: FileSystem>(&mut self, shared: &mut Shared<F>, path: &RelPath) -> io::Result<StepOutcome> {
         let names = shared.disk.list(path)?;
         // The Finder's settings for a window are no reason to keep its directory.
-        if let [(name, Stat { kind: crate::folder::Kind::File, .. })] = &names[..]
+        if let [(name, Stat { kind: Kind::File, .. })] = &names[..]
             && **name == *b".DS_Store"
             && let Ok(file) = path.join(name)
             && shared.rules.is_ignored(&file, false)

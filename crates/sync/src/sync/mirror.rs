@@ -19,8 +19,7 @@ use crate::merge::{ContentId, OnDisk, RelPath, WallTime};
 const REVERTED: &str = "reverted.jsonl";
 /// For this time, the size limit spares a reverted version, because no peer has a copy.
 const SPARED_FOR: Duration = Duration::from_secs(24 * 3600);
-const REFUSAL: &str =
-    "this directory only receives changes: do this on another peer, where restore --with reads from this one";
+const REFUSAL: &str = "this directory only receives changes: do this on another peer, or use sync-peer restore OTHER-DIR PATH --with THIS-DIR";
 
 /// A line of the list of reverted files.
 #[derive(Deserialize)]
@@ -51,6 +50,11 @@ impl<F: FileSystem> Engine<F> {
         self.shared.mirror = Some(Mirror::default());
     }
 
+    /// Like [`Self::receive_only`], but also reverts files with rules, and applies the age limit at each stop.
+    pub(crate) fn receive_backups(&mut self) {
+        self.shared.mirror = Some(Mirror { is_backup: true, ..Mirror::default() });
+    }
+
     /// Notes that a peer has published its scan. Returns true if the engine must scan for postponed changes.
     pub(super) fn on_scanned_peer(&mut self) -> bool {
         self.shared.mirror.iter_mut().for_each(|mirror| mirror.has_met_idle_peer = true);
@@ -79,7 +83,7 @@ impl<F: FileSystem> Engine<F> {
                 let has_place = |at: RelPath| at.is_root() || tree.at(&at).is_some_and(|it| it.entry.is_directory());
                 let is_own =
                     tree.at(path).is_none() && index.get(path).is_none() && path.parent().is_some_and(has_place);
-                !is_own || rules.levels_of(path).is_empty()
+                mirror.is_backup || !is_own || rules.levels_of(path).is_empty()
             });
             let is_removed =
                 |at: RelPath| index.get(&at).is_some() && !tree.at(&at).is_some_and(|it| it.entry.is_directory());

@@ -11,7 +11,8 @@ fn stamps(root: &Path) -> Vec<(String, String, u64, i64, i64)> {
         let stat = root.join(&path).symlink_metadata().unwrap();
         (path, text, stat.ino(), stat.ctime(), stat.ctime_nsec())
     };
-    tree(root).into_iter().map(stamp).collect()
+    // Any command probes the file system in `.sync/tmp`.
+    tree(root).into_iter().filter(|(path, _)| path != "tmp").map(stamp).collect()
 }
 
 #[test]
@@ -37,7 +38,7 @@ fn thirty_nights_leave_the_source_alone_and_can_be_restored() {
             night - 3
         ));
         site.shell(match night {
-            4 | 24 => "cd host/disk/docs; echo damage >deed; echo stray >stray",
+            4 | 24 => "cd host/disk/docs; echo damage >deed; echo stray >stray; echo diary >.syncignore",
             7 | 27 => "cd host/disk/docs; rm -r album* link; chmod 600 diary",
             9 => "cd host/disk/docs; touch -r deed ../date; echo 3 >deed; touch -r ../date deed",
             12 => "head -c 50000000 /dev/urandom >docs/video",
@@ -91,15 +92,17 @@ fn backup_is_protected_from_wrong_directions_and_other_sources() {
     let site = Site::new();
     site.shell("mkdir docs other; echo 1 >docs/a; echo 2 >other/b");
     site.run(BACKUP).expect(0);
-    for line in ["docs --with web:docs", "docs --with web:docs --receive-only", "host/docs --with docs"] {
+    for line in ["docs --with web:docs --prefer here", "docs --with web:docs --receive-only", "host/docs --with docs"] {
         site.run(&format!("once {line}")).expect(2).expect_stderr(&["is a backup", "--send-only"]);
     }
     site.run("once other --with web:docs --send-only").expect(5).expect_stderr(&["delete in web:docs: a"]);
+    site.run("init other --folder docs").expect(0);
     site.run("once other --with web:docs --send-only --prefer here").expect(0);
     assert_eq!(site.shell("ls host/docs other"), "host/docs: b other: b");
     site.run(BACKUP).expect(5);
     site.shell("echo 3 >host/docs/c");
-    site.run("once other --with web:docs --prefer newer").expect(0);
+    site.run(&format!("untrust host/docs {}", site.run("id other").stdout)).expect(0);
+    site.once("other", "web:docs").expect(0);
     assert_eq!(site.shell("ls other"), "b c");
 }
 
@@ -114,4 +117,21 @@ fn source_does_not_undo_the_work_of_its_peer() {
     assert_eq!(site.shell("cat docs/a"), "1");
     site.once("docs", "desktop").expect(0);
     assert_eq!(site.shell("cat docs/a desktop/a"), "2 2");
+}
+
+#[test]
+fn backup_expires_old_versions_and_restore_keeps_current_rules() {
+    if !can_remove_old_versions() {
+        return;
+    }
+    let site = Site::new();
+    site.shell("mkdir docs; echo build >docs/.gitignore; echo 1 >docs/a");
+    site.run(&format!("{BACKUP} --gitignore")).expect(0);
+    site.shell("echo .env >>docs/.gitignore; rm docs/a");
+    assert_eq!(site.run("restore docs . --with web:docs").expect(0).stdout, "a\n");
+    site.shell("rm docs/a");
+    for (keep, code) in [("1h", 0), ("1ms", 1)] {
+        site.run(&format!("{BACKUP} --gitignore --keep {keep}")).expect(0);
+        site.run(&format!("restore {keep} a --with web:docs")).expect(code);
+    }
 }

@@ -5,9 +5,9 @@ use crate::pool::terminal::Terminal;
 
 /// Makes `app` with unpushed and uncommitted work, and then a fresh clone on the host.
 const CLONES: &str =
-    "git init -qb main origin; cd origin; printf '.env\nbuild/\n' >.gitignore; echo 1 | tee code notes version
+    "git init -qb main origin; cd origin; printf '.env\nbuild/\n' >.gitignore; echo 1 | tee code notes version obsolete
     git add .; git commit -qm first; cd ..; git clone -q origin app
-    echo 2 >app/code; git -C app commit -qam unpushed; echo 2 >app/notes; touch -t 202001010000 app/*
+    echo 2 >app/code; rm app/obsolete; git -C app commit -qam unpushed; echo 2 >app/notes; touch -t 202001010000 app/*
     git clone -q origin host/app";
 
 #[test]
@@ -66,6 +66,7 @@ fn fresh_clone_is_refused_until_an_option_chooses() {
         site.run(&format!("once app --with web:app --prefer {side}")).expect(0);
         assert_eq!(site.shell(&format!("cat app/code host/app/notes {loser}/.sync/replaced/*/code")), expected);
         site.once("app", "web:app").expect(0);
+        assert_eq!(site.path("app/obsolete").exists(), side == "there");
         assert_eq!(site.shell("for at in app host/app; do git -C $at log -1 --format=%s; done"), "unpushed first");
     }
 }
@@ -114,11 +115,14 @@ fn ignore_options_hold_on_both_sides_without_their_file() {
         ["once app --with web:app", "once app --with web:app --send-only", "once host/app --with app --receive-only"]
     {
         let (site, line) = (Site::new(), format!("{line} --gitignore --ignore *.o"));
-        save(&site.path("app"), &[(".gitignore", ".env"), (".env", "ours"), ("a.o", "")]);
+        save(&site.path("app"), &[(".gitignore", ".env"), (".env", "ours"), ("a.o", ""), (".git/HEAD", "")]);
         site.run(&line).expect(0);
         site.shell("rm -f app/.syncignore; echo theirs >host/app/.env");
         site.run(&line).expect(0);
         assert_eq!(site.shell("cat host/app/.env app/.env; find . -name .syncignore"), "theirs ours", "{line}");
+        if !line.contains("-only") {
+            site.once("app", "web:app").expect(0);
+        }
         let log = site.run("log app").stdout;
         assert!(!log.contains(".env") && !log.contains("a.o"), "{line}: {log}");
     }

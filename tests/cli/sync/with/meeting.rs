@@ -88,8 +88,12 @@ fn forms_of_rsync_get_the_right_command_and_create_nothing() {
 #[test]
 fn finder_files_cause_no_conflict_and_keep_no_directory() {
     let site = Site::new();
-    save(site.0.path(), &[("a/photos/old/cat", "1")]);
+    save(site.0.path(), &[("a/photos/old/cat", "1"), ("a/photos/.DS_Store", "")]);
+    // `a` has the rules of an earlier release, and has logged such a file.
+    site.run("init a").expect(0);
+    site.shell("grep -v DS_Store a/.sync/ignore >earlier; rm a/.sync/ignore");
     site.once("a", "b").expect(0);
+    site.shell("mv earlier a/.sync/ignore");
     site.shell("for at in a b b/photos b/photos/old; do echo $at >$at/.DS_Store; done; mv a/photos a/pictures");
     site.once("a", "b").expect(0);
     assert_eq!(site.shell("ls a b; cat ?/.DS_Store*"), "a: pictures b: pictures a b");

@@ -135,6 +135,11 @@ impl IgnoreRules {
         name.starts_with(SHARED_FILE) && original_name(name).as_deref().unwrap_or(name) == SHARED_FILE
     }
 
+    /// Like [`Self::are_at`], and also true for a `.gitignore`.
+    pub(crate) fn may_be_at(path: &RelPath) -> bool {
+        Self::are_at(path) || path.name() == GIT_FILE
+    }
+
     /// Returns true if the path or one of its parent directories is ignored.
     pub fn is_ignored(&self, path: &RelPath, is_directory: bool) -> bool {
         self.why(path, is_directory).is_some()

@@ -117,7 +117,7 @@ async fn set_up(Stdio { input, output }: &mut Stdio) -> Result<(Home, Settings),
     let side = Side::of(&root)?;
     messages::send(output, &side).await.map_err(broken)?;
     let mut losers = Vec::new();
-    let Start { folder, mode, id, place, settings, leaves_out_git } = loop {
+    let Start { folder, mode, id, place, settings, local_rules } = loop {
         let answered = match messages::receive_within(LONG_TIMEOUT, input).await.map_err(broken)? {
             Order::Start(start) => break *start,
             Order::Query(Query::Compare { rules }) => queries::compare(&root, &rules, input, output).await,
@@ -135,12 +135,10 @@ async fn set_up(Stdio { input, output }: &mut Stdio) -> Result<(Home, Settings),
         })?;
     };
     let home = side::prepare(&root, &side, folder, mode)?;
-    match settings.direction {
-        Some(Direction::Both) => home.set_source(None)?,
-        Some(Direction::SendOnly) => home.set_source(Some(id.clone()))?,
-        Some(Direction::ReceiveOnly) | None => {}
+    if settings.direction == Some(Direction::SendOnly) {
+        home.set_source(Some(id.clone()))?;
     }
-    meeting::apply(&home, leaves_out_git, &losers)?;
+    meeting::apply(&home, &local_rules, &losers)?;
     let is_backup = settings.direction.filter(|direction| *direction != Direction::ReceiveOnly).map(|_| false);
     side::trust(&home, &id, &place, is_backup)?;
     messages::send(output, &home.id().to_string()).await.map_err(broken)?;

@@ -51,14 +51,52 @@ pub struct Meeting {
     pub actions: Vec<Action>,
     /// False if a directory is a mirror.
     pub is_mutual: bool,
-    /// The directories that have a `.git` on both sides.
+    /// The directories that have a `.git` on both sides, unless the logs have events in common.
     repositories: Vec<RelPath>,
+    changed_rules: Option<RelPath>,
 }
 
 impl Meeting {
-    /// Returns the actions that replace or delete a version which only one directory has had.
-    pub fn losses(&self, leaves_out_git: bool) -> impl Iterator<Item = &Action> {
-        self.actions.iter().filter(move |action| action.is_loss && !(leaves_out_git && is_git(&action.path)))
+    /// Returns the actions that need a decision. They replace or delete a version which only one directory has had, or add a file to
+    /// a repository, which may have deleted it.
+    pub fn differences(&self, leaves_out_git: bool) -> impl Iterator<Item = &Action> {
+        self.actions.iter().filter(move |action| {
+            if is_git(&action.path) {
+                action.is_loss && !leaves_out_git
+            } else {
+                action.is_loss || self.is_one_sided(action)
+            }
+        })
+    }
+
+    fn is_one_sided(&self, action: &Action) -> bool {
+        action.is_new && !action.is_directory && self.is_in_repository(action) && !IgnoreRules::may_be_at(&action.path)
+    }
+
+    fn is_in_repository(&self, action: &Action) -> bool {
+        self.is_mutual && self.repositories.iter().any(|top| action.path.is_below(top))
+    }
+
+    /// Returns a file with rules that changes. The actions lack the files that only its present rules ignore.
+    pub fn changed_rules(&self) -> Option<&RelPath> {
+        self.changed_rules.as_ref()
+    }
+
+    /// Corrects the actions, which must come from a comparison with this preference, for the paths that are set aside or left out.
+    pub(super) fn foresee(&mut self, preference: Preference) {
+        let (leaves_out_git, mut replaced) = (self.mixes_git(), None);
+        for mut action in std::mem::take(&mut self.actions) {
+            let is_replaced = replaced.as_ref().is_some_and(|directory| action.path.is_below(directory));
+            if action.is_loss && !action.entry.as_ref().is_some_and(Entry::is_directory) {
+                replaced = Some(action.path.clone());
+            }
+            if preference.side() == Some(action.at)
+                && (is_replaced || self.is_one_sided(&action) && !is_git(&action.path))
+            {
+                action = Action { is_loss: true, ..Action::new(&action.path, action.at.other(), None) };
+            }
+            self.actions.extend(Some(action).filter(|action| !leaves_out_git || !is_git(&action.path)));
+        }
     }
 
     pub fn copies_git(&self) -> bool {
@@ -67,21 +105,24 @@ impl Meeting {
 
     /// Returns true if the files of two `.git` would be mixed.
     pub fn mixes_git(&self) -> bool {
-        self.is_mutual && self.losses(false).any(|action| is_git(&action.path))
+        self.is_mutual && self.differences(false).any(|action| is_git(&action.path))
     }
 
     pub fn has_differing_repositories(&self) -> bool {
-        self.is_mutual && self.losses(false).any(|action| self.repositories.iter().any(|top| action.path.is_below(top)))
+        self.differences(false).any(|action| self.is_in_repository(action))
     }
 
     /// Returns the paths that the directory `at` must set aside.
     pub(super) fn losers(&self, answer: Answer, at: Where) -> Vec<RelPath> {
         let loses = self.is_mutual && answer.preference.and_then(Preference::side).is_some_and(|winner| winner != at);
-        self.losses(answer.leaves_out_git).filter(|_| loses).map(|action| action.path.clone()).collect()
+        self.differences(answer.leaves_out_git)
+            .filter(|action| loses && (action.is_loss || action.at != at))
+            .map(|action| action.path.clone())
+            .collect()
     }
 }
 
-pub(super) fn is_git(path: &RelPath) -> bool {
+fn is_git(path: &RelPath) -> bool {
     path.as_bytes().split(|byte| *byte == b'/').any(|name| name == b".git")
 }
 
@@ -120,8 +161,16 @@ pub(super) async fn meet(
     send_list(to, actions.iter().map(|action| (Name(action.path.clone()), action.is_directory))).await?;
     let mut are_ignored = receive_list(from).await?.into_iter();
     actions.retain(|_| are_ignored.next() != Some(true));
-    let repositories = here.repositories.intersection(&there.repositories).filter_map(RelPath::parent).collect();
-    Ok(Meeting { actions, is_mutual: [own_role, other_role] == [Role::Peer; 2], repositories })
+    let has_rules = |action: &&Action| !action.is_new && !own_rules.levels_of(&action.path).is_empty();
+    let changed_rules = actions.iter().find(has_rules).map(|action| action.path.clone());
+    let are_strangers = here.tips.keys().all(|author| !there.tips.contains_key(author));
+    let repositories = here
+        .repositories
+        .intersection(&there.repositories)
+        .filter(|_| are_strangers)
+        .filter_map(RelPath::parent)
+        .collect();
+    Ok(Meeting { actions, is_mutual: [own_role, other_role] == [Role::Peer; 2], repositories, changed_rules })
 }
 
 fn set_contents(survey: &mut Survey, files: &[RelPath], contents: impl IntoIterator<Item = ContentId>) {
@@ -135,10 +184,8 @@ fn set_contents(survey: &mut Survey, files: &[RelPath], contents: impl IntoItera
 }
 
 /// Carries out the answer in one directory.
-pub(super) fn apply(home: &Home, leaves_out_git: bool, losers: &[RelPath]) -> Result<(), Error> {
-    if leaves_out_git {
-        add_rules(&home.root, &[".git".to_owned()], true)?;
-    }
+pub(super) fn apply(home: &Home, local_rules: &[String], losers: &[RelPath]) -> Result<(), Error> {
+    add_rules(&home.root, local_rules, true)?;
     if losers.is_empty() {
         return Ok(());
     }
@@ -146,7 +193,7 @@ pub(super) fn apply(home: &Home, leaves_out_git: bool, losers: &[RelPath]) -> Re
     let (disk, random) = (home.disk()?, entropy()? as u32);
     for path in losers {
         // The rules of a conflict copy stay in force.
-        let aside = if IgnoreRules::are_at(path) || path.name() == b".gitignore" {
+        let aside = if IgnoreRules::may_be_at(path) {
             path.with_suffix(format!(".sync-conflict-{random:08x}-{}", &home.id().to_string()[..7]).as_bytes())
         } else {
             top.with_suffix(&[b"/", path.as_bytes()].concat())
@@ -158,7 +205,6 @@ pub(super) fn apply(home: &Home, leaves_out_git: bool, losers: &[RelPath]) -> Re
 }
 
 fn set_aside(disk: &Disk, path: &RelPath, aside: &RelPath) -> io::Result<()> {
-    let missing: Vec<_> = aside.ancestors().take_while(|at| disk.stat(at).is_err()).collect();
-    missing.iter().rev().try_for_each(|directory| disk.make_directory(directory, 0o700))?;
+    super::side::create_parents(disk, aside)?;
     disk.write_into(&path.parent().unwrap_or_default(), || disk.rename_new(path, aside))
 }

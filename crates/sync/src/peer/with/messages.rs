@@ -88,8 +88,9 @@ pub(super) struct Start {
     pub(super) id: String,
     pub(super) place: Place,
     pub(super) settings: Settings,
+    /// The rules to add to `.sync/ignore`.
     #[serde(default)]
-    pub(super) leaves_out_git: bool,
+    pub(super) local_rules: Vec<String>,
 }
 
 /// The options that also apply to the other directory.

@@ -16,11 +16,11 @@ use super::retrieve::{Outcome, Selection, retrieve};
 use super::side::{self, Located, Mismatch, Place, Side};
 use super::target::Target;
 use crate::merge::RelPath;
-use crate::peer::add_rules::pinned;
+use crate::peer::add_rules::{add_rules, are_local};
 use crate::peer::compare::{Direction, Role, Where};
 use crate::peer::connect::{Connections, RECONNECT_BACKOFF, SHORT_CONNECTION};
 use crate::peer::error::Error;
-use crate::peer::home::Home;
+use crate::peer::home::{Home, Peer};
 use crate::peer::noise::{End, HandshakeError};
 use crate::peer::preview::add_rule_file;
 use netbelt_base::backoff::Backoff;
@@ -51,7 +51,7 @@ pub enum PartnerError {
     #[error("{0}")]
     Refused(String),
     #[error("sync-peer for {target} is older than 0.4.0, and cannot {task}")]
-    OldAgent { target: Target, task: &'static str },
+    OldAgent { target: Target, task: &'static str, is_optional: bool },
     #[error("lost the connection to {target}: {why}")]
     Lost { target: Target, why: String },
     /// The agent has exited with `code`, or has rejected the handshake.
@@ -71,8 +71,6 @@ pub struct Partner {
     target: Target,
     settings: Settings,
     terms: Terms,
-    /// The rules of the previous command.
-    earlier_rules: Vec<String>,
     /// True once an agent has been told to start.
     has_started: bool,
     /// False if the last agent was of a release before 0.4.0.
@@ -132,13 +130,11 @@ impl Partner {
             let login = login.insert(Login::new(host, AGENT, program).await?);
             (login.may_prompt, login.on_stderr) = (true, Some(Arc::clone(&on_stderr)));
         }
-        let earlier_rules = pinned(dir).unwrap_or_default();
         Ok(Self {
             dir: dir.to_owned(),
             target,
             settings,
             terms,
-            earlier_rules,
             has_started: false,
             answers_queries: true,
             login,
@@ -151,10 +147,13 @@ impl Partner {
     }
 
     /// Connects, and prepares both directories if they belong together. Otherwise changes nothing. `run` starts without a host that is
-    /// down, if it has met that host before.
+    /// down, if it has met that host before. Only a first meeting must wait for it.
     pub async fn set_up(&mut self) -> Result<Home, PartnerError> {
         match self.open().await {
             Err(error) if error.may_pass() && !self.settings.is_once && self.knows_machine() => {
+                if !self.is_routine() {
+                    return self.reopen(error, &mut Backoff::new(RECONNECT_BACKOFF), &mut 0).await;
+                }
                 tracing::warn!("{}; recording changes, and trying again", harmless(&error.to_string()));
                 Ok(Home::open(&self.dir)?)
             }
@@ -162,11 +161,19 @@ impl Partner {
         }
     }
 
-    /// Returns the rules to add to `.syncignore`. Those of the previous command are left out, because `git stash pop` fails if the file has
-    /// come back meanwhile.
-    pub fn rules_to_store(&self) -> Vec<String> {
-        let is_new = |rule: &&String| !self.answers_queries || !self.earlier_rules.contains(rule);
-        self.settings.rules.iter().filter(is_new).cloned().collect()
+    /// Returns the rules to add to `.syncignore`, and to the `.sync/ignore` of both sides. In a repository, git removes an untracked
+    /// `.syncignore`, and `git stash pop` fails if it has come back meanwhile. There it is written only once.
+    fn rules_to_store(&self, sides: &Sides) -> [Vec<String>; 2] {
+        let rules = if self.direction() == Direction::Both && !self.has_started {
+            self.settings.rules.clone()
+        } else {
+            Vec::new()
+        };
+        match self.answers_queries && (sides.here.is_repository || sides.there.is_repository) {
+            true if are_local(&self.dir, &rules) => [Vec::new(), rules],
+            true => [rules.clone(), rules],
+            false => [rules, Vec::new()],
+        }
     }
 
     /// Returns what a synchronisation would do, and true if that would be a first meeting. Changes nothing.
@@ -174,16 +181,12 @@ impl Partner {
         let (ssh, sides) = self.greet().await?;
         self.check(&sides)?;
         self.require_queries("compare the directories")?;
-        let is_first = self.is_first_meeting(&sides);
+        let is_first = !sides.here.has_met(&sides.there, self.direction());
         let preference = self.terms.preference.filter(|_| is_first);
         let (ssh, mut meeting) = self.meet(ssh, &sides, preference.and_then(Preference::side)).await?;
         ssh.close().await;
-        if preference.is_some() && meeting.mixes_git() {
-            meeting.actions.retain(|action| !meeting::is_git(&action.path));
-        }
-        if self.direction() == Direction::Both {
-            add_rule_file(&self.dir, &self.rules_to_store(), &mut meeting.actions)?;
-        }
+        preference.into_iter().for_each(|preference| meeting.foresee(preference));
+        add_rule_file(&self.dir, &self.rules_to_store(&sides)[0], &mut meeting.actions)?;
         Ok((meeting, is_first))
     }
 
@@ -204,6 +207,17 @@ impl Partner {
         let done = retrieve(&mut ssh, (&self.dir, sides.there.mode), selection, report).await;
         self.answered(ssh, done).await?.0.close().await;
         Ok(())
+    }
+
+    /// Returns true if this directory has met the other one in the same direction.
+    fn is_routine(&self) -> bool {
+        let Ok(home) = Home::open(&self.dir) else { return false };
+        let is_it = |peer: &Peer| {
+            peer.backup == (self.direction() == Direction::SendOnly)
+                && peer.places.iter().any(|place| self.target.may_be(place))
+        };
+        home.is_mirror().is_ok_and(|is_mirror| is_mirror == (self.direction() == Direction::ReceiveOnly))
+            && home.peers().is_ok_and(|peers| peers.values().any(is_it))
     }
 
     fn knows_machine(&self) -> bool {
@@ -282,10 +296,11 @@ impl Partner {
     /// Returns the name of the folder, if the directories may be synchronised.
     fn check(&self, sides: &Sides) -> Result<String, PartnerError> {
         let ([ours, theirs], direction) = (sides.located(), self.direction());
-        let is_chosen = self.terms.preference.is_some() && !self.has_started;
-        let may_be_restored = direction == Direction::SendOnly && sides.there.is_backup();
+        // With a preference, no refusal would keep an unmounted disk from emptying its backup.
+        let may_be_restored =
+            direction == Direction::SendOnly && sides.there.is_backup() && self.terms.preference.is_none();
         let folder = side::common_folder(ours, theirs, may_be_restored)?;
-        side::check_direction(ours, theirs, direction, is_chosen)?;
+        side::check_direction(ours, theirs, direction)?;
         if direction == Direction::SendOnly {
             self.require_queries("be the target of --send-only")?;
         }
@@ -293,13 +308,6 @@ impl Partner {
             side::check_trust(ours, theirs)?;
         }
         Ok(folder)
-    }
-
-    /// The files that a dropped option has ignored also meet for the first time.
-    fn is_first_meeting(&self, sides: &Sides) -> bool {
-        let drops_rule = self.earlier_rules.iter().any(|rule| !self.settings.rules.contains(rule));
-        !sides.here.has_met(&sides.there, self.direction())
-            || drops_rule && !self.has_started && self.answers_queries && self.direction() == Direction::Both
     }
 
     async fn meet(
@@ -310,7 +318,6 @@ impl Partner {
     ) -> Result<(Ssh, Meeting), PartnerError> {
         let other = if sides.there.is_mirror { Role::Mirror } else { Role::Peer };
         let roles = match self.direction() {
-            Direction::Both if sides.there.is_backup() => [Role::Peer; 2],
             Direction::Both => [Role::Peer, other],
             Direction::SendOnly => [Role::Source, Role::Mirror],
             Direction::ReceiveOnly => [Role::Mirror, other],
@@ -323,12 +330,13 @@ impl Partner {
     async fn negotiate(&mut self, ssh: Ssh, sides: &Sides) -> Result<(Ssh, Answer, Vec<RelPath>), PartnerError> {
         let may_differ = !sides.here.is_empty() && !sides.there.is_empty();
         let may_ask = self.terms.is_interactive && self.answers_queries && self.direction() == Direction::Both;
-        if !self.is_first_meeting(sides) || !may_differ && !may_ask {
+        if sides.here.has_met(&sides.there, self.direction()) || !may_differ && !may_ask {
             return Ok((ssh, Answer::default(), Vec::new()));
         }
-        if let Err(error) = self.require_queries("compare the directories before their first synchronisation") {
-            let is_repository = self.dir.join(".git").exists();
-            let needs_comparison = self.terms.preference.map_or(is_repository, |it| it != Preference::Newer);
+        if !self.answers_queries {
+            let task = "compare the directories before their first synchronisation";
+            let error = PartnerError::OldAgent { target: self.target.clone(), task, is_optional: true };
+            let needs_comparison = self.terms.preference.map_or(sides.here.is_repository, |it| it != Preference::Newer);
             if needs_comparison && self.direction() == Direction::Both {
                 return Err(error);
             }
@@ -340,7 +348,7 @@ impl Partner {
         let (answer, meeting) = messages::in_thread(move || Ok((decide(&meeting), meeting))).await?;
         let answer = answer.map_err(PartnerError::Refused)?;
         if !meeting.is_mutual && answer.preference.is_some() {
-            self.settings.yes_delete = self.settings.yes_delete.max(Some(meeting.losses(false).count()));
+            self.settings.yes_delete = self.settings.yes_delete.max(Some(meeting.differences(false).count()));
         }
         let sent = async {
             messages::send(&mut ssh.input, &Query::SetAside).await?;
@@ -356,7 +364,10 @@ impl Partner {
         let folder = self.check(&sides)?;
         let (mut ssh, Answer { leaves_out_git, .. }, losers) = self.negotiate(ssh, &sides).await?;
         let home = side::prepare(&self.dir, &sides.here, folder.clone(), sides.there.mode)?;
-        meeting::apply(&home, leaves_out_git, &losers)?;
+        let [shared_rules, mut local_rules] = self.rules_to_store(&sides);
+        local_rules.extend(leaves_out_git.then(|| ".git".to_owned()));
+        meeting::apply(&home, &local_rules, &losers)?;
+        add_rules(&home.root, &shared_rules, false)?;
         let [ours, theirs] = sides.located();
         let place = theirs.seen_from(ours);
         // The engine needs the role of a known peer at its start.
@@ -369,7 +380,7 @@ impl Partner {
             id: home.id().to_string(),
             place: ours.seen_from(theirs),
             settings: self.settings.clone(),
-            leaves_out_git,
+            local_rules,
         };
         let _ = messages::send(&mut ssh.input, &start).await; // reading the answer then fails too
         self.confirmed_deletions = self.settings.yes_delete.take(); // it confirms only deletions from before the first start
@@ -382,7 +393,11 @@ impl Partner {
     }
 
     fn require_queries(&self, task: &'static str) -> Result<(), PartnerError> {
-        if self.answers_queries { Ok(()) } else { Err(PartnerError::OldAgent { target: self.target.clone(), task }) }
+        if self.answers_queries {
+            Ok(())
+        } else {
+            Err(PartnerError::OldAgent { target: self.target.clone(), task, is_optional: false })
+        }
     }
 
     /// If the connection has broken during a query, returns the agent's reason.

@@ -99,11 +99,12 @@ pub(super) async fn retrieve(
 
 /// Returns the versions from which the disk differs.
 fn plan(disk: &Disk, named: &RelPath, versions: Vec<(Name, Version)>) -> Vec<Job> {
+    let (rules, _) = IgnoreRules::read(disk).unwrap_or_default();
     let job = |(Name(path), Version(entry))| {
         let found = disk.stat(&path).ok().map(|stat| (stat, (stat.kind == Kind::File).then(|| content(disk, &path))));
         let is_done = found.is_some_and(|(stat, found)| match &entry {
             // Older rules would release ignored files.
-            _ if IgnoreRules::are_at(&path) && path != *named => true,
+            _ if path != *named && !rules.levels_of(&path).is_empty() => true,
             Entry::File { content, mode, mtime, .. } => {
                 (found, stat.mode & 0o777, stat.mtime) == (Some(*content), *mode, *mtime)
             }
@@ -155,10 +156,9 @@ struct Temporary<'a> {
 }
 
 impl<'a> Temporary<'a> {
-    /// Creates the missing directories above `path`. Their modes are unknown, so they are private.
+    /// Creates the missing directories above `path`.
     fn beside(disk: &'a Disk, path: &RelPath) -> io::Result<Self> {
-        let missing: Vec<_> = path.ancestors().take_while(|at| disk.stat(at).is_err()).collect();
-        missing.iter().rev().try_for_each(|directory| disk.make_directory(directory, 0o700))?;
+        side::create_parents(disk, path)?;
         let parent = path.parent().unwrap_or_default();
         let temp = Self { disk, path: parent.join(TEMPORARY).map_err(io::Error::other)?, parent };
         temp.remove(); // a killed restore may have left it

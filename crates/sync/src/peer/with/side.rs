@@ -10,7 +10,8 @@ use std::{fs, io};
 use rustix::fs::{Access, access};
 use serde::{Deserialize, Serialize};
 
-use crate::merge::DeviceId;
+use crate::folder::{Disk, FileSystem};
+use crate::merge::{DeviceId, RelPath};
 use crate::peer::compare::Direction;
 use crate::peer::error::{Error, cannot};
 use crate::peer::home::{self, Home};
@@ -26,6 +27,8 @@ pub(super) struct Side {
     state: State,
     #[serde(default)]
     pub(super) is_mirror: bool,
+    #[serde(default)]
+    pub(super) is_repository: bool,
     /// The id of the directory of which this is a backup.
     #[serde(default)]
     source: Option<String>,
@@ -129,7 +132,9 @@ impl Side {
             Err(error) if root.is_dir() && !matches!(error, Error::Unprepared { .. }) => return Err(error),
             Err(_) => State::Unprepared {
                 exists: root.exists(),
-                is_empty: fs::read_dir(root).map_or(true, |mut names| names.next().is_none()),
+                is_empty: fs::read_dir(root).map_or(true, |mut names| {
+                    names.all(|name| name.is_ok_and(|name| name.file_name() == "lost+found"))
+                }),
                 obstacle: check_new(root).err().map(|error| error.to_string()),
             },
         };
@@ -138,6 +143,7 @@ impl Side {
             path: root.to_string_lossy().into_owned(),
             mode,
             position: Position::of(root),
+            is_repository: root.join(".git").exists(),
             state,
             is_mirror,
             source,
@@ -165,7 +171,7 @@ impl Side {
         let State::Prepared { peers, .. } = &self.state else { return false };
         let is_known = there.id().and_then(|id| peers.get(id)).is_some_and(|places| !places.is_empty());
         match direction {
-            Direction::Both => is_known && !self.is_backup() && !there.is_backup(),
+            Direction::Both => is_known,
             Direction::SendOnly => there.is_backup_of(self),
             Direction::ReceiveOnly => is_known && self.is_mirror,
         }
@@ -277,16 +283,11 @@ pub(super) fn check_apart(here: Located<'_>, there: Located<'_>) -> Result<(), M
     Ok(())
 }
 
-/// Fails if a mirror would only be emptied, or if a backup would change its source although the user has not chosen that.
-pub(super) fn check_direction(
-    here: Located<'_>,
-    there: Located<'_>,
-    direction: Direction,
-    is_chosen: bool,
-) -> Result<(), Mismatch> {
+/// Fails if a mirror would only be emptied, or if a backup would change its source.
+pub(super) fn check_direction(here: Located<'_>, there: Located<'_>, direction: Direction) -> Result<(), Mismatch> {
     let place = there.place();
     match direction {
-        Direction::Both if there.side.is_backup() && !is_chosen => Err(Mismatch::Backup { place }),
+        Direction::Both if there.side.is_backup() => Err(Mismatch::Backup { place }),
         Direction::SendOnly if here.side.is_empty() && !there.side.is_empty() => {
             Err(Mismatch::EmptySource { place: here.side.path.clone() })
         }
@@ -327,6 +328,12 @@ pub(super) fn create(root: &Path, mode: Option<u32>) -> Result<(), Error> {
     fs::DirBuilder::new().mode(mode.unwrap_or(0o777) | 0o700).create(root).map_err(cannot("create", root))
 }
 
+/// Creates the missing directories above `path`, as private ones.
+pub(super) fn create_parents(disk: &Disk, path: &RelPath) -> io::Result<()> {
+    let missing: Vec<_> = path.ancestors().take_while(|at| disk.stat(at).is_err()).collect();
+    missing.iter().rev().try_for_each(|directory| disk.make_directory(directory, 0o700))
+}
+
 /// Trusts the other side, and records its place. A known peer keeps its name and its rights, and without `is_backup` also
 /// its role.
 pub(super) fn trust(
@@ -360,13 +367,22 @@ mod tests {
             position: Position::default(),
             state: State::Prepared { id: id.to_owned(), folder: folder.to_owned(), peers },
             is_mirror: false,
+            is_repository: false,
             source: None,
         }
     }
 
     fn plain(path: &str, is_empty: bool) -> Side {
         let state = State::Unprepared { exists: true, is_empty, obstacle: None };
-        Side { path: path.to_owned(), mode: None, position: Position::default(), state, is_mirror: false, source: None }
+        Side {
+            path: path.to_owned(),
+            mode: None,
+            position: Position::default(),
+            state,
+            is_mirror: false,
+            is_repository: false,
+            source: None,
+        }
     }
 
     #[test]

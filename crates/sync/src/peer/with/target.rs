@@ -37,7 +37,10 @@ impl Target {
         let path = Path::new("/").join(path);
         match self.machine() {
             None => resolve(&self.path).is_ok_and(|own| own == path && own.join(".sync").exists()),
-            Some(own) => own == machine && path.ends_with(self.path.strip_prefix("~").unwrap_or(&self.path)),
+            Some(own) => {
+                own == machine
+                    && path.ends_with(self.path.strip_prefix("~").or(self.path.strip_prefix(".")).unwrap_or(&self.path))
+            }
         }
     }
 

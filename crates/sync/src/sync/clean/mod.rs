@@ -94,7 +94,12 @@ impl<F: FileSystem> Engine<F> {
     /// Removes the old versions beyond the size limit at once. A recovery may still need them, and then they stay.
     pub(crate) fn clean_now(&mut self) -> io::Result<()> {
         if !self.shared.recovery.is_active() {
-            self.clean_quietly(Keep { age: Duration::MAX, ..self.shared.keep });
+            // Only `once` ever runs on a backup. Elsewhere, its default must not undercut the age that `run` keeps.
+            let is_backup = self.shared.mirror.as_ref().is_some_and(|mirror| mirror.is_backup);
+            self.clean_quietly(Keep {
+                age: if is_backup { self.shared.keep.age } else { Duration::MAX },
+                ..self.shared.keep
+            });
             while self.continue_cleaning()? {}
         }
         Ok(())
