@@ -10,7 +10,7 @@ use crate::command::{Failure, Kind};
 use crate::sync::LogError;
 
 const MAX_WAITING_LINES: usize = 5;
-const MAX_SKIPPED_LINES: usize = 20;
+const MAX_SKIPPED_LINES: usize = 500;
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {

@@ -62,7 +62,7 @@ pub fn verify<E: From<Error>>(
                 continue;
             }
             if !known.contains(&path) {
-                if !is_left_behind(&disk, &rules, &path, &stat) {
+                if *name != *b"lost+found" && !is_left_behind(&disk, &rules, &path, &stat) {
                     differs(&path, "it is not in the log")?;
                 }
             } else if stat.kind == Is::Directory {

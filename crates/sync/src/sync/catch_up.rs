@@ -34,6 +34,9 @@ impl<F: FileSystem> Engine<F> {
     #[doc(hidden)]
     pub fn ask_to_scan(&mut self, peer: DeviceId) {
         self.calls.count += 1;
+        if self.calls.since.is_none() {
+            self.calls.given_up.clear();
+        }
         self.calls.since.get_or_insert(CallTime::NEXT_STEP);
         if let Some(peer) = self.shared.peers.get_mut(&peer) {
             (peer.barriers.requested, peer.barriers.failures) = (self.calls.count, 0);
@@ -289,7 +292,7 @@ impl<F: FileSystem> Engine<F> {
                 self.fetches.waits_for(content) && shared.peers.values().all(|peer| peer.lacks(&content))
             })
         };
-        let is_halted = shared.drops_events() && shared.must_revert_first();
+        let is_halted = shared.drops_events() && (shared.must_revert_first() || shared.source.is_some());
         let is_stuck = |path| is_halted || self.cannot_install(path) || self.is_busy(path) || is_lacking(path);
         if !left.iter().rev().all(|path| is_installed(path) || is_stuck(path)) {
             return None;

@@ -111,7 +111,13 @@ impl<F: FileSystem> Shared<F> {
 
     fn wait_for_room(&mut self, path: RelPath, why: &io::Error) {
         self.space.is_over_quota |= why.kind() == io::ErrorKind::QuotaExceeded;
-        self.space.free = self.disk.space().unwrap_or(0);
+        // A step can refuse many files, and each call may cross a network.
+        if self.space.measured_at.replace(self.clock.now) != Some(self.clock.now) {
+            self.space.free = self.disk.space().unwrap_or(0);
+        }
+        if !self.troubles.has(&path) && self.index.get(&path).is_none() {
+            self.space.decide_at = None; // the peer is still finding new files
+        }
         self.space.poll_at.get_or_insert(self.clock.now);
         self.space.notices += 1;
         if path.is_private() || self.space.notices <= MAX_FULL_NOTICES {
@@ -132,7 +138,7 @@ impl<F: FileSystem> Shared<F> {
         self.troubles.lacks_room(&RelPath::private("events.jsonl"))
     }
 
-    /// Returns true for the `lost+found` of a file system: only its owner can read it, or it is empty and a mirror would remove it.
+    /// Returns true for the `lost+found` of a file system: only its owner can read it, or a mirror would remove it.
     pub(super) fn is_lost_and_found(&self, path: &RelPath) -> bool {
         let device = |at: &RelPath| self.disk.stat(at).ok().map(|stat| stat.device);
         let is_top = |at: RelPath| at.parent().is_none_or(|above| device(&above) != device(&at));
@@ -140,7 +146,7 @@ impl<F: FileSystem> Shared<F> {
             && path.parent().is_some_and(is_top)
             && self.disk.stat(path).is_ok_and(|stat| stat.kind == Kind::Directory && stat.mode & 0o707 == 0o700)
             && match self.disk.names(path) {
-                Ok(names) => names.is_empty() && self.mirror.is_some() && self.history.tree().at(path).is_none(),
+                Ok(_) => self.mirror.is_some() && self.history.tree().at(path).is_none(),
                 Err(error) => error.kind() == io::ErrorKind::PermissionDenied,
             }
     }

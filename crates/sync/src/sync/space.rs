@@ -32,6 +32,7 @@ pub(super) struct Space {
     pub(super) downloads: BTreeMap<RelPath, u64>,
     /// The free space at the last failure or poll.
     pub(super) free: u64,
+    pub(super) measured_at: Option<Time>,
     /// Set while paths wait for room.
     pub(super) poll_at: Option<Time>,
     /// End of the wait for a peer's remaining events.
@@ -137,11 +138,24 @@ fn first_items(mut items: Vec<Item>, bytes: u64) -> Vec<Item> {
     items
 }
 
-/// Returns the total of the needs if all fit into `room`. A file that does not fit even alone must not block the others, and is left out.
+/// Returns the space to provide if all needs fit into `room`. A file that does not fit even alone must not block the others, and is left out.
 fn total_within(needs: &[Need], room: u64) -> Option<u64> {
     let needs = needs.iter().filter(|need| need.new <= room);
     // Files can be replaced one by one, because each old version can make room for the next.
     let overlap = needs.clone().map(|need| need.new.min(need.old)).max()?;
     let least = needs.clone().map(|need| need.new.saturating_sub(need.old)).fold(overlap, u64::saturating_add);
-    (least <= room).then(|| needs.map(|need| need.new).fold(0, u64::saturating_add))
+    // A replaced file may shrink to a few chunks, which need some room too. So free the space in steps, and not for all files at once.
+    let total = needs.map(|need| need.new).fold(overlap / 8, u64::saturating_add);
+    (least <= room).then(|| total.min(least.saturating_add(room / 8)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn edited_large_files_need_room_for_about_one() {
+        assert_eq!(total_within(&[Need { new: 100, old: 100 }; 10], 400), Some(150));
+        assert_eq!(total_within(&[Need { new: 100, old: 0 }; 10], 400), None);
+    }
 }
