@@ -27,7 +27,7 @@ pub(super) async fn dry_run(run: &Run, output: &Output) -> Result<(), Failure> {
                 let [here, there] = [Where::Here, Where::There].map(|at| total(&meeting.actions, at));
                 tracing::info!("{} would get {here}; {target} would get {there}", run.dir.display());
                 if let Some(why) = FirstMeeting::of(run, target, output).refusal(&meeting).filter(|_| is_first) {
-                    tracing::warn!("{why}");
+                    warn_always(&format!("without a terminal, this run is refused. {why}"), output);
                 }
                 let changes =
                     |file| format!("the rules in {file} change, and the files that they release are not listed");

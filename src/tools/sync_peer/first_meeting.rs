@@ -107,7 +107,7 @@ impl FirstMeeting {
     fn list(&self, meeting: &Meeting, leaves_out_git: bool) -> String {
         let line = |Action { path, at, entry, is_loss, .. }: &Action| {
             let what = match entry {
-                _ if !is_loss => "missing",
+                _ if !is_loss => "missing or deleted",
                 _ if meeting.is_mutual => "older",
                 Some(_) => "replace",
                 None => "delete",

@@ -61,6 +61,7 @@ fn mistake(verb: &str, run: &Run) -> Option<String> {
         match peers {
             [Some(0), Some(0)] if verb == "run" => {} // they can be paired while it runs
             [None | Some(0), None | Some(0)] => return Some(why),
+            [Some(_), None] if uses_with(&run.dir) => return Some(why),
             [Some(_), None] => tracing::warn!("{why}"),
             _ => {}
         }
@@ -94,8 +95,13 @@ fn advice(verb: &str, run: &Run) -> String {
     if run.send_only {
         format!("{command} {one_way}")
     } else {
-        format!("{command}, and add {one_way} to copy in one direction")
+        format!("{command}, and add {one_way} to overwrite the destination")
     }
+}
+
+/// Returns true if `dir` has met all its peers through `--with`.
+fn uses_with(dir: &Path) -> bool {
+    Home::open(dir).and_then(|home| home.peers()).is_ok_and(|peers| peers.values().all(|peer| !peer.places.is_empty()))
 }
 
 fn is_remote(dir: &Path) -> bool {

@@ -174,7 +174,7 @@ impl Process {
             self.wait_for_stderr().await;
         }
         let stderr = String::from_utf8_lossy(&self.stderr.lock().unwrap_or_else(PoisonError::into_inner)).into_owned();
-        let lines: Vec<_> = stderr
+        let mut lines: Vec<_> = stderr
             .lines()
             .map(|line| line.trim().trim_end_matches('.'))
             .filter(|line| !line.is_empty() && !line.starts_with("Warning: Permanently added"))
@@ -186,6 +186,10 @@ impl Process {
         let is_dropped = mentions(&["_exchange_identification", "Connection closed by", "Connection reset by"])
             && !is_refused
             && !mentions(&["forwarding failed", "ssh: ", "Received disconnect"]);
+        // The refusal of a jump host is followed by lines about the closed connection.
+        lines.truncate(
+            lines.iter().rposition(|line| line.contains("Permission denied (")).map_or(usize::MAX, |at| at + 1),
+        );
         Exit {
             code,
             is_dropped,

@@ -56,14 +56,16 @@ impl History {
     }
 
     /// Returns the point in history just before the last change at or below `path`. Consecutive deletions by one author count as one
-    /// change, because deleting a directory produces many events.
+    /// change, because deleting a directory produces many events. A pause of a minute ends the change.
     pub fn before_last_change(&self, path: &RelPath) -> Option<Moment> {
         let is_there = |record: &&Record| record.path == *path || record.path.is_below(path);
         let mut latest = self.tree().records.latest_first().filter(is_there).map_while(|record| self.get(&record.id));
         let last = latest.next()?;
+        let mut next = last.time;
         let is_same = |event: &Event| {
+            let is_near = std::mem::replace(&mut next, event.time).0.abs_diff(event.time.0) < 60_000_000_000;
             let are_deletes = event.change.entry.is_none() && last.change.entry.is_none();
-            event.author == last.author && (are_deletes || event.time == last.time)
+            event.author == last.author && (are_deletes && is_near || event.time == last.time)
         };
         Some(Moment::Before(latest.take_while(is_same).last().map_or(last.id, |event| event.id)))
     }

@@ -97,7 +97,7 @@ pub struct Peer {
     pub addr: Option<String>,
     /// Each `MACHINE:PATH` at which `--with` has met the peer.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) places: Vec<String>,
+    pub places: Vec<String>,
     /// True if `--send-only` has made the peer a mirror of this directory.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub backup: bool,

@@ -428,6 +428,20 @@ mod tests {
     use crate::sim::net::Net;
 
     #[test]
+    fn deleted_directory_comes_back_without_earlier_deletions() {
+        let mut net = Net::new(1);
+        ["d/old", "d/kept"].iter().for_each(|at| net.save(0, at, at));
+        for at in ["d/old", "d"] {
+            net.run(Duration::from_secs(100));
+            net.remove(0, at);
+        }
+        net.run(Duration::from_secs(20));
+        let history = net.peers[0].engine.as_mut().unwrap().whole_history().unwrap();
+        let versions = past_versions(history, &crate::sim::net::path("d"), None).unwrap();
+        assert_eq!(Vec::from_iter(versions.iter().map(|(path, _)| path.to_string())), ["d", "d/kept"]);
+    }
+
+    #[test]
     fn restore_follows_renamed_files_and_directories() {
         let mut net = Net::new(1);
         let mut change = |change: &dyn Fn(&mut Net)| {

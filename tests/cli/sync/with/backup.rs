@@ -135,3 +135,19 @@ fn backup_expires_old_versions_and_restore_keeps_current_rules() {
         site.run(&format!("restore {keep} a --with web:docs")).expect(code);
     }
 }
+
+#[test]
+fn emptied_or_lost_source_never_empties_its_backup() {
+    let site = Site::new();
+    site.shell("mkdir docs; for n in $(seq 12); do echo $n >docs/$n; done");
+    site.run(&format!("{BACKUP} --copies never")).expect(0);
+    site.shell("rm docs/*");
+    site.run("restore docs .").expect(1).expect_stderr(&["--with BACKUP"]);
+    site.run(BACKUP).expect(1).expect_stderr(&["--yes-delete 12"]);
+    site.shell("rm -r docs/.sync; touch docs/stray");
+    site.run(&format!("{BACKUP} --prefer here")).expect(6);
+    site.run("restore docs . --with web:docs").expect(0);
+    site.shell("echo edited >docs/1");
+    site.run(&format!("{BACKUP} --prefer here")).expect(0);
+    assert_eq!(site.shell("ls host/docs | wc -l; cat host/docs/1"), "13 edited");
+}

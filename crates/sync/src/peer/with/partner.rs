@@ -204,8 +204,16 @@ impl Partner {
             return Err(Mismatch::Unusable { place: self.target.to_string(), why, is_here: false }.into());
         }
         self.require_queries("restore files")?;
+        let is_whole = selection.path.is_root() && !selection.reverted;
         let done = retrieve(&mut ssh, (&self.dir, sides.there.mode), selection, report).await;
         self.answered(ssh, done).await?.0.close().await;
+        // The restored source must not pass for an unmounted disk.
+        if is_whole
+            && sides.there.is_backup()
+            && let Err(Mismatch::GoneHere { folder, .. }) = side::common_folder(ours, theirs, false)
+        {
+            Home::init(&self.dir, Some(folder), false)?;
+        }
         Ok(())
     }
 

@@ -45,7 +45,7 @@ pub(super) async fn retrieve(
     let (tree, held) = (history.tree(), held_files(&disk, &history).map_err(home.read_error())?);
     let mut versions = if reverted {
         reverted_files(&home, &history, path, at)?
-    } else if at.is_none() && (path.is_root() || tree.at(path).is_some()) {
+    } else if at.is_none() && (tree.below(path).next().is_some() || !path.is_root() && tree.at(path).is_some()) {
         let nodes =
             tree.at(path).filter(|_| !path.is_root()).map(|node| (path, node)).into_iter().chain(tree.below(path));
         nodes.map(|(path, node)| (path.clone(), node.entry.clone())).collect()

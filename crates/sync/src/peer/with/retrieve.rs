@@ -19,7 +19,8 @@ use netbelt_base::ssh::Ssh;
 
 /// The default rules ignore this name.
 const TEMPORARY: &[u8] = b".sync-peer-restore.tmp~";
-const LACKING: &str = "the other directory lacks this version, or has a damaged copy: try another --at";
+const LACKING: &str =
+    "this version has expired in the other directory, or never arrived, or is damaged: try another --at";
 const OUTDATED: &str = "its last version has never arrived in the other directory, so an earlier one was used";
 
 pub struct Selection {

@@ -208,7 +208,8 @@ fn check_new(root: &Path) -> io::Result<()> {
     if let Some(outer) = existing.canonicalize()?.ancestors().find(|outer| outer.join(".sync/folder.json").exists()) {
         return refuse(format!("it is inside the synchronised directory {}", outer.display()));
     }
-    Ok(access(existing, Access::WRITE_OK | Access::EXEC_OK)?)
+    access(existing, Access::WRITE_OK | Access::EXEC_OK)
+        .or_else(|error| refuse(format!("cannot create its .sync: {error}")))
 }
 
 impl Located<'_> {
