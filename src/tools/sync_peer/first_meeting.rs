@@ -86,8 +86,12 @@ impl FirstMeeting {
         if meeting.differences(leaves_out_git).next().is_none() {
             return Ok(Answer { leaves_out_git, preference: None });
         }
-        let _ =
-            writeln!(io::stderr(), "{}:{}", self.headline(meeting, leaves_out_git), self.list(meeting, leaves_out_git));
+        let _ = writeln!(
+            stdio::stderr(),
+            "{}:{}",
+            self.headline(meeting, leaves_out_git),
+            self.list(meeting, leaves_out_git)
+        );
         let preference = if meeting.is_mutual {
             let question =
                 format!("Which versions win: [h]ere ({}), [t]here ({}), [n]ewer, or [q]uit?", self.dir, self.target);
@@ -125,7 +129,7 @@ impl FirstMeeting {
 
 /// Prints a warning that `-q` does not hide. A closed output must not stop the synchronisation.
 pub(super) fn warn_always(message: &str, output: &Output) {
-    let _ = writeln!(io::stderr(), "sync-peer: warning: {message}");
+    let _ = writeln!(stdio::stderr(), "sync-peer: warning: {message}");
     if output.is_json() {
         let _ = output.line(&json!({ "event": "warning", "message": message }).to_string());
     }
@@ -135,7 +139,7 @@ pub(super) fn warn_always(message: &str, output: &Output) {
 fn choose<T: Copy>(question: &str, answers: &[(&str, T)], cancel: &str) -> Result<T, String> {
     let _ = tcflush(io::stdin(), QueueSelector::IFlush); // a line that was typed ahead is no answer
     loop {
-        let _ = write!(io::stderr(), "{question} ");
+        let _ = write!(stdio::stderr(), "{question} ");
         let typed = stdio::stdin()
             .lines()
             .next()

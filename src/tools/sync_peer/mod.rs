@@ -44,9 +44,8 @@ use errors::{blocked_error, deadline_error, fail_if_skipped, not_running_error};
 use event_output::EventPrinter;
 use path_args::find_peer;
 use stop::until_signal;
-use synchronise::{Mode, synchronise};
+use synchronise::{KEEP_ALL, Mode, synchronise};
 
-const KEEP_ALL: Keep = Keep { age: Duration::MAX, bytes: u64::MAX };
 const NO_TIME_LIMIT: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 /// Interval at which `sync-peer wait` checks whether the synchronisation is stuck.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

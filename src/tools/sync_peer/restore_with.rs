@@ -10,7 +10,8 @@ use netbelt_sync::peer::with::{Answer, Outcome, Selection, Settings, Target, Ter
 use serde_json::json;
 
 use super::args::RemoteProgram;
-use super::{KEEP_ALL, synchronise, with};
+use super::synchronise::{self, KEEP_ALL};
+use super::with;
 use crate::command::{Failure, Kind, Output};
 use crate::merge::RelPath;
 use crate::tools::counted;

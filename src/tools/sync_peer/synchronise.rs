@@ -32,6 +32,7 @@ use crate::tools::{bind_failure, counted, resolve};
 use netbelt_base::tcp;
 use netbelt_base::threads;
 
+pub(super) const KEEP_ALL: Keep = Keep { age: Duration::MAX, bytes: u64::MAX };
 const LATE: &str = "timed out before everything was synchronised: raise --timeout";
 /// If no peer has connected after this time, a hint is logged.
 const NO_PEER_HINT_DELAY: Duration = Duration::from_secs(15);
