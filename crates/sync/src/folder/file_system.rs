@@ -162,6 +162,12 @@ pub trait FileSystem {
         Ok(false)
     }
 
+    /// Like [`Self::send_to_device`], for [`Self::sync_directory`]. Returns the device if the directory needs no flush of its own.
+    #[doc(hidden)]
+    fn send_directory_to_device(&self, _directory: &RelPath) -> io::Result<Option<u64>> {
+        Ok(None)
+    }
+
     /// Makes the entries of a directory durable, like `fsync` on the directory. Does not recurse into subdirectories.
     fn sync_directory(&self, directory: &RelPath) -> io::Result<()>;
 

@@ -445,25 +445,25 @@ impl FileSystem for SimDisk {
     }
 
     fn sync(&self, file: &SimFile) -> io::Result<()> {
-        let mut state = self.call(&[&file.path])?;
-        for inode in std::mem::take(&mut state.on_device).into_iter().chain([file.inode]) {
-            state.inodes.sync(inode);
-        }
+        self.call(&[&file.path])?.flush_device(file.inode);
         Ok(())
+    }
+
+    fn send_directory_to_device(&self, directory: &RelPath) -> io::Result<Option<u64>> {
+        if !self.state.borrow().is_apfs {
+            return Ok(None);
+        }
+        let mut state = self.call(&[directory])?;
+        let inode = state.open_directory(directory)?;
+        state.on_device.push(inode);
+        Ok(Some(0))
     }
 
     fn sync_directory(&self, directory: &RelPath) -> io::Result<()> {
         let mut state = self.call(&[directory])?;
-        let inode = state.find(directory)?;
-        match state.node(inode) {
-            node if node.kind != Kind::Directory => Err(Errno::NOTDIR.into()),
-            node if node.mode & 0o400 == 0 => Err(Errno::ACCESS.into()),
-            _ => {
-                state.inodes.sync(inode);
-                state.inodes.sync_names(inode);
-                Ok(())
-            }
-        }
+        let inode = state.open_directory(directory)?;
+        state.flush_device(inode);
+        Ok(())
     }
 
     fn sync_all(&self) -> io::Result<()> {

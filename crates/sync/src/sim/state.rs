@@ -65,6 +65,23 @@ pub(super) enum Rename {
 }
 
 impl State {
+    pub(super) fn open_directory(&mut self, directory: &RelPath) -> Result<u64, Errno> {
+        let inode = self.find(directory)?;
+        match self.node(inode) {
+            node if node.kind != Kind::Directory => Err(Errno::NOTDIR),
+            node if node.mode & 0o400 == 0 => Err(Errno::ACCESS),
+            _ => Ok(inode),
+        }
+    }
+
+    /// Makes `inode` durable, and everything that was sent to the device.
+    pub(super) fn flush_device(&mut self, inode: u64) {
+        for inode in std::mem::take(&mut self.on_device).into_iter().chain([inode]) {
+            self.inodes.sync(inode);
+            self.inodes.sync_names(inode);
+        }
+    }
+
     /// Returns two forms of a name: the key for lookups, and the spelling in directory listings.
     pub(super) fn key_and_spelling(&self, name: &[u8]) -> (Box<[u8]>, Box<[u8]>) {
         let decomposed = || String::from_utf8_lossy(name).replace('ä', "a\u{308}").into_bytes();

@@ -89,14 +89,34 @@ impl Group {
             }
         }
         last_by_device.values().try_for_each(|file| disk.sync(file))?;
+        let mut sent = BTreeMap::<_, Vec<_>>::new();
         while let Some(directory) = self.directories.pop_last() {
-            match disk.sync_directory(&directory) {
+            let result = disk.send_directory_to_device(&directory).and_then(|device| {
+                let Some(device) = device else { return disk.sync_directory(&directory) };
+                sent.entry(device).or_default().push(directory.clone());
+                Ok(())
+            });
+            match result {
                 Err(error) if is_absent(&error) => self.directories.extend(directory.parent()), // its removal must be durable
                 Err(error) => drop(failures.insert(directory, error)),
                 Ok(()) => {}
             }
         }
+        for directories in sent.into_values() {
+            for directory in directories.into_iter().rev() {
+                let Err(error) = sync_nearest(disk, &directory) else { break }; // one full flush covers the device
+                failures.insert(directory, error);
+            }
+        }
         Ok(failures)
+    }
+}
+
+/// Flushes `directory`, or the nearest one above it if the user has just removed it.
+fn sync_nearest(disk: &impl FileSystem, directory: &RelPath) -> io::Result<()> {
+    match (disk.sync_directory(directory), directory.parent()) {
+        (Err(error), Some(parent)) if is_absent(&error) => sync_nearest(disk, &parent),
+        (result, _) => result,
     }
 }
 

@@ -358,6 +358,17 @@ impl FileSystem for Disk {
         os::send_to_device(file)
     }
 
+    fn send_directory_to_device(&self, directory: &RelPath) -> io::Result<Option<u64>> {
+        if netbelt_os::has_linux_calls() {
+            return Ok(None);
+        }
+        let directory = File::from(self.open_at(directory, OFlags::RDONLY | OFlags::DIRECTORY)?);
+        match os::send_to_device(&directory) {
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::INVAL) => Ok(None),
+            is_sent => Ok(is_sent?.then_some(os::status(&directory)?.device)),
+        }
+    }
+
     fn sync_directory(&self, directory: &RelPath) -> io::Result<()> {
         match netbelt_os::disk::flush(self.open_at(directory, OFlags::RDONLY | OFlags::DIRECTORY)?) {
             // Some file systems do not support fsync on directories.

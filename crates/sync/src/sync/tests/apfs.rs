@@ -112,7 +112,7 @@ fn each_late_write_replaces_the_one_before_despite_restart_and_clean_up() {
 fn files_are_durable_without_full_flush_of_each() {
     for seed in 0..4 {
         let mut net = with_apfs(true, &[]);
-        (0..20).for_each(|number| net.save(0, &format!("d/{number}"), &format!("text {number}")));
+        (0..20).for_each(|number| net.save(0, &format!("d/{}/{number}", number % 7), &format!("text {number}")));
         let expected = net.tree(0);
         assert!(net.run_until(LONG, |net| net.tree(1) == expected && net.engine(0).is_in_step(id(1))));
         net.cut_power(1, &mut ChaCha8Rng::seed_from_u64(seed));
