@@ -389,7 +389,7 @@ impl<F: FileSystem> Engine<F> {
     /// Fails if the event log cannot be read or flushed. The error is fatal, because the engine must not rely on events that may be lost.
     pub fn work(&mut self, clock: Clock) -> io::Result<Work> {
         self.shared.clock = clock;
-        self.shared.disk.forget_names();
+        self.scanner.forget_names(&self.shared);
         self.shared.save_index_if_due();
         self.rights.check_caught_up(&mut self.shared);
         self.follow_rules()?;

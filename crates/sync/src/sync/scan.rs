@@ -34,6 +34,8 @@ const TIMESTAMP_GRANULARITY: Duration = Duration::from_secs(2);
 /// Files up to this size are hashed in one step. Larger files are hashed incrementally, between other work.
 const MAX_ONE_STEP_SIZE: u64 = 1 << 20;
 const BYTES_PER_STEP: usize = 4 << 20;
+/// Time for which the steps of a scan share what they know about the spelling of parent directories.
+const SPELLING_LIFE: Duration = Duration::from_millis(10);
 
 pub(super) struct Hashing<F: FileSystem> {
     path: RelPath,
@@ -54,12 +56,13 @@ pub(super) struct Scanner<F: FileSystem> {
     pub(super) missing_since: Option<Time>,
     /// True once all directories have been listed.
     pub(super) has_listed: bool,
+    forget_names_at: Time,
 }
 
 impl<F: FileSystem> Default for Scanner<F> {
     fn default() -> Self {
         let (unlisted, hashing, missing) = Default::default();
-        Self { unlisted, hashing, missing, missing_since: None, has_listed: false }
+        Self { unlisted, hashing, missing, missing_since: None, has_listed: false, forget_names_at: Time::ZERO }
     }
 }
 
@@ -70,6 +73,14 @@ impl<F: FileSystem> Hashing<F> {
 }
 
 impl<F: FileSystem> Scanner<F> {
+    /// Call this before each step of the engine.
+    pub(super) fn forget_names(&mut self, shared: &Shared<F>) {
+        if shared.todo.listings.is_empty() || shared.clock.now >= self.forget_names_at {
+            self.forget_names_at = shared.clock.now + SPELLING_LIFE;
+            shared.disk.forget_names();
+        }
+    }
+
     /// Returns true if the path is, or contains, a directory that could not be listed. Such a path cannot be removed.
     pub(super) fn contains_unlisted(&self, path: &RelPath) -> bool {
         self.unlisted.range(path..).next().is_some_and(|at| at == path || at.is_below(path))

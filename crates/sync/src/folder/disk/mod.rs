@@ -181,6 +181,7 @@ impl FileSystem for Disk {
         if !self.has_spelling(directory)? {
             return Err(Errno::NOENT.into());
         }
+        self.spelling.forget_names_in(directory);
         let directory = self.open_at(directory, OFlags::RDONLY | OFlags::DIRECTORY)?;
         let mut all = Vec::<(Box<[u8]>, Stat)>::new();
         os::for_each_entry(&directory, |name, _| {
@@ -209,7 +210,7 @@ impl FileSystem for Disk {
     }
 
     fn forget_names(&self) {
-        self.spelling.forget_names();
+        self.spelling.forget_names(self);
     }
 
     fn read_link(&self, path: &RelPath) -> io::Result<Box<[u8]>> {

@@ -7,11 +7,39 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
 
-use crate::folder::{FileSystem, is_absent};
+use tokio::time::Instant;
+
+use crate::folder::{FileSystem, Stat, is_absent};
 use crate::merge::RelPath;
 
-type Names = BTreeMap<RelPath, BTreeSet<Box<[u8]>>>;
+/// A listing with this many names outlasts `forget_names` while its directory is unchanged. Reading it for each step of the engine would
+/// take quadratic time.
+const MANY_NAMES: usize = 64;
+/// Timestamps can hide a change, so such a listing also expires. Its life is about 100 times as long as reading it takes.
+const LIFE_PER_NAME: Duration = Duration::from_micros(50);
+
+type Names = BTreeMap<RelPath, Listing>;
+
+#[derive(Debug)]
+struct Listing {
+    names: BTreeSet<Box<[u8]>>,
+    read_at: Instant,
+    /// The state of a directory with many names, after the last change that `names` includes.
+    stat: Option<Stat>,
+}
+
+impl Listing {
+    fn note_stat(&mut self, disk: &impl FileSystem, directory: &RelPath) {
+        self.stat = (self.names.len() >= MANY_NAMES).then(|| disk.stat(directory).ok()).flatten();
+    }
+
+    fn is_current(&self, disk: &impl FileSystem, directory: &RelPath) -> bool {
+        self.read_at.elapsed() < LIFE_PER_NAME * self.names.len() as u32
+            && self.stat.is_some_and(|before| disk.stat(directory).is_ok_and(|now| now == before))
+    }
+}
 
 /// A cache of directory listings. It also records whether the file system ignores the case of names.
 #[derive(Debug, Default)]
@@ -20,7 +48,7 @@ pub(super) struct Spelling {
     ignores_case: OnceLock<bool>,
     /// True if the file system stores each name as it is given, like APFS.
     keeps_names: OnceLock<bool>,
-    /// Cached directory listings, kept until `forget_names` is called. Without this cache, each lookup would read a whole directory.
+    /// Cached directory listings. Without this cache, each lookup would read a whole directory.
     names: Mutex<Names>,
 }
 
@@ -29,9 +57,14 @@ impl Spelling {
         self.names.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Clears the cached listings, because users may have changed the directories.
-    pub(super) fn forget_names(&self) {
-        self.names().clear();
+    /// Drops the listings of the directories that users may have changed.
+    pub(super) fn forget_names(&self, disk: &impl FileSystem) {
+        self.names().retain(|directory, listing| listing.is_current(disk, directory));
+    }
+
+    /// Drops a listing that is older than the one that a scan is about to read.
+    pub(super) fn forget_names_in(&self, directory: &RelPath) {
+        self.names().remove(directory);
     }
 
     /// Updates the cached listings after sync-peer itself has renamed, created or removed an entry.
@@ -44,16 +77,24 @@ impl Spelling {
         let kept = new.filter(is_kept);
         let mut all = self.names();
         for path in removed.into_iter().chain(new) {
-            all.retain(|directory, _| directory != path && !directory.is_below(path));
+            let moved = all.range(path..).map(|(at, _)| at).take_while(|at| *at == path || at.is_below(path));
+            for directory in moved.cloned().collect::<Vec<_>>() {
+                all.remove(&directory);
+            }
         }
         if let Some(path) = removed
-            && let Some(names) = path.parent().and_then(|parent| all.get_mut(&parent))
+            && let Some(parent) = path.parent()
+            && let Some(listing) = all.get_mut(&parent)
         {
-            names.remove(path.name());
+            listing.names.remove(path.name());
+            listing.note_stat(disk, &parent);
         }
         let Some(parent) = new.and_then(RelPath::parent) else { return };
         match kept.zip(all.get_mut(&parent)) {
-            Some((path, names)) => drop(names.insert(path.name().into())),
+            Some((path, listing)) => {
+                listing.names.insert(path.name().into());
+                listing.note_stat(disk, &parent);
+            }
             None => drop(all.remove(&parent)), // the file system may alter the new name, for example by removing a trailing dot
         }
     }
@@ -73,14 +114,16 @@ impl Spelling {
             return Ok(false);
         }
         let mut all = self.names();
-        match all.get(&parent).map(|names| names.contains(path.name())) {
+        match all.get(&parent).map(|listing| listing.names.contains(path.name())) {
             Some(true) => return Ok(true),
             Some(false) if disk.stat(path).is_err_and(|error| is_absent(&error)) => return Ok(false),
             Some(false) | None => {}
         }
+        let stat = disk.stat(&parent).ok();
         let names = read(&parent)?; // the name may be newer than the cached listing
         let is_there = names.contains(path.name());
-        all.insert(parent, names);
+        let stat = stat.filter(|_| names.len() >= MANY_NAMES);
+        all.insert(parent, Listing { names, read_at: Instant::now(), stat });
         Ok(is_there)
     }
 
@@ -117,4 +160,43 @@ fn keeps_names(disk: &impl FileSystem) -> io::Result<bool> {
     let names = disk.names(&RelPath::private("tmp"));
     disk.remove_file(&probe)?;
     Ok(names?.iter().any(|name| **name == *probe.name()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+    use crate::merge::WallTime;
+    use crate::sim::disk::{Quirks, SimDisk};
+    use crate::sim::net::path;
+
+    #[tokio::test(start_paused = true)]
+    async fn large_directory_is_read_again_only_after_foreign_change_or_expiry() {
+        let disk = SimDisk::new(Quirks::default());
+        let paths: Vec<_> = (0..100).map(|number| path(&format!("d/{number}"))).collect();
+        [path("d")].iter().chain(&paths).for_each(|path| disk.make_directory(path, 0o755).unwrap());
+        let (spelling, reads) = (Spelling { ignores_case: true.into(), ..Spelling::default() }, Cell::new(0));
+        let read = |directory: &RelPath| {
+            reads.set(reads.get() + usize::from(!directory.is_root()));
+            disk.names(directory).map(BTreeSet::from_iter)
+        };
+        let is_exact = |path: &&RelPath| {
+            spelling.forget_names(&disk);
+            spelling.is_exact(&disk, path, &read).unwrap()
+        };
+        let found_and_reads = || (paths.iter().filter(is_exact).count(), reads.take());
+        let remove = |number: usize| {
+            disk.remove_directory(&paths[number]).unwrap();
+            disk.set_mtime(&path("d"), WallTime(number as i64)).unwrap();
+        };
+        assert_eq!(found_and_reads(), (100, 1));
+        remove(1);
+        spelling.record(&disk, Some(&paths[1]), None);
+        assert_eq!(found_and_reads(), (99, 0));
+        remove(2);
+        assert_eq!(found_and_reads(), (98, 1));
+        tokio::time::advance(100 * LIFE_PER_NAME).await;
+        assert_eq!(found_and_reads(), (98, 1));
+    }
 }
