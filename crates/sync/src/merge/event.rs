@@ -199,7 +199,9 @@ impl Event {
     /// Parses one line of the log, without its newline.
     pub(super) fn read(line: &[u8]) -> Result<Self, String> {
         let id = EventId(blake3::hash(line).into());
-        let line: Line<'_> = serde_json::from_slice(line).map_err(|error| {
+        // One check of the whole line is faster than one for each string.
+        let parsed = str::from_utf8(line).map_or_else(|_| serde_json::from_slice(line), serde_json::from_str);
+        let line: Line<'_> = parsed.map_err(|error| {
             // The error may quote the untrusted line, so replace control characters before they reach a terminal.
             error.to_string().replace(char::is_control, "?").chars().take(200).collect::<String>()
         })?;

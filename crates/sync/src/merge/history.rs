@@ -368,7 +368,12 @@ impl History {
 
     /// Returns the paths at which the tree may have changed since the last call.
     pub fn take_changed(&mut self) -> BTreeSet<RelPath> {
-        mem::take(&mut self.tree.changed).into_iter().collect()
+        self.take_changed_unsorted().into_iter().collect()
+    }
+
+    /// Like [`Self::take_changed`], but a path can repeat.
+    pub(crate) fn take_changed_unsorted(&mut self) -> Vec<RelPath> {
+        mem::take(&mut self.tree.changed)
     }
 
     pub(super) fn number(&self, id: &EventId) -> Option<u32> {

@@ -1,6 +1,7 @@
 //! A sorted map for all paths of a directory. The engine visits paths in their order, so a search starts where the last ones ended, and
 //! its time does not grow with the map. A `BTreeMap` starts at its root, and insertions in order leave its nodes half empty.
 
+use std::cmp::Ordering;
 use std::ops::Index;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
@@ -16,6 +17,8 @@ pub(crate) struct PathMap<V> {
     len: usize,
     /// The leaves of the last searches, latest first: a rename alternates between two paths and a parent. They never affect a result.
     hints: [AtomicUsize; 3],
+    /// The position of the last search in its leaf.
+    position: AtomicUsize,
 }
 
 impl<V> PathMap<V> {
@@ -34,8 +37,26 @@ impl<V> PathMap<V> {
     }
 
     fn search(&self, path: &RelPath) -> (usize, Result<usize, usize>) {
-        let leaf = self.leaf_of(path);
-        (leaf, self.leaves.get(leaf).map_or(Err(0), |pairs| pairs.binary_search_by(|pair| pair.0.cmp(path))))
+        let (leaf, found @ (Ok(at) | Err(at))) = self.search_beside_last(path).unwrap_or_else(|| {
+            let leaf = self.leaf_of(path);
+            (leaf, self.leaves.get(leaf).map_or(Err(0), |pairs| pairs.binary_search_by(|pair| pair.0.cmp(path))))
+        });
+        self.position.store(at, Relaxed);
+        (leaf, found)
+    }
+
+    fn search_beside_last(&self, path: &RelPath) -> Option<(usize, Result<usize, usize>)> {
+        let (leaf, at) = (self.hints[0].load(Relaxed), self.position.load(Relaxed));
+        let pairs = self.leaves.get(leaf)?;
+        let beside = match path.cmp(&pairs.get(at)?.0) {
+            Ordering::Equal => return Some((leaf, Ok(at))),
+            Ordering::Less => at.checked_sub(1)?,
+            Ordering::Greater => at + 1,
+        };
+        match pairs.get(beside) {
+            Some(pair) => (pair.0 == *path).then_some((leaf, Ok(beside))),
+            None => (leaf + 1 == self.leaves.len()).then_some((leaf, Err(beside))),
+        }
     }
 
     pub(crate) fn get_key_value(&self, path: &RelPath) -> Option<&(RelPath, V)> {
@@ -90,6 +111,10 @@ impl<V> PathMap<V> {
         self.leaves.iter().flatten()
     }
 
+    pub(crate) fn into_pairs(self) -> impl Iterator<Item = (RelPath, V)> {
+        self.leaves.into_iter().flatten()
+    }
+
     /// Returns the descendants of `directory`.
     pub(crate) fn below(&self, directory: &RelPath) -> impl Iterator<Item = &(RelPath, V)> {
         let (leaf, found @ (Ok(at) | Err(at))) = self.search(directory);
@@ -106,7 +131,7 @@ impl<V> PathMap<V> {
 
 impl<V> Default for PathMap<V> {
     fn default() -> Self {
-        Self { leaves: Vec::new(), len: 0, hints: Default::default() }
+        Self { leaves: Vec::new(), len: 0, hints: Default::default(), position: AtomicUsize::new(0) }
     }
 }
 

@@ -110,6 +110,12 @@ impl Tree {
         })
     }
 
+    /// Returns true if the entry at `path` is that of this event.
+    pub(crate) fn shows(&self, path: &RelPath, id: &EventId) -> bool {
+        let occupant = self.path_states.get(path).map(|place| place.occupant);
+        matches!(occupant, Some(Occupant::Event(number)) if self.records[number].id == *id)
+    }
+
     /// Returns all entries in path order.
     pub fn iter(&self) -> impl Iterator<Item = (&RelPath, &Node)> {
         self.path_states.iter().filter_map(|(path, place)| Some((path, self.node(place)?)))

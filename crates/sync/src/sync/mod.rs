@@ -192,7 +192,7 @@ pub struct Engine<F: FileSystem> {
     is_idle: bool,
     /// The start of the first wait since the engine was idle.
     busy_since: Option<Time>,
-    /// Number of events that the last unloading left in memory. `None` if the engine never unloads events.
+    /// Number of events that the last unloading left in memory, at first one for each path. `None` if the engine never unloads events.
     kept_events: Option<usize>,
     compact_at: Option<Time>,
     /// The value of `compact_at` before further work postponed it.
@@ -233,7 +233,7 @@ impl<F: FileSystem> Engine<F> {
         }
         let (mut log, mut history, cut) = Log::open(&disk, unloads)?;
         let mut index = Index::open(&disk, history.tree())?;
-        let unloaded: Vec<_> = index.events().filter(|id| !history.contains(id)).copied().collect();
+        let unloaded: Vec<_> = index.events_outside(history.tree()).copied().collect();
         history.recall(Recall::Ids(&unloaded), |batch| log.read(&disk, batch))?;
         let store = Store::open(&disk)?;
         let copies = OwnCopies::open(&disk, &mut index)?;
@@ -242,7 +242,7 @@ impl<F: FileSystem> Engine<F> {
             LateWrites { suspects: store.with_other_times(&disk, &history.version_times())?, changes: Vec::new() };
         let rules = Rules::open(&disk, &history, clock.now)?;
         let mut wanted = InstallQueue::default();
-        wanted.extend(history.take_changed().into_iter().filter(|path| !index.matches(history.tree(), path)));
+        wanted.extend(history.take_changed_unsorted().into_iter().filter(|path| !index.matches(history.tree(), path)));
         // Also queue the removal of files that are in the index but not in the merged tree, such as obsolete conflict copies. No event
         // would trigger their removal. The index and the tree are both sorted by path.
         let mut tree = history.tree().iter().map(|(path, _)| path).peekable();
@@ -297,6 +297,7 @@ impl<F: FileSystem> Engine<F> {
         };
         let mut engine = Self {
             polling: Polling::new(&shared.disk),
+            kept_events: unloads.then_some(shared.index.len()),
             shared,
             scanner: Scanner::default(),
             plan: Plan::default(),
@@ -317,7 +318,6 @@ impl<F: FileSystem> Engine<F> {
             allowance_ends_with_scan: false,
             is_idle: false,
             busy_since: None,
-            kept_events: unloads.then_some(0),
             compact_at: None,
             compact_from: Time::ZERO,
             last_idle_versions: None,

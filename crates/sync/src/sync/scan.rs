@@ -19,6 +19,7 @@ use super::rules::Editor;
 use super::shared::Shared;
 use super::todo::{BUSY_DELAY, Check, DEBOUNCE, LocalChange, Writer};
 use crate::folder::{FileHasher, FileSystem, Kind, Manifest, Stat, WHOLE, is_absent};
+use crate::merge::path_map::PathMap;
 use crate::merge::{ContentId, Entry, OnDisk, PRIVATE, RelPath};
 use netbelt_protocols::protocol::Time;
 
@@ -187,11 +188,11 @@ impl<F: FileSystem> Scanner<F> {
         let old = old_directory(shared, directory).filter(|_| !shared.recovery.is_active());
         let is_second = old.is_some();
         shared.todo.checks.extend(old.map(|old| (old, Check { is_second, ..check })));
-        let (mut listed, mut bad) = (BTreeSet::new(), None);
+        let (mut listed, mut bad) = (PathMap::default(), None);
         for (name, stat) in names.iter().filter(|(name, _)| !directory.is_root() || **name != *PRIVATE) {
             match directory.join(name) {
                 Ok(path) => {
-                    listed.insert(path.clone());
+                    listed.get_or_insert_with(path.clone(), || ());
                     if stat.kind == Kind::Directory && !shared.rules.is_ignored(&path, true) {
                         shared.todo.listings.insert(path.clone());
                         if shared.index.get(&path).is_none() {
@@ -215,7 +216,7 @@ impl<F: FileSystem> Scanner<F> {
             None => self.clear_path_error(shared, directory),
         }
         let known = shared.index.range(directory).map(|(path, _)| path).chain(shared.todo.queued_entries(directory));
-        let missing = known.filter(|path| path.is_in(directory) && !listed.contains(*path));
+        let missing = known.filter(|path| path.is_in(directory) && listed.get(path).is_none());
         for path in missing.cloned().collect::<Vec<_>>() {
             shared.todo.checks.entry(path).or_insert(check);
         }
@@ -274,7 +275,8 @@ impl<F: FileSystem> Scanner<F> {
             return Ok(());
         }
         // A changed device number may be the first sign that the parent directory was unmounted.
-        if let Some(parent) = path.parent()
+        if shared.index.get(path).is_none_or(|known| known.stamp != Some(Stamp::of(stat)))
+            && let Some(parent) = path.parent()
             && shared.index.get(&parent).and_then(|known| known.stamp).is_some_and(|known| known.device != stat.device)
             && shared.is_unmounted(&parent)
         {

@@ -136,9 +136,10 @@ impl<F: FileSystem> Index<F> {
             recorded_log_inode: None,
             device: disk.stat(&RelPath::private("events.jsonl"))?.device,
         };
-        let (mut paths, mut placements) = (BTreeMap::new(), BTreeMap::new());
-        let last_frame = index.read(disk, size, &mut paths, &mut placements)?;
-        paths.into_iter().for_each(|(path, known)| index.insert(tree.shared_path(path), known));
+        let (mut paths, mut placements) = (PathMap::default(), BTreeMap::new());
+        let last_frame = index.read(disk, size, tree, &mut paths, &mut placements)?;
+        (index.contents, index.inodes) = (PathTable::with_capacity(paths.len()), PathTable::with_capacity(paths.len()));
+        paths.into_pairs().for_each(|(path, known)| index.insert(path, known.expect("`read` fills each slot")));
         if !index.was_copied() {
             index.follow_device_numbers(disk);
         }
@@ -166,7 +167,8 @@ impl<F: FileSystem> Index<F> {
         &mut self,
         disk: &F,
         size: u64,
-        paths: &mut BTreeMap<RelPath, Box<IndexEntry>>,
+        tree: &Tree,
+        paths: &mut PathMap<Option<Box<IndexEntry>>>,
         placements: &mut BTreeMap<RelPath, Placement>,
     ) -> io::Result<u64> {
         let mut magic = [0; MAGIC.len()];
@@ -198,7 +200,7 @@ impl<F: FileSystem> Index<F> {
                         self.unfinished.remove(&path);
                         placements.remove(&path);
                         self.dormant.remove(&path);
-                        paths.insert(path, Box::new(known));
+                        *paths.get_or_insert_with(tree.shared_path(path), || None).1 = Some(Box::new(known));
                     }
                     Record::Dormant(known) => {
                         self.unfinished.remove(&path);
@@ -281,6 +283,12 @@ impl<F: FileSystem> Index<F> {
     /// Returns the events that have produced the entries.
     pub(super) fn events(&self) -> impl Iterator<Item = &EventId> {
         self.paths.iter().map(|(_, known)| &**known).chain(self.dormant.values()).flat_map(|known| &known.on_disk.base)
+    }
+
+    /// Like [`Self::events`], without those that the tree shows at the same path.
+    pub(super) fn events_outside(&self, tree: &Tree) -> impl Iterator<Item = &EventId> {
+        let all = self.paths.iter().map(|(path, known)| (path, &**known)).chain(&self.dormant);
+        all.flat_map(move |(path, known)| known.on_disk.base.iter().filter(move |id| !tree.shows(path, id)))
     }
 
     pub(super) fn dormant(&self, path: &RelPath) -> Option<&IndexEntry> {

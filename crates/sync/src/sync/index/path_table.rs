@@ -15,6 +15,10 @@ pub(super) struct PathTable {
 }
 
 impl PathTable {
+    pub(super) fn with_capacity(keys: usize) -> Self {
+        Self { first: HashTable::with_capacity(keys), others: BTreeSet::new() }
+    }
+
     /// The pair must be new.
     pub(super) fn insert(&mut self, key: u64, mut path: RelPath) {
         let Some((_, first)) = self.first.find_mut(spread(key), |pair| pair.0 == key) else {
