@@ -99,6 +99,37 @@ fn file_survives_case_only_rename_on_exfat() {
 }
 
 #[test]
+fn replugged_exfat_is_the_same_disk_but_a_copy_on_it_is_not() {
+    let site = tempfile::tempdir().unwrap();
+    let Some(_probe) = Mount::exfat(&site.path().join("probe")) else { return };
+    // Each script mounts the disk anew, in a namespace of its own. That of another test would inherit the mount, and keep it alive.
+    let shell = |script: &str| {
+        let script = format!(
+            r#"[ -d disk ] || {{ mkdir disk; truncate -s 32M image; mkfs.exfat image >&2; }}
+            mount -t exfat-fuse -o loop image disk >&2; trap 'umount disk' EXIT
+            once() {{ "$0" once home --with "$1" -q >&2; }}
+            ({script})"#
+        );
+        let mut command = Command::new("unshare");
+        command.args(["-m", "sh", "-ec", &script, env!("CARGO_BIN_EXE_sync-peer")]).current_dir(&site);
+        let output = command.output().unwrap();
+        assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).unwrap().split_whitespace().collect::<Vec<_>>().join(" ")
+    };
+    let files =
+        [("photo", "1"), ("obsolete", "22"), ("key", "333"), ("new", "4444"), ("old", "5555"), ("gone", "666666")];
+    save(&site.path().join("home"), &files);
+    shell("touch -d 2015-06-01 home/*; chmod 600 home/key; once disk/a; rm home/gone");
+    // Only a read could find the edit of the photo.
+    shell("cd disk/a; rm obsolete; mv key moved; mv new old; printf x >photo; touch -r old photo");
+    assert_eq!(shell("once disk/a; ls home"), "moved old photo");
+    assert_eq!(shell("date -r disk/a/photo +%Y; stat -c %a home/moved; cat home/old home/photo"), "2015 600 44441");
+    assert_eq!(shell("\"$0\" gc disk/a --keep 1d >&2; cat disk/a/.sync/chunks/*/*"), "666666");
+    let copy = "cp -r --preserve=timestamps disk/a disk/b; rm disk/b/old; once disk/b; ls disk/b";
+    assert_eq!(shell(copy), "moved old photo");
+}
+
+#[test]
 fn unmounting_subdirectory_deletes_nothing_on_peers() {
     let folder = Folder::of(2);
     let photos = folder.dir(0).join("photos");

@@ -130,6 +130,12 @@ pub trait FileSystem {
         true
     }
 
+    /// If the file system invents inode numbers at each mount, like exFAT, returns a value that tells the directory from its copies.
+    #[doc(hidden)]
+    fn lasting_id(&self) -> Option<u64> {
+        None
+    }
+
     /// Returns true if a directory that is made in `_a` equals one that is made in `_b`, and keeps the names of its files exactly.
     #[doc(hidden)]
     fn creates_alike(&self, _a: &RelPath, _b: &RelPath) -> bool {

@@ -256,7 +256,7 @@ impl<F: FileSystem> Engine<F> {
         drop(tree);
         // A lost index is treated like a power failure, because the state of the disk is unknown in both cases.
         let has_lost_index = !index.was_closed && index.indexed_events.is_none() && history.count() > 0;
-        let lost_power = life.lost_power || has_lost_index;
+        let lost_power = life.lost_power || has_lost_index || index.may_have_been_unplugged();
         if has_lost_index || index.lacks_log_inode() {
             index.mark_all_unflushed();
         }

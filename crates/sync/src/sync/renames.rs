@@ -22,6 +22,29 @@ pub(super) fn detect_rename<F: FileSystem>(
     })
 }
 
+/// Returns the old path of a file that has just been read, if it was renamed.
+pub(super) fn old_file<F: FileSystem>(
+    shared: &Shared<F>,
+    path: &RelPath,
+    entry: &Entry,
+    stamp: &Stamp,
+) -> Option<RelPath> {
+    /// Limits the search among files with equal contents.
+    const MAX_CANDIDATES: usize = 16;
+    if let Some((from, ..)) = detect_rename(shared, path, stamp).filter(|(_, before, _)| before.is_alike(entry)) {
+        return Some(from);
+    }
+    let content = entry.content().filter(|_| {
+        shared.index.has_transient_inodes() && shared.index.get(path).is_none() && !shared.recovery.is_active()
+    })?;
+    let is_source = |from: &&RelPath| {
+        shared.index.get(from).and_then(|known| known.stamp).is_some_and(|before| before.mtime == stamp.mtime)
+            && !shared.todo.unpublished.contains_key(*from)
+            && matches!(shared.disk.find(from), Ok(None))
+    };
+    shared.index.with_content(content).take(MAX_CANDIDATES).find(is_source).cloned()
+}
+
 /// Returns the old path of `directory`, if it was renamed.
 pub(super) fn old_directory<F: FileSystem>(shared: &Shared<F>, directory: &RelPath) -> Option<RelPath> {
     let known = shared.index.get(directory).and_then(|known| known.stamp);

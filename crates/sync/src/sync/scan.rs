@@ -14,7 +14,7 @@ use rustix::io::Errno;
 use super::Notice;
 use super::index::{IndexEntry, Stamp};
 use super::leftovers::{has_leftover_attributes, leftover, may_be_lost};
-use super::renames::{detect_rename, old_directory};
+use super::renames::{detect_rename, old_directory, old_file};
 use super::rules::Editor;
 use super::shared::Shared;
 use super::todo::{BUSY_DELAY, Check, DEBOUNCE, LocalChange, Writer};
@@ -548,9 +548,9 @@ impl<F: FileSystem> Scanner<F> {
             shared.record_error(path, &error);
             return Ok(());
         }
-        match detect_rename(shared, &path, &stamp) {
-            Some((from, before, _)) if before.is_alike(&entry) => self.record_rename(shared, &path, entry, stamp, from),
-            _ => self.classify(shared, &path, entry, stamp, None),
+        match old_file(shared, &path, &entry, &stamp) {
+            Some(from) => self.record_rename(shared, &path, entry, stamp, from),
+            None => self.classify(shared, &path, entry, stamp, None),
         }
         Ok(())
     }

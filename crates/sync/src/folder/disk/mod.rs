@@ -6,19 +6,23 @@
 mod flusher;
 mod modes;
 mod spelling;
+mod volume;
 mod writers;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
 use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::os::fd::OwnedFd;
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
+use netbelt_base::helpers::unix_time;
 use netbelt_os::folder::{self as os, Status, search_flags};
-use rustix::fs::{self, AtFlags, FileType, Mode, OFlags, RenameFlags, Timespec, Timestamps, UTIME_OMIT};
+use rustix::fs::{self, AtFlags, FileType, Mode, OFlags, RenameFlags, Timespec, Timestamps};
 use rustix::io::Errno;
 
 use flusher::Flusher;
@@ -44,6 +48,7 @@ pub struct Disk {
     directory_cache: Mutex<BTreeMap<RelPath, Arc<OwnedFd>>>,
     spelling: Spelling,
     flusher: Flusher,
+    lasting_id: OnceLock<Option<u64>>,
 }
 
 impl Disk {
@@ -55,8 +60,8 @@ impl Disk {
         let path = root.to_owned();
         let root = fs::open(root, OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
         let has_openat2 = os::open_below(&root, b".", search_flags() | OFlags::CLOEXEC).is_ok();
-        let (directory_cache, spelling, flusher) = Default::default();
-        Ok(Self { root: Arc::new(root), path, has_openat2, directory_cache, spelling, flusher })
+        let (directory_cache, spelling, flusher, lasting_id) = Default::default();
+        Ok(Self { root: Arc::new(root), path, has_openat2, directory_cache, spelling, flusher, lasting_id })
     }
 
     /// Returns the path at which the root was opened.
@@ -134,7 +139,14 @@ impl Disk {
         self.evict_from_cache(from);
         self.evict_from_cache(to);
         self.spelling.record(self, Some(from).filter(|_| flags != RenameFlags::EXCHANGE), Some(to));
+        if self.ages_by_access(to) {
+            let _ = self.stat(to).and_then(|stat| self.set_mtime(to, stat.mtime)); // the rename has succeeded
+        }
         Ok(())
+    }
+
+    fn ages_by_access(&self, path: &RelPath) -> bool {
+        volume::holds_old_versions(path) && self.lasting_id().is_some()
     }
 
     /// Renames without overwriting, on file systems such as NFS that lack `RENAME_NOREPLACE`. For a file, creates a hard link with the new
@@ -182,16 +194,23 @@ impl FileSystem for Disk {
             return Err(Errno::NOENT.into());
         }
         self.spelling.forget_names_in(directory);
-        let directory = self.open_at(directory, OFlags::RDONLY | OFlags::DIRECTORY)?;
+        let opened = self.open_at(directory, OFlags::RDONLY | OFlags::DIRECTORY)?;
         let mut all = Vec::<(Box<[u8]>, Stat)>::new();
-        os::for_each_entry(&directory, |name, _| {
-            match os::status_at(&directory, name) {
+        os::for_each_entry(&opened, |name, _| {
+            match os::status_at(&opened, name) {
                 Ok(status) => all.push((name.to_bytes().into(), stat_of(status))),
                 Err(Errno::NOENT) => {} // the entry was removed during the listing
                 Err(error) => return Err(error.into()),
             }
             Ok(())
         })?;
+        if !all.is_empty() && self.ages_by_access(directory) {
+            let directory = self.path.join(OsStr::from_bytes(directory.as_bytes()));
+            for (name, stat) in &mut all {
+                let accessed = volume::access_time(&directory.join(OsStr::from_bytes(name)));
+                stat.ctime = stat.ctime.max(accessed.unwrap_or(stat.ctime));
+            }
+        }
         all.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
         Ok(all)
     }
@@ -325,6 +344,10 @@ impl FileSystem for Disk {
         self.open_at(directory, search_flags())
             .and_then(|opened| modes::are_kept(self, directory, opened))
             .unwrap_or(true)
+    }
+
+    fn lasting_id(&self) -> Option<u64> {
+        *self.lasting_id.get_or_init(|| volume::lasting_id(self, &self.path))
     }
 
     fn creates_alike(&self, a: &RelPath, b: &RelPath) -> bool {
@@ -469,11 +492,11 @@ fn stat_of(status: Status) -> Stat {
     }
 }
 
-/// Returns timestamps that set the modification time and leave the access time unchanged.
+/// Returns timestamps that also set the access time to the present, because exfat-fuse ignores a modification time alone.
 fn times_of(mtime: WallTime) -> Timestamps {
     let (tv_sec, tv_nsec) = (mtime.0.div_euclid(1_000_000_000), mtime.0.rem_euclid(1_000_000_000));
     Timestamps {
-        last_access: Timespec { tv_sec: 0, tv_nsec: UTIME_OMIT },
+        last_access: Timespec { tv_sec: unix_time().as_secs().cast_signed(), tv_nsec: 0 },
         last_modification: Timespec { tv_sec, tv_nsec },
     }
 }

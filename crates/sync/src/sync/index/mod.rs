@@ -25,6 +25,7 @@ use bytes::{Buf, BytesMut};
 use crate::folder::FileSystem;
 use crate::merge::path_map::PathMap;
 use crate::merge::{ContentId, Disk, EventId, History, OnDisk, RelPath, Tree};
+use devices::Volume;
 use path_table::PathTable;
 use record::{
     FRAME_BYTES, Origin, Record, put_dormant, put_flushed, put_frame, put_install_started, put_origin, put_placement,
@@ -91,6 +92,7 @@ pub(super) struct Index<F: FileSystem> {
     recorded_log_inode: Option<u64>,
     /// Device number of the event log's file system.
     device: u64,
+    volume: Volume,
 }
 
 impl<F: FileSystem> Disk for Index<F> {
@@ -135,11 +137,13 @@ impl<F: FileSystem> Index<F> {
             log_inode: disk.stat(&RelPath::private("events.jsonl"))?.inode,
             recorded_log_inode: None,
             device: disk.stat(&RelPath::private("events.jsonl"))?.device,
+            volume: Volume { id: disk.lasting_id(), ..Volume::default() },
         };
         let (mut paths, mut placements) = (PathMap::default(), BTreeMap::new());
         let last_frame = index.read(disk, size, tree, &mut paths, &mut placements)?;
         (index.contents, index.inodes) = (PathTable::with_capacity(paths.len()), PathTable::with_capacity(paths.len()));
         paths.into_pairs().for_each(|(path, known)| index.insert(path, known.expect("`read` fills each slot")));
+        index.follow_remount(disk);
         if !index.was_copied() {
             index.follow_device_numbers(disk);
         }
@@ -195,6 +199,8 @@ impl<F: FileSystem> Index<F> {
                         self.unflushed.events = usize::try_from(events).ok();
                     }
                     Record::LogInode(inode) => self.recorded_log_inode = Some(inode),
+                    Record::LastingId(id) => self.volume.recorded_id = Some(id),
+                    Record::Device(device) => self.volume.recorded_device = device,
                     Record::Origin(inode, event) => self.push_origin(Origin { inode, event, path }),
                     Record::Present(known) => {
                         self.unfinished.remove(&path);
@@ -551,12 +557,8 @@ impl<F: FileSystem> Index<F> {
 
     fn append(&mut self, disk: &F, indexed_events: Option<usize>, is_shutdown: bool) -> io::Result<()> {
         let (mut frames, unsaved_len) = (BytesMut::new(), self.unsaved.len());
-        put_state(
-            &mut self.unsaved,
-            &self.unfinished,
-            indexed_events,
-            self.recorded_log_inode.unwrap_or(self.log_inode),
-        );
+        let identity = self.identity();
+        put_state(&mut self.unsaved, &self.unfinished, indexed_events, identity);
         put_frame(&mut frames, &self.unsaved);
         self.unsaved.truncate(unsaved_len);
         if is_shutdown {
@@ -594,7 +596,7 @@ impl<F: FileSystem> Index<F> {
         }
         self.dormant.iter().for_each(|(path, known)| put_dormant(&mut frame, path, known));
         self.origins.iter().for_each(|origin| put_origin(&mut frame, origin));
-        put_state(&mut frame, &self.unfinished, indexed_events, self.recorded_log_inode.unwrap_or(self.log_inode));
+        put_state(&mut frame, &self.unfinished, indexed_events, self.identity());
         put_frame(&mut frames, &frame);
         if is_shutdown {
             put_frame(&mut frames, END);

@@ -27,6 +27,10 @@ pub(super) enum Record {
     Flushed(u64),
     /// Inode of the event log file. The inode changes when the synchronised directory is copied or restored from a backup.
     LogInode(u64),
+    /// [`FileSystem::lasting_id`], XORed with the next `LogInode`. An earlier release that writes another inode thus invalidates it.
+    LastingId(u64),
+    /// The device number in the stamps of a disk with a lasting id.
+    Device(u64),
     /// The inode of a file that the engine replaced or deleted, and the event that created that version of the file.
     Origin(u64, EventId),
 }
@@ -40,6 +44,9 @@ const ORIGIN: u8 = 6;
 const DORMANT: u8 = 7;
 /// With this path, a record of the kind `INDEXED_EVENTS` marks a flush. Earlier releases would stop reading at a new kind.
 const FLUSHED: &[u8] = b"flushed";
+/// The same for the kind `LOG_INODE`. Earlier releases use only its last record, which has no path.
+const LASTING_ID: &[u8] = b"id";
+const DEVICE: &[u8] = b"device";
 
 /// File metadata for change detection. If the metadata is unchanged, the content is assumed to be unchanged too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -143,13 +150,26 @@ pub(super) fn read_frame<F: FileSystem>(disk: &F, file: &F::File, offset: u64, s
     Ok((crc32c::crc32c(&body) == sum).then(|| body.into()))
 }
 
-/// Encodes the inode of the event log, the paths that are being changed, and the number of events that the index includes.
+/// The values by which a start recognises the directory for which the index was written.
+#[derive(Clone, Copy)]
+pub(super) struct Identity {
+    pub(super) log_inode: u64,
+    pub(super) lasting_id: Option<u64>,
+    pub(super) device: u64,
+}
+
+/// Encodes the identity, the paths that are being changed, and the number of events that the index includes.
 pub(super) fn put_state(
     out: &mut BytesMut,
     unfinished: &BTreeSet<RelPath>,
     indexed_events: Option<usize>,
-    log_inode: u64,
+    Identity { log_inode, lasting_id, device }: Identity,
 ) {
+    for (path, value) in lasting_id.into_iter().flat_map(|id| [(LASTING_ID, id ^ log_inode), (DEVICE, device)]) {
+        put_sized(out, path);
+        out.put_u8(LOG_INODE);
+        out.put_u64(value);
+    }
     put_sized(out, &[]);
     out.put_u8(LOG_INODE);
     out.put_u64(log_inode);
@@ -226,6 +246,8 @@ pub(super) fn take_record(from: &mut Bytes) -> Result<(RelPath, Record), WireErr
         INSTALL_STARTED => Ok((path, Record::InstallStarted)),
         INDEXED_EVENTS if path.as_bytes() == FLUSHED => Ok((path, Record::Flushed(from.try_get_u64()?))),
         INDEXED_EVENTS => Ok((path, Record::IndexedEvents(from.try_get_u64()?))),
+        LOG_INODE if path.as_bytes() == LASTING_ID => Ok((path, Record::LastingId(from.try_get_u64()?))),
+        LOG_INODE if path.as_bytes() == DEVICE => Ok((path, Record::Device(from.try_get_u64()?))),
         LOG_INODE => Ok((path, Record::LogInode(from.try_get_u64()?))),
         ORIGIN => Ok((path, Record::Origin(from.try_get_u64()?, EventId(take_id(from)?)))),
         PLACEMENT => {
