@@ -9,12 +9,15 @@
 #   many   100,000 files: time and memory, also after they were renamed and deleted (only sync-peer)
 #   once   `sync-peer once --with` and `rsync -a`, each from the command to its exit, with the login of ssh and the set-up of both sides.
 #          Its parts can be named alone: once-files (10,000 new files, then no change), once-large, once-many (peak memory)
+#   backup 100,000 files to a local directory, beside `rsync -a`: a night without a change, and one with a changed file
+#   dirs   `once --with` for 200 and 2,000 directories, flat and nested, with the portable implementation and with Linux's. The portable
+#          first run calls fsync for each entry, which flushes the disk only on Linux: BENCH_DIR=/dev/shm leaves that out
 #
 # The times include the scan of the source. In the other rows, all programs are connected before the files appear: ssh is already
 # logged in. sync-peer and syncthing call fsync. rsync and unison do not; add rsync-fsync or rsync-local-sync to PROGRAMS to see its cost.
 # sshd needs root.
 # Environment: see lib.sh; ROWS (all); PROGRAMS (sync-peer rsync rsync-local unison syncthing); DIRS, of 100 small files each (100);
-# MIB, the large file (1024); FILES, for `many` and `once-many` (100000)
+# MIB, the large file (1024); FILES, for `many`, `once-many` and `backup` (100000); FEW_DIRS, for `dirs` (200)
 set -eu
 
 name=sync.sh
@@ -323,7 +326,76 @@ once_many() {
     rm -r agents
 }
 
-for row in $(echo " ${ROWS:-files large text save many once} " | sed 's/ once / once-files once-large once-many /'); do
+# cost COMMAND...: sets `wall` and `cpu` in seconds, and `peak` in MiB.
+cost() {
+    sync
+    python3 "$helper" cost "$@" >cost.txt 2>>log || fail "$program: $(tail -n 3 log)"
+    read -r wall cpu peak <cost.txt
+}
+back_up() {
+    case $program in
+    rsync) cost rsync -a --exclude /.sync data/ run/rsync/ ;;
+    *) cost sync-peer once data --with run/sync-peer ${send_only:+"$send_only"} ;;
+    esac
+}
+night() {
+    for program in $(in_order "$round" sync-peer rsync); do
+        back_up
+        record "backup of $files files, $1: seconds" "$program" "$wall"
+        record "backup of $files files, $1: processor seconds" "$program" "$cpu"
+        record "backup of $files files, $1: peak MiB" "$program" "$peak"
+    done
+}
+backups() {
+    has_program rsync || return 0
+    send_only=$(sync-peer once --help | grep -o -e --send-only | sed -n 1p)
+    mkdir run
+    python3 "$helper" make data "$files"
+    for program in rsync sync-peer rsync sync-peer; do back_up; done
+    for round in $(seq "$rounds"); do
+        night 'nothing changed'
+        now_ms >>data/many/0
+        sleep 2 # sync-peer reads a new file twice
+        night 'one changed'
+    done
+    [ -z "$(rsync -ainO --delete --exclude /.sync data/ run/sync-peer/)" ] || fail "sync-peer made a wrong copy"
+    mv data run/
+    mv run done-backup
+}
+
+# copy_directories ROW: copies the few and the many directories of `shape` with `program`.
+copy_directories() {
+    for count in "$few" "${few}0"; do
+        before=${cpu:-}
+        if [ "$program" = portable ]; then switch=NETBELT_PORTABLE=1; else switch=-uNETBELT_PORTABLE; fi
+        cost env "$switch" sync-peer once "run/$shape-$count" --with "$copies/$count"
+    done
+    record "$count $shape directories, $1: seconds" "$program" "$wall"
+    record "$count $shape directories, $1: processor seconds" "$program" "$cpu"
+    record "$count $shape directories, $1: times the processor time of $few" "$program" "$(awk "BEGIN { print $cpu / $before }")"
+}
+directories() {
+    few=${FEW_DIRS:-200}
+    for shape in flat nested; do
+        for count in "$few" "${few}0"; do python3 "$helper" directories "run/$shape-$count" "$shape" "$count"; done
+        sleep 2 # sync-peer reads a new file twice
+        for round in $(seq "$rounds"); do
+            for program in $(in_order "$round" portable linux); do
+                copies=run/$shape-$program-$round
+                mkdir "$copies"
+                copy_directories 'first run'
+                copy_directories 'nothing changed'
+                for count in "$few" "${few}0"; do
+                    diff -rq -x .sync "run/$shape-$count" "$copies/$count" >&2 || fail "$program made a wrong copy"
+                    mv "run/$shape-$count/.sync" "$copies/sync-$count"
+                done
+            done
+        done
+    done
+    mv run done-dirs
+}
+
+for row in $(echo " ${ROWS:-files large text save many once backup dirs} " | sed 's/ once / once-files once-large once-many /'); do
     case $row in
     files)
         python3 "$helper" random data "$dirs"
@@ -346,6 +418,8 @@ for row in $(echo " ${ROWS:-files large text save many once} " | sed 's/ once / 
         watches=false
         ;;
     many) measure many_files sync-peer ;;
+    backup) backups ;;
+    dirs) directories ;;
     once-files)
         python3 "$helper" random data "$dirs"
         measure_once once_files

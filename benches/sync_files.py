@@ -154,12 +154,32 @@ def run_for_peak(report, command):
     sys.exit(os.waitstatus_to_exitcode(status))
 
 
+def print_cost(command):
+    """Runs `command`, and prints its seconds, its seconds of processor time, and the peak MiB of its largest process."""
+    began = time.perf_counter()
+    _, status, usage = os.wait4(os.posix_spawnp(command[0], command, os.environ, file_actions=[(os.POSIX_SPAWN_DUP2, 2, 1)]), 0)
+    print(time.perf_counter() - began, usage.ru_utime + usage.ru_stime, usage.ru_maxrss / 1024)
+    sys.exit(os.waitstatus_to_exitcode(status))
+
+
+def make_directories(root, shape, count):
+    """Creates `count` directories with one file each: `flat` in one directory, or `nested` with ten in each."""
+    for number in range(count):
+        directory = Path(root, *str(number)) if shape == "nested" else Path(root, str(number))
+        directory.mkdir(parents=True)
+        (directory / "file").write_text(f"file {number}\n")
+
+
 if sys.argv[1] == "make":
     make(sys.argv[2], int(sys.argv[3]))
 elif sys.argv[1] == "random":
     write_all(sys.argv[2], (os.urandom(1000 + 37 * (number % 100)) for number in range(100 * int(sys.argv[3]))))
 elif sys.argv[1] == "text":
     write_all(sys.argv[2], text_parts(int(sys.argv[3])))
+elif sys.argv[1] == "directories":
+    make_directories(sys.argv[2], sys.argv[3], int(sys.argv[4]))
+elif sys.argv[1] == "cost":
+    print_cost(sys.argv[2:])
 elif sys.argv[1] == "peak":
     run_for_peak(sys.argv[2], sys.argv[3:])
 elif sys.argv[1] == "save":
