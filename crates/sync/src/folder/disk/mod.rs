@@ -6,6 +6,7 @@
 mod flusher;
 mod modes;
 mod spelling;
+mod trail;
 mod volume;
 mod writers;
 
@@ -27,6 +28,7 @@ use rustix::io::Errno;
 
 use flusher::Flusher;
 use spelling::Spelling;
+use trail::Trail;
 
 use super::file_system::{FileSystem, Kind, Stat, copy_with_buffer, is_absent, not_a_file, read_pieces};
 use crate::merge::{PRIVATE, RelPath, WallTime};
@@ -43,9 +45,10 @@ pub struct Disk {
     path: PathBuf,
     /// True if the kernel supports `openat2`. macOS, Linux before 5.6 and some containers do not.
     has_openat2: bool,
-    /// Open directories in `.sync`, by path. User directories are never cached, because a user can move them out of the root at any time,
+    /// Open directories in `.sync`, by path. User directories are not among them, because a user can move them out of the root at any time,
     /// and a cached descriptor would then point outside the root.
     directory_cache: Mutex<BTreeMap<RelPath, Arc<OwnedFd>>>,
+    trail: Trail,
     spelling: Spelling,
     flusher: Flusher,
     lasting_id: OnceLock<Option<u64>>,
@@ -60,8 +63,8 @@ impl Disk {
         let path = root.to_owned();
         let root = fs::open(root, OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
         let has_openat2 = os::open_below(&root, b".", search_flags() | OFlags::CLOEXEC).is_ok();
-        let (directory_cache, spelling, flusher, lasting_id) = Default::default();
-        Ok(Self { root: Arc::new(root), path, has_openat2, directory_cache, spelling, flusher, lasting_id })
+        let (directory_cache, trail, spelling, flusher, lasting_id) = Default::default();
+        Ok(Self { root: Arc::new(root), path, has_openat2, directory_cache, trail, spelling, flusher, lasting_id })
     }
 
     /// Returns the path at which the root was opened.
@@ -78,34 +81,34 @@ impl Disk {
 
     /// Opens a path without following symbolic links. Uses several system calls if the path is long or `openat2` is unavailable.
     pub(super) fn open_at(&self, path: &RelPath, flags: OFlags) -> io::Result<OwnedFd> {
+        if !self.has_openat2 {
+            let parent = self.open_directory(&path.parent().unwrap_or_default())?;
+            let name = if path.is_root() { b"." } else { path.name() };
+            return fs::openat(parent, name, flags | OFlags::CLOEXEC | OFlags::NOFOLLOW, Mode::empty())
+                .map_err(open_error);
+        }
         let mut rest = if path.is_root() { b"." } else { path.as_bytes() };
         let mut directory = Arc::clone(&self.root);
         loop {
-            let (step, after) = self.first_step(rest);
+            let (step, after) = first_step(rest);
             let flags = OFlags::CLOEXEC | OFlags::NOFOLLOW | if after.is_empty() { flags } else { search_flags() };
-            let opened = if self.has_openat2 {
-                os::open_below(&directory, step, flags)
-            } else {
-                fs::openat(&directory, step, flags, Mode::empty())
-            };
-            match opened {
-                Err(Errno::LOOP) => return Err(Errno::NOTDIR.into()), // treat a symbolic link as "not a directory"
-                Err(error) => return Err(error.into()),
-                Ok(opened) if after.is_empty() => return Ok(opened),
-                Ok(opened) => (directory, rest) = (Arc::new(opened), after),
+            let opened = os::open_below(&directory, step, flags).map_err(open_error)?;
+            if after.is_empty() {
+                return Ok(opened);
             }
+            (directory, rest) = (Arc::new(opened), after);
         }
     }
 
-    /// Splits `path` into the part that one system call can open, and the rest. Without `openat2`, the first part is a single name.
-    fn first_step<'a>(&self, path: &'a [u8]) -> (&'a [u8], &'a [u8]) {
-        let is_slash = |byte: &u8| *byte == b'/';
-        let end = match self.has_openat2 {
-            true if path.len() <= MAX_SYSCALL_PATH => None,
-            true => path[..=MAX_SYSCALL_PATH].iter().rposition(is_slash),
-            false => path.iter().position(is_slash),
-        };
-        end.map_or((path, b""), |end| (&path[..end], &path[end + 1..]))
+    /// Opens a directory to look up names in it.
+    fn open_directory(&self, path: &RelPath) -> io::Result<Arc<OwnedFd>> {
+        if self.has_openat2 {
+            return self.open_at(path, search_flags()).map(Arc::new);
+        }
+        let mut names = path.as_bytes().split(|byte| *byte == b'/').filter(|name| !name.is_empty()).enumerate();
+        names
+            .try_fold(Arc::clone(&self.root), |at, (depth, name)| self.trail.open(&at, depth, name))
+            .map_err(open_error)
     }
 
     /// Returns the open parent directory of `path`, and the last component of `path`.
@@ -118,7 +121,7 @@ impl Disk {
         if is_own && let Some(directory) = self.lock_cache().get(&parent) {
             return Ok((Arc::clone(directory), path.name()));
         }
-        let directory = Arc::new(self.open_at(&parent, search_flags())?);
+        let directory = self.open_directory(&parent)?;
         if is_own {
             let mut kept = self.lock_cache();
             if kept.len() == MAX_CACHED_DIRECTORIES {
@@ -464,6 +467,17 @@ impl FileSystem for Disk {
         let stat = fs::fstatvfs(&self.root)?;
         Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
     }
+}
+
+/// Splits `path` into the part that one call of `openat2` can open, and the rest.
+fn first_step(path: &[u8]) -> (&[u8], &[u8]) {
+    let end = path.get(..=MAX_SYSCALL_PATH).and_then(|start| start.iter().rposition(|byte| *byte == b'/'));
+    end.map_or((path, b""), |end| (&path[..end], &path[end + 1..]))
+}
+
+/// Treats a symbolic link as "not a directory".
+fn open_error(error: Errno) -> io::Error {
+    if error == Errno::LOOP { Errno::NOTDIR } else { error }.into()
 }
 
 fn stat_of(status: Status) -> Stat {

@@ -286,3 +286,14 @@ fn file_counts_as_open_unless_it_is_known_to_have_no_writer() {
     let files = [disk.open(&path("written")).unwrap(), unwritten.into()];
     assert_eq!(disk.have_writers(&files), [true, !os::can_find_writers()]);
 }
+
+#[test]
+fn directory_that_was_used_is_not_followed_out_of_the_root() {
+    let place = Fixture::new();
+    let disks = place.disks();
+    std::fs::write(place.root.join("a/b/file"), "").unwrap();
+    assert!(disks.iter().all(|disk| disk.open(&path("a/b/file")).is_ok()));
+    std::fs::rename(place.root.join("a"), place.outside.join("a")).unwrap();
+    symlink(place.outside.join("a"), place.root.join("a")).unwrap();
+    assert!(disks.iter().all(|disk| is_absent(&disk.open(&path("a/b/file")).unwrap_err())));
+}

@@ -1,0 +1,48 @@
+//! Opens a path name by name, and keeps its directories open for the next path.
+//!
+//! Users can move a directory or replace it with a link, so each name is still looked up each time. That is cheaper than opening it.
+
+use std::os::fd::OwnedFd;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use netbelt_os::folder::{search_flags, status, status_at};
+use rustix::fs::{Mode, OFlags, openat};
+use rustix::io::Errno;
+
+/// Limits the number of open directories.
+const MAX_DEPTH: usize = 12;
+
+#[derive(Debug, Default)]
+pub(super) struct Trail(Mutex<Vec<Step>>);
+
+#[derive(Debug)]
+struct Step {
+    name: Box<[u8]>,
+    device: u64,
+    inode: u64,
+    directory: Arc<OwnedFd>,
+}
+
+impl Trail {
+    /// Opens the directory `name` in `parent`, which is `depth` levels below the root.
+    pub(super) fn open(&self, parent: &OwnedFd, depth: usize, name: &[u8]) -> Result<Arc<OwnedFd>, Errno> {
+        let mut steps = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(step) = steps.get(depth).filter(|step| *step.name == *name)
+            && status_at(parent, name).is_ok_and(|now| (now.device, now.inode) == (step.device, step.inode))
+        {
+            return Ok(Arc::clone(&step.directory));
+        }
+        steps.truncate(depth);
+        let flags = search_flags() | OFlags::CLOEXEC | OFlags::NOFOLLOW;
+        let directory = Arc::new(openat(parent, name, flags, Mode::empty())?);
+        if steps.len() == depth && depth < MAX_DEPTH {
+            let found = status(&directory)?;
+            let device = steps.last().map_or_else(|| status(parent).map(|root| root.device), |step| Ok(step.device))?;
+            // An open directory would keep another disk from being unmounted.
+            if found.device == device && !found.is_mount_point {
+                steps.push(Step { name: name.into(), device, inode: found.inode, directory: Arc::clone(&directory) });
+            }
+        }
+        Ok(directory)
+    }
+}
