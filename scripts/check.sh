@@ -10,7 +10,7 @@ cd "$root"
 PATH=$PATH:$root/target/ci-tools/bin:$root/target/ci-tools/python/bin
 
 gate='readme exercises lints queue'
-longer='slow browser etcd interop containers packages macos crates bugs load'
+longer='slow browser etcd interop containers packages standalone macos crates bugs load'
 
 usage() {
     cat <<END
@@ -95,10 +95,13 @@ group_lints() {
     ! can_run mypy || set -- "$@" 'mypy --strict --ignore-missing-imports --cache-dir /dev/null benches/backup.py \
         benches/libtorrent_node.py benches/memory.py benches/network.py benches/soak.py benches/store.py scripts/*.py'
     ! can_run cargo-deny || set -- "$@" 'cargo deny --locked check licenses bans sources'
-    in_parallel "$@" 'cargo clippy --locked --features nats --all-targets --quiet -- -D warnings'
+    in_parallel "$@" 'cargo clippy --locked --features nats,standalone --all-targets --quiet -- -D warnings'
 }
 
-test_queue() { scripts/test.sh --features nats --no-fail-fast --package netbelt --package netbelt-pool --lib --test cli -- queue:: "$@"; }
+test_queue() {
+    scripts/test.sh --features nats --no-fail-fast --package netbelt --package netbelt-pool --package netbelt-pool-tool \
+        --lib --test cli -- queue:: "$@"
+}
 group_queue() { test_queue pool::usage::; }
 
 # shellcheck disable=SC2016  # the inner shells expand the variables
@@ -147,6 +150,16 @@ group_packages() {
     tests/packages.sh "$work/packages"
 }
 
+group_standalone() {
+    prefix=$root/target/standalone/installed
+    scripts/install.sh --prefix "$prefix" tcp-echo udp-listen udp-send worker-pool
+    for tool in tcp-echo udp-listen udp-send; do
+        size=$(wc -c <"$prefix/bin/$tool")
+        check "$tool has at most 3 MB: $size bytes" test "$size" -le 3000000
+    done
+    NETBELT_STANDALONE=$prefix/bin scripts/test.sh --test cli -- echo:: udp:: pool::
+}
+
 group_macos() {
     scripts/macos.sh check -- -D warnings ||
         { [ $? = 3 ] || exit 1 && echo "SKIPPED the check for macOS: needs the Rust target aarch64-apple-darwin"; }
@@ -166,7 +179,7 @@ group_crates() {
             cargo check --locked --manifest-path "$dir/Cargo.toml" --features "$feature" --all-targets
         done
     done
-    cargo clippy --locked --package netbelt --all-targets -- -D warnings
+    cargo clippy --locked --package netbelt --package netbelt-pool-tool --all-targets -- -D warnings
     RUSTDOCFLAGS='-D warnings' cargo doc --locked --features nats --no-deps --document-private-items --quiet
 }
 

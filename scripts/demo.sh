@@ -23,6 +23,7 @@ Shows every tool in about 100 lines. A NAME, or the name of a tool, selects a lo
   sync     sync-peer
   sim      netsim
 
+tcp, udp and pool build only their own tools.
 NETBELT_BIN is the directory of the tools (default: installed, or built first).
 END
 }

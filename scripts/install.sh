@@ -12,16 +12,20 @@ prefix=/usr/local
 [ -w $prefix ] || [ -w $prefix/bin ] || [ -z "${HOME:-}" ] || prefix=$HOME/.local
 action=install_tools
 units=
+# The tools to install as separate executables. If it is empty, all tools are links to one.
+alone=
 
 usage() {
     cat <<END
 usage: scripts/install.sh [--prefix DIR]                installs the tools in DIR/bin, completions and man pages in DIR/share
+       scripts/install.sh [--prefix DIR] TOOL...        builds and installs only tcp-echo, udp-listen, udp-send or worker-pool
        scripts/install.sh --fast [--prefix DIR]         the same with the fastest binaries: up to a quarter faster, and a longer build
        scripts/install.sh --units [--prefix DIR]        also installs systemd units, in DIR/lib/systemd and DIR/share/systemd
        scripts/install.sh --uninstall [--prefix DIR]    removes what the installation created below DIR
 
 DIR is /usr/local by default, or ~/.local if you may not write to /usr/local.
-Each tool is a link to the executable 'netbelt'. If NETBELT_BIN names a directory, 'netbelt' comes from there, and nothing is built.
+Without TOOL, each tool is a link to the executable 'netbelt'.
+If NETBELT_BIN names a directory, the executables come from there, and nothing is built.
 END
 }
 
@@ -29,6 +33,13 @@ END
 fail() {
     echo "install.sh: $1" >&2
     exit "${2:-1}"
+}
+
+# Prints the manifest of the crate that builds the tool $1 alone, if there is one.
+manifest_of() {
+    for example in "$root"/crates/*/examples/"$1".rs; do
+        [ ! -f "$example" ] || echo "${example%/examples/*}/Cargo.toml"
+    done
 }
 
 while [ $# -gt 0 ]; do
@@ -49,10 +60,18 @@ while [ $# -gt 0 ]; do
         usage
         exit
         ;;
-    *) fail "unknown argument '$1'. See scripts/install.sh --help" 2 ;;
+    *)
+        [ -f "$root/src/bin/$1.rs" ] || fail "unknown argument '$1'. See scripts/install.sh --help" 2
+        [ -n "$(manifest_of "$1")" ] || fail "$1 has no separate build. Omit its name to install all tools" 2
+        alone="$alone $1"
+        ;;
     esac
     shift
 done
+if [ -n "$alone" ]; then
+    [ "$action$units" = install_tools ] || fail "--units and --uninstall apply to all tools. Omit$alone" 2
+    profile=standalone
+fi
 [ -z "$units" ] || [ "$(uname -s)" != Darwin ] || fail "--units needs systemd, which macOS lacks" 2
 case $prefix in
 '') fail "--prefix needs a directory, and this one has no name" 2 ;;
@@ -77,45 +96,48 @@ check_writable() {
     [ -w "$existing" ] || fail "no permission to write to $existing. Choose another directory, such as --prefix ~/.local"
 }
 
+# run_cargo MANIFEST OPTION...
+run_cargo() {
+    cargo build --manifest-path "$@" --target-dir "$root/target" --profile "$profile" --locked ||
+        fail "the build failed, and nothing was installed"
+}
+
 build() {
     PATH=$PATH:${CARGO_HOME:-${HOME:-}/.cargo}/bin
     command -v cargo >/dev/null ||
         fail "cargo is missing. Install a Rust toolchain (https://rustup.rs), or set NETBELT_BIN to a directory with binaries"
+    # One command for several tools would give each the features of the others.
+    for tool in $alone; do run_cargo "$(manifest_of "$tool")" --features standalone --example "$tool"; done
+    [ -z "$alone" ] || return 0
     echo "The first build takes about $build_minutes minutes on two cores."
-    cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target" --profile "$profile" --locked --bin netbelt ||
-        fail "the build failed, and nothing was installed"
+    run_cargo "$root/Cargo.toml" --bin netbelt
     "$root/scripts/play.sh" >/dev/null || echo "Without that file, netsim play lacks the bugs of its menu 'Break a rule'."
 }
 
-# Replaces the executable atomically, so that a full disk leaves the installed tools working.
+# Replaces the executable $1 atomically, so that a full disk leaves the installed tools working.
 install_executable() {
     new=$prefix/bin/.netbelt.new
     trap 'rm -rf "$stage" "$new"' EXIT
     change mkdir -p "$prefix/bin"
     # A machine that only installs NETBELT_BIN may lack strip.
-    strip -o "$new" "$bin/netbelt" 2>/dev/null || change cp "$bin/netbelt" "$new"
+    strip -o "$new" "$bin/$1" 2>/dev/null || change cp "$bin/$1" "$new"
     change chmod 755 "$new"
-    change mv -f "$new" "$prefix/bin/netbelt"
+    change mv -f "$new" "$prefix/bin/$1"
 }
 
-install_tools() {
-    check_writable "$prefix/bin"
-    check_writable "$prefix/share"
-    [ -n "${NETBELT_BIN:-}" ] || build
-    bin=${NETBELT_BIN:-$root/target/$profile}
-    [ -x "$bin/netbelt" ] || fail "cannot install the tools: $bin/netbelt is missing"
+# stage_tool NAME COMMAND...: writes the completions and man pages of a tool to $stage, and an empty file in place of the tool.
+stage_tool() {
+    tool=$1
+    shift
+    message=$("$@" --generate "$stage/share" 2>&1) || fail "cannot write the man pages of $tool: $message"
+    : >"$stage/bin/$tool"
+}
 
-    # Generate the completions and man pages in a temporary directory first, to learn which files will be installed.
-    stage=$(mktemp -d 2>&1) || fail "cannot create a temporary directory: $stage"
-    trap 'rm -rf "$stage"' EXIT
-    trap 'exit 130' INT
-    trap 'exit 143' TERM
-    mkdir -p "$stage/bin" "$stage${list%/*}"
+stage_all() {
     for source in "$root"/src/bin/*.rs; do
         tool=$(basename "$source" .rs)
         if [ "$tool" = netbelt ]; then set --; else set -- "$tool"; fi
-        message=$("$bin/netbelt" "$@" --generate "$stage/share" 2>&1) || fail "cannot write the man pages of $tool: $message"
-        : >"$stage/bin/$tool"
+        stage_tool "$tool" "$bin/netbelt" "$@"
     done
     [ ! -f "$bin/../netsim-play.html" ] || cp "$bin/../netsim-play.html" "$stage/share/netbelt"
     # If an earlier installation included the systemd units, install them again.
@@ -130,6 +152,25 @@ install_tools() {
             cp "$stage/unit" "$unit"
         done
     fi
+}
+
+install_tools() {
+    check_writable "$prefix/bin"
+    check_writable "$prefix/share"
+    [ -n "${NETBELT_BIN:-}" ] || build
+    bin=${NETBELT_BIN:-$root/target/$profile${alone:+/examples}}
+    for tool in ${alone:-netbelt}; do
+        [ -x "$bin/$tool" ] || fail "cannot install the tools: $bin/$tool is missing"
+    done
+
+    # Generate the completions and man pages in a temporary directory first, to learn which files will be installed.
+    stage=$(mktemp -d 2>&1) || fail "cannot create a temporary directory: $stage"
+    trap 'rm -rf "$stage"' EXIT
+    trap 'exit 130' INT
+    trap 'exit 143' TERM
+    mkdir -p "$stage/bin" "$stage${list%/*}"
+    for tool in $alone; do stage_tool "$tool" "$bin/$tool"; done
+    [ -n "$alone" ] || stage_all
 
     : >"$stage/old"
     [ ! -f "$prefix$list" ] || cp "$prefix$list" "$stage/old"
@@ -146,15 +187,16 @@ install_tools() {
         sed -n '/\/$/p' "$stage/old"
         (cd "$stage" && find . -mindepth 2 -type f | sed 's|^\.||')
     } >"$stage/list"
+    files=$(sed '/\/$/d' "$stage/list")
+    [ -z "$alone" ] || LC_ALL=C sort -u -o "$stage/list" "$stage/list" "$stage/old" # the other tools stay installed
     # Write the list before the files, so that --uninstall can also remove an installation that failed halfway.
     change mkdir -p "$prefix${list%/*}"
     change cp "$stage/list" "$prefix$list"
-    install_executable
-    files=$(sed '/\/$/d' "$stage/list")
+    for tool in ${alone:-netbelt}; do install_executable "$tool"; done
     for file in $files; do
         change mkdir -p "$prefix${file%/*}"
-        case $file in
-        /bin/netbelt) echo "$prefix$file" ;;
+        case ${alone:+alone:}$file in
+        /bin/netbelt | alone:/bin/*) echo "$prefix$file" ;;
         /bin/*)
             change rm -f "$prefix$file"
             # Some file systems, such as exFAT, have no links.

@@ -73,14 +73,14 @@ need_toolchain() {
         fail "cc cannot build a program: install a C compiler (Debian: apt-get install build-essential; macOS: xcode-select --install)"
 }
 
-# Builds the tools. Shows the progress on stderr, in place of cargo's line for each crate. Sets traps, so call it in a subshell.
+# build_tools OPTION of cargo...: shows the progress on stderr, in place of cargo's line for each crate. Sets traps, so call it in a subshell.
 build_tools() {
     scratch=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-build.XXXXXX")
     reserved=''
     end_with remove_scratch
     cd "$root" || exit
     need_toolchain "$scratch"
-    set -- build --locked --bins
+    set -- build --locked "$@"
     [ "$build_profile" = dev ] || set -- "$@" --profile "$build_profile"
     : >"$scratch/log"
     # A pipeline keeps both sides in the foreground, where Ctrl-C reaches them.
@@ -127,14 +127,19 @@ installed() {
     echo "${found%/*}"
 }
 
+package=''
 # find_tools TOOL...: checks that the tools are in NETBELT_BIN. If NETBELT_BIN is unset, sets it to the installed tools of this version, or
-# else builds the tools. A benchmark always builds them, because it needs its own profile.
+# else builds the tools. A benchmark always builds them, because it needs its own profile. A script sets `package` if that
+# crate has all its tools. Only that crate is then built, unless there is a whole build to reuse.
 find_tools() {
     if [ -z "${NETBELT_BIN:-}" ] && [ "$build_profile" = dev ] && NETBELT_BIN=$(installed "$@"); then
         echo "$name: using the tools in $NETBELT_BIN; NETBELT_BIN selects others" >&2
+    elif [ -z "${NETBELT_BIN:-}" ] && [ -n "$package" ] && [ ! -x "$built/netbelt" ]; then
+        NETBELT_BIN=$built/examples
+        (build_tools --package "$package" --features standalone --examples) || exit
     elif [ -z "${NETBELT_BIN:-}" ]; then
         NETBELT_BIN=$built
-        if command -v cargo >/dev/null || [ ! -x "$built/netbelt" ]; then (build_tools) || exit; fi
+        if command -v cargo >/dev/null || [ ! -x "$built/netbelt" ]; then (build_tools --bins) || exit; fi
     fi
     case $NETBELT_BIN in
     /*) ;;
@@ -179,7 +184,7 @@ find_netbelt() {
 
 # Prints a warning for the speeds that follow, if the tools come from cargo's dev profile.
 warn_of_speed() {
-    case ${NETBELT_BIN%/} in */debug) echo "(This build is unoptimised. docs/performance.md has the speeds of a release.)" ;; esac
+    case ${NETBELT_BIN%/} in */debug | */debug/examples) echo "(This build is unoptimised. docs/performance.md has the speeds of a release.)" ;; esac
 }
 
 # Builds the load generator benches/write_load and stores its path in WRITE_LOAD, unless WRITE_LOAD is already set.

@@ -18,13 +18,7 @@
 #![warn(missing_docs)]
 
 #[doc(hidden)]
-pub mod cli;
-#[allow(missing_docs, reason = "public only through the hidden `cli`")]
-mod command;
-#[doc(hidden)]
 pub mod defaults;
-#[doc(hidden)]
-pub mod echo;
 mod local_cluster;
 #[doc(hidden)]
 pub mod programs;
@@ -33,6 +27,11 @@ pub mod sim;
 #[doc(hidden)]
 pub mod tools;
 
+use netbelt_cli as command;
+#[doc(hidden)]
+pub use netbelt_cli::compat as cli;
+#[doc(hidden)]
+pub use netbelt_echo as echo;
 #[doc(inline)]
 pub use netbelt_net::{client, codec};
 #[doc(hidden)]

@@ -11,15 +11,17 @@ use crate::tools;
 
 pub type Program = fn() -> ExitCode;
 
-/// Defines a main function for each tool, with the name of its module.
+/// Defines a main function for each tool, with the name of its module. A tool with its own crate is compiled there, and names no type here.
 macro_rules! programs {
-    ($($name:literal => $tool:ident::$options:ident,)*) => {
+    (@run $tool:ident) => { tools::$tool::main() };
+    (@run $tool:ident $options:ident) => { main_as_task::<tools::$tool::$options>() };
+    ($($name:literal => $tool:ident $(::$options:ident)?,)*) => {
         /// The name and main function of every tool, for an executable that contains all tools.
         pub const ALL: [(&str, Program); 14] = [$(($name, $tool)),*];
         $(
             #[must_use]
             pub fn $tool() -> ExitCode {
-                main_as_task::<tools::$tool::$options>()
+                programs!(@run $tool $($options)?)
             }
         )*
     };
@@ -36,10 +38,10 @@ programs! {
     "raft-node" => raft_node::CommandLine,
     "replica-node" => replica_node::Invocation,
     "sync-peer" => sync_peer::Args,
-    "tcp-echo" => tcp_echo::Args,
-    "udp-listen" => udp_listen::Args,
-    "udp-send" => udp_send::Args,
-    "worker-pool" => worker_pool::Args,
+    "tcp-echo" => tcp_echo,
+    "udp-listen" => udp_listen,
+    "udp-send" => udp_send,
+    "worker-pool" => worker_pool,
 }
 
 /// Runs the tool that the program's name or else its first argument after the common options names.

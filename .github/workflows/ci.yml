@@ -36,7 +36,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        group: [slow, browser, etcd, interop, packages, macos, crates, bugs, load]
+        group: [slow, browser, etcd, interop, packages, standalone, macos, crates, bugs, load]
     steps:
       - uses: actions/checkout@v5
       - uses: mamba-org/setup-micromamba@v2

@@ -24,20 +24,22 @@ fn compiled_for(package: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn client_compiles_at_most_80_crates() {
+fn client_and_small_tools_compile_few_crates() {
     if !can_run_cargo() {
         return;
     }
-    let crates = compiled_for("netbelt-client");
-    assert!((10..=80).contains(&crates.len()), "{} crates: {crates:?}", crates.len());
+    for (package, limit) in [("netbelt-client", 80), ("netbelt-echo", 100), ("netbelt-udp-tools", 100)] {
+        let crates = compiled_for(package);
+        assert!((10..=limit).contains(&crates.len()), "{package} has {} crates: {crates:?}", crates.len());
+    }
 }
 
 #[test]
-fn pool_and_sync_compile_neither_node_nor_client() {
+fn small_tools_and_sync_compile_neither_node_nor_client() {
     if !can_run_cargo() {
         return;
     }
-    for package in ["netbelt-pool", "netbelt-sync"] {
+    for package in ["netbelt-echo", "netbelt-udp-tools", "netbelt-pool-tool", "netbelt-sync"] {
         let crates = compiled_for(package);
         let has = |name: &str| crates.iter().any(|found| found.split(' ').next() == Some(name));
         assert!(has("netbelt-base") && !has("netbelt-node") && !has("netbelt-client"), "{package}: {crates:?}");

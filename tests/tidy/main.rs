@@ -20,14 +20,18 @@ use source::{File, load_module_tree};
 const CRATES: &[&str] = &[
     "",
     "crates/base",
+    "crates/cli",
     "crates/client",
+    "crates/echo",
     "crates/node",
     "crates/os",
     "crates/pool",
+    "crates/pool-tool",
     "crates/protocols",
     "crates/sim",
     "crates/sync",
     "crates/udp",
+    "crates/udp-tools",
     "crates/wire",
 ];
 
@@ -107,11 +111,11 @@ fn library(with_tests: bool) -> Vec<File> {
     CRATES.iter().flat_map(|folder| library_of(folder, with_tests)).collect()
 }
 
-/// Returns the library files as the crate `netbelt` names them. It exports two crates as modules.
+/// Returns the library files as the crate `netbelt` names them. It exports three crates as modules.
 fn exported_library() -> Vec<File> {
     let module =
         |name: &str| load_module_tree(&root().join("crates").join(name).join("src/lib.rs"), &[name.to_owned()], true);
-    library(true).into_iter().chain(module("pool")).chain(module("sim")).collect()
+    library(true).into_iter().chain(["echo", "pool", "sim"].into_iter().flat_map(module)).collect()
 }
 
 fn is_pure(file: &File) -> bool {
@@ -179,9 +183,8 @@ fn pure_modules_use_only_deterministic_apis() {
 fn only_stdio_module_accesses_standard_streams() {
     let stream = regex::Regex::new(r"(?-u)(?:(\w+)\()?\b(?:std::)?io::std(?:in|out|err)\(\)(\.\w+)?").unwrap();
     let mut wrong = Vec::new();
-    for path in
-        ["src", "crates/pool/src", "crates/sync/src/peer"].into_iter().flat_map(|dir| files(&root().join(dir), "rs"))
-    {
+    let dirs = "src crates/cli crates/echo crates/pool/src crates/pool-tool crates/sync/src/peer crates/udp-tools";
+    for path in dirs.split(' ').flat_map(|dir| files(&root().join(dir), "rs")) {
         let text = fs::read_to_string(&path).unwrap();
         let is_allowed = |found: &regex::Captures| {
             matches!(found.get(1).map(|call| call.as_str()), Some("Blocking" | "fstat" | "tcflush" | "with_interest"))

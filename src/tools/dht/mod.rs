@@ -1,4 +1,4 @@
-//! The options, the output and the remedies that `dht-node`, `dht-put` and `dht-get` share.
+//! The options and the output that `dht-node`, `dht-put` and `dht-get` share.
 
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
-use crate::command::{Common, Failure, Kind, OrFail, Output, args, signals};
+use crate::command::{Common, Failure, OrFail, Output, args, signals};
 use crate::kademlia::{Event, Item};
-use crate::tools::{bind_failure, user_dir};
-use netbelt_node::dht::{self, Client, Config, Error, Notice};
+use crate::tools::user_dir;
+use netbelt_node::dht::{self, Client, Config, Notice};
 
 mod trace;
 
@@ -92,26 +92,6 @@ impl NetworkOptions {
             result
         })
         .await
-    }
-}
-
-impl From<Error> for Failure {
-    fn from(error: Error) -> Self {
-        let (kind, remedy) = match error {
-            Error::Bind(error) => return bind_failure(error),
-            Error::Partial(error, state) => return Self::from(*error).remedy(format!("; {state}")),
-            Error::InvalidKey(_) => (Kind::Local, ". Restore it, or name another file with --key"),
-            Error::InvalidName(_) | Error::TooLarge => (Kind::Usage, ""),
-            Error::Unresolved(_) => (Kind::NameNotFound, ""),
-            Error::Unreachable(_) => (Kind::Unreachable, ". Check that a node runs there, or start one with dht-node"),
-            Error::TimedOut(..) => (Kind::Deadline, ": set a longer --timeout"),
-            Error::NotFound(_) | Error::Conflict(_) | Error::NotStored(_) => (Kind::No, ""),
-            Error::TooFewCopies(..) => (Kind::No, ": see --min-copies"),
-            Error::WrongHash(_) => (Kind::Peer, ". If the value has an owner, ask for KEY/NAME"),
-            Error::Forged(_) | Error::Damaged(_) | Error::Rejected(_) => (Kind::Peer, ""),
-            _ => (Kind::Local, ""),
-        };
-        Self::of(kind, error).remedy(remedy)
     }
 }
 

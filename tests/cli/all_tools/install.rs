@@ -233,6 +233,21 @@ fn tree(dir: &Path) -> BTreeSet<PathBuf> {
 }
 
 #[test]
+fn named_tools_are_installed_alone_and_uninstalled_together() {
+    let prefix = tempfile::tempdir().unwrap();
+    let (option, bin) = (format!("--prefix={}", prefix.path().display()), prefix.path().join("bin"));
+    install(binaries(), &[&option, "raft-node"]).expect(2).expect_stderr(&["no separate build"]);
+    for tool in ["tcp-echo", "udp-send"] {
+        assert_eq!(install(binaries(), &[&option, tool]).expect(0).stderr, "");
+    }
+    install(binaries(), &[&option, "--uninstall", "udp-send"]).expect(2);
+    assert_eq!(tree(&bin), [bin.join("tcp-echo"), bin.join("udp-send")].into());
+    assert!(bin.join("tcp-echo").is_file() && prefix.path().join("share/man/man1/tcp-echo-serve.1").is_file());
+    install(binaries(), &[&option, "--uninstall"]).expect(0);
+    assert_eq!(tree(prefix.path()), BTreeSet::new());
+}
+
+#[test]
 #[ignore = "slow"]
 fn uninstall_removes_only_installed_files() {
     let home = tempfile::tempdir().unwrap();

@@ -59,6 +59,16 @@ const VARIABLES: [&str; 21] = [
     "NO_COLOR",
 ];
 
+/// Returns the path of `tool`. `NETBELT_STANDALONE` names a directory with the separate builds of the small tools.
+pub(crate) fn executable(tool: &str) -> &'static str {
+    match std::env::var("NETBELT_STANDALONE") {
+        Ok(dir) if ["tcp-echo", "udp-listen", "udp-send", "worker-pool"].contains(&tool) => {
+            format!("{dir}/{tool}").leak()
+        }
+        _ => Path::new(env!("CARGO_BIN_EXE_netbelt")).with_file_name(tool).display().to_string().leak(),
+    }
+}
+
 pub(crate) fn raft_node() -> Command {
     clean(Command::new(env!("CARGO_BIN_EXE_raft-node")))
 }
@@ -88,19 +98,19 @@ pub(crate) fn netsim() -> Command {
 }
 
 pub(crate) fn tcp_echo() -> Command {
-    clean(Command::new(env!("CARGO_BIN_EXE_tcp-echo")))
+    clean(Command::new(executable("tcp-echo")))
 }
 
 pub(crate) fn udp_listen() -> Command {
-    clean(Command::new(env!("CARGO_BIN_EXE_udp-listen")))
+    clean(Command::new(executable("udp-listen")))
 }
 
 pub(crate) fn udp_send() -> Command {
-    clean(Command::new(env!("CARGO_BIN_EXE_udp-send")))
+    clean(Command::new(executable("udp-send")))
 }
 
 pub(crate) fn worker_pool() -> Command {
-    clean(Command::new(env!("CARGO_BIN_EXE_worker-pool")))
+    clean(Command::new(executable("worker-pool")))
 }
 
 pub(crate) fn dht_node() -> Command {

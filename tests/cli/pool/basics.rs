@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 use super::*;
-use crate::common::{Process, run, signal, write_script};
+use crate::common::{Process, executable, run, signal, write_script};
 
 #[test]
 fn each_input_line_is_appended_to_command() {
@@ -147,7 +147,7 @@ fn pool_stops_reading_input_while_queue_is_full() {
     let feed = "i=0; while :; do i=$((i+1)); printf '%01024d\\n' $i; echo $i > made; done";
     let script = format!("{{ {feed}; }} | \"$0\" -j2 --queue 4 -- sh -c 'read _ < gate' sh");
     let mut command = Command::new("sh");
-    command.args(["-c", &script, env!("CARGO_BIN_EXE_worker-pool")]).current_dir(dir.path());
+    command.args(["-c", &script, executable("worker-pool")]).current_dir(dir.path());
     let mut process = Process::start(command);
     let made = || fs::read_to_string(dir.path().join("made")).ok().and_then(|made| made.trim().parse::<u32>().ok());
     let mut last = None;
@@ -183,10 +183,10 @@ fn dry_run_prints_the_commands_and_runs_none() {
 fn no_job_runs_if_stdin_is_empty() {
     assert_eq!(run_pool("", &["--", "false"]).expect(0).stdout, "");
     let mut closed = Command::new("sh");
-    closed.args(["-c", "exec \"$0\" -- false <&-", env!("CARGO_BIN_EXE_worker-pool")]);
+    closed.args(["-c", "exec \"$0\" -- false <&-", executable("worker-pool")]);
     run(closed).expect(0).expect_stderr(&["stdin is closed"]);
     let mut directory = Command::new("sh");
-    directory.args(["-c", "exec \"$0\" -- false < /", env!("CARGO_BIN_EXE_worker-pool")]);
+    directory.args(["-c", "exec \"$0\" -- false < /", executable("worker-pool")]);
     run(directory).expect(6).expect_stderr(&["cannot read jobs from stdin", "directory"]);
 }
 

@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use super::*;
-use crate::common::{Process, ReadMode, signal};
+use crate::common::{Process, ReadMode, executable, signal};
 
 /// A script that records its own process id and that of a child. The child survives unless the whole process group is killed.
 const FAMILY: &str = "sleep 1000 & echo $$ $! >> pids; wait";
@@ -47,7 +47,7 @@ fn timeout_kills_jobs_of_nested_pool() {
     let dir = tempfile::tempdir().unwrap();
     let inner = format!(
         "exec {} -- sh -c 'trap : TERM; echo $$ >> pids; while :; do sleep 1; done'",
-        env!("CARGO_BIN_EXE_worker-pool")
+        executable("worker-pool")
     );
     let script = format!("echo x | {{ {inner}; }}");
     let arguments = ["--timeout", "3s", "--grace", "300ms", "--", "sh", "-c", &script];
@@ -262,7 +262,7 @@ fn pool_stops_all_jobs_if_stdout_is_closed() {
         fs::write(&file, seq(2)).unwrap();
         let mut command = Command::new("sh");
         let arguments = [arguments, &["-j2", "--", "sh", "-c", script, "sh"]].concat();
-        command.args(["-c", "exec \"$0\" \"$@\" < jobs", env!("CARGO_BIN_EXE_worker-pool")]).args(arguments);
+        command.args(["-c", "exec \"$0\" \"$@\" < jobs", executable("worker-pool")]).args(arguments);
         command.current_dir(dir.path());
         let mut process = Process::start_with_read_mode(command, ReadMode::OneLine);
         let status = process.wait_for_exit();

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::thread;
 
 use super::*;
-use crate::common::run;
+use crate::common::{executable, run};
 
 const FILES: [(&str, &str); 9] = [
     ("in/a.txt", "one\n"),
@@ -112,7 +112,7 @@ fn compare_list(list: &str) {
     if sh_is_bash || !version.is_ok_and(|output| output.stdout.starts_with(b"GNU parallel")) {
         return crate::common::skip("parallel, and dash as sh");
     }
-    let program = std::env::var("WORKER_POOL_BIN").unwrap_or_else(|_| env!("CARGO_BIN_EXE_worker-pool").to_owned());
+    let program = std::env::var("WORKER_POOL_BIN").unwrap_or_else(|_| executable("worker-pool").to_owned());
     let text = list.replace("\\\n", "\0");
     let entries: Vec<_> = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
     let compare_all = |entries: &[&str]| {

@@ -6,7 +6,7 @@ use std::os::unix::process::CommandExt;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use super::*;
-use crate::common::{Process, copy_program, run};
+use crate::common::{Process, copy_program, executable, run};
 
 /// Runs `worker-pool` after the `ulimit` command in `limits`. Asserts that every job succeeds and is logged once. The jobs only sleep.
 fn assert_all_jobs_run(limits: &str, jobs: u32, workers: &str, seconds: f32) -> ProcessResult {
@@ -14,7 +14,7 @@ fn assert_all_jobs_run(limits: &str, jobs: u32, workers: &str, seconds: f32) -> 
     let script =
         format!("{limits}; exec \"$0\" -j {workers} --joblog log --json -- sh -c 'echo $1; exec sleep {seconds}' sh");
     let mut command = Command::new("bash");
-    command.args(["-c", &script, env!("CARGO_BIN_EXE_worker-pool")]).current_dir(dir.path());
+    command.args(["-c", &script, executable("worker-pool")]).current_dir(dir.path());
     let result = run_with(command, seq(jobs)).expect(0);
     let (done, summary) = jobs_and_summary(&result);
     assert_eq!((&summary["ok"], &summary["failed"]), (&jobs.into(), &0.into()), "{summary}");
@@ -49,7 +49,7 @@ fn pool_runs_all_jobs_or_none_under_low_file_limit() {
     for files in (5..64).step_by(3).chain([16]) {
         let mut command = Command::new("bash");
         let script = format!("ulimit -n {files}; exec \"$0\" -j4 -- echo");
-        command.args(["-c", &script, env!("CARGO_BIN_EXE_worker-pool")]);
+        command.args(["-c", &script, executable("worker-pool")]);
         let result = run_with(command, seq(9));
         if result.code == Some(0) {
             assert_eq!(sorted(&result.stdout), sorted(&seq(9)), "{files} files");
@@ -68,7 +68,7 @@ fn pool_runs_all_jobs_or_none_under_low_file_limit() {
 fn long_output_is_complete_despite_low_file_limit() {
     let mut command = Command::new("bash");
     let script = "ulimit -n 64; exec \"$0\" -j 20 -k -- sh -c 'head -c 1200000 /dev/zero; echo' sh";
-    command.args(["-c", script, env!("CARGO_BIN_EXE_worker-pool")]);
+    command.args(["-c", script, executable("worker-pool")]);
     assert_eq!(run_with(command, seq(30)).expect(0).stdout.len(), 30 * 1_200_001);
 }
 
@@ -78,7 +78,7 @@ fn jobs_do_not_inherit_raised_open_file_limit() {
     for soft in [1024, 40] {
         let mut command = Command::new("bash");
         let script = format!("ulimit -S -n {soft}; ulimit -H -n; exec \"$0\" -j 300 -- sh -c 'ulimit -n' sh");
-        command.args(["-c", &script, env!("CARGO_BIN_EXE_worker-pool")]);
+        command.args(["-c", &script, executable("worker-pool")]);
         let result = run_with(command, seq(400)).expect(0);
         let mut lines = result.stdout.lines();
         let hard = lines.next().unwrap();
@@ -115,8 +115,8 @@ fn limited_to(processes: u32, user: u32, dir: &Path, tool: &str) -> Option<Comma
     // Copy the binary, because `user` may have no access to the build directory.
     let copy = dir.join(tool);
     if !copy.exists() {
-        let binary = Path::new(env!("CARGO_BIN_EXE_worker-pool")).with_file_name(tool);
-        copy_program(&binary, &copy);
+        let binary = Path::new(executable(tool));
+        copy_program(binary, &copy);
         fs::set_permissions(dir, fs::Permissions::from_mode(0o777)).unwrap();
     }
     let mut command = Command::new("prlimit");

@@ -9,7 +9,7 @@ use std::process::Command;
 use rustix::fs::OFlags;
 use serde_json::Value;
 
-use crate::common::{ProcessResult, eventually, run_with, system, worker_pool};
+use crate::common::{ProcessResult, eventually, executable, run_with, system, worker_pool};
 
 mod basics;
 mod ending;
@@ -51,7 +51,7 @@ fn run_pool_in(dir: &Path, jobs: impl Into<Vec<u8>>, arguments: &[&str]) -> Proc
 
 /// Runs a line of bash that can call `worker-pool`.
 fn run_line(dir: &Path, line: &str) -> ProcessResult {
-    let programs = Path::new(env!("CARGO_BIN_EXE_worker-pool")).parent().unwrap();
+    let programs = Path::new(executable("worker-pool")).parent().unwrap();
     let mut command = Command::new("bash");
     command.args(["-c", line]).current_dir(dir);
     command.env("PATH", format!("{}:{}", programs.display(), std::env::var("PATH").unwrap()));

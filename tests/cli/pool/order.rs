@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::*;
 use crate::common::mount::Mount;
-use crate::common::{Process, throughout};
+use crate::common::{Process, executable, throughout};
 
 #[test]
 fn results_are_printed_in_completion_order_by_default() {
@@ -70,7 +70,7 @@ fn start_behind_slow_job(dir: &Path, ulimit: &str, options: &str, jobs: u32, wor
     let script = format!("if [ {{}} = 1 ]; then read _ < gate; else {work}; echo {{}} >> done; fi; echo {{}}");
     let line = format!("set -o pipefail; {ulimit}; \"$0\" -k -j2 {options} -a jobs --shell \"$1\" | tr -d '\\0'");
     let mut command = Command::new("bash");
-    command.args(["-c", &line, env!("CARGO_BIN_EXE_worker-pool"), &script]).current_dir(dir);
+    command.args(["-c", &line, executable("worker-pool"), &script]).current_dir(dir);
     Process::start(command)
 }
 

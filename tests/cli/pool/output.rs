@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::common::system::has_linux_kernel;
-use crate::common::{Process, run};
+use crate::common::{Process, executable, run};
 
 /// A command that prints 2 MiB and one byte, which exceeds the 1 MiB of output that a job may keep in memory.
 const PRINT: &str = "yes 0123456789 | head -c 2097153";
@@ -73,7 +73,7 @@ fn temporary_file_is_removed_if_stdout_write_fails() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = Command::new("sh");
     // Use /dev/full to make writes to stdout fail. A closed pipe is unsuitable, because the pool would then stop the job too early.
-    command.args(["-c", "exec \"$0\" --json -- sh -c \"$1\" > /dev/full", env!("CARGO_BIN_EXE_worker-pool"), PRINT]);
+    command.args(["-c", "exec \"$0\" --json -- sh -c \"$1\" > /dev/full", executable("worker-pool"), PRINT]);
     command.env("TMPDIR", dir.path());
     run_with(command, "1\n").expect(6).expect_stderr(&["cannot write to stdout"]);
     assert_eq!(dir.path().read_dir().unwrap().count(), 0);
@@ -164,7 +164,7 @@ fn line_buffering_loses_no_output_if_reader_is_slow() {
     let script = r#""$0" -j2 --line-buffer --grace 50ms --shell ::: 'yes | head -c 4000000' 'sleep .5; seq 9000; : > over' |
         { until [ -e over ]; do sleep .1; done; sleep .5; grep -vc y; }"#;
     let mut command = Command::new("sh");
-    command.args(["-c", script, env!("CARGO_BIN_EXE_worker-pool")]).current_dir(dir.path());
+    command.args(["-c", script, executable("worker-pool")]).current_dir(dir.path());
     let result = run_with(command, "").expect(0);
     assert_eq!((result.stdout.as_str(), result.stderr.as_str()), ("9000\n", ""));
 }

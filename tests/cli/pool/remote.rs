@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::common::net::Net;
-use crate::common::{Process, inside, run, signal, write_script};
+use crate::common::{Process, executable, inside, run, signal, write_script};
 
 const SSHD: &str = "/usr/sbin/sshd";
 const HOSTS: [(u8, &str); 2] = [(2, "a"), (3, "b")];
@@ -47,7 +47,7 @@ impl Farm {
         let switch = u8::from(netbelt_os::is_portable());
         let server = |(number, host): (u8, &str)| {
             fs::create_dir(format!("{at}/{host}")).unwrap();
-            symlink(env!("CARGO_BIN_EXE_worker-pool"), format!("{at}/{host}/worker-pool")).unwrap();
+            symlink(executable("worker-pool"), format!("{at}/{host}/worker-pool")).unwrap();
             let settings = format!(
                 "HostKey {at}/key\nAuthorizedKeysFile {at}/key.pub\nStrictModes no\nPidFile none\n\
                  SetEnv {SWITCH}={switch} WHERE={host} HOME={at}/{host} PATH={at}/{host}:/usr/bin:/bin\n"
@@ -274,7 +274,7 @@ fn pool_with_fake_ssh(dir: &Path, arguments: &[&str]) -> Command {
         "#!/bin/sh\n[ \"$1\" = -G ] && exit\nshift $(($# - 2))\necho \"$1\" >>dialled\nexec \"$AGENT\" --remote\n";
     write_script(&dir.join("ssh"), ssh);
     let mut command = pool(arguments);
-    command.current_dir(dir).env("AGENT", env!("CARGO_BIN_EXE_worker-pool"));
+    command.current_dir(dir).env("AGENT", executable("worker-pool"));
     command.env("PATH", format!("{}:/usr/bin:/bin", dir.display()));
     command
 }
@@ -350,7 +350,7 @@ fn tilde_in_workdir_is_the_home_on_the_host() {
     write_script(&dir.path().join("ssh"), &ssh);
     for (workdir, expected) in [("~", home.clone()), ("~/sub", home.join("sub"))] {
         let mut command = pool(&["-S", "web", "--wd", workdir, "realpath", ":::", "."]);
-        command.current_dir(&dir).env("AGENT", env!("CARGO_BIN_EXE_worker-pool"));
+        command.current_dir(&dir).env("AGENT", executable("worker-pool"));
         command.env("PATH", format!("{}:/usr/bin:/bin", dir.path().display()));
         assert_eq!(run(command).expect(0).stdout, format!("{}\n", expected.display()));
     }
@@ -376,7 +376,7 @@ exec "$AGENT" --remote
     fs::create_dir(dir.path().join("open")).unwrap();
     let hosts: String = (1..=14).map(|number| format!("web{number}/1,")).collect();
     let mut command = pool(&["-S", &format!("{hosts}locked"), "--json", "true", ":::", "x"]);
-    command.current_dir(&dir).env("AGENT", env!("CARGO_BIN_EXE_worker-pool"));
+    command.current_dir(&dir).env("AGENT", executable("worker-pool"));
     command.env("PATH", format!("{}:/usr/bin:/bin", dir.path().display()));
     let mut detached = Command::new("setsid"); // with a terminal, a refused login is repeated with a prompt
     detached.arg("--wait");

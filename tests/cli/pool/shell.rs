@@ -1,7 +1,7 @@
 //! Tests `--shell`: pipelines, quoting and protection against shell injection.
 
 use super::*;
-use crate::common::run;
+use crate::common::{executable, run};
 
 #[test]
 fn shell_option_passes_input_as_one_word() {
@@ -87,7 +87,7 @@ fn exported_bash_function_can_be_run_as_command() {
     let script = r#"inner() { printf '<%s>' "$@"; }; show() { [[ $1 ]] && inner "$@"; }; export -f inner show
         "$0" show x ::: 'a $b' && "$0" --shell 'show {} | tr c C' ::: 'c d' && "$0" --shell ::: 'show e'"#;
     let mut command = Command::new("bash");
-    command.args(["-c", script, env!("CARGO_BIN_EXE_worker-pool")]);
+    command.args(["-c", script, executable("worker-pool")]);
     assert_eq!(run(command).expect(0).stdout, "<x><a $b><C d><e>");
 }
 

@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use super::*;
-use crate::common::Process;
+use crate::common::{Process, executable};
 
 /// Starts a pool with one running job and two queued jobs. The running job waits for a line on the named pipe `gate`.
 fn start_with_blocked_job(dir: &Path, arguments: &[&str]) -> (Process, std::process::ChildStdin) {
@@ -71,7 +71,7 @@ fn signals_are_handled_while_stdout_is_blocked() {
     let stalled = fs::File::options().read(true).write(true).open(&path).unwrap();
     let script = "exec \"$0\" -j1 --grace 1ms -- head -c 1000000 > stalled";
     let mut command = Command::new("sh");
-    command.args(["-c", script, env!("CARGO_BIN_EXE_worker-pool")]).current_dir(dir.path());
+    command.args(["-c", script, executable("worker-pool")]).current_dir(dir.path());
     let (mut process, mut stdin) = Process::start_with_stdin(command);
     stdin.write_all(b"/dev/zero\n").unwrap();
     let mut before = 0;
@@ -104,7 +104,7 @@ fn pool_under_nohup_survives_sighup() {
     fifo(&dir.path().join("gate"));
     let script = "trap '' HUP; exec \"$0\" --json -- sh -c 'echo $$ >> pids; read _ < gate'";
     let mut command = Command::new("sh");
-    command.args(["-c", script, env!("CARGO_BIN_EXE_worker-pool")]).current_dir(dir.path());
+    command.args(["-c", script, executable("worker-pool")]).current_dir(dir.path());
     let (mut process, mut stdin) = Process::start_with_stdin(command);
     stdin.write_all(b"1\n").unwrap();
     drop(stdin);

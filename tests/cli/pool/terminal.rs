@@ -8,7 +8,7 @@ use pty_process::Size;
 use pty_process::blocking::Pty;
 
 use super::*;
-use crate::common::children;
+use crate::common::{children, executable};
 
 /// An interactive shell in its own pseudo-terminal. Dropping this value kills the shell, which also ends its commands.
 pub(crate) struct Terminal {
@@ -22,7 +22,7 @@ impl Terminal {
         let (pty, inside) = pty_process::blocking::open().expect("there are pseudo-terminals");
         pty.resize(Size::new(24, 100)).unwrap();
         let shell = pty_process::blocking::Command::new("bash").args(["--norc", "--noprofile", "-i"]).current_dir(dir);
-        let path = Path::new(env!("CARGO_BIN_EXE_worker-pool")).parent().unwrap().display().to_string();
+        let path = Path::new(executable("worker-pool")).parent().unwrap().display().to_string();
         let shell = shell.env("PATH", format!("{path}:{}", std::env::var("PATH").unwrap())).env("PS1", "ready> ");
         let shell = shell.env("TERM", "xterm").env_remove("NO_COLOR");
         let shell = shell.env(children::MARK, children::mark()).spawn(inside).expect("there is bash");
@@ -150,7 +150,7 @@ fn sigtstp_is_ignored_if_shell_has_no_job_control() {
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate"));
     let mut command = Command::new("setsid");
-    command.args(["-w", env!("CARGO_BIN_EXE_worker-pool"), "--json", "--", "sh", "-c"]).current_dir(dir.path());
+    command.args(["-w", executable("worker-pool"), "--json", "--", "sh", "-c"]).current_dir(dir.path());
     command.arg("echo $PPID $$ >> pids; read _ < gate; echo done");
     let (mut process, mut stdin) = crate::common::Process::start_with_stdin(command);
     stdin.write_all(b"1\n").unwrap();
@@ -173,7 +173,7 @@ fn sigtstp_is_ignored_if_session_leader_is_outside_container() {
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate"));
     let mut command = Command::new("unshare");
-    command.args(container).args(["sh", "-c", "\"$0\" --json -- \"$@\"; exit $?", env!("CARGO_BIN_EXE_worker-pool")]);
+    command.args(container).args(["sh", "-c", "\"$0\" --json -- \"$@\"; exit $?", executable("worker-pool")]);
     command.args(["sh", "-c", "kill -TSTP $PPID; kill -USR1 $PPID; read _ < gate; echo done"]).current_dir(dir.path());
     let (mut process, mut stdin) = crate::common::Process::start_with_stdin(command);
     stdin.write_all(b"1\n").unwrap();
@@ -245,7 +245,7 @@ fn tty_option_fails_without_terminal() {
         return;
     }
     let mut command = Command::new("setsid");
-    command.args(["-w", env!("CARGO_BIN_EXE_worker-pool"), "--tty", "echo", ":::", "a"]);
+    command.args(["-w", executable("worker-pool"), "--tty", "echo", ":::", "a"]);
     let result = crate::common::run(command).expect(6).expect_stderr(&["--tty: there is no terminal"]);
     assert_eq!(result.stdout, "");
 }

@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use super::{client, events, listener, next_datagram, send, stop_listener};
-use crate::common::{Process, Server, run, run_with, udp_listen, udp_send};
+use crate::common::{Process, Server, executable, run, run_with, udp_listen, udp_send};
 
 #[test]
 fn arguments_are_joined_into_one_datagram() {
@@ -65,10 +65,10 @@ fn empty_input_is_an_error() {
     empty.arg("127.0.0.1:9");
     run_with(empty, "").expect(2).expect_stderr(&["nothing to send", "stdin", "TEXT"]);
     let mut closed = std::process::Command::new("sh");
-    closed.args(["-c", "exec \"$0\" 127.0.0.1:9 <&-", env!("CARGO_BIN_EXE_udp-send")]);
+    closed.args(["-c", "exec \"$0\" 127.0.0.1:9 <&-", executable("udp-send")]);
     run(closed).expect(2).expect_stderr(&["nothing to send", "closed"]);
     let mut directory = std::process::Command::new("sh");
-    directory.args(["-c", "exec \"$0\" 127.0.0.1:9 </", env!("CARGO_BIN_EXE_udp-send")]);
+    directory.args(["-c", "exec \"$0\" 127.0.0.1:9 </", executable("udp-send")]);
     run(directory).expect(6).expect_stderr(&["cannot read stdin", "directory"]);
 }
 

@@ -1,0 +1,131 @@
+//! Prints results to stdout, as text or as JSON lines. Every line is flushed.
+
+use std::io::{self, ErrorKind, StdoutLock, Write};
+use std::process::ExitCode;
+
+use serde::Serialize;
+
+use super::stdio;
+use super::{Failure, Kind, escape};
+
+/// Number of bytes that `Output::results` collects before it writes them.
+const BATCH_BYTES: usize = 64 << 10;
+
+#[derive(Clone, Debug)]
+pub struct Output {
+    json: bool,
+    stream: Stream,
+}
+
+/// Destination of the result lines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stream {
+    Stdout,
+    /// Text results go to stderr, so that stdout stays free for a child process.
+    Stderr,
+    /// The results are discarded.
+    Nowhere,
+}
+
+impl Output {
+    pub const fn new(json: bool) -> Self {
+        Self { json, stream: Stream::Stdout }
+    }
+
+    /// Returns an `Output` that keeps stdout free for a child process. Text goes to stderr, or is discarded if `quiet` is true. JSON lines
+    /// still go to stdout.
+    #[must_use]
+    pub const fn beside(&self, quiet: bool) -> Self {
+        let stream = match (self.json, quiet) {
+            (true, _) => Stream::Stdout,
+            (false, true) => Stream::Nowhere,
+            (false, false) => Stream::Stderr,
+        };
+        Self { json: self.json, stream }
+    }
+
+    pub const fn stream(&self) -> Stream {
+        self.stream
+    }
+
+    pub const fn is_json(&self) -> bool {
+        self.json
+    }
+
+    /// Prints one result, as JSON or as text.
+    pub fn result(&self, json: &impl Serialize, text: impl FnOnce() -> String) -> Result<(), Failure> {
+        if self.json {
+            self.line(&serde_json::to_string(json).expect("results have string keys"))
+        } else {
+            self.line(&text())
+        }
+    }
+
+    /// Prints a collection of results, with many lines per write.
+    pub fn results<R>(
+        &self,
+        results: impl IntoIterator<Item = R>,
+        json: impl Fn(&R) -> serde_json::Value,
+        text: impl Fn(&R) -> String,
+    ) -> Result<(), Failure> {
+        let mut lines = String::new();
+        for result in results {
+            lines += &if self.json { json(&result).to_string() } else { text(&result) };
+            lines.push('\n');
+            if lines.len() >= BATCH_BYTES {
+                self.bytes(lines.as_bytes())?;
+                lines.clear();
+            }
+        }
+        self.bytes(lines.as_bytes())
+    }
+
+    /// Prints `line` unchanged, followed by a newline.
+    pub fn line(&self, line: &str) -> Result<(), Failure> {
+        match self.stream {
+            Stream::Stdout => self.bytes(format!("{line}\n").as_bytes()),
+            Stream::Stderr => {
+                let _ = stdio::stderr().write_all(format!("{line}\n").as_bytes()); // a failure of stderr cannot be reported
+                Ok(())
+            }
+            Stream::Nowhere => Ok(()),
+        }
+    }
+
+    /// Writes `bytes` to stdout unchanged.
+    pub fn bytes(&self, bytes: &[u8]) -> Result<(), Failure> {
+        self.write_with(|stdout| stdout.write_all(bytes))
+    }
+
+    /// Locks stdout, calls `write` with it, and flushes it.
+    pub fn write_with(
+        &self,
+        write: impl FnOnce(&mut stdio::Blocking<StdoutLock<'_>>) -> io::Result<()>,
+    ) -> Result<(), Failure> {
+        let mut stdout = stdio::stdout();
+        let written = write(&mut stdout).and_then(|()| stdout.flush());
+        written.map_err(|error| match error.kind() {
+            ErrorKind::BrokenPipe => Failure::new(Kind::ClosedPipe, ""),
+            _ => Failure::of(Kind::Local, error).context("cannot write to stdout"),
+        })
+    }
+
+    /// Prints the failure to stderr, and in JSON mode also to stdout. Returns the exit code.
+    pub(super) fn failure(&self, tool: &str, failure: &Failure) -> ExitCode {
+        let (kind, message) = (failure.kind, &failure.to_string());
+        if kind != Kind::ClosedPipe && !message.is_empty() {
+            // A failure to write to stderr cannot be reported.
+            let _ = writeln!(stdio::stderr(), "{tool}: {}", escape::harmless(message));
+            self.error(kind, message);
+        }
+        ExitCode::from(kind.code())
+    }
+
+    /// Prints an `error` event in JSON mode, and nothing in text mode.
+    pub(super) fn error(&self, kind: Kind, message: &str) {
+        if self.json {
+            let event = serde_json::json!({ "event": "error", "kind": kind.as_str(), "message": message });
+            let _ = self.line(&event.to_string()); // a write error must not hide the original failure
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! The errors of `dht-node`, `dht-put` and `dht-get`.
+
+use netbelt_node::dht::Error;
+
+use crate::helpers::bind_failure;
+use crate::{Failure, Kind};
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        let (kind, remedy) = match error {
+            Error::Bind(error) => return bind_failure(error),
+            Error::Partial(error, state) => return Self::from(*error).remedy(format!("; {state}")),
+            Error::InvalidKey(_) => (Kind::Local, ". Restore it, or name another file with --key"),
+            Error::InvalidName(_) | Error::TooLarge => (Kind::Usage, ""),
+            Error::Unresolved(_) => (Kind::NameNotFound, ""),
+            Error::Unreachable(_) => (Kind::Unreachable, ". Check that a node runs there, or start one with dht-node"),
+            Error::TimedOut(..) => (Kind::Deadline, ": set a longer --timeout"),
+            Error::NotFound(_) | Error::Conflict(_) | Error::NotStored(_) => (Kind::No, ""),
+            Error::TooFewCopies(..) => (Kind::No, ": see --min-copies"),
+            Error::WrongHash(_) => (Kind::Peer, ". If the value has an owner, ask for KEY/NAME"),
+            Error::Forged(_) | Error::Damaged(_) | Error::Rejected(_) => (Kind::Peer, ""),
+            _ => (Kind::Local, ""),
+        };
+        Self::of(kind, error).remedy(remedy)
+    }
+}

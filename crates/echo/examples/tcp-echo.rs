@@ -1,0 +1,7 @@
+//! `tcp-echo`, built without the other tools.
+
+use std::process::ExitCode;
+
+fn main() -> ExitCode {
+    netbelt_echo::tcp_echo::main()
+}

@@ -1,0 +1,240 @@
+//! `tcp-echo probe`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use netbelt_base::backoff::Backoff;
+use netbelt_base::helpers::{counted, nanoseconds};
+use serde_json::{Value, json};
+use tokio::sync::{Semaphore, mpsc};
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::common::{Remote, connect_kind, place};
+use crate::probe::{self, Opened, may_pass};
+use netbelt_base::tcp::{self, ConnectError};
+use netbelt_cli::helpers::interrupted;
+use netbelt_cli::measure::{self, microseconds, rounded_seconds};
+use netbelt_cli::signals::{Signal, Signals};
+use netbelt_cli::{Failure, Kind, Output, args, closed, escape};
+
+/// Maximum number of concurrent attempts.
+const MAX_ATTEMPTS: usize = 256;
+/// The pauses between the attempts of `--wait`.
+const PAUSES: std::ops::RangeInclusive<Duration> = Duration::from_millis(20)..=Duration::from_millis(250);
+
+/// Test whether ports accept connections, or wait until they do
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = "Examples:\n  \
+        tcp-echo probe example.com:443 localhost:22\n  \
+        tcp-echo probe db:5432 cache:6379 --wait 30s && ./start\n  \
+        tcp-echo probe example.com:443 --count 5\n  \
+        tcp-echo probe localhost:{8000..8010} --json | jq -r 'select(.open).addr'\n\n\
+        All addresses are tried at the same time, and no data is sent. The time does not include the look-up of the name.\n\n\
+        Exit codes: 0 every address accepted, 1 only some attempts of --count succeeded, 3 refused, no route or unknown name, \
+        124 no answer within --timeout, or --wait has expired")]
+pub(super) struct Options {
+    /// Addresses to connect to: HOST:PORT or unix:PATH
+    #[arg(value_name = "HOST:PORT", required = true, value_parser = place)]
+    addrs: Vec<String>,
+    /// Retry for up to this time, until every name exists and every port is open
+    #[arg(long, value_name = "DURATION", value_parser = args::duration, conflicts_with_all = ["count", "interval"])]
+    wait: Option<Duration>,
+    /// Connect this many times to each address, and print a summary
+    #[arg(long, short = 'n', value_name = "N", value_parser = args::at_least_one)]
+    count: Option<usize>,
+    /// Time between the attempts of --count
+    #[arg(long, short, value_name = "DURATION", default_value = "1s", value_parser = args::duration_or_zero, requires = "count")]
+    interval: Duration,
+    /// Time limit for each attempt
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = args::duration)]
+    timeout: Duration,
+}
+
+type Outcome = Result<Opened, ConnectError>;
+
+pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure> {
+    let mut signals = Signals::install()?;
+    let started = Instant::now();
+    let mut scores: Vec<_> = options.addrs.iter().map(|addr| Score::new(addr)).collect();
+    let slots = Semaphore::new(tcp::most_connections(MAX_ATTEMPTS).max(1));
+    let (report, mut outcomes) = mpsc::channel(MAX_ATTEMPTS);
+    let prober = Arc::new(Prober { options: options.clone(), slots, report });
+    let _tasks: JoinSet<_> = (0..scores.len()).map(|index| Arc::clone(&prober).run(index)).collect();
+    drop(prober);
+    let mut closed = std::pin::pin!(closed::stdout());
+    let signal = loop {
+        tokio::select! {
+            next = outcomes.recv() => {
+                let Some((index, outcome)) = next else { break None };
+                let score = &mut scores[index];
+                print(output, score.addr, &outcome)?;
+                score.add(&outcome);
+            }
+            signal = signals.next() => match signal {
+                Signal::Stop(signal) => break Some(signal),
+                Signal::Interval => output.result(&totals("interval", &scores, started), || text(&scores))?,
+            },
+            () = &mut closed, if options.count.is_some() => return Err(Failure::new(Kind::ClosedPipe, "")),
+        }
+    };
+    if output.is_json() || options.count.is_some() {
+        let mut summary = totals("summary", &scores, started);
+        summary["interrupted"] = json!(signal.is_some());
+        ignore_closed_pipe(output.result(&summary, || text(&scores)))?;
+    }
+    for score in scores.iter().filter(|score| score.attempts == 0) {
+        tracing::warn!("still waiting for {}", escape::escaped(score.addr));
+    }
+    signal.map_or_else(|| conclude(&options, &scores), |signal| Err(interrupted(signal)))
+}
+
+/// The exit code is the answer, so it must not become 0 because the reader of stdout has left.
+fn ignore_closed_pipe(printed: Result<(), Failure>) -> Result<(), Failure> {
+    printed.or_else(|failure| if failure.kind == Kind::ClosedPipe { Ok(()) } else { Err(failure) })
+}
+
+fn conclude(options: &Options, scores: &[Score<'_>]) -> Result<(), Failure> {
+    let mut closed = scores.iter().filter(|score| score.connected == 0);
+    let Some(first) = closed.next() else {
+        let is_lossy = scores.iter().any(|score| score.connected < score.attempts);
+        return if is_lossy { Err(Failure::new(Kind::No, "")) } else { Ok(()) };
+    };
+    let (kind, may_pass) = first.failure.expect("each address has an outcome");
+    let Some(wait) = options.wait.filter(|_| may_pass) else {
+        return Err(Failure::new(kind, "")); // the result has the cause
+    };
+    let others = match closed.count() as u64 {
+        0 => String::new(),
+        count => format!(" and {}", counted(count, "other port")),
+    };
+    let wait = humantime::format_duration(wait);
+    Err(Failure::new(Kind::Deadline, format!("{}{others} did not open within {wait}", first.addr)))
+}
+
+struct Prober {
+    options: Options,
+    slots: Semaphore,
+    report: mpsc::Sender<(usize, Outcome)>,
+}
+
+impl Prober {
+    /// Probes one address, and reports each outcome that is a result.
+    async fn run(self: Arc<Self>, index: usize) {
+        let addr = &self.options.addrs[index];
+        for left in (0..self.options.count.unwrap_or(1)).rev() {
+            let pause = tokio::time::sleep(self.options.interval);
+            let outcome = match self.options.wait {
+                Some(wait) => self.wait_for(addr, wait).await,
+                None => self.attempt(addr).await,
+            };
+            if self.report.send((index, outcome)).await.is_ok() && left > 0 {
+                pause.await;
+            }
+        }
+    }
+
+    async fn attempt(&self, addr: &str) -> Outcome {
+        let _slot = self.slots.acquire().await.expect("it is never closed");
+        probe::attempt(addr, Remote::at(addr).route(), self.options.timeout).await
+    }
+
+    /// Retries for the time `wait`. After that, returns the last error.
+    async fn wait_for(&self, addr: &str, wait: Duration) -> Outcome {
+        let mut last = ConnectError::TimedOut { addr: addr.to_owned(), after: wait };
+        let mut backoff = Backoff::new(PAUSES);
+        let retry = async {
+            loop {
+                match self.attempt(addr).await {
+                    Err(error) if may_pass(&error) => last = error,
+                    outcome => return outcome,
+                }
+                tracing::debug!("{last}; retrying");
+                backoff.wait().await;
+            }
+        };
+        let outcome = tokio::time::timeout(wait, retry).await;
+        outcome.unwrap_or(Err(last))
+    }
+}
+
+fn print(output: &Output, addr: &str, outcome: &Outcome) -> Result<(), Failure> {
+    let mut event = json!({ "event": "probe", "addr": addr, "open": outcome.is_ok() });
+    let text = match outcome {
+        Ok(Opened { time, peer }) => {
+            event["connect_us"] = json!(microseconds(nanoseconds(*time)));
+            event["peer"] = json!(peer);
+            let peer = peer.map(|peer| peer.to_string()).filter(|peer| peer != addr);
+            let via = peer.map(|peer| format!(" ({peer})")).unwrap_or_default();
+            format!("connected to {addr}{via} in {}", measure::time(nanoseconds(*time)))
+        }
+        Err(error) => {
+            event["kind"] = json!(connect_kind(error).as_str());
+            event["message"] = json!(error.to_string());
+            error.to_string()
+        }
+    };
+    ignore_closed_pipe(output.result(&event, || escape::escaped(&text).into_owned()))
+}
+
+/// The results of one address.
+struct Score<'a> {
+    addr: &'a str,
+    attempts: u64,
+    connected: u64,
+    shortest: Duration,
+    longest: Duration,
+    total: Duration,
+    /// The kind of the last error, and whether waiting could end it.
+    failure: Option<(Kind, bool)>,
+}
+
+impl<'a> Score<'a> {
+    const fn new(addr: &'a str) -> Self {
+        let zero = Duration::ZERO;
+        Self { addr, attempts: 0, connected: 0, shortest: Duration::MAX, longest: zero, total: zero, failure: None }
+    }
+
+    fn add(&mut self, outcome: &Outcome) {
+        self.attempts += 1;
+        match outcome {
+            Ok(Opened { time, .. }) => {
+                self.connected += 1;
+                self.shortest = self.shortest.min(*time);
+                self.longest = self.longest.max(*time);
+                self.total += *time;
+            }
+            Err(error) => self.failure = Some((connect_kind(error), may_pass(error))),
+        }
+    }
+
+    /// Returns the named times in nanoseconds, if an attempt has succeeded.
+    fn times(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        let mean = nanoseconds(self.total).checked_div(self.connected);
+        let times = |mean| [("min", nanoseconds(self.shortest)), ("mean", mean), ("max", nanoseconds(self.longest))];
+        mean.map(times).into_iter().flatten()
+    }
+}
+
+fn totals(name: &str, scores: &[Score<'_>], started: Instant) -> Value {
+    let row = |score: &Score<'_>| {
+        let mut row = json!({ "addr": score.addr, "attempts": score.attempts, "connected": score.connected });
+        for (name, time) in score.times() {
+            row[format!("{name}_us")] = json!(microseconds(time));
+        }
+        row
+    };
+    json!({
+        "event": name, "attempts": scores.iter().map(|score| score.attempts).sum::<u64>(),
+        "connected": scores.iter().map(|score| score.connected).sum::<u64>(),
+        "seconds": rounded_seconds(started.elapsed().as_secs_f64()), "addrs": scores.iter().map(row).collect::<Value>(),
+    })
+}
+
+fn text(scores: &[Score<'_>]) -> String {
+    let line = |score: &Score<'_>| {
+        let counts = format!("{}: {} of {} connected", escape::escaped(score.addr), score.connected, score.attempts);
+        score.times().fold(counts, |line, (name, time)| format!("{line}  {name} {}", measure::time(time)))
+    };
+    scores.iter().map(line).collect::<Vec<_>>().join("\n")
+}

@@ -1,0 +1,425 @@
+//! `tcp-echo serve`.
+
+use std::io::ErrorKind;
+use std::num::NonZeroU64;
+use std::path::PathBuf;
+use std::pin::pin;
+use std::time::Duration;
+
+use clap::builder::ArgPredicate;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::capture;
+use super::common::{Frame, connect_kind, cores, keep_alive, max_frame, place, too_many_threads, unix_path};
+use crate::faulty;
+use crate::relay::{self, Target};
+use crate::route::Listener;
+use crate::server::{self, Answers, End, Event, Extras, Server};
+use crate::workers::Workers;
+use netbelt_base::helpers::counted;
+use netbelt_base::tcp::{self, ConnectError};
+use netbelt_base::{address, unix};
+use netbelt_cli::events::Events;
+use netbelt_cli::helpers::{bind_failure, entropy, resolve};
+use netbelt_cli::measure::rounded_seconds;
+use netbelt_cli::signals::{Signal, Signals};
+use netbelt_cli::{Failure, Kind, OrFail, Output, args, closed, ready};
+use netbelt_wire::defaults::{DRAIN, ECHO_MAX_CONNECTIONS};
+
+/// Time for writing the last data of `--out` after the connections have ended.
+const LAST_WRITE: Duration = Duration::from_secs(2);
+
+/// Run a server that echoes what it receives, or relays it to another server
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = "Examples:\n  \
+        tcp-echo serve\n  \
+        tcp-echo serve --forward localhost:6379 --delay 50ms --bandwidth 10Mbit\n  \
+        tcp-echo serve --discard --out -\n  \
+        tcp-echo serve --listen '[::]:7000' --max-conns 100 --idle-timeout 30s\n  \
+        tcp-echo serve --listen unix:/run/echo.sock\n  \
+        tcp-echo serve --frame lines --max-frame 64KiB\n  \
+        tcp-echo serve --json | jq -c 'select(.event == \"disconnect\")'\n  \
+        tcp-echo serve --greet 'Hello from server' --hangup\n  \
+        tcp-echo serve --frame lines --delay 50ms --drop 1% --reset 1% --seed 7\n\n\
+        On SIGINT or SIGTERM, the server handles the data that has arrived, and closes all connections within 5 s.\n\
+        SIGUSR1 prints the totals so far.")]
+pub(super) struct Options {
+    /// Address to listen on: HOST:PORT, where port 0 selects a free port, or unix:PATH
+    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7000", value_parser = place)]
+    listen: String,
+    /// Relay each connection to this server instead of echoing: HOST:PORT or unix:PATH
+    #[arg(long, value_name = "HOST:PORT", value_parser = place, conflicts_with_all = ["greet", "hangup", "discard"])]
+    forward: Option<String>,
+    /// Time limit for connecting to the server of --forward
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = args::duration, requires = "forward")]
+    connect_timeout: Duration,
+    /// Allow --forward on an address that other machines can reach
+    #[arg(long, requires = "forward")]
+    insecure: bool,
+    /// Write what clients send to this new or empty file; - is stdout
+    #[arg(long, value_name = "FILE", conflicts_with = "hangup")]
+    out: Option<PathBuf>,
+    /// Append to the file of --out if it is not empty
+    #[arg(long, requires = "out")]
+    append: bool,
+    /// How messages are separated; the server passes only whole messages
+    #[arg(long, value_enum, default_value_t = Frame::Raw, value_name = "FRAME")]
+    frame: Frame,
+    /// Maximum size of a message with --frame lines or length; --discard ignores both options
+    #[arg(long, value_name = "SIZE", default_value = "1MiB", value_parser = max_frame)]
+    max_frame: usize,
+    /// Maximum number of open connections; further clients get an error and are disconnected; the default with --forward is 5000
+    #[arg(long, value_name = "N", default_value_t = ECHO_MAX_CONNECTIONS, value_parser = args::at_least_one)]
+    #[arg(default_value_if("forward", ArgPredicate::IsPresent, "5000"))]
+    max_conns: usize,
+    /// Close a connection after this time without traffic; the default with --forward is 24h
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = args::duration)]
+    #[arg(default_value_if("forward", ArgPredicate::IsPresent, "24h"))]
+    idle_timeout: Duration,
+    /// Send a TCP keepalive probe whenever a connection has been idle for this time
+    #[arg(long, value_name = "DURATION", value_parser = keep_alive)]
+    keepalive_time: Option<Duration>,
+    /// Send this text to each client when it connects
+    #[arg(long, value_name = "TEXT")]
+    greet: Option<String>,
+    /// Close each connection after the greeting instead of echoing
+    #[arg(long, conflicts_with_all = ["discard", "Faults"])]
+    hangup: bool,
+    /// Read all data without sending replies; bench --one-way and bench --reverse require this
+    #[arg(long, conflicts_with = "Faults")]
+    discard: bool,
+    /// Number of threads that serve connections [default: one per core]
+    #[arg(long, short = 'j', value_name = "N", value_parser = args::at_least_one)]
+    workers: Option<usize>,
+    /// Also write the ready line to this file, as JSON
+    #[arg(long, value_name = "FILE")]
+    ready_file: Option<PathBuf>,
+    #[command(flatten)]
+    faults: Faults, // must be last, or later options would appear under its help heading
+}
+
+/// Options that inject faults, for testing clients.
+#[derive(Clone, Copy, Debug, clap::Args)]
+#[command(
+    next_help_heading = "Faults for testing clients (with --frame raw, the data of one read counts as a message)"
+)]
+struct Faults {
+    /// Delay each reply by this time
+    #[arg(long, value_name = "DURATION", value_parser = args::duration)]
+    delay: Option<Duration>,
+    /// Limit each connection and direction to this much per second, such as 10Mbit or 1MiB
+    #[arg(long, value_name = "RATE", value_parser = bandwidth)]
+    bandwidth: Option<NonZeroU64>,
+    /// Drop this share of the clients' messages, such as 1%
+    #[arg(long, value_name = "PERCENT", value_parser = percent)]
+    drop: Option<f64>,
+    /// Reset the connection (RST) at this share of the clients' messages
+    #[arg(long, value_name = "PERCENT", value_parser = percent)]
+    reset: Option<f64>,
+    /// Seed for --drop and --reset; the same seed chooses the same messages again [default: random]
+    #[arg(long, value_name = "N")]
+    seed: Option<u64>,
+}
+
+impl Faults {
+    /// Converts the options to the server's reply mode. Logs a randomly chosen seed, so that the faults can be reproduced.
+    fn answers(self) -> Result<Answers, Failure> {
+        let Self { delay, drop, reset, seed, .. } = self;
+        let is_drawn = drop.is_some() || reset.is_some();
+        let seed = match seed {
+            Some(_) if !is_drawn => {
+                return Err(Failure::usage("--seed has no effect without --drop or --reset: add one of them"));
+            }
+            Some(seed) => seed,
+            None if is_drawn => {
+                let seed = entropy()? >> 32; // 32 bits are short enough to type
+                tracing::info!("use --seed {seed} to repeat these faults");
+                seed
+            }
+            None if delay.is_none() => return Ok(Answers::Echo),
+            None => 0,
+        };
+        Ok(Answers::Faulty(faulty::Faults {
+            delay: delay.unwrap_or_default(),
+            drop: drop.unwrap_or_default(),
+            reset: reset.unwrap_or_default(),
+            seed,
+        }))
+    }
+}
+
+/// Parses a percentage such as `1%` into a fraction from 0 to 1. The `%` is required, because a bare number would be ambiguous.
+fn percent(text: &str) -> Result<f64, String> {
+    let number = text.strip_suffix('%').and_then(|number| number.trim().parse().ok());
+    let part = number.filter(|number| (0.0..=100.0).contains(number)).map(|number: f64| number / 100.0);
+    part.ok_or_else(|| "it must be a percentage from 0% to 100%, such as 1% or 0.5%".to_owned())
+}
+
+/// Parses bits or bytes per second, such as `10Mbit` or `1MiB/s`, into bytes per second.
+fn bandwidth(text: &str) -> Result<NonZeroU64, String> {
+    let amount = text.strip_suffix("/s").unwrap_or(text);
+    let bytes = match amount.strip_suffix("bit") {
+        Some(bits) => args::size(bits).ok().map(|bits| bits / 8),
+        None if amount.ends_with('b') => None, // could be either unit
+        None => args::size(amount).ok(),
+    };
+    let bytes = bytes.ok_or("it must be a number with a unit such as kbit, Mbit, kB or MiB")?;
+    NonZeroU64::new(bytes as u64).ok_or_else(|| "it must be at least one byte per second".to_owned())
+}
+
+/// Runs the server until a stop signal arrives or the reader of stdout closes the pipe.
+pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure> {
+    let mut signals = Signals::install()?;
+    ready::forget(options.ready_file.as_deref());
+    let is_tcp = |place: &String| unix_path(place).is_none();
+    if !is_tcp(&options.listen) && !options.forward.as_ref().is_some_and(is_tcp) && options.keepalive_time.is_some() {
+        return Err(Failure::usage("--keepalive-time works only with TCP: remove it for a Unix socket"));
+    }
+    let workers = options.workers.unwrap_or_else(cores);
+    let how = server_options(&options, workers)?;
+    let (listener, addr) = listen(&options.listen).await?;
+    let target = target(&options, &listener).await?;
+    let stop = CancellationToken::new();
+    let events = Events::start(stop.clone()).or_local(|| "cannot start the thread that prints events")?;
+    let out = options.out.as_deref();
+    let (capture, capture_failed) =
+        out.map(|out| capture::start(out, options.append, output, &events)).transpose()?.unzip();
+    let capture_failed = async {
+        match capture_failed {
+            Some(failed) => failed.await.unwrap_or_else(|_| Failure::local("the thread of --out has ended")),
+            None => std::future::pending().await,
+        }
+    };
+    let mut capture_failed = pin!(capture_failed);
+    let has_data = out.is_some_and(capture::is_stdout);
+    let output = &if has_data { output.beside(false) } else { output.clone() };
+
+    let threads = Workers::start("echo", workers).map_err(too_many_threads(workers))?;
+    let on_event = {
+        let (json, events) = (output.is_json(), events.clone());
+        move |event: Event| {
+            if let Event::Disconnected { connection, why, .. } = &event
+                && let Some(error) = target_error(why)
+            {
+                tracing::warn!("connection {connection}: {error}");
+            }
+            if json { event_lines(&event, |line| events.put(line)) } else { log(&event) }
+        }
+    };
+    if output.is_json() || has_data {
+        // Watch for a closed stdout. Without this, an idle server would not notice, because it writes no events.
+        let stop_on_close = stop.clone();
+        tokio::spawn(async move {
+            closed::stdout().await;
+            stop_on_close.cancel();
+        });
+    }
+    let started = Instant::now();
+    let extras = Extras { target, capture: capture.clone(), bandwidth: options.faults.bandwidth };
+    let server = Server::with_extras(how, extras, on_event);
+    let mut serving = tokio::spawn(server.clone().serve(listener, threads, stop.clone()));
+    ready::announce(output, "tcp-echo", None::<&str>, addr, options.ready_file.as_deref())?;
+
+    let mut result = loop {
+        tokio::select! {
+            () = stop.cancelled() => break Err(Failure::new(Kind::ClosedPipe, "")),
+            failure = &mut capture_failed => break Err(failure),
+            signal = signals.next() => match signal {
+                Signal::Stop(_) => break Ok(()),
+                Signal::Interval => totals(output, None, &server, &events, started)?,
+            },
+            ended = &mut serving => return Err(Failure::local(format!("the server stopped unexpectedly: {ended:?}"))),
+        }
+    };
+    ready::stopping();
+    stop.cancel();
+    let cut = serving.await.or_fail(Kind::Local)?;
+    if cut > 0 {
+        tracing::warn!("closed {} that did not finish within {DRAIN:?}", counted(cut as u64, "connection"));
+    }
+    if let (Some(capture), Ok(())) = (&capture, &result) {
+        result = match tokio::time::timeout(LAST_WRITE, capture.flush()).await {
+            Ok(Ok(())) => Ok(()),
+            Ok(Err(_)) => Err(capture_failed.await),
+            Err(_) => {
+                tracing::error!("cannot write the last data to --out within {LAST_WRITE:?}");
+                return Err(Failure::local("")); // an event would wait for the same reader
+            }
+        };
+    }
+    // If the reader of the events has closed the pipe, writing the summary would fail too.
+    if result.as_ref().is_err_and(|failure| failure.kind == Kind::ClosedPipe) || !events.written_within(DRAIN).await {
+        return result.and(Err(Failure::new(Kind::ClosedPipe, "")));
+    }
+    totals(output, Some(result.is_ok()), &server, &events, started)?;
+    result
+}
+
+/// Returns the target of `--forward`. Checks who can reach the listener, and that a relay does not forward to itself.
+async fn target(options: &Options, listener: &Listener) -> Result<Option<Target>, Failure> {
+    let own = match listener {
+        Listener::Tcp(listener) => Some(listener.local_addr().or_fail(Kind::Local)?),
+        Listener::Unix(_) => None,
+    };
+    if let Some(own) = own.filter(|own| !own.ip().is_loopback()) {
+        if let Some(addr) = options.forward.as_ref().filter(|_| !options.insecure) {
+            return Err(Failure::usage(format!(
+                "other machines can reach {own}, and the relay would open {addr} to all of them. Listen on 127.0.0.1, or pass --insecure"
+            )));
+        }
+        tracing::warn!("{own} is reachable from other machines, and the server accepts every client");
+    }
+    let Some(addr) = options.forward.clone() else { return Ok(None) };
+    let socket = unix_path(&addr).map(PathBuf::from);
+    let is_loop = match (own, &socket) {
+        // A name may appear or change later, so each connection checks again.
+        (Some(own), None) if addr.rsplit(':').next().and_then(|port| port.parse().ok()) == Some(own.port()) => {
+            let found = tokio::time::timeout(options.connect_timeout, address::resolve(&addr)).await;
+            matches!(found, Ok(Ok(found)) if relay::leads_to(&found, own))
+        }
+        (None, Some(socket)) => {
+            let own = unix_path(&options.listen).and_then(|own| own.canonicalize().ok());
+            own.is_some() && own == socket.canonicalize().ok()
+        }
+        (Some(_), _) | (None, None) => false,
+    };
+    if is_loop {
+        return Err(Failure::usage(format!(
+            "--forward {addr} is the relay itself: choose another address with --listen"
+        )));
+    }
+    Ok(Some(Target { addr, socket, connect_timeout: options.connect_timeout, keep_alive: options.keepalive_time }))
+}
+
+/// Returns the error if a connection ended because the target of a relay was unreachable.
+fn target_error(why: &End) -> Option<&ConnectError> {
+    let End::Broken(error) = why else { return None };
+    error.get_ref()?.downcast_ref()
+}
+
+/// Binds the listener. Returns it together with its actual address, which includes the port that the system chose.
+async fn listen(place: &str) -> Result<(Listener, String), Failure> {
+    let Some(path) = unix_path(place) else {
+        let listener = tcp::bind(place, &resolve(place).await?).map_err(bind_failure)?;
+        let addr = listener.local_addr().or_fail(Kind::Local)?;
+        return Ok((Listener::Tcp(listener), addr.to_string()));
+    };
+    let listener = unix::Listener::bind(path).await.map_err(|error| {
+        let remedy = match &error {
+            unix::ListenError::Taken | unix::ListenError::NoSocket => " (choose another path with --listen)",
+            unix::ListenError::Io(error) if error.kind() == ErrorKind::NotFound => " (does the directory exist?)",
+            unix::ListenError::Io(_) => "",
+        };
+        Failure::of(Kind::Local, error).context(format!("cannot listen on {place}")).remedy(remedy)
+    })?;
+    Ok((Listener::Unix(listener), place.to_owned()))
+}
+
+fn server_options(options: &Options, workers: usize) -> Result<server::Options, Failure> {
+    let framing = options.frame.framing();
+    let max_connections = if options.forward.is_some() {
+        // Each connection has two sockets, and each worker has both ends of a pipe.
+        let files = Workers::most_connections(workers, options.max_conns.saturating_add(workers).saturating_mul(2));
+        (files / 2).saturating_sub(workers).max(1)
+    } else {
+        Workers::most_connections(workers, options.max_conns)
+    };
+    if max_connections < options.max_conns {
+        tracing::warn!(
+            "the limit of open files allows only {max_connections} connections, not {}: raise it with ulimit -n",
+            options.max_conns
+        );
+    }
+    Ok(server::Options {
+        framing,
+        max_frame: options.max_frame,
+        max_connections,
+        idle_timeout: options.idle_timeout,
+        keep_alive: options.keepalive_time,
+        greeting: options.greet.as_ref().map(|greeting| framing.frame(greeting.as_bytes())),
+        hang_up: options.hangup,
+        answers: if options.discard { Answers::Nothing } else { options.faults.answers()? },
+    })
+}
+
+/// Logs an event at debug level, which `-v` shows.
+fn log(event: &Event) {
+    match event {
+        Event::Connected { connection, peer } => tracing::debug!("connection {connection}: {peer} connected"),
+        Event::Disconnected { connection, peer, bytes, open, why, .. } => {
+            tracing::debug!(
+                "connection {connection}: {peer} disconnected after {bytes} bytes and {:.3} s: {why}",
+                open.as_secs_f64()
+            );
+        }
+        Event::Rejected { peer, max_connections } => {
+            tracing::debug!("rejected {peer}: too many connections (limit {max_connections})");
+        }
+    }
+}
+
+/// Formats an event as a JSON line and calls `put` with it. For a failed connection, also calls `put` with an `error` line.
+fn event_lines(event: &Event, put: impl Fn(String)) {
+    let line = |event: Value| put(event.to_string());
+    match event {
+        Event::Connected { connection, peer } => {
+            line(json!({ "event": "connect", "connection": connection, "peer": peer.to_string() }));
+        }
+        Event::Disconnected { connection, peer, bytes, received, frames, open, why } => {
+            if let End::Protocol(_) | End::Broken(_) = why {
+                let kind = target_error(why).map_or(Kind::Peer, connect_kind);
+                line(json!({
+                    "event": "error", "kind": kind.as_str(), "connection": connection, "peer": peer.to_string(),
+                    "message": why.to_string(),
+                }));
+            }
+            line(json!({
+                "event": "disconnect", "connection": connection, "peer": peer.to_string(), "bytes": bytes, "frames": frames,
+                "seconds": rounded_seconds(open.as_secs_f64()), "reason": why.code(), "received_bytes": received,
+            }));
+        }
+        Event::Rejected { peer, max_connections } => {
+            line(json!({ "event": "reject", "peer": peer.to_string(), "max_conns": max_connections }));
+        }
+    }
+}
+
+/// Prints the summary, or an interval if `interrupted` is `None`.
+fn totals(
+    output: &Output,
+    interrupted: Option<bool>,
+    server: &Server,
+    events: &Events,
+    started: Instant,
+) -> Result<(), Failure> {
+    let name = if interrupted.is_some() { "summary" } else { "interval" };
+    let totals = server.totals();
+    let elapsed = started.elapsed();
+    let mut event = json!({
+        "event": name, "connections": totals.connections, "open": totals.open, "rejected": totals.rejected,
+        "bytes": totals.bytes, "seconds": rounded_seconds(elapsed.as_secs_f64()), "received_bytes": totals.received,
+    });
+    if let Some(interrupted) = interrupted {
+        event["interrupted"] = json!(interrupted);
+    }
+    if events.lost() > 0 {
+        event["events_lost"] = json!(events.lost());
+    }
+    output.result(&event, || {
+        let received = if totals.received == totals.bytes {
+            String::new()
+        } else {
+            format!(" sent, {} received", totals.received)
+        };
+        format!(
+            "{} ({} open), {}{received}, {} rejected, {:.1} s",
+            counted(totals.connections, "connection"),
+            totals.open,
+            counted(totals.bytes, "byte"),
+            totals.rejected,
+            elapsed.as_secs_f64()
+        )
+    })
+}

@@ -1,0 +1,40 @@
+//! The subcommands for a NATS queue. `args` and `url` define them, and the other modules need the cargo feature `nats`.
+
+mod args;
+#[cfg(feature = "nats")]
+mod client;
+#[cfg(feature = "nats")]
+mod commands;
+#[cfg(feature = "nats")]
+mod results;
+mod url;
+#[cfg(feature = "nats")]
+mod work;
+
+use std::sync::Arc;
+
+pub(super) use args::{Command, keep_program_names};
+
+use super::console::Console;
+use netbelt_cli::{Failure, Output};
+
+#[cfg(feature = "nats")]
+pub(super) async fn run(command: &Command, console: &Arc<Console>, output: &Output) -> Result<(), Failure> {
+    command.reject_csv()?;
+    match command {
+        Command::Submit(args) => commands::submit(args, output).await,
+        Command::Work(args) => work::run(args, console, output).await,
+        Command::Results(args) => results::run(args, console, output).await,
+        Command::Runs(address) => commands::runs(address, output).await,
+        Command::Cancel(args) => commands::cancel(args, output).await,
+        Command::Dead(args) => commands::dead(args, output).await,
+    }
+}
+
+#[cfg(not(feature = "nats"))]
+pub(super) async fn run(command: &Command, _: &Arc<Console>, _: &Output) -> Result<(), Failure> {
+    command.reject_csv()?;
+    Err(Failure::usage(
+        "this build has no support for NATS queues. Install it from a checkout of netbelt with: cargo install --path . --features nats",
+    ))
+}

@@ -1,0 +1,261 @@
+//! Checks jobs before they run, and finds commands that were written for GNU parallel, which runs each command in the user's shell.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::mem;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use anyhow::bail;
+use memchr::memmem;
+
+use super::text::{shorten, shorten_values};
+use netbelt_cli::{Failure, Kind, OrFail};
+use netbelt_pool::files;
+use netbelt_pool::functions::Functions;
+use netbelt_pool::inputs::{Input, Inputs, Source};
+use netbelt_pool::shell::{Bashism, PLACEHOLDER, is_shell};
+use netbelt_pool::template::Template;
+
+/// Maximum number of values that are checked before the first job starts. Later ones are checked when they are read.
+const MAX_PREVIEW: usize = 1_000_000;
+
+/// The conditions that the jobs of a list must meet.
+pub(super) struct Rules {
+    pub(super) template: Template,
+    /// The name of `--results`, if it has placeholders.
+    pub(super) name: Option<Template>,
+    /// Hashes of the first [`MAX_PREVIEW`] names that `name` has given.
+    pub(super) used_names: BTreeSet<[u8; 16]>,
+    /// Set if each job is a script for `sh`.
+    pub(super) scripts: Option<ShellCheck>,
+    /// The command, if the list has columns and `--header` is not set.
+    pub(super) headless_command: Option<OsString>,
+    pub(super) has_columns: bool,
+    /// Whether to warn about a value that ends with a carriage return. Set to false after the first warning.
+    pub(super) warns_of_returns: bool,
+    /// Likewise for a backslash, if the script passes a value to the `echo` of `sh`.
+    pub(super) warns_of_backslashes: bool,
+    pub(super) warns_of_missing_value: bool,
+    pub(super) warns_of_empty_value: bool,
+    pub(super) warns_of_dot: bool,
+    pub(super) warns_of_blanks: bool,
+    /// The other reading of a script that is one word: the path of a program. Removed after the first warning.
+    pub(super) as_program: Option<Template>,
+}
+
+impl Rules {
+    /// Checks the jobs in advance, if the list can be read twice.
+    pub(super) fn preview(&mut self, inputs: &Inputs, warn: &dyn Fn(&str)) -> Result<(), Failure> {
+        let can_fail = self.has_columns || self.scripts.is_some() || self.name.is_some() || self.template.can_refuse();
+        let mut checked = 0;
+        for (number, input) in (1..).zip(inputs.preview().filter(|_| can_fail).into_iter().flatten()) {
+            if let Input::Values(values) = input.or_fail(Kind::Local)? {
+                self.check(&values, number, warn)?;
+                checked += values.len().max(1);
+            }
+            if checked >= MAX_PREVIEW {
+                break;
+            }
+        }
+        self.used_names.clear();
+        Ok(())
+    }
+
+    pub(super) fn check(&mut self, values: &[Vec<u8>], number: u64, warn: &dyn Fn(&str)) -> Result<(), Failure> {
+        self.apply(values, number, warn).or_local(|| format!("job {number} ({})", shorten_values(values)))
+    }
+
+    fn apply(&mut self, values: &[Vec<u8>], number: u64, warn: &dyn Fn(&str)) -> anyhow::Result<()> {
+        if let Some(command) = self.headless_command.take() {
+            let is_named = |value: &&Vec<u8>| {
+                value.iter().any(u8::is_ascii_alphabetic)
+                    && memmem::find(command.as_bytes(), &[b"{", &value[..], b"}"].concat()).is_some()
+            };
+            if let Some(name) = values.iter().find(is_named) {
+                let name = String::from_utf8_lossy(name);
+                bail!("the command has {{{name}}}, so this line seems to be a header: add --header");
+            }
+        }
+        for template in self.name.iter().chain([&self.template]).filter(|template| template.can_refuse()) {
+            template.check(values)?;
+        }
+        if let Some(Ok(words)) = self.name.as_ref().map(|name| name.identity(values, number)) {
+            let name: PathBuf = Path::new(&words.join(" ".as_ref())).components().collect();
+            let mut hash = [0; 16];
+            hash.copy_from_slice(&blake3::hash(name.as_os_str().as_bytes()).as_bytes()[..16]);
+            if self.used_names.contains(&hash) {
+                bail!("--results would overwrite {} of an earlier job: add {{#}} to the name", name.display());
+            }
+            self.used_names.extend((self.used_names.len() < MAX_PREVIEW).then_some(hash));
+        }
+        self.scripts.as_mut().map_or(Ok(()), |scripts| scripts.check(&values.join(&b' '), warn))
+    }
+
+    pub(super) fn warn_of_values(&mut self, values: &[Vec<u8>], number: u64, warn: &dyn Fn(&str)) {
+        if let Some(missing) = self.template.missing_value(values)
+            && mem::take(&mut self.warns_of_missing_value)
+        {
+            warn(&format!("job {number} has no value for {{{missing}}}, so this argument is left out"));
+        }
+        if let Some(Ok(words)) = self.as_program.as_ref().map(|template| template.identity(values, number))
+            && let Some(program) = words.first().filter(|program| Path::new(program).is_file())
+        {
+            self.as_program = None;
+            warn(&format!(
+                "job {number} runs as a script, although {} is a file: to run this file, put env before the command",
+                shorten(program.as_bytes())
+            ));
+        }
+        if self.warns_of_backslashes && values.iter().any(|value| value.contains(&b'\\')) {
+            self.warns_of_backslashes = false;
+            // An `echo` without `-e` always interprets backslashes.
+            if !files::opening(|| Bashism::EchoEscapes.works_in_sh()) {
+                warn(&format!(
+                    r"job {number} has a backslash, which the echo of sh interprets: use printf '%s\n', or --shell=bash"
+                ));
+            }
+        }
+        if self.warns_of_blanks
+            && let Some(line) = values.iter().find(|value| value.iter().any(|byte| b" \t".contains(byte)))
+        {
+            self.warns_of_blanks = false;
+            warn(&format!(
+                r"{} is one argument, which xargs would split at blanks: split it with tr -s ' \t' '\n', or add -d '\n' to keep it",
+                shorten(line)
+            ));
+        }
+        if self.warns_of_returns && values.iter().any(|value| value.ends_with(b"\r")) {
+            self.warns_of_returns = false;
+            warn(&format!(
+                "job {number} ends with a carriage return, which the command gets, too (remove them with tr -d '\\r')"
+            ));
+        }
+        if self.warns_of_empty_value
+            && let Some(placeholder) = self.template.empty_value(values)
+        {
+            self.warns_of_empty_value = false;
+            warn(&format!("job {number} ({}) has an empty value for {placeholder}", shorten_values(values)));
+        }
+        if self.warns_of_dot
+            && let Some(placeholder) = self.template.dot_name(values)
+        {
+            self.warns_of_dot = false;
+            warn(&format!(
+                "job {number} ({}) has no directory, so DIR/{placeholder} means DIR itself (--allow-empty accepts this)",
+                shorten_values(values)
+            ));
+        }
+    }
+}
+
+/// Checks scripts that will run in `sh` for syntax of bash.
+pub(super) struct ShellCheck {
+    functions: Functions,
+    /// True with `-S`, where the `sh` of the hosts is unknown.
+    is_remote: bool,
+    /// The kinds that work in `sh`, or that were already reported.
+    known: BTreeSet<Bashism>,
+}
+
+impl ShellCheck {
+    pub(super) fn new(is_remote: bool) -> Self {
+        Self { functions: Functions::exported(), is_remote, known: BTreeSet::new() }
+    }
+
+    /// Fails if `script` cannot work in `sh`, and warns once about each kind of syntax that may not.
+    pub(super) fn check(&mut self, script: &[u8], warn: &dyn Fn(&str)) -> anyhow::Result<()> {
+        if self.functions.occur_in(script) {
+            return Ok(());
+        }
+        for bashism in Bashism::find(script) {
+            let name = bashism.name();
+            if !self.known.insert(bashism) {
+                continue;
+            } else if self.is_remote {
+                warn(&format!("the script uses {name}, which the sh of a host may lack: use --shell=bash"));
+            } else if !files::opening(|| bashism.works_in_sh()) {
+                let why = format!(
+                    "the script uses {name}, which this machine's sh lacks: use --shell=bash, or --shell=sh to insist"
+                );
+                if bashism.is_fatal() {
+                    bail!(why);
+                }
+                warn(&why);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Warns about `--shell bash 'echo {}'`, where `bash` is a part of the script and looks for a file named `echo`.
+pub(super) fn warn_of_shell_name(command: &[OsString], warn: &dyn Fn(&str)) {
+    let [shell, next, ..] = command else { return };
+    let file = next.to_str().and_then(|next| next.split_whitespace().next()).unwrap_or_default();
+    let is_command = file.starts_with(|first: char| first.is_ascii_alphabetic() || first == '[')
+        && !file.contains(['.', '/', '{'])
+        && !Path::new(file).exists();
+    if is_shell(shell.as_bytes()) && is_command {
+        warn(&format!("{0} is a part of the script: to choose the shell, write --shell={0}", shell.display()));
+    }
+}
+
+/// Returns true if a placeholder follows `echo` in a line of `script`.
+pub(super) fn echoes_value(script: &[u8]) -> bool {
+    let echoes = |part: &[u8]| memmem::find(part, b"echo ").is_some_and(|at| part[at..].contains(&PLACEHOLDER));
+    script.split(|byte| b"\n;|&".contains(byte)).any(echoes)
+}
+
+/// Warns about `::: "$(ls)"`, which GNU parallel splits into lines.
+pub(super) fn warn_of_lines_in_words(sources: &[Source], terminator: u8, warn: &dyn Fn(&str)) {
+    let mut words = sources.iter().flat_map(|source| if let Source::Words(words) = source { &words[..] } else { &[] });
+    if let Some(word) = words.find(|word| word.as_bytes().contains(&terminator)) {
+        warn(&format!(
+            "{} after ::: is one value, which GNU parallel would split: pass it on stdin to split it, or add -0",
+            shorten(word.as_bytes())
+        ));
+    }
+}
+
+/// Warns if a command that runs without a shell has a word that only a shell would interpret.
+pub(super) fn warn_of_shell_syntax(command: &[OsString], warn: &dyn Fn(&str)) {
+    let words: Vec<_> = command.iter().map(|word| word.as_bytes()).collect();
+    let names: Vec<_> = words.iter().filter_map(|word| word.rsplit(|byte| *byte == b'/').next()).collect();
+    let has_own_variables =
+        names.iter().any(|name| is_shell(name) || name.ends_with(b"awk") || matches!(*name, b"ssh" | b"perl" | b"jq"));
+    let is_syntax = |nth: &usize| {
+        let word = words[*nth];
+        let before = &names[..*nth];
+        // These are the arguments of `find -exec`, `tr`, `expr`, `cut -d` and `awk -F`.
+        let is_operand = matches!(word, b";" | br"\;") && before.contains(&&b"find"[..])
+            || before.iter().rev().take(2).any(|name| matches!(*name, b"tr" | b"expr"))
+            || matches!(before, [.., b"-d" | b"-F"]);
+        let is_variable = matches!(word, [b'$', b'(' | b'A'..=b'Z', ..]) || memmem::find(word, b"$PARALLEL_").is_some();
+        is_operator(word) && !is_operand
+            || is_variable && !has_own_variables
+            || *nth == 0 && (word.contains(&b'=') || matches!(word, b"cd" | b"for" | b"if" | b"exit" | b"export"))
+    };
+    if let Some(nth) = (0..words.len()).find(is_syntax) {
+        warn(&format!(
+            "there is no local shell to interpret {}: use --shell, or put -- before the command if it is meant as text",
+            netbelt_pool::quote::quote(words[nth])
+        ));
+    }
+}
+
+/// Returns true if `word` begins with a redirection, a pipe or a separator of commands, or has one after a placeholder or at its end.
+fn is_operator(word: &[u8]) -> bool {
+    let starts_with_operator = |text: &[u8]| match text {
+        [b'<', rest @ ..] if rest.contains(&b'>') => false,
+        [b'|' | b';', ..] | [b'&'] | [b'&', b'&' | b'>', ..] | [b'1' | b'2', b'>', ..] => true,
+        // `>chr1` is a pattern for grep.
+        [b'>' | b'<', rest @ ..] => rest.is_empty() || rest.iter().any(|byte| b" /{.&<>".contains(byte)),
+        _ => false,
+    };
+    // A word with blanks is code for another program.
+    let is_simple = !word.iter().any(u8::is_ascii_whitespace);
+    starts_with_operator(word)
+        || is_simple
+            && (word.ends_with(b";")
+                || word.split(|byte| *byte == b'}').skip(1).any(|rest| rest != b">" && starts_with_operator(rest)))
+}

@@ -1,0 +1,7 @@
+//! `udp-send`, built without the other tools.
+
+use std::process::ExitCode;
+
+fn main() -> ExitCode {
+    netbelt_udp_tools::udp_send::main()
+}

@@ -1,0 +1,108 @@
+//! `udp-send`: sends datagrams, and optionally waits for replies.
+
+use std::io::ErrorKind;
+
+use crate::common::print_interval;
+use netbelt_cli::helpers::{entropy, interrupted, resolve};
+use netbelt_cli::signals::{Signal, Signals};
+use netbelt_cli::{Common, Failure, Kind, Output, Tool};
+use netbelt_udp::payloads::InputError;
+use netbelt_udp::send_loop::{Plan, SendError, SendLoop, Step};
+use netbelt_udp::sender::longest;
+
+mod options;
+mod report;
+mod values;
+
+pub use options::Args;
+use report::{Event, reply_line};
+
+#[doc(hidden)]
+pub fn main() -> std::process::ExitCode {
+    netbelt_cli::main_as_task::<Args>()
+}
+
+impl Tool for Args {
+    const NAME: &'static str = "udp-send";
+
+    fn common(&self) -> &Common {
+        &self.common
+    }
+
+    async fn run(self, output: &Output) -> Result<(), Failure> {
+        let mut signals = Signals::install()?;
+        let resolved = async {
+            let sources = match &self.source {
+                Some(source) => resolve(source).await?,
+                None => Vec::new(),
+            };
+            Ok::<_, Failure>((resolve(&self.addr).await?, sources))
+        };
+        let (addrs, sources) = tokio::select! {
+            resolved = resolved => resolved?,
+            signal = signals.stop() => return Err(interrupted(signal)),
+        };
+        let (sender, to) = self.open(&addrs, &sources)?;
+        let (payloads, feeder) = self.payloads(longest(to.ip()))?;
+        let (run, pace, limit) = (self.stamp.then(entropy).transpose()?, self.pace(&payloads)?, self.limit());
+        let Self { duration, wait_reply, .. } = self;
+        let mut sending = SendLoop::new(Plan { sender, to, payloads, feeder, pace, limit, duration, wait_reply, run });
+        let outcome = self.send(&mut sending, &mut signals, output).await;
+        sending.send_end_marker().await;
+        let kind = outcome.as_ref().err().map(|failure| failure.kind);
+        if kind != Some(Kind::ClosedPipe) && (output.is_json() || sending.totals.sent > 1 || self.stamp) {
+            let summary = Event::new(&self, &sending, Some(matches!(kind, Some(Kind::Interrupted { .. }))));
+            output.result(&summary, || summary.to_string())?;
+        }
+        outcome
+    }
+}
+
+impl Args {
+    async fn send(&self, sending: &mut SendLoop, signals: &mut Signals, output: &Output) -> Result<(), Failure> {
+        let mut lines = Vec::new();
+        loop {
+            lines.clear();
+            let step =
+                sending.next(signals.next(), |reply, number, rtt| reply_line(self, reply, number, rtt, &mut lines));
+            match step.await.map_err(|error| failure(error, &sending.plan))? {
+                Step::Interrupted(Signal::Stop(signal)) => return Err(interrupted(signal)),
+                Step::Interrupted(Signal::Interval) => print_interval(output, &Event::new(self, sending, None))?,
+                Step::Replies => output.bytes(&lines)?,
+                Step::Done => return Ok(()),
+            }
+        }
+    }
+}
+
+/// Adds the exit code and a hint for the user.
+fn failure(error: SendError, Plan { sender, to, .. }: &Plan) -> Failure {
+    match error {
+        SendError::Input(InputError::Read(_)) => Failure::of(Kind::Local, error),
+        SendError::Input(InputError::Empty) => {
+            Failure::of(Kind::Usage, error).remedy(": add TEXT or --size, or write lines to stdin")
+        }
+        SendError::Input(_) => Failure::of(Kind::Usage, error),
+        SendError::Unsent(..) => Failure::of(Kind::Unreachable, error),
+        SendError::Late(..) => Failure::of(Kind::Deadline, error),
+        SendError::Socket(error) => match error.kind() {
+            ErrorKind::ConnectionRefused => {
+                Failure::new(Kind::Refused, format!("nothing listens at {to} (is udp-listen running there?)"))
+            }
+            ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable => {
+                Failure::of(Kind::Unreachable, error).context(format!("cannot reach {to}"))
+            }
+            _ if error.raw_os_error() == Some(nix::libc::EMSGSIZE) => {
+                let known = sender.path_mtu().map(|mtu| {
+                    let content = mtu.saturating_sub(if to.is_ipv4() { 28 } else { 48 });
+                    format!(": the path MTU is {mtu} bytes, which leaves {content} bytes for the data")
+                });
+                Failure::usage(format!(
+                    "a datagram is too long for the path to {to}{} (remove --df to allow fragments)",
+                    known.unwrap_or_default()
+                ))
+            }
+            _ => Failure::of(Kind::Local, error).context(format!("cannot send to {to}")),
+        },
+    }
+}
