@@ -93,7 +93,7 @@ group_lints() {
     ! can_run actionlint || set -- "$@" "actionlint $workflow"
     ! can_run ruff || set -- "$@" 'ruff check --no-cache benches scripts tests'
     ! can_run mypy || set -- "$@" 'mypy --strict --ignore-missing-imports --cache-dir /dev/null benches/backup.py \
-        benches/libtorrent_node.py benches/memory.py benches/network.py benches/soak.py benches/store.py scripts/*.py'
+        benches/libtorrent_node.py benches/memory.py benches/network.py benches/soak.py benches/store.py scripts/*.py scripts/*/*.py'
     ! can_run cargo-deny || set -- "$@" 'cargo deny --locked check licenses bans sources'
     in_parallel "$@" 'cargo clippy --locked --features nats,standalone --all-targets --quiet -- -D warnings'
 }
@@ -110,7 +110,7 @@ group_exercises() {
     in_parallel \
         'scripts/demo.sh replica; for exercise in faults lag election; do scripts/replica-$exercise.sh; done' \
         'scripts/demo.sh raft; for exercise in basics failover partition persistence disaster lost-disk; do scripts/raft-$exercise.sh; done' \
-        'for demo in tcp udp pool sync sim; do scripts/demo.sh $demo; done; EXAMPLES=target/debug/examples scripts/examples.sh' \
+        'for demo in tcp udp pool sync sim; do scripts/demo.sh $demo; done; EXAMPLES=target/debug/examples scripts/checks/examples.sh' \
         'scripts/demo.sh bully; scripts/bully-split-brain.sh; scripts/demo.sh dht; scripts/dht-nat.sh'
 }
 
@@ -141,7 +141,7 @@ group_interop() {
 
 group_containers() {
     build --features nats
-    in_parallel scripts/docker-raft.sh scripts/docker-replica.sh scripts/docker-queue.sh
+    in_parallel scripts/checks/docker-raft.sh scripts/checks/docker-replica.sh scripts/checks/docker-queue.sh
 }
 
 group_packages() {
@@ -183,7 +183,7 @@ group_crates() {
     RUSTDOCFLAGS='-D warnings' cargo doc --locked --features nats --no-deps --document-private-items --quiet
 }
 
-group_bugs() { FIRST=1 scripts/mutants.sh; }
+group_bugs() { FIRST=1 scripts/checks/mutants.sh; }
 
 group_load() {
     cargo test --locked --no-run
@@ -209,7 +209,7 @@ for word in "${@:-gate}"; do
     esac
 done
 need_cargo
-[ -n "${NETBELT_REPORTED:-}" ] || exec scripts/report.sh scripts/check.sh "$@"
+[ -n "${NETBELT_REPORTED:-}" ] || exec scripts/checks/report.sh scripts/check.sh "$@"
 # Each call of test.sh makes its own report, and so fails if its names match no test.
 unset NETBELT_REPORTED NETBELT_BIN FEATURES
 

@@ -78,7 +78,7 @@ stage_common() {
     cp "$root"/systemd/*.service "$to/lib/systemd/system"
     cp "$root"/systemd/user/*.service "$to/lib/systemd/user"
     copy_manual "$doc"
-    "$root/scripts/notices.sh" netbelt >"$doc/THIRD-PARTY"
+    "$root/scripts/generate/notices.sh" netbelt >"$doc/THIRD-PARTY"
     gzip -9n "$doc/THIRD-PARTY"
     chmod -R u+w,go=rX "$to"
 }
@@ -148,7 +148,7 @@ END
 pack_page() {
     page=$work/files/netbelt-$version-play.html
     if "$root/scripts/play.sh" "$page" >/dev/null; then
-        "$root/scripts/notices.sh" page >"$work/notices"
+        "$root/scripts/generate/notices.sh" page >"$work/notices"
         { echo '<!--' && sed 's/--/- /g' "$root/LICENSE-MIT" "$work/notices" && echo '-->'; } >>"$page"
         install -D -m 644 "$page" "$work/common/share/netbelt/netsim-play.html"
     else
@@ -165,7 +165,7 @@ pack_macos() {
     cp -a "$work/common" "$work/$tree"
     rm -r "${work:?}/$tree/lib" # the systemd units
     install -m 755 "$root/target/macos/linked/aarch64-apple-darwin/$profile_dir/netbelt" "$work/$tree/bin"
-    "$root/scripts/notices.sh" macos >"$work/$tree/share/doc/netbelt/THIRD-PARTY"
+    "$root/scripts/generate/notices.sh" macos >"$work/$tree/share/doc/netbelt/THIRD-PARTY"
     gzip -9nf "$work/$tree/share/doc/netbelt/THIRD-PARTY"
     archive "$tree"
 }

@@ -50,7 +50,7 @@ doc=$dir/usr/share/doc/netbelt
 mkdir -p "$doc"
 cp "$root"/LICENSE-* "$doc"
 if command -v cargo >/dev/null; then
-    "$root/scripts/notices.sh" netbelt >"$doc/THIRD-PARTY"
+    "$root/scripts/generate/notices.sh" netbelt >"$doc/THIRD-PARTY"
 else
     echo "$name: $dir lacks the licences of the crates. Install cargo before you publish the image." >&2
 fi

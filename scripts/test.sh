@@ -26,7 +26,7 @@ END
     ;;
 esac
 need_cargo
-[ -n "${NETBELT_REPORTED:-}" ] || exec scripts/report.sh scripts/test.sh "$@"
+[ -n "${NETBELT_REPORTED:-}" ] || exec scripts/checks/report.sh scripts/test.sh "$@"
 runner='' portable=''
 if [ "${1:-}" = --portable ]; then
     shift

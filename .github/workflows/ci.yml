@@ -51,7 +51,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - run: sudo apt-get update && sudo apt-get install -y nats-server && sudo systemctl stop nats-server
-      - run: scripts/report.sh --allow .ci/skips scripts/check.sh containers
+      - run: scripts/checks/report.sh --allow .ci/skips scripts/check.sh containers
 
   readme-on-macos:
     runs-on: macos-latest

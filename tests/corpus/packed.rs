@@ -1,4 +1,4 @@
-//! Reads the corpus as `scripts/fuzz.sh` packs it: each line has an input in base64, and optionally a space and a note.
+//! Reads the corpus as `scripts/checks/fuzz.sh` packs it: each line has an input in base64, and optionally a space and a note.
 
 use std::path::Path;
 

@@ -1,11 +1,11 @@
-//! Tests `scripts/report.sh`, which prints the last screen of the tests and decides whether CI accepts a skipped test.
+//! Tests `scripts/checks/report.sh`, which prints the last screen of the tests and decides whether CI accepts a skipped test.
 
 use std::process::Command;
 
 /// Prints `output` and exits with `code`, and allows the skips that match `allowed`. Returns the exit code and the report without its time.
 fn run(allowed: Option<&str>, output: &str, code: i32) -> (i32, String) {
     let list = tempfile::NamedTempFile::new().unwrap();
-    let mut command = Command::new(crate::root().join("scripts/report.sh"));
+    let mut command = Command::new(crate::root().join("scripts/checks/report.sh"));
     if let Some(allowed) = allowed {
         std::fs::write(&list, allowed).unwrap();
         command.arg("--allow").arg(list.path());

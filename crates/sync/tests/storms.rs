@@ -23,7 +23,7 @@ fn run_seeds(seeds: Range<u64>) -> Figures {
     sum
 }
 
-/// These seeds find the known bugs that the slow test finds, which `scripts/mutants.sh` checks.
+/// These seeds find the known bugs that the slow test finds, which `scripts/checks/mutants.sh` checks.
 #[test]
 fn chosen_seeds_converge_without_loss_or_leak() {
     let saved = [0, 3, 4, 5, 11, 16, 27, 59, 66, 105, 184].map(|seed| run_seeds(seed..seed + 1).saved);

@@ -46,11 +46,12 @@ fn compile((pattern, example): (&str, &str)) -> Regex {
 fn scripts_and_first_pages_use_only_what_macos_has() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let patterns = MISSING.map(compile);
-    let scripts = fs::read_dir(root.join("scripts"))
-        .unwrap()
-        .map(|entry| entry.unwrap().file_name().into_string().unwrap())
-        .filter(|name| name.ends_with(".sh") && !LINUX_SCRIPTS.iter().any(|start| name.starts_with(start)))
-        .map(|name| format!("scripts/{name}"));
+    let scripts = ["scripts", "scripts/checks", "scripts/generate"]
+        .into_iter()
+        .flat_map(|dir| fs::read_dir(root.join(dir)).unwrap().map(move |entry| (dir, entry.unwrap().file_name())))
+        .map(|(dir, name)| (dir, name.into_string().unwrap()))
+        .filter(|(_, name)| name.ends_with(".sh") && !LINUX_SCRIPTS.iter().any(|start| name.starts_with(start)))
+        .map(|(dir, name)| format!("{dir}/{name}"));
     let mut found = Vec::new();
     for file in scripts.chain(PAGES.map(String::from)) {
         for (number, line) in (1..).zip(fs::read_to_string(root.join(&file)).unwrap().lines()) {

@@ -111,14 +111,16 @@ fn tutorial_pictures_match_their_scripts_and_are_linked() {
         let scripts: Vec<_> = names(&docs.join("scenarios"))
             .filter(|name| name.starts_with(protocol) && name.ends_with(".netsim"))
             .collect();
-        for dir in ["scripts", "docs/scenarios", "docs/pictures"] {
+        for dir in ["scripts/generate", "docs/scenarios", "docs/pictures"] {
             fs::create_dir_all(place.path().join(dir)).unwrap();
         }
-        for file in scripts.iter().map(|name| format!("docs/scenarios/{name}")).chain(["scripts/draw.sh".to_owned()]) {
+        for file in
+            scripts.iter().map(|name| format!("docs/scenarios/{name}")).chain(["scripts/generate/draw.sh".to_owned()])
+        {
             fs::copy(root().join(&file), place.path().join(&file)).unwrap();
         }
         let mut command = shell(place.path());
-        command.arg("scripts/draw.sh").args(&scripts);
+        command.arg("scripts/generate/draw.sh").args(&scripts);
         run(command).expect(0);
         let page = fs::read_to_string(docs.join(format!("{protocol}-in-five-minutes.md"))).unwrap();
         let drawn = place.path().join("docs/pictures");
@@ -127,7 +129,7 @@ fn tutorial_pictures_match_their_scripts_and_are_linked() {
         for name in pictures {
             let is_current =
                 fs::read(drawn.join(&name)).unwrap() == fs::read(docs.join("pictures").join(&name)).unwrap();
-            assert!(is_current, "docs/pictures/{name} is stale: run scripts/draw.sh");
+            assert!(is_current, "docs/pictures/{name} is stale: run scripts/generate/draw.sh");
             assert!(page.contains(&format!("](pictures/{name})")), "the tutorial does not link to {name}");
         }
     }

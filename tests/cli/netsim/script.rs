@@ -238,7 +238,7 @@ fn hash_depends_on_events_and_not_on_lines() {
         .expect_stderr(&["the run has trace_hash="]);
 }
 
-/// Only `scripts/mutants.sh` runs this test. The test needs a safety violation, so that script injects a bug into Raft.
+/// Only `scripts/checks/mutants.sh` runs this test. The test needs a safety violation, so that script injects a bug into Raft.
 #[test]
 #[cfg(feature = "mutants")]
 fn violation_exits_1_and_names_line_command_and_property() {

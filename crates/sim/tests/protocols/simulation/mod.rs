@@ -1,7 +1,7 @@
 //! Simulates clusters with all kinds of faults.
 //!
 //! The tests `chosen_seeds_*` run by default. Their seeds find the known bugs that the slow tests `every_seed_*` find, which
-//! `scripts/mutants.sh` checks.
+//! `scripts/checks/mutants.sh` checks.
 
 #![expect(clippy::print_stdout, reason = "figures for whoever runs it with --nocapture")]
 

@@ -1,7 +1,7 @@
 //! Black-box tests for well-known mistakes in Raft implementations, one test per mistake.
 //!
 //! Four other well-known mistakes need real processes or client sessions. `tests/cli/raft/failover.rs` tests stale reads, and retries
-//! that are applied twice. `tests/cli/raft/identity.rs` tests wiped and cloned data directories. `scripts/mutants.sh` injects most of
+//! that are applied twice. `tests/cli/raft/identity.rs` tests wiped and cloned data directories. `scripts/checks/mutants.sh` injects most of
 //! the mistakes to check that the tests detect them.
 
 use netbelt_sim::raft::script::RaftScript;

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Injects known bugs, one at a time, and shows which kinds of test detect each bug: unit tests, simulation or model checker.
-# Usage: scripts/mutants.sh [NAME...]     (default: all bugs in crates/protocols/src/mutants.rs)
+# Usage: scripts/checks/mutants.sh [NAME...]     (default: all bugs in crates/protocols/src/mutants.rs)
 # One build contains all bugs, and NETBELT_MUTANT activates one of them. Of the simulations, it runs the default tests chosen_seeds_*, and then
 # the slow tests every_seed_*. For elected_without_majority, it also checks that netsim reports the violation in its exit code and message.
 # Environment: SEEDS=200 simulations for each bug; LIMIT=60 seconds for each kind of test; JOBS bugs at a time (default: one for each
@@ -8,7 +8,7 @@
 # simulation detects it only with a seed that is not among the chosen ones.
 set -eu
 name=mutants
-root=$(cd "$(dirname "$0")/.." && pwd)
+root=$(cd "$(dirname "$0")/../.." && pwd)
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
 cd "$root"
@@ -142,7 +142,7 @@ build --config .cargo/optimised.toml --lib --test protocols --test storms
 echo "| bug | unit tests | simulation | model checker |"
 echo "|---|---|---|---|"
 # shellcheck disable=SC2086 # the names are words
-printf '%s\n' $names | xargs -P "${JOBS:-$(nproc)}" -n 1 scripts/mutants.sh --row
+printf '%s\n' $names | xargs -P "${JOBS:-$(nproc)}" -n 1 scripts/checks/mutants.sh --row
 
 case " $(echo "$names" | tr '\n' ' ') " in
     *" elected_without_majority "*)

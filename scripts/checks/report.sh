@@ -5,7 +5,7 @@
 # matches one of the extended regular expressions in FILE.
 set -eu
 name=report.sh
-root=$(cd "$(dirname "$0")/.." && pwd)
+root=$(cd "$(dirname "$0")/../.." && pwd)
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
 work=$(mktemp -d)
@@ -48,5 +48,5 @@ if [ -e "$work/allowed" ]; then
     [ "$found" = 1 ] || { step "Skips that are not allowed" && cat "$work/unlisted" && result=1; }
 fi
 LC_ALL=C tr -d '\000' <"$work/output" |
-    LC_ALL=C awk -v status="$result" -v seconds=$(($(date +%s) - began)) -f "$root/scripts/report.awk" || result=1
+    LC_ALL=C awk -v status="$result" -v seconds=$(($(date +%s) - began)) -f "$root/scripts/checks/report.awk" || result=1
 exit "$result"

@@ -2,7 +2,7 @@
 # Runs the five examples, and checks what they print. EXAMPLES is their directory; by default, the script builds them.
 set -eu
 name=examples
-root=$(cd "$(dirname "$0")/.." && pwd)
+root=$(cd "$(dirname "$0")/../.." && pwd)
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
 need curl

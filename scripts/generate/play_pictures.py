@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Takes pictures of the page of netsim play. Needs Chromium and Pillow.
 
-    scripts/play_pictures.py target/netsim-play.html docs/pictures/play.gif         # the README's picture
-    scripts/play_pictures.py target/netsim-play.html docs/pictures/play-rule.png    # a picture of STILLS
-    scripts/play_pictures.py target/netsim-play.html DIRECTORY                      # each lesson, on a desktop and a phone
+    scripts/generate/play_pictures.py target/netsim-play.html docs/pictures/play.gif         # the README's picture
+    scripts/generate/play_pictures.py target/netsim-play.html docs/pictures/play-rule.png    # a picture of STILLS
+    scripts/generate/play_pictures.py target/netsim-play.html DIRECTORY                      # each lesson, on a desktop and a phone
 """
 
 import base64

@@ -5,7 +5,7 @@
 set -eu
 netsim=${NETBELT_BIN:+$NETBELT_BIN/}netsim
 SEEDS=${SEEDS:-50}
-page=$(dirname "$0")/../docs/replica-losses.md
+page=$(dirname "$0")/../../docs/replica-losses.md
 new=$(mktemp)
 trap 'rm -f "$new"' EXIT
 
@@ -53,7 +53,7 @@ table() {
 
 {
     sed '/^<!-- the tables/,$d' "$page"
-    echo "<!-- the tables: scripts/replica-table.sh writes them, with $SEEDS seeds per cell -->"
+    echo "<!-- the tables: scripts/generate/replica-table.sh writes them, with $SEEDS seeds per cell -->"
     table "The share of acknowledged writes that were lost:" ';[0-9]*'
     table "The number of writes that were rolled back after a client had read them:" '[0-9][0-9. %]*;'
     sed -n '/^<!-- end of the tables/,$p' "$page"

@@ -2,9 +2,9 @@
 # Runs the replica-node exercises in containers. Prints PASS or FAIL at the end.
 set -eu
 name=docker-replica
-root=$(cd "$(dirname "$0")/.." && pwd)
-# shellcheck source=scripts/docker-lib.sh
-. "$root/scripts/docker-lib.sh"
+root=$(cd "$(dirname "$0")/../.." && pwd)
+# shellcheck source=scripts/checks/docker-lib.sh
+. "$root/scripts/checks/docker-lib.sh"
 begin_containers
 
 url() { echo "127.0.0.1:$((4000 + ${1#node}))"; }

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Fuzzes the decoders and state machines with libFuzzer, on a stable toolchain.
-# Usage: scripts/fuzz.sh [NAME...]      (default: all targets in fuzz/targets)
+# Usage: scripts/checks/fuzz.sh [NAME...]      (default: all targets in fuzz/targets)
 # Environment: SECONDS_EACH, the time for each target (default: 60); RUNS, the number of inputs for each target (default: no limit)
 #
 # fuzz/corpus/NAME.txt has one input on each line, in base64. crates/sim/tests/protocols/fuzz and tests/corpus replay it. After the fuzzing,
@@ -10,7 +10,7 @@
 # fault. A line with a note is always kept.
 set -eu
 name=fuzz
-root=$(cd "$(dirname "$0")/.." && pwd)
+root=$(cd "$(dirname "$0")/../.." && pwd)
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
 cd "$root/fuzz"

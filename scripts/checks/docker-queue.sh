@@ -2,9 +2,9 @@
 # Runs the queue of worker-pool in containers, with an image that is made from this machine's nats-server. Prints PASS or FAIL at the end.
 set -eu
 name=docker-queue
-root=$(cd "$(dirname "$0")/.." && pwd)
-# shellcheck source=scripts/docker-lib.sh
-. "$root/scripts/docker-lib.sh"
+root=$(cd "$(dirname "$0")/../.." && pwd)
+# shellcheck source=scripts/checks/docker-lib.sh
+. "$root/scripts/checks/docker-lib.sh"
 server=$(command -v nats-server) || skip nats-server
 begin_containers
 

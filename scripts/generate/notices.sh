@@ -1,9 +1,9 @@
 #!/bin/sh
 # Prints the licences of the crates in a program, most of which require that a copy goes with it.
-# Usage: scripts/notices.sh netbelt|macos|page      (the executable with the queue, the same for macOS, or the HTML file of `netsim play`)
+# Usage: scripts/generate/notices.sh netbelt|macos|page      (the executable with the queue, the same for macOS, or the HTML file of `netsim play`)
 set -eu
 name=notices.sh
-root=$(cd "$(dirname "$0")/.." && pwd)
+root=$(cd "$(dirname "$0")/../.." && pwd)
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
 need_cargo
@@ -21,7 +21,7 @@ page)
     skipped='*apache*' # the page's crates that offer Apache-2.0 also offer a shorter licence
     set -- --manifest-path "$root/wasm/Cargo.toml" --target wasm32-unknown-unknown
     ;;
-*) echo "usage: scripts/notices.sh netbelt|macos|page" >&2 && exit 2 ;;
+*) echo "usage: scripts/generate/notices.sh netbelt|macos|page" >&2 && exit 2 ;;
 esac
 crates=$(cargo tree "$@" --locked --edges normal,no-proc-macro --prefix none --format '{p} {l}')
 echo "$crates" | grep -v '^netbelt' | sed 's/ (\*)$//' | sort -u | while read -r crate release licence; do

@@ -1,8 +1,8 @@
 #!/bin/sh
 # Generates the diagrams in docs/pictures from the scripts in docs/scenarios. Needs netsim in PATH or in NETBELT_BIN.
-# usage: scripts/draw.sh [NAME.netsim..]    (default: all diagrams)
+# usage: scripts/generate/draw.sh [NAME.netsim..]    (default: all diagrams)
 set -eu
-cd "$(dirname "$0")/../docs/scenarios"
+cd "$(dirname "$0")/../../docs/scenarios"
 netsim=${NETBELT_BIN:+$NETBELT_BIN/}netsim
 trace=$(mktemp)
 trap 'rm -f "$trace"' EXIT

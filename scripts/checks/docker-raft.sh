@@ -2,9 +2,9 @@
 # Runs the Raft exercises in containers, with `docker kill` and `docker network disconnect`. Prints PASS or FAIL at the end.
 set -eu
 name=docker-raft
-root=$(cd "$(dirname "$0")/.." && pwd)
-# shellcheck source=scripts/docker-lib.sh
-. "$root/scripts/docker-lib.sh"
+root=$(cd "$(dirname "$0")/../.." && pwd)
+# shellcheck source=scripts/checks/docker-lib.sh
+. "$root/scripts/checks/docker-lib.sh"
 begin_containers
 
 size=$(docker image inspect --format '{{.Size}}' netbelt)
