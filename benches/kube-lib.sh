@@ -1,4 +1,4 @@
-# Shared code of kube-restore.sh and kube-switch.sh, which set `count` to the number of Secrets. It enters a temporary directory.
+# The servers and requests of kube-switch.sh, which sets `count` to the number of Secrets. It enters a temporary directory.
 # shellcheck shell=bash
 tmp=$(mktemp -d)
 cd "$tmp" || exit
@@ -31,7 +31,7 @@ start_apiserver() { # OPTION...
         --secure-port=26443 --endpoint-reconciler-type=none --cert-dir=. --token-auth-file=tokens --authorization-mode=RBAC \
         --service-cluster-ip-range=10.0.0.0/24 --service-account-issuer=https://127.0.0.1 --service-account-key-file=sa.key \
         --service-account-signing-key-file=sa.key >>apiserver.log 2>&1 &
-    # shellcheck disable=SC2034  # the scripts use it
+    # shellcheck disable=SC2034  # the script uses it
     apiserver=$!
     within 300 api /readyz || { tail -5 apiserver.log && return 1; }
 }

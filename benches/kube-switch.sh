@@ -2,7 +2,8 @@
 # From etcd to three raft-nodes, with the certificates that kubeadm made for etcd: kube-switch.sh [MEGABYTES]
 #
 # Fills etcd with Secrets through kube-apiserver (default: 10 MB), imports them, and starts kube-apiserver on the nodes. It prints each
-# command with its time. It needs root, because it has its own network, and the same programs in PATH as kube-restore.sh.
+# command with its time. It needs root, because it has its own network. PATH needs the tools, curl, openssl, and `bin` and
+# `kubernetes/bin` of tests/etcd/install.sh.
 set -euo pipefail
 [ -n "${SWITCH_IS_APART:-}" ] || SWITCH_IS_APART=1 exec unshare --net "$0" "$@"
 ip link set lo up
