@@ -6,7 +6,6 @@ name=echo-demo
 root=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
-package=netbelt-echo
 begin_demo tcp-echo
 explain_pasting
 addr=127.0.0.1:$port

@@ -35,13 +35,6 @@ fail() {
     exit "${2:-1}"
 }
 
-# Prints the manifest of the crate that builds the tool $1 alone, if there is one.
-manifest_of() {
-    for example in "$root"/crates/*/examples/"$1".rs; do
-        [ ! -f "$example" ] || echo "${example%/examples/*}/Cargo.toml"
-    done
-}
-
 while [ $# -gt 0 ]; do
     case $1 in
     --prefix)
@@ -62,7 +55,7 @@ while [ $# -gt 0 ]; do
         ;;
     *)
         [ -f "$root/src/bin/$1.rs" ] || fail "unknown argument '$1'. See scripts/install.sh --help" 2
-        [ -n "$(manifest_of "$1")" ] || fail "$1 has no separate build. Omit its name to install all tools" 2
+        [ -f "$root/crates/standalone/examples/$1.rs" ] || fail "$1 has no separate build. Omit its name to install all tools" 2
         alone="$alone $1"
         ;;
     esac
@@ -96,9 +89,8 @@ check_writable() {
     [ -w "$existing" ] || fail "no permission to write to $existing. Choose another directory, such as --prefix ~/.local"
 }
 
-# run_cargo MANIFEST OPTION...
 run_cargo() {
-    cargo build --manifest-path "$@" --target-dir "$root/target" --profile "$profile" --locked ||
+    cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target" --profile "$profile" --locked "$@" ||
         fail "the build failed, and nothing was installed"
 }
 
@@ -107,10 +99,10 @@ build() {
     command -v cargo >/dev/null ||
         fail "cargo is missing. Install a Rust toolchain (https://rustup.rs), or set NETBELT_BIN to a directory with binaries"
     # One command for several tools would give each the features of the others.
-    for tool in $alone; do run_cargo "$(manifest_of "$tool")" --features standalone --example "$tool"; done
+    for tool in $alone; do run_cargo --package netbelt-standalone --features "$tool" --example "$tool"; done
     [ -z "$alone" ] || return 0
     echo "The first build takes about $build_minutes minutes on two cores."
-    run_cargo "$root/Cargo.toml" --bin netbelt
+    run_cargo --bin netbelt
     "$root/scripts/play.sh" >/dev/null || echo "Without that file, netsim play lacks the bugs of its menu 'Break a rule'."
 }
 

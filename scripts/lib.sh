@@ -127,16 +127,20 @@ installed() {
     echo "${found%/*}"
 }
 
-package=''
+# builds_alone TOOL...: succeeds if a demo can build only these tools, and there is no build of all tools to reuse.
+builds_alone() {
+    for tool; do [ -f "$root/crates/standalone/examples/$tool.rs" ] || return 1; done
+    [ $# -gt 0 ] && [ "$build_profile" = dev ] && [ ! -x "$built/netbelt" ]
+}
+
 # find_tools TOOL...: checks that the tools are in NETBELT_BIN. If NETBELT_BIN is unset, sets it to the installed tools of this version, or
-# else builds the tools. A benchmark always builds them, because it needs its own profile. A script sets `package` if that
-# crate has all its tools. Only that crate is then built, unless there is a whole build to reuse.
+# else builds the tools. A benchmark always builds them, because it needs its own profile.
 find_tools() {
     if [ -z "${NETBELT_BIN:-}" ] && [ "$build_profile" = dev ] && NETBELT_BIN=$(installed "$@"); then
         echo "$name: using the tools in $NETBELT_BIN; NETBELT_BIN selects others" >&2
-    elif [ -z "${NETBELT_BIN:-}" ] && [ -n "$package" ] && [ ! -x "$built/netbelt" ]; then
+    elif [ -z "${NETBELT_BIN:-}" ] && builds_alone "$@"; then
         NETBELT_BIN=$built/examples
-        (build_tools --package "$package" --features standalone --examples) || exit
+        (build_tools --package netbelt-standalone --features "$*" --examples) || exit
     elif [ -z "${NETBELT_BIN:-}" ]; then
         NETBELT_BIN=$built
         if command -v cargo >/dev/null || [ ! -x "$built/netbelt" ]; then (build_tools --bins) || exit; fi

@@ -6,7 +6,6 @@ name=pool-demo
 root=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
-package=netbelt-pool-tool
 begin_demo worker-pool
 explain_pasting
 

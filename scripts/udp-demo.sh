@@ -7,7 +7,6 @@ name=udp-demo
 root=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
-package=netbelt-udp-tools
 begin_demo udp-listen udp-send
 explain_pasting
 addr=127.0.0.1:$port

@@ -28,7 +28,8 @@ fn client_and_small_tools_compile_few_crates() {
     if !can_run_cargo() {
         return;
     }
-    for (package, limit) in [("netbelt-client", 80), ("netbelt-echo", 100), ("netbelt-udp-tools", 100)] {
+    // With netbelt-standalone, a tool has at most 100.
+    for (package, limit) in [("netbelt-client", 80), ("netbelt-echo", 99), ("netbelt-udp-tools", 99)] {
         let crates = compiled_for(package);
         assert!((10..=limit).contains(&crates.len()), "{package} has {} crates: {crates:?}", crates.len());
     }
