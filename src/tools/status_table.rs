@@ -9,6 +9,7 @@ use crate::command::escape::escaped;
 use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind, Output, args};
 use crate::tools::key_options::KeyFiles;
+use netbelt_client::documents::{BullyStatus, read};
 use netbelt_client::{Error, Status};
 
 /// Print the state of each node as a table
@@ -119,7 +120,9 @@ fn is_long(health: &str) -> bool {
 /// Returns a line to print below the table if the node is unreachable, its command fails, or its health message is too long for the table.
 fn details(addr: &str, answer: &Result<Status, Error>) -> Option<String> {
     match answer {
-        Ok(Status { id, warnings, json, .. }) if json["failedRuns"].as_u64() > Some(0) && !warnings.is_empty() => {
+        Ok(Status { id, warnings, json, .. })
+            if read::<BullyStatus>(json).failed_runs > Some(0) && !warnings.is_empty() =>
+        {
             Some(format!("{} at {addr}: {}", escaped(id), escaped(&warnings.join("; "))))
         }
         Ok(Status { id, health, .. }) => {

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use hyper::{Method, StatusCode};
 use serde_json::{Value, json};
 
+use crate::documents::read;
 use crate::http::connection::Response;
 use crate::request::{Request, encoded, parse};
-use crate::status::text;
 use crate::{Client, Error, Member, Transfer};
 use netbelt_base::escape::escaped;
 use netbelt_base::helpers::unix_time;
@@ -49,7 +49,7 @@ impl Client {
     pub async fn add_member(&self, id: &str, addr: &str) -> Result<Added, Error> {
         let response = self.change(&Request::post("/members", &json!({ "id": id, "addr": addr }))).await?;
         let (is_new, body) = (response.status == StatusCode::CREATED, response.json());
-        Ok(Added { is_new, is_voter: body["voter"] != false, cluster_id: text(&body["cluster"]) })
+        Ok(Added { is_new, is_voter: body["voter"] != false, cluster_id: body["cluster"].as_str().map(String::from) })
     }
 
     /// Removes the member `id`. Its process keeps running.
@@ -66,7 +66,8 @@ impl Client {
     /// # Errors
     /// [`Error::Rejected`] with 404 if there is no such member, and [`Error::Undecided`] if it does not take over in time.
     pub async fn transfer_leadership(&self, to: &str) -> Result<Option<String>, Error> {
-        Ok(text(&self.change(&Request::post("/leader", &json!({ "to": to }))).await?.json()["leader"]))
+        let response = self.change(&Request::post("/leader", &json!({ "to": to }))).await?;
+        Ok(response.json()["leader"].as_str().map(String::from))
     }
 
     /// Returns the health of the node at `addr`, within [`status_timeout`](Self::status_timeout). An unhealthy node is no error, but an
@@ -90,7 +91,8 @@ impl Client {
             return Err(Error::of(&response, str::to_owned));
         }
         let body = response.json();
-        Ok(body["members"].as_array().into_iter().flatten().map(|row| (Member::of(row), row.clone())).collect())
+        let rows = body["members"].as_array().into_iter().flatten();
+        Ok(rows.map(|row| (Member::of_raft(read(row)), row.clone())).collect())
     }
 
     /// Makes `node` accept member `id` with a copied or restored data directory. Raft does not replicate this permission.

@@ -43,6 +43,8 @@ mod backup;
 pub mod backup_file;
 #[doc(hidden)]
 pub mod binary;
+#[doc(hidden)]
+pub mod documents;
 mod error;
 #[doc(hidden)]
 pub mod http;

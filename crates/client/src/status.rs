@@ -7,6 +7,10 @@ use hyper::{Method, StatusCode};
 use serde_json::Value;
 use tokio::task::JoinSet;
 
+use crate::documents::{
+    BullyPeer, BullyStatus, HEALTHY, HealthCode, RaftMember, RaftStatus, ReplicaPeer, ReplicaStatus, TimedStatus,
+    Transfer, read,
+};
 use crate::{Client, Error, Request};
 use netbelt_wire::quorum::majority;
 
@@ -81,6 +85,8 @@ pub struct Member {
     pub is_alive: Option<bool>,
     /// Index of the last entry that the member has. Only the leader reports it.
     pub match_index: Option<u64>,
+    round_trip_ms: Option<f64>,
+    transfer: Option<Transfer>,
 }
 
 /// The result of the status request to each node, by address.
@@ -90,42 +96,51 @@ impl Status {
     /// Reads the body of `/status`.
     pub fn from_json(json: Value) -> Self {
         let programs = [("commitIndex", RAFT), ("guarantee", "replica-node"), ("quorum", "bully-elect")];
-        let number = |name| json.get(name).and_then(Value::as_u64);
-        let (leader, health) = (text(&json["leaderId"]), text(&json["health"]).unwrap_or_default());
-        let members: Vec<_> = list(&json["members"]).map(Member::of).collect();
-        let peer = |row: &Value| {
-            let lag = list(&json["lag"]).find(|lag| lag["id"] == row["id"]).and_then(|lag| lag["entries"].as_u64());
-            let match_index = number("lastOffset").zip(lag).map(|(last, lag)| last.saturating_sub(lag));
-            Member { match_index, ..Member::of(row) }
+        let program = programs.into_iter().find_map(|(field, program)| json.get(field).map(|_| program));
+        // A field that several programs report has one name, so any of their documents reads it.
+        let TimedStatus::<RaftStatus> { status: raft, leader_for_ms, election_reason, last_fsync_us } = read(&json);
+        let (replica, bully): (ReplicaStatus, BullyStatus) = (read(&json), read(&json));
+        let quorum_size = quorum_size(&raft, &replica, &bully);
+        let peers = match program {
+            Some("bully-elect") => bully.peers.into_iter().map(Member::of_bully).collect(),
+            _ => replica.peers.iter().map(|peer| Member::of_replica(peer, &replica)).collect(),
         };
+        let (standing, health) = (replica.standing, raft.health);
+        let leader = standing.leader_id.map(String::from);
+        let members: Vec<_> = raft.members.into_iter().map(Member::of_raft).collect();
         let leading = members.iter().find(|member| leader.is_some() && member.id == leader);
         // Older nodes send no code.
-        let only_lacks_leader = json["healthCode"] == "no_leader" || health.starts_with("no leader");
+        let only_lacks_leader = health.code == Some(HealthCode::NoLeader) || health.text.starts_with("no leader");
         Self {
-            program: programs.into_iter().find_map(|(field, program)| json.get(field).map(|_| program)),
-            id: text(&json["nodeId"]).unwrap_or_default(),
-            cluster_id: text(&json["clusterId"]),
-            role: text(&json["role"]).or_else(|| text(&json["state"])).unwrap_or_default(),
-            term: number("term").unwrap_or_default(),
+            program,
+            id: standing.node_id.map(String::from).unwrap_or_default(),
+            cluster_id: raft.cluster_id,
+            role: if standing.role.is_empty() { raft.state } else { standing.role },
+            term: standing.term,
             leader,
-            leader_addr: text(&json["leaderAddr"]).or_else(|| leading?.addr.clone()),
-            leader_for_ms: number("leaderForMs"),
-            election_reason: text(&json["electionReason"]),
-            can_work: only_lacks_leader || health.is_empty() || health == "ok",
-            health,
-            warnings: list(&json["warnings"]).filter_map(text).collect(),
-            peers: list(&json["peers"]).map(peer).collect(),
-            quorum_size: quorum_size(&json, &members),
+            leader_addr: replica.leader_addr.or_else(|| leading?.addr.clone()),
+            leader_for_ms,
+            election_reason,
+            can_work: only_lacks_leader || health.text.is_empty() || health.text == HEALTHY,
+            health: health.text,
+            warnings: raft.warnings,
+            peers,
+            quorum_size,
             members,
-            commit_index: number("commitIndex").or(number("offset")),
-            last_index: number("lastIndex").or(number("lastOffset")),
-            last_term: number("lastTerm"),
-            keys: number("keys").or(number("totalKeys")),
-            version: number("version"),
-            rejected_writes: number("rejectedWrites"),
-            last_fsync_us: number("lastFsyncUs"),
+            commit_index: raft.commit_index.or(replica.offset),
+            last_index: raft.last_index.or(replica.last_offset),
+            last_term: raft.last_term,
+            keys: raft.keys.or(replica.total_keys),
+            version: raft.version,
+            rejected_writes: replica.rejected_writes,
+            last_fsync_us,
             json,
         }
+    }
+
+    #[doc(hidden)]
+    pub fn raft(&self) -> RaftStatus {
+        read(&self.json)
     }
 
     /// Returns true if the node reports that it leads. A deposed leader does so until it learns of the later term.
@@ -139,22 +154,22 @@ impl Status {
     }
 
     pub(super) fn round_trip_to_leader(&self) -> Option<Duration> {
-        let leader = self.rows().find(|row| self.leader.is_some() && text(&row["id"]) == self.leader)?;
-        Duration::try_from_secs_f64(leader["roundTripMs"].as_f64()? / 1e3).ok()
+        let leader = self.rows().find(|row| self.leader.is_some() && row.id == self.leader)?;
+        Duration::try_from_secs_f64(leader.round_trip_ms? / 1e3).ok()
     }
 
     /// Returns a sentence about each full copy that this node sends. The names are not escaped.
     #[doc(hidden)]
     pub fn transfer_notes(&self) -> impl Iterator<Item = String> {
         self.rows().filter_map(|row| {
-            let megabytes = |field: &str| row["transfer"][field].as_f64().map(|bytes| bytes / 1e6);
-            let (name, done, total) = (text(&row["id"])?, megabytes("bytes")?, megabytes("totalBytes")?);
+            let (name, transfer) = row.id.as_ref().zip(row.transfer)?;
+            let [done, total] = [transfer.bytes, transfer.total_bytes?].map(|bytes| bytes as f64 / 1e6);
             Some(format!("{name} receives a full copy: {done:.1} of at most {total:.1} MB"))
         })
     }
 
-    fn rows(&self) -> impl Iterator<Item = &Value> {
-        list(&self.json["members"]).chain(list(&self.json["peers"]))
+    fn rows(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().chain(&self.peers)
     }
 
     /// Returns the status that names the leader of the highest term.
@@ -164,33 +179,31 @@ impl Status {
 }
 
 impl Member {
-    pub(super) fn of(row: &Value) -> Self {
-        Self {
-            id: text(&row["id"]),
-            addr: text(&row["addr"]),
-            is_voter: row["voter"] != false,
-            is_connected: row["connected"].as_bool(),
-            is_alive: row["alive"].as_bool(),
-            match_index: row["matchIndex"].as_u64(),
-        }
+    pub(super) fn of_raft(row: RaftMember) -> Self {
+        let RaftMember { voter: is_voter, connected: is_connected, match_index, round_trip_ms, transfer, .. } = row;
+        let [id, addr] = [row.id, row.addr].map(|text| Some(text).filter(|text| !text.is_empty()));
+        Self { id, addr, is_voter, is_connected, is_alive: None, match_index, round_trip_ms, transfer }
+    }
+
+    fn of_replica(peer: &ReplicaPeer, status: &ReplicaStatus) -> Self {
+        let ReplicaPeer { connected: is_connected, alive: is_alive, round_trip_ms, transfer, .. } = *peer;
+        let lag = status.lag.iter().find(|lag| Some(&lag.id) == peer.id.as_ref()).and_then(|lag| lag.entries);
+        let match_index = status.last_offset.zip(lag).map(|(last, lag)| last.saturating_sub(lag));
+        let (id, addr) = (peer.id.clone(), peer.addr.clone());
+        Self { id, addr, is_voter: true, is_connected, is_alive, match_index, round_trip_ms, transfer }
+    }
+
+    fn of_bully(BullyPeer { id, alive: is_alive, addr, connected: is_connected, round_trip_ms }: BullyPeer) -> Self {
+        let id = id.map(String::from);
+        Self { id, addr, is_voter: true, is_connected, is_alive, match_index: None, round_trip_ms, transfer: None }
     }
 }
 
-/// Returns a string or a number as text. The names of bully-elect are numbers.
-pub(super) fn text(value: &Value) -> Option<String> {
-    value.as_str().map(str::to_owned).or_else(|| value.as_number().map(ToString::to_string))
-}
-
-fn list(value: &Value) -> impl Iterator<Item = &Value> {
-    value.as_array().into_iter().flatten()
-}
-
-fn quorum_size(json: &Value, members: &[Member]) -> usize {
-    let voters = members.iter().filter(|member| member.is_voter).count();
-    let voters = json["peers"].as_array().map_or(voters, |peers| peers.len() + 1);
-    let needs_majority = json["members"].is_array() || json["quorum"] == true || json["rule"] == "vote";
-    let needs_copies = json["replication"] != "async" || !json["lagTimeoutMs"].is_null();
-    let copies = json["minReplicas"].as_u64().filter(|_| needs_copies).unwrap_or(0) as usize;
+fn quorum_size(raft: &RaftStatus, replica: &ReplicaStatus, bully: &BullyStatus) -> usize {
+    let voters = raft.members.iter().filter(|member| member.voter).count().max(replica.peers.len() + 1);
+    let needs_majority = !raft.members.is_empty() || bully.quorum || replica.rule == "vote";
+    let needs_copies = replica.replication != "async" || replica.lag_timeout_ms.is_some();
+    let copies = if needs_copies { replica.min_replicas } else { 0 };
     copies.saturating_add(1).max(if needs_majority { majority(voters) } else { 1 })
 }
 

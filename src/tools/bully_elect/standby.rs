@@ -10,6 +10,7 @@ use netbelt_node::net::driver::Handle;
 use netbelt_protocols::bully::{Bully, Config, Id, RoleName};
 
 use super::args::NAME;
+use netbelt_client::documents::{BullyStatus, read};
 
 pub(super) struct Standby {
     config: Config,
@@ -78,8 +79,9 @@ impl Standby {
             let leader = machine.inspect(Bully::leader).await.ok().flatten();
             let Some((addr, client)) = leader.and_then(|leader| self.peers.get(&leader)) else { continue };
             if let Ok(status) = client.status(addr).await {
-                self.is_leader_idle = status.json["command"].is_null();
-                self.was_leader_healthy |= !self.is_leader_idle && status.json["failedRuns"].as_u64().unwrap_or(0) == 0;
+                let status: BullyStatus = read(&status.json);
+                self.is_leader_idle = status.command.is_none();
+                self.was_leader_healthy |= !self.is_leader_idle && status.failed_runs.unwrap_or(0) == 0;
             }
             if !self.is_leader_idle {
                 return;
@@ -97,7 +99,8 @@ impl Standby {
         loop {
             let blocked = machine.until(blocked_peers).await.unwrap_or_default();
             for (addr, client) in blocked.iter().filter_map(|id| self.peers.get(id)) {
-                if client.status(addr).await.is_ok_and(|status| status.json["failedRuns"].is_u64()) {
+                if client.status(addr).await.is_ok_and(|status| read::<BullyStatus>(&status.json).failed_runs.is_some())
+                {
                     return self.turns(2 + self.peers.len());
                 }
             }

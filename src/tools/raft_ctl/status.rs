@@ -174,8 +174,8 @@ fn row(addr: &str, status: &Result<Status, Error>, nodes: &Statuses) -> String {
 }
 
 /// Returns the role for people, who would take a learner for a follower, and a removed member for a candidate.
-fn state(status: &Status) -> &str {
-    status.json["nonVoter"].as_str().filter(|_| status.role != "halted").unwrap_or(&status.role)
+fn state(status: &Status) -> String {
+    status.raft().non_voter.filter(|_| status.role != "halted").unwrap_or_else(|| status.role.clone())
 }
 
 /// Returns true if a health message does not fit into the table.

@@ -149,7 +149,10 @@ async fn check_other_members(
             return Err(rejection(format!(
                 "{name} at {addr} has newer data: its last entry is {} of term {}, and that of {id} is {} of term {}. Force the new \
                  cluster from the directory of {name}, or stop {name} if you want to continue without these entries",
-                status.json["lastIndex"], status.json["lastTerm"], last.index.0, last.term.0
+                json!(status.last_index),
+                json!(status.last_term),
+                last.index.0,
+                last.term.0
             )));
         }
         tracing::warn!("{name} at {addr} answers. Its data is not newer than that of {id}");

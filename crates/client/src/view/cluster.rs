@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::event::{Event, Moment};
 use super::report::{self, MAX_NODES, Role};
+use crate::documents::{NodeEvent, RoleEvent};
 use crate::{Member, Status};
 
 /// Maximum number of events from one node's stream in one frame. An election causes about five. Further events are only counted.
@@ -159,12 +160,12 @@ impl Cluster {
         if node.stream_events > MAX_EVENTS_PER_FRAME {
             return;
         }
-        self.events.extend(match Role::of(event).filter(|_| event["event"] == "role") {
-            Some(role) => {
+        self.events.extend(match report::event(event.clone()) {
+            Some(NodeEvent::Role(RoleEvent { role: Some(name), term: Some(term), leader, reason, .. })) => {
                 node.polled_role = None;
-                node.show_role(&role, report::text(&event["reason"]).as_deref(), now)
+                node.show_role(&Role { name, term, leader: leader.map(String::from) }, reason.as_deref(), now)
             }
-            None => Event::from_stream(now, node.name(), event),
+            known => Event::from_stream(now, node.name(), known, event),
         });
     }
 

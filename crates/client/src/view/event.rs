@@ -6,6 +6,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::report::{self, Role};
+use crate::documents::NodeEvent;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Moment {
@@ -78,16 +79,16 @@ impl Event {
     }
 
     /// Converts an event of a node's stream, other than `role`. Returns `None` if the event has no name.
-    pub(super) fn from_stream(now: Moment, node: &str, event: &Value) -> Option<Self> {
-        let name = report::text(&event["event"])?;
-        let peer = report::text(&event["peer"]).unwrap_or_default();
+    pub(super) fn from_stream(now: Moment, node: &str, known: Option<NodeEvent>, event: &Value) -> Option<Self> {
+        let name = report::shortened(event["event"].as_str()?);
+        let contact = |verb, peer: String| (&*name, json!({ "peer": peer }), format!("{verb} with {}", spoken(&peer)));
         let other = |fact| ("other", json!({ "name": name }), fact);
-        let (name, fields, fact) = match (name.as_str(), report::text(&event["warning"])) {
-            ("peer_up", _) => ("peer_up", json!({ "peer": peer }), format!("has contact with {}", spoken(&peer))),
-            ("peer_down", _) => ("peer_down", json!({ "peer": peer }), format!("lost contact with {}", spoken(&peer))),
-            ("warning", Some(warning)) => other(format!("warns: {warning}")),
-            ("warning", None) => other("has cleared its warning".to_owned()),
-            _ => other(format!("reports {name}: {}", facts(event))),
+        let (name, fields, fact) = match known {
+            Some(NodeEvent::PeerUp { peer }) => contact("has contact", peer.into()),
+            Some(NodeEvent::PeerDown { peer }) => contact("lost contact", peer.into()),
+            Some(NodeEvent::Warning { warning: Some(warning) }) => other(format!("warns: {warning}")),
+            Some(NodeEvent::Warning { warning: None }) => other("has cleared its warning".to_owned()),
+            Some(NodeEvent::Role(_)) | None => other(format!("reports {name}: {}", facts(event))),
         };
         Some(Self::new(name, now, node, fields, &fact))
     }

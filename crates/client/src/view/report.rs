@@ -3,6 +3,7 @@
 use hyper::http::uri::Authority;
 use serde_json::Value;
 
+use crate::documents::{NodeEvent, RaftMember};
 use crate::{Member, Status, status};
 use netbelt_base::escape::escaped;
 
@@ -26,7 +27,7 @@ pub(super) fn of(mut json: Value) -> Option<Status> {
     shorten(&mut json);
     let mut status = Status::from_json(json);
     if status.program? != status::RAFT {
-        let itself = Member { id: Some(status.id.clone()), ..Member::of(&Value::Null) };
+        let itself = Member::of_raft(RaftMember { id: status.id.clone(), voter: true, ..RaftMember::default() });
         status.members = [itself].into_iter().chain(status.peers.drain(..)).take(MAX_NODES).collect();
     }
     for member in &mut status.members {
@@ -49,17 +50,10 @@ fn shorten(value: &mut Value) {
     }
 }
 
-impl Role {
-    /// Reads the role from an event.
-    pub(super) fn of(event: &Value) -> Option<Self> {
-        let name = text(&event["role"]).or_else(|| text(&event["state"]))?;
-        Some(Self { name, term: event["term"].as_u64()?, leader: text(&event["leader"]) })
-    }
-}
-
-/// Returns a string or a number from a node as a short text without control characters.
-pub(super) fn text(value: &Value) -> Option<String> {
-    status::text(value).as_deref().map(shortened)
+/// Returns the event with short texts, or `None` if this release does not interpret it.
+pub(super) fn event(mut json: Value) -> Option<NodeEvent> {
+    shorten(&mut json);
+    serde_json::from_value(json).ok()
 }
 
 pub(super) fn shortened(text: &str) -> String {

@@ -219,3 +219,28 @@ fn round_trips_and_transfers_are_shown() {
     assert_eq!(frame.nodes.iter().map(|row| row.round_trip_us).collect::<Vec<_>>(), [None, Some(250_000), None]);
     assert_eq!(frame.notes, ["n3 receives a full copy: 1.5 of at most 6.0 MB"]);
 }
+
+#[test]
+fn unknown_values_of_a_newer_node_cost_only_their_fields() {
+    let mut json = raft(1, 6, Some(2));
+    (json["state"], json["healthCode"], json["health"]) = (json!("witness"), json!("on_fire"), json!("it burns"));
+    (json["keys"], json["new"], json["warnings"]) = (json!({ "live": 1 }), json!(1), json!([{}, "hot"]));
+    json["members"][1]["connected"] = json!("partly");
+    let status = report::of(json.clone()).unwrap();
+    assert_eq!((&*status.role, status.term, status.keys, status.quorum_size), ("witness", 6, None, 2));
+    assert_eq!(status.warnings, ["it burns", "hot"]);
+    assert_eq!((status.leader_addr, status.members[1].is_connected, status.json), (Some(addr(2)), None, json));
+}
+
+#[test]
+fn event_that_cannot_be_interpreted_is_shown_with_its_fields() {
+    let mut cluster = cluster_of(&[raft(1, 1, Some(2))]);
+    cluster.take_events(NOW);
+    for (name, peer) in [("peer_up", json!(2)), ("peer_up", json!([2])), ("new", json!(2))] {
+        cluster.on_event(&addr(1), &json!({ "event": name, "peer": peer }), NOW);
+    }
+    assert_eq!(
+        texts(&mut cluster),
+        ["n1 has contact with node 2", "n1 reports peer_up: peer [2]", "n1 reports new: peer 2"]
+    );
+}

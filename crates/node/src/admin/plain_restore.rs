@@ -39,7 +39,7 @@ pub(super) async fn run(
     Preparation { memory, has_leases, header, force }: Preparation,
     on_done: &OnDone,
 ) -> Result<(), RestoreError> {
-    let has_transactions = statuses.values().flatten().any(|status| status.json["dataFormat"].as_u64() >= Some(3));
+    let has_transactions = statuses.values().flatten().any(|status| status.raft().data_format >= 3);
     if has_leases || force && has_transactions && !client.leases().await?.is_empty() {
         let why = "a member is too old for a restore with leases, so nothing was restored. Upgrade all nodes first";
         return Err(Error::Rejected(StatusCode::CONFLICT.as_u16(), why.to_owned()).into());
@@ -123,7 +123,7 @@ async fn check_items(
             break;
         }
     }
-    let limits = statuses.values().flatten().filter_map(|status| status.json["maxDataBytes"].as_u64());
+    let limits = statuses.values().flatten().filter_map(|status| status.raft().max_data_bytes);
     // 0 is an alarm, which a lagging node does not show yet.
     match limits.max_by_key(|limit| (*limit == 0, *limit)) {
         Some(limit) if needed > limit => Err(RestoreError::TooLarge { needed, limit }),

@@ -18,6 +18,7 @@ use super::writers::{Writers, leader_first};
 use netbelt_base::escape::{escaped, escaped_bytes};
 use netbelt_base::helpers::unix_time;
 use netbelt_base::threads;
+use netbelt_client::documents::{ReplicaStatus, read};
 use netbelt_client::request::{Request, encoded};
 use netbelt_client::{Client, Error};
 use netbelt_protocols::kv::staging::{Scope, Summary};
@@ -75,8 +76,8 @@ pub async fn raft(
     let statuses = client.statuses().await;
     let client = &leader_first(client, &statuses);
     let (keys, memory) = (contents.keys(), contents.memory());
-    let staging = statuses.values().flatten().filter(|status| force && status.json["dataFormat"].as_u64() >= Some(4));
-    if let Some(limit) = staging.filter_map(|status| status.json["maxDataBytes"].as_u64()).min() {
+    let staging = statuses.values().flatten().filter(|status| force && status.raft().data_format >= 4);
+    if let Some(limit) = staging.filter_map(|status| status.raft().max_data_bytes).min() {
         kept::check(client, backup, memory, limit).await?;
     }
     let Contents { header, leases, census, .. } = contents;
@@ -154,7 +155,7 @@ async fn replica_skip(client: &Client) -> Result<String, Error> {
     patient.status_timeout = client.timeout;
     for (addr, status) in patient.statuses().await {
         match status {
-            Ok(status) if status.json["skipsVersions"] == true => {}
+            Ok(status) if read::<ReplicaStatus>(&status.json).skips_versions => {}
             Ok(_) => {
                 let why = format!("the netbelt on {} is too old to skip versions. Upgrade it first", escaped(&addr));
                 return Err(Error::Rejected(StatusCode::CONFLICT.as_u16(), why));

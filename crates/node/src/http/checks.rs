@@ -4,8 +4,9 @@ use hyper::Uri;
 use hyper::body::Bytes;
 use serde_json::json;
 
-use super::monitor::{HEALTHY, health_status};
+use super::monitor::health_status;
 use super::reply::{self, Reply};
+use netbelt_client::documents::HEALTHY;
 
 const ALARM: &str = "the alarm NOSPACE is raised. Clear it with etcdctl alarm disarm";
 

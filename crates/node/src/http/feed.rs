@@ -24,11 +24,12 @@ use tokio_util::sync::CancellationToken;
 
 use crate::http::events;
 use crate::http::hangup::{StreamSlot, TimeSpent};
-use crate::http::leadership::{Leadership, TimedStatus};
+use crate::http::leadership::Leadership;
 use crate::http::reply::{BrokenOff, Refusal, Reply, no_content};
 use crate::http::request::Parameters;
 use crate::net::driver::Stopped;
 use crate::net::writer::DiskMetrics;
+use netbelt_client::documents::{NodeEvent, TimedStatus, read};
 use netbelt_protocols::defaults::{CLIENT_STALL, MAX_WATCHERS};
 use netbelt_protocols::wire::sse;
 
@@ -91,7 +92,7 @@ impl Feed {
     pub fn tell(&self, event: &str, json: &Value) {
         let mut latest = self.latest();
         if event == "role" {
-            latest.leadership.on_role_event(json);
+            latest.leadership.on_role_event(read(json));
         }
         let id = latest.first + latest.events.len() as u64;
         let mut out = BytesMut::new();
@@ -103,6 +104,10 @@ impl Feed {
         }
         drop(latest);
         self.last_id.send_replace(id);
+    }
+
+    pub(super) fn publish(&self, event: &NodeEvent) {
+        self.tell(event.name(), &json!(event));
     }
 
     /// Ends all event streams and rejects new ones.

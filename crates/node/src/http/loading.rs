@@ -5,9 +5,9 @@ use serde_json::json;
 
 use super::checks::Faults;
 use super::etcd::status::{Code, Status};
-use super::monitor::HEALTHY;
 use super::reply::{self, Refusal, Reply};
 use super::{gate, probe, upgrade};
+use netbelt_client::documents::HEALTHY;
 
 const LOADING: &str = "this node is loading its data directory";
 

@@ -12,9 +12,8 @@ use super::machine::inspect_with_timeout;
 use super::reply::{Refusal, Reply, json, of_type};
 use crate::net::driver::Handle;
 use crate::net::writer::DiskMetrics;
+use netbelt_client::documents::{HEALTHY, Health};
 
-/// The `status` value in the health response of a healthy node.
-pub(super) const HEALTHY: &str = "ok";
 pub(super) const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 pub(super) const CATCHING_UP: &str = "this node has not applied the data of its cluster yet";
 
@@ -23,8 +22,7 @@ pub(super) trait Monitored<P>: Clone + Send + Sync + 'static {
     type Status: Serialize + Send + 'static;
 
     fn status_of(&self, machine: &P, halted: Option<&str>) -> Self::Status;
-    /// Returns [`HEALTHY`], or the reason why the node cannot serve requests.
-    fn health_of(&self, machine: &P, halted: Option<&str>) -> String;
+    fn health_of(&self, machine: &P, halted: Option<&str>) -> Health;
     /// Returns the reason why a healthy node cannot answer a read.
     fn read_fault(&self, _machine: &P) -> Option<String> {
         None
@@ -32,16 +30,6 @@ pub(super) trait Monitored<P>: Clone + Send + Sync + 'static {
     /// Returns the metrics in the OpenMetrics text format.
     fn metrics_of(&self, machine: &P, is_halted: bool) -> String;
     fn disk(&self) -> Option<&DiskMetrics>;
-}
-
-/// The progress of a full copy.
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct Transfer {
-    pub(super) bytes: u64,
-    /// An upper bound, which only the leader has.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) total_bytes: Option<u64>,
 }
 
 pub(super) fn lag_warning(member: impl std::fmt::Display) -> String {
@@ -60,7 +48,7 @@ pub(super) async fn get<P: Protocol>(
     halted: Option<String>,
 ) -> Result<Reply, Refusal> {
     let own = info.clone();
-    let health = match request.uri().path() {
+    let fault = match request.uri().path() {
         "/events" => return feed.start(request),
         "/metrics" => {
             let text = inspect_with_timeout(handle, move |machine| own.metrics_of(machine, halted.is_some())).await?;
@@ -71,17 +59,17 @@ pub(super) async fn get<P: Protocol>(
             return Ok(json(StatusCode::OK, &feed.with_times(status, info.disk())));
         }
         // `/livez` succeeds even without a leader or with a stalled disk, because a restart would fix neither.
-        "/livez" => HEALTHY.to_owned(),
+        "/livez" => None,
         path => {
             let needs_data = path == "/readyz";
-            let health = move |machine: &P| match own.health_of(machine, halted.as_deref()) {
-                health if health == HEALTHY && needs_data => own.read_fault(machine).unwrap_or(health),
-                health => health,
+            let fault = move |machine: &P| {
+                let fault = own.health_of(machine, halted.as_deref()).into_fault();
+                if fault.is_none() && needs_data { own.read_fault(machine) } else { fault }
             };
-            inspect_with_timeout(handle, health).await?
+            inspect_with_timeout(handle, fault).await?
         }
     };
-    Ok(json(health_status(health == HEALTHY), &serde_json::json!({ "status": health })))
+    Ok(json(health_status(fault.is_none()), &serde_json::json!({ "status": fault.as_deref().unwrap_or(HEALTHY) })))
 }
 
 pub(super) fn ms(duration: Duration) -> u64 {

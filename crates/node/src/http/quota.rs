@@ -17,7 +17,6 @@ use hyper::StatusCode;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use netbelt_protocols::memory::Limits;
 use netbelt_protocols::node_id::NodeId;
-use serde::Serialize;
 use tokio::sync::watch;
 
 use super::metrics::{Metric, gauge};
@@ -152,17 +151,13 @@ impl Quota {
     }
 }
 
-/// The memory of a store and its limit, as fields of `/status`.
-#[derive(Clone, Copy, Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
+/// The memory of a store and its limit.
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct Usage {
     pub(crate) data_bytes: u64,
     pub(crate) max_data_bytes: u64,
-    #[serde(skip)]
     stated: Stated,
-    #[serde(skip)]
     of: NodeId,
-    #[serde(skip)]
     has_alarm: bool,
 }
 

@@ -1,8 +1,7 @@
 //! Converts the events of the election into the events of `GET /events`.
 
-use serde_json::json;
-
 use crate::http::feed::Feed;
+use netbelt_client::documents::{Name, NodeEvent, RoleEvent};
 use netbelt_protocols::bully::{Event, Id, Reason, RoleName, Rule, Term};
 
 /// Publishes the events of one node.
@@ -29,15 +28,14 @@ impl Publisher {
                 self.role(role, term, Some(leader), reason);
             }
             Event::StepDown { term, reason } => self.role(RoleName::Follower, term, None, reason),
-            Event::PeerDown { peer } => self.feed.tell("peer_down", &json!({ "event": "peer_down", "peer": peer.0 })),
-            Event::PeerUp { peer } => self.feed.tell("peer_up", &json!({ "event": "peer_up", "peer": peer.0 })),
+            Event::PeerDown { peer } => self.feed.publish(&NodeEvent::PeerDown { peer: Name::Number(peer.0) }),
+            Event::PeerUp { peer } => self.feed.publish(&NodeEvent::PeerUp { peer: Name::Number(peer.0) }),
         }
     }
 
     fn role(&mut self, role: RoleName, term: Term, leader: Option<Id>, reason: Reason) {
         self.term = term;
-        let (role, leader, reason) = (role.as_str(), leader.map(|leader| leader.0), reason.name(self.rule));
-        let event = json!({ "event": "role", "role": role, "term": term.0, "leader": leader, "reason": reason });
-        self.feed.tell("role", &event);
+        let leader = leader.map(|leader| Name::Number(leader.0));
+        self.feed.publish(&NodeEvent::Role(RoleEvent::new(role.as_str(), term.0, leader, reason.name(self.rule))));
     }
 }

@@ -4,17 +4,16 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use prometheus_client::registry::Registry;
-use serde::Serialize;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::protocol::{BullyProtocol, PROTOCOL, name_of};
-use crate::http::leadership::{health_code, no_leader};
 use crate::http::metrics::{self, NodeMetrics, gauge};
-use crate::http::monitor::{HEALTHY, Monitored, fractional_ms, ms};
+use crate::http::monitor::{Monitored, fractional_ms, ms};
 use crate::http::roster::Roster;
 use crate::net::identity::data_dir;
 use crate::net::writer::DiskMetrics;
+use netbelt_client::documents::{BullyPeer, BullyStatus, CommandState, Health, Name, Promised, Standing};
 use netbelt_protocols::bully::{Bully, Id, RoleName};
 use netbelt_protocols::protocol::Time;
 
@@ -61,93 +60,35 @@ pub struct FailedRuns {
     pub warning: Option<String>,
 }
 
-/// The command that a node runs while it is the leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub struct CommandState {
-    /// The process id, which is also the process group id.
-    pub pid: i32,
-    /// The leader's term, which the command uses as a fencing token.
-    pub term: u64,
-}
-
-/// The body of `/status`.
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(in crate::http) struct Status {
-    node_id: u64,
-    role: &'static str,
-    term: u64,
-    leader_id: Option<u64>,
-    peers: Vec<PeerStatus>,
-    /// The netbelt version.
-    netbelt: &'static str,
-    /// The version of the peer protocol.
-    protocol: u32,
-    rule: &'static str,
-    quorum: bool,
-    sticky: bool,
-    heartbeat_ms: u64,
-    timeout_ms: u64,
-    grace_ms: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    promised: Option<Promised>,
-    command: Option<CommandState>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    failed_runs: Option<u64>,
-    health: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    health_code: Option<&'static str>,
-    /// Problems that need an operator's attention even if a leader is known.
-    warnings: Vec<String>,
-}
-
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct PeerStatus {
-    id: u64,
-    /// Whether the peer sent a message within the timeout.
-    alive: bool,
-    addr: String,
-    /// Whether this node's outgoing link to the peer is up.
-    connected: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    round_trip_ms: Option<f64>,
-}
-
-#[derive(Debug, Serialize)]
-struct Promised {
-    term: u64,
-    to: u64,
-}
-
 impl Monitored<Bully> for Elector {
-    type Status = Status;
+    type Status = BullyStatus;
 
-    fn status_of(&self, machine: &Bully, _: Option<&str>) -> Status {
+    fn status_of(&self, machine: &Bully, _: Option<&str>) -> BullyStatus {
         let config = machine.config();
         let reports = self.roster.reports();
         let peer = |(id, alive): (Id, bool)| {
             let report = reports.get(&name_of(id));
             let connected = report.is_some_and(|report| report.is_connected);
-            PeerStatus {
-                id: id.0,
-                alive,
-                addr: report.map_or_else(String::new, |report| report.addr.clone()),
-                connected,
+            BullyPeer {
+                id: Some(Name::Number(id.0)),
+                alive: Some(alive),
+                addr: Some(report.map_or_else(String::new, |report| report.addr.clone())),
+                connected: Some(connected),
                 round_trip_ms: machine.patience().round_trip(id).filter(|_| connected).map(fractional_ms),
             }
         };
-        let health = self.health_of(machine, None);
         let failed_runs = self.failed_runs.borrow().count;
-        Status {
-            node_id: self.id.0,
-            role: machine.role().as_str(),
-            term: machine.term().0,
-            leader_id: machine.leader().map(|leader| leader.0),
+        BullyStatus {
+            standing: Standing {
+                node_id: Some(Name::Number(self.id.0)),
+                role: machine.role().as_str().into(),
+                term: machine.term().0,
+                leader_id: machine.leader().map(|leader| Name::Number(leader.0)),
+            },
             peers: machine.peers().map(peer).collect(),
-            netbelt: data_dir::VERSION,
+            netbelt: data_dir::VERSION.into(),
             protocol: PROTOCOL,
-            rule: config.rule.as_str(),
+            rule: config.rule.as_str().into(),
             quorum: config.quorum,
             sticky: config.sticky,
             heartbeat_ms: ms(config.heartbeat),
@@ -156,18 +97,19 @@ impl Monitored<Bully> for Elector {
             promised: machine.promise().map(|promise| Promised { term: promise.term.0, to: promise.to.0 }),
             command: *self.command.borrow(),
             failed_runs,
-            health_code: health_code(&health),
-            health,
+            health: self.health_of(machine, None),
             warnings: self.warnings(machine),
         }
     }
 
-    fn health_of(&self, machine: &Bully, _: Option<&str>) -> String {
+    fn health_of(&self, machine: &Bully, _: Option<&str>) -> Health {
         let stands_still = self.disk.as_ref().and_then(DiskMetrics::stall_reason);
         match (machine.leader(), stands_still) {
-            (_, Some(why)) => why,
-            (Some(_), None) => HEALTHY.to_owned(),
-            (None, None) => self.roster.refusal().unwrap_or_else(|| no_leader(timeout_warning(machine))),
+            (_, Some(why)) => Health::fault(why),
+            (Some(_), None) => Health::ok(),
+            (None, None) => {
+                self.roster.refusal().map_or_else(|| Health::no_leader(timeout_warning(machine)), Health::fault)
+            }
         }
     }
 

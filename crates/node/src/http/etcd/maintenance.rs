@@ -22,7 +22,7 @@ use super::scan::{Visitor, scan};
 use super::shared::member_id;
 use super::status::{Code, Status};
 use super::wire::Message;
-use crate::http::monitor::HEALTHY;
+use crate::http::monitor::Monitored;
 use crate::http::raft::outage::Kind;
 use crate::http::raft::{administer, backup};
 
@@ -36,7 +36,7 @@ pub(super) async fn status(context: &Context, _: Empty) -> Result<StatusResponse
     let (info, halted) = (node.info.clone(), node.machine.halted.get().cloned());
     let status = node.machine.inspect(move |machine: &StoreNode| {
         let (raft, size) = (machine.raft(), machine.state().store().memory().max(1).next_multiple_of(PAGE_BYTES));
-        let health = info.health(machine, halted.as_deref());
+        let health = info.health_of(machine, halted.as_deref());
         let alarms = machine.store().alarms().iter().map(|member| format!("memberID:{member} alarm:NOSPACE"));
         StatusResponse {
             header: None,
@@ -46,7 +46,7 @@ pub(super) async fn status(context: &Context, _: Empty) -> Result<StatusResponse
             raft_index: raft.commit_index().0,
             raft_term: raft.hard_state().current_term.0,
             raft_applied_index: raft.last_applied().0,
-            errors: alarms.chain((health != HEALTHY).then_some(health)).collect(),
+            errors: alarms.chain(health.into_fault()).collect(),
             db_size_in_use: size.cast_signed(),
             is_learner: raft.configuration().members().get(&info.id).is_some_and(|member| !member.voter),
         }

@@ -4,12 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::json;
-
 use super::members_table::Members;
 use crate::http::feed::Feed;
 use crate::net::driver::Handle;
-use netbelt_protocols::node_id::NodeId;
+use netbelt_client::documents::{Name, NodeEvent, RoleEvent};
 use netbelt_protocols::raft::RoleName;
 use netbelt_protocols::replicated::{Application, Replicated};
 
@@ -30,12 +28,9 @@ async fn publish_roles(node: &Handle<Replicated<impl Application>>, feed: Feed) 
         let raft = machine.raft();
         let current @ (role, term, leader) = (raft.role(), raft.hard_state().current_term, raft.leader());
         if published.replace(current) != Some(current) {
-            // `state` is the name of the role in `/status` and in traces. `role` is its name in the events of the other tools.
-            let event = json!({
-                "event": "role", "role": role.as_str(), "state": role.as_str(), "pre_vote": role == RoleName::PreCandidate,
-                "term": term.0, "leader": leader.as_ref().map(NodeId::as_str), "reason": raft.reason().as_str(),
-            });
-            feed.tell("role", &event);
+            let event = RoleEvent::new(role.as_str(), term.0, leader.map(Name::from), raft.reason().as_str());
+            let pre_vote = Some(role == RoleName::PreCandidate);
+            feed.publish(&NodeEvent::Role(RoleEvent { state: event.role.clone(), pre_vote, ..event }));
         }
         None::<()>
     });
@@ -48,8 +43,8 @@ async fn publish_links(members: &Members, feed: &Feed) {
         let links = members.links().states().into_iter();
         let connected: BTreeSet<_> = links.filter_map(|(peer, link)| link.is_up.then_some(peer)).collect();
         for peer in connected.symmetric_difference(&published) {
-            let event = if connected.contains(peer) { "peer_up" } else { "peer_down" };
-            feed.tell(event, &json!({ "event": event, "peer": peer.as_str() }));
+            let (is_up, peer) = (connected.contains(peer), Name::from(*peer));
+            feed.publish(&if is_up { NodeEvent::PeerUp { peer } } else { NodeEvent::PeerDown { peer } });
         }
         published = connected;
         tokio::time::sleep(LINK_CHECK_INTERVAL).await;

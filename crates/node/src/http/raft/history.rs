@@ -5,55 +5,49 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use netbelt_protocols::kv::Store;
-use serde::Serialize;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use crate::http::metrics::{Metric, gauge};
+use netbelt_client::documents::HistorySpan;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_SAMPLES: usize = 4096;
 
-#[derive(Clone, Copy, Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct History {
-    /// The oldest version that can be read.
-    oldest_version: u64,
-    /// The history covers at least this time.
-    history_seconds: u64,
-    history_bytes: u64,
-    max_history_bytes: u64,
-    #[serde(skip)]
+    pub(super) span: HistorySpan,
     trimmed_bytes: u64,
 }
 
 impl History {
     pub(super) fn of(store: &Store) -> Self {
         let changes = store.changes();
-        Self {
+        let span = HistorySpan {
             oldest_version: changes.base_version().max(store.compacted().unwrap_or(0)),
             history_seconds: 0,
             history_bytes: changes.memory(),
             max_history_bytes: store.history_limit().unwrap_or(0),
-            trimmed_bytes: changes.trimmed_memory(),
-        }
+        };
+        Self { span, trimmed_bytes: changes.trimmed_memory() }
     }
 
-    pub(super) fn dated(self, ages: &Ages) -> Self {
-        Self { history_seconds: ages.of(self.oldest_version, Instant::now()).as_secs(), ..self }
+    pub(super) fn dated(mut self, ages: &Ages) -> Self {
+        self.span.history_seconds = ages.of(self.span.oldest_version, Instant::now()).as_secs();
+        self
     }
 
     /// Returns the memory beyond the limit.
     pub(crate) const fn excess(&self) -> u64 {
-        self.history_bytes.saturating_sub(self.max_history_bytes) + self.trimmed_bytes
+        self.span.history_bytes.saturating_sub(self.span.max_history_bytes) + self.trimmed_bytes
     }
 
     pub(super) fn gauges(self) -> [Metric<i64>; 5] {
         [
-            ("oldest_version", "Oldest version that can be read", gauge(self.oldest_version)),
-            ("history_seconds", "Time that the history covers at least", gauge(self.history_seconds)),
-            ("history_bytes", "Memory of the history", gauge(self.history_bytes)),
-            ("max_history_bytes", "Limit of history_bytes", gauge(self.max_history_bytes)),
+            ("oldest_version", "Oldest version that can be read", gauge(self.span.oldest_version)),
+            ("history_seconds", "Time that the history covers at least", gauge(self.span.history_seconds)),
+            ("history_bytes", "Memory of the history", gauge(self.span.history_bytes)),
+            ("max_history_bytes", "Limit of history_bytes", gauge(self.span.max_history_bytes)),
             ("held_history_bytes", "Memory of older changes that readers still need", gauge(self.trimmed_bytes)),
         ]
     }

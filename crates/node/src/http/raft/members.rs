@@ -23,7 +23,7 @@ use hyper::{Method, Request, StatusCode};
 use serde::{Deserialize, Serialize};
 
 use super::figures::Served;
-use super::member_rows::{Member, rows};
+use super::member_rows::rows;
 use super::node::{RaftApi, is_stale};
 use crate::http::hello::applied_format;
 use crate::http::monitor::health_status;
@@ -31,6 +31,7 @@ use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::{Parameters, from_json, node_id, percent_decode};
 use crate::net::identity::random_id::{MemberAddr, RandomId};
 use crate::net::peer_addrs::is_addr;
+use netbelt_client::documents::RaftMember;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{Change, Configuration};
 use netbelt_protocols::replicated::{Administration, Ask, RequestError};
@@ -262,7 +263,7 @@ struct Added<'a> {
 }
 
 /// Returns an error message if another member has the address `addr`, or if `id` is a connected member at a different address.
-fn address_conflict(configuration: &Configuration, rows: &[Member], id: NodeId, addr: &str) -> Option<String> {
+fn address_conflict(configuration: &Configuration, rows: &[RaftMember], id: NodeId, addr: &str) -> Option<String> {
     let is_anywhere = |addr: &str| addr.parse::<SocketAddr>().is_ok_and(|addr| addr.ip().is_unspecified());
     let addrs = configuration.members().iter().map(|(id, member)| (id.as_str(), MemberAddr::of(&member.addr).addr));
     let places = addrs.chain(rows.iter().map(|row| (row.id.as_str(), row.addr.clone())));
@@ -284,7 +285,7 @@ fn address_conflict(configuration: &Configuration, rows: &[Member], id: NodeId, 
 
 /// Returns an error message if, after removing `id`, fewer than a majority of the voters would be connected. The cluster could then commit
 /// nothing, not even a change that undoes the removal.
-fn removal_conflict(rows: &[Member], id: NodeId) -> Option<String> {
+fn removal_conflict(rows: &[RaftMember], id: NodeId) -> Option<String> {
     let (stay, go): (Vec<_>, Vec<_>) = rows.iter().filter(|row| row.voter).partition(|row| row.id != id.as_str());
     let away: Vec<_> = stay.iter().filter(|row| row.connected == Some(false)).map(|row| row.id.as_str()).collect();
     let is_majority = 2 * (stay.len() - away.len()) > stay.len();

@@ -1,26 +1,24 @@
 //! Builds the responses to `/status`, `/debug`, `/health`, `/readyz` and `/metrics`.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
-use serde::Serialize;
 
 use super::figures::Served;
 use super::history::History;
-use super::member_rows::{Member, data_format, rows};
+use super::member_rows::{data_format, rows};
 use super::members_table::Members;
 use crate::http::checks::Faults;
-use crate::http::leadership::{health_code, no_leader};
 use crate::http::metrics::{self, NodeMetrics, gauge};
-use crate::http::monitor::{HEALTHY, Monitored, lag_warning};
+use crate::http::monitor::{Monitored, lag_warning, ms};
 use crate::http::quota::{Quota, Usage};
 use crate::net::disk::Reserve;
 use crate::net::identity::data_dir;
 use crate::net::identity::random_id::RandomId;
 use crate::net::link::UNREACHABLE_AFTER;
 use crate::net::writer::DiskMetrics;
+use netbelt_client::documents::{Health, RaftMember, RaftStatus};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::Raft;
 use netbelt_protocols::replicated::{PROTOCOL, Replicated};
@@ -43,63 +41,31 @@ pub struct NodeInfo {
     pub reserve: Reserve,
 }
 
-/// The body of `/status` and `/debug`.
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Status {
-    node_id: String,
-    /// The netbelt version.
-    netbelt: &'static str,
-    data_format: u32,
-    protocol: u32,
-    state: &'static str,
-    /// `learner` or `removed`. The `state` of these nodes is that of Raft's state machine.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    non_voter: Option<&'static str>,
-    term: u64,
-    leader_id: Option<String>,
-    voted_for: Option<String>,
-    log_length: usize,
-    first_index: u64,
-    last_index: u64,
-    /// Term of the last log entry. The most up-to-date node is the node with the highest `(last_term, last_index)`.
-    last_term: u64,
-    commit_index: u64,
-    last_applied: u64,
-    snapshot_index: u64,
-    /// The random id of the cluster, once it is known.
-    cluster_id: Option<RandomId>,
-    incarnation: RandomId,
-    members: Vec<Member>,
-    /// The range that applies at the moment.
-    election_timeout_ms: [u128; 2],
-    health: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    health_code: Option<&'static str>,
-    /// Problems that need an operator's attention, but do not stop the node from serving requests.
-    warnings: Vec<String>,
-    keys: usize,
-    #[serde(flatten)]
-    usage: Option<Usage>,
-    #[serde(flatten)]
-    history: Option<History>,
-    /// The version of the key-value store.
-    version: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    state_machine: Option<BTreeMap<String, String>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    state_machine_truncated: Option<bool>,
-}
-
 impl<A: Served> Monitored<Replicated<A>> for NodeInfo {
-    type Status = Status;
+    type Status = RaftStatus;
 
-    fn status_of(&self, machine: &Replicated<A>, halted: Option<&str>) -> Status {
+    fn status_of(&self, machine: &Replicated<A>, halted: Option<&str>) -> RaftStatus {
         self.status(machine, halted, false)
     }
 
-    fn health_of(&self, machine: &Replicated<A>, halted: Option<&str>) -> String {
-        self.health(machine, halted)
+    fn health_of(&self, machine: &Replicated<A>, halted: Option<&str>) -> Health {
+        let configuration = machine.raft().configuration();
+        let obstacle = self.disk_stall(machine.raft()).or_else(|| self.members.claim());
+        Health::fault(match (halted.or(obstacle.as_deref()), machine.raft().leader()) {
+            (Some(why), _) => why.to_owned(),
+            (None, Some(leader)) if self.cannot_connect_to(leader) => {
+                format!("this node cannot connect to its leader {leader}")
+            }
+            (None, Some(_)) => return self.members.readiness.stall().map_or_else(Health::ok, Health::fault),
+            (None, None) => match self.members.known_peers().refusal() {
+                Some(refusal) => refusal,
+                None if configuration.members().is_empty() => {
+                    format!("not a member of a cluster yet: {}", self.join_hint())
+                }
+                None if !configuration.contains(self.id) => format!("{} was removed from the cluster", self.id),
+                None => return Health::no_leader(timeout_warning(machine.raft())),
+            },
+        })
     }
 
     fn read_fault(&self, _: &Replicated<A>) -> Option<String> {
@@ -134,7 +100,7 @@ impl<A: Served> Monitored<Replicated<A>> for NodeInfo {
 
 impl NodeInfo {
     /// Returns the node's status. If `with_store` is true, the status includes the first keys and values of the store.
-    pub fn status<A: Served>(&self, machine: &Replicated<A>, halted: Option<&str>, with_store: bool) -> Status {
+    pub fn status<A: Served>(&self, machine: &Replicated<A>, halted: Option<&str>, with_store: bool) -> RaftStatus {
         let raft = machine.raft();
         let log = raft.log();
         let name = |id: NodeId| id.as_str().to_owned();
@@ -142,35 +108,36 @@ impl NodeInfo {
             with_store.then(|| machine.application().first_keys()).flatten().unzip();
         // After a fatal error, the state machine still has its last role. Report "halted" instead of that outdated role.
         let (state, leader) = if halted.is_some() { ("halted", None) } else { (raft.role().as_str(), raft.leader()) };
-        let health = self.health(machine, halted);
-        Status {
+        let usage = self.usage(machine);
+        let cluster = machine.application().cluster().map(RandomId).or(self.members.known_peers().cluster());
+        RaftStatus {
             node_id: name(self.id),
-            netbelt: data_dir::VERSION,
+            netbelt: data_dir::VERSION.into(),
             data_format: data_format(machine),
             protocol: PROTOCOL,
-            state,
-            non_voter: self.non_voter(raft),
+            state: state.into(),
+            non_voter: self.non_voter(raft).map(String::from),
             term: raft.hard_state().current_term.0,
             leader_id: leader.map(name),
             voted_for: raft.hard_state().voted_for.map(name),
             log_length: log.len(),
             first_index: log.first_index().0,
-            last_index: log.last().index.0,
-            last_term: log.last().term.0,
-            commit_index: raft.commit_index().0,
+            last_index: Some(log.last().index.0),
+            last_term: Some(log.last().term.0),
+            commit_index: Some(raft.commit_index().0),
             last_applied: raft.last_applied().0,
             snapshot_index: raft.snapshot().index.0,
-            cluster_id: machine.application().cluster().map(RandomId).or(self.members.known_peers().cluster()),
-            incarnation: self.members.known_peers().incarnation(),
+            cluster_id: cluster.map(String::from),
+            incarnation: self.members.known_peers().incarnation().into(),
             members: rows(machine, &self.members, &self.addr),
-            election_timeout_ms: <[_; 2]>::from(raft.election_timeout().into_inner()).map(|end| end.as_millis()),
-            health_code: health_code(&health),
-            health,
+            election_timeout_ms: <[_; 2]>::from(raft.election_timeout().into_inner()).map(ms),
+            health: self.health_of(machine, halted),
             warnings: self.warnings(machine),
-            keys: machine.application().figures().keys,
-            usage: self.usage(machine),
-            history: self.history(machine),
-            version: machine.application().version(),
+            keys: Some(machine.application().figures().keys as u64),
+            data_bytes: usage.map(|usage| usage.data_bytes),
+            max_data_bytes: usage.map(|usage| usage.max_data_bytes),
+            history: self.history(machine).map(|history| history.span),
+            version: Some(machine.application().version()),
             state_machine,
             state_machine_truncated,
         }
@@ -194,7 +161,7 @@ impl NodeInfo {
 
     pub(in crate::http) fn faults<A: Served>(&self, machine: &Replicated<A>, halted: Option<String>) -> Faults {
         let (raft, state) = (machine.raft(), machine.application());
-        let unhealthy = Some(self.health(machine, halted.as_deref())).filter(|health| health != HEALTHY);
+        let unhealthy = self.health_of(machine, halted.as_deref()).into_fault();
         let unready = unhealthy.clone().or_else(|| self.members.readiness.fault());
         let has_data = state.cluster().is_some() || state.version() > 0;
         Faults {
@@ -266,14 +233,16 @@ impl NodeInfo {
     fn warnings<A: Served>(&self, machine: &Replicated<A>) -> Vec<String> {
         let known = self.members.known_peers();
         let (refusals, turned_away) = (known.refusals(), known.turned_away());
-        let warning = |member: &Member| {
+        let warning = |member: &RaftMember| {
             let (id, addr) = (member.id.as_str(), &member.addr);
             match (refusals.get(id), turned_away.get(id)) {
                 (Some(why), _) => Some(format!("{id} at {addr} refuses this node: {why}")),
                 // This node rejected a process that used the member's name. If the member is connected, the rejected process was a
                 // different one, so no warning is needed.
-                (None, Some(why)) if member.is_disconnected() => Some(format!("{id} at {addr} is refused: {why}")),
-                (None, _) if member.is_disconnected() => Some(format!("{id} at {addr} is not connected")),
+                (None, Some(why)) if member.connected == Some(false) => {
+                    Some(format!("{id} at {addr} is refused: {why}"))
+                }
+                (None, _) if member.connected == Some(false) => Some(format!("{id} at {addr} is not connected")),
                 (None, _) => None,
             }
         };
@@ -302,23 +271,7 @@ impl NodeInfo {
 
     /// Returns `ok`, or the reason why the node cannot serve requests.
     pub fn health<A: Served>(&self, machine: &Replicated<A>, halted: Option<&str>) -> String {
-        let configuration = machine.raft().configuration();
-        let obstacle = self.disk_stall(machine.raft()).or_else(|| self.members.claim());
-        match (halted.or(obstacle.as_deref()), machine.raft().leader()) {
-            (Some(why), _) => why.to_owned(),
-            (None, Some(leader)) if self.cannot_connect_to(leader) => {
-                format!("this node cannot connect to its leader {leader}")
-            }
-            (None, Some(_)) => self.members.readiness.stall().unwrap_or_else(|| HEALTHY.to_owned()),
-            (None, None) => match self.members.known_peers().refusal() {
-                Some(refusal) => refusal,
-                None if configuration.members().is_empty() => {
-                    format!("not a member of a cluster yet: {}", self.join_hint())
-                }
-                None if !configuration.contains(self.id) => format!("{} was removed from the cluster", self.id),
-                None => no_leader(timeout_warning(machine.raft())),
-            },
-        }
+        self.health_of(machine, halted).text
     }
 }
 

@@ -4,18 +4,19 @@ use std::fmt::Display;
 
 use serde_json::{Value, json};
 
+use netbelt_client::documents::{Name, NodeEvent, RoleEvent};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::replica::{Event, Position};
 
 /// Returns the name and the JSON of `event`. Returns `None` if `event` is a response or lists writes to roll back (see [`rejected`]).
 pub fn of(event: &Event) -> Option<(&'static str, Value)> {
     let name = |id: &NodeId| id.as_str().to_owned();
+    let common = |event: NodeEvent| Some((event.name(), json!(event)));
     let (event, json) = match event {
         Event::Answered { .. } | Event::Rejected(_) => return None,
         Event::RoleChanged { role, term, leader, reason } => {
-            let leader = leader.as_ref().map(name);
-            let (role, reason) = (role.as_str(), reason.as_str());
-            ("role", json!({ "role": role, "term": term.0, "leader": leader, "reason": reason }))
+            let event = RoleEvent::new(role.as_str(), term.0, leader.map(Name::from), reason.as_str());
+            return common(NodeEvent::Role(event));
         }
         Event::Cut { fork, last, entries } => {
             ("cut", json!({ "entries": entries, "fork": position_json(*fork), "last": position_json(*last) }))
@@ -25,8 +26,8 @@ pub fn of(event: &Event) -> Option<(&'static str, Value)> {
         Event::Differs { at, own, leader } => {
             ("differs", json!({ "at": at.0, "own": own.to_string(), "leader": leader.to_string() }))
         }
-        Event::PeerDown { peer } => ("peer_down", json!({ "peer": name(peer) })),
-        Event::PeerUp { peer } => ("peer_up", json!({ "peer": name(peer) })),
+        Event::PeerDown { peer } => return common(NodeEvent::PeerDown { peer: Name::from(*peer) }),
+        Event::PeerUp { peer } => return common(NodeEvent::PeerUp { peer: Name::from(*peer) }),
     };
     Some((event, named(event, json)))
 }
@@ -44,7 +45,7 @@ pub fn not_saved(why: &str) -> Value {
 
 /// Builds the event that raises a warning, or clears it if `what` is `None`.
 pub fn warning(what: Option<&str>) -> Value {
-    named("warning", json!({ "warning": what }))
+    json!(NodeEvent::Warning { warning: what.map(str::to_owned) })
 }
 
 pub(super) fn position_json(position: Position) -> Value {

@@ -3,21 +3,22 @@
 use std::sync::Arc;
 
 use prometheus_client::registry::Registry;
-use serde::Serialize;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::ReplicaProtocol;
 use super::rejected::RejectedFiles;
 use super::values::text;
-use crate::http::leadership::{NO_LEADER, health_code, no_leader};
 use crate::http::metrics::{self, Metric, NodeMetrics, gauge};
-use crate::http::monitor::{CATCHING_UP, HEALTHY, Monitored, Transfer, fractional_ms, lag_warning, ms};
+use crate::http::monitor::{CATCHING_UP, Monitored, fractional_ms, lag_warning, ms};
 use crate::http::quota::{Quota, Usage};
 use crate::http::roster::Roster;
 use crate::net::disk::Reserve;
 use crate::net::identity::data_dir;
 use crate::net::writer::DiskMetrics;
+use netbelt_client::documents::{
+    Behind, Health, HealthCode, Lag, Name, ReplicaPeer, ReplicaStatus, Standing, Transfer,
+};
 use netbelt_protocols::defaults::LASTING_LAG;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::Time;
@@ -61,100 +62,6 @@ pub struct NodeInfo {
     pub not_saved: watch::Receiver<Option<String>>,
 }
 
-/// The body of `/status`.
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(in crate::http) struct Status {
-    node_id: String,
-    role: &'static str,
-    term: u64,
-    leader_id: Option<String>,
-    leader_addr: Option<String>,
-    total_keys: usize,
-    #[serde(flatten)]
-    usage: Option<Usage>,
-    keys: Vec<String>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    keys_truncated: bool,
-    /// Offset of the last entry that reads can see.
-    offset: u64,
-    /// Offset of the last entry in this node's log.
-    last_offset: u64,
-    /// The lag of each follower. Only the leader reports it.
-    lag: Vec<Lag>,
-    /// This node's lag behind the leader. `None` on the leader.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    behind: Option<Behind>,
-    /// The progress of a full copy to this node.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    transfer: Option<Transfer>,
-    guarantee: String,
-    /// The netbelt version.
-    netbelt: &'static str,
-    /// The version of the peer protocol.
-    protocol: u32,
-    /// Always true. An older node lacks this field, and cannot follow a log that skips versions.
-    skips_versions: bool,
-    rule: &'static str,
-    sticky: bool,
-    replication: &'static str,
-    min_replicas: usize,
-    lag_timeout_ms: Option<u64>,
-    heartbeat_ms: u64,
-    election_timeout_ms: [u64; 2],
-    /// The nodes that must store a write before the leader acknowledges it. Set only with `sync` replication.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    in_sync: Option<Vec<String>>,
-    peers: Vec<PeerStatus>,
-    /// Number of writes that this node has rolled back since it started.
-    rejected_writes: u64,
-    health: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    health_code: Option<&'static str>,
-    /// A split-brain warning. Set if this node became the leader without a vote and is not connected to a majority.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    warning: Option<String>,
-    /// Problems that need an operator's attention, but do not stop the node from serving requests.
-    warnings: Vec<String>,
-}
-
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct Lag {
-    id: String,
-    entries: u64,
-    bytes: u64,
-    ms: Option<u64>,
-    in_sync: bool,
-    /// Whether the follower is receiving a full copy of the leader's data.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    resyncs: bool,
-}
-
-#[derive(Debug, Serialize)]
-struct Behind {
-    entries: u64,
-    bytes: u64,
-    ms: Option<u64>,
-}
-
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct PeerStatus {
-    /// `None` if the peer has not reported its name yet.
-    id: Option<String>,
-    addr: String,
-    /// Whether the peer sent a message within the election timeout.
-    alive: bool,
-    /// Whether this node's outgoing link to the peer is up.
-    connected: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    round_trip_ms: Option<f64>,
-    /// The progress of a full copy to the peer.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    transfer: Option<Transfer>,
-}
-
 pub(crate) fn timeout_warning(machine: &Replica) -> Option<String> {
     let advice = machine.peers().filter_map(|(peer, _)| Some((machine.patience().advice(peer)?, peer)));
     let (enough, peer) = advice.max()?;
@@ -193,9 +100,9 @@ pub fn minority_leader_warning(rule: Rule, is_leader: bool, live_peers: usize, n
 netbelt_protocols::renamed!(goes_on_alone(rule: Rule, leads: bool, living: usize, nodes: usize) -> Option<String> => minority_leader_warning);
 
 impl Monitored<Replica> for NodeInfo {
-    type Status = Status;
+    type Status = ReplicaStatus;
 
-    fn status_of(&self, machine: &Replica, halted: Option<&str>) -> Status {
+    fn status_of(&self, machine: &Replica, halted: Option<&str>) -> ReplicaStatus {
         let (config, now) = (machine.config(), self.clock().read());
         let is_leader = machine.role() == RoleName::Leader;
         let (start, end) = machine.election_timeout().into_inner();
@@ -204,7 +111,7 @@ impl Monitored<Replica> for NodeInfo {
             if halted.is_some() { ("halted", None) } else { (machine.role().as_str(), machine.leader()) };
         let lag = |follower: FollowerStatus| Lag {
             id: name(follower.id),
-            entries: follower.entries,
+            entries: Some(follower.entries),
             bytes: follower.bytes,
             ms: follower.behind.map(ms),
             in_sync: follower.in_sync,
@@ -213,29 +120,32 @@ impl Monitored<Replica> for NodeInfo {
         let keys = machine.store().first_keys(STATUS_KEYS).map(|key| text(key).into_owned()).collect::<Vec<_>>();
         let behind =
             || Behind { entries: machine.lag_entries(), bytes: machine.lag_bytes(), ms: machine.lag(now).map(ms) };
-        let health = self.health_of(machine, halted);
-        Status {
-            node_id: name(self.id),
-            role,
-            term: machine.term().0,
-            leader_id: leader.map(name),
+        let usage = self.usage(machine);
+        ReplicaStatus {
+            standing: Standing {
+                node_id: Some(self.id.into()),
+                role: role.into(),
+                term: machine.term().0,
+                leader_id: leader.map(Name::from),
+            },
             leader_addr: leader.and_then(|leader| self.addr_of(leader)),
-            total_keys: machine.store().len(),
-            usage: self.usage(machine),
+            total_keys: Some(machine.store().len() as u64),
+            data_bytes: usage.map(|usage| usage.data_bytes),
+            max_data_bytes: usage.map(|usage| usage.max_data_bytes),
             keys_truncated: keys.len() < machine.store().len(),
             keys,
-            offset: machine.applied().0,
-            last_offset: machine.log().last().offset.0,
+            offset: Some(machine.applied().0),
+            last_offset: Some(machine.log().last().offset.0),
             lag: machine.followers(now).into_iter().map(lag).collect(),
             behind: (!is_leader).then(behind),
             transfer: machine.received_copy().map(|bytes| Transfer { bytes, total_bytes: None }),
             guarantee: config.guarantee(),
-            netbelt: data_dir::VERSION,
+            netbelt: data_dir::VERSION.into(),
             protocol: PROTOCOL,
             skips_versions: true,
-            rule: config.rule.as_str(),
+            rule: config.rule.as_str().into(),
             sticky: config.sticky,
-            replication: config.replication.as_str(),
+            replication: config.replication.as_str().into(),
             min_replicas: config.min_replicas,
             lag_timeout_ms: config.lag_timeout.map(ms),
             heartbeat_ms: ms(config.heartbeat),
@@ -243,27 +153,26 @@ impl Monitored<Replica> for NodeInfo {
             in_sync: (config.replication == Replication::Sync)
                 .then(|| machine.in_sync().iter().copied().map(name).collect()),
             peers: self.peers(machine),
-            rejected_writes: machine.counters().rejected,
-            health_code: health_code(&health),
-            health,
+            rejected_writes: Some(machine.counters().rejected),
+            health: self.health_of(machine, halted),
             warning: self.minority_warning(machine),
             warnings: self.warnings(machine),
         }
     }
 
-    fn health_of(&self, machine: &Replica, halted: Option<&str>) -> String {
+    fn health_of(&self, machine: &Replica, halted: Option<&str>) -> Health {
         let stands_still = self.disk.stall_reason();
         if let Some(why) = halted.or(stands_still.as_deref()).or(self.not_saved.borrow().as_deref()) {
-            return why.to_owned();
+            return Health::fault(why);
         }
         match machine.leader() {
             Some(_) if machine.differs() => {
-                "this node is receiving a full copy, because its data differs from that of its leader".to_owned()
+                Health::fault("this node is receiving a full copy, because its data differs from that of its leader")
             }
-            Some(_) => HEALTHY.to_owned(),
+            Some(_) => Health::ok(),
             None => {
-                let cause = self.roster.refusal().or_else(|| self.unnamed_peers_message());
-                cause.unwrap_or_else(|| no_leader(timeout_warning(machine)))
+                let cause = self.roster.refusal().map(Health::fault).or_else(|| self.unnamed_peers_message());
+                cause.unwrap_or_else(|| Health::no_leader(timeout_warning(machine)))
             }
         }
     }
@@ -306,25 +215,23 @@ impl NodeInfo {
         if node == self.id { Some(self.addr.clone()) } else { self.roster.peers().get(&node).cloned() }
     }
 
-    fn peers(&self, machine: &Replica) -> Vec<PeerStatus> {
+    fn peers(&self, machine: &Replica) -> Vec<ReplicaPeer> {
         let reports = self.roster.reports();
         let alive = |id: &NodeId| machine.peers().any(|(peer, alive)| peer == *id && alive);
-        let named = reports.iter().map(|(id, report)| PeerStatus {
+        let named = reports.iter().map(|(id, report)| ReplicaPeer {
             id: Some(name(*id)),
-            addr: report.addr.clone(),
-            alive: alive(id),
-            connected: report.is_connected,
+            addr: Some(report.addr.clone()),
+            alive: Some(alive(id)),
+            connected: Some(report.is_connected),
             round_trip_ms: machine.patience().round_trip(*id).filter(|_| report.is_connected).map(fractional_ms),
             transfer: machine.sent_copy(*id).map(|(bytes, total)| Transfer { bytes, total_bytes: Some(total) }),
         });
         let unnamed = self.roster.unnamed().into_keys();
-        let unnamed = unnamed.map(|addr| PeerStatus {
-            id: None,
-            addr,
-            alive: false,
-            connected: false,
-            round_trip_ms: None,
-            transfer: None,
+        let unnamed = unnamed.map(|addr| ReplicaPeer {
+            addr: Some(addr),
+            alive: Some(false),
+            connected: Some(false),
+            ..ReplicaPeer::default()
         });
         named.chain(unnamed).collect()
     }
@@ -336,10 +243,10 @@ impl NodeInfo {
     }
 
     /// Returns a health message that lists the peers whose names are unknown, if there are any.
-    fn unnamed_peers_message(&self) -> Option<String> {
+    fn unnamed_peers_message(&self) -> Option<Health> {
         let unnamed: Vec<_> = self.roster.unnamed().into_keys().collect();
-        (!unnamed.is_empty())
-            .then(|| format!("{NO_LEADER}, and the node at {} has not reported its name", unnamed.join(", ")))
+        let text = format!("no leader, and the node at {} has not reported its name", unnamed.join(", "));
+        (!unnamed.is_empty()).then_some(Health { text, code: Some(HealthCode::NoLeader) })
     }
 
     pub(super) fn warnings(&self, machine: &Replica) -> Vec<String> {
