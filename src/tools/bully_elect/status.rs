@@ -46,11 +46,11 @@ pub(super) const TABLE: StatusTable = StatusTable {
     fields: "nodeId role term leaderId peers netbelt protocol rule quorum sticky heartbeatMs timeoutMs graceMs \
              command health warnings leaderForMs electionReason lastFsyncUs",
     id_width: 6,
-    headings: "ALIVE               ",
+    columns: &[("ALIVE", 20, console::Alignment::Left)],
     cells: |status| {
         let alive = status.peers.iter().filter(|peer| peer.is_alive == Some(true));
         let alive: Vec<_> = alive.map(|peer| cell(peer.id.as_ref())).collect();
-        format!("{:<20}", if alive.is_empty() { "-".to_owned() } else { alive.join(",") })
+        vec![cell(Some(alive.join(",")))]
     },
 };
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io::IsTerminal;
 use std::time::{Duration, SystemTime};
 
+use console::Alignment::{Left, Right};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -11,7 +12,7 @@ use crate::command::escape::escaped;
 use crate::command::signals::{self, Signals};
 use crate::command::{Failure, Kind, Output, args};
 use crate::defaults::STATUS_TIMEOUT;
-use crate::tools::status_table::cell;
+use crate::tools::status_table::{Table, cell};
 use netbelt_client::{Client, Error, Status, Statuses};
 
 #[derive(Clone, Debug, clap::Args)]
@@ -45,7 +46,7 @@ pub(super) async fn run(
     if output.is_json() {
         nodes.iter().try_for_each(|(addr, status)| output.line(&json_of(addr, status).to_string()))?;
     } else {
-        output.bytes(format!("{HEADINGS}\n{}", rows(&nodes, "")).as_bytes())?;
+        output.line(&table(&nodes).for_stdout())?;
     }
     if let Some(why) = different_clusters(&nodes) {
         return Err(Failure::new(Kind::Peer, why));
@@ -90,6 +91,8 @@ async fn watch(client: &Client, interval: Duration, output: &Output) -> Result<(
             let next = Instant::now() + interval;
             let nodes = client.statuses().await;
             let ts = now();
+            let mut table = table(&nodes);
+            table.notes.extend(different_clusters(&nodes));
             if output.is_json() {
                 for (addr, status) in &nodes {
                     let mut line = json!({ "event": "status", "ts": ts });
@@ -99,13 +102,13 @@ async fn watch(client: &Client, interval: Duration, output: &Output) -> Result<(
                 }
             } else if in_place {
                 let ends = format!("every {}, Ctrl-C stops", humantime::format_duration(interval));
-                output.bytes(format!("{CLEAR}{ts}  {ends}\n\n{HEADINGS}\n{}", rows(&nodes, "")).as_bytes())?;
+                output.line(&format!("{CLEAR}{ts}  {ends}\n\n{}", table.for_stdout()))?;
             } else {
-                let headings = if rounds == 0 { format!("{:<24}  {HEADINGS}\n", "TIME") } else { String::new() };
-                output.bytes((headings + &rows(&nodes, &format!("{ts}  "))).as_bytes())?;
-            }
-            if let Some(why) = different_clusters(&nodes).filter(|_| !output.is_json()) {
-                output.line(&if in_place { why } else { format!("{ts}  {why}") })?;
+                // The headings appear once, so the columns must not move.
+                let lines = table.lines(None);
+                let headings = (rounds == 0).then(|| format!("{:<24}  {}\n", "TIME", lines[0]));
+                let rows = lines[1..].iter().map(|line| format!("{ts}  {line}\n"));
+                output.bytes(headings.into_iter().chain(rows).collect::<String>().as_bytes())?;
             }
             rounds += 1;
             tokio::time::sleep_until(next).await;
@@ -133,9 +136,6 @@ fn now() -> String {
     humantime::format_rfc3339_millis(now).to_string()
 }
 
-const HEADINGS: &str =
-    "NODE         ADDRESS                STATE        TERM LEADER             LAST     COMMIT     KEYS  HEALTH";
-
 fn json_of(addr: &str, status: &Result<Status, Error>) -> Value {
     let down =
         |error: &Error| json!({ "nodeId": null, "addr": addr, "state": "unreachable", "health": error.to_string() });
@@ -144,31 +144,26 @@ fn json_of(addr: &str, status: &Result<Status, Error>) -> Value {
     json
 }
 
-/// Returns the table without its headings, with `prefix` before each line.
-fn rows(nodes: &Statuses, prefix: &str) -> String {
-    let rows = nodes.iter().map(|(addr, status)| row(addr, status, nodes)).chain(warnings(nodes));
-    rows.map(|row| format!("{prefix}{row}\n")).collect()
+fn table(nodes: &Statuses) -> Table {
+    let node = [("NODE", 12, Left), ("ADDRESS", 22, Left), ("STATE", 10, Left), ("TERM", 6, Right)];
+    let progress = [("LEADER", 12, Left), ("LAST", 10, Right), ("COMMIT", 10, Right), ("KEYS", 8, Right)];
+    let rows = nodes.iter().map(|(addr, status)| row(addr, status, nodes)).collect();
+    Table { columns: [node, progress].concat(), rows, notes: warnings(nodes) }
 }
 
-fn row(addr: &str, status: &Result<Status, Error>, nodes: &Statuses) -> String {
+fn row(addr: &str, status: &Result<Status, Error>, nodes: &Statuses) -> (Vec<String>, String) {
     match status {
-        Ok(status) => format!(
-            "{:<12} {:<22} {:<10} {:>6} {:<12} {:>10} {:>10} {:>8}  {}",
-            cell(Some(&status.id)),
-            escaped(addr),
-            cell(Some(state(status))),
-            cell(status.program.map(|_| status.term)),
-            cell(status.leader.as_ref()),
-            cell(status.last_index),
-            cell(status.commit_index),
-            cell(status.keys),
-            if is_long(&status.health) { "see below".to_owned() } else { cell(Some(&status.health)) }
-        ),
+        Ok(status) => {
+            let mut cells = [&status.id, addr, &state(status)].map(Some).map(cell).to_vec();
+            cells.extend([cell(status.program.map(|_| status.term)), cell(status.leader.as_ref())]);
+            cells.extend([status.last_index, status.commit_index, status.keys].map(cell));
+            (cells, cell(Some(if is_long(&status.health) { "see below" } else { &status.health })))
+        }
         Err(error) => {
             let mut members = nodes.values().flatten().flat_map(|status| &status.members);
             let id = members.find(|member| member.addr.as_deref() == Some(addr)).and_then(|member| member.id.as_ref());
             let state = if matches!(error, Error::Silent(..)) { "no answer" } else { "down" };
-            format!("{:<12} {:<22} {state:<10} {}", cell(id), escaped(addr), cell(Some(error)))
+            (vec![cell(id), cell(Some(addr)), state.to_owned()], cell(Some(error)))
         }
     }
 }

@@ -1,5 +1,7 @@
 //! `replica-node status`.
 
+use console::Alignment::Right;
+
 use crate::tools::status_table::{StatusTable, cell};
 
 pub(super) const EXAMPLES: &str = "Examples:\n  \
@@ -11,8 +13,6 @@ pub(super) const TABLE: StatusTable = StatusTable {
     fields: "nodeId role term leaderId leaderAddr totalKeys offset lastOffset guarantee netbelt protocol rule \
              replication peers rejectedWrites health warnings leaderForMs electionReason lastFsyncUs",
     id_width: 12,
-    headings: "    KEYS     OFFSET REJECTED",
-    cells: |status| {
-        format!("{:>8} {:>10} {:>8}", cell(status.keys), cell(status.commit_index), cell(status.rejected_writes))
-    },
+    columns: &[("KEYS", 8, Right), ("OFFSET", 10, Right), ("REJECTED", 8, Right)],
+    cells: |status| [status.keys, status.commit_index, status.rejected_writes].map(cell).into(),
 };

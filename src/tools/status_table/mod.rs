@@ -1,7 +1,10 @@
 //! `bully-elect status` and `replica-node status`: a table with a row for each node.
 
+mod layout;
+
 use std::fmt::Display;
 
+use console::Alignment::{Left, Right};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
@@ -9,6 +12,7 @@ use crate::command::escape::escaped;
 use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind, Output, args};
 use crate::tools::key_options::KeyFiles;
+pub(super) use layout::{Column, Table};
 use netbelt_client::documents::{BullyStatus, read};
 use netbelt_client::{Error, Status};
 
@@ -27,9 +31,9 @@ pub(super) struct StatusTable {
     /// Names of the fields of `/status`, separated by spaces. The JSON output sets them to null for a node that does not respond.
     pub(super) fields: &'static str,
     pub(super) id_width: usize,
-    /// Headings of the columns between LEADER and HEALTH. This string must be as wide as the strings that `cells` returns.
-    pub(super) headings: &'static str,
-    pub(super) cells: fn(&Status) -> String,
+    /// The columns between LEADER and HEALTH.
+    pub(super) columns: &'static [Column],
+    pub(super) cells: fn(&Status) -> Vec<String>,
 }
 
 /// The role that is shown for a node that does not respond.
@@ -49,20 +53,14 @@ impl StatusTable {
         }
         let mut answers = interruptible(async { Ok(requests.join_all().await) }).await?;
         answers.sort_by_key(|(place, ..)| *place);
-        let width = self.id_width;
-        if !output.is_json() {
-            output.line(&format!(
-                "{:<width$} {:<22} {:<11} {:>6} {:<width$} {}  HEALTH",
-                "NODE", "ADDRESS", "ROLE", "TERM", "LEADER", self.headings
-            ))?;
-        }
-        for (_, answer, addr) in &answers {
-            output.result(&self.json(addr, answer), || self.row(addr, answer))?;
-        }
-        for details in
-            answers.iter().filter(|_| !output.is_json()).filter_map(|(_, answer, addr)| details(addr, answer))
-        {
-            output.line(&details)?;
+        if output.is_json() {
+            answers.iter().try_for_each(|(_, answer, addr)| output.line(&self.json(addr, answer).to_string()))?;
+        } else {
+            let [node, leader] = ["NODE", "LEADER"].map(|heading| (heading, self.id_width, Left));
+            let first = [node, ("ADDRESS", 22, Left), ("ROLE", 11, Left), ("TERM", 6, Right), leader];
+            let rows = answers.iter().map(|(_, answer, addr)| self.row(addr, answer)).collect();
+            let notes = answers.iter().filter_map(|(_, answer, addr)| details(addr, answer)).collect();
+            output.line(&Table { columns: [&first, self.columns].concat(), rows, notes }.for_stdout())?;
         }
         if answers.iter().all(|(_, answer, _)| answer.is_err()) {
             let (kind, why) = if answers.iter().any(|(_, answer, _)| answer.as_ref().is_err_and(Error::is_key_mismatch))
@@ -94,16 +92,16 @@ impl StatusTable {
         json
     }
 
-    fn row(&self, addr: &str, answer: &Result<Status, Error>) -> String {
-        let (width, addr) = (self.id_width, escaped(addr));
+    fn row(&self, addr: &str, answer: &Result<Status, Error>) -> (Vec<String>, String) {
         let Ok(status) = answer else {
-            let cells = format!("{:<1$}", "-", self.headings.len());
-            return format!("{:<width$} {addr:<22} {UNREACHABLE:<11} {:>6} {:<width$} {cells}  -", "-", "-", "-");
+            let left_dash = format!("{:<1$}", "-", self.columns[0].1);
+            let mut cells = ["-", &escaped(addr), UNREACHABLE, "-", "-", &left_dash].map(String::from).to_vec();
+            cells.extend(self.columns[1..].iter().map(|_| String::new()));
+            return (cells, "-".to_owned());
         };
         let health = if is_long(&status.health) { "see below".to_owned() } else { cell(Some(&status.health)) };
-        let (id, role, leader) = (escaped(&status.id), escaped(&status.role), cell(status.leader.as_ref()));
-        let (term, cells) = (status.term, (self.cells)(status));
-        format!("{id:<width$} {addr:<22} {role:<11} {term:>6} {leader:<width$} {cells}  {health}")
+        let first = [&status.id, addr, &status.role, &status.term.to_string()].map(|text| escaped(text).into_owned());
+        (first.into_iter().chain([cell(status.leader.as_ref())]).chain((self.cells)(status)).collect(), health)
     }
 }
 

@@ -1,0 +1,113 @@
+//! Draws a status table: with fixed columns in a pipe, where scripts rely on them, and within 80 columns on a terminal.
+
+use console::{Alignment, Term, measure_text_width as width_of, pad_str};
+
+const WIDTH: usize = 80;
+const INDENT: &str = "  ";
+
+/// The heading, the width in a pipe, and the alignment.
+pub(crate) type Column = (&'static str, usize, Alignment);
+
+pub(crate) struct Table {
+    /// The columns before HEALTH.
+    pub(crate) columns: Vec<Column>,
+    /// The cells of each node, and the text after them: its health, or an error in place of further cells.
+    pub(crate) rows: Vec<(Vec<String>, String)>,
+    pub(crate) notes: Vec<String>,
+}
+
+impl Table {
+    pub(crate) fn for_stdout(self) -> String {
+        let stdout = Term::stdout();
+        self.lines(stdout.is_term().then(|| stdout.size().1.into())).join("\n")
+    }
+
+    /// Returns the headings, the rows and the notes, for a `terminal` of this width or for a pipe.
+    pub(crate) fn lines(self, terminal: Option<usize>) -> Vec<String> {
+        let Self { mut columns, mut rows, notes } = self;
+        rows.insert(0, (columns.iter().map(|(heading, ..)| (*heading).into()).collect(), "HEALTH".into()));
+        let Some(terminal) = terminal else {
+            let gap = |cells: &[_]| if cells.len() == columns.len() { " " } else { "" };
+            let rows = rows.iter().map(|(cells, text)| padded(cells, &columns, " ") + gap(cells) + text);
+            return rows.chain(notes).collect();
+        };
+        for (place, (_, width, _)) in columns.iter_mut().enumerate() {
+            *width = rows.iter().filter_map(|(cells, _)| Some(width_of(cells.get(place)?.trim()))).max().unwrap_or(0);
+        }
+        let total = |gap: &str| columns.iter().map(|(_, width, _)| width + gap.len()).sum::<usize>() + "HEALTH".len();
+        let gap = if total("  ") <= WIDTH { "  " } else { " " };
+        // Long names and addresses may use a wider terminal before they are cut. Numbers are never cut.
+        let limit = total(gap).min(terminal).max(WIDTH);
+        for _ in limit..total(gap) {
+            let texts =
+                columns.iter_mut().filter(|(name, width, side)| *side == Alignment::Left && *width > name.len());
+            let Some(widest) = texts.map(|(_, width, _)| width).max() else { break };
+            *widest -= 1;
+        }
+        let rows = rows.iter().flat_map(|(cells, text)| {
+            let cells: Vec<_> =
+                cells.iter().zip(&columns).map(|(cell, (_, width, _))| cut(cell.trim(), *width)).collect();
+            let start = padded(&cells, &columns, gap);
+            if width_of(&start) + width_of(text) <= limit {
+                return vec![start + text];
+            }
+            [vec![start.trim_end().to_owned()], wrapped(INDENT, text)].concat()
+        });
+        rows.chain(notes.iter().flat_map(|note| wrapped("", note))).collect()
+    }
+}
+
+fn padded(cells: &[String], columns: &[Column], gap: &str) -> String {
+    cells.iter().zip(columns).map(|(cell, (_, width, side))| pad_str(cell, *width, *side, None) + gap).collect()
+}
+
+/// Omits the middle, because names and addresses differ at one of their ends.
+fn cut(cell: &str, width: usize) -> String {
+    if width_of(cell) <= width {
+        return cell.to_owned();
+    }
+    let (head, tail) = (cell.floor_char_boundary(width / 2), cell.ceil_char_boundary(cell.len() - (width - 1) / 2));
+    format!("{}…{}", &cell[..head], &cell[tail..])
+}
+
+fn wrapped(first_indent: &str, text: &str) -> Vec<String> {
+    let mut lines = Vec::<String>::new();
+    for word in text.split(' ') {
+        match lines.last_mut() {
+            Some(line) if width_of(line) + width_of(word) < WIDTH => line.extend([" ", word]),
+            Some(_) => lines.push(format!("{INDENT}{word}")),
+            None => lines.push(format!("{first_indent}{word}")),
+        }
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn table(name: &str, text: &str) -> Table {
+        let rows = vec![(vec![name.into(), "12345".into()], text.into()), (vec!["n2".into()], text.into())];
+        let columns = vec![("NODE", 8, Alignment::Left), ("TERM", 6, Alignment::Right)];
+        Table { columns, rows, notes: vec![text.into()] }
+    }
+
+    #[test]
+    fn columns_are_fixed_only_in_a_pipe() {
+        let lines = |terminal| table("n1", "ok").lines(terminal);
+        assert_eq!(lines(None), ["NODE       TERM  HEALTH", "n1        12345  ok", "n2       ok", "ok"]);
+        assert_eq!(lines(Some(200)), ["NODE   TERM  HEALTH", "n1    12345  ok", "n2    ok", "ok"]);
+    }
+
+    #[test]
+    fn terminal_shows_all_numbers_and_words_within_80_columns() {
+        for length in 0..100 {
+            let (name, text) = (format!("<{}>", "é".repeat(length)), ["word"; 40][..=length % 40].join(" "));
+            let lines = table(&name, &text).lines(Some(80));
+            assert!(lines.iter().all(|line| width_of(line) <= 80), "{lines:#?}");
+            assert!(["<", ">", "12345"].iter().all(|part| lines[1].contains(part)), "{lines:#?}");
+            assert_eq!(lines.concat().matches("word").count(), 3 * (length % 40 + 1));
+            assert!(table(&name, &text).lines(Some(200))[1].starts_with(&name));
+        }
+    }
+}
