@@ -16,7 +16,7 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::http::loader::Connection;
+use super::loader::Connection;
 use netbelt_client::http::connection::ClientError;
 use netbelt_client::{Client, Error, Status};
 

@@ -1,11 +1,12 @@
 //! The operations of raft-ctl that need more than the client: the format of a [`backup`] and its [`restore`], the [`import`] from etcd,
-//! and the load of [`bench`](mod@bench).
+//! and the load of [`bench`](mod@bench), with its client [`loader`].
 
 pub mod backup;
 mod batch;
 pub mod bench;
 pub mod import;
 mod kept;
+pub mod loader;
 mod pace;
 mod plain_restore;
 pub mod restore;

@@ -13,9 +13,10 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use super::site::Site;
+use crate::http::monitoring::loading;
 use crate::http::reply::Reply;
 use crate::http::server::{self, AsyncHandler};
-use crate::http::{loading, upgrade};
+use crate::http::upgrade;
 use netbelt_base::threads;
 
 /// Connections wait this long for the node itself, so that a small directory causes no error responses.

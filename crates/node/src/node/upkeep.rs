@@ -6,7 +6,7 @@ use std::time::Duration;
 use netbelt_protocols::memory::Limits;
 use netbelt_protocols::protocol::Protocol;
 
-use crate::http::quota::{Quota, Usage};
+use crate::http::limits::quota::{Quota, Usage};
 use crate::net::budget::Budget;
 use crate::net::driver::{Handle, Stopped};
 use crate::net::system_memory;

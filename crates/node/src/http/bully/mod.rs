@@ -8,9 +8,9 @@
 //! | `GET /health`, `GET /readyz` | 200 if a leader is known, otherwise 503 with the reason |
 //! | `GET /livez` | 200 as long as the process responds |
 //! | `GET /metrics` | OpenMetrics |
-//! | `POST /cut` | with `--cut`: ignores peers, see `http::partition` |
+//! | `POST /cut` | with `--cut`: ignores peers, see `http::peering::partition` |
 //!
-//! Errors have the body `{"error": ...}`. Cross-origin browser requests are rejected, see `http::origin`.
+//! Errors have the body `{"error": ...}`. Cross-origin browser requests are rejected, see `http::access::origin`.
 
 mod events;
 mod protocol;

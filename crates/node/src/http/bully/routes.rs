@@ -12,15 +12,18 @@ use tokio_util::sync::CancellationToken;
 
 use super::protocol::BullyProtocol;
 use super::status::{Elector, FailedRuns, NodeInfo};
+use crate::http::access::origin;
 use crate::http::feed::Feed;
+use crate::http::limits::memory::Memory;
 use crate::http::machine::inspect_with_timeout;
-use crate::http::memory::Memory;
-use crate::http::monitor::{self, health_status};
-use crate::http::peers::{self, Streams};
+use crate::http::monitoring::monitor::{self, health_status};
+use crate::http::monitoring::welcome;
+use crate::http::peering::peers::{self, Streams};
+use crate::http::peering::{partition, replace};
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::roster::RosterProtocol;
 use crate::http::server::{self, AsyncHandler};
-use crate::http::{origin, partition, replace, upgrade, welcome};
+use crate::http::upgrade;
 use crate::net::driver::Handle;
 use netbelt_protocols::bully::Bully;
 

@@ -8,8 +8,8 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::protocol::{BullyProtocol, PROTOCOL, name_of};
-use crate::http::metrics::{self, NodeMetrics, gauge};
-use crate::http::monitor::{Monitored, fractional_ms, ms};
+use crate::http::monitoring::metrics::{self, NodeMetrics, gauge};
+use crate::http::monitoring::monitor::{Monitored, fractional_ms, ms};
 use crate::http::roster::Roster;
 use crate::net::identity::data_dir;
 use crate::net::writer::DiskMetrics;

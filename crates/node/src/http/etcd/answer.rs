@@ -11,8 +11,8 @@ use super::range::Rest;
 use super::status::{Code, Ending, Status};
 use super::streams::put_frame;
 use super::wire::{Element, Message, Table, fields};
+use crate::http::limits::share::{Charge, Kind};
 use crate::http::reply::{self, Body, Reply};
-use crate::http::share::{Charge, Kind};
 
 /// A response up to this size counts as a part of its stream.
 const SMALL_RESPONSE: usize = 1024;

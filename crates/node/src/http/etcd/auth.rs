@@ -3,7 +3,7 @@
 use super::context::{Context, invalid};
 use super::messages::{AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, Empty};
 use super::status::{Code, Status};
-use crate::http::refusal_log;
+use crate::http::access::refusal_log;
 
 /// Authentication is enabled if this node demands a token or a certificate. The revision is that of an etcd without users.
 pub(super) async fn status(context: &Context, _: Empty) -> Result<AuthStatusResponse, Status> {

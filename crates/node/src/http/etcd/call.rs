@@ -21,12 +21,12 @@ use super::status::{Code, Status, is_grpc};
 use super::streams::{self, Inbox, SMALL_REQUEST};
 pub(super) use super::streams::{Receiver, Sender};
 use super::wire::Message;
-use crate::http::gate::{ReadOnly, Stranger};
-use crate::http::hangup::Vigil;
-use crate::http::memory::Memory;
+use crate::http::access::gate::{ReadOnly, Stranger};
+use crate::http::connection::hangup::Vigil;
+use crate::http::limits::memory::Memory;
+use crate::http::limits::share::{Charge, Share};
 use crate::http::raft::outage;
 use crate::http::reply::{self, Body, BoxedReply, Reply};
-use crate::http::share::{Charge, Share};
 
 const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 const GRPC_ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");

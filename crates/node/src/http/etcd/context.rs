@@ -14,11 +14,11 @@ use tokio::time::{Instant, sleep};
 use super::messages::ResponseHeader;
 use super::shared::Etcd;
 use super::status::{Code, Status};
-use crate::http::gate::Stranger;
+use crate::http::access::gate::Stranger;
+use crate::http::limits::share::{self, Charge, Share};
 use crate::http::raft::Call as StoreCall;
 use crate::http::raft::outage::{Kind, Outage};
 use crate::http::reply::Refusal;
-use crate::http::share::{self, Charge, Share};
 
 /// A read fails after this time, as in etcd, so that its client tries the next endpoint.
 const READ_TIMEOUT: Duration = Duration::from_secs(7);

@@ -8,7 +8,7 @@ use super::call::{Receiver, Sender};
 use super::context::{Context, invalid};
 use super::messages::{HealthRequest, HealthResponse, ServingStatus};
 use super::status::{Code, Status};
-use crate::http::checks::Faults;
+use crate::http::monitoring::checks::Faults;
 use crate::http::raft::StoreApi;
 use crate::http::raft::outage::Kind;
 use crate::http::reply::{Refusal, Reply};

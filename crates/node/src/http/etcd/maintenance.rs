@@ -22,7 +22,7 @@ use super::scan::{Visitor, scan};
 use super::shared::member_id;
 use super::status::{Code, Status};
 use super::wire::Message;
-use crate::http::monitor::Monitored;
+use crate::http::monitoring::monitor::Monitored;
 use crate::http::raft::outage::Kind;
 use crate::http::raft::{administer, backup};
 

@@ -15,8 +15,8 @@ use super::status::{Code, Status};
 use super::streams::Part;
 use super::varint::{self, WireType};
 use super::wire::{Element, Field, Table, fields, put_table, put_table_json, table_size};
+use crate::http::limits::share::{Charge, Share};
 use crate::http::reply::BrokenOff;
-use crate::http::share::{Charge, Share};
 
 /// A piece is sent when it has this size.
 pub(super) const PIECE_BYTES: usize = 64 << 10;
@@ -211,7 +211,7 @@ mod tests {
     use super::super::streams::frame;
     use super::super::wire::Message;
     use super::*;
-    use crate::http::share::Kind;
+    use crate::http::limits::share::Kind;
 
     #[tokio::test]
     async fn small_pieces_add_up_to_the_whole_encoding() {

@@ -19,7 +19,7 @@ use super::scan::{SLICE_COST, Visitor, hold, overtaken, scan, scan_at, slice};
 use super::shared::Etcd;
 use super::status::Status;
 use super::wire::value_size;
-use crate::http::share::{Charge, Kind};
+use crate::http::limits::share::{Charge, Kind};
 
 /// A batch ends when its records take this much memory.
 const BATCH_BYTES: usize = 256 << 10;

@@ -15,7 +15,7 @@ use super::shared::Etcd;
 use super::status::{Code, Status};
 use super::wire::Message;
 use super::{auth, cluster, health, kv, lease, lock, maintenance, streams, watch};
-use crate::http::gate;
+use crate::http::access::gate;
 use crate::http::reply::{self, BoxedReply, Reply};
 
 #[derive(Clone, Copy)]

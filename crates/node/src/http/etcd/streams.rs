@@ -16,11 +16,11 @@ use super::framing::{Encoding, PREFIX_BYTES, Splitter};
 use super::meter::{self, Meter};
 use super::status::{Code, Ending, Status};
 use super::wire::Message;
-use crate::http::hangup::Vigil;
-use crate::http::memory::{BODY_TIMEOUT, body_deadline};
+use crate::http::connection::hangup::Vigil;
+use crate::http::limits::memory::{BODY_TIMEOUT, body_deadline};
+use crate::http::limits::share::STREAM_WINDOW;
+use crate::http::limits::share::{Charge, Kind, ROOM_PAUSE, Share};
 use crate::http::reply::BrokenOff;
-use crate::http::share::STREAM_WINDOW;
-use crate::http::share::{Charge, Kind, ROOM_PAUSE, Share};
 
 /// Maximum number of requests on a stream that the service has not taken yet.
 const MAX_BACKLOG: usize = 128 << 10;

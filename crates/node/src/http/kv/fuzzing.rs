@@ -6,11 +6,13 @@ use hyper::{Method, Request, Version};
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 
 use super::keys::{IDEMPOTENCY_KEY, Set, condition_of, key_in_path, limit_of, parse_set_body, session_of};
-use crate::http::gate::{self, Caller};
-use crate::http::hello::{hello_in, introduce};
+use crate::http::access::gate::{self, Caller};
+use crate::http::access::origin;
+use crate::http::exchange::events;
+use crate::http::exchange::request::{Parameters, node_id};
+use crate::http::peering::hello::{hello_in, introduce};
 use crate::http::reply::Refusal;
-use crate::http::request::{Parameters, node_id};
-use crate::http::{events, origin, upgrade};
+use crate::http::upgrade;
 use netbelt_client::tls::Keyring;
 use netbelt_protocols::defaults::{MAX_LIST_LIMIT, MAX_REQUEST_TIMEOUT};
 use netbelt_protocols::kv::entry::Entry;

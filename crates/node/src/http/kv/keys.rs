@@ -10,8 +10,8 @@ pub use netbelt_client::http::IDEMPOTENCY_KEY;
 use serde::Deserialize;
 
 use super::binary::{optional, required};
+use crate::http::exchange::request::{Parameters, from_json, percent_bytes, percent_decode};
 use crate::http::reply::Refusal;
-use crate::http::request::{Parameters, from_json, percent_bytes, percent_decode};
 use netbelt_protocols::defaults::{LIST_LIMIT, MAX_CLIENT_BYTES, MAX_KEY_BYTES, MAX_LIST_LIMIT, MAX_VALUE_BYTES};
 use netbelt_protocols::kv::command::{Condition, SessionId};
 use netbelt_protocols::kv::leases::LeaseId;

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::pages::{Cursor, Filter, Pages};
-use crate::http::events::{self, WATCH_KEEP_ALIVE};
+use crate::http::exchange::events::{self, WATCH_KEEP_ALIVE};
 use crate::http::reply::BrokenOff;
 use crate::http::watch::{Hub, Next, ROUND_WORK, Registry, Served, Stream, Turn};
 use netbelt_protocols::defaults::CLIENT_STALL;

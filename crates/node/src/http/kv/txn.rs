@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use super::binary::{Named, optional, required};
 use super::keys::{lease_id, lifetime};
-use crate::http::json_scan::{JsonScan, MAX_JSON_VALUES};
+use crate::http::exchange::json_scan::{JsonScan, MAX_JSON_VALUES};
+use crate::http::exchange::request::from_json;
 use crate::http::reply::Refusal;
-use crate::http::request::from_json;
 use netbelt_protocols::defaults::{MAX_LIST_BYTES, MAX_LIST_LIMIT};
 use netbelt_protocols::kv::record::Item;
 use netbelt_protocols::kv::request::OpResult;

@@ -3,7 +3,7 @@
 //! headers show how current the backup is.
 //!
 //! The backup is read from a frozen copy of the store (a view), so the node keeps serving writes. Each chunk is read only after the client
-//! has consumed the previous chunk. The view is closed when the transfer (`http::transfers`) ends.
+//! has consumed the previous chunk. The view is closed when the transfer (`http::exchange::transfers`) ends.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,9 +15,9 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::node::is_stale;
 use super::store::{StoreApi, no_data_error};
+use crate::http::exchange::request::Parameters;
+use crate::http::exchange::transfers::{PART_BYTES, Part, Slot};
 use crate::http::reply::{BrokenOff, Refusal, Reply};
-use crate::http::request::Parameters;
-use crate::http::transfers::{PART_BYTES, Part, Slot};
 use netbelt_protocols::defaults::{CHUNK_BYTES, REQUEST_TIMEOUT};
 use netbelt_protocols::kv::backup::{Downgrade, Header, Writer};
 use netbelt_protocols::kv::request::Reply as StoreReply;

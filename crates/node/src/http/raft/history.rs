@@ -8,7 +8,7 @@ use netbelt_protocols::kv::Store;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use crate::http::metrics::{Metric, gauge};
+use crate::http::monitoring::metrics::{Metric, gauge};
 use netbelt_client::documents::HistorySpan;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);

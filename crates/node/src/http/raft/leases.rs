@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use super::answers::{Accepted, rejection};
 use super::store::{Call, StoreApi};
+use crate::http::exchange::request::{Parameters, from_json_like};
 use crate::http::kv::binary::Named;
 use crate::http::kv::keys::{lease_id, limit_of, ttl_of};
 use crate::http::reply::{Refusal, Reply, json, json_if_it_fits};
-use crate::http::request::{Parameters, from_json_like};
 use netbelt_protocols::kv::leases::LeaseId;
 use netbelt_protocols::kv::request::{self as store, LeaseInfo, Rejection};
 

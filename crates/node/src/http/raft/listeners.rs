@@ -7,8 +7,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::answers::RequestResult;
 use super::tally::Tally;
+use crate::http::exchange::pending::PendingRequests;
 use crate::http::feed::Feed;
-use crate::http::pending::PendingRequests;
 use netbelt_protocols::raft::RoleName;
 use netbelt_protocols::replicated::Event;
 

@@ -2,7 +2,7 @@
 
 use super::figures::Served;
 use super::members_table::Members;
-use crate::http::monitor::fractional_ms;
+use crate::http::monitoring::monitor::fractional_ms;
 use crate::http::upgrade::Version;
 use crate::net::identity::data_dir::FORMAT;
 use crate::net::identity::random_id::MemberAddr;

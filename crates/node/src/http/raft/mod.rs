@@ -24,7 +24,7 @@
 //! local state.
 //!
 //! Errors have the body `{"error": ...}`. After 4xx or 503, the request had no effect. The outcome is unknown after 504, and after a 409
-//! for an `Idempotency-Key` that the cluster no longer stores. Cross-origin browser requests are rejected, see `http::origin`.
+//! for an `Idempotency-Key` that the cluster no longer stores. Cross-origin browser requests are rejected, see `http::access::origin`.
 
 mod answers;
 pub mod backup;

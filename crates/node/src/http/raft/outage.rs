@@ -15,8 +15,8 @@ use tokio::sync::Notify;
 use super::node::RaftApi;
 use super::status::NodeInfo;
 use crate::http::kv::watchers::Watchers;
+use crate::http::limits::share::Pools;
 use crate::http::reply::Refusal;
-use crate::http::share::Pools;
 use crate::net::driver::Stopped;
 
 /// An outage begins after this many of the longest election timeouts. An election needs one or two.

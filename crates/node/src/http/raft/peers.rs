@@ -10,10 +10,10 @@ use hyper::header::HeaderMap;
 use tokio::net::TcpStream;
 
 use super::members_table::Members;
-use crate::http::handshake::{self, Handshake};
-use crate::http::hello::{CLIENTS, applied_format, hello_in};
-use crate::http::peers::{self, Call, Verdict};
-use crate::http::quota::Quota;
+use crate::http::limits::quota::Quota;
+use crate::http::peering::handshake::{self, Handshake};
+use crate::http::peering::hello::{CLIENTS, applied_format, hello_in};
+use crate::http::peering::peers::{self, Call, Verdict};
 use crate::http::reply::{Reply, error};
 use crate::http::upgrade::{Admission, DialError, PeerProtocol, Revoked, Version};
 use crate::net::advertise::ServerAddress;

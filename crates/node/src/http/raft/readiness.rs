@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::answers::RequestResult;
 use crate::http::machine::{Machine, SideEffect};
-use crate::http::monitor::CATCHING_UP;
+use crate::http::monitoring::monitor::CATCHING_UP;
 use netbelt_protocols::defaults::REQUEST_TIMEOUT;
 use netbelt_protocols::replicated::{Application, Ask, Command, Replicated, RequestId};
 

@@ -12,8 +12,8 @@ use serde_json::json;
 use super::answers::Accepted;
 use super::store::{Call, StoreApi};
 use super::switch;
+use crate::http::exchange::request::Parameters;
 use crate::http::reply::{self, Refusal, Reply};
-use crate::http::request::Parameters;
 use crate::net::disk_room::DiskRoom;
 
 pub(super) async fn room(node: &StoreApi) -> Result<Reply, Refusal> {

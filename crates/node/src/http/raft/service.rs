@@ -13,10 +13,10 @@ use serde_json::value::RawValue;
 
 use super::node::RaftApi;
 use super::{members, routes};
+use crate::http::exchange::request::Parameters;
+use crate::http::monitoring::welcome;
 use crate::http::reply::{Refusal, Reply, json};
-use crate::http::request::Parameters;
 use crate::http::server::AsyncHandler;
-use crate::http::welcome;
 
 pub(crate) struct ServiceApi<S: JsonMachine>(pub(crate) Arc<RaftApi<InJson<S>>>);
 

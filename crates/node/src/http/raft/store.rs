@@ -19,12 +19,12 @@ use super::listeners::Listeners;
 use super::node::{RaftApi, is_stale};
 use super::outage::{Kind, Outage, Outages};
 use super::{history, switch};
+use crate::http::exchange::request::Parameters;
+use crate::http::exchange::transfers::Transfers;
 use crate::http::kv::items::session_refusal;
 use crate::http::kv::keys::session_of;
 use crate::http::kv::watchers::Watchers;
 use crate::http::reply::Refusal;
-use crate::http::request::Parameters;
-use crate::http::transfers::Transfers;
 use crate::net::budget::Budget;
 
 /// How long the response to a rejected write can wait for the exact reason.

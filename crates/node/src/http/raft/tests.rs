@@ -17,8 +17,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Api, Dialler, Members, NodeInfo, Subscribers, dial};
 use crate::http::kv::IDEMPOTENCY_KEY;
+use crate::http::limits::memory::{MAX_ANSWER_MEMORY, MAX_BODY_MEMORY};
 use crate::http::machine::Halted;
-use crate::http::memory::{MAX_ANSWER_MEMORY, MAX_BODY_MEMORY};
 use crate::http::server;
 use crate::net::advertise::ServerAddress;
 use crate::net::disk::{Log, Options};

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::store::StoreApi;
 use super::switch;
+use crate::http::exchange::request::{Parameters, from_json};
 use crate::http::reply::{Refusal, Reply, json};
-use crate::http::request::{Parameters, from_json};
 use netbelt_protocols::kv::EncodedRequest;
 use netbelt_protocols::kv::versions::MAX_SKIP;
 use netbelt_protocols::replicated::Ask;

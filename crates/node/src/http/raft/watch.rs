@@ -30,7 +30,7 @@
 //! The client resumes at another node.
 //!
 //! Sending changes takes at most an eighth of the node's time (`http::kv::pace`). A watcher's memory is limited to three pages of
-//! events plus the kernel's send buffer (`WATCH_SEND_BUFFER` in `http::hangup`). A watcher counts against the limit on watchers until its
+//! events plus the kernel's send buffer (`WATCH_SEND_BUFFER` in `http::connection::hangup`). A watcher counts against the limit on watchers until its
 //! connection closes. The node notices immediately if the client closes or half-closes the connection.
 
 use hyper::Request;
@@ -38,10 +38,10 @@ use hyper::body::{Bytes, Incoming};
 
 use super::outage::Kind;
 use super::store::StoreApi;
-use crate::http::events;
+use crate::http::exchange::events;
+use crate::http::exchange::request::Parameters;
 use crate::http::kv::pages::Filter;
 use crate::http::reply::{Refusal, Reply, no_content};
-use crate::http::request::Parameters;
 
 /// Handles `GET /watch`.
 pub(super) async fn start(node: &StoreApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {

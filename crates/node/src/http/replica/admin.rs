@@ -17,9 +17,9 @@ use serde::Deserialize;
 use serde_json::json as object;
 
 use super::node::ReplicaApi;
-use crate::http::monitor::{self, health_status};
+use crate::http::exchange::request::{Parameters, from_json, node_id};
+use crate::http::monitoring::monitor::{self, health_status};
 use crate::http::reply::{Refusal, Reply, json};
-use crate::http::request::{Parameters, from_json, node_id};
 use netbelt_protocols::defaults::REPLICA_LAG;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::replica::{Answer, Ask, Replica, RoleName};

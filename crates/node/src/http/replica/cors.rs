@@ -1,5 +1,5 @@
 //! The CORS policy (WHATWG Fetch, "HTTP-CORS protocol"). Any origin may read, but only origins in `--allow-origin` may write.
-//! `http::origin` rejects other cross-origin writes before they are executed.
+//! `http::access::origin` rejects other cross-origin writes before they are executed.
 
 use hyper::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,

@@ -8,9 +8,9 @@ use tokio::sync::mpsc;
 
 use super::node::ReplicaApi;
 use super::values::{json_of, text};
+use crate::http::exchange::request::Parameters;
+use crate::http::exchange::transfers::Part;
 use crate::http::reply::{Refusal, Reply};
-use crate::http::request::Parameters;
-use crate::http::transfers::Part;
 use netbelt_protocols::defaults::CHUNK_BYTES;
 use netbelt_protocols::replica::{Replica, RequestError};
 

@@ -10,11 +10,11 @@ use serde_json::value::RawValue;
 
 use super::node::ReplicaApi;
 use super::values::{json_of, text};
+use crate::http::exchange::request::Parameters;
 use crate::http::kv::items::with_tag;
 use crate::http::kv::keys::{condition_of, key_in_path};
-use crate::http::monitor::ms;
+use crate::http::monitoring::monitor::ms;
 use crate::http::reply::{Refusal, Reply, json};
-use crate::http::request::Parameters;
 use netbelt_protocols::defaults::MAX_VALUE_BYTES;
 use netbelt_protocols::kv::command::{EncodedRequest, Operation, Outcome, SessionRequest, Versioned};
 use netbelt_protocols::kv::versions::MAX_SKIP;

@@ -8,9 +8,9 @@ use hyper::{Request, StatusCode};
 
 use super::node::ReplicaApi;
 use super::rejected::{Cursor, InvalidCursor};
+use crate::http::exchange::request::Parameters;
 use crate::http::kv::keys::limit_of;
 use crate::http::reply::{Refusal, Reply, json};
-use crate::http::request::Parameters;
 use netbelt_base::threads;
 
 pub(super) async fn list(node: &ReplicaApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {

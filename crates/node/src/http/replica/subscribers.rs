@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use crate::http::exchange::pending::PendingRequests;
 use crate::http::feed::Feed;
-use crate::http::pending::PendingRequests;
 use netbelt_protocols::replica::{Answer, RequestError, RequestId};
 
 /// The state machine's response to a request.

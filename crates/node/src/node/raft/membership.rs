@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::config::Notice;
 use super::recovery::voters;
-use crate::http::hello::APPLIES;
+use crate::http::peering::hello::APPLIES;
 use crate::http::raft::{self, Dialler, Members, Served};
 use crate::net::driver::{Handle, Stopped};
 use crate::net::identity::data_dir::{self, STORE_FORMAT};

@@ -1,0 +1,132 @@
+//! The start of an incoming connection: detects whether the client uses TLS, and performs the handshake.
+
+use std::io::{self, ErrorKind};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use rustls::server::Acceptor;
+use tokio::io::AsyncWriteExt;
+use tokio_rustls::LazyConfigAcceptor;
+use tokio_rustls::server::TlsStream;
+use tokio_util::either::Either;
+
+use super::hangup::HangupAware;
+use crate::http::access::gate::Caller;
+use crate::http::access::refusal_log;
+use crate::net::x509::{self, Certificates};
+use netbelt_client::tls::{self, ForeignCertificate, Greeting, Keyring, key_list};
+
+pub(crate) type ServerStream = Either<HangupAware, Box<TlsStream<HangupAware>>>;
+
+/// The first byte of a TLS handshake (RFC 8446 §5.1). No HTTP request starts with it.
+pub(crate) const TLS_HANDSHAKE: u8 = 22;
+
+/// The start of HTTP/2 without TLS (RFC 9113 §3.4).
+const HTTP2_PREFACE: &[u8; 4] = b"PRI ";
+
+pub(crate) struct Accepted {
+    pub(crate) stream: ServerStream,
+    pub(crate) caller: Caller,
+    pub(crate) is_http2: bool,
+}
+
+/// What a node proves and verifies in a handshake.
+#[derive(Clone, Default)]
+pub(crate) struct Credentials {
+    pub(crate) keys: Option<Arc<Keyring>>,
+    pub(crate) certificates: Option<Arc<Certificates>>,
+}
+
+/// Returns the stream for HTTP, and what the handshake has proved about the caller at `ip`. Returns `None` if the handshake fails.
+pub(crate) async fn accept(
+    mut stream: HangupAware,
+    ip: IpAddr,
+    credentials: &Credentials,
+    allows_http2: bool,
+) -> Option<Accepted> {
+    if !stream.starts_with(&[TLS_HANDSHAKE]).await.ok()? {
+        let is_http2 = allows_http2 && stream.starts_with(HTTP2_PREFACE).await.ok()?;
+        let caller = Caller { ip, is_encrypted: false, certificate: None, client_key: None, is_certified: false };
+        return Some(Accepted { stream: Either::Left(stream), caller, is_http2 });
+    }
+    stream.set_encrypted();
+    Box::pin(handshake(stream, ip, credentials, allows_http2)).await
+}
+
+async fn handshake(stream: HangupAware, ip: IpAddr, credentials: &Credentials, allows_http2: bool) -> Option<Accepted> {
+    let keys = credentials.keys.as_deref();
+    let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await;
+    let mut start = start.inspect_err(|error| log_failure(ip, keys, None, error)).ok()?;
+    let greeting = Greeting::of(&start.client_hello());
+    let is_http2 = allows_http2 && greeting.offers_http2;
+    let is_netbelt = greeting.node.is_some() || !greeting.keys.is_empty();
+    let operator = credentials.certificates.as_deref().filter(|_| !is_netbelt).map(Certificates::current);
+    let config = operator.as_ref().map(|operator| operator.configs.get(is_http2));
+    let Some(config) = config.or_else(|| keys?.server(is_http2)) else {
+        let has = if greeting.keys.is_empty() {
+            "uses https".to_owned()
+        } else {
+            format!("has {}", key_list(&greeting.keys))
+        };
+        refusal_log::log(
+            greeting.node,
+            ip,
+            &format!("it {has}, but this node has no key. Use the same key file on both sides"),
+        );
+        // Answer as a release without TLS does. The client detects from this answer that the node has no key.
+        let _ = start.io.write_all(b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-length: 0\r\n\r\n").await;
+        return None;
+    };
+    let log = |error: &io::Error| match operator {
+        Some(_) if ForeignCertificate::in_error(error).is_none() => log_client_failure(ip, error),
+        Some(_) | None => log_failure(ip, keys, Some(&greeting), error),
+    };
+    let stream = start.into_stream(config).await.inspect_err(log).ok()?;
+    let (socket, session) = stream.get_ref();
+    let leaf = session.peer_certificates().and_then(<[_]>::first);
+    let signer = leaf.and_then(|leaf| keys?.signer_of(leaf));
+    let certificate = leaf.filter(|_| operator.is_none()).and_then(tls::node_name).zip(signer.clone());
+    let client_key = signer.filter(|_| leaf.is_some_and(tls::is_for_client));
+    let certifier = operator.filter(|_| leaf.is_some_and(|leaf| tls::issuer_name(leaf).is_none()));
+    let caller = Caller { ip, is_encrypted: true, certificate, client_key, is_certified: certifier.is_some() };
+    if let Some(certifier) = certifier {
+        socket.tether.tie_to_authorities(certifier.distrusted);
+    }
+    Some(Accepted { stream: Either::Right(Box::new(stream)), caller, is_http2 })
+}
+
+/// Logs the failure of a handshake with the operator's certificate.
+fn log_client_failure(ip: IpAddr, error: &io::Error) {
+    let general = || {
+        format!(
+            "the handshake failed ({error}). A client must trust the CA and a name of --cert-file, and use TLS 1.2 or 1.3 without P-521"
+        )
+    };
+    if error.kind() == ErrorKind::InvalidData {
+        refusal_log::log(None, ip, &x509::problem_in(error).unwrap_or_else(general));
+    } else {
+        tracing::debug!("a handshake with {ip} ended: {error}");
+    }
+}
+
+fn log_failure(ip: IpAddr, keys: Option<&Keyring>, greeting: Option<&Greeting>, error: &io::Error) {
+    let names = keys.map(Keyring::names).unwrap_or_default();
+    let (own, theirs) = (key_list(&names), greeting.map_or(&[][..], |greeting| &greeting.keys));
+    let foreign = ForeignCertificate::in_error(error);
+    let why = if foreign.is_some() {
+        format!(
+            "its certificate comes from a foreign CA, not from {own}. Peers need this --key-file, and clients need no certificate or one from keygen --etcd"
+        )
+    } else if !theirs.is_empty() && !theirs.iter().any(|key| names.contains(key)) {
+        format!("it has {}, but this node has {own}. Use the same key file on both sides", key_list(theirs))
+    } else if error.kind() == ErrorKind::InvalidData && !names.is_empty() {
+        format!("the handshake failed ({error}). A client must use TLS 1.2 or 1.3, and trust {own}: see keygen --curl")
+    } else {
+        return tracing::debug!("a handshake with {ip} ended: {error}");
+    };
+    refusal_log::log(
+        greeting.and_then(|greeting| greeting.node).or(foreign.and_then(|foreign| foreign.node)),
+        ip,
+        &why,
+    );
+}

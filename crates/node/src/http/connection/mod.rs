@@ -1,0 +1,14 @@
+//! The connections of clients.
+//!
+//! - [`server`]: accepts connections and limits their number, duration and header size.
+//! - `accept`: starts TLS on incoming connections.
+//! - `http2`, `paced`: serve HTTP/2, and limit the time that one connection takes.
+//! - `authority`: admits gRPC clients that name several hosts.
+//! - `hangup`: detects when the client of a stream disconnects.
+
+mod accept;
+pub(super) mod authority;
+pub(super) mod hangup;
+mod http2;
+mod paced;
+pub mod server;

@@ -1,0 +1,330 @@
+//! The HTTP server. It limits the number of connections, their duration and their header size.
+//!
+//! When all regular connection slots are in use, a new connection gets one of a few overflow slots, and must send its request promptly. In
+//! these slots, the server serves only peer, health and metrics requests, and responds to all others with 503. If the overflow slots are
+//! full too, a new connection evicts the oldest one, so idle connections cannot block these slots.
+
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::Poll;
+use std::time::Duration;
+
+use futures_util::future::poll_immediate;
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Request, StatusCode, Version};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::io::AsyncWriteExt;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{Semaphore, mpsc};
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+
+pub(crate) use super::accept::Credentials;
+use super::accept::{Accepted, TLS_HANDSHAKE, accept};
+use super::hangup::{EventStream, HangupAware, StreamSlot};
+use super::http2;
+use crate::http::access::gate::{self, Caller};
+use crate::http::access::tether::Tether;
+use crate::http::exchange::request::MAX_HEADER_BYTES;
+use crate::http::limits::share::Pools;
+use crate::http::monitoring::probe;
+use crate::http::reply::{Body, BoxedReply, Refusal, Reply};
+use crate::http::upgrade;
+use crate::net::budget::Budget;
+use netbelt_base::tcp::{Acceptor, most_connections};
+use netbelt_client::http::socket::prepare;
+use netbelt_client::tls::Keyring;
+use netbelt_protocols::defaults::{ACCEPT_PAUSE, CLIENT_STALL};
+
+/// Maximum number of client connections per node, if the memory and the limit on open files allow it.
+const MAX_CONNECTIONS: usize = 12_000;
+/// Number of connection slots of a listener for probes and metrics, including its extra slots.
+const PROBE_SLOTS: usize = 24;
+/// Number of extra connection slots, which keep the server reachable for peers and health checks once the client limit is reached. The
+/// number is capped at a quarter of all slots. If all extra slots are in use, a new connection evicts the oldest one. Even at 10,000 new
+/// connections per second, each connection has a few milliseconds to send its request before it is evicted.
+const OVERFLOW_SLOTS: usize = 64;
+/// Time within which a client must send its request, if it connected while the limit on client connections was reached.
+const OVERFLOW_TIMEOUT: Duration = Duration::from_secs(1);
+/// Timeout for the headers of a request, counted from the end of the previous response. It therefore also closes idle connections.
+const HEADER_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Serves connections with `handle` until `stop` is cancelled. Then stops accepting, and returns when the requests in flight are finished.
+pub async fn serve<H>(listener: TcpListener, handle: H, stop: CancellationToken)
+where
+    H: AsyncHandler,
+{
+    let credentials = Credentials { keys: Keyring::share_installed(), certificates: None };
+    let policy = Policy::new(credentials, false, handle.etcd_pools());
+    run(listener, handle, policy, stop).await;
+}
+
+/// Like [`serve`], for the routes of a cluster node.
+pub(crate) async fn serve_with(
+    listener: TcpListener,
+    handle: impl AsyncHandler,
+    credentials: Credentials,
+    stop: CancellationToken,
+) {
+    let policy = Policy::new(credentials, true, handle.etcd_pools());
+    run(listener, handle, policy, stop).await;
+}
+
+/// Serves only the probes and the metrics of `handle`, in plain HTTP/1 and without a token.
+pub(crate) async fn serve_probes(listener: TcpListener, handle: impl AsyncHandler, stop: CancellationToken) {
+    run(listener, handle, Policy { has_only_probes: true, ..Policy::new(Credentials::default(), true, None) }, stop)
+        .await;
+}
+
+/// How the server treats a request before the handler gets it.
+#[derive(Clone)]
+struct Policy {
+    credentials: Credentials,
+    /// Whether the handler has the routes of [`probe`].
+    has_probes: bool,
+    has_only_probes: bool,
+    /// Present if the handler has etcd's API. Only then does the server speak HTTP/2.
+    pools: Option<Arc<Pools>>,
+}
+
+impl Policy {
+    fn new(mut credentials: Credentials, has_probes: bool, pools: Option<Arc<Pools>>) -> Self {
+        credentials.keys.take_if(|keys| !keys.is_node());
+        Self { credentials, has_probes, has_only_probes: false, pools }
+    }
+
+    /// Returns the error response if the handler must not get the request.
+    fn apply(&self, request: &mut Request<Incoming>, caller: &Caller, tether: &Tether) -> Option<Box<Reply>> {
+        if self.has_probes {
+            probe::options_to_get(request);
+        }
+        if self.has_only_probes && !probe::is_check_or_metrics(request.uri().path()) {
+            let why = "this port serves only /health, /livez, /readyz and /metrics";
+            return Some(Box::new(Refusal::new(StatusCode::NOT_FOUND, why).into_reply()));
+        }
+        let admitted = gate::admit(request, caller, self.credentials.keys.as_ref()?, self.pools.is_some());
+        admitted.map(|key| key.map(|key| tether.tie_to(key, request.version() == Version::HTTP_2))).err()
+    }
+}
+
+async fn run(listener: TcpListener, handle: impl AsyncHandler, policy: Policy, stop: CancellationToken) {
+    // Each connection holds a `Sender` of this channel, so the channel closes when the last connection has ended.
+    let (connection, mut connections) = mpsc::channel::<()>(1);
+    let most = most_connections(MAX_CONNECTIONS.min(Budget::of_process().connections()) + OVERFLOW_SLOTS);
+    let most = if policy.has_only_probes { most.min(PROBE_SLOTS) } else { most };
+    let mut doorstep = Overflow { size: OVERFLOW_SLOTS.min(most / 4), latest: VecDeque::new() };
+    let slots = Arc::new(Semaphore::new(most - doorstep.size));
+    let mut acceptor = Acceptor::new(listener);
+    loop {
+        let (stream, _) = tokio::select! {
+            () = stop.cancelled() => break,
+            accepted = acceptor.next() => accepted,
+        };
+        let (handle, policy, stop, connection) = (handle.clone(), policy.clone(), stop.clone(), connection.clone());
+        if let Ok(slot) = slots.clone().try_acquire_owned() {
+            tokio::spawn(async move {
+                serve_connection(stream, handle, policy, ConnectionLimits::REGULAR, stop).await;
+                drop((slot, connection));
+            });
+        } else {
+            doorstep.evict_if_full().await;
+            doorstep.latest.push_back(tokio::spawn(async move {
+                serve_overflow(stream, handle, policy, stop).await;
+                drop(connection);
+            }));
+        }
+    }
+    policy.pools.inspect(|pools| pools.stopping.cancel());
+    drop(connection);
+    connections.recv().await;
+}
+
+/// The connections that exceed the limit on client connections. Only the `size` newest ones are kept.
+struct Overflow {
+    size: usize,
+    latest: VecDeque<JoinHandle<()>>,
+}
+
+impl Overflow {
+    /// Makes space for a new connection by closing the oldest one, if the list is full. Waits until the file descriptor is released.
+    async fn evict_if_full(&mut self) {
+        self.latest.retain(|visitor| !visitor.is_finished());
+        while self.latest.len() >= self.size
+            && let Some(longest) = self.latest.pop_front()
+        {
+            longest.abort();
+            let _ = longest.await;
+        }
+    }
+}
+
+/// Returns true if the path is served even when the limit on client connections is reached.
+fn is_priority_path(path: &str) -> bool {
+    matches!(path, upgrade::PATH | "/metrics") || probe::is_probe(path)
+}
+
+/// Handles a connection that exceeds the client limit. Serves a request for a priority path, and rejects any other request.
+async fn serve_overflow<H: AsyncHandler>(stream: TcpStream, handle: H, policy: Policy, stop: CancellationToken) {
+    let mut head = [0; 40];
+    let peeked = tokio::select! {
+        () = stop.cancelled() => return,
+        peeked = tokio::time::timeout(OVERFLOW_TIMEOUT, stream.peek(&mut head)) => peeked,
+    };
+    let len = peeked.ok().and_then(Result::ok).unwrap_or_default();
+    if is_priority_request(&head[..len]) || head[0] == TLS_HANDSHAKE {
+        serve_connection(stream, handle, policy, ConnectionLimits::OVERFLOW, stop).await;
+    } else {
+        reject(stream).await;
+    }
+}
+
+/// Returns true if `head` starts a request that reads a priority path. Assumes that the request line arrived in one piece.
+fn is_priority_request(head: &[u8]) -> bool {
+    let head = String::from_utf8_lossy(head);
+    match head.split([' ', '?']).take(3).collect::<Vec<_>>()[..] {
+        ["OPTIONS", "/", _] => true,
+        ["GET" | "HEAD" | "OPTIONS", path, _] => is_priority_path(path),
+        _ => false,
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+struct ConnectionLimits {
+    /// Time limit for receiving a request head.
+    header_timeout: Duration,
+    /// Whether the connection may send more than one request.
+    keep_alive: bool,
+    /// Whether only priority paths are served. With TLS, the path is known only after the handshake.
+    is_priority_only: bool,
+}
+
+impl ConnectionLimits {
+    const REGULAR: Self = Self { header_timeout: HEADER_TIMEOUT, keep_alive: true, is_priority_only: false };
+    const OVERFLOW: Self = Self { header_timeout: OVERFLOW_TIMEOUT, keep_alive: false, is_priority_only: true };
+
+    fn refusal(self, path: &str) -> Option<Reply> {
+        let refuse = || Refusal::unavailable("too many connections").retry_after(1).into_reply();
+        (self.is_priority_only && !is_priority_path(path)).then(refuse)
+    }
+}
+
+/// An HTTP request handler. The server clones it for each connection.
+pub trait AsyncHandler: Clone + Send + 'static {
+    /// Handles one request. `on_loopback` is true if the request arrived on a loopback address.
+    fn answer(&self, request: Request<Incoming>, on_loopback: bool) -> impl Future<Output = Reply> + Send;
+
+    /// Like `answer`, for HTTP/2, where the future gets a task and is copied eight times on its way.
+    #[doc(hidden)]
+    fn answer_boxed(&self, request: Request<Incoming>, on_loopback: bool) -> BoxedReply {
+        let handle = self.clone();
+        Box::pin(async move { handle.answer(request, on_loopback).await })
+    }
+
+    /// Returns the memory for the calls of etcd's API, if the handler has that API.
+    #[doc(hidden)]
+    fn etcd_pools(&self) -> Option<Arc<Pools>> {
+        None
+    }
+}
+
+async fn serve_connection<H: AsyncHandler>(
+    stream: TcpStream,
+    handle: H,
+    policy: Policy,
+    limits: ConnectionLimits,
+    stop: CancellationToken,
+) {
+    prepare(&stream, CLIENT_STALL);
+    let on_loopback = stream.local_addr().is_ok_and(|addr| addr.ip().to_canonical().is_loopback());
+    let events = EventStream::default();
+    let Ok(remote) = stream.peer_addr() else { return };
+    let stream = HangupAware::new(stream, events.clone());
+    let (tether, vigil, reset) =
+        (stream.tether.clone(), stream.vigil.clone(), Arc::clone(&stream.resets_unless_complete));
+    // Without HTTP/2, a probe that offers both protocols gets HTTP/1.
+    let pools =
+        policy.pools.clone().filter(|pools| !limits.is_priority_only && !pools.is_closed.load(Ordering::Relaxed));
+    let accepted = accept(stream, remote.ip().to_canonical(), &policy.credentials, pools.is_some());
+    let accepted = stop.run_until_cancelled(tokio::time::timeout(limits.header_timeout, accepted)).await;
+    let Some(Ok(Some(Accepted { stream, caller, is_http2 }))) = accepted else { return };
+    if let Some(pools) = pools.filter(|_| is_http2) {
+        let refuse = move |request: &mut _| policy.apply(request, &caller, &tether);
+        let answer = move |request| handle.answer_boxed(request, on_loopback);
+        return Box::pin(http2::serve(stream, remote.ip().to_canonical(), pools, Box::new(refuse), Box::new(answer)))
+            .await;
+    }
+    let service_events = events.clone();
+    let service = service_fn(move |mut request: Request<Incoming>| {
+        let (handle, events) = (handle.clone(), service_events.clone());
+        // Check before the future is created, and box the refusal, because hyper copies the future for each request.
+        let refusal = policy.apply(&mut request, &caller, &tether);
+        let refusal = refusal.or_else(|| limits.refusal(request.uri().path()).map(Box::new));
+        if gate::is_etcd_path(request.uri().path()) {
+            request.extensions_mut().insert(vigil.clone());
+        }
+        let reset = (request.version() == Version::HTTP_10).then(|| Arc::clone(&reset));
+        async move {
+            if let Some(refusal) = refusal {
+                return Ok(*refusal);
+            }
+            let mut reply = handle.answer(request, on_loopback).await;
+            if let Some(slot) = reply.extensions_mut().remove::<Arc<StreamSlot>>() {
+                events.begin(slot);
+            }
+            if let (Some(reset), Body::Stream(_)) = (reset, reply.body()) {
+                reset.store(true, Ordering::Relaxed);
+            }
+            Ok::<_, Infallible>(reply)
+        }
+    });
+    let connection = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(limits.header_timeout)
+        .keep_alive(limits.keep_alive)
+        .max_buf_size(MAX_HEADER_BYTES)
+        .half_close(true)
+        .serve_connection(TokioIo::new(stream), service)
+        .with_upgrades();
+    tokio::pin!(connection);
+    let result = tokio::select! {
+        biased;
+        result = events.run(connection.as_mut()) => result,
+        () = cancelled(&stop) => {
+            connection.as_mut().graceful_shutdown();
+            events.run(connection.as_mut()).await
+        }
+    };
+    match result {
+        Some(Ok(())) => {}
+        Some(Err(error)) => tracing::debug!("a connection ended: {error}"),
+        None => tracing::debug!("broke off a connection on which nothing was taken"),
+    }
+}
+
+/// Like `stop.cancelled()`, but cheaper to poll again, because it registers its waker only once. So it must stay in one task.
+async fn cancelled(stop: &CancellationToken) {
+    let mut registration = std::pin::pin!(stop.cancelled());
+    poll_immediate(registration.as_mut()).await;
+    std::future::poll_fn(|_| if stop.is_cancelled() { Poll::Ready(()) } else { Poll::Pending }).await;
+}
+
+/// Sends a 503 "too many connections" response and closes the connection.
+async fn reject(mut stream: TcpStream) {
+    const BODY: &str = r#"{"error":"too many connections"}"#;
+    let answer = format!(
+        "HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/json\r\nretry-after: 1\r\ncontent-length: {}\r\n\
+         connection: close\r\n\r\n{BODY}",
+        BODY.len()
+    );
+    let _ = tokio::time::timeout(ACCEPT_PAUSE, async {
+        stream.write_all(answer.as_bytes()).await?;
+        stream.shutdown().await?;
+        // Drain the request. Closing a socket with unread data resets the connection, which could discard the response.
+        tokio::io::copy(&mut stream, &mut tokio::io::sink()).await
+    })
+    .await;
+}

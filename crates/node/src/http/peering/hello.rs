@@ -1,0 +1,79 @@
+//! A node that has a data directory identifies itself with these HTTP headers in a connection [upgrade](super::upgrade):
+//!
+//! ```text
+//! netbelt-cluster: 9f..         the sender's cluster id, once it is known
+//! netbelt-incarnation: 3c..     the id of the sender's data directory
+//! netbelt-starts: 2 5e..,c1..   the sender's boot history, see net::identity::boot_history
+//! netbelt-state: begun          "begun" if the sender has data, or "new" if it has none yet, see founding
+//! netbelt-knows: 70.. 17        the receiver's data directory id and latest boot number, if the sender has stored them
+//! netbelt-start: 9 d4..         the number and id of the sender's last boot that the receiver saw, if that is an older boot
+//! netbelt-applies: 4            the newest data format whose log the sender can apply, see http::raft::switch
+//! netbelt-clients: db1:2379     the dialler's address for clients, if the operator has given one
+//! ```
+//!
+//! Older versions do not send `state`, `knows`, `start`, `applies` or `clients`.
+
+use std::str::FromStr;
+
+use hyper::header::{HeaderMap, HeaderName, HeaderValue};
+
+use super::upgrade::{Version, parse_header};
+use crate::net::identity::data_dir::{FORMAT, STORE_FORMAT};
+use crate::net::identity::known_peers::Hello;
+
+const CLUSTER: HeaderName = HeaderName::from_static("netbelt-cluster");
+const INCARNATION: HeaderName = HeaderName::from_static("netbelt-incarnation");
+const STARTS: HeaderName = HeaderName::from_static("netbelt-starts");
+const START: HeaderName = HeaderName::from_static("netbelt-start");
+const STATE: HeaderName = HeaderName::from_static("netbelt-state");
+const KNOWS: HeaderName = HeaderName::from_static("netbelt-knows");
+pub(crate) const APPLIES: &str = "netbelt-applies";
+pub(crate) const CLIENTS: HeaderName = HeaderName::from_static("netbelt-clients");
+const NEW: &str = "new";
+const BEGUN: &str = "begun";
+
+/// Writes this node's identity and netbelt version into `headers`.
+pub(crate) fn introduce(hello: &Hello, headers: &mut HeaderMap) {
+    let value = |text: String| HeaderValue::try_from(text).expect("digits are a header's value");
+    headers.insert(INCARNATION, value(hello.incarnation.to_string()));
+    headers.insert(STARTS, value(hello.starts.to_string()));
+    headers.insert(APPLIES, HeaderValue::from(STORE_FORMAT));
+    Version::put_own(headers);
+    let state = hello.has_begun.map(|has_begun| if has_begun { BEGUN } else { NEW }.to_owned());
+    let optional = [
+        (CLUSTER, hello.cluster.map(|cluster| cluster.to_string())),
+        (STATE, state),
+        (KNOWS, hello.knows.map(|known| known.to_string())),
+        (START, hello.proof.map(|start| start.to_string())),
+    ];
+    for (name, text) in optional {
+        text.map(|text| headers.insert(name, value(text)));
+    }
+}
+
+/// Returns the newest data format whose log the sender of `headers` can apply.
+pub(crate) fn applied_format(headers: &HeaderMap) -> u32 {
+    parse_header(headers, &HeaderName::from_static(APPLIES)).unwrap_or(FORMAT)
+}
+
+/// Parses a peer's identity. Returns `None` if a required header is missing or any header is invalid.
+pub(crate) fn hello_in(headers: &HeaderMap) -> Option<Hello> {
+    /// Returns `Some(None)` if the header is absent, and `None` if it is invalid.
+    fn optional<T: FromStr>(headers: &HeaderMap, name: &HeaderName) -> Option<Option<T>> {
+        if headers.contains_key(name) { parse_header(headers, name).map(Some) } else { Some(None) }
+    }
+    let has_begun = match headers.get(STATE).map(HeaderValue::as_bytes) {
+        None => None,
+        Some(state) if state == BEGUN.as_bytes() => Some(true),
+        Some(state) if state == NEW.as_bytes() => Some(false),
+        Some(_) => return None,
+    };
+    Some(Hello {
+        cluster: optional(headers, &CLUSTER)?,
+        incarnation: parse_header(headers, &INCARNATION)?,
+        starts: parse_header(headers, &STARTS)?,
+        proof: optional(headers, &START)?,
+        has_begun,
+        knows: optional(headers, &KNOWS)?,
+    })
+}
