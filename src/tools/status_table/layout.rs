@@ -34,7 +34,9 @@ impl Table {
         for (place, (_, width, _)) in columns.iter_mut().enumerate() {
             *width = rows.iter().filter_map(|(cells, _)| Some(width_of(cells.get(place)?.trim()))).max().unwrap_or(0);
         }
-        let total = |gap: &str| columns.iter().map(|(_, width, _)| width + gap.len()).sum::<usize>() + "HEALTH".len();
+        // The usual health messages stay in their row.
+        let total =
+            |gap: &str| columns.iter().map(|(_, width, _)| width + gap.len()).sum::<usize>() + "no leader".len();
         let gap = if total("  ") <= WIDTH { "  " } else { " " };
         // Long names and addresses may use a wider terminal before they are cut. Numbers are never cut.
         let limit = total(gap).min(terminal).max(WIDTH);
