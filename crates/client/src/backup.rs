@@ -177,12 +177,6 @@ impl Download {
         self.next_checked(|_| Ok(())).await
     }
 
-    /// Replaces the function that appends bytes to a CRC-32C. Call this before the first read.
-    #[doc(hidden)]
-    pub fn set_crc(&mut self, crc: fn(u32, &[u8]) -> u32) {
-        self.reader = Reader::with_crc(crc);
-    }
-
     /// Like `next`, but also passes each chunk to `check`.
     #[doc(hidden)]
     pub async fn next_checked(

@@ -28,9 +28,9 @@
 //! clients check.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use crc32c::{crc32c, crc32c_append};
 use thiserror::Error;
 
-use crate::crc;
 use crate::defaults::{CHUNK_BYTES, MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 
 pub const MAGIC: [u8; 8] = *b"netbelt\x1a";
@@ -90,9 +90,8 @@ pub enum Part {
 }
 
 /// Decodes a backup incrementally.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Reader {
-    crc: fn(u32, &[u8]) -> u32,
     buffer: BytesMut,
     /// File offset of the start of `buffer`.
     offset: u64,
@@ -109,19 +108,7 @@ enum Section {
     End,
 }
 
-impl Default for Reader {
-    fn default() -> Self {
-        Self::with_crc(crc::append)
-    }
-}
-
 impl Reader {
-    /// Returns a reader with a faster function that appends bytes to a CRC-32C.
-    #[doc(hidden)]
-    pub fn with_crc(crc: fn(u32, &[u8]) -> u32) -> Self {
-        Self { crc, buffer: BytesMut::new(), offset: 0, chunks: 0, checksum: 0, section: Section::default() }
-    }
-
     pub fn push(&mut self, bytes: &[u8]) {
         self.buffer.put_slice(bytes);
     }
@@ -165,7 +152,7 @@ impl Reader {
             return Ok(None);
         }
         let mut header = self.take(HEADER_BYTES);
-        let checksum = (self.crc)(0, &header[..HEADER_BYTES - 4]);
+        let checksum = crc32c(&header[..HEADER_BYTES - 4]);
         header.advance(MAGIC.len() + 1);
         let (has_cluster, cluster, version) = (header.get_u8(), header.get_u64(), header.get_u64());
         if header.get_u32() != checksum || has_cluster > 1 {
@@ -190,7 +177,7 @@ impl Reader {
         part.advance(4);
         if len == 0 {
             let chunks = part.get_u64();
-            let checksum = (self.crc)(self.checksum, &chunks.to_be_bytes());
+            let checksum = crc32c_append(self.checksum, &chunks.to_be_bytes());
             if chunks != self.chunks || part.get_u32() != checksum {
                 return Err(BackupError::Damaged(self.offset));
             }
@@ -198,11 +185,11 @@ impl Reader {
             return Ok(Some(Part::End));
         }
         let checksum = part.get_u32();
-        if (self.crc)(0, &part) != checksum {
+        if crc32c(&part) != checksum {
             return Err(BackupError::Damaged(self.offset));
         }
         self.chunks += 1;
-        self.checksum = (self.crc)(self.checksum, &checksum.to_be_bytes());
+        self.checksum = crc32c_append(self.checksum, &checksum.to_be_bytes());
         Ok(Some(Part::Chunk(part)))
     }
 

@@ -3,7 +3,7 @@
 //! - [`Wire`]: a type with a binary encoding;
 //! - [`frame`]: splits a stream into raw, line-delimited or length-prefixed frames;
 //! - [`envelope`]: the versioned frames that peers exchange;
-//! - [`backup`]: the format of a backup file, and its reader; `crc`: its checksum;
+//! - [`backup`]: the format of a backup file, and its reader;
 //! - [`sse`], [`hex`]: server-sent events, and bytes in hexadecimal;
 //! - [`node_id`], [`quorum`], `versions`: node names, majorities, and the versions of a store that has moved;
 //! - [`defaults`]: the default timeouts and limits, with their reasons.
@@ -17,7 +17,6 @@ use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
 use thiserror::Error;
 
 pub mod backup;
-mod crc;
 pub mod defaults;
 pub mod envelope;
 pub mod frame;

@@ -64,7 +64,6 @@ pub async fn copy<E>(
     mut write: impl FnMut(&[u8]) -> Result<(), E>,
 ) -> Result<Result<BackupInfo, BackupError>, E> {
     let mut content = snapshot::Reader::default();
-    download.set_crc(crc32c::crc32c_append);
     loop {
         match download.next_checked(|chunk| Ok(content.read(chunk, |_, _| {})?)).await {
             Ok(Some(part)) => write(&part)?,
@@ -212,7 +211,7 @@ impl Backup {
     }
 
     pub(super) fn rewind(&mut self) -> Result<(), RestoreError> {
-        self.frames = backup::Reader::with_crc(crc32c::crc32c_append);
+        self.frames = backup::Reader::default();
         self.content = snapshot::Reader::default();
         self.ready.clear();
         self.file.rewind().map_err(|error| RestoreError::Read(self.name.clone(), error))
