@@ -18,9 +18,9 @@ alone=
 usage() {
     cat <<END
 usage: scripts/install.sh [--prefix DIR]                installs the tools in DIR/bin, completions and man pages in DIR/share
-       scripts/install.sh [--prefix DIR] TOOL...        builds and installs only tcp-echo, udp-listen, udp-send or worker-pool
        scripts/install.sh --fast [--prefix DIR]         the same with the fastest binaries: up to a quarter faster, and a longer build
        scripts/install.sh --units [--prefix DIR]        also installs systemd units, in DIR/lib/systemd and DIR/share/systemd
+       scripts/install.sh [--prefix DIR] TOOL...        builds and installs only tcp-echo, udp-listen, udp-send or worker-pool
        scripts/install.sh --uninstall [--prefix DIR]    removes what the installation created below DIR
 
 DIR is /usr/local by default, or ~/.local if you may not write to /usr/local.

@@ -118,10 +118,10 @@ show_progress() {
 # Prints the version of this checkout.
 version() { sed -n 's/^version = "\(.*\)"$/\1/p' "$root/Cargo.toml"; }
 
-# installed TOOL...: prints the directory of the netbelt on the PATH, if it has the tools in the version of this checkout.
+# installed TOOL...: prints the directory of netbelt or else of the first tool on the PATH, if it has the tools in the version of this checkout.
 installed() {
-    found=$(command -v netbelt) || return 1
-    for tool in netbelt "$@"; do
+    found=$(command -v netbelt || command -v "${1:-netbelt}") || return 1
+    for tool in "${found##*/}" "$@"; do
         [ "$("${found%/*}/$tool" --version 2>/dev/null)" = "$tool $(version)" ] || return 1
     done
     echo "${found%/*}"

@@ -1,4 +1,4 @@
-//! Known bugs that can be activated to prove that the tests find them. `scripts/mutants.sh` shows which test finds which bug.
+//! Known bugs that can be activated to prove that the tests find them. `scripts/checks/mutants.sh` shows which test finds which bug.
 //!
 //! Each bug is enabled by the condition `mutant!("its_name")`. The macro is the constant `false` unless the crate is built with the feature
 //! `mutants`, which no server uses. With the feature, the environment variable `NETBELT_MUTANT` selects the active bug.
