@@ -3,12 +3,13 @@
 use std::collections::VecDeque;
 use std::io;
 
-use console::{Alignment, Style, measure_text_width, pad_str};
+use console::{Alignment, Style, measure_text_width};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::tools::at;
 use crate::tools::screen::Screen;
+use crate::tools::status_table::grid;
 use netbelt_client::view::{Frame, Health, Row, Watcher};
 
 /// Maximum number of events that the full-screen view keeps. No terminal has more rows.
@@ -46,12 +47,10 @@ pub(super) fn table(frame: &Frame, colours: bool) -> Vec<String> {
     let mut lines = vec![style.apply_to(&frame.headline).to_string()];
     lines.extend(frame.tenure.clone());
     lines.push(String::new());
-    let rows: Vec<_> = [HEADINGS.map(str::to_owned)].into_iter().chain(frame.nodes.iter().map(cells)).collect();
-    let width = |column: usize| rows.iter().map(|row| measure_text_width(&row[column])).max().unwrap_or(0);
-    for row in &rows {
-        let cells = row.iter().enumerate().map(|(column, cell)| pad_str(cell, width(column), Alignment::Left, None));
-        lines.push(cells.collect::<Vec<_>>().join("  ").trim_end().to_owned());
-    }
+    let is_name = |heading| ["NODE", "ADDRESS", "LEADER"].contains(&heading);
+    let columns =
+        HEADINGS.map(|heading| (heading, 0, if is_name(heading) { Alignment::Left } else { Alignment::Right }));
+    lines.extend(grid(columns.into(), frame.nodes.iter().map(|node| cells(node).into()).collect()));
     lines.extend(frame.notes.first().map(|_| String::new()));
     lines.extend(frame.notes.iter().cloned());
     lines

@@ -18,8 +18,7 @@ pub(crate) struct Table {
 
 impl Table {
     pub(crate) fn for_stdout(self) -> String {
-        let stdout = Term::stdout();
-        self.lines(stdout.is_term().then(|| stdout.size().1.into())).join("\n")
+        self.lines(terminal_width()).join("\n")
     }
 
     /// Returns the headings, the rows and the notes, for a `terminal` of this width or for a pipe.
@@ -31,21 +30,8 @@ impl Table {
             let rows = rows.iter().map(|(cells, text)| padded(cells, &columns, " ") + gap(cells) + text);
             return rows.chain(notes).collect();
         };
-        for (place, (_, width, _)) in columns.iter_mut().enumerate() {
-            *width = rows.iter().filter_map(|(cells, _)| Some(width_of(cells.get(place)?.trim()))).max().unwrap_or(0);
-        }
         // The usual health messages stay in their row.
-        let total =
-            |gap: &str| columns.iter().map(|(_, width, _)| width + gap.len()).sum::<usize>() + "no leader".len();
-        let gap = if total("  ") <= WIDTH { "  " } else { " " };
-        // Long names and addresses may use a wider terminal before they are cut. Numbers are never cut.
-        let limit = total(gap).min(terminal).max(WIDTH);
-        for _ in limit..total(gap) {
-            let texts =
-                columns.iter_mut().filter(|(name, width, side)| *side == Alignment::Left && *width > name.len());
-            let Some(widest) = texts.map(|(_, width, _)| width).max() else { break };
-            *widest -= 1;
-        }
+        let (gap, limit) = fit(&mut columns, rows.iter().map(|(cells, _)| &cells[..]), "no leader".len(), terminal);
         let rows = rows.iter().flat_map(|(cells, text)| {
             let cells: Vec<_> =
                 cells.iter().zip(&columns).map(|(cell, (_, width, _))| cut(cell.trim(), *width)).collect();
@@ -57,6 +43,46 @@ impl Table {
         });
         rows.chain(notes.iter().flat_map(|note| wrapped("", note))).collect()
     }
+}
+
+fn terminal_width() -> Option<usize> {
+    let stdout = Term::stdout();
+    stdout.is_term().then(|| stdout.size().1.into())
+}
+
+/// Returns a table for stdout that has no health column. All cells start at the left, and a pipe gets them whole.
+pub(crate) fn grid(mut columns: Vec<Column>, mut rows: Vec<Vec<String>>) -> Vec<String> {
+    rows.insert(0, columns.iter().map(|(heading, ..)| (*heading).into()).collect());
+    let terminal = terminal_width();
+    let (gap, _) = fit(&mut columns, rows.iter().map(Vec::as_slice), 0, terminal.unwrap_or(usize::MAX));
+    let gap = if terminal.is_some() { gap } else { "  " };
+    let cell = |(cell, (_, width, _)): (&String, &Column)| {
+        pad_str(&cut(cell, *width), *width, Alignment::Left, None).into_owned() + gap
+    };
+    rows.iter().map(|cells| cells.iter().zip(&columns).map(cell).collect::<String>().trim_end().to_owned()).collect()
+}
+
+/// Sets the widths so that `spare` columns remain. Returns the gap between two cells, and the width of the table.
+fn fit<'a>(
+    columns: &mut [Column],
+    rows: impl Iterator<Item = &'a [String]>,
+    spare: usize,
+    terminal: usize,
+) -> (&'static str, usize) {
+    columns.iter_mut().for_each(|(_, width, _)| *width = 0);
+    for cells in rows {
+        columns.iter_mut().zip(cells).for_each(|((_, width, _), cell)| *width = width_of(cell.trim()).max(*width));
+    }
+    let total = |gap: &str| columns.iter().map(|(_, width, _)| width + gap.len()).sum::<usize>() + spare;
+    let gap = if total("  ") <= WIDTH { "  " } else { " " };
+    // Long names and addresses may use a wider terminal before they are cut. Numbers are never cut.
+    let limit = total(gap).min(terminal).max(WIDTH);
+    for _ in limit..total(gap) {
+        let texts = columns.iter_mut().filter(|(name, width, side)| *side == Alignment::Left && *width > name.len());
+        let Some(widest) = texts.map(|(_, width, _)| width).max() else { break };
+        *widest -= 1;
+    }
+    (gap, limit)
 }
 
 fn padded(cells: &[String], columns: &[Column], gap: &str) -> String {

@@ -2,6 +2,8 @@
 
 mod layout;
 
+pub(crate) use layout::grid;
+
 use std::fmt::Display;
 
 use console::Alignment::{Left, Right};
