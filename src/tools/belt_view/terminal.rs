@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::io;
 
-use console::{Alignment, Style, measure_text_width};
+use console::{Style, measure_text_width};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -47,10 +47,7 @@ pub(super) fn table(frame: &Frame, colours: bool) -> Vec<String> {
     let mut lines = vec![style.apply_to(&frame.headline).to_string()];
     lines.extend(frame.tenure.clone());
     lines.push(String::new());
-    let is_name = |heading| ["NODE", "ADDRESS", "LEADER"].contains(&heading);
-    let columns =
-        HEADINGS.map(|heading| (heading, 0, if is_name(heading) { Alignment::Left } else { Alignment::Right }));
-    lines.extend(grid(columns.into(), frame.nodes.iter().map(|node| cells(node).into()).collect()));
+    lines.extend(grid(&HEADINGS, frame.nodes.iter().map(|node| cells(node).into()).collect()));
     lines.extend(frame.notes.first().map(|_| String::new()));
     lines.extend(frame.notes.iter().cloned());
     lines

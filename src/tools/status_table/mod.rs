@@ -2,8 +2,6 @@
 
 mod layout;
 
-pub(crate) use layout::grid;
-
 use std::fmt::Display;
 
 use console::Alignment::{Left, Right};
@@ -14,7 +12,7 @@ use crate::command::escape::escaped;
 use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind, Output, args};
 use crate::tools::key_options::KeyFiles;
-pub(super) use layout::{Column, Table};
+pub(super) use layout::{Column, Table, grid};
 use netbelt_client::documents::{BullyStatus, read};
 use netbelt_client::{Error, Status};
 
