@@ -2,9 +2,8 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use super::event::{Change, Event};
 use super::history::{Branch, History};
-use super::id::{Author, DeviceId, EventId, WallTime};
+use super::id::{Author, DeviceId, WallTime};
 use super::record::{EventStatus, Record};
 use super::unload::WrongLog;
 use netbelt_protocols::wire::WireError;
@@ -104,34 +103,16 @@ impl Outline {
     pub(crate) fn load<E: From<WrongLog>>(self, read: impl FnMut(usize) -> Result<Bytes, E>) -> Result<History, E> {
         let Self { mut history, states } = self;
         let numbers: Vec<_> = (0..).zip(&states).filter_map(|(number, state)| state.map(|_| number)).collect();
-        history.read_events(&numbers, read, |history, number, Event { id, time, change, .. }| {
-            let state = states[number as usize].expect("only these events are read");
-            restore(history, number, state, (id, time, change));
+        history.read_events(&numbers, read, |History { tree, forgets, .. }, number, event| {
+            let (status, is_resolved) = states[number as usize].expect("only these events are read");
+            forgets.extend(event.change.forgets.then_some(number));
+            tree.load(number, Record::new(event, status));
+            let path = tree.records[number].path.clone();
+            if is_resolved {
+                tree.conflict_states.entry(path.clone()).or_default().resolved_events.insert(number);
+            }
+            tree.dirty.push(path);
         })?;
         Ok(history)
     }
-
-    /// Like [`Self::load`], but `next` returns these events in their order. Their field `replaces` is not used.
-    pub(crate) fn load_parsed<E>(self, mut next: impl FnMut() -> Result<Parsed, E>) -> Result<History, E> {
-        let Self { mut history, states } = self;
-        for (number, state) in (0..).zip(states).filter_map(|(number, state)| Some((number, state?))) {
-            restore(&mut history, number, state, next()?);
-        }
-        Ok(history)
-    }
-}
-
-/// The fields of an event that the outline lacks.
-type Parsed = (EventId, WallTime, Change);
-
-fn restore(history: &mut History, number: u32, (status, is_resolved): (EventStatus, bool), (id, time, change): Parsed) {
-    history.forgets.extend(change.forgets.then_some(number));
-    let event = Event { id, author: history.author(number), seq: 0, prev: None, time, change }; // a record has no position
-    let tree = &mut history.tree;
-    tree.load(number, Record::new(event, status));
-    let path = tree.records[number].path.clone();
-    if is_resolved {
-        tree.conflict_states.entry(path.clone()).or_default().resolved_events.insert(number);
-    }
-    tree.dirty.push(path);
 }

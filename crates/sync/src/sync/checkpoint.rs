@@ -46,11 +46,6 @@ impl Checkpoint {
         out
     }
 
-    /// Returns the start of a valid file, which identifies it.
-    pub(super) fn header(bytes: &[u8]) -> &[u8] {
-        &bytes[..MAGIC.len() + blake3::OUT_LEN]
-    }
-
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let (hash, body) = bytes.strip_prefix(MAGIC)?.split_first_chunk::<{ blake3::OUT_LEN }>()?;
         (blake3::hash(body) == *hash).then(|| Self::decode_body(body).ok())?

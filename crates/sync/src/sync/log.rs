@@ -17,7 +17,6 @@ use thiserror::Error;
 use zstd::zstd_safe::{find_frame_compressed_size, get_error_name, get_frame_content_size};
 
 use super::checkpoint::{Checkpoint, Frame};
-use super::event_cache;
 use crate::folder::{FileSystem, is_absent};
 use crate::merge::{Added, BadLog, Batch, History, MAX_BATCH, NotAdded, Recall, RelPath, WrongLog, batches};
 
@@ -34,7 +33,7 @@ pub(super) struct Log<F: FileSystem> {
     batches: Vec<(u64, u32)>,
     /// Number of batches in compressed files.
     packed: usize,
-    /// Number of frames that the checkpoint and its events cover.
+    /// Number of frames that the checkpoint covers.
     checkpointed: usize,
     /// Length of `events.jsonl` in bytes.
     len: u64,
@@ -93,6 +92,7 @@ impl<F: FileSystem> Log<F> {
             (log.frames, log.batches, log.packed, log.cached_frame) = Default::default();
             History::new()
         });
+        log.checkpointed = log.frames.len();
         each_frame(disk, log.next_file(), |frame, text| {
             log.frames.push(Frame { first: log.batches.len(), ..frame });
             add_whole(&packed_path(frame.file), text, false, |place, batch| {
@@ -120,8 +120,8 @@ impl<F: FileSystem> Log<F> {
 
     /// Fails if the checkpoint is missing or damaged, or if any byte of the compressed files differs from what it describes.
     fn load_checkpoint(&mut self, disk: &F) -> io::Result<History> {
-        let bytes = read_all(disk, &disk.open(&checkpoint_path())?)?;
-        let Checkpoint { frames, batches, outline } = Checkpoint::decode(&bytes).ok_or(WrongLog)?;
+        let Checkpoint { frames, batches, outline } =
+            Checkpoint::decode(&read_all(disk, &disk.open(&checkpoint_path())?)?).ok_or(WrongLog)?;
         for of_file in frames.chunk_by(|a, b| a.file == b.file) {
             let size =
                 of_file.iter().map(|frame| Ok(read_frame(disk, frame)?.len() as u64)).sum::<io::Result<u64>>()?;
@@ -130,11 +130,7 @@ impl<F: FileSystem> Log<F> {
             }
         }
         (self.packed, self.frames, self.batches) = (batches.len(), frames, batches);
-        if let Ok(history) = event_cache::load(disk, Checkpoint::header(&bytes), outline) {
-            self.checkpointed = self.frames.len();
-            return Ok(history);
-        }
-        Checkpoint::decode(&bytes).ok_or(WrongLog)?.outline.load(|batch| self.read(disk, batch))
+        outline.load(|batch| self.read(disk, batch))
     }
 
     pub(super) const fn needs_packing(&self) -> bool {
@@ -151,9 +147,7 @@ impl<F: FileSystem> Log<F> {
         self.checkpointed = self.frames.len();
         packed?;
         let bytes = Checkpoint::encode(&self.frames, &self.batches, history);
-        write_atomically(disk, &checkpoint_path(), |file| disk.write_at(file, &bytes, 0))?;
-        let header = Checkpoint::header(&bytes);
-        write_atomically(disk, &event_cache::path(), |file| event_cache::write(disk, file, header, history))
+        write_atomically(disk, &checkpoint_path(), |file| disk.write_at(file, &bytes, 0))
     }
 
     pub(super) fn drop_cache(&mut self) {

@@ -23,7 +23,7 @@
 //! | `flush` | makes changes durable |
 //! | `mirror`, `source` | make a directory only receive, or only send |
 //! | `keep_copies` | keeps copies of the current files, which later become old versions |
-//! | `compact`, `checkpoint`, `event_cache` | keep old events out of memory |
+//! | `compact`, `checkpoint` | keep old events out of memory |
 //! | `restore`, `forget`, `clean` | restore or remove old versions |
 //!
 //! The modules communicate only through the state in `shared` and the queues in `todo`.
@@ -43,7 +43,6 @@ mod compact;
 mod copies;
 mod deletions;
 mod disclosure;
-mod event_cache;
 mod fetch;
 mod fillings;
 mod flush;

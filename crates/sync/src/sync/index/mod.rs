@@ -28,10 +28,10 @@ use crate::merge::{ContentId, Disk, EventId, History, OnDisk, RelPath, Tree};
 use devices::Volume;
 use path_table::PathTable;
 use record::{
-    FRAME_BYTES, Origin, Record, put_dormant, put_flushed, put_install_started, put_origin, put_placement, put_record,
-    put_state, take_record,
+    FRAME_BYTES, Origin, Record, put_dormant, put_flushed, put_frame, put_install_started, put_origin, put_placement,
+    put_record, put_state, read_frame, take_record,
 };
-pub(super) use record::{IndexEntry, Placement, Stamp, put_entry, put_frame, read_frame, take_entry, take_id};
+pub(super) use record::{IndexEntry, Placement, Stamp};
 use unflushed::Unflushed;
 
 /// The index file is rewritten when it exceeds its estimated minimum size by this factor.

@@ -131,19 +131,14 @@ pub(in crate::sync) struct Origin {
 }
 
 /// Encodes a frame as length, checksum and body.
-pub(in crate::sync) fn put_frame(out: &mut BytesMut, body: &[u8]) {
+pub(super) fn put_frame(out: &mut BytesMut, body: &[u8]) {
     out.put_u32(body.len() as u32);
     out.put_u32(crc32c::crc32c(body));
     out.put_slice(body);
 }
 
 /// Reads the body of the frame at `offset` in a file of `size` bytes. Returns `None` if the frame is incomplete or damaged.
-pub(in crate::sync) fn read_frame<F: FileSystem>(
-    disk: &F,
-    file: &F::File,
-    offset: u64,
-    size: u64,
-) -> io::Result<Option<Bytes>> {
+pub(super) fn read_frame<F: FileSystem>(disk: &F, file: &F::File, offset: u64, size: u64) -> io::Result<Option<Bytes>> {
     let mut header = [0; 8];
     disk.read_at(file, &mut header, offset)?;
     let (len, sum) = ((&header[..4]).get_u32(), (&header[4..]).get_u32());
@@ -289,12 +284,6 @@ fn take_known(from: &mut Bytes) -> Result<IndexEntry, WireError> {
 }
 
 fn put_on_disk(out: &mut BytesMut, OnDisk { entry, base }: &OnDisk) {
-    put_entry(out, entry);
-    out.put_u16(base.len() as u16);
-    base.iter().for_each(|id| out.put_slice(&id.0));
-}
-
-pub(in crate::sync) fn put_entry(out: &mut BytesMut, entry: &Entry) {
     match entry {
         Entry::File { content, size, mode, mtime } => {
             out.put_u8(0);
@@ -312,10 +301,12 @@ pub(in crate::sync) fn put_entry(out: &mut BytesMut, entry: &Entry) {
             put_sized(out, target);
         }
     }
+    out.put_u16(base.len() as u16);
+    base.iter().for_each(|id| out.put_slice(&id.0));
 }
 
-pub(in crate::sync) fn take_entry(from: &mut Bytes) -> Result<Entry, WireError> {
-    Ok(match from.try_get_u8()? {
+fn take_on_disk(from: &mut Bytes) -> Result<OnDisk, WireError> {
+    let entry = match from.try_get_u8()? {
         0 => Entry::File {
             content: ContentId(take_id(from)?),
             size: from.try_get_u64()?,
@@ -325,18 +316,14 @@ pub(in crate::sync) fn take_entry(from: &mut Bytes) -> Result<Entry, WireError> 
         1 => Entry::Directory { mode: from.try_get_u32()? },
         2 => Entry::Symlink { target: take_sized(from)?[..].into() },
         value => return Err(WireError::Unknown { what: "kind of entry", value }),
-    })
-}
-
-fn take_on_disk(from: &mut Bytes) -> Result<OnDisk, WireError> {
-    let entry = take_entry(from)?;
+    };
     let count = from.try_get_u16()?;
     let ids = take(from, 32 * usize::from(count))?;
     let base = ids.as_chunks().0.iter().copied().map(EventId).collect();
     Ok(OnDisk { entry, base })
 }
 
-pub(in crate::sync) fn take_id(from: &mut Bytes) -> Result<[u8; 32], WireError> {
+fn take_id(from: &mut Bytes) -> Result<[u8; 32], WireError> {
     let mut id = [0; 32];
     from.try_copy_to_slice(&mut id)?;
     Ok(id)

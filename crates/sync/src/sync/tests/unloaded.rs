@@ -145,26 +145,3 @@ fn further_work_postpones_compaction_for_a_limited_time() {
     });
     assert_eq!(compacted, Some(5));
 }
-
-#[test]
-fn cache_of_events_is_used_if_intact_and_otherwise_rebuilt() {
-    let (mut net, name) = (with_history(), RelPath::private("checkpoint-events"));
-    let outdated = net.peers[1].disk.contents(&name);
-    net.rename(0, "kept", "renamed");
-    create_and_delete(&mut net, "d");
-    let intact = net.peers[1].disk.contents(&name);
-    let mut damaged = intact.clone();
-    damaged[100] ^= 1;
-    for bytes in [&intact[..], &damaged, &intact[..48], &outdated, &[]] {
-        net.stop(1, true);
-        let disk = net.peers[1].disk.editor();
-        disk.remove_file(&name).unwrap();
-        disk.write_at(&disk.create(&name).unwrap(), bytes, 0).unwrap();
-        net.start(1);
-        assert_eq!(net.engine(1).shared.log.needs_checkpoint(), bytes != intact);
-        assert!(!net.engine(1).history().is_whole());
-        assert_matches_log(&mut net);
-        net.start_and_sync(1, LONG);
-        assert_eq!(disk.contents(&name), intact);
-    }
-}
