@@ -98,24 +98,55 @@ fn file_survives_case_only_rename_on_exfat() {
     has(1, "THESIS.txt photos/one");
 }
 
+/// Each script mounts the disk anew, in a namespace of its own. That of another test would inherit the mount, and keep it alive.
+fn with_exfat(site: &Path, script: &str) -> String {
+    let script = format!(
+        r#"[ -d disk ] || {{ mkdir disk; truncate -s 32M image; mkfs.exfat image >&2; }}
+            mount -t exfat-fuse -o loop image disk >&2; trap 'umount disk' EXIT
+            once() {{ "$0" once home --with "$1" -q >&2; }}
+            ({script})"#
+    );
+    let mut command = Command::new("unshare");
+    command.args(["-m", "sh", "-ec", &script, env!("CARGO_BIN_EXE_sync-peer")]).current_dir(site);
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap().split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+#[ignore = "slow"]
+fn exfat_keeps_large_versions_and_shows_swaps_and_other_volumes() {
+    let site = tempfile::tempdir().unwrap();
+    let Some(_probe) = Mount::exfat(&site.path().join("probe")) else { return };
+    let shell = |script: &str| with_exfat(site.path(), script);
+    save(&site.path().join("home"), &[("d/x", "1"), ("d/y", "2"), ("photo", "33")]);
+    shell("seq 400000 >home/large; touch -d 2015-06-01 home/* home/d/*; once disk/a; once disk/a");
+    // Only a read could find this edit.
+    shell("printf 44 >disk/a/photo; touch -r home/photo disk/a/photo");
+    assert!(!shell(r#""$0" once home --with disk/a --dry-run"#).contains("photo"));
+    shell("cd disk/a/d; mv x z; mv y x; mv z y; touch -d '2 seconds' .; mv ../large ../moved");
+    assert_eq!(shell("once disk/a; cat home/d/x home/d/y"), "21");
+    shell("touch -d 2015-06-01 disk/a/.sync/manifests/*/*; rm home/moved; once disk/a");
+    shell(r#""$0" gc disk/a --keep 1d; ls disk/a/.sync/manifests/*/*"#);
+    let with_serial = |serial: &str, change: &str| {
+        shell(&format!(
+            "mount -t tmpfs none /dev; trap 'umount -l /dev' EXIT; mknod /dev/null c 1 3; mkdir -p /dev/disk/by-uuid
+            mknod /dev/disk/by-uuid/{serial} b $(mountpoint -d disk | tr : ' '); {change}; once disk/a; ls home/d"
+        ))
+    };
+    assert_eq!(with_serial("1234-ABCD", "rm disk/a/d/x"), "y");
+    shell("once disk/a");
+    assert_eq!(with_serial("5678-ABCD", "rm disk/a/d/y"), "y");
+    // In equal runs, the logs of the original and the copy get equal inode numbers.
+    shell("once disk/a; cp -r --preserve=timestamps disk/a disk/b; rm disk/b/d/y");
+    assert_eq!(shell("once disk/b; ls home/d"), "y");
+}
+
 #[test]
 fn replugged_exfat_is_the_same_disk_but_a_copy_on_it_is_not() {
     let site = tempfile::tempdir().unwrap();
     let Some(_probe) = Mount::exfat(&site.path().join("probe")) else { return };
-    // Each script mounts the disk anew, in a namespace of its own. That of another test would inherit the mount, and keep it alive.
-    let shell = |script: &str| {
-        let script = format!(
-            r#"[ -d disk ] || {{ mkdir disk; truncate -s 32M image; mkfs.exfat image >&2; }}
-            mount -t exfat-fuse -o loop image disk >&2; trap 'umount disk' EXIT
-            once() {{ "$0" once home --with "$1" -q >&2; }}
-            ({script})"#
-        );
-        let mut command = Command::new("unshare");
-        command.args(["-m", "sh", "-ec", &script, env!("CARGO_BIN_EXE_sync-peer")]).current_dir(&site);
-        let output = command.output().unwrap();
-        assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8(output.stdout).unwrap().split_whitespace().collect::<Vec<_>>().join(" ")
-    };
+    let shell = |script| with_exfat(site.path(), script);
     let files =
         [("photo", "1"), ("obsolete", "22"), ("key", "333"), ("new", "4444"), ("old", "5555"), ("gone", "666666")];
     save(&site.path().join("home"), &files);

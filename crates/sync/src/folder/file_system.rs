@@ -131,6 +131,7 @@ pub trait FileSystem {
     }
 
     /// If the file system invents inode numbers at each mount, like exFAT, returns a value that tells the directory from its copies.
+    /// Its upper half is the serial number of the volume, or 0 if that is unknown.
     #[doc(hidden)]
     fn lasting_id(&self) -> Option<u64> {
         None

@@ -66,7 +66,10 @@ impl<F: FileSystem> Scanner<F> {
     /// Treats the missing paths as deleted, unless they have reappeared or their directory cannot be listed.
     pub(super) fn commit_deletions(&mut self, shared: &mut Shared<F>) -> io::Result<()> {
         // A missing file may have been renamed, and its content is then being compared.
-        let is_renamed = |hashing: &Hashing<F>| detect_rename(shared, hashing.path(), &hashing.stamp).is_some();
+        let is_renamed = |hashing: &Hashing<F>| {
+            detect_rename(shared, hashing.path(), &hashing.stamp).is_some()
+                || shared.index.has_transient_inodes() && shared.index.get(hashing.path()).is_none()
+        };
         if self.missing.is_empty() || self.hashing.iter().any(is_renamed) {
             return Ok(());
         }

@@ -138,6 +138,8 @@ impl Disk {
 
     fn rename(&self, from: &RelPath, to: &RelPath, flags: RenameFlags) -> io::Result<()> {
         let ((old_parent, old), (new_parent, new)) = (self.open_parent(from)?, self.open_parent(to)?);
+        self.spelling.check_parent(self, from);
+        self.spelling.check_parent(self, to);
         os::rename(&old_parent, old, &new_parent, new, flags)?;
         self.evict_from_cache(from);
         self.evict_from_cache(to);
@@ -418,6 +420,7 @@ impl FileSystem for Disk {
 
     fn make_directory(&self, path: &RelPath, mode: u32) -> io::Result<()> {
         let (directory, name) = self.open_parent(path)?;
+        self.spelling.check_parent(self, path);
         fs::mkdirat(directory, name, Mode::RWXU)?;
         self.spelling.record(self, None, Some(path));
         self.set_mode(path, mode)
@@ -450,6 +453,7 @@ impl FileSystem for Disk {
 
     fn remove_file(&self, path: &RelPath) -> io::Result<()> {
         let (directory, name) = self.open_parent(path)?;
+        self.spelling.check_parent(self, path);
         fs::unlinkat(directory, name, AtFlags::empty())?;
         self.spelling.record(self, Some(path), None);
         Ok(())
@@ -457,6 +461,7 @@ impl FileSystem for Disk {
 
     fn remove_directory(&self, path: &RelPath) -> io::Result<()> {
         let (directory, name) = self.open_parent(path)?;
+        self.spelling.check_parent(self, path);
         fs::unlinkat(directory, name, AtFlags::REMOVEDIR)?;
         self.evict_from_cache(path);
         self.spelling.record(self, Some(path), None);

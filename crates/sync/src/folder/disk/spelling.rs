@@ -32,7 +32,7 @@ struct Listing {
 
 impl Listing {
     fn note_stat(&mut self, disk: &impl FileSystem, directory: &RelPath) {
-        self.stat = (self.names.len() >= MANY_NAMES).then(|| disk.stat(directory).ok()).flatten();
+        self.stat = self.stat.and_then(|_| disk.stat(directory).ok());
     }
 
     fn is_current(&self, disk: &impl FileSystem, directory: &RelPath) -> bool {
@@ -65,6 +65,18 @@ impl Spelling {
     /// Drops a listing that is older than the one that a scan is about to read.
     pub(super) fn forget_names_in(&self, directory: &RelPath) {
         self.names().remove(directory);
+    }
+
+    /// Call this before sync-peer changes `path`. Its own change of the parent's timestamps would hide an earlier one by the user.
+    pub(super) fn check_parent(&self, disk: &impl FileSystem, path: &RelPath) {
+        let mut all = self.names();
+        if !all.is_empty()
+            && let Some(parent) = path.parent()
+            && let Some(before) = all.get(&parent).and_then(|listing| listing.stat)
+            && disk.stat(&parent).ok() != Some(before)
+        {
+            all.remove(&parent);
+        }
     }
 
     /// Updates the cached listings after sync-peer itself has renamed, created or removed an entry.
@@ -198,5 +210,10 @@ mod tests {
         assert_eq!(found_and_reads(), (98, 1));
         tokio::time::advance(100 * LIFE_PER_NAME).await;
         assert_eq!(found_and_reads(), (98, 1));
+        remove(3);
+        spelling.check_parent(&disk, &paths[4]);
+        remove(4);
+        spelling.record(&disk, Some(&paths[4]), None);
+        assert_eq!(found_and_reads(), (96, 1));
     }
 }

@@ -20,6 +20,7 @@ struct Step {
     name: Box<[u8]>,
     device: u64,
     inode: u64,
+    ctime: i64,
     directory: Arc<OwnedFd>,
 }
 
@@ -27,9 +28,13 @@ impl Trail {
     /// Opens the directory `name` in `parent`, which is `depth` levels below the root.
     pub(super) fn open(&self, parent: &OwnedFd, depth: usize, name: &[u8]) -> Result<Arc<OwnedFd>, Errno> {
         let mut steps = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(step) = steps.get(depth).filter(|step| *step.name == *name)
-            && status_at(parent, name).is_ok_and(|now| (now.device, now.inode) == (step.device, step.inode))
+        if let Some(step) = steps.get_mut(depth).filter(|step| *step.name == *name)
+            && let Ok(now) = status_at(parent, name)
+            && (now.device, now.inode) == (step.device, step.inode)
+            // An NFS server reuses the inode number of a removed directory that is still open here.
+            && (now.ctime == step.ctime || status(&step.directory).is_ok_and(|open| open.ctime == now.ctime))
         {
+            step.ctime = now.ctime;
             return Ok(Arc::clone(&step.directory));
         }
         steps.truncate(depth);
@@ -40,7 +45,13 @@ impl Trail {
             let device = steps.last().map_or_else(|| status(parent).map(|root| root.device), |step| Ok(step.device))?;
             // An open directory would keep another disk from being unmounted.
             if found.device == device && !found.is_mount_point {
-                steps.push(Step { name: name.into(), device, inode: found.inode, directory: Arc::clone(&directory) });
+                steps.push(Step {
+                    name: name.into(),
+                    device,
+                    inode: found.inode,
+                    ctime: found.ctime,
+                    directory: Arc::clone(&directory),
+                });
             }
         }
         Ok(directory)

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::record::Identity;
-use super::{Index, PathTable, Stamp};
+use super::{Index, IndexEntry, PathTable, Stamp, file};
 use crate::folder::FileSystem;
 use crate::merge::RelPath;
 
@@ -12,13 +12,64 @@ use crate::merge::RelPath;
 pub(super) struct Volume {
     pub(super) id: Option<u64>,
     pub(super) recorded_id: Option<u64>,
+    /// The device number in the stamps of the index file. Only a rewrite of that file changes it.
     pub(super) recorded_device: u64,
+}
+
+impl Volume {
+    /// Returns the id if it is the recorded one. The serial number counts only if both have it, because a container may not show it.
+    pub(super) fn confirmed_id(&self, recorded_log_inode: Option<u64>) -> Option<u64> {
+        let (id, before) = (self.id?, self.recorded_id? ^ recorded_log_inode?);
+        (id == before || id.min(before) == id.max(before) & u64::from(u32::MAX)).then_some(id.max(before))
+    }
+
+    /// Gives each entry whose size and dates are unchanged its current stamp. Returns the files that must be read nevertheless.
+    pub(super) fn restamp<'a>(
+        &self,
+        disk: &impl FileSystem,
+        entries: impl Iterator<Item = (&'a RelPath, &'a mut IndexEntry)>,
+    ) -> Vec<RelPath> {
+        let Ok(index) = disk.stat(&file()) else { return Vec::new() };
+        let key = |stamp: &Stamp| (!stamp.is_directory).then_some((stamp.size, stamp.mtime));
+        let (mut gone, mut files) = (BTreeSet::new(), Vec::new());
+        for (path, known) in entries {
+            let content = known.content().map(|content| content.prefix());
+            let is_on_volume = |stamp: &&mut Stamp| [self.recorded_device, index.device].contains(&stamp.device);
+            let Some(stamp) = known.stamp.as_mut().filter(is_on_volume) else { continue };
+            stamp.device = index.device;
+            // A driver without a ctime reports the mtime instead.
+            let is_untouched = |now: &Stamp| now.is_directory || [stamp.ctime, now.mtime].contains(&now.ctime);
+            match disk.stat(path).map(|stat| Stamp::of(&stat)) {
+                Ok(now) if now.device == index.device && key(&now) == key(stamp) && is_untouched(&now) => *stamp = now,
+                Ok(_) | Err(_) => gone.extend(key(stamp)),
+            }
+            files.extend(key(stamp).map(|key| (key, content, path)));
+        }
+        // Among files of equal size and date, one that is gone can have replaced another, and two can have swapped their names. Such
+        // twins are common, so a swap is suspected only in a directory that has changed since the last run.
+        let is_in_changed_directory =
+            |path: &RelPath| disk.stat(&path.parent().unwrap_or_default()).is_ok_and(|at| at.mtime > index.mtime);
+        files.sort_unstable();
+        let mut doubtful = Vec::new();
+        for twins in files.chunk_by(|(a, ..), (b, ..)| a == b) {
+            let (key, first, _) = twins[0];
+            let differ = twins.iter().any(|(_, content, _)| *content != first);
+            let paths = twins.iter().map(|(.., path)| *path);
+            doubtful
+                .extend(paths.filter(|path| gone.contains(&key) || differ && is_in_changed_directory(path)).cloned());
+        }
+        doubtful
+    }
 }
 
 impl<F: FileSystem> Index<F> {
     pub(super) fn identity(&self) -> Identity {
         let log_inode = self.recorded_log_inode.unwrap_or(self.log_inode);
-        Identity { log_inode, lasting_id: self.volume.id.filter(|_| !self.was_copied()), device: self.device }
+        Identity {
+            log_inode,
+            lasting_id: self.volume.id.filter(|_| !self.was_copied()),
+            device: self.volume.recorded_device,
+        }
     }
 
     /// Returns true if inode numbers do not outlast a mount.
@@ -31,32 +82,26 @@ impl<F: FileSystem> Index<F> {
         !self.was_closed && self.volume.recorded_id.is_some() && self.has_transient_inodes()
     }
 
-    /// If the lasting id is the recorded one, gives each entry whose size and date are unchanged its current stamp.
+    /// Lets the lasting id decide whether the directory is a copy, and updates the stamps if it is not.
     pub(super) fn follow_remount(&mut self, disk: &F) {
-        let Volume { id: Some(id), recorded_id: Some(recorded), recorded_device } = self.volume else { return };
-        if self.recorded_log_inode != Some(id ^ recorded) {
-            return;
-        }
-        self.recorded_log_inode = Some(self.log_inode);
-        self.needs_rewrite |= recorded_device != self.device;
-        let key = |stamp: &Stamp| (!stamp.is_directory).then_some((stamp.size, stamp.mtime));
-        let mut gone = BTreeSet::new();
-        let entries = self.paths.iter_mut_from(&RelPath::root()).map(|(path, known)| (path, &mut **known));
-        for (path, known) in entries.chain(&mut self.dormant) {
-            let Some(stamp) = known.stamp.as_mut().filter(|stamp| stamp.device == recorded_device) else { continue };
-            stamp.device = self.device;
-            match disk.stat(path).map(|stat| Stamp::of(&stat)) {
-                Ok(now) if now.device == self.device && key(&now) == key(stamp) => *stamp = now,
-                Ok(_) | Err(_) => gone.extend(key(stamp)),
+        /// Turns an invented inode number into one that no mount invents.
+        const FOREIGN: u64 = 0x5555_5555_5555_5555;
+        let Some(id) = self.volume.confirmed_id(self.recorded_log_inode) else {
+            if self.volume.id.and(self.volume.recorded_id).is_some() && !self.is_marked_copied() {
+                self.recorded_log_inode = Some(self.log_inode ^ FOREIGN);
             }
-        }
+            self.volume.recorded_device = self.device;
+            return;
+        };
+        self.volume.id = Some(id);
+        self.recorded_log_inode = Some(self.log_inode);
+        self.needs_rewrite |= self.volume.recorded_device != self.device;
+        let entries = self.paths.iter_mut_from(&RelPath::root()).map(|(path, known)| (path, &mut **known));
+        let doubtful = self.volume.restamp(disk, entries.chain(&mut self.dormant));
         self.inodes = PathTable::default();
-        let mut doubtful = Vec::new();
         for (path, stamp) in self.paths.iter().filter_map(|(path, known)| Some((path, known.stamp?))) {
             self.inodes.insert(stamp.inode, path.clone());
-            doubtful.extend(key(&stamp).filter(|key| gone.contains(key)).map(|_| path.clone()));
         }
-        // Another file can have the inode number of one that is gone, and a rename can have replaced a file of equal size and date.
         doubtful.iter().for_each(|path| self.distrust_stamp(path));
     }
 

@@ -28,8 +28,8 @@ use crate::merge::{ContentId, Disk, EventId, History, OnDisk, RelPath, Tree};
 use devices::Volume;
 use path_table::PathTable;
 use record::{
-    FRAME_BYTES, Origin, Record, put_dormant, put_flushed, put_frame, put_install_started, put_origin, put_placement,
-    put_record, put_state, read_frame, take_record,
+    FRAME_BYTES, Identity, Origin, Record, put_dormant, put_flushed, put_frame, put_install_started, put_origin,
+    put_placement, put_record, put_state, read_frame, take_record,
 };
 pub(super) use record::{IndexEntry, Placement, Stamp};
 use unflushed::Unflushed;
@@ -534,7 +534,6 @@ impl<F: FileSystem> Index<F> {
             self.rewrite(disk, indexed_events, is_shutdown)?;
         } else if is_shutdown && self.slows_start() {
             if self.rewrite(disk, indexed_events, true).is_err() {
-                let _ = disk.remove_file(&RelPath::private("index.new")); // it may have filled the disk
                 self.append(disk, indexed_events, true)?;
             }
         } else {
@@ -576,6 +575,12 @@ impl<F: FileSystem> Index<F> {
     }
 
     fn rewrite(&mut self, disk: &F, indexed_events: Option<usize>, is_shutdown: bool) -> io::Result<()> {
+        self.replace_file(disk, indexed_events, is_shutdown).inspect_err(|_| {
+            let _ = disk.remove_file(&RelPath::private("index.new")); // it may have filled the disk
+        })
+    }
+
+    fn replace_file(&mut self, disk: &F, indexed_events: Option<usize>, is_shutdown: bool) -> io::Result<()> {
         let new = RelPath::private("index.new");
         if disk.find(&new)?.is_some() {
             disk.remove_file(&new)?;
@@ -596,7 +601,7 @@ impl<F: FileSystem> Index<F> {
         }
         self.dormant.iter().for_each(|(path, known)| put_dormant(&mut frame, path, known));
         self.origins.iter().for_each(|origin| put_origin(&mut frame, origin));
-        put_state(&mut frame, &self.unfinished, indexed_events, self.identity());
+        put_state(&mut frame, &self.unfinished, indexed_events, Identity { device: self.device, ..self.identity() });
         put_frame(&mut frames, &frame);
         if is_shutdown {
             put_frame(&mut frames, END);
@@ -604,6 +609,7 @@ impl<F: FileSystem> Index<F> {
         disk.write_at(&file, &frames, len)?;
         disk.sync(&file)?;
         disk.rename_over(&new, &self::file())?;
+        self.volume.recorded_device = self.device;
         (self.file, self.len) = (file, len + frames.len() as u64);
         self.mark_saved(indexed_events);
         disk.sync_directory(&new.parent().unwrap_or_default())

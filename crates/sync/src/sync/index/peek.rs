@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use super::devices::Volume;
 use super::record::{IndexEntry, Record, Stamp, read_frame, take_record};
 use super::{MAGIC, file};
 use crate::folder::{FileSystem, Stat};
@@ -38,15 +39,25 @@ pub(crate) fn read_index(disk: &impl FileSystem) -> io::Result<BTreeMap<RelPath,
     }
     let (file, mut at) = (disk.open(&file())?, MAGIC.len() as u64);
     let size = disk.stat_file(&file)?.size;
+    let (mut volume, mut log_inode) = (Volume::default(), None);
     while let Some(mut frame) = read_frame(disk, &file, at, size)? {
         at += 8 + frame.len() as u64;
         while let Ok((path, record)) = take_record(&mut frame) {
             match record {
-                Record::Present(known) => paths.insert(path, Indexed { known, is_dormant: false }),
-                Record::Dormant(known) => paths.insert(path, Indexed { known, is_dormant: true }),
-                Record::Removed => paths.remove(&path),
-                _ => None,
-            };
+                Record::Present(known) => drop(paths.insert(path, Indexed { known, is_dormant: false })),
+                Record::Dormant(known) => drop(paths.insert(path, Indexed { known, is_dormant: true })),
+                Record::Removed => drop(paths.remove(&path)),
+                Record::LogInode(inode) => log_inode = Some(inode),
+                Record::LastingId(id) => volume.recorded_id = Some(id),
+                Record::Device(device) => volume.recorded_device = device,
+                _ => {}
+            }
+        }
+    }
+    volume.id = volume.recorded_id.and_then(|_| disk.lasting_id());
+    if volume.confirmed_id(log_inode).is_some() {
+        for path in volume.restamp(disk, paths.iter_mut().map(|(path, indexed)| (path, &mut indexed.known))) {
+            paths.entry(path).and_modify(|indexed| indexed.known.is_racy = true);
         }
     }
     Ok(paths)
