@@ -11,10 +11,11 @@ use netbelt_sync::peer::Error;
 use netbelt_sync::peer::add_rules::{add_rules, check_lines};
 use netbelt_sync::peer::connect::{Connections, Miss};
 use netbelt_sync::peer::discover::discover;
-use netbelt_sync::peer::engine::Config;
+use netbelt_sync::peer::engine::{Config, Event};
 use netbelt_sync::peer::home::{Home, is_locked};
 use netbelt_sync::peer::rate::RateLimiter;
 use netbelt_sync::peer::status::{Amount, SyncStatus};
+use netbelt_sync::peer::with::Unchanged;
 use netbelt_sync::peer::worker::{Worker, wait_until_all_blocked};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
@@ -27,7 +28,7 @@ use super::errors::{blocked_error, deadline_error, fail_if_skipped};
 use super::event_output::{EventPrinter, describe};
 use super::with;
 use crate::command::{Failure, Kind, OrFail, Output, bar, ready};
-use crate::sync::{Copies, Keep};
+use crate::sync::{Copies, Keep, Notice};
 use crate::tools::{bind_failure, counted, resolve};
 use netbelt_base::tcp;
 use netbelt_base::threads;
@@ -164,6 +165,9 @@ async fn synchronise_one(
             both = set_up(target) => both?,
         },
     };
+    if let Some(unchanged) = partner.as_ref().and_then(|partner| partner.unchanged) {
+        return report_unchanged(&run, &home, unchanged, printer, output);
+    }
     let can_reach_peers = partner.is_some() || !run.no_discovery || !run.peer.is_empty() || !home.addrs()?.is_empty();
     if once.is_some() && !can_reach_peers {
         return Err(Failure::usage(
@@ -261,6 +265,24 @@ async fn synchronise_one(
     };
     let (closed, ()) = tokio::join!(closed, worker.stop());
     closed.and(result)
+}
+
+/// Prints what an engine prints if it finds no change.
+fn report_unchanged(
+    run: &Run,
+    home: &Home,
+    Unchanged { peer, files, paths, took }: Unchanged,
+    mut printer: EventPrinter,
+    output: &Output,
+) -> Result<(), Failure> {
+    let addr = run.with.as_ref().map(ToString::to_string).unwrap_or_default();
+    ready::announce(output, "sync-peer", Some(home.id().to_string()), addr, run.ready_file.as_deref())?;
+    tracing::info!("folder '{}', id {}", home.folder, home.id());
+    let idle = Notice::Idle { files, paths };
+    for event in [Event::Joined(peer), Event::Scanned { files, took }, Event::Notice(&idle), Event::Stopped(took)] {
+        printer.print(&event);
+    }
+    Ok(())
 }
 
 async fn open_port(run: &Run) -> Result<(TcpListener, SocketAddr), Failure> {

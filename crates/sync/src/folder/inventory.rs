@@ -49,6 +49,11 @@ impl Inventory {
         self.items.retain(|item| !contents.contains(&item.content));
     }
 
+    /// Returns the time of each item, and true if it is a manifest.
+    pub(crate) fn times(&self) -> impl Iterator<Item = (WallTime, bool)> {
+        self.items.iter().map(|item| (item.since, item.kind == MANIFESTS))
+    }
+
     /// Returns the total size of the listed items.
     pub fn bytes(&self) -> u64 {
         self.items.iter().map(|item| item.bytes).sum()

@@ -359,7 +359,7 @@ impl DirLock {
 }
 
 /// Locks the directory against other processes until the returned file is dropped.
-fn lock(root: &Path) -> Result<LockedFile, Error> {
+pub(super) fn lock(root: &Path) -> Result<LockedFile, Error> {
     let path = root.join(".sync/lock");
     let lock = OpenOptions::new().create(true).truncate(false).write(true).mode(0o600).open(&path);
     let lock = lock.map_err(cannot("open", &path))?;

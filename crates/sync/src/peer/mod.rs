@@ -4,11 +4,13 @@
 //! - `connect`, `discover`, `roaming` and `rate` connect trusted peers, and `pair` establishes the trust.
 //! - `beacon`, `noise` and `pairing` have the announcements, the handshake and the exchange of a code that they use.
 //! - `with` sets up and connects a peer through ssh.
+//! - `at_rest` finds out without an engine that a backup is up to date.
 //! - `control` carries a `request` from another process, and returns the `status`.
 //! - `survey` describes a directory without changing it, and `compare` predicts the synchronisation of two.
 //! - `past`, `preview`, `trace` and `verify` read the log.
 
 pub mod add_rules;
+mod at_rest;
 pub mod beacon;
 mod boot;
 pub mod compare;

@@ -13,6 +13,7 @@ use tokio::time::{Instant, timeout};
 use tracing::Span;
 
 use super::add_rules::pin;
+use super::at_rest;
 use super::connect::Connections;
 use super::control;
 use super::engine::{self, Config, Event, Input};
@@ -90,6 +91,7 @@ impl Worker {
     ) -> Result<(Self, RulesReceiver), Error> {
         let (to_watcher, new_rules) = rules_channel().map_err(spawn_error)?;
         let (claim, Start { life, past, receives_only }) = home.lock_for_engine(config.receives_only, config.keep)?;
+        at_rest::forget(home);
         rules.map_or(Ok(()), |rules| pin(&home.root, rules))?;
         if !netbelt_os::folder::can_find_writers() {
             tracing::warn!("open files cannot be listed here, so only sync-peer gc --force removes old versions");
@@ -105,6 +107,7 @@ impl Worker {
         let (epoch, span) = (Instant::now(), Span::current());
         let work = move || {
             let _span = span.enter();
+            let started = engine::wall_time();
             let mut freed_last = None;
             let open = |disk| Engine::open_with(disk, own.key.clone(), life, past, engine::clock(epoch), true);
             let opened = open(disk).or_else(|error| match (&error, own.disk()) {
@@ -124,7 +127,11 @@ impl Worker {
                     engine.send_only(if has_only_backups { Source::Sole } else { Source::Shared });
                 }
                 let status = |now| drop(status_sender.send_replace(now));
-                Ok(engine::run(&own, (engine, to_watcher), epoch, config, &inbox, &mut on_event, status)?)
+                engine::run(&own, (engine, to_watcher), epoch, config, &inbox, &mut on_event, status)?;
+                if config.sends_only || is_backup && config.expects_peer {
+                    at_rest::record(&own, engine, started, config.keep, config.copies);
+                }
+                Ok(())
             });
             on_event(&Event::Stopped(epoch.elapsed()));
             let _ = ended.send(result.map_err(|error| own.log_error(error))); // the `Worker` may have been dropped

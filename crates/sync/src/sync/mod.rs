@@ -45,6 +45,7 @@ mod deletions;
 mod disclosure;
 mod fetch;
 mod fillings;
+mod fingerprint;
 mod flush;
 mod forget;
 mod guard;
@@ -111,6 +112,7 @@ pub use copies::Copies;
 use copies::OwnCopies;
 use fetch::Fetches;
 use fillings::NewFiles;
+pub(crate) use fingerprint::Fingerprint;
 use guard::Guard;
 use index::Index;
 #[doc(hidden)]

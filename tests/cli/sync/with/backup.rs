@@ -151,3 +151,76 @@ fn emptied_or_lost_source_never_empties_its_backup() {
     site.run(&format!("{BACKUP} --prefer here")).expect(0);
     assert_eq!(site.shell("ls host/docs | wc -l; cat host/docs/1"), "13 edited");
 }
+
+#[test]
+#[ignore = "slow"]
+fn unchanged_backup_starts_no_engine_but_each_change_does() {
+    // The change, the options of the next run, and a check of its result.
+    let cases = [
+        ("touch -r a/d/f date; echo 2 >a/d/f; touch -r date a/d/f", "", "grep 2 b/d/f"),
+        ("touch -r b/d/f date; echo 2 >b/d/f; touch -r date b/d/f", "", "grep 1 b/d/f"),
+        ("mkdir a/d/new", "", "test -d b/d/new"),
+        ("mv a/d a/e", "", "test -f b/e/f"),
+        ("chmod 710 a/d", "", "ls -ld b/d | grep drwx--x---"),
+        ("ln -sfn other a/link", "", "readlink b/link | grep other"),
+        ("rm a/d/f", "", "test ! -e b/d/f"),
+        ("rm b/d/f", "", "test -f b/d/f"),
+        ("touch b/stray", "", "test ! -e b/stray"),
+        ("mkfifo a/pipe", "", ""),
+        (": >a/.syncignore", "", "test -f b/secret"),
+        ("echo more >>b/.sync/ignore", "", ""),
+        ("", "--ignore more", "grep more b/.sync/pinned"),
+        ("", "--max-size 1M", ""),
+        ("echo elsewhere >b/.sync/boot", "", "test ! -e b/.sync/boot"),
+        ("mv b c; cp -a c b", "", ""),
+        ("truncate -s 50 b/.sync/at-rest", "", ""),
+        // Earlier releases leave the record in place.
+        ("cp b/.sync/at-rest .; host/bin/sync-peer gc b; cp at-rest b/.sync", "", ""),
+        ("rm a/d/f; host/bin/sync-peer once a --with ./c --send-only", "", "test ! -e b/d/f"),
+    ];
+    let sites = cases.map(|_| Site::with_backup());
+    for (site, (change, options, check)) in sites.iter().zip(cases) {
+        site.wait_for_rest();
+        site.shell("echo more >>a/secret; touch a/d/ignored~");
+        assert!(!site.starts_engine(""));
+        site.shell(change);
+        assert!(site.starts_engine(options), "{change}{options}");
+        site.shell(check);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn old_versions_expire_in_an_unchanged_backup() {
+    let site = Site::with_backup();
+    site.wait_for_rest();
+    site.shell("rm a/d/f");
+    eventually("the old version to expire", || {
+        site.starts_engine("--keep 3s");
+        site.shell("find b/.sync/chunks -type f").is_empty().then_some(()).ok_or("it is kept")
+    });
+}
+
+impl Site {
+    fn with_backup() -> Self {
+        let site = Self::new();
+        site.shell("mkdir -p a/d; echo 1 | tee a/d/f a/secret; ln -s d a/link; echo secret >a/.syncignore");
+        site.run("once a --with ./b --send-only").expect(0);
+        site
+    }
+
+    /// Runs the backup, and returns true if that has written the index.
+    fn starts_engine(&self, options: &str) -> bool {
+        let written = || self.path("a/.sync/index").metadata().unwrap().modified().unwrap();
+        let before = written();
+        let result = self.run(&format!("once a --with ./b --send-only --json {options}"));
+        let result = result.expect(0);
+        assert!(["ready", "summary"].iter().all(|event| result.stdout.contains(event)), "{result:?}");
+        written() != before
+    }
+
+    /// Files that were just written must be read again.
+    fn wait_for_rest(&self) {
+        eventually("a run without an engine", || if self.starts_engine("") { Err("it has one") } else { Ok(()) });
+    }
+}

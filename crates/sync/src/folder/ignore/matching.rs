@@ -203,6 +203,11 @@ impl IgnoreRules {
             })
     }
 
+    /// Returns the text of each file, with the directory of its level.
+    pub(crate) fn texts(&self) -> impl Iterator<Item = (&RelPath, &[u8])> {
+        self.levels.iter().flat_map(|(at, level)| level.files.iter().map(move |file| (at, file.text())))
+    }
+
     pub(crate) fn local_level() -> RelPath {
         RelPath::private(Self::LOCAL_FILE).parent().expect("the file is in .sync")
     }

@@ -8,8 +8,8 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::matching::{IgnoreRules, Level, RuleFile};
 use super::text;
-use crate::folder::{FileSystem, Kind};
-use crate::merge::{RelPath, original_of};
+use crate::folder::{FileSystem, Kind, Stat};
+use crate::merge::{PRIVATE, RelPath, original_of};
 use netbelt_protocols::wire::{put_sized, take_sized};
 
 const MAX_FILE_BYTES: u64 = 256 * 1024;
@@ -36,12 +36,25 @@ impl IgnoreRules {
 
     /// Like [`Self::read`], as if these lines were `pinned`.
     pub(crate) fn read_with<F: FileSystem>(disk: &F, pinned: Option<&[String]>) -> io::Result<Self> {
+        Ok(Self::walk(disk, pinned, |_, _| {})?.0)
+    }
+
+    /// Like [`Self::read_with`], and visits each path that is not ignored. Also returns false if a directory or a name was unusable.
+    pub(crate) fn walk<F: FileSystem>(
+        disk: &F,
+        pinned: Option<&[String]>,
+        mut visit: impl FnMut(&RelPath, &Stat),
+    ) -> io::Result<(Self, bool)> {
+        let mut is_complete = true;
         let (mut rules, remembered) = (Self::default(), remembered(disk)?);
         let mut open = vec![RelPath::root(), Self::local_level()];
         while let Some(directory) = open.pop() {
-            let names = if directory.is_private() { Vec::new() } else { disk.list(&directory).unwrap_or_default() };
-            let paths = names.iter().filter_map(|(name, stat)| Some((directory.join(name).ok()?, stat.kind)));
+            let names = if directory.is_private() { Ok(Vec::new()) } else { disk.list(&directory) };
+            let mut names = names.inspect_err(|_| is_complete = false).unwrap_or_default();
+            names.retain(|(name, _)| !directory.is_root() || **name != *PRIVATE);
+            let paths = names.iter().filter_map(|(name, stat)| Some((directory.join(name).ok()?, stat)));
             let paths: Vec<_> = paths.collect();
+            is_complete &= paths.len() == names.len();
             if directory.is_private() || !paths.is_empty() {
                 let candidates = paths.iter().map(|(path, _)| path);
                 let (mut level, unreadable) = rules.read_level(disk, &directory, candidates, pinned);
@@ -52,10 +65,15 @@ impl IgnoreRules {
                 level.files.extend(orphans.map(|(_, file, _)| Arc::clone(file)));
                 rules.set_level(&directory, level);
             }
-            let is_open = |(path, kind): &(RelPath, Kind)| *kind == Kind::Directory && !rules.is_ignored(path, true);
-            open.extend(paths.into_iter().filter(is_open).map(|(path, _)| path));
+            for (path, stat) in paths {
+                let is_directory = stat.kind == Kind::Directory;
+                if !rules.is_ignored(&path, is_directory) {
+                    visit(&path, stat);
+                    open.extend(is_directory.then_some(path));
+                }
+            }
         }
-        Ok(rules)
+        Ok((rules, is_complete))
     }
 
     /// Returns the text with which the file at `path` must end to have all `lines` in force.

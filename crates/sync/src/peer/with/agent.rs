@@ -124,6 +124,10 @@ async fn set_up(Stdio { input, output }: &mut Stdio) -> Result<(Home, Settings),
             Order::Query(Query::Retrieve { path, at, reverted }) => {
                 queries::retrieve(&root, (&path.0, at.as_deref(), reverted), input, output).await
             }
+            Order::Query(Query::AtRest { settings }) => {
+                let record = settings.check_at_rest(Home::open(&root)?).await?;
+                messages::send(output, &record.map(|record| record.digest)).await.map_err(QueryError::Link)
+            }
             Order::Query(Query::SetAside) => {
                 losers.extend(messages::receive_list(input).await.map_err(broken)?.into_iter().map(|Name(path)| path));
                 Ok(())

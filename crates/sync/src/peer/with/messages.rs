@@ -12,9 +12,11 @@ use tokio::time::timeout;
 
 use super::side::Place;
 use crate::merge::RelPath;
+use crate::peer::at_rest::{self, Record};
 use crate::peer::compare::Direction;
 use crate::peer::engine::Config;
 use crate::peer::error::Error;
+use crate::peer::home::Home;
 use crate::sync::{Copies, Keep};
 use netbelt_base::line_reader::{Line, LineReader};
 use netbelt_base::threads;
@@ -58,6 +60,8 @@ pub(super) enum Query {
     Retrieve { path: Name, at: Option<String>, reverted: bool },
     /// The agent sets a list of paths aside at its start.
     SetAside,
+    /// The digest of the events comes back, or `null` if the directory needs an engine.
+    AtRest { settings: Settings },
 }
 
 /// A path in a message.
@@ -127,10 +131,22 @@ impl Settings {
 
     pub(super) fn apply(&self, config: Config) -> Config {
         let Self { rate, yes_delete, has_guard, compresses, .. } = *self;
-        let keep = Keep { age: self.keep, bytes: self.max_size };
-        let copies =
-            self.keeps_copies.map_or(Copies::Shared, |keeps| if keeps { Copies::Always } else { Copies::Never });
+        let (keep, copies) = (self.keep(), self.copies());
         Config { rate, keep, copies, yes_delete, has_guard, compresses, expects_peer: true, ..config }
+    }
+
+    const fn keep(&self) -> Keep {
+        Keep { age: self.keep, bytes: self.max_size }
+    }
+
+    fn copies(&self) -> Copies {
+        self.keeps_copies.map_or(Copies::Shared, |keeps| if keeps { Copies::Always } else { Copies::Never })
+    }
+
+    /// Runs [`at_rest::check`] with the options that the engine would get.
+    pub(super) async fn check_at_rest(self, home: Home) -> Result<Option<Record>, Error> {
+        let keep = if home.source()?.is_some() { home.at_least_own(self.keep())? } else { self.keep() };
+        in_thread(move || Ok(at_rest::check(&home, keep, self.copies(), &self.rules))).await
     }
 }
 

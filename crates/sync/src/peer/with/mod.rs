@@ -20,7 +20,7 @@ mod target;
 
 pub use meeting::{Answer, Meeting, Preference, Terms};
 pub use messages::Settings;
-pub use partner::{AGENT, Partner, PartnerError};
+pub use partner::{AGENT, Partner, PartnerError, Unchanged};
 pub use retrieve::{Outcome, Selection};
 pub use side::Mismatch;
 pub use target::Target;

@@ -15,7 +15,7 @@ use super::messages::{self, GREETING, Greeting, Name, PROTOCOL, Query, QueryErro
 use super::retrieve::{Outcome, Selection, retrieve};
 use super::side::{self, Located, Mismatch, Place, Side};
 use super::target::Target;
-use crate::merge::RelPath;
+use crate::merge::{DeviceId, RelPath};
 use crate::peer::add_rules::{add_rules, are_local};
 use crate::peer::compare::{Direction, Role, Where};
 use crate::peer::connect::{Connections, RECONNECT_BACKOFF, SHORT_CONNECTION};
@@ -84,6 +84,16 @@ pub struct Partner {
     link: Option<Link>,
     /// The deletions that the user has confirmed, with an option or at the first meeting.
     pub confirmed_deletions: Option<usize>,
+    /// Set if [`Self::set_up`] has found the backup up to date. The agent has then ended, and no engine must start.
+    pub unchanged: Option<Unchanged>,
+}
+
+#[derive(Clone, Copy)]
+pub struct Unchanged {
+    pub peer: DeviceId,
+    pub files: usize,
+    pub paths: usize,
+    pub took: Duration,
 }
 
 struct Sides {
@@ -143,6 +153,7 @@ impl Partner {
             is_first_login: true,
             link: None,
             confirmed_deletions: None,
+            unchanged: None,
         })
     }
 
@@ -368,8 +379,14 @@ impl Partner {
 
     /// Starts an agent, compares both sides, and tells the agent to start. Does not wait for its answer, so both engines start at once.
     async fn open(&mut self) -> Result<Home, PartnerError> {
-        let (ssh, sides) = self.greet().await?;
+        let (mut ssh, sides) = self.greet().await?;
         let folder = self.check(&sides)?;
+        let unchanged = self.compare_at_rest(&mut ssh, &sides).await;
+        (ssh, self.unchanged) = self.answered(ssh, unchanged).await?;
+        if self.unchanged.is_some() {
+            ssh.close().await;
+            return Ok(Home::open(&self.dir)?);
+        }
         let (mut ssh, Answer { leaves_out_git, .. }, losers) = self.negotiate(ssh, &sides).await?;
         let home = side::prepare(&self.dir, &sides.here, folder.clone(), sides.there.mode)?;
         let [shared_rules, mut local_rules] = self.rules_to_store(&sides);
@@ -394,6 +411,21 @@ impl Partner {
         self.confirmed_deletions = self.settings.yes_delete.take(); // it confirms only deletions from before the first start
         (self.link, self.has_started) = (Some(Link { ssh, place }), true);
         Ok(home)
+    }
+
+    /// Lets both sides compare their files with the record of their last run, at the same time.
+    async fn compare_at_rest(&self, ssh: &mut Ssh, sides: &Sides) -> Result<Option<Unchanged>, QueryError> {
+        let ([ours, theirs], began) = (sides.located(), Instant::now());
+        let is_backup = self.settings.is_once && self.direction() == Direction::SendOnly;
+        if !is_backup || self.has_started || !side::may_be_at_rest(ours, theirs) {
+            return Ok(None);
+        }
+        messages::send(&mut ssh.input, &Query::AtRest { settings: self.settings.clone() }).await?;
+        let record = self.settings.clone().check_at_rest(Home::open(&self.dir)?).await?;
+        let digest: Option<[u8; 32]> = messages::receive_within(messages::LONG_TIMEOUT, &mut ssh.output.0).await?;
+        let Some(record) = record.filter(|record| Some(record.digest) == digest) else { return Ok(None) };
+        let peer = sides.there.id().and_then(|id| id.parse().ok());
+        Ok(peer.map(|peer| Unchanged { peer, files: record.files, paths: record.indexed.paths, took: began.elapsed() }))
     }
 
     fn direction(&self) -> Direction {

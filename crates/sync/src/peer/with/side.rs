@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::folder::{Disk, FileSystem};
 use crate::merge::{DeviceId, RelPath};
+use crate::peer::at_rest;
 use crate::peer::compare::Direction;
 use crate::peer::error::{Error, cannot};
 use crate::peer::home::{self, Home};
@@ -32,6 +33,9 @@ pub(super) struct Side {
     /// The id of the directory of which this is a backup.
     #[serde(default)]
     source: Option<String>,
+    /// True if the directory has a record for `Query::AtRest`.
+    #[serde(default)]
+    was_at_rest: bool,
 }
 
 /// Shows whether two directories contain each other. Their paths cannot, because ssh may lead to this machine.
@@ -147,6 +151,7 @@ impl Side {
             state,
             is_mirror,
             source,
+            was_at_rest: at_rest::has_record(root),
         })
     }
 
@@ -313,6 +318,15 @@ pub(super) fn check_trust(here: Located<'_>, there: Located<'_>) -> Result<(), M
     }
 }
 
+/// Returns true if a source and its backup were left at rest, and know each other at their places.
+pub(super) fn may_be_at_rest(here: Located<'_>, there: Located<'_>) -> bool {
+    let is_ready = |a: Located<'_>, b: Located<'_>| {
+        let State::Prepared { peers, .. } = &a.side.state else { return false };
+        a.side.was_at_rest && b.side.id().and_then(|id| peers.get(id)).is_some_and(|places| places.contains(&b.place()))
+    };
+    there.side.is_backup_of(here.side) && !here.side.is_mirror && is_ready(here, there) && is_ready(there, here)
+}
+
 /// Opens the directory, and prepares it if `side` has found it unprepared.
 pub(super) fn prepare(root: &Path, side: &Side, folder: String, mode: Option<u32>) -> Result<Home, Error> {
     match side.state {
@@ -370,6 +384,7 @@ mod tests {
             is_mirror: false,
             is_repository: false,
             source: None,
+            was_at_rest: false,
         }
     }
 
@@ -383,6 +398,7 @@ mod tests {
             is_mirror: false,
             is_repository: false,
             source: None,
+            was_at_rest: false,
         }
     }
 
