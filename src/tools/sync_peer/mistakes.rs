@@ -54,7 +54,10 @@ fn mistake(verb: &str, run: &Run) -> Option<String> {
         let option = if run.send_only { "--send-only" } else { "--prefer" };
         return Some(format!("{option} needs --with{}", advice(verb, run)));
     }
-    if let [second] = &run.more[..] {
+    // An empty first directory is rather an unmounted disk than a source.
+    if let [second] = &run.more[..]
+        && run.dir.read_dir().is_ok_and(|mut names| names.next().is_some())
+    {
         let peers =
             [&run.dir, second].map(|dir| Home::open(dir).and_then(|home| home.peers()).ok().map(|all| all.len()));
         let why = format!("several directories are each synchronised with their own peers{}", advice(verb, run));
