@@ -335,7 +335,7 @@ cost() {
 back_up() {
     case $program in
     rsync) cost rsync -a --exclude /.sync data/ run/rsync/ ;;
-    *) cost sync-peer once data --with run/sync-peer ${send_only:+"$send_only"} ;;
+    *) cost sync-peer once data --with run/sync-peer --send-only ;;
     esac
 }
 night() {
@@ -348,7 +348,6 @@ night() {
 }
 backups() {
     has_program rsync || return 0
-    send_only=$(sync-peer once --help | grep -o -e --send-only | sed -n 1p)
     mkdir run
     python3 "$helper" make data "$files"
     for program in rsync sync-peer rsync sync-peer; do back_up; done

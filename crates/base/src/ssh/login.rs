@@ -139,9 +139,9 @@ impl Login {
         let pending = PendingLogin::new(ssh.id());
         let greeted = greet(&mut ssh).await;
         if matches!(greeted, Err(ReadError::Timeout(_))) {
-            drop(pending)
+            drop(pending);
         } else {
-            pending.finish()
+            pending.finish();
         }
         let exit =
             |code, why: ReadError| Exit { code, message: Some(why.to_string()), is_dropped: false, is_refused: false };

@@ -94,7 +94,7 @@ impl<F: FileSystem> Shared<F> {
             }
             _ if is_full(why) => {
                 self.space.lacks_records = true;
-                self.wait_for_room(path, why);
+                self.wait_for_room(&path, why);
             }
             _ => self.record_error_message(path, why.to_string()),
         }
@@ -103,19 +103,19 @@ impl<F: FileSystem> Shared<F> {
     /// Like `record_error`, for a content that could not be written. It has no claim to the reserve.
     pub(super) fn record_content_error(&mut self, path: RelPath, why: &io::Error) {
         match is_full(why) {
-            true if self.todo.wanted.contains(&path) => self.wait_for_room(path, why),
+            true if self.todo.wanted.contains(&path) => self.wait_for_room(&path, why),
             true => self.record_error_message(path, why.to_string()),
             false => self.record_error(path, why),
         }
     }
 
-    fn wait_for_room(&mut self, path: RelPath, why: &io::Error) {
+    fn wait_for_room(&mut self, path: &RelPath, why: &io::Error) {
         self.space.is_over_quota |= why.kind() == io::ErrorKind::QuotaExceeded;
         // A step can refuse many files, and each call may cross a network.
         if self.space.measured_at.replace(self.clock.now) != Some(self.clock.now) {
             self.space.free = self.disk.space().unwrap_or(0);
         }
-        if !self.troubles.has(&path) && self.index.get(&path).is_none() {
+        if !self.troubles.has(path) && self.index.get(path).is_none() {
             self.space.decide_at = None; // the peer is still finding new files
         }
         self.space.poll_at.get_or_insert(self.clock.now);
@@ -125,7 +125,7 @@ impl<F: FileSystem> Shared<F> {
         } else {
             self.troubles.record(self.clock.now, path.clone(), why.to_string(), true);
         }
-        self.troubles.wait_for_room(self.clock.now, &path);
+        self.troubles.wait_for_room(self.clock.now, path);
     }
 
     /// Returns the space that new files must leave free.
