@@ -10,7 +10,7 @@ use tokio::time::{sleep, timeout};
 use super::binary::Binary;
 use super::process::{Exit, OnStderr, Output, ReadError, Ssh};
 use super::program::Program;
-use super::prompt::{PendingLogin, can_prompt};
+use super::prompt::{PendingLogin, can_prompt, has_echo};
 
 /// Interval in seconds between ssh keepalive messages. Used only if the user's ssh configuration sets no interval.
 const ALIVE_INTERVAL: u64 = 5;
@@ -135,8 +135,9 @@ impl Login {
         command: &str,
         greet: &impl AsyncFn(&mut Ssh) -> Result<T, ReadError>,
     ) -> Result<Result<(Ssh, T), Exit>, Error> {
+        let had_echo = has_echo();
         let mut ssh = self.ssh(command)?;
-        let pending = PendingLogin::new(ssh.id());
+        let pending = PendingLogin::new(ssh.id(), had_echo);
         let greeted = greet(&mut ssh).await;
         if matches!(greeted, Err(ReadError::Timeout(_))) {
             drop(pending);

@@ -13,6 +13,12 @@ pub(super) fn can_prompt() -> bool {
     File::open(TERMINAL).is_ok() || std::env::var_os("SSH_ASKPASS").is_some()
 }
 
+/// Call this before ssh starts, because its prompt turns the echo off.
+pub(super) fn has_echo() -> bool {
+    let modes = File::open(TERMINAL).ok().and_then(|terminal| tcgetattr(terminal).ok());
+    modes.is_some_and(|modes| modes.local_modes.contains(LocalModes::ECHO))
+}
+
 /// A login in progress. If it is dropped unfinished, it kills ssh with its proxies, which ignore the terminal's signals as ssh does.
 /// The proxies of a finished login must stay, because a `ControlPersist` master may use them.
 pub(super) struct PendingLogin {
@@ -22,9 +28,8 @@ pub(super) struct PendingLogin {
 
 impl PendingLogin {
     /// The process `ssh` must not be reaped while the value exists.
-    pub(super) fn new(ssh: u32) -> Self {
-        let modes = File::open(TERMINAL).ok().and_then(|terminal| tcgetattr(terminal).ok());
-        Self { ssh: Some(ssh), had_echo: modes.is_some_and(|modes| modes.local_modes.contains(LocalModes::ECHO)) }
+    pub(super) const fn new(ssh: u32, had_echo: bool) -> Self {
+        Self { ssh: Some(ssh), had_echo }
     }
 
     pub(super) fn finish(mut self) {
