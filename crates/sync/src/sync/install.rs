@@ -72,6 +72,25 @@ impl Installer {
     }
 
     pub(super) fn do_step<F: FileSystem>(&mut self, shared: &mut Shared<F>, step: &Step) -> io::Result<StepOutcome> {
+        // Other peers publish the name that the disk has chosen. A mirror would revert it, and install the file again for ever.
+        let path = path_of(step);
+        let is_file = matches!(step, Step::Install { entry, .. } | Step::Move { entry, .. } if !entry.is_directory());
+        if shared.mirror.is_none() || !is_file {
+            return self.apply(shared, step);
+        }
+        if !self.unstorable.contains(path) {
+            let outcome = self.apply(shared, step)?;
+            let is_altered = || matches!(shared.disk.find(path), Ok(None)) && shared.disk.stat(path).is_ok();
+            if !matches!(outcome, StepOutcome::Applied) || !is_altered() {
+                return Ok(outcome);
+            }
+            shared.index.remove(path);
+            self.unstorable.insert(path.clone());
+        }
+        Err(io::Error::other("this disk cannot store the name of this file: rename the file on another peer"))
+    }
+
+    fn apply<F: FileSystem>(&mut self, shared: &mut Shared<F>, step: &Step) -> io::Result<StepOutcome> {
         match step {
             Step::Know { path, heads } => {
                 shared.index.set_base(path, heads.clone());

@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde_json::json;
 
+use super::agreement::Mark;
 use super::index::IndexEntry;
 use super::log::{read_all, write_atomically};
 use super::mirror_state::{Mirror, Reach};
@@ -85,6 +86,12 @@ impl<F: FileSystem> Engine<F> {
                     tree.at(path).is_none() && index.get(path).is_none() && path.parent().is_some_and(has_place);
                 mirror.is_backup || !is_own || rules.levels_of(path).is_empty()
             });
+            // These changes cause no event, so the last digest would still match.
+            for peer in self.shared.peers.values_mut().filter(|_| !self.shared.todo.unpublished.is_empty()) {
+                if peer.agreement.withdraw() {
+                    peer.send(Mark::Busy.message());
+                }
+            }
             let is_removed =
                 |at: RelPath| index.get(&at).is_some() && !tree.at(&at).is_some_and(|it| it.entry.is_directory());
             let is_known = |path: &RelPath| {

@@ -10,12 +10,14 @@ impl Storm {
     pub(super) fn run_backups(&mut self, actions: u64) -> Result<(), String> {
         self.tally.count(BACKUP);
         self.weights.retain(|(kind, _)| FAULTS.contains(kind));
+        self.backups.fill_with(|| None); // they would bring ignore rules back
         // The mirrors begin with events that the source lacks.
         let peers = 0..self.net.peers.len();
         peers.clone().for_each(|peer| self.net.cut(0, peer));
         peers.clone().cycle().take(8).for_each(|peer| self.edit(peer));
         self.net.run(Duration::from_secs(2));
         peers.clone().for_each(|peer| self.net.stop(peer, true));
+        self.collect_notices_and_saves();
         self.net.is_one_way = true;
         self.end_faults();
         for _ in 0..actions {

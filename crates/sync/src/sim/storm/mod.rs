@@ -625,14 +625,17 @@ impl Storm {
         let is_mounted = |path: &str| (has_been(RESTORE) || has_been(RULES)) && path.starts_with("m/");
         let may_wait = self.may_have_lost_contents();
         // A peer may lack a path if its disk cannot store the name. Either the disk ignores case and already has a colliding name, or the
-        // disk would apply Unicode normalisation to a directory name in the path.
+        // disk would apply Unicode normalisation to a directory name in the path, or on a mirror to any name.
         let is_taken = |number: usize, at: &str| {
             let (Peer { disk, engine, .. }, at) = (&self.net.peers[number - 1], path(at));
             let is_directory = |at: &RelPath| {
                 engine.iter().filter_map(|engine| engine.history().tree().at(at)).any(|node| node.entry.is_directory())
             };
             disk.is_taken(&at)
-                || at.ancestors().chain([at.clone()]).any(|at| disk.changes_name(&at) && is_directory(&at))
+                || at
+                    .ancestors()
+                    .chain([at.clone()])
+                    .any(|at| disk.changes_name(&at) && (self.net.is_one_way || is_directory(&at)))
         };
         for (number, path) in
             (1..).zip(&waiting).flat_map(|(number, paths)| paths.iter().map(move |path| (number, path)))
