@@ -59,7 +59,8 @@ impl<F: FileSystem> Engine<F> {
         if shared.peers.is_empty() || !shared.troubles.hides_difference() {
             return Ok(false);
         }
-        let situation = [shared.history.count() as u64, shared.store.added_bytes()];
+        // A merge of rules stores a small file at each retry, which is no new situation.
+        let situation = [shared.history.count() as u64, shared.store.added_bytes() / (2 * WHOLE)];
         let shortage = if lacks_records {
             // If the released reserve has not helped, fewer bytes will not either.
             let bytes = shared.space.dropped_bytes.saturating_sub(free).max(shared.space.spent(&shared.disk));

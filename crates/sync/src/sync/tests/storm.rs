@@ -49,16 +49,19 @@ fn unsupported_directory_name_does_not_affect_other_files() {
 #[ignore = "slow"]
 fn rare_combinations_with_rules_and_open_files_hold() {
     for (seed, what) in [
+        (57, "the disk of a mirror alters the name of a file"),
         (160, "one of two concurrent versions is deleted while it is ignored"),
         (173, "a version that is deleted while it is ignored loses a conflict"),
         (214, "the last ignored file leaves a deleted directory"),
         (217, "a disk alters a name in a paused directory"),
+        (228, "a mirror waits for the content of a file that it reverts"),
         (265, "a user saves a file just before the engine replaces it"),
         (721, "events arrive while installs are delayed"),
         (935, "a power failure reverts the index to the loser of a conflict"),
         (1911, "an ignored directory replaces a file that a power failure has lost"),
         (2884, "rules are emptied for a moment while a conflict copy has them"),
         (3058, "a full disk drops the events of a peer"),
+        (3471, "a full disk removes merged rules, which are then stored again"),
         (3653, "only the index's own flush makes its name durable"),
         (6216, "a file becomes ignored before the scan after a power failure"),
         (9227, "a power failure leaves a download with its temporary mode"),
