@@ -1,4 +1,4 @@
-//! Predicts what a synchronisation of two directories changes, from a [survey](super::survey) of each.
+//! Predicts what a synchronisation of two directories changes, from a survey of each.
 
 use std::collections::{BTreeMap, BTreeSet};
 
