@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::record::Identity;
-use super::{Index, IndexEntry, PathTable, Stamp, file};
+use super::record::file;
+use super::{Index, IndexEntry, PathTable, Stamp};
 use crate::folder::FileSystem;
 use crate::merge::RelPath;
 

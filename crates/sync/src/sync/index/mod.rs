@@ -28,7 +28,7 @@ use crate::merge::{ContentId, Disk, EventId, History, OnDisk, RelPath, Tree};
 use devices::Volume;
 use path_table::PathTable;
 use record::{
-    FRAME_BYTES, Identity, Origin, Record, put_dormant, put_flushed, put_frame, put_install_started, put_origin,
+    FRAME_BYTES, Identity, Origin, Record, file, put_dormant, put_flushed, put_frame, put_install_started, put_origin,
     put_placement, put_record, put_state, read_frame, take_record,
 };
 pub(super) use record::{IndexEntry, Placement, Stamp};
@@ -621,10 +621,6 @@ pub(super) fn git_dir_of_object(path: &RelPath) -> Option<RelPath> {
     let objects = b".git/objects/";
     let at = path.as_bytes().windows(objects.len()).position(|part| part == objects)?;
     path.ancestors().find(|directory| directory.as_bytes().len() == at + b".git".len())
-}
-
-fn file() -> RelPath {
-    RelPath::private("index")
 }
 
 #[cfg(test)]

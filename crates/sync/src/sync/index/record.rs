@@ -12,6 +12,10 @@ use netbelt_protocols::wire::{WireError, put_sized, take, take_sized};
 /// Target size in bytes of a frame (a checksummed group of records) in the index file.
 pub(super) const FRAME_BYTES: usize = 1 << 20;
 
+pub(super) fn file() -> RelPath {
+    RelPath::private("index")
+}
+
 pub(super) enum Record {
     Removed,
     Present(IndexEntry),
