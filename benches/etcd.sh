@@ -1,5 +1,5 @@
 #!/bin/sh
-# Compares three raft-node processes with three etcd members, in about five minutes. Both call fdatasync on a majority before they
+# Compares three raft-node processes with three etcd members, in about ten minutes. Both call fdatasync on a majority before they
 # acknowledge a write.
 #
 # The same gRPC client sends its requests to the leader of each. ROWS selects among:
@@ -9,11 +9,14 @@
 #   http    64 clients with a connection each, but raft-node gets its HTTP API
 #   bulk    many watchers, and a long list
 #   tls     `each` on clusters that encrypt all connections, also those between peers, and require certificates from clients
+#   memory  the resident memory of the largest node in new clusters, after equal numbers of writes to 10,000 keys
 #
+# `each` and `tls` also measure the floor: one process that answers gRPC calls with raft-node's libraries, but without any work.
 # The processor time of the servers is that of all three. It includes the busy polling of raft-node.
 #
 # Environment: see lib.sh; BIN, the same as NETBELT_BIN; ROWS (all); CLIENTS, for `each` and `tls` (1 64 256); SECONDS_EACH (1); VALUE,
-# in bytes (256); WATCHERS, a multiple of 100 (10000); KEYS, in the list (100000, at least 10000)
+# in bytes (256); WATCHERS, a multiple of 100 (10000); KEYS, in the list (100000, at least 10000); WRITES, for `memory`
+# (100000 200000)
 set -eu
 
 name=etcd.sh
@@ -76,6 +79,11 @@ start_etcd() {
     await etcd_leader
     leader=$(etcd_leader)
 }
+start_floor() {
+    leader=$(client_addr 1)
+    spawn "$WRITE_LOAD" floor "$leader" "$value"
+    await "$WRITE_LOAD" fill "$leader" 1 1
+}
 etcd_leader() {
     set --
     [ "$scheme" = http ] || set -- --cacert "$dir/ca.crt" --cert "$dir/client.crt" --key "$dir/client.key"
@@ -83,11 +91,11 @@ etcd_leader() {
         jq -er '.[] | select(.Status.leader == .Status.header.member_id) | .Endpoint' | head -n 1 | grep .
 }
 
-# in_turn COMMAND...: runs COMMAND for each `server`, with its `leader`. The other one idles.
+# in_turn COMMAND...: runs COMMAND for each `server`, with its `leader`. The others idle.
 in_turn() {
     for pair in $leaders; do
         server=${pair%=*} leader=${pair#*=}
-        "$@"
+        case $server,$row in raft-node,* | etcd,* | *,each | *,tls) "$@" ;; esac
     done
 }
 
@@ -122,6 +130,16 @@ watch_and_list() {
     record "a list of $keys keys, ms" "$server" "$(millis 1 "$dir/lists")"
 }
 
+memory() {
+    written=0
+    for writes in ${WRITES:-100000 200000}; do
+        LOAD_CALLS=$((writes - written)) "$WRITE_LOAD" etcd "$leader" 64 600 "$value" || fail "$server failed: $writes writes"
+        written=$writes
+        record "memory after $writes writes, MiB" "$server" \
+            "$(xargs ps -o rss= -p <"$dir/$server.pids" | sort -n | awk 'END { print $1 / 1024 }')"
+    done
+}
+
 connection_each() {
     for clients in ${CLIENTS:-1 64 256}; do
         in_turn load "writes, $1" "$clients" etcd
@@ -140,7 +158,7 @@ use_clusters() {
     fi
     mkdir "$dir/data"
     # shellcheck disable=SC2086  # one word for each server
-    for server in $(in_order "$round" $servers); do
+    for server in $(in_order "$round" $servers floor); do
         port=$((port + 10)) earlier=$pids
         nodes=$(client_addr 1),$(client_addr 2),$(client_addr 3)
         "start_$(echo "$server" | tr - _)"
@@ -162,7 +180,8 @@ if has_program etcd && has_program etcdctl; then
     etcd --version | head -n 1
 fi
 for round in $(seq "$rounds"); do
-    for row in ${ROWS:-each shared http bulk tls}; do
+    for row in ${ROWS:-each shared http bulk tls memory}; do
+        [ "$row" != memory ] || stop_clusters
         if [ "$row" = tls ]; then use_clusters https; else use_clusters http; fi
         case $row in
         each) connection_each 'a connection each' ;;
@@ -175,6 +194,7 @@ for round in $(seq "$rounds"); do
             in_turn load 'writes, own API' 64 raft etcd
             in_turn load 'reads, own API' 64 raft-read etcd-read-each
             ;;
+        memory) in_turn memory ;;
         bulk) in_turn watch_and_list ;;
         *) fail "unknown row in ROWS: $row" ;;
         esac

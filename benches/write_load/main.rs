@@ -9,10 +9,13 @@
 //!
 //! If `LOAD_CERTS` names a directory with `ca.crt`, `client.crt` and `client.key`, gRPC runs over TLS. If `LOAD_PIDS` lists the
 //! processes of the servers, two more numbers follow: their processor time per call, and that of this program, in microseconds.
+//!
+//! With `LOAD_CALLS`, it makes exactly that many calls and prints nothing. SECONDS is then a time limit.
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark reads the real clock")]
 
 mod bulk;
+mod floor;
 mod grpc;
 mod processor;
 mod socket;
@@ -37,7 +40,8 @@ use crate::text::Text;
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
 const USAGE: &str = "usage: write_load replica|raft|raft-read|etcd|etcd-shared|etcd-read|etcd-read-each|redis|redis-wait \
-    ADDR CLIENTS SECONDS VALUE_BYTES, or watch ADDR CONNECTIONS WATCHERS_EACH VALUE_BYTES, or fill|list ADDR KEYS VALUE_BYTES";
+    ADDR CLIENTS SECONDS VALUE_BYTES, or watch ADDR CONNECTIONS WATCHERS_EACH VALUE_BYTES, or fill|list ADDR KEYS VALUE_BYTES, \
+    or floor ADDR VALUE_BYTES";
 const KEYS: u64 = 10_000;
 /// Initial period whose writes are not counted, because the connections are new. Capped at half of the benchmark's duration.
 const WARM_UP: Duration = Duration::from_secs(1);
@@ -64,6 +68,8 @@ struct Load {
     value: String,
     measured: Range<Instant>,
     next_key: u64,
+    /// The calls that may still begin.
+    calls_left: usize,
     nanos: Histogram<u64>,
 }
 
@@ -113,7 +119,8 @@ async fn connection(
             if load.measured.contains(&now) {
                 load.nanos.saturating_record((now - began).as_nanos() as u64);
             }
-            if now < load.measured.end {
+            if now < load.measured.end && load.calls_left > 0 {
+ load.calls_left -= 1;
                 unsent.push_back(now);
             }
         }
@@ -132,11 +139,13 @@ async fn run(server: &str, addr: &str, clients: usize, seconds: f64, size: usize
         let protocol = protocol(server, connector.scheme(), addr)?;
         opened.push((protocol, tokio::time::timeout(TIMEOUT, connector.connect(addr)).await??));
     }
+    let calls: Option<usize> = std::env::var("LOAD_CALLS").ok().map(|calls| calls.parse()).transpose()?;
     let start = Instant::now() + WARM_UP.min(duration / 2);
     let load = Rc::new(RefCell::new(Load {
         value: "x".repeat(size),
         measured: start..start + duration,
         next_key: 0,
+ calls_left: calls.unwrap_or(usize::MAX).checked_sub(clients).ok_or("LOAD_CALLS is less than CLIENTS")?,
         nanos: Histogram::new_with_bounds(1000, 60_000_000_000, 3)?,
     }));
     let mut running = JoinSet::new();
@@ -154,6 +163,9 @@ async fn run(server: &str, addr: &str, clients: usize, seconds: f64, size: usize
     while let Some(result) = tokio::time::timeout_at(deadline, running.join_next()).await? {
         result??;
     }
+    if calls.is_some() {
+        return if load.borrow().calls_left == 0 { Ok(()) } else { Err("the calls did not end in time".into()) };
+    }
     let nanos = &load.borrow().nanos;
     let micros = |quantile| nanos.value_at_quantile(quantile) as f64 / 1000.0;
     let per_second = nanos.len() as f64 / seconds;
@@ -167,14 +179,15 @@ async fn run(server: &str, addr: &str, clients: usize, seconds: f64, size: usize
 fn main() -> Result<()> {
     // `cargo bench` adds --bench.
     let args: Vec<String> = std::env::args().skip(1).filter(|arg| arg != "--bench").collect();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["watch", addr, connections, each, size] => {
             bulk::watch(addr, connections.parse()?, each.parse()?, size.parse()?)
         }
         ["fill", addr, keys, size] => bulk::fill(addr, keys.parse()?, size.parse()?),
         ["list", addr, keys, size] => bulk::list(addr, keys.parse()?, size.parse()?),
+        ["floor", addr, size] => LocalSet::new().block_on(&runtime, floor::serve(addr, size.parse()?)),
         [server, addr, clients, seconds, size] => {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             LocalSet::new().block_on(&runtime, run(server, addr, clients.parse()?, seconds.parse()?, size.parse()?))
         }
         _ => Err(USAGE.into()),

@@ -1,17 +1,17 @@
 //! Opens connections, with or without TLS.
 
 use std::io::{Read, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
+use tokio_rustls::{TlsAcceptor, TlsConnector};
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConfig, StreamOwned};
 use tokio_util::either::Either;
 
 use crate::Result;
@@ -50,15 +50,29 @@ impl Connector {
     }
 }
 
-/// Returns a configuration for gRPC. It offers one cipher, so that all servers use the same.
+/// Returns the server's side of TLS. It asks for no certificate, because handshakes are not measured.
+pub(crate) fn acceptor_from_env() -> Result<Option<TlsAcceptor>> {
+    let Some(dir) = std::env::var_os("LOAD_CERTS").map(PathBuf::from) else { return Ok(None) };
+    let chain = vec![CertificateDer::from_pem_file(dir.join("server.crt"))?];
+    let config = ServerConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()?
+        .with_no_client_auth()
+        .with_single_cert(chain, PrivateKeyDer::from_pem_file(dir.join("server.key"))?)?;
+    Ok(Some(Arc::new(config).into()))
+}
+
+/// Offers one cipher, so that all servers use the same.
+#[expect(deprecated, reason = "the nodes use ring too, although it has no post-quantum key exchange")]
+fn provider() -> Arc<CryptoProvider> {
+    let cipher_suites = vec![ring::cipher_suite::TLS13_AES_128_GCM_SHA256];
+    Arc::new(CryptoProvider { cipher_suites, ..ring::default_provider() })
+}
+
 fn tls_config(dir: &Path) -> Result<Arc<ClientConfig>> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(dir.join("ca.crt"))?)?;
     let chain = vec![CertificateDer::from_pem_file(dir.join("client.crt"))?];
-    let cipher_suites = vec![ring::cipher_suite::TLS13_AES_128_GCM_SHA256];
-    #[expect(deprecated, reason = "the nodes use ring too, although it has no post-quantum key exchange")]
-    let provider = CryptoProvider { cipher_suites, ..ring::default_provider() };
-    let mut config = ClientConfig::builder_with_provider(Arc::new(provider))
+    let mut config = ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()?
         .with_root_certificates(roots)
         .with_client_auth_cert(chain, PrivateKeyDer::from_pem_file(dir.join("client.key"))?)?;
