@@ -55,6 +55,8 @@ pub(crate) struct LogMemory {
     pub(crate) usual: usize,
     /// Above this, they are freed in any case, and snapshot transfers start again.
     pub(crate) most: usize,
+    /// Like `usual`, for the number of entries. It does not apply to a leader that misses a follower.
+    pub(crate) entries: usize,
 }
 
 /// The commit index as stored on disk, which may lag behind the commit index in memory.
@@ -129,7 +131,7 @@ impl Raft {
             pending_reads: Vec::new(),
             next_read_request_id,
             timeouts: AdaptiveTimeouts::default(),
-            log_memory: LogMemory { usual: usize::MAX, most: usize::MAX },
+            log_memory: LogMemory { usual: usize::MAX, most: usize::MAX, entries: usize::MAX },
             counters,
         })
     }

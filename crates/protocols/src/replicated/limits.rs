@@ -7,6 +7,8 @@ use crate::raft::Ticket;
 
 /// The log may take this much memory even if the state is smaller, so that a briefly absent follower needs no snapshot.
 const MIN_LOG_MEMORY: u64 = 8 << 20;
+/// The applied entries that a node keeps in case it becomes the leader of a lagging follower. etcd keeps as many after a snapshot.
+const KEPT_ENTRIES: usize = 5000;
 
 impl<A: Application> Replicated<A> {
     /// Returns true if the state has room for `write`, which must then be the next proposal.
@@ -33,5 +35,6 @@ impl<A: Application> Replicated<A> {
         let usual = self.state.snapshot_bytes().max(MIN_LOG_MEMORY).min(self.limits.log / 4);
         let size = |bytes| usize::try_from(bytes).unwrap_or(usize::MAX);
         (self.raft.log_memory.usual, self.raft.log_memory.most) = (size(usual), size(self.limits.log));
+        self.raft.log_memory.entries = KEPT_ENTRIES;
     }
 }
