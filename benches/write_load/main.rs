@@ -120,7 +120,7 @@ async fn connection(
                 load.nanos.saturating_record((now - began).as_nanos() as u64);
             }
             if now < load.measured.end && load.calls_left > 0 {
- load.calls_left -= 1;
+                load.calls_left -= 1;
                 unsent.push_back(now);
             }
         }
@@ -145,7 +145,7 @@ async fn run(server: &str, addr: &str, clients: usize, seconds: f64, size: usize
         value: "x".repeat(size),
         measured: start..start + duration,
         next_key: 0,
- calls_left: calls.unwrap_or(usize::MAX).checked_sub(clients).ok_or("LOAD_CALLS is less than CLIENTS")?,
+        calls_left: calls.unwrap_or(usize::MAX).checked_sub(clients).ok_or("LOAD_CALLS is less than CLIENTS")?,
         nanos: Histogram::new_with_bounds(1000, 60_000_000_000, 3)?,
     }));
     let mut running = JoinSet::new();

@@ -3,19 +3,19 @@
 //! Its floor is replicated. The steps below the floor are trimmed, and each node frees them when its [readers](super::holds) are done.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 
 use super::command::Versioned;
-use super::leases::LeaseId;
 use super::record::Record;
+use super::segment::{Head, New, Packed, Segment};
 use crate::memory::MAX_HISTORY_BYTES;
 use crate::mutant;
 
 /// Memory of a step beyond its key and values. All nodes must trim alike, so this number is part of the data format.
 const STEP_MEMORY: usize = 256;
-/// Number of steps in a segment. A clone of the history shares the segments, and a change copies at most the first and the last one.
+/// Number of steps in a segment. A clone of the history shares the segments until they change.
 const SEGMENT: u64 = 256;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,65 +39,85 @@ pub(super) type Position = u64;
 
 /// A change, with the records before and after it.
 #[doc(hidden)]
-#[derive(Clone, Debug)]
-pub struct Step {
-    change: Change,
-    created: u64,
-    writes: u64,
-    lease: Option<LeaseId>,
-    previous: Option<Record>,
-    /// The previous step of the same key, which may have been trimmed.
-    pub(super) earlier: Position,
+#[derive(Clone, Copy)]
+pub struct Step<'a> {
+    changes: &'a Changes,
+    position: Position,
+    packed: Packed<'a>,
 }
 
-impl Step {
-    pub(super) fn new(
-        version: u64,
-        key: Bytes,
-        record: Option<Record>,
-        previous: Option<Record>,
-        earlier: Position,
-    ) -> Self {
-        let (created, writes, lease) = record.as_ref().map_or((0, 0, None), |new| (new.created, new.writes, new.lease));
-        let change = Change { version, key, value: record.map(|record| record.current.value) };
-        Self { change, created, writes, lease, previous, earlier }
+impl<'a> Step<'a> {
+    /// Returns the version of the store after this change.
+    pub const fn version(self) -> u64 {
+        self.packed.head.version
     }
 
-    pub const fn change(&self) -> &Change {
-        &self.change
+    pub const fn key(self) -> &'a [u8] {
+        self.packed.head.key
+    }
+
+    pub fn is_deletion(self) -> bool {
+        matches!(self.new_record(), New::Deleted)
+    }
+
+    pub const fn is_creation(self) -> bool {
+        !self.packed.has_previous()
     }
 
     /// Returns the new record, or `None` if the key was deleted.
-    pub fn record(&self) -> Option<Record> {
-        let current = Versioned { value: self.change.value.clone()?, version: self.change.version };
-        Some(Record { current, created: self.created, writes: self.writes, lease: self.lease })
+    pub fn record(self) -> Option<Record> {
+        match self.new_record() {
+            New::Deleted => None,
+            New::Record(record) => Some(record.clone()),
+            New::Later(distance) => self.changes.get(self.position + distance).expect("later steps stay").previous(),
+        }
     }
 
-    pub const fn lease(&self) -> Option<LeaseId> {
-        self.lease
+    pub fn previous(self) -> Option<Record> {
+        self.packed.previous()
     }
 
-    pub const fn previous(&self) -> Option<&Record> {
-        self.previous.as_ref()
+    /// Returns the previous step of the same key, which may have been trimmed.
+    pub(super) const fn earlier(self) -> Position {
+        self.packed.head.earlier
     }
 
-    fn memory(&self) -> u64 {
-        (STEP_MEMORY + self.change.size() + self.previous().map_or(0, |old| old.current.value.len())) as u64
+    fn new_record(self) -> New<'a> {
+        let (part, index) = self.changes.place(self.position);
+        self.changes.parts[part].steps.new_record(index)
+    }
+
+    fn change(self) -> &'a Change {
+        let (part, index) = self.changes.place(self.position);
+        let lent = self.changes.parts[part].lent.get_or_init(|| vec![OnceLock::new(); SEGMENT as usize]);
+        lent[index].get_or_init(|| Change {
+            version: self.version(),
+            key: Bytes::copy_from_slice(self.key()),
+            value: self.record().map(|record| record.current.value),
+        })
     }
 }
 
-/// Ignores `earlier`, because each node numbers its steps itself.
-impl PartialEq for Step {
+/// Ignores the positions, because each node numbers its steps itself.
+impl PartialEq for Step<'_> {
     fn eq(&self, other: &Self) -> bool {
-        (&self.change, self.record(), &self.previous) == (&other.change, other.record(), &other.previous)
+        let content = |step: Self| (step.version(), step.key(), step.record(), step.previous());
+        content(*self) == content(*other)
     }
+}
+
+#[derive(Clone, Debug)]
+struct Part {
+    steps: Segment,
+    /// The changes to which the released [`Changes::after`] has returned references. The nodes do not call it.
+    lent: OnceLock<Vec<OnceLock<Change>>>,
 }
 
 /// The latest changes, limited in memory. A version is kept or dropped whole, and the newest one is always kept.
 #[derive(Clone, Debug)]
 pub struct Changes {
-    /// A segment ends before each position that is a multiple of `SEGMENT`.
-    segments: VecDeque<Arc<VecDeque<Step>>>,
+    /// A part ends with each position that is a multiple of `SEGMENT`.
+    parts: VecDeque<Arc<Part>>,
     first: Position,
     /// The first step that is not trimmed.
     floor: Position,
@@ -130,7 +150,7 @@ impl Changes {
     /// Creates an empty list for a store that is at `version`.
     pub const fn starting_after(version: u64) -> Self {
         Self {
-            segments: VecDeque::new(),
+            parts: VecDeque::new(),
             first: 1,
             floor: 1,
             end: 1,
@@ -145,31 +165,46 @@ impl Changes {
     /// Appends a change, which must have the latest or the next version. Discards the oldest changes if the list exceeds its limit.
     pub fn push(&mut self, Change { version, key, value }: Change) {
         assert!(matches!(version.checked_sub(self.latest), Some(0 | 1)), "versions have no gaps");
-        self.push_step(Step::new(version, key, value.map(|value| Versioned { value, version }.into()), None, 0));
+        self.push_step(version, &key, value.map(|value| Versioned { value, version }.into()), None, 0);
         while self.trim_step(MAX_HISTORY_BYTES).is_some() {}
-        while self.free_step().is_some() {}
+        while self.free_step(|_, _| {}) {}
     }
 
-    pub(super) fn push_step(&mut self, step: Step) {
-        if self.end.is_multiple_of(SEGMENT) || self.segments.is_empty() {
-            self.segments.push_back(Arc::default());
+    /// `earlier` is the previous step of the same key, which may have been freed.
+    pub(super) fn push_step(
+        &mut self,
+        version: u64,
+        key: &[u8],
+        record: Option<Record>,
+        previous: Option<Record>,
+        earlier: Position,
+    ) {
+        if let Some(previous) = previous.as_ref().filter(|_| (self.first..self.end).contains(&earlier)) {
+            let (part, index) = self.place(earlier);
+            Arc::make_mut(&mut self.parts[part]).steps.refer_to_later(index, self.end - earlier, previous);
         }
-        (self.end, self.latest, self.memory) = (self.end + 1, step.change.version, self.memory + step.memory());
-        Arc::make_mut(self.segments.back_mut().expect("a segment has room")).push_back(step);
+        let (part, index) = self.place(self.end);
+        if index == 0 {
+            let steps = self.parts.back_mut().map(|full| Arc::make_mut(full).steps.successor()).unwrap_or_default();
+            self.parts.push_back(Arc::new(Part { steps, lent: OnceLock::new() }));
+        }
+        let size = |record: &Option<Record>| record.as_ref().map_or(0, |record| record.current.value.len());
+        let memory = (STEP_MEMORY + key.len() + size(&record) + size(&previous)) as u64;
+        (self.end, self.latest, self.memory) = (self.end + 1, version, self.memory + memory);
+        Arc::make_mut(&mut self.parts[part]).steps.push(Head { version, key, earlier, memory }, record, previous);
     }
 
     /// Returns true if the step at the floor must be trimmed, given the `limit` of the history.
     pub(super) fn must_trim(&self, limit: u64) -> bool {
-        self.get(self.floor).map(|step| step.change.version).is_some_and(|oldest| {
+        self.get(self.floor).map(Step::version).is_some_and(|oldest| {
             oldest <= self.base_version
                 || self.memory > limit && (oldest < self.latest || mutant!("history_drops_newest"))
         })
     }
 
     /// Moves the floor past one step if that is due, and returns the step.
-    pub(super) fn trim_step(&mut self, limit: u64) -> Option<&Step> {
-        let step = self.get(self.floor).filter(|_| self.must_trim(limit))?;
-        let (version, memory) = (step.change.version, step.memory());
+    pub(super) fn trim_step(&mut self, limit: u64) -> Option<Step<'_>> {
+        let Head { version, memory, .. } = self.must_trim(limit).then(|| self.get(self.floor))??.packed.head;
         self.trim_through(if mutant!("history_splits_version") { version - 1 } else { version });
         self.floor += 1;
         self.memory -= memory;
@@ -185,18 +220,22 @@ impl Changes {
     /// Returns the version of the step that can be freed next. There is none while the floor moves.
     pub(super) fn next_to_free(&self) -> Option<u64> {
         let is_ready = self.first < self.floor && !self.must_trim(u64::MAX);
-        is_ready.then(|| self.get(self.first).map(|step| step.change.version))?
+        is_ready.then(|| self.get(self.first).map(Step::version))?
     }
 
-    /// Removes the oldest step if it is trimmed.
-    pub(super) fn free_step(&mut self) -> Option<(Position, Step)> {
-        let segment = self.segments.front_mut().filter(|_| self.first < self.floor)?;
-        let step = Arc::make_mut(segment).pop_front()?;
-        self.segments.pop_front_if(|segment| segment.is_empty());
-        self.first += 1;
-        self.trimmed_memory -= step.memory();
-        self.kept_version = self.kept_version.max(step.change.version.min(self.base_version));
-        Some((self.first - 1, step))
+    /// Passes the oldest step to `inspect`, and removes it. Returns false unless that step is trimmed.
+    pub(super) fn free_step(&mut self, inspect: impl FnOnce(Position, Step<'_>)) -> bool {
+        let Some(step) = self.get(self.first).filter(|_| self.first < self.floor) else { return false };
+        inspect(self.first, step);
+        let Head { version, memory, .. } = step.packed.head;
+        let (_, index) = self.place(self.first);
+        let part = Arc::make_mut(&mut self.parts[0]);
+        part.steps.free(index);
+        part.lent.get_mut().map(|lent| lent[index].take());
+        self.release_before(self.first + 1);
+        self.trimmed_memory -= memory;
+        self.kept_version = self.kept_version.max(version.min(self.base_version));
+        true
     }
 
     /// Trims all steps at once, and lets no reader cross `version`.
@@ -206,12 +245,10 @@ impl Changes {
         (self.floor, self.kept_version) = (self.end, self.base_version);
     }
 
-    /// Drops the segments that end before `position`. Afterwards, only [`Self::get`] is valid.
+    /// Drops the steps before `position` without counting their memory. Afterwards, only [`Self::get`] is valid.
     pub(super) fn release_before(&mut self, position: Position) {
-        while self.first / SEGMENT < position / SEGMENT {
-            self.segments.pop_front();
-            self.first = (self.first / SEGMENT + 1) * SEGMENT;
-        }
+        self.parts.drain(..self.place(position).0);
+        self.first = position;
     }
 
     /// Records that the store has reached `version` without a change.
@@ -219,9 +256,17 @@ impl Changes {
         self.latest = version;
     }
 
-    pub(super) fn get(&self, position: Position) -> Option<&Step> {
-        let offset = position.checked_sub(self.first.max(position / SEGMENT * SEGMENT))?;
-        self.segments.get((position / SEGMENT - self.first / SEGMENT) as usize)?.get(offset as usize)
+    /// Returns the index of a step's part, and its index in that part.
+    const fn place(&self, position: Position) -> (usize, usize) {
+        (((position - 1) / SEGMENT - (self.first - 1) / SEGMENT) as usize, ((position - 1) % SEGMENT) as usize)
+    }
+
+    pub(super) fn get(&self, position: Position) -> Option<Step<'_>> {
+        if position < self.first || position >= self.end {
+            return None;
+        }
+        let (part, index) = self.place(position);
+        Some(Step { changes: self, position, packed: self.parts[part].steps.get(index) })
     }
 
     /// Returns the position of the first step after `version`.
@@ -231,7 +276,7 @@ impl Changes {
         }
         // Most versions have one step, so this guess usually saves a search through cold memory.
         let guess = self.end.saturating_sub(self.latest - version);
-        let is_after = |position| self.get(position).map(|step| step.change.version > version);
+        let is_after = |position| self.get(position).map(|step| step.version() > version);
         if is_after(guess) == Some(true) && is_after(guess - 1) == Some(false) {
             return guess;
         }
@@ -293,13 +338,13 @@ impl Changes {
 
     /// Like [`Self::after`], with the records.
     #[doc(hidden)]
-    pub fn steps_after(&self, after: u64) -> Result<impl Iterator<Item = &Step>, Gone> {
+    pub fn steps_after(&self, after: u64) -> Result<impl Iterator<Item = Step<'_>>, Gone> {
         if after < self.base_version { Err(self.gone()) } else { self.steps_from(after, 0) }
     }
 
     /// Like [`Self::steps_after`], without the first `skip` steps. It also reads the trimmed steps that this node still has.
     #[doc(hidden)]
-    pub fn steps_from(&self, after: u64, skip: u64) -> Result<impl Iterator<Item = &Step>, Gone> {
+    pub fn steps_from(&self, after: u64, skip: u64) -> Result<impl Iterator<Item = Step<'_>>, Gone> {
         if after < self.kept_version {
             return Err(self.gone());
         }
@@ -349,6 +394,47 @@ mod tests {
         let huge = Bytes::from(vec![0; MAX_HISTORY_BYTES as usize * 2]);
         changes.push(Change { version: 4, key: Bytes::from_static(b"k"), value: Some(huge) });
         assert_eq!(versions(&changes, 3), Ok(vec![4]));
+    }
+
+    #[test]
+    fn steps_keep_their_records_through_later_writes_frees_and_clones() {
+        let (mut changes, mut clones) = (Changes::default(), Vec::new());
+        let mut latest = [const { (None, 0) }; 7];
+        let mut expected = Vec::new();
+        for version in 1..=5 * SEGMENT {
+            let key = (version * version / 3 % 7) as u8;
+            let value = vec![version as u8; [0, 1, 200, 512, 513][version as usize % 5]].into();
+            let lease = crate::kv::leases::LeaseId::new(version as i64 % 3 - 1);
+            let record =
+                Record { current: Versioned { value, version }, created: u64::MAX / version, writes: 128, lease };
+            let record = (version % 11 != 0).then_some(record);
+            let (previous, earlier) = std::mem::replace(&mut latest[usize::from(key)], (record.clone(), changes.end()));
+            expected.push((version, key, record.clone(), previous.clone()));
+            changes.push_step(version, &[key], record, previous, earlier);
+            while changes.trim_step(if version == 3 * SEGMENT + 1 { 0 } else { 300_000 }).is_some() {}
+            while changes.free_step(|_, _| {}) {}
+            clones.extend((version % 64 < 2).then(|| changes.clone()));
+        }
+        for changes in clones {
+            let steps = changes.steps_after(changes.base_version()).unwrap();
+            let found: Vec<_> =
+                steps.map(|step| (step.version(), step.key()[0], step.record(), step.previous())).collect();
+            assert_eq!(found, expected[changes.base_version() as usize..changes.latest() as usize]);
+        }
+    }
+
+    #[test]
+    fn small_value_is_released_when_replaced_and_large_one_when_freed() {
+        for (size, is_packed) in [(512, true), (513, false)] {
+            let (mut changes, value) = (Changes::default(), Bytes::from(vec![7; size]));
+            let record = |value: &Bytes, version| Some(Versioned { value: value.clone(), version }.into());
+            changes.push_step(1, b"k", record(&value, 1), None, 0);
+            changes.push_step(2, b"k", record(&Bytes::new(), 2), record(&value, 1), 1);
+            assert_eq!(value.is_unique(), is_packed);
+            changes.cut_at(2);
+            while changes.free_step(|_, _| {}) {}
+            assert!(value.is_unique());
+        }
     }
 
     #[test]

@@ -21,7 +21,7 @@ use super::staging::Staging;
 use super::store::{Store, Switch};
 use crate::defaults::{MAX_KEY_BYTES, MAX_STORED_VALUE_BYTES};
 use crate::mutant;
-use crate::wire::WireError;
+use crate::wire::{WireError, put_sized};
 
 /// Encoded size of a lease.
 pub(super) const LEASE_BYTES: usize = 8 + 8 + 8 + 1;
@@ -147,7 +147,7 @@ impl FrozenSteps {
 
     /// Returns the version from which on each key has its record in one of these steps.
     pub(super) fn first_version(&self) -> u64 {
-        self.changes.get(self.first).map_or(u64::MAX, |step| step.change().version)
+        self.changes.get(self.first).map_or(u64::MAX, Step::version)
     }
 
     /// Appends the next range or step. Returns false at the end.
@@ -157,9 +157,9 @@ impl FrozenSteps {
             return true;
         }
         let Some(step) = self.changes.get(self.next) else { return false };
-        step.change().key.put(out);
-        step.change().version.put(out);
-        (step.record(), (step.earlier < self.first).then(|| step.previous().cloned())).put(out);
+        put_sized(out, step.key());
+        step.version().put(out);
+        (step.record(), (step.earlier() < self.first).then(|| step.previous())).put(out);
         self.next += 1;
         self.changes.release_before(self.next); // freeing all steps at the end would pause the node
         true
@@ -246,7 +246,10 @@ impl ExtensionReader {
             _ => return Err(WireError::Bad("step")),
         };
         let record = record.map(|record| own_record(record, version)).transpose()?;
-        self.changes.push_step(Step::new(version, key, record, previous, earlier));
+        if record.as_ref().is_some_and(|record| record.current.version != version) {
+            return Err(WireError::Bad("version of a step"));
+        }
+        self.changes.push_step(version, &key, record, previous, earlier);
         Ok(())
     }
 

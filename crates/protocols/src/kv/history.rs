@@ -1,6 +1,7 @@
 //! Trims the history, which all nodes do alike, and frees its steps, which each node does when its readers allow it.
 
-use super::changes::Change;
+use bytes::Bytes;
+
 use super::deletions::Deletions;
 use super::holds::Hold;
 use super::key::{Keyed, Probe};
@@ -26,8 +27,8 @@ impl Store {
             && let Some(step) = self.changes.trim_step(limit)
         {
             *budget -= 1;
-            if let Change { version, key, value: None } = step.change() {
-                self.deletions.add(key, *version);
+            if step.is_deletion() {
+                self.deletions.add(&Bytes::copy_from_slice(step.key()), step.version());
             }
         }
         while *budget > 0 && self.is_overfull() && self.free_step() {
@@ -84,13 +85,12 @@ impl Store {
     }
 
     fn free_step(&mut self) -> bool {
-        let Some((position, step)) = self.changes.free_step() else { return false };
-        if let Change { key, value: None, .. } = step.change()
-            && self.deleted.get::<dyn Keyed>(&Probe::new(key)) == Some(&position)
-        {
-            self.deleted.remove::<dyn Keyed>(&Probe::new(key));
-        }
-        true
+        self.changes.free_step(|position, step| {
+            let key: &dyn Keyed = &Probe::new(step.key());
+            if step.is_deletion() && self.deleted.get(key) == Some(&position) {
+                self.deleted.remove(key);
+            }
+        })
     }
 
     /// Lets the end of the command trim the steps before `version`. Those of `version` stay, because a watch can start with them.

@@ -55,6 +55,7 @@ mod results;
 pub mod room;
 #[doc(hidden)]
 pub mod seed;
+mod segment;
 pub mod sessions;
 mod slices;
 pub mod snapshot;

@@ -1,5 +1,6 @@
 //! Reads the store as it was at a position of its history. Only a key that has changed since then is traced back.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
@@ -37,7 +38,7 @@ impl<'a> Past<'a> {
         self,
         span: &Span,
         descending: bool,
-        mut take: impl FnMut(&'a Bytes, &'a Record) -> ControlFlow<()>,
+        mut take: impl FnMut(&'a Bytes, Cow<'a, Record>) -> ControlFlow<()>,
     ) {
         if let Span::Key(key) = span {
             let probe: &dyn Keyed = &Probe::new(key);
@@ -59,13 +60,14 @@ impl<'a> Past<'a> {
         };
     }
 
-    fn trace_back(self, mut record: Option<&'a Record>, mut latest: Position) -> Option<&'a Record> {
+    fn trace_back(self, record: Option<&'a Record>, mut latest: Position) -> Option<Cow<'a, Record>> {
+        let mut oldest = None;
         while latest >= self.position
             && let Some(step) = self.store.changes.get(latest)
         {
-            (record, latest) = (step.previous(), step.earlier);
+            (oldest, latest) = (Some(step), step.earlier());
         }
-        record
+        oldest.map_or(record.map(Cow::Borrowed), |step| step.previous().map(Cow::Owned))
     }
 
     /// Returns true if a key of `span` may be missing here because of a deletion after the version `after`.
@@ -85,7 +87,7 @@ impl<'a> Past<'a> {
         txn.compares.iter().all(|compare| {
             let mut verdict = None;
             self.visit(&compare.span, false, |_, record| {
-                if *verdict.insert(holds(compare, Some(record))) {
+                if *verdict.insert(holds(compare, Some(&record))) {
                     ControlFlow::Continue(())
                 } else {
                     ControlFlow::Break(())
@@ -149,7 +151,7 @@ impl Store {
     ) -> bool {
         let exists = (self.changes.kept_version()..=self.version()).contains(&version);
         if exists {
-            Past::at_version(self, version).visit(span, false, take);
+            Past::at_version(self, version).visit(span, false, |key, record| take(key, &record));
         }
         exists
     }

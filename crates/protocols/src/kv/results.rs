@@ -84,10 +84,10 @@ impl<'a> Replay<'a> {
     }
 
     fn put(&mut self, put: &Put) -> Option<OpResult> {
-        let step = self.next_step_if(|step| step.change().key == put.key)?;
+        let step = self.next_step_if(|step| step.key() == put.key)?;
         let (version, mut found) = (self.version(), self.items());
-        step.previous().filter(|_| put.previous).inspect(|record| found.push(&put.key, record));
-        Some(OpResult::Put { version, lease: step.lease(), items: found.items, more: found.more })
+        put.previous.then(|| step.previous()).flatten().inspect(|record| found.push(&put.key, record));
+        Some(OpResult::Put { version, lease: step.record()?.lease, items: found.items, more: found.more })
     }
 
     fn delete(&mut self, delete: &Delete) -> OpResult {
@@ -96,8 +96,8 @@ impl<'a> Replay<'a> {
         let mut high = self.end;
         while self.now.position < high {
             let middle = self.now.position.midpoint(high);
-            match self.now.store.changes.get(middle).map(Step::change) {
-                Some(change) if change.value.is_none() && delete.span.contains(&change.key) => {
+            match self.now.store.changes.get(middle) {
+                Some(step) if step.is_deletion() && delete.span.contains(step.key()) => {
                     self.now.position = middle + 1;
                 }
                 Some(_) | None => high = middle,
@@ -105,7 +105,7 @@ impl<'a> Replay<'a> {
         }
         let (version, Past { store, position }, mut found) = (self.version(), self.now, self.items());
         for step in (first..position).take_while(|_| delete.previous).filter_map(|at| store.changes.get(at)) {
-            step.previous().inspect(|record| found.push(&step.change().key, record));
+            step.previous().inspect(|record| found.push(&Bytes::copy_from_slice(step.key()), record));
             if found.more {
                 break;
             }
@@ -127,17 +127,17 @@ impl<'a> Replay<'a> {
             count += u64::from(get.count);
             if !found.more && is_within(get.versions, record.current.version) && is_within(get.created, record.created)
             {
-                if is_by_key { found.push(key, record) } else { unsorted.push((key, record)) }
+                if is_by_key { found.push(key, &record) } else { unsorted.push((key, record)) }
             }
             if found.more && !get.count { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         });
         unsorted
             .sort_by(|(_, a), (_, b)| if get.descending { compare(get.order, b, a) } else { compare(get.order, a, b) });
-        unsorted.into_iter().for_each(|(key, record)| found.push(key, record));
+        unsorted.into_iter().for_each(|(key, record)| found.push(key, &record));
         Some(OpResult::Get { version, count, items: found.items, more: found.more })
     }
 
-    fn next_step_if(&mut self, is_own: impl FnOnce(&Step) -> bool) -> Option<&'a Step> {
+    fn next_step_if(&mut self, is_own: impl FnOnce(&Step<'_>) -> bool) -> Option<Step<'a>> {
         let step = self
             .now
             .store

@@ -172,7 +172,7 @@ impl Store {
         for span in spans {
             let rest = if let Some(last) = last { span.after(last) } else { span };
             present.visit(&rest, false, |key, record| {
-                (freed, last) = (freed + self.memory_of(key, record), Some(key));
+                (freed, last) = (freed + self.memory_of(key, &record), Some(key));
                 if freed >= added { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
             });
         }

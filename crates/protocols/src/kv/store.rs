@@ -5,7 +5,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
-use super::changes::{Change, Changes, Position, Step};
+use super::changes::{Change, Changes, Position};
 use super::command::{Condition, Outcome, Versioned};
 use super::deletions::Deletions;
 use super::holds::Holds;
@@ -132,7 +132,7 @@ impl Store {
         };
         self.leases.move_key(key, previous.as_ref().and_then(|old| old.lease), lease);
         if self.history_limit.is_some() {
-            self.changes.push_step(Step::new(version, Bytes::copy_from_slice(key), Some(record), previous, earlier));
+            self.changes.push_step(version, key, Some(record), previous, earlier);
         }
     }
 
@@ -143,7 +143,7 @@ impl Store {
         self.leases.move_key(key.get(), record.lease, None);
         if self.history_limit.is_some() {
             self.deleted.insert(key.clone(), self.changes.end());
-            self.changes.push_step(Step::new(version, key.get().clone(), None, Some(record), step));
+            self.changes.push_step(version, key.get(), None, Some(record), step);
         }
         Some(key.into_bytes())
     }

@@ -78,12 +78,12 @@ impl RaftKv {
     /// Runs a query without waiting for the disk. Returns `None` if the result may depend on a change that is not durable yet. `announced`
     /// is the latest durable version, as reported by [`Event::Changed`].
     pub fn read_durable(&self, query: &Query, announced: u64) -> Option<Answer> {
-        let since = self.changes().after(announced).ok();
+        let since = self.changes().steps_after(announced).ok();
         let has_changed = match query {
             _ if self.store().version() == announced => false,
-            Query::Get { key } => since.is_none_or(|mut since| since.any(|change| change.key == *key)),
+            Query::Get { key } => since.is_none_or(|mut since| since.any(|change| change.key() == key)),
             Query::List { prefix, .. } => {
-                since.is_none_or(|mut since| since.any(|change| change.key.starts_with(prefix)))
+                since.is_none_or(|mut since| since.any(|change| change.key().starts_with(prefix)))
             }
             Query::Version => true,
         };

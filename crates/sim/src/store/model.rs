@@ -30,10 +30,10 @@ pub(super) struct Event {
 /// Returns what a real history has after a version, or `None` if that is gone.
 pub(super) fn events_in(changes: &Changes, after: u64) -> Option<Vec<Event>> {
     let events = changes.steps_after(after).ok()?.map(|step| Event {
-        version: step.change().version,
-        key: step.change().key.clone(),
+        version: step.version(),
+        key: step.key().to_vec().into(),
         new: step.record(),
-        old: step.previous().cloned(),
+        old: step.previous(),
     });
     Some(events.collect())
 }

@@ -34,10 +34,10 @@ impl Count {
     }
 
     fn advance(&self, changes: &Changes, version: u64) -> Option<u64> {
-        let mut steps = changes.steps_after(self.version).ok()?.take_while(|step| step.change().version <= version);
+        let mut steps = changes.steps_after(self.version).ok()?.take_while(|step| step.version() <= version);
         let mut keys = self.keys;
-        for step in steps.by_ref().take(MAX_CHANGES).filter(|step| self.span.contains(&step.change().key)) {
-            keys = keys + u64::from(step.change().value.is_some()) - u64::from(step.previous().is_some());
+        for step in steps.by_ref().take(MAX_CHANGES).filter(|step| self.span.contains(step.key())) {
+            keys = keys + u64::from(step.is_creation()) - u64::from(step.is_deletion());
         }
         steps.next().is_none().then_some(keys)
     }

@@ -110,11 +110,10 @@ fn next_change(name: Bytes, mut seen: u64) -> impl FnMut(&StoreNode) -> Option<O
 }
 
 /// Returns the first version that changes the queue of `name`, or the one at which the search gives up.
-fn first_to_read<'a>(name: &[u8], steps: impl Iterator<Item = &'a Step>) -> Option<u64> {
+fn first_to_read<'a>(name: &[u8], steps: impl Iterator<Item = Step<'a>>) -> Option<u64> {
     let is_in_queue = |key: &[u8]| key.starts_with(name) && lock::name_of(key) == Some(name);
-    let mut changes = steps.map(Step::change).enumerate();
-    let (_, change) = changes.find(|(count, change)| *count == MAX_SEARCHED_STEPS || is_in_queue(&change.key))?;
-    Some(change.version)
+    let (_, step) = steps.enumerate().find(|(count, step)| *count == MAX_SEARCHED_STEPS || is_in_queue(step.key()))?;
+    Some(step.version())
 }
 
 /// Returns the version that was read, and the first key of the queue.

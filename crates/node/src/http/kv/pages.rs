@@ -9,7 +9,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::binary::Named;
 use netbelt_protocols::kv::Versioned;
-use netbelt_protocols::kv::changes::{Change, Changes, Gone, Step};
+use netbelt_protocols::kv::changes::{Changes, Gone, Step};
 use netbelt_protocols::kv::record::Record;
 
 /// Maximum number of changes that are read for one page. That blocks the node for tens of microseconds.
@@ -74,24 +74,25 @@ impl Page {
     /// `through`.
     fn encode(changes: &Changes, through: u64, filter: &Filter, from: Cursor) -> Result<Self, Gone> {
         let (mut out, mut end) = (BytesMut::new(), from);
-        let is_match = |step: &Step| step.change().key.starts_with(&filter.prefix);
+        let is_match = |step: Step<'_>| step.key().starts_with(&filter.prefix);
         let mut steps =
-            changes.steps_from(from.after, from.steps)?.take_while(|step| step.change().version <= through).peekable();
+            changes.steps_from(from.after, from.steps)?.take_while(|step| step.version() <= through).peekable();
         for _ in 0..WATCH_SCAN_LIMIT {
             let Some(step) = steps.next() else {
                 end = end.max(Cursor::after(through));
                 break;
             };
-            let version = step.change().version;
+            let version = step.version();
             end.after = version - 1; // a restore can leave a gap before its version
-            let is_same_version = |next: &&Step| next.change().version == version;
+            let is_same_version = |next: &Step<'_>| next.version() == version;
             let has_sibling = steps.peek().is_some_and(is_same_version);
             if is_match(step) {
                 let is_last = !has_sibling
                     || !changes.steps_from(end.after, end.steps + 1)?.take_while(is_same_version).any(is_match);
                 let event = Event {
                     step,
-                    previous: step.previous().filter(|_| filter.previous),
+                    record: step.record(),
+                    previous: filter.previous.then(|| step.previous()).flatten(),
                     id: is_last.then_some(version),
                 };
                 let (len_before, is_small) = (out.len(), end.piece.is_none() && event.size() <= WATCH_PAGE_BYTES);
@@ -165,19 +166,22 @@ const SLICE: usize = 1023;
 const SUFFIX_BYTES: usize = 160;
 
 struct Event<'a> {
-    step: &'a Step,
-    previous: Option<&'a Record>,
+    step: Step<'a>,
+    record: Option<Record>,
+    previous: Option<Record>,
     id: Option<u64>,
 }
 
 impl Event<'_> {
     fn size(&self) -> usize {
-        self.step.change().size() + self.previous.map_or(0, |previous| previous.current.value.len())
+        self.step.key().len()
+            + self.record.iter().chain(&self.previous).map(|record| record.current.value.len()).sum::<usize>()
     }
 
     /// Appends the event, or its rest after the position `at`, until `out` would exceed `limit`. Returns the position if a rest remains.
     fn put(&self, out: &mut BytesMut, mut at: Option<Piece>, limit: usize) -> Option<Piece> {
-        let Change { version, key, value } = self.step.change();
+        let (version, key) = (self.step.version(), self.step.key());
+        let value = self.record.as_ref().map(|record| &record.current.value);
         let text = |out: &mut BytesMut, text: Arguments<'_>| out.write_fmt(text).expect("memory takes all");
         if at.is_none() {
             self.id.inspect(|id| text(out, format_args!("id: {id}\n")));
@@ -193,9 +197,12 @@ impl Event<'_> {
                 }
             }
             text(out, format_args!(",\"version\":{version}"));
-            self.step.lease().inspect(|id| text(out, format_args!(",\"lease\":\"{id}\"")));
+            self.record
+                .as_ref()
+                .and_then(|record| record.lease)
+                .inspect(|id| text(out, format_args!(",\"lease\":\"{id}\"")));
         }
-        if let Some(Record { current: Versioned { value, version }, .. }) = self.previous {
+        if let Some(Record { current: Versioned { value, version }, .. }) = &self.previous {
             let piece = at.unwrap_or_else(|| open_value(out, ",\"previous\":{", value, true));
             if let Some(rest) = put_value(out, value, piece, limit) {
                 return Some(rest);
@@ -239,6 +246,7 @@ fn put_value(out: &mut BytesMut, value: &[u8], mut at: Piece, limit: usize) -> O
 
 #[cfg(test)]
 mod tests {
+    use netbelt_protocols::kv::changes::Change;
     use proptest::prelude::*;
 
     use super::*;
@@ -274,14 +282,14 @@ mod tests {
         (proptest::collection::vec(part, 0..5), 0usize..5000).prop_map(|(part, times)| part.concat().repeat(times))
     }
 
-    fn expected_data(step: &Step, with_previous: bool) -> Value {
+    fn expected_data(step: &Step<'_>, with_previous: bool) -> Value {
         let of = |value: Option<&Bytes>, version: u64| {
             let mut object = value.map_or_else(|| json!({}), |value| json!(Named("value", value)));
             object["version"] = version.into();
             object
         };
-        let mut data = of(step.change().value.as_ref(), step.change().version);
-        data["key"] = str::from_utf8(&step.change().key).unwrap().into();
+        let mut data = of(step.record().map(|record| record.current.value).as_ref(), step.version());
+        data["key"] = str::from_utf8(step.key()).unwrap().into();
         if let Some(Record { current, .. }) = step.previous().filter(|_| with_previous) {
             data["previous"] = of(Some(&current.value), current.version);
         }
@@ -310,11 +318,11 @@ mod tests {
                     received.push((message.id, serde_json::from_str::<Value>(&message.data).unwrap()));
                 }
             }
-            let is_wanted = |step: &&Step| step.change().version <= through && step.change().key.starts_with(b"a");
+            let is_wanted = |step: &Step<'_>| step.version() <= through && step.key().starts_with(b"a");
             let steps: Vec<_> = changes.steps_after(from).unwrap().filter(is_wanted).collect();
             let expected = steps.iter().enumerate().map(|(place, step)| {
-                let version = step.change().version;
-                let is_last = steps.get(place + 1).is_none_or(|next| next.change().version > version);
+                let version = step.version();
+                let is_last = steps.get(place + 1).is_none_or(|next| next.version() > version);
                 (is_last.then_some(version), expected_data(step, previous))
             });
             prop_assert_eq!(received, expected.collect::<Vec<_>>());

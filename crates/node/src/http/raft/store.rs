@@ -226,8 +226,8 @@ impl Call {
 /// each read would scan all its steps.
 fn read_published(application: &KeyValue, txn: &Txn, published: u64) -> Option<Reply> {
     let (state, complete) = (application.state(), application.version());
-    let mut later = state.store().changes().after(published).ok()?.take_while(|change| change.version <= complete);
-    if later.any(|change| reads_key(txn, &change.key)) {
+    let mut later = state.store().changes().steps_after(published).ok()?.take_while(|step| step.version() <= complete);
+    if later.any(|step| reads_key(txn, step.key())) {
         return None;
     }
     state.read_at(txn, published).filter(|reply| matches!(reply, Reply::Txn { .. }))

@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::fmt::Debug;
 
 use netbelt_protocols::kv::Store;
-use netbelt_protocols::kv::changes::{Changes, Step};
+use netbelt_protocols::kv::changes::Changes;
 use netbelt_protocols::kv::holds::Hold;
 use netbelt_protocols::kv::txn::Span;
 use netbelt_protocols::mutant;
@@ -264,16 +264,16 @@ impl<S: Stream> Hub<S> {
         let mut count = std::mem::take(scanned_steps);
         match changes.steps_from(*scanned, count) {
             Ok(steps) => {
-                for change in steps.map(Step::change).take_while(|change| change.version <= published) {
-                    if change.version - 1 > *scanned {
-                        (*scanned, count) = (change.version - 1, 0);
+                for step in steps.take_while(|step| step.version() <= published) {
+                    if step.version() - 1 > *scanned {
+                        (*scanned, count) = (step.version() - 1, 0);
                     }
                     if work >= ROUND_WORK {
                         (through, *scanned_steps) = (*scanned, count);
                         break;
                     }
                     count += 1;
-                    work += index.record(&change.key, change.version, &mut woken);
+                    work += index.record(step.key(), step.version(), &mut woken);
                 }
             }
             // A snapshot, a skip or a lack of memory has passed the scan. Each watcher must prove that these versions do not concern it.

@@ -208,9 +208,9 @@ impl Watcher {
             // The number of events and their size before the version `next`.
             let mut whole = (events.len(), allowance.used_bytes);
             let mut steps_of_version = 0;
-            for step in steps.take_while(|step| step.change().version <= last) {
-                if step.change().version > self.next {
-                    self.next = step.change().version;
+            for step in steps.take_while(|step| step.version() <= last) {
+                if step.version() > self.next {
+                    self.next = step.version();
                     (whole, steps_of_version) = ((events.len(), allowance.used_bytes), 0);
                     if allowance.is_spent() {
                         return Position::Behind;
@@ -293,7 +293,7 @@ impl Watcher {
     fn read_part(&self, read: &mut u64, store: &Store, allowance: &mut Allowance) -> Option<(Vec<Event>, bool)> {
         let (mut events, mut bytes, start) = (Vec::new(), 0, *read);
         for step in
-            store.changes().steps_from(self.next - 1, start).ok()?.take_while(|step| step.change().version == self.next)
+            store.changes().steps_from(self.next - 1, start).ok()?.take_while(|step| step.version() == self.next)
         {
             let event = self.event(step);
             bytes += event.as_ref().map_or(0, size);
@@ -307,18 +307,17 @@ impl Watcher {
         Some((events, true))
     }
 
-    fn event(&self, step: &Step) -> Option<Event> {
-        let change = step.change();
-        let is_wanted = if change.value.is_some() { self.wants_puts } else { self.wants_deletes };
-        if !is_wanted || !self.span.contains(&change.key) {
+    fn event(&self, step: Step<'_>) -> Option<Event> {
+        let is_wanted = if step.is_deletion() { self.wants_deletes } else { self.wants_puts };
+        if !is_wanted || !self.span.contains(step.key()) {
             return None;
         }
-        let key = || change.key.clone();
-        let deleted = || KeyValue { key: key(), mod_revision: revision(change.version), ..KeyValue::default() };
+        let key = || step.key().to_vec().into();
+        let deleted = || KeyValue { key: key(), mod_revision: revision(step.version()), ..KeyValue::default() };
         Some(Event {
-            r#type: if change.value.is_some() { EventType::Put } else { EventType::Delete },
+            r#type: if step.is_deletion() { EventType::Delete } else { EventType::Put },
             kv: Some(step.record().map_or_else(deleted, |record| key_value(key(), &record))),
-            prev_kv: step.previous().filter(|_| self.wants_previous).map(|record| key_value(key(), record)),
+            prev_kv: self.wants_previous.then(|| step.previous()).flatten().map(|record| key_value(key(), &record)),
         })
     }
 }
