@@ -14,7 +14,7 @@ use super::range::Rest;
 use super::status::{Code, Status};
 use super::streams::Part;
 use super::varint::{self, WireType};
-use super::wire::{Element, Field, Table, fields, put_table, put_table_json, table_size};
+use super::wire::{Element, Field, Table, fields, put_table_json};
 use crate::http::limits::share::{Charge, Share};
 use crate::http::reply::BrokenOff;
 
@@ -146,7 +146,7 @@ impl Pieces {
             let Some(element) = field.element(index) else { break };
             let size = match element {
                 Element::Bytes(bytes) => bytes.len(),
-                Element::Message(table) => table_size(table),
+                Element::Message(table) => table.fields_size(),
             };
             self.put_json(&[if index == 0 { before } else { "," }]);
             if self.encoding == Encoding::Grpc {
@@ -156,7 +156,7 @@ impl Pieces {
             match (element, self.encoding) {
                 (Element::Bytes(bytes), _) => self.put_bytes(bytes).await?,
                 (Element::Message(table), _) if size > STEP_BYTES => self.put_message(table, None).await?,
-                (Element::Message(table), Encoding::Grpc) => put_table(table, &mut self.protobuf),
+                (Element::Message(table), Encoding::Grpc) => table.put_fields(&mut self.protobuf),
                 (Element::Message(table), Encoding::Json) => put_table_json(table, &mut self.json),
             }
             self.send_if_full().await?;

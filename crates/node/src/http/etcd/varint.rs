@@ -1,6 +1,6 @@
 //! The varints and keys of protobuf (<https://protobuf.dev/programming-guides/encoding/>).
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 
 /// The bit that marks each byte of a varint except the last one.
 const MORE: u8 = 0x80;
@@ -25,10 +25,10 @@ pub(super) const fn len(value: u64) -> usize {
 #[inline]
 pub(super) fn put(mut value: u64, out: &mut BytesMut) {
     while value >= u64::from(MORE) {
-        out.put_u8(value as u8 | MORE);
+        out.extend_from_slice(&[value as u8 | MORE]); // unlike `put_u8`, this is inlined
         value >>= 7;
     }
-    out.put_u8(value as u8);
+    out.extend_from_slice(&[value as u8]);
 }
 
 /// Returns `None` if the varint is incomplete or exceeds 64 bits. It may be longer than necessary.

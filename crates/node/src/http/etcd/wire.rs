@@ -1,7 +1,7 @@
 //! The two encodings of a message: protobuf for gRPC, and JSON for the gateway.
 //!
 //! [`messages!`] generates only a struct and a [`Table`] of its fields. The codecs take any table as a trait object, so that they are
-//! compiled once instead of once for each message.
+//! compiled once instead of once for each message. Only the encoder of protobuf is generated, because each response needs it.
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
@@ -48,6 +48,8 @@ pub(crate) trait Table: Sync {
     fn names(&self) -> &'static [(u32, &'static str)];
     fn field(&self, number: u32) -> Option<&dyn Field>;
     fn field_mut(&mut self, number: u32) -> Option<&mut dyn Field>;
+    fn fields_size(&self) -> usize;
+    fn put_fields(&self, out: &mut BytesMut);
     /// Maximum memory of all lists in a message that is decoded.
     fn max_memory(&self) -> usize;
 }
@@ -202,14 +204,6 @@ pub(super) fn fields(table: &dyn Table) -> impl Iterator<Item = (u32, &'static s
     table.names().iter().filter_map(|&(number, name)| Some((number, name, table.field(number)?)))
 }
 
-pub(super) fn table_size(table: &dyn Table) -> usize {
-    fields(table).map(|(number, _, field)| field.size(number)).sum()
-}
-
-pub(super) fn put_table(table: &dyn Table, out: &mut BytesMut) {
-    fields(table).for_each(|(number, _, field)| field.put(number, out));
-}
-
 pub(super) fn put_table_json(table: &dyn Table, out: &mut String) {
     out.push('{');
     for (index, (_, name, field)) in fields(table).filter(|(.., field)| !field.is_left_out()).enumerate() {
@@ -228,11 +222,11 @@ impl<T: Table + Default + Send + 'static> Message for T {
     }
 
     fn encode(&self, out: &mut BytesMut) {
-        put_table(self, out);
+        self.put_fields(out);
     }
 
     fn encoded_len(&self) -> usize {
-        table_size(self)
+        self.fields_size()
     }
 
     fn from_json(json: &Json) -> Result<Self, Invalid> {
@@ -250,11 +244,11 @@ impl<T: Table + Default + Send + 'static> Message for T {
 
 impl<T: Table + Default> Value for T {
     fn varint(&self) -> u64 {
-        table_size(self) as u64
+        self.fields_size() as u64
     }
 
     fn put_content(&self, out: &mut BytesMut) {
-        put_table(self, out);
+        self.put_fields(out);
     }
 
     fn read(&mut self, raw: Raw, decoder: &mut Decoder) -> Result<(), Invalid> {
@@ -536,6 +530,14 @@ macro_rules! messages {
                     $($number => Some(&mut self.$field),)*
                     _ => None,
                 }
+            }
+
+            fn fields_size(&self) -> usize {
+                0 $(+ $crate::http::etcd::wire::Field::size(&self.$field, $number))*
+            }
+
+            fn put_fields(&self, _out: &mut bytes::BytesMut) {
+                $($crate::http::etcd::wire::Field::put(&self.$field, $number, _out);)*
             }
 
             fn max_memory(&self) -> usize {
