@@ -39,8 +39,9 @@ pub(crate) fn check<B>(
 pub(crate) fn check_client<B>(request: &Request<B>, on_loopback: bool, names: &[String]) -> Result<(), Refusal> {
     let headers = request.headers();
     // Browsers mark their requests, or cannot send gRPC at all. Its clients name anything as the host, such as a list of endpoints.
-    let is_marked = headers.contains_key(ORIGIN) || headers.contains_key(SEC_FETCH_SITE);
-    if request.version() == Version::HTTP_2 && headers.contains_key(TE) && is_grpc(headers) && !is_marked {
+    let is_marked = headers.keys().any(|name| *name == ORIGIN || *name == SEC_FETCH_SITE);
+    if request.version() == Version::HTTP_2 && headers.keys().any(|name| *name == TE) && is_grpc(headers) && !is_marked
+    {
         return Ok(());
     }
     let host = host_of(request)?;

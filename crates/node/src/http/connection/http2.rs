@@ -19,18 +19,19 @@ use hyper::header::CONNECTION;
 use hyper::server::conn::http2::Builder;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response};
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::rt::TokioIo;
 use netbelt_protocols::defaults::CLIENT_STALL;
 use tokio::time::{Instant, MissedTickBehavior, Sleep, interval_at, sleep};
 
 use super::accept::ServerStream;
 use super::hangup::StreamSlot;
+use super::inline::{Alarm, Inline};
 use super::paced::Paced;
 use crate::http::access::gate::{Stranger, is_etcd_path};
 use crate::http::access::refusal_log;
 use crate::http::etcd::meter;
 use crate::http::etcd::status::{Ending, GRPC_STATUS, Status, is_grpc};
-use crate::http::exchange::request::MAX_HEADER_BYTES;
+use crate::http::exchange::request::{MAX_HEADER_BYTES, header};
 use crate::http::limits::memory::LARGE_ANSWER;
 use crate::http::limits::share::{CONNECTION_WINDOW, Charge, GUARANTEED, Kind, Pools, STREAM_WINDOW, Share};
 use crate::http::reply::{Body, BoxedReply, BrokenOff, Refusal, Reply};
@@ -52,7 +53,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 // These are trait objects, so that the server is compiled once instead of once for each handler.
 type Refuse = Box<dyn Fn(&mut Request<Incoming>) -> Option<Box<Reply>> + Send>;
-type Answer = Box<dyn Fn(Request<Incoming>) -> BoxedReply + Send>;
+type Answer = Box<dyn Fn(Request<Incoming>, Arc<Share>) -> BoxedReply + Send>;
 
 /// Serves requests until the client leaves, idles or stalls, or the server stops. `answer` gets those that pass `refuse`.
 pub(crate) async fn serve(stream: ServerStream, ip: IpAddr, pools: Arc<Pools>, refuse: Refuse, answer: Answer) {
@@ -78,9 +79,8 @@ pub(crate) async fn serve(stream: ServerStream, ip: IpAddr, pools: Arc<Pools>, r
             activity.has_refused.store(refusal.headers().contains_key(CONNECTION), Relaxed);
             Err(refusal)
         } else if charge.is_some() {
-            request.extensions_mut().insert(Arc::clone(share));
             activity.has_served.store(true, Relaxed);
-            Ok(answer(request))
+            Ok(answer(request, Arc::clone(share)))
         } else if is_grpc(request.headers()) {
             let refusal = Status::overloaded().into_grpc();
             meter::count_refusal(request.uri().path(), &refusal);
@@ -103,7 +103,8 @@ pub(crate) async fn serve(stream: ServerStream, ip: IpAddr, pools: Arc<Pools>, r
         }
     });
     let socket = Paced::new(stream);
-    let connection = Builder::new(TokioExecutor::new())
+    let inline = Inline::default();
+    let connection = Builder::new(inline.executor())
         .max_concurrent_streams(MAX_STREAMS)
         .max_pending_accept_reset_streams(MAX_STREAMS as usize)
         .initial_stream_window_size(STREAM_WINDOW)
@@ -122,10 +123,11 @@ pub(crate) async fn serve(stream: ServerStream, ip: IpAddr, pools: Arc<Pools>, r
             refusal_log::log(None, ip, why);
         }
     };
+    let [on_check, on_stop, on_traffic] = [Alarm::new().await, Alarm::new().await, Alarm::new().await];
     loop {
         let should_close = tokio::select! {
             biased;
-            _ = checks.tick() => {
+            _ = poll_fn(|_| on_check.poll(|context| checks.poll_tick(context))) => {
                 socket.shrink();
                 explain_resets();
                 let has_streams = shares.iter().any(|share| share.held(Kind::Stream) > 0);
@@ -140,10 +142,12 @@ pub(crate) async fn serve(stream: ServerStream, ip: IpAddr, pools: Arc<Pools>, r
                 }
                 idle == IDLE_TIMEOUT
             }
-            () = &mut stopping, if !is_closing => true,
+            () = poll_fn(|_| on_stop.poll(|context| stopping.as_mut().poll(context))), if !is_closing => true,
             // Needs no waker: a request, the end of a stream or the next check polls it.
             () = poll_fn(|_| if pools.is_closed.load(Relaxed) { Poll::Ready(()) } else { Poll::Pending }), if !is_closing => true,
-            result = poll_fn(|context| activity.timed(|| socket.turn(connection.as_mut(), context))) => {
+            result = poll_fn(|context| {
+                activity.timed(|| inline.turn(context, &on_traffic, |context| socket.turn(connection.as_mut(), context)))
+            }) => {
                 if let Err(error) = result.and_then(|result| result.map_err(std::io::Error::other)) {
                     tracing::debug!("a connection ended: {error}");
                 }
@@ -214,8 +218,10 @@ impl Activity {
 
 fn outgoing(reply: Reply, is_head: bool, charge: Option<Charge>, activity: Arc<Activity>) -> Response<Outgoing> {
     let (mut head, body) = reply.into_parts();
-    head.headers.remove(CONNECTION);
-    let needs_trailers = is_grpc(&head.headers) && !head.headers.contains_key(GRPC_STATUS);
+    let needs_trailers = is_grpc(&head.headers) && header(&head.headers, &GRPC_STATUS).is_none();
+    if !needs_trailers {
+        head.headers.remove(CONNECTION);
+    }
     let (ending, slot) = (head.extensions.remove(), head.extensions.remove::<Arc<StreamSlot>>());
     if let Some(slot) = &slot {
         let mut streams = activity.event_streams();

@@ -3,6 +3,7 @@
 //! - [`server`]: accepts connections and limits their number, duration and header size.
 //! - `accept`: starts TLS on incoming connections.
 //! - `http2`, `paced`: serve HTTP/2, and limit the time that one connection takes.
+//! - `inline`: saves the task of a stream.
 //! - `authority`: admits gRPC clients that name several hosts.
 //! - `hangup`: detects when the client of a stream disconnects.
 
@@ -10,5 +11,6 @@ mod accept;
 pub(super) mod authority;
 pub(super) mod hangup;
 mod http2;
+mod inline;
 mod paced;
 pub mod server;

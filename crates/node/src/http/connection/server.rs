@@ -30,7 +30,7 @@ use super::http2;
 use crate::http::access::gate::{self, Caller};
 use crate::http::access::tether::Tether;
 use crate::http::exchange::request::MAX_HEADER_BYTES;
-use crate::http::limits::share::Pools;
+use crate::http::limits::share::{Pools, Share};
 use crate::http::monitoring::probe;
 use crate::http::reply::{Body, BoxedReply, Refusal, Reply};
 use crate::http::upgrade;
@@ -217,9 +217,9 @@ pub trait AsyncHandler: Clone + Send + 'static {
     /// Handles one request. `on_loopback` is true if the request arrived on a loopback address.
     fn answer(&self, request: Request<Incoming>, on_loopback: bool) -> impl Future<Output = Reply> + Send;
 
-    /// Like `answer`, for HTTP/2, where the future gets a task and is copied eight times on its way.
+    /// Like `answer`, for HTTP/2, which copies the future several times. `_share` is the memory of the connection.
     #[doc(hidden)]
-    fn answer_boxed(&self, request: Request<Incoming>, on_loopback: bool) -> BoxedReply {
+    fn answer_boxed(&self, request: Request<Incoming>, on_loopback: bool, _share: Arc<Share>) -> BoxedReply {
         let handle = self.clone();
         Box::pin(async move { handle.answer(request, on_loopback).await })
     }
@@ -253,7 +253,7 @@ async fn serve_connection<H: AsyncHandler>(
     let Some(Ok(Some(Accepted { stream, caller, is_http2 }))) = accepted else { return };
     if let Some(pools) = pools.filter(|_| is_http2) {
         let refuse = move |request: &mut _| policy.apply(request, &caller, &tether);
-        let answer = move |request| handle.answer_boxed(request, on_loopback);
+        let answer = move |request, share| handle.answer_boxed(request, on_loopback, share);
         return Box::pin(http2::serve(stream, remote.ip().to_canonical(), pools, Box::new(refuse), Box::new(answer)))
             .await;
     }

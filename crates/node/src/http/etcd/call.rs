@@ -5,12 +5,11 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::{BoxFuture, FutureExt};
+use futures_util::future::BoxFuture;
 use hyper::body::Incoming;
 use hyper::header::HeaderName;
 use hyper::{Request, Version};
 use netbelt_protocols::defaults::{MAX_REQUEST_TIMEOUT, REQUEST_TIMEOUT};
-use tokio::time::Instant;
 
 use super::answer::Answer;
 use super::context::Context;
@@ -23,6 +22,7 @@ pub(super) use super::streams::{Receiver, Sender};
 use super::wire::Message;
 use crate::http::access::gate::{ReadOnly, Stranger};
 use crate::http::connection::hangup::Vigil;
+use crate::http::exchange::request::header;
 use crate::http::limits::memory::Memory;
 use crate::http::limits::share::{Charge, Share};
 use crate::http::raft::outage;
@@ -34,8 +34,8 @@ const HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
 const GATEWAY_HAS_LEADER: HeaderName = HeaderName::from_static("grpc-metadata-hasleader");
 
 /// A unary method, and its work on one request.
-pub(super) type Unary = fn(Arc<Context>, Encoding, Bytes) -> Result<Serving, Status>;
-pub(super) type Serving = BoxFuture<'static, Result<Answer, Status>>;
+pub(super) type Unary = fn(&Context, Encoding, Bytes) -> Result<Serving<'_>, Status>;
+pub(super) type Serving<'a> = BoxFuture<'a, Result<Answer, Status>>;
 
 pub(super) struct Call {
     body: Incoming,
@@ -55,25 +55,22 @@ pub(super) struct Call {
 }
 
 impl Call {
-    pub(super) fn new(request: Request<Incoming>, memory: &Memory) -> Self {
+    pub(super) fn new(request: Request<Incoming>, share: Option<Arc<Share>>, memory: &Memory) -> Self {
         let (mut head, body) = request.into_parts();
         let is_grpc = head.version == Version::HTTP_2 && is_grpc(&head.headers);
         let has_leader = if is_grpc { HAS_LEADER } else { GATEWAY_HAS_LEADER };
         let stranger = head.extensions.remove();
-        let uses_gzip = head.headers.get(GRPC_ENCODING).is_some_and(|name| name == "gzip");
+        let uses_gzip = header(&head.headers, &GRPC_ENCODING).is_some_and(|name| name == "gzip");
         Self {
             body,
             stranger,
             max_inflated: uses_gzip.then_some(if stranger.is_some() { SMALL_REQUEST } else { MAX_MESSAGE_BYTES }),
             meter: None,
             encoding: if is_grpc { Encoding::Grpc } else { Encoding::Json },
-            share: head
-                .extensions
-                .remove()
-                .unwrap_or_else(|| Share::new(Arc::clone(&memory.pools), stranger.is_some())),
+            share: share.unwrap_or_else(|| Share::new(Arc::clone(&memory.pools), stranger.is_some())),
             vigil: head.extensions.remove(),
-            deadline: head.headers.get(GRPC_TIMEOUT).and_then(|value| parse_timeout(value.as_bytes())),
-            requires_leader: head.headers.get(has_leader).is_some_and(|value| value == "true"),
+            deadline: header(&head.headers, &GRPC_TIMEOUT).and_then(|value| parse_timeout(value.as_bytes())),
+            requires_leader: header(&head.headers, &has_leader).is_some_and(|value| value == "true"),
             is_read_only: head.extensions.get::<ReadOnly>().is_some(),
             waits: !is_grpc && ["/lock/lock", "/election/campaign"].iter().any(|end| head.uri.path().ends_with(end)),
         }
@@ -114,43 +111,15 @@ impl Call {
     }
 
     /// Reads the only request, and responds with the result of `serve`. This is compiled once for all methods.
-    ///
-    /// If a call lacks memory before it has written, it drops all but its request, waits for room, and starts again.
     pub(super) fn unary(self, context: Context, serve: Unary) -> BoxedReply {
-        let (timeout, context) = (self.timeout(), Arc::new(context));
         let Self { body, encoding, max_inflated, share, vigil, waits, meter, .. } = self;
-        let mut inbox = Inbox::new(body, encoding, max_inflated, share);
-        let replying = async move {
-            let (bytes, charge) = read_one(&mut inbox).await?;
-            if bytes.len() > SMALL_REQUEST {
-                context.admit();
-            }
-            let _guard = vigil.filter(|_| waits).map(Vigil::begin);
-            let (mut request_charge, mut room) = (Some(charge), None::<Charge>);
-            loop {
-                let serving = serve(Arc::clone(&context), encoding, bytes.clone())?;
-                let mut in_flight = InFlight { charge: request_charge, timeout };
-                let result = serving.await;
-                request_charge = in_flight.charge.take();
-                let has_waited = room.is_some();
-                let result = match result {
-                    Ok(answer) => answer.into_reply(&context, encoding, room.take()).await,
-                    Err(status) => Err(status),
-                };
-                let Err(status) = result else { return result };
-                if context.has_written() && (status.missing > 0 || status.code == Code::Unavailable) {
-                    return Err(status.after_write());
-                } else if status.missing == 0 || has_waited {
-                    return Err(status);
-                }
-                room = Some(Box::pin(context.share.wait(status.missing)).await.ok_or(status)?);
-                context.admit();
-            }
-        };
-        Box::pin(replying.map(move |result: Result<Reply, Status>| {
+        // Boxed, so that the calls that wait for the store take little of the processor's cache.
+        let reading = Box::pin(Inbox::new(body, encoding, max_inflated, share).into_only());
+        Box::pin(async move {
+            let result = respond(&context, encoding, serve, reading, vigil.filter(|_| waits)).await;
             meter::finish(meter, result.as_ref().map_or_else(|status| status.code, |_| Code::Ok));
             result.unwrap_or_else(|status| failure(encoding, status))
-        }))
+        })
     }
 
     /// Returns the response, which the caller must pass on at once, and the ends for the task that serves the call.
@@ -198,10 +167,40 @@ impl Drop for InFlight {
     }
 }
 
-async fn read_one(inbox: &mut Inbox) -> Result<streams::Arrived, Status> {
-    match (inbox.next(Some(Instant::now())).await?, inbox.next(Some(Instant::now())).await?) {
-        (Some(request), None) => Ok(request),
-        _ => Err(Status::new(Code::InvalidArgument, "this method takes exactly one request")),
+/// If a call lacks memory before it has written, it drops all but its request, waits for room, and starts again.
+async fn respond(
+    context: &Context,
+    encoding: Encoding,
+    serve: Unary,
+    reading: impl Future<Output = Result<streams::Arrived, Status>>,
+    vigil: Option<Vigil>,
+) -> Result<Reply, Status> {
+    let (bytes, charge) = reading.await?;
+    if bytes.len() > SMALL_REQUEST {
+        context.admit();
+    }
+    let _guard = vigil.map(Vigil::begin);
+    let (mut request_charge, mut room) = (Some(charge), None::<Charge>);
+    loop {
+        let serving = serve(context, encoding, bytes.clone())?;
+        let mut in_flight = InFlight { charge: request_charge, timeout: context.timeout };
+        let result = serving.await;
+        request_charge = in_flight.charge.take();
+        let has_waited = room.is_some();
+        let status = match result {
+            Ok(answer) => match answer.into_reply(context, encoding, room.take()).await {
+                Ok(reply) => return Ok(reply),
+                Err(status) => status,
+            },
+            Err(status) => status,
+        };
+        if context.has_written() && (status.missing > 0 || status.code == Code::Unavailable) {
+            return Err(status.after_write());
+        } else if status.missing == 0 || has_waited {
+            return Err(status);
+        }
+        room = Some(Box::pin(context.share.wait(status.missing)).await.ok_or(status)?);
+        context.admit();
     }
 }
 

@@ -1,8 +1,10 @@
 //! Runs the requests of one call on the store, and translates their errors. Clients recognise etcd's errors by their texts.
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
+use std::task::{self, Poll};
 use std::time::Duration;
 
 use futures_util::future::{Either, FutureExt};
@@ -42,6 +44,29 @@ pub(super) struct Executed {
     pub(super) version: u64,
     pub(super) succeeded: bool,
     pub(super) results: Vec<OpResult>,
+}
+
+pin_project_lite::pin_project! {
+    /// A `select!` of two futures, which would hold the first one twice.
+    struct Submitted<E, O> {
+        #[pin]
+        executing: E,
+        #[pin]
+        outage: O,
+        may_give_up: bool,
+    }
+}
+
+impl<E: Future<Output = Result<Reply, Refusal>>, O: Future<Output = Outage>> Future for Submitted<E, O> {
+    type Output = Result<Reply, Refusal>;
+
+    fn poll(self: Pin<&mut Self>, context: &mut task::Context<'_>) -> Poll<Self::Output> {
+        let this = self.project();
+        match this.executing.poll(context) {
+            Poll::Pending if *this.may_give_up => this.outage.poll(context).map(|outage| Err(outage.into())),
+            polled => polled,
+        }
+    }
 }
 
 impl Context {
@@ -130,20 +155,15 @@ impl Context {
     /// An outage ends a linearizable read. A write may still take effect, so it waits for its outcome.
     fn submit(&self, request: Request, call: StoreCall, is_read: bool) -> impl Future<Output = Result<Reply, Status>> {
         let (node, may_give_up) = (&self.etcd.node, is_read && !call.stale);
-        let executing = node.execute(request, call);
-        async move {
-            tokio::select! {
-                biased;
-                reply = executing => match reply? {
-                    Reply::Rejected { why, .. } => Err(Status::from(why)),
-                    reply => {
-                        self.has_written.fetch_or(!is_read, Relaxed);
-                        Ok(reply)
-                    }
-                },
-                outage = node.outages.next(Kind::CutOff), if may_give_up => Err(outage.into()),
-            }
-        }
+        Submitted { executing: node.execute(request, call), outage: node.outages.next(Kind::CutOff), may_give_up }.map(
+            move |reply| match reply? {
+                Reply::Rejected { why, .. } => Err(Status::from(why)),
+                reply => {
+                    self.has_written.fetch_or(!is_read, Relaxed);
+                    Ok(reply)
+                }
+            },
+        )
     }
 
     pub(super) fn transact(&self, txn: Txn, stale: bool) -> impl Future<Output = Result<Executed, Status>> {

@@ -1,5 +1,6 @@
 //! The KV service.
 
+use futures_util::future::{Either, FutureExt};
 use netbelt_protocols::kv::record::Item;
 use netbelt_protocols::kv::request::{MAX_REPLY_BYTES, MAX_REPLY_ITEMS, OpResult, Rejection, Request};
 use netbelt_protocols::kv::txn::{MAX_OPERATIONS, Op, Span, Txn};
@@ -14,32 +15,50 @@ use super::messages::{
 use super::status::{Code, Status};
 use super::{lease, operations, range, scan};
 
-pub(super) async fn range(context: &Context, request: RangeRequest) -> Result<Answer, Status> {
-    if !request.range_end.is_empty() || request.count_only {
-        let (response, rest) = Box::pin(range::read(context, operations::get(&request)?, request.serializable)).await?;
-        return Ok(Answer::new(response, rest));
+// The two most frequent methods drop their requests before they wait, which an `async fn` would keep twice.
+
+#[expect(clippy::needless_pass_by_value, reason = "all methods have one signature")]
+pub(super) fn range(context: &Context, request: RangeRequest) -> impl Future<Output = Result<Answer, Status>> {
+    let stale = request.serializable;
+    match operations::get(&request) {
+        Ok(get) if request.range_end.is_empty() && !request.count_only => {
+            Either::Left(context.transact(Op::Get(get).into(), stale).map(|executed| {
+                let Executed { version, mut results, .. } = executed?;
+                let Some(OpResult::Get { count, items, more, .. }) = results.pop() else { return Err(results_lost()) };
+                let (kvs, count) = (key_values(items), count.cast_signed());
+                Ok(RangeResponse { header: context.header(version), kvs, more, count }.into())
+            }))
+        }
+        get => Either::Right(Box::pin(async move {
+            let (response, rest) = range::read(context, get?, stale).await?;
+            Ok(Answer::new(response, rest))
+        })),
     }
-    let txn = Op::Get(operations::get(&request)?).into();
-    let Executed { version, mut results, .. } = context.transact(txn, request.serializable).await?;
-    let Some(OpResult::Get { count, items, more, .. }) = results.pop() else { return Err(results_lost()) };
-    Ok(RangeResponse { header: context.header(version), kvs: key_values(items), more, count: count.cast_signed() }
-        .into())
 }
 
-pub(super) async fn put(context: &Context, request: PutRequest) -> Result<PutResponse, Status> {
-    let txn = Op::Put(operations::put(&request)?).into();
-    require_room(context, request.prev_kv)?;
-    let executed = context.transact(txn, false).await;
-    // If both the key and the lease are missing, etcd reports the lease here, and the key in a transaction.
-    if request.lease != 0 && executed.as_ref().is_err_and(|status| *status == Status::from(Rejection::NoKey)) {
-        let read = LeaseTimeToLiveRequest { id: request.lease, keys: false };
-        if Box::pin(lease::time_to_live(context, read)).await?.ttl < 0 {
-            return Err(Rejection::NoLease.into());
-        }
+#[expect(clippy::needless_pass_by_value, reason = "all methods have one signature")]
+pub(super) fn put(context: &Context, request: PutRequest) -> impl Future<Output = Result<PutResponse, Status>> {
+    let write = |put| {
+        context.transact(Op::Put(put).into(), false).map(|executed| {
+            let Executed { version, mut results, .. } = executed?;
+            let Some(OpResult::Put { items, .. }) = results.pop() else { return Err(results_lost()) };
+            Ok(PutResponse { header: context.header(version), prev_kv: key_values(items).pop() })
+        })
+    };
+    let id = request.lease;
+    match operations::put(&request).and_then(|put| require_room(context, request.prev_kv).map(|()| put)) {
+        Ok(put) if id == 0 => Either::Left(write(put)),
+        put => Either::Right(Box::pin(async move {
+            let written = write(put?).await;
+            // If both the key and the lease are missing, etcd reports the lease here, and the key in a transaction.
+            if written.as_ref().is_err_and(|status| *status == Status::from(Rejection::NoKey))
+                && lease::time_to_live(context, LeaseTimeToLiveRequest { id, keys: false }).await?.ttl < 0
+            {
+                return Err(Rejection::NoLease.into());
+            }
+            written
+        })),
     }
-    let Executed { version, mut results, .. } = executed?;
-    let Some(OpResult::Put { items, .. }) = results.pop() else { return Err(results_lost()) };
-    Ok(PutResponse { header: context.header(version), prev_kv: key_values(items).pop() })
 }
 
 pub(super) async fn delete_range(context: &Context, request: DeleteRangeRequest) -> Result<Answer, Status> {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::TryFutureExt;
 use hyper::body::Incoming;
 use hyper::{Method, Request, StatusCode};
 use serde_json::json;
@@ -16,6 +17,7 @@ use super::status::{Code, Status};
 use super::wire::Message;
 use super::{auth, cluster, health, kv, lease, lock, maintenance, streams, watch};
 use crate::http::access::gate;
+use crate::http::limits::share::Share;
 use crate::http::reply::{self, BoxedReply, Reply};
 
 #[derive(Clone, Copy)]
@@ -27,8 +29,7 @@ enum Handler {
 macro_rules! unary {
     ($serve:path) => {
         Handler::Unary(|context, encoding, bytes| {
-            let request = streams::decode(encoding, bytes)?;
-            Ok(Box::pin(async move { $serve(&context, request).await.map(Answer::from) }))
+            Ok(Box::pin($serve(context, streams::decode(encoding, bytes)?).map_ok(Answer::from)))
         })
     };
 }
@@ -85,10 +86,10 @@ pub(in crate::http) fn handles<B>(request: &Request<B>) -> bool {
     gate::is_etcd_path(request.uri().path()) || gate::speaks_grpc(request)
 }
 
-/// Answers a call of any service, also of one that does not exist.
-pub(in crate::http) fn answer(etcd: &Arc<Etcd>, request: Request<Incoming>) -> BoxedReply {
+/// Answers a call of any service, also of one that does not exist. Only a connection of HTTP/2 has a `share`.
+pub(in crate::http) fn answer(etcd: &Arc<Etcd>, request: Request<Incoming>, share: Option<Arc<Share>>) -> BoxedReply {
     let index = find(request.method(), request.uri().path());
-    let mut call = Call::new(request, &etcd.node.memory);
+    let mut call = Call::new(request, share, &etcd.node.memory);
     call.meter = index.as_ref().ok().map(|index| calls()[*index].start(call.deadline()));
     let handler = index.map(|index| METHODS[index].2);
     // A client gives up a stream that fails for want of a leader, and reopens its streams just when the leader's death causes an election.

@@ -10,6 +10,7 @@ use netbelt_protocols::replicated::RequestError;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use serde_json::json;
 
+use crate::http::exchange::request::header;
 use crate::http::reply::{self, Body, Refusal, Reply};
 
 pub(in crate::http) const GRPC: &str = "application/grpc";
@@ -24,7 +25,7 @@ pub(in crate::http) type Ending = Arc<OnceLock<Status>>;
 
 /// Returns true if the request or response with these headers is gRPC.
 pub(in crate::http) fn is_grpc(headers: &HeaderMap) -> bool {
-    let rest = headers.get(CONTENT_TYPE).and_then(|value| value.as_bytes().strip_prefix(GRPC.as_bytes()));
+    let rest = header(headers, &CONTENT_TYPE).and_then(|value| value.as_bytes().strip_prefix(GRPC.as_bytes()));
     matches!(rest, Some([] | [b'+' | b';', ..]))
 }
 

@@ -78,6 +78,19 @@ impl Inbox {
         Self { body, share, splitter, unread: Bytes::new(), implies_message }
     }
 
+    /// Returns the request of a unary call.
+    #[expect(clippy::manual_async_fn, reason = "its future would have two copies of `self`")]
+    pub(super) fn into_only(mut self) -> impl Future<Output = Result<Arrived, Status>> {
+        async move {
+            let request = self.next(Some(Instant::now())).await?;
+            let has_ended =
+                self.unread.is_empty() && self.body.is_end_stream() || self.next(Some(Instant::now())).await?.is_none();
+            request
+                .filter(|_| has_ended)
+                .ok_or_else(|| Status::new(Code::InvalidArgument, "this method takes exactly one request"))
+        }
+    }
+
     /// Returns the next message, or `None` at the end of the body. The time limit of a body applies from `start`, or else
     /// from the first byte of the message.
     pub(super) async fn next(&mut self, mut start: Option<Instant>) -> Result<Option<Arrived>, Status> {
@@ -118,12 +131,16 @@ impl Inbox {
             if !self.splitter.is_between_messages() {
                 start.get_or_insert_with(Instant::now);
             }
-            let deadline = start.map(|start| body_deadline(start, received));
-            let frame = match (poll_immediate(self.body.frame()).await, deadline) {
+            let frame = match (poll_immediate(self.body.frame()).await, start) {
                 (Some(arrived), _) => arrived,
-                (None, Some(deadline)) => Box::pin(timeout_at(deadline, self.body.frame())).await.map_err(|_| {
-                    Status::new(Code::DeadlineExceeded, format!("the request did not arrive within {BODY_TIMEOUT:?}"))
-                })?,
+                (None, Some(start)) => {
+                    Box::pin(timeout_at(body_deadline(start, received), self.body.frame())).await.map_err(|_| {
+                        Status::new(
+                            Code::DeadlineExceeded,
+                            format!("the request did not arrive within {BODY_TIMEOUT:?}"),
+                        )
+                    })?
+                }
                 (None, None) => self.body.frame().await,
             };
             match frame {

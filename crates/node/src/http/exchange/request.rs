@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::time::Duration;
 
+use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 
@@ -16,6 +17,12 @@ pub(crate) const MAX_HEADER_BYTES: usize = 16 << 10;
 
 /// Shortest timeout that a request may specify. Neither a disk nor a majority of nodes can respond faster.
 const MIN_REQUEST_TIMEOUT: Duration = Duration::from_millis(1);
+
+/// Like `headers.get(name)`, but faster for the few headers of a gRPC call, because it hashes nothing.
+#[inline]
+pub(crate) fn header<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a HeaderValue> {
+    headers.iter().find(|(own, _)| *own == name).map(|(_, value)| value)
+}
 
 /// Decoded query parameters.
 pub(crate) struct Parameters<'a>(Vec<(&'a str, Vec<u8>)>);

@@ -91,7 +91,7 @@ pub(crate) enum Kind {
 
 /// The memory that one connection holds.
 #[derive(Debug)]
-pub(crate) struct Share {
+pub struct Share {
     pub(crate) pools: Arc<Pools>,
     is_stranger: bool,
     streams: AtomicUsize,

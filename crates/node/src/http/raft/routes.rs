@@ -16,7 +16,7 @@ use super::store::StoreApi;
 use super::{backup, keys, leases, locks, members, outage, restore, switch, versions, watch};
 use crate::http::etcd::{self, Etcd};
 use crate::http::exchange::request::Parameters;
-use crate::http::limits::share::Pools;
+use crate::http::limits::share::{Pools, Share};
 use crate::http::monitoring::{monitor, probe, welcome};
 use crate::http::peering::hello::{APPLIES, CLIENTS, applied_format};
 use crate::http::peering::{partition, peers};
@@ -68,9 +68,9 @@ impl AsyncHandler for Api {
         Some(Arc::clone(&self.0.memory.pools))
     }
 
-    fn answer_boxed(&self, request: Request<Incoming>, on_loopback: bool) -> BoxedReply {
+    fn answer_boxed(&self, request: Request<Incoming>, on_loopback: bool, share: Arc<Share>) -> BoxedReply {
         if etcd::handles(&request) && self.0.check_origin(&request, on_loopback).is_ok() {
-            return etcd::answer(&self.1, request);
+            return etcd::answer(&self.1, request, Some(share));
         }
         let api = self.clone();
         Box::pin(async move { api.answer(request, on_loopback).await })
@@ -92,7 +92,7 @@ impl AsyncHandler for Api {
         // hyper copies this future for each request, so it should be small. Only the route that reads a key is therefore not boxed.
         let reply = match request.uri().path().strip_prefix("/kv/") {
             Some(key) if is_read => node.memory.read(|| keys::get(node, &request, key)).await,
-            None if etcd::handles(&request) => return etcd::answer(etcd, request).await,
+            None if etcd::handles(&request) => return etcd::answer(etcd, request, None).await,
             None if request.method() == Method::POST && request.uri().path() == "/kv" => {
                 match keys::set(node, request).map(Box::pin) {
                     Ok(setting) => setting.await,
