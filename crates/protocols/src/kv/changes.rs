@@ -15,7 +15,7 @@ use crate::mutant;
 
 /// Memory of a step beyond its key and values. All nodes must trim alike, so this number is part of the data format.
 const STEP_MEMORY: usize = 256;
-/// Number of steps in a segment. A clone of the history shares the segments until they change.
+/// Number of steps in a segment. A clone of the history shares the segments, and a change copies at most the first and the last one.
 const SEGMENT: u64 = 256;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -181,7 +181,10 @@ impl Changes {
     ) {
         if let Some(previous) = previous.as_ref().filter(|_| (self.first..self.end).contains(&earlier)) {
             let (part, index) = self.place(earlier);
-            Arc::make_mut(&mut self.parts[part]).steps.refer_to_later(index, self.end - earlier, previous);
+            // Copying each part that a snapshot shares would pause the node. Such a step keeps its record.
+            if let Some(part) = Arc::get_mut(&mut self.parts[part]) {
+                part.steps.refer_to_later(index, self.end - earlier, previous);
+            }
         }
         let (part, index) = self.place(self.end);
         if index == 0 {

@@ -66,6 +66,7 @@ impl Items<'_> {
             if self.keys_only {
                 record.current.value = Bytes::new();
             }
+            self.items.reserve_exact(self.items.is_empty().into()); // instead of four
             self.items.push(Item { key: key.clone(), record });
         }
     }

@@ -3,8 +3,6 @@
 //! A step stores the record that it has replaced. It shares its new record with the store until the key changes again, and then refers to
 //! that later step. So each value exists once, and freeing the oldest step affects no other.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 
 use super::command::Versioned;
@@ -17,8 +15,10 @@ const MAX_PACKED_VALUE: usize = 512;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Segment {
     slots: Vec<Slot>,
-    /// The [`Packed`] steps. They never change, so the clones of a segment share them.
-    data: Arc<Vec<u8>>,
+    /// The [`Packed`] steps, until the segment is full.
+    open: Vec<u8>,
+    /// The same afterwards, when clones and readers share them.
+    sealed: Bytes,
     unpacked_values: Vec<Bytes>,
 }
 
@@ -53,19 +53,19 @@ pub(super) struct Head<'a> {
 pub(super) struct Packed<'a> {
     pub(super) head: Head<'a>,
     previous: &'a [u8],
-    unpacked_values: &'a [Bytes],
+    segment: &'a Segment,
 }
 
 impl Segment {
     /// Ends this segment, and returns one with room for steps of the same size.
     pub(super) fn successor(&mut self) -> Self {
-        let data = Arc::new(Vec::with_capacity(self.data.len() + self.data.len() / 8));
-        Arc::make_mut(&mut self.data).shrink_to_fit();
-        Self { slots: Vec::with_capacity(self.slots.len()), data, unpacked_values: Vec::new() }
+        self.sealed = std::mem::take(&mut self.open).into_boxed_slice().into();
+        let open = Vec::with_capacity(self.sealed.len() + self.sealed.len() / 8);
+        Self { slots: Vec::with_capacity(self.slots.len()), open, ..Self::default() }
     }
 
     pub(super) fn push(&mut self, head: Head<'_>, record: Option<Record>, previous: Option<Record>) {
-        let data = Arc::make_mut(&mut self.data);
+        let data = &mut self.open;
         let offset = u32::try_from(data.len()).expect("a segment has a few hundred keys");
         put_numbers(data, [head.version, head.earlier, head.memory, head.key.len() as u64]);
         data.extend_from_slice(head.key);
@@ -80,11 +80,12 @@ impl Segment {
     }
 
     pub(super) fn get(&self, index: usize) -> Packed<'_> {
-        let end = self.slots.get(index + 1).map_or(self.data.len(), |next| next.offset as usize);
-        let mut data = &self.data[self.slots[index].offset as usize..end];
+        let data: &[u8] = if self.open.is_empty() { &self.sealed } else { &self.open };
+        let end = self.slots.get(index + 1).map_or(data.len(), |next| next.offset as usize);
+        let mut data = &data[self.slots[index].offset as usize..end];
         let [version, earlier, memory, key_len] = take_numbers(&mut data);
         let (key, previous) = data.split_at(key_len as usize);
-        Packed { head: Head { version, key, earlier, memory }, previous, unpacked_values: &self.unpacked_values }
+        Packed { head: Head { version, key, earlier, memory }, previous, segment: self }
     }
 
     pub(super) fn new_record(&self, index: usize) -> New<'_> {
@@ -125,7 +126,8 @@ impl Packed<'_> {
     pub(super) fn previous(mut self) -> Option<Record> {
         let [place, version, created, writes, lease] = self.has_previous().then(|| take_numbers(&mut self.previous))?;
         let value = match place.checked_sub(1) {
-            Some(index) => self.unpacked_values[index as usize].clone(),
+            Some(index) => self.segment.unpacked_values[index as usize].clone(),
+            None if self.segment.open.is_empty() => self.segment.sealed.slice_ref(self.previous),
             None => Bytes::copy_from_slice(self.previous),
         };
         Some(Record {
