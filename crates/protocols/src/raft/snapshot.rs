@@ -112,9 +112,12 @@ impl Raft {
         let (mut bytes, mut memory) = (self.log.bytes(), self.log.memory());
         let (max_bytes, usual) = (self.config.memory_bytes, self.log_memory.usual);
         let misses_follower = self.progress().is_some_and(|all| all.values().any(|progress| !progress.reachable));
-        let kept = if misses_follower { u64::MAX } else { self.log_memory.entries as u64 };
+        let kept = if misses_follower { u64::MAX } else { self.log_memory.spare_entries };
         let surplus = Index(self.last_applied.0.saturating_sub(kept));
-        if bytes <= max_bytes && memory <= usual && surplus <= self.log.base().index {
+        let spare_bytes = self.log_memory.spare_bytes;
+        let is_excess =
+            |bytes, memory, base| bytes > max_bytes || memory > usual || base < surplus && bytes > spare_bytes;
+        if !is_excess(bytes, memory, self.log.base().index) {
             return;
         }
         let is_full = memory > self.log_memory.most;
@@ -124,7 +127,7 @@ impl Raft {
         let needed = if is_full { self.last_applied } else { self.limit_to_followers(self.last_applied) };
         let mut through = self.log.base().index;
         let limit = needed.min(Index(through.0 + self.config.apply_batch));
-        while (bytes > max_bytes || memory > usual || through < surplus)
+        while is_excess(bytes, memory, through)
             && through < limit
             && let Some(entry) = self.log.get(through.next())
         {

@@ -55,8 +55,9 @@ pub(crate) struct LogMemory {
     pub(crate) usual: usize,
     /// Above this, they are freed in any case, and snapshot transfers start again.
     pub(crate) most: usize,
-    /// Like `usual`, for the number of entries. It does not apply to a leader that misses a follower.
-    pub(crate) entries: usize,
+    /// Above both of these, entries are freed as above `usual`, except at a leader that misses a follower.
+    pub(crate) spare_entries: u64,
+    pub(crate) spare_bytes: usize,
 }
 
 /// The commit index as stored on disk, which may lag behind the commit index in memory.
@@ -131,7 +132,7 @@ impl Raft {
             pending_reads: Vec::new(),
             next_read_request_id,
             timeouts: AdaptiveTimeouts::default(),
-            log_memory: LogMemory { usual: usize::MAX, most: usize::MAX, entries: usize::MAX },
+            log_memory: LogMemory { usual: usize::MAX, most: usize::MAX, spare_entries: u64::MAX, spare_bytes: 0 },
             counters,
         })
     }

@@ -8,7 +8,9 @@ use crate::raft::Ticket;
 /// The log may take this much memory even if the state is smaller, so that a briefly absent follower needs no snapshot.
 const MIN_LOG_MEMORY: u64 = 8 << 20;
 /// The applied entries that a node keeps in case it becomes the leader of a lagging follower. etcd keeps as many after a snapshot.
-const KEPT_ENTRIES: usize = 5000;
+const SPARE_ENTRIES: u64 = 5000;
+/// A large state takes long to send, so those entries may also take this fraction of its size.
+const SPARE_DIVISOR: u64 = 64;
 
 impl<A: Application> Replicated<A> {
     /// Returns true if the state has room for `write`, which must then be the next proposal.
@@ -32,9 +34,11 @@ impl<A: Application> Replicated<A> {
 
     /// Lets the log take as much memory as the state. A follower that needs more entries is served faster with a snapshot.
     pub(super) fn limit_log(&mut self) {
-        let usual = self.state.snapshot_bytes().max(MIN_LOG_MEMORY).min(self.limits.log / 4);
+        let state = self.state.snapshot_bytes();
+        let usual = state.max(MIN_LOG_MEMORY).min(self.limits.log / 4);
         let size = |bytes| usize::try_from(bytes).unwrap_or(usize::MAX);
         (self.raft.log_memory.usual, self.raft.log_memory.most) = (size(usual), size(self.limits.log));
-        self.raft.log_memory.entries = KEPT_ENTRIES;
+        self.raft.log_memory.spare_entries = SPARE_ENTRIES;
+        self.raft.log_memory.spare_bytes = size(state / SPARE_DIVISOR).max(self.raft.config().retained_bytes);
     }
 }

@@ -14,7 +14,7 @@ fn commit(node: &mut TestNode) -> StepEffects {
 fn slow_follower_keeps_entries_in_memory_only_up_to_the_limit() {
     let mut node = TestNode::established_leader();
     node.matched(3, 1, 1);
-    node.machine.log_memory = LogMemory { usual: 0, most: 1000, entries: usize::MAX };
+    node.machine.log_memory = LogMemory { usual: 0, most: 1000, ..node.machine.log_memory };
     let lengths: Vec<_> = (0..7).map(|_| (commit(&mut node), node.machine.log().len()).1).collect();
     assert_eq!(lengths, [1, 2, 3, 4, 5, 6, 0], "an entry of 17 bytes takes 145");
 }
@@ -22,7 +22,7 @@ fn slow_follower_keeps_entries_in_memory_only_up_to_the_limit() {
 #[test]
 fn snapshot_transfer_is_aborted_if_the_log_outgrows_the_limit() {
     let mut node = TestNode::established_leader();
-    node.machine.log_memory = LogMemory { usual: 0, most: 1000, entries: usize::MAX };
+    node.machine.log_memory = LogMemory { usual: 0, most: 1000, ..node.machine.log_memory };
     commit(&mut node);
     let outcome = AppendOutcome::Conflict { prev: Position::ORIGIN, first: Index(1), term: None };
     node.receive(3, 1, Body::Appended { round: Round(0), outcome });
@@ -46,7 +46,7 @@ fn large_uncommitted_entry_is_not_averaged_with_small_committed_ones() {
 #[test]
 fn leader_keeps_many_entries_only_until_a_missing_follower_has_them() {
     let mut node = TestNode::established_leader();
-    node.machine.log_memory.entries = 2;
+    node.machine.log_memory.spare_entries = 2;
     (0..9).for_each(|_| drop(commit(&mut node)));
     assert_eq!(node.machine.log().first_index(), Index(1));
     for (matched, first) in [(3, 4), (11, 11)] {
