@@ -146,7 +146,7 @@ pub(crate) async fn serve(stream: ServerStream, ip: IpAddr, pools: Arc<Pools>, r
             // Needs no waker: a request, the end of a stream or the next check polls it.
             () = poll_fn(|_| if pools.is_closed.load(Relaxed) { Poll::Ready(()) } else { Poll::Pending }), if !is_closing => true,
             result = poll_fn(|context| {
-                activity.timed(|| inline.turn(context, &on_traffic, |context| socket.turn(connection.as_mut(), context)))
+                inline.turn(context, &on_traffic, |context| activity.timed(|| socket.turn(connection.as_mut(), context)))
             }) => {
                 if let Err(error) = result.and_then(|result| result.map_err(std::io::Error::other)) {
                     tracing::debug!("a connection ended: {error}");

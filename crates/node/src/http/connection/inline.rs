@@ -61,10 +61,13 @@ impl Inline {
     }
 
     fn poll_stream(&self, context: &mut Context<'_>, has_started: bool) {
-        self.0.lock().take_if(|stream| {
-            std::mem::replace(&mut stream.has_started, true) == has_started
-                && stream.future.as_mut().poll(context).is_ready()
-        });
+        // Polled without the lock, because a stream may call its executor.
+        let Some(mut stream) = self.0.lock().take_if(|stream| stream.has_started == has_started) else { return };
+        if stream.future.as_mut().poll(context).is_pending()
+            && let Some(other) = self.0.lock().replace(Stream { has_started: true, ..stream })
+        {
+            tokio::spawn(other.future);
+        }
     }
 }
 
@@ -103,7 +106,7 @@ impl Alarm {
 
     /// Calls `poll`, unless it was pending and has not been woken since.
     pub(super) fn poll<T>(&self, poll: impl FnOnce(&mut Context<'_>) -> Poll<T>) -> Poll<T> {
-        if !self.flag.is_set.swap(false, SeqCst) {
+        if !self.flag.is_set.load(SeqCst) || !self.flag.is_set.swap(false, SeqCst) {
             return Poll::Pending;
         }
         let polled = poll(&mut Context::from_waker(&self.waker));
