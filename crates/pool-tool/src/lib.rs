@@ -45,7 +45,7 @@ mod unsupported;
 /// Jobs can also follow ::: on the command line, or come from a file (-a). If a job has several values, {1} and {2} are the first
 /// two, and {-1} is the last. $PARALLEL_SEQ and $PARALLEL_JOBSLOT are the same as {#} and {%}.
 ///
-/// CMD runs in bash if it is one word with blanks, and otherwise without a shell unless you use --shell. It can also be a function that bash has exported. The output of a job is printed in one piece when the job ends.
+/// CMD runs in bash if it is one word with blanks, and otherwise without a shell unless you use --shell=bash. It can also be a function that bash has exported. The output of a job is printed in one piece when the job ends.
 #[derive(Debug, Parser)]
 #[command(
     name = "worker-pool",
@@ -59,7 +59,7 @@ mod unsupported;
     after_help = "Examples:\n  \
         find . -name '*.log' -print0 | worker-pool -0 -- gzip -9\n  \
         worker-pool -j 8 -k --timeout 10s --retries 2 -- curl -sf {} < urls.txt\n  \
-        worker-pool --shell 'convert {} {.}.webp && rm {}' ::: *.png\n  \
+        worker-pool 'convert {} {.}.webp && rm {}' ::: *.png\n  \
         worker-pool --tag ping -c 1 {1}.{2} ::: www mail ::: a.example b.example\n  \
         find . -type f | worker-pool -n 100 -- sha256sum   # 100 files at a time\n  \
         worker-pool -k --pipe --block 10MiB gzip < big > big.gz\n  \
@@ -68,11 +68,11 @@ mod unsupported;
         worker-pool --csv --header -- mail -s {subject} {to} < letters.csv\n  \
         worker-pool -S web1/8,web2,: --workdir . ./resize ::: *.png  # through ssh\n  \
         worker-pool demo --workers 3 --jobs 5        # workers that share a queue\n  \
-        worker-pool -j 2 --first --timeout 3s --shell 'sleep {}; echo {}' ::: 2 1\n\n\
+        worker-pool -j 2 --first --timeout 3s 'sleep {}; echo {}' ::: 2 1\n\n\
         After Ctrl-C, no new jobs start, and the running jobs finish. A second Ctrl-C ends the running jobs. Ctrl-Z pauses the \
         jobs, and fg continues them.\n\n\
         Most options have the same names as in xargs and GNU parallel. Differences: a line is always one argument, a CMD of \
-        several words gets no shell without --shell, blank lines are skipped, and --retries does not count the \
+        several words gets no shell without --shell=bash, blank lines are skipped, and --retries does not count the \
         first attempt, but --tries does. docs/worker-pool.md has the full comparison.\n\n\
         Exit codes: 0 all jobs succeeded, 1 a job failed or was lost, 2 wrong command line, 3 no host can be reached, 5 a host \
         cannot run jobs, 6 problem on this machine, 129, 130, 131 or 143 interrupted"

@@ -445,7 +445,7 @@ pub(super) fn joblog_failure(error: LogError) -> Failure {
 
 fn no_workdir(dir: &Path, error: io::Error) -> Failure {
     let is_special = dir.as_os_str().as_bytes().contains(&b'{');
-    let hint = if is_special { " (placeholders are not supported here: use cd in a --shell script)" } else { "" };
+    let hint = if is_special { " (placeholders are not supported here: use cd in a quoted command)" } else { "" };
     Failure::of(Kind::Local, error).context(format!("--workdir {}", dir.display())).remedy(hint)
 }
 

@@ -62,9 +62,6 @@ impl Options {
             Some(at) if !behind_dashes => at,
             Some(_) | None => self.command.len(),
         });
-        if self.shell_of(command).is_none() && !behind_dashes {
-            warn_of_shell_syntax(command, warn);
-        }
         let (sources, linked) = self.sources(behind)?;
         if self.pipe {
             return self.plan_pipe(command, &sources, warn);
@@ -108,9 +105,6 @@ impl Options {
             warns_of_empty_value: !self.allow_empty,
             warns_of_dot: true,
             warns_of_blanks: sources.is_empty() && !has_columns && lines > 0 && self.is_written_for_xargs(&syntax),
-            as_program: (self.shell.is_none() && template.is_script())
-                .then(|| Template::new(command, None, &syntax, self.passing()).ok())
-                .flatten(),
         };
         rules.preview(&inputs, warn)?;
         Ok(Plan {
@@ -235,6 +229,7 @@ impl Options {
         Syntax {
             is_plain_line,
             is_strict: self.replace.is_none(),
+            opens_single_quotes: self.shell != Some(None),
             has_implicit_shell: self.shell.is_none(),
             allows_empty: self.allow_empty,
             ..Syntax::plain(job, values)
@@ -279,7 +274,7 @@ impl Options {
         let template = Template::new(command, self.shell_of(command).map(OsStr::new), syntax, self.passing());
         let mut template = template.map_err(|refusal| match refusal {
             Refusal::Basic(Error::NoCommand) if !self.pipe => Failure::usage(
-                "there is no command: add one, as in ls | worker-pool -- wc -l, or use --shell to run each line as a \
+                "there is no command: add one, as in ls | worker-pool -- wc -l, or use --shell=bash to run each line as a \
                  command",
             ),
             refusal => Failure::of(Kind::Usage, refusal),
@@ -295,6 +290,9 @@ impl Options {
         template: &Template,
         warn: &dyn Fn(&str),
     ) -> Result<Option<ShellCheck>, Failure> {
+        if !template.is_script() && !self.is_behind_dashes() {
+            warn_of_shell_syntax(command, warn);
+        }
         template.warnings().iter().for_each(|warning| warn(warning));
         if self.shell == Some(None) {
             warn_of_shell_name(&self.command, warn);

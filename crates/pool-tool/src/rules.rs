@@ -14,7 +14,7 @@ use netbelt_cli::{Failure, Kind, OrFail};
 use netbelt_pool::files;
 use netbelt_pool::functions::Functions;
 use netbelt_pool::inputs::{Input, Inputs, Source};
-use netbelt_pool::shell::{Bashism, PLACEHOLDER, is_shell};
+use netbelt_pool::shell::{Bashism, PLACEHOLDER, has_syntax, is_shell, script_among};
 use netbelt_pool::template::Template;
 
 /// Maximum number of values that are checked before the first job starts. Later ones are checked when they are read.
@@ -40,8 +40,6 @@ pub(super) struct Rules {
     pub(super) warns_of_empty_value: bool,
     pub(super) warns_of_dot: bool,
     pub(super) warns_of_blanks: bool,
-    /// The other reading of a script that is one word: the path of a program. Removed after the first warning.
-    pub(super) as_program: Option<Template>,
 }
 
 impl Rules {
@@ -98,19 +96,10 @@ impl Rules {
         {
             warn(&format!("job {number} has no value for {{{missing}}}, so this argument is left out"));
         }
-        if let Some(Ok(words)) = self.as_program.as_ref().map(|template| template.identity(values, number))
-            && let Some(program) = words.first().filter(|program| Path::new(program).is_file())
-        {
-            self.as_program = None;
-            warn(&format!(
-                "job {number} runs as a script, although {} is a file: to run this file, put env before the command",
-                shorten(program.as_bytes())
-            ));
-        }
         if self.warns_of_backslashes && values.iter().any(|value| value.contains(&b'\\')) {
             self.warns_of_backslashes = false;
             // An `echo` without `-e` always interprets backslashes.
-            if !files::opening(|| Bashism::EchoEscapes.works_in_sh()) {
+            if !files::opening(|| Bashism::find(b"echo -e").into_iter().all(Bashism::works_in_sh)) {
                 warn(&format!(
                     r"job {number} has a backslash, which the echo of sh interprets: use printf '%s\n', or --shell=bash"
                 ));
@@ -169,7 +158,7 @@ impl ShellCheck {
             return Ok(());
         }
         for bashism in Bashism::find(script) {
-            let name = bashism.name();
+            let name = bashism.name;
             if !self.known.insert(bashism) {
                 continue;
             } else if self.is_remote {
@@ -220,42 +209,13 @@ pub(super) fn warn_of_lines_in_words(sources: &[Source], terminator: u8, warn: &
 /// Warns if a command that runs without a shell has a word that only a shell would interpret.
 pub(super) fn warn_of_shell_syntax(command: &[OsString], warn: &dyn Fn(&str)) {
     let words: Vec<_> = command.iter().map(|word| word.as_bytes()).collect();
-    let names: Vec<_> = words.iter().filter_map(|word| word.rsplit(|byte| *byte == b'/').next()).collect();
-    let has_own_variables =
-        names.iter().any(|name| is_shell(name) || name.ends_with(b"awk") || matches!(*name, b"ssh" | b"perl" | b"jq"));
-    let is_syntax = |nth: &usize| {
-        let word = words[*nth];
-        let before = &names[..*nth];
-        // These are the arguments of `find -exec`, `tr`, `expr`, `cut -d` and `awk -F`.
-        let is_operand = matches!(word, b";" | br"\;") && before.contains(&&b"find"[..])
-            || before.iter().rev().take(2).any(|name| matches!(*name, b"tr" | b"expr"))
-            || matches!(before, [.., b"-d" | b"-F"]);
-        let is_variable = matches!(word, [b'$', b'(' | b'A'..=b'Z', ..]) || memmem::find(word, b"$PARALLEL_").is_some();
-        is_operator(word) && !is_operand
-            || is_variable && !has_own_variables
-            || *nth == 0 && (word.contains(&b'=') || matches!(word, b"cd" | b"for" | b"if" | b"exit" | b"export"))
-    };
+    let script = script_among(&words);
+    let is_syntax =
+        |nth: &usize| Some(*nth) != script && has_syntax(words[*nth]) || *nth == 0 && words[0].contains(&b'=');
     if let Some(nth) = (0..words.len()).find(is_syntax) {
         warn(&format!(
-            "there is no local shell to interpret {}: use --shell, or put -- before the command if it is meant as text",
+            "there is no local shell to interpret {}: use --shell=bash. If it is text, put -- before the command (-q with :::)",
             netbelt_pool::quote::quote(words[nth])
         ));
     }
-}
-
-/// Returns true if `word` begins with a redirection, a pipe or a separator of commands, or has one after a placeholder or at its end.
-fn is_operator(word: &[u8]) -> bool {
-    let starts_with_operator = |text: &[u8]| match text {
-        [b'<', rest @ ..] if rest.contains(&b'>') => false,
-        [b'|' | b';', ..] | [b'&'] | [b'&', b'&' | b'>', ..] | [b'1' | b'2', b'>', ..] => true,
-        // `>chr1` is a pattern for grep.
-        [b'>' | b'<', rest @ ..] => rest.is_empty() || rest.iter().any(|byte| b" /{.&<>".contains(byte)),
-        _ => false,
-    };
-    // A word with blanks is code for another program.
-    let is_simple = !word.iter().any(u8::is_ascii_whitespace);
-    starts_with_operator(word)
-        || is_simple
-            && (word.ends_with(b";")
-                || word.split(|byte| *byte == b'}').skip(1).any(|rest| rest != b">" && starts_with_operator(rest)))
 }

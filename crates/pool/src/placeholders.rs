@@ -1,8 +1,11 @@
 //! Splits a command into text and placeholders, and rejects braces that were meant as a placeholder but are none.
+//! docs/design/worker-pool.md has the rules as a table.
+
+use memchr::memmem;
 
 use super::parts::Part;
 use super::refusal::Refusal;
-use super::shell::is_shell;
+use super::shell::{self, PLACEHOLDER, is_shell};
 
 /// Maximum length of the text between a placeholder's braces.
 const MAX_INSIDE: usize = 256;
@@ -19,17 +22,19 @@ pub(super) enum Piece {
 }
 
 /// Determines which braces of a command are placeholders.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Syntax {
     /// The text that stands for the job, `{}` by default.
     pub job: Vec<u8>,
     /// Maximum number of values in a job.
     pub values: usize,
-    /// True if each job is one line of stdin. Such commands rarely need `{1}`, so it is text wherever it may be.
+    /// True if each job is one line of stdin. Such commands rarely need `{1}`, so it is text in some fixed forms.
     pub is_plain_line: bool,
     /// False with `-I`: braces that are no placeholder are text, whatever they look like.
     pub is_strict: bool,
-    /// True without `--shell`. A script is then read as GNU parallel reads it, so a placeholder can be in single quotes.
+    /// If false, a placeholder in the single quotes of a script is an error.
+    pub opens_single_quotes: bool,
+    /// If true, no file that a script sources gets the job as `$1`.
     pub has_implicit_shell: bool,
     /// If false, an empty value is an error where a path needs a name.
     pub allows_empty: bool,
@@ -37,49 +42,38 @@ pub struct Syntax {
     pub names: Vec<Vec<u8>>,
 }
 
-/// State for parsing all words of a command.
-struct Parser<'a> {
-    syntax: &'a Syntax,
-    /// True if the current word is certainly a script for a shell.
-    is_script: bool,
-    /// True if the command starts a program that may expand `${1}` itself.
-    has_shell: bool,
-    /// True if the command has `{0}`, as a format string of Python has.
-    has_format_string: bool,
-    has_regex_tool: bool,
-    /// True if the command has a program whose language uses braces.
-    has_interpreter: bool,
-    has_git: bool,
+#[derive(Default)]
+pub(super) struct Parsed {
+    pub(super) words: Vec<Vec<Piece>>,
+    /// True if a shell gets the values.
+    pub(super) has_shell: bool,
     /// The first braces that were taken for text, although they may be meant as a placeholder.
     unsure: Option<String>,
-    /// The first `{N}` that was taken for text, although N is just one above the number of values.
-    doubtful: Option<String>,
     /// The warning for the first placeholder that may be meant as text.
     replaced: Option<String>,
     /// The first braces that look like a placeholder, but are none.
     unknown: Option<Refusal>,
+    /// The first `{N}` that was taken for text, although N is just one above the number of values.
+    next_number: Option<String>,
 }
 
-pub(super) struct Parsed {
-    pub(super) words: Vec<Vec<Piece>>,
-    /// Warnings about braces that have two readings.
-    pub(super) warnings: Vec<String>,
-    /// True if a shell gets the values.
-    pub(super) has_shell: bool,
+/// A pair of braces, with all that decides its meaning.
+struct Braces<'a> {
+    inside: &'a [u8],
+    word: &'a [u8],
+    /// The part of `word` before the braces.
+    before: &'a [u8],
+    /// The simple command up to the braces, or only the file of a redirection.
+    command: &'a [u8],
+    is_in_script: bool,
+    /// Returns true if the word goes to a program that expands `${1}` itself.
+    is_code: &'a dyn Fn() -> bool,
 }
 
 impl Syntax {
     /// Returns the syntax in which only `job` and the numbers up to `values` stand for values.
     pub fn plain(job: &[u8], values: usize) -> Self {
-        Self {
-            job: job.to_vec(),
-            values,
-            is_plain_line: false,
-            is_strict: false,
-            has_implicit_shell: false,
-            allows_empty: false,
-            names: Vec::new(),
-        }
+        Self { job: job.to_vec(), values, ..Self::default() }
     }
 
     pub fn has_placeholder(&self, word: &[u8]) -> Result<bool, Refusal> {
@@ -89,198 +83,213 @@ impl Syntax {
     /// Splits each word. Values are inserted only afterwards, so a `{}` inside a value is never expanded.
     pub(super) fn parse(&self, words: &[&[u8]], is_script: bool) -> Result<Parsed, Refusal> {
         let line = words.join(&b' ');
-        let perl = perl_expression(&line).filter(|_| !self.job.starts_with(b"{=")).map(lossy);
         if self.is_strict && has_braces_of_find(&line) {
             return Err(Refusal::Find);
         }
-        let names: Vec<_> = line.split(|byte| b" \t\n|;&(/'\"`".contains(byte)).collect();
-        let has = |tools: &str| names.iter().any(|name| tools.split(' ').any(|tool| tool.as_bytes() == *name));
-        let has_awk = names.iter().any(|name| name.ends_with(b"awk"));
-        let names_shell = names.iter().any(|name| is_shell(name));
-        let mut parser = Parser {
-            syntax: self,
-            is_script,
-            has_shell: names_shell || has("ssh su perl -c --command"),
-            has_format_string: line.windows(3).any(|three| three == b"{0}"),
-            has_regex_tool: has_awk || names.iter().any(|name| name.ends_with(b"grep")) || has("sed perl rg -regex =~"),
-            has_interpreter: has_awk || has("sed perl jq yq python python3 ruby node"),
-            has_git: has("git"),
-            unsure: perl.clone(),
-            doubtful: None,
-            replaced: None,
-            unknown: perl.map(Refusal::Perl),
-        };
-        let split = |(nth, word): (usize, &&[u8])| {
-            let follows_c = matches!(words[..nth], [.., [b'-', flags @ ..]] if flags.contains(&b'c'));
-            parser.is_script = is_script || names_shell && follows_c;
-            parser.pieces(word)
-        };
-        let words = words.iter().enumerate().map(split).collect::<Result<Vec<_>, _>>()?;
-        let has_piece = |wanted: fn(&Piece) -> bool| words.iter().flatten().any(wanted);
+        let mut parsed = Parsed { has_shell: is_script || expands_parameters(&line), ..Parsed::default() };
+        parsed.unsure = perl_expression(&line).filter(|_| !self.job.starts_with(b"{=")).map(lossy);
+        parsed.unknown = parsed.unsure.clone().map(Refusal::Perl);
+        let (script, mut start) = (if is_script { Some(0) } else { shell::script_among(words) }, 0);
+        for (nth, word) in words.iter().enumerate() {
+            parsed.add_word(self, &line[..start + word.len()], start, script == Some(nth))?;
+            start += word.len() + 1;
+        }
+        let pieces = || parsed.words.iter().flatten();
         // Even with `-I`, the job is not appended to a command whose only placeholder is wrong.
-        let appends = !has_piece(|piece| !matches!(piece, Piece::Text(_)));
-        if let Some(refusal) = parser.unknown.filter(|_| self.is_strict || appends) {
-            return Err(refusal);
+        let appends = pieces().all(|piece| matches!(piece, Piece::Text(_)));
+        let has_numbers = pieces().any(|piece| matches!(piece, Piece::Nth(..)));
+        match (parsed.unknown.take(), parsed.next_number.take()) {
+            (Some(refusal), _) if self.is_strict || appends => Err(refusal),
+            (_, Some(text)) if has_numbers => Err(Refusal::NoSuchValue { text, values: self.values }),
+            _ => Ok(parsed),
         }
-        if let Some(text) = parser.doubtful.filter(|_| has_piece(|piece| matches!(piece, Piece::Nth(..)))) {
-            return Err(Refusal::NoSuchValue { text, values: self.values });
-        }
-        let unsure = parser.unsure.map(|text| format!("{text} is passed as text, and not as a placeholder"));
-        let warnings = unsure.into_iter().chain(parser.replaced).collect();
-        Ok(Parsed { words, warnings, has_shell: is_script || parser.has_shell })
     }
 }
 
-impl Parser<'_> {
-    fn pieces(&mut self, text: &[u8]) -> Result<Vec<Piece>, Refusal> {
-        let (mut pieces, mut start, mut at) = (Vec::new(), 0, 0);
+impl Parsed {
+    /// Returns the warnings about braces that have two readings.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let unsure = self.unsure.iter().map(|text| format!("{text} is passed as text, and not as a placeholder"));
+        unsure.chain(self.replaced.clone()).collect()
+    }
+
+    /// Splits the last word of `text`, which begins at `offset`.
+    fn add_word(&mut self, syntax: &Syntax, text: &[u8], offset: usize, is_in_script: bool) -> Result<(), Refusal> {
+        let gaps = if is_in_script { gaps(text, offset) } else { Vec::new() };
+        let (mut pieces, mut start, mut at) = (Vec::new(), offset, offset);
         while at < text.len() {
-            let Some((length, piece)) = self.placeholder(&text[start..at], &text[at..])? else {
-                at += 1;
-                continue;
+            let found = if !syntax.job.is_empty() && text[at..].starts_with(&syntax.job) {
+                Some((at + syntax.job.len(), Piece::Each(Part::Whole)))
+            } else if text[at] == b'{'
+                && let Some(close) = (at..text.len()).take(MAX_INSIDE + 1).find(|at| text[*at] == b'}')
+            {
+                let (left, right) = gaps.split_at(gaps.partition_point(|gap| *gap < at));
+                let first = left.last().map_or(offset, |gap| gap + 1);
+                let word = &text[first..*right.first().unwrap_or(&text.len())];
+                // A here-document belongs to the command that opens it.
+                let head = memmem::rfind(&text[..at], b"<<").unwrap_or(at);
+                let operator = left.iter().rfind(|gap| **gap < head && b"\n;&|>".contains(&text[**gap]));
+                let command = &text[*operator.unwrap_or(&0)..at];
+                let is_code = &|| {
+                    let marked = [&text[offset..at], &[PLACEHOLDER], &text[close + 1..]].concat();
+                    [&text[..offset], command, word].into_iter().any(expands_parameters)
+                        || is_in_script && shell::is_parsed_again(&marked)
+                };
+                let inside = &text[at + 1..close];
+                let braces = Braces { inside, word, before: &text[first..at], command, is_in_script, is_code };
+                self.placeholder(syntax, &braces)?.map(|piece| (close + 1, piece))
+            } else {
+                None
             };
-            pieces.extend((start < at).then(|| Piece::Text(text[start..at].to_vec())));
-            pieces.push(piece);
-            at += length;
-            start = at;
+            if let Some((end, piece)) = found {
+                pieces.extend((start < at).then(|| Piece::Text(text[start..at].to_vec())));
+                pieces.push(piece);
+                start = end;
+            }
+            at = start.max(at + 1);
         }
         if start < at || pieces.is_empty() {
             pieces.push(Piece::Text(text[start..].to_vec()));
         }
-        Ok(pieces)
+        self.words.push(pieces);
+        Ok(())
     }
 
-    /// Parses a placeholder at the start of `text`, and returns it with its length. `before` is the text since the last placeholder.
-    fn placeholder(&mut self, before: &[u8], text: &[u8]) -> Result<Option<(usize, Piece)>, Refusal> {
-        if !self.syntax.job.is_empty() && text.starts_with(&self.syntax.job) {
-            return Ok(Some((self.syntax.job.len(), Piece::Each(Part::Whole))));
-        }
-        let Some(inside) = text.strip_prefix(b"{") else { return Ok(None) };
-        let Some(end) = inside.iter().take(MAX_INSIDE).position(|byte| *byte == b'}') else { return Ok(None) };
-        let inside = &inside[..end];
-        let dollars = before.iter().rev().take_while(|byte| **byte == b'$').count();
-        let is_escaped = before[..before.len() - dollars].ends_with(b"\\");
-        let may_be_parameter = dollars > 0 && !inside.ends_with(b".");
-        let is_parameter = may_be_parameter && (dollars - usize::from(is_escaped)) % 2 == 1;
-        if is_parameter && (self.is_script || self.has_shell) {
-            let Syntax { values, is_plain_line, ref names, .. } = *self.syntax;
-            let is_value = |(number, _): (isize, Part)| !is_plain_line && (1..=values).contains(&number.unsigned_abs());
-            if !self.is_script && (column(inside, names).is_some() || numbered(inside).is_some_and(is_value)) {
-                self.unsure.get_or_insert_with(|| format!("${{{}}}", lossy(inside)));
+    fn placeholder(&mut self, syntax: &Syntax, braces: &Braces<'_>) -> Result<Option<Piece>, Refusal> {
+        let Braces { inside, before, .. } = *braces;
+        let dollars = before.iter().rev().take_while(|byte| **byte == b'$' && !inside.ends_with(b".")).count();
+        let is_escaped = dollars > 0 && before[..before.len() - dollars].ends_with(b"\\");
+        let is_parameter = (dollars - usize::from(is_escaped)) % 2 == 1;
+        let piece = match (column(inside, &syntax.names), numbered(inside), inside) {
+            _ if is_parameter && braces.is_in_script => None,
+            (Some((number, _)), ..) if syntax.names[number..].contains(&syntax.names[number - 1]) => {
+                return Err(Refusal::AmbiguousColumn(lossy(&syntax.names[number - 1])));
             }
-            return Ok(None);
-        }
-        let piece = match (column(inside, &self.syntax.names), inside) {
-            (Some((number, part)), _) => {
-                let name = &self.syntax.names[number - 1];
-                if self.syntax.names[number..].contains(name) {
-                    return Err(Refusal::AmbiguousColumn(lossy(name)));
-                }
-                Part::named(part).map(|part| Piece::Nth(number.cast_signed(), part))
+            (Some((number, part)), ..) => Part::named(part).map(|part| Piece::Nth(number.cast_signed(), part)),
+            (_, Some((number, part)), _) => {
+                self.is_value(syntax, braces, number, part).then_some(Piece::Nth(number, part))
             }
-            (None, b"") => None,
-            (None, b"#") => Some(Piece::Number),
-            (None, b"%") => Some(Piece::Worker),
-            (None, _) => match (Part::named(inside), numbered(inside)) {
-                (Some(part), _) => Some(Piece::Each(part)),
-                // The first fault is reported, and not a number in a Perl expression.
-                (None, Some(_)) if self.unknown.is_some() && self.syntax.is_strict => None,
-                (None, Some((number, part))) => self.numbered(before, inside, number, part)?,
-                (None, None) => {
-                    self.check_name(before, inside);
-                    None
-                }
-            },
+            (.., b"") => None,
+            (.., b"#") => Some(Piece::Number),
+            (.., b"%") => Some(Piece::Worker),
+            _ if syntax.names.is_empty() || Part::named(inside).is_some() => Part::named(inside).map(Piece::Each),
+            _ if is_parameter && (braces.is_code)() => None,
+            _ => {
+                self.check_name(syntax, braces);
+                None
+            }
         };
-        if may_be_parameter && piece.is_some() {
+        if piece.is_some() && (is_parameter || is_escaped) {
             let text = format!("${{{}}}", lossy(inside));
-            // In `sh -c "rm \${1}"`, the backslash saves the parameter for the inner shell. An unknown program can run
-            // `rm build/${1}` too.
-            if is_escaped && self.has_shell || before.ends_with(b"/$") && !self.has_interpreter {
+            // An unknown program can run `rm build/${1}` too.
+            if before.ends_with(b"/$") && substitution(before).is_none() || (braces.is_code)() {
                 self.unsure.get_or_insert(text);
                 return Ok(None);
             } else if is_parameter {
-                self.replaced
-                    .get_or_insert(format!("{text} becomes $ and a value, because the command names no shell"));
+                self.replaced.get_or_insert(format!("{text} becomes $ and a value, because no shell gets it"));
             }
         }
-        Ok(piece.map(|piece| (end + 2, piece)))
+        Ok(piece)
     }
 
-    fn numbered(&mut self, before: &[u8], inside: &[u8], number: isize, part: Part) -> Result<Option<Piece>, Refusal> {
-        let Syntax { values, is_plain_line, is_strict, .. } = *self.syntax;
-        let (is_bare, last) = (part == Part::Whole, before.last().copied().unwrap_or(b' '));
+    /// Returns true if a number in braces is a placeholder.
+    fn is_value(&mut self, syntax: &Syntax, braces: &Braces<'_>, number: isize, part: Part) -> bool {
+        let text = format!("{{{}}}", lossy(braces.inside));
+        let (is_bare, exists) = (part == Part::Whole, number.unsigned_abs() <= syntax.values);
+        let before = &braces.before[braces.before.iter().take_while(|byte| b"'\"".contains(byte)).count()..];
+        let follows = |ends: &str| is_bare && ends.split(' ').any(|end| before.ends_with(end.as_bytes()));
         if number == 0 || is_bare && ends_with_character_class(before) {
-            return Ok(None);
+            return false;
+        } else if exists && number > 0 && !syntax.is_plain_line {
+            return true;
+        } else if follows(r"$ \ HEAD@ stash@ main@ master@") || is_bare && memmem::find(braces.word, b"{0}").is_some() {
+            return false;
         }
-        let text = format!("{{{}}}", lossy(inside));
-        let is_text = !is_strict
-            || is_bare
-                && match last {
-                    b'$' | b'\\' => true,
-                    b'@' if self.has_git && !before.ends_with(b"git@") => true,
-                    b']' | b')' if self.has_regex_tool => true,
-                    _ => self.has_format_string,
-                };
-        // For example `(ab){2}`, `x^{-1}` or `{"a":{1}}`.
-        let may_be_text = is_bare && (b"])^".contains(&last) || before.ends_with(b"\":"));
-        let follows_atom = is_bare && number > 0 && (last.is_ascii_alphanumeric() || last == b'.');
-        if number.unsigned_abs() <= values {
-            let is_doubted = is_text || may_be_text || follows_atom && self.has_regex_tool;
-            if !is_doubted || number > 0 && !is_plain_line {
-                if is_bare && is_plain_line {
-                    self.replaced.get_or_insert(format!(
-                        "{text} is replaced by the line, but was text before 0.2.0: write {{}} for the line, or add -I {{}} for text"
-                    ));
-                }
-                return Ok(Some(Piece::Nth(number, part)));
-            }
-        } else if !is_text && !may_be_text {
-            let is_in_regex = is_bare && self.has_regex_tool && !before.is_empty();
-            if number < 2 || !follows_atom && !is_in_regex {
-                return Err(Refusal::NoSuchValue { text, values });
-            }
-            if number.unsigned_abs() == values + 1 {
-                self.doubtful.get_or_insert_with(|| text.clone());
-            }
-            if is_in_regex && !b" /".contains(&last) {
-                return Ok(None);
-            }
+        let is_idiom = follows(r#"] ) ^ ": ^. (. \. \g"#)
+            || is_bare && (substitution(before) == Some(b".") || before == b"@" && number < 0);
+        let last = before.last().copied().unwrap_or(b' ');
+        let is_repetition = !exists && !before.is_empty() && takes_regex(braces.command);
+        if is_idiom || !syntax.is_strict {
+            self.unsure = self.unsure.take().or((exists && syntax.job == b"{}").then_some(text));
+            return false;
+        } else if exists {
+            let warning = format!("{text} is replaced by the line: write {{}} for the line, or add -I {{}} for text");
+            self.replaced = self.replaced.take().or((is_bare && syntax.is_plain_line).then_some(warning));
+        } else if !is_bare || number < 2 || !(is_repetition || last.is_ascii_alphanumeric() || last == b'.') {
+            self.unknown.get_or_insert(Refusal::NoSuchValue { text, values: syntax.values });
+        } else {
+            self.next_number =
+                self.next_number.take().or((number.unsigned_abs() == syntax.values + 1).then(|| text.clone()));
+            self.unsure = self.unsure.take().or((!is_repetition || b" /".contains(&last)).then_some(text));
         }
-        // 0.2.0 has replaced the number in spite of `-I {}`.
-        if !is_text || !is_strict && self.syntax.job == b"{}" && number.unsigned_abs() <= values {
-            self.unsure.get_or_insert(text);
-        }
-        Ok(None)
+        exists
     }
 
-    /// Takes note if the list has a header, and `inside` looks like the name of a column.
-    fn check_name(&mut self, before: &[u8], inside: &[u8]) {
-        let names = &self.syntax.names;
+    /// Takes note if the braces look like the name of a column.
+    fn check_name(&mut self, Syntax { names, is_strict, .. }: &Syntax, &Braces { inside, before, .. }: &Braces<'_>) {
         let simplified =
             |name: &[u8]| lossy(name).to_lowercase().replace(|c: char| c.is_whitespace() || "_-".contains(c), "");
         let stem = simplified(inside.trim_ascii_end().split(|byte| b"./".contains(byte)).next().unwrap_or_default());
         let is_similar =
             |name: &&Vec<u8>| !name.is_empty() && [&stem, &simplified(inside)].contains(&&simplified(name));
-        let similar = names.iter().find(is_similar).filter(|_| !inside.starts_with(b" "));
-        // `{{json .}}` is a template of Go or Jinja.
-        if names.is_empty() || similar.is_none() && before.ends_with(b"{") {
-            return;
-        }
         let name = lossy(inside);
-        let has_words = name.starts_with(char::is_alphanumeric) && name.contains(char::is_alphabetic);
-        let is_prose = has_words && name.chars().all(|c| c.is_alphabetic() || c == ' ');
-        let braces = format!("{{{name}}}");
-        if let Some(similar) = similar {
+        if let Some(similar) = names.iter().find(is_similar).filter(|_| !inside.starts_with(b" ")) {
             self.unknown.get_or_insert(Refusal::SimilarColumn { name, similar: lossy(similar) });
-        } else if is_name(inside) || is_prose && !self.has_interpreter {
+        } else if before.ends_with(b"{") {
+            return; // `{{json .}}` is a template of Go or Jinja
+        } else if is_name(inside) {
             let known = names.iter().map(|name| format!("{{{}}}", lossy(name))).collect::<Vec<_>>().join(" ");
             self.unknown.get_or_insert(Refusal::UnknownColumn { name, known });
-        } else if !has_words || self.has_interpreter || !self.syntax.is_strict || before.ends_with(b"$") {
+        } else if !is_strict || !name.starts_with(char::is_alphabetic) || is_statement(inside) || before.ends_with(b"$")
+        {
             return;
         }
-        self.unsure.get_or_insert(braces);
+        self.unsure.get_or_insert(format!("{{{}}}", lossy(inside)));
     }
+}
+
+/// Returns the positions of the blanks and operators between the words of a script.
+fn gaps(text: &[u8], start: usize) -> Vec<usize> {
+    let (mut gaps, mut closers, mut bytes) = (Vec::new(), Vec::new(), text.iter().enumerate().skip(start));
+    while let Some((at, byte)) = bytes.next() {
+        match (closers.last(), byte) {
+            (Some(closer), _) if closer == byte => _ = closers.pop(),
+            (Some(b'\''), _) => {}
+            (_, b'\\') => _ = bytes.next(),
+            (_, b'(') if text[..at].ends_with(b"$") => closers.push(b')'),
+            (Some(b'"'), _) => {}
+            (_, b'\'' | b'"') => closers.push(*byte),
+            _ => gaps.extend(b" \t\n;&|<>".contains(byte).then_some(at)),
+        }
+    }
+    gaps
+}
+
+fn names(command: &[u8]) -> impl Iterator<Item = &[u8]> {
+    command.split(|byte| b" \t\n|;&(/'\"`".contains(byte))
+}
+
+fn expands_parameters(command: &[u8]) -> bool {
+    names(command).any(|name| is_shell(name) || matches!(name, b"ssh" | b"su" | b"perl" | b"-c" | b"--command"))
+}
+
+fn takes_regex(command: &[u8]) -> bool {
+    let is_tool = |name: &[u8]| matches!(name, b"sed" | b"perl" | b"rg" | b"-regex" | b"=~");
+    names(command).any(|name| is_tool(name) || name.ends_with(b"grep") || name.ends_with(b"awk"))
+}
+
+/// Returns the text after the last `s/` in a word such as `1,3s/old/new/`.
+fn substitution(word: &[u8]) -> Option<&[u8]> {
+    let is_command = |at: &usize| word[..*at].last().is_none_or(|byte| !byte.is_ascii_alphabetic());
+    memmem::rfind_iter(word, b"s/").find(is_command).map(|at| &word[at + 2..])
+}
+
+/// Returns true if the text in braces is code for awk, jq or the like.
+fn is_statement(inside: &[u8]) -> bool {
+    let text = lossy(inside) + " ";
+    "print ,printf ,next ,exit ,getline ,delete ,if (,for (,while (".split(',').any(|start| text.starts_with(start))
+        || text.contains(['=', ';', '"', '+'])
+        || text.contains(": ")
 }
 
 /// Parses a column name with an optional suffix such as `.`. Returns the number of the column and the suffix.
@@ -299,7 +308,6 @@ fn numbered(inside: &[u8]) -> Option<(isize, Part)> {
 
 /// Returns true if the text in braces looks like the name of a column, and not like awk, JSON or a brace expansion.
 pub(super) fn is_name(inside: &[u8]) -> bool {
-    const AWK: [&[u8]; 9] = [b"print", b"printf", b"next", b"exit", b"getline", b"delete", b"if", b"for", b"while"];
     let is_letter = |byte: &u8| byte.is_ascii_alphabetic() || *byte == b'_' || !byte.is_ascii();
     let first_word = inside.split(|byte| *byte == b' ').next().unwrap_or_default();
     // Unlike `{Size(MB)}` and `{Last, first}`, code begins in lower case.
@@ -312,7 +320,7 @@ pub(super) fn is_name(inside: &[u8]) -> bool {
         })
         && (is_title || !first_word.iter().any(|byte| b"([".contains(byte)))
         && !inside.windows(2).any(|pair| pair == b".." || pair == b"--")
-        && !AWK.contains(&first_word)
+        && !is_statement(inside)
 }
 
 /// Returns true if `text` ends like `[0-9]`, `[^,]`, `[[:digit:]]` or `\d`, so that a number in braces is a repetition.

@@ -38,7 +38,7 @@ use super::capture::{self, Capture, Live, Outlets, Spill};
 use super::exit::ExitWatch;
 use super::groups::{Groups, Pause};
 use super::termination::{Family, KILL_TIMEOUT};
-use super::{family, files};
+use super::{family, files, shell};
 use netbelt_base::backoff::Backoff;
 use netbelt_base::helpers::or_never;
 use netbelt_wire::defaults::GROUP_PAUSE;
@@ -123,8 +123,8 @@ pub enum Error {
 
 fn reason(program: &OsStr, error: &io::Error) -> String {
     match error.kind() {
-        io::ErrorKind::NotFound if program.as_bytes().iter().any(|byte| b" <>|;&$".contains(byte)) => {
-            "command not found (use --shell to run a shell command line)".to_owned()
+        io::ErrorKind::NotFound if program.as_bytes().contains(&b' ') || shell::has_syntax(program.as_bytes()) => {
+            "command not found (use --shell=bash to run a shell command line)".to_owned()
         }
         io::ErrorKind::NotFound => "command not found".to_owned(),
         io::ErrorKind::ArgumentListTooLong => "the job is too long for an argument of a command".to_owned(),
@@ -244,6 +244,14 @@ fn find(program: &OsStr) -> Option<PathBuf> {
     locations(program).into_iter().find(|path| path.is_file() && access(path, Access::EXEC_OK).is_ok())
 }
 
+/// Under sshd, a `bash -c` that seems to be the outermost shell reads `~/.bashrc`, which can change a job's directory and variables. The
+/// login shell leaves `SHLVL` at 0 when it replaces itself with this process.
+static SHELL_LEVEL: LazyLock<Option<(&str, &str)>> = LazyLock::new(|| {
+    let is_login = ["SSH_CLIENT", "SSH2_CLIENT"].iter().any(|name| std::env::var_os(name).is_some());
+    let is_nested = std::env::var("SHLVL").is_ok_and(|level| level.parse().is_ok_and(|level: u32| level > 0));
+    (is_login && !is_nested).then_some(("SHLVL", "1"))
+});
+
 fn spawn(
     words: &[OsString],
     mark: String,
@@ -272,6 +280,7 @@ fn spawn(
         Some(id) => command.envs(family::variables_with_id(&mark, id)),
         None => command.env(family::MARKS, family::marks_with(&mark)),
     };
+    command.envs(*SHELL_LEVEL);
     command.args(arguments).envs(extras.variables.iter().map(|(name, value)| (name, value)));
     if !has_terminal {
         command.process_group(0);

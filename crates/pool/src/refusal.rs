@@ -28,7 +28,7 @@ pub enum Refusal {
     #[error(transparent)]
     Basic(#[from] Error),
     #[error(
-        "the Perl expression {0} is not supported: compute the value in a --shell script, or in a column of the list"
+        "the Perl expression {0} is not supported: compute the value in a quoted command, or in a column of the list"
     )]
     Perl(String),
     #[error(

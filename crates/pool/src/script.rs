@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 
 use super::parts::Part;
-use super::placeholders::Piece;
+use super::placeholders::{Piece, Syntax};
 use super::quote::quote;
 use super::refusal::{Error, Refusal};
 use super::shell::{self, Bashism, Context, Guard, PLACEHOLDER, Usage};
@@ -20,7 +20,7 @@ pub(super) struct Script {
     uses_variables: bool,
     /// True if the script then removes its parameters, because a file that it reads with `source` would take them for arguments.
     clears_parameters: bool,
-    /// True if the script was written for GNU parallel, where `$1` is empty, and can see the job there.
+    /// True if the script needs its parameters, although a sourced file should not see them.
     pub(super) exposes_parameters: bool,
 }
 
@@ -51,11 +51,12 @@ impl Style {
 }
 
 impl Script {
-    pub(super) fn new(pieces: Vec<Piece>, repeats_words: bool, has_implicit_shell: bool) -> Result<Self, Refusal> {
+    pub(super) fn new(pieces: Vec<Piece>, repeats_words: bool, syntax: &Syntax) -> Result<Self, Refusal> {
         let text = marked(&pieces);
         let analysis = shell::analyse(&text).ok_or(Refusal::TooDeep)?;
         // After a placeholder, the rest of `$'..'` would lose its escapes.
-        let opens_single_quotes = has_implicit_shell && !Bashism::find(&text).contains(&Bashism::DollarQuotes);
+        let opens_single_quotes =
+            syntax.opens_single_quotes && Bashism::find(&text).iter().all(|kind| kind.name != "$'..'");
         let mut usages = analysis.usages.into_iter();
         let mut placed = Vec::new();
         for piece in pieces {
@@ -74,14 +75,12 @@ impl Script {
             if repeats_words { words(placed)? } else { vec![Section { pieces: placed, is_repeated: false }] };
         let has_source = !analysis.sourced.is_empty();
         // With `--shell`, the releases pass the job to a sourced file, which may rely on it.
-        let may_clear = has_implicit_shell || analysis.sourced.iter().all(|name| name == b"activate");
-        // In a script with a function, `$1` is most likely the function's own.
-        let reads_job = has_parameter(&text) && memchr::memmem::find(&text, b"()").is_none();
+        let may_clear = syntax.has_implicit_shell || analysis.sourced.iter().all(|name| name == b"activate");
         Ok(Self {
             sections,
             uses_variables: analysis.changes_parameters,
             clears_parameters: has_source && may_clear && !analysis.uses_parameters,
-            exposes_parameters: has_implicit_shell && analysis.uses_parameters && (has_source || reads_job),
+            exposes_parameters: has_source && may_clear && analysis.uses_parameters,
         })
     }
 
@@ -168,13 +167,6 @@ impl Script {
         let start = [b"-c".to_vec(), script, b"sh".to_vec()];
         Ok(start.into_iter().chain(requoted).chain(parameters).map(OsString::from_vec).collect())
     }
-}
-
-/// Returns true if `text` has `$1`, `${1}`, `$@` or the like.
-fn has_parameter(text: &[u8]) -> bool {
-    let starts_with_name =
-        |rest: &[u8]| matches!(rest.strip_prefix(b"{").unwrap_or(rest), [b'1'..=b'9' | b'@' | b'*' | b'#', ..]);
-    text.split(|byte| *byte == b'$').skip(1).any(starts_with_name)
 }
 
 /// Returns assignments that copy parameters to variables.

@@ -29,18 +29,12 @@ pub struct Template {
     has_shell: bool,
     /// The whole command, in which no empty value may be a name in a path. It is empty if the command is exempt.
     line: Vec<Piece>,
-    paths: Paths,
+    /// True if a placeholder is a name in a path.
+    has_paths: bool,
+    /// True if a shell's parameter is one. Any value counts then, because `shift` and functions renumber the parameters.
+    has_parameter_paths: bool,
     /// True if a job can lack the value for a placeholder that is a whole argument.
     allows_short_jobs: bool,
-}
-
-/// The way in which a value can become a name in a path.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Paths {
-    None,
-    Placeholders,
-    /// Also through a parameter of a shell. Any value counts, because `shift` and functions renumber the parameters.
-    Parameters,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -112,7 +106,7 @@ impl Template {
     /// Creates a template that runs in `shell`, or without a shell.
     pub fn new(words: &[OsString], shell: Option<&OsStr>, syntax: &Syntax, passing: Passing) -> Result<Self, Refusal> {
         let words: Vec<_> = words.iter().map(|word| word.as_bytes()).collect();
-        let mut parsed = match shell {
+        let parsed = match shell {
             Some(_) => syntax.parse(&[&words.join(&b' ')], true)?,
             None => syntax.parse(&words, false)?,
         };
@@ -121,13 +115,9 @@ impl Template {
         let blank = Piece::Text(b" ".to_vec());
         let is_exempt = syntax.allows_empty || only_prints(&words, shell.is_some());
         let line = if is_exempt { Vec::new() } else { parsed.words.join(&blank) };
-        let paths = if parsed.has_shell && has_parameter_as_name(&marked(&line)) {
-            Paths::Parameters
-        } else if empty_name(&line, &[], b"").or_else(|| empty_name(&line, &[], b"dir/.name")).is_some() {
-            Paths::Placeholders
-        } else {
-            Paths::None
-        };
+        let has_parameter_paths = parsed.has_shell && has_parameter_as_name(&marked(&line));
+        let has_paths = empty_name(&line, &[], b"").or_else(|| empty_name(&line, &[], b"dir/.name")).is_some();
+        let (mut warnings, has_shell) = (parsed.warnings(), parsed.has_shell);
         let form = match shell {
             Some(shell) if words.is_empty() && passing != Passing::Nothing => Form::Jobs(shell.to_owned()),
             _ if words.is_empty() => return Err(Error::NoCommand.into()),
@@ -141,12 +131,9 @@ impl Template {
                         Err(refusal) => return Err(refusal),
                     }
                 }
-                let script = Script::new(pieces, passing == Passing::RepeatedWord, syntax.has_implicit_shell)?;
-                if script.exposes_parameters {
-                    let warning = "the script and the files that it sources get the job as $1, which is empty in GNU parallel: \
-                        write {} for the job, or add --shell=bash if $1 is meant";
-                    parsed.warnings.push(warning.to_owned());
-                }
+                let script = Script::new(pieces, passing == Passing::RepeatedWord, syntax)?;
+                let warning = "a sourced file gets the job as $1, which is empty in GNU parallel: write {} for $1";
+                warnings.extend(script.exposes_parameters.then(|| warning.to_owned()));
                 Form::Script(shell.to_owned(), script)
             }
             None => {
@@ -156,15 +143,8 @@ impl Template {
                 Form::Words(words)
             }
         };
-        let template = Self {
-            form,
-            passing,
-            warnings: parsed.warnings,
-            has_shell: parsed.has_shell,
-            line,
-            paths,
-            allows_short_jobs: false,
-        };
+        let template =
+            Self { form, passing, warnings, has_shell, line, has_paths, has_parameter_paths, allows_short_jobs: false };
         if passing == Passing::Nothing
             && template.pieces().any(|piece| matches!(piece, Piece::Each(_) | Piece::Nth(..)))
         {
@@ -182,7 +162,7 @@ impl Template {
     pub fn check_paths_in(&mut self, functions: &Functions) {
         if functions.named_in(&marked(&self.line)).any(has_parameter_as_name) {
             self.has_shell = true;
-            self.paths = Paths::Parameters;
+            self.has_parameter_paths = true;
         }
     }
 
@@ -208,11 +188,6 @@ impl Template {
             Form::Jobs(_) => (&[][..], None),
         };
         words.iter().flatten().chain(script.into_iter().flat_map(Script::pieces))
-    }
-
-    /// Returns the numbers of the placeholders such as `{2}`.
-    fn numbers(&self) -> impl Iterator<Item = isize> {
-        self.pieces().filter_map(|piece| if let Piece::Nth(number, _) = piece { Some(*number) } else { None })
     }
 
     /// Returns true if the commands are `sh -c SCRIPT`.
@@ -259,8 +234,9 @@ impl Template {
 
     /// Returns true if [`Template::check`] can fail.
     pub fn can_refuse(&self) -> bool {
-        self.paths != Paths::None
-            || self.numbers().next().is_some()
+        self.has_paths
+            || self.has_parameter_paths
+            || self.pieces().any(|piece| matches!(piece, Piece::Nth(..)))
             || matches!(&self.form, Form::Script(_, script) if script.has_guards())
     }
 
@@ -298,7 +274,7 @@ impl Template {
 
     /// Returns a placeholder that is empty for this job, although a path needs it as a name.
     fn empty_name(&self, job: &[Vec<u8>]) -> Option<Piece> {
-        if self.paths == Paths::Parameters {
+        if self.has_parameter_paths {
             // A script gets all values as parameters, even those without a placeholder.
             let unused = (1..=isize::MAX).zip(job).find(|(_, value)| value.is_empty() && self.is_script());
             let piece =

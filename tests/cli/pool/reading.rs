@@ -170,11 +170,23 @@ fn text_that_gnu_parallel_would_interpret_gets_a_warning() {
         "echo,{};,touch,x",
         "cd,x,&& ls",
         "echo,{},| wc -l",
+        "echo,{} > out",
+        "echo,>out",
+        "ls,{}/*.txt",
+        "cp,{},~/out",
+        "cp,{},out/$name",
+        "echo,`date`",
+        "bash,job.sh,$HOME",
+        "ls,-d,|,wc",
+        "wc,-c,<,{}",
+        "touch,{}{1..3}",
+        "sh,-c,ls,>,out",
+        "A=1,env",
     ] {
-        assert!(stderr(words).contains("use --shell"), "{words}");
+        assert!(stderr(words).contains("use --shell=bash"), "{words}");
     }
     for words in
-        ["sh,-c,a {}; b > c", "find,.,-exec,ls,;", "tr,|,;", "cut,-d,|", "grep,>chr1", "printf,<%s>", "echo,<{}>"]
+        ["sh,-c,a {}; b > c", "ssh,h,a | b", "--,tr,|,;", "awk,{print $1}", "grep,(a|b)$", "printf,<%s>", "echo,<{}>"]
     {
         assert_eq!(stderr(words), "", "{words}");
     }
@@ -183,11 +195,45 @@ fn text_that_gnu_parallel_would_interpret_gets_a_warning() {
 }
 
 #[test]
-fn parameter_in_one_word_gets_a_warning() {
-    for (script, wanted) in [("echo {} $1 $#", "a a 1\n"), ("source /dev/null; f() { echo $1; }; f {}", "a\n")] {
-        assert_eq!(run_pool("a", &[script]).expect(0).expect_stderr(&["empty in GNU parallel"]).stdout, wanted);
-        assert_eq!(run_pool("a", &["--shell=bash", script]).expect(0).stderr, "");
+fn other_program_in_the_line_changes_no_placeholder() {
+    for other in ["cat", "grep .", "sed -n p", "awk 1", "git", "perl", "ssh h ls", "wc -c", "jq", "python3 '{0}'"] {
+        let go = |options: &[&str], words| {
+            run_pool("7", &[options, &[&format!(": {other}; echo {words}; : {other}")]].concat())
+        };
+        assert_eq!(
+            go(&[], "chr{1}.txt a.{1} me@{1} HEAD@{1}").expect(0).stdout,
+            "chr7.txt a.7 me@7 HEAD@{1}\n",
+            "{other}"
+        );
+        assert_eq!(go(&["-n1"], r"\${1}").expect(0).stdout, "$7\n", "{other}");
+        go(&[], "{} out_{2}").expect(2).expect_stderr(&["uses {2}"]);
     }
+}
+
+#[test]
+fn named_bash_gets_the_same_script_as_the_implicit_one() {
+    for script in ["sed 's/x/{}/' f", "sh -c 'echo {}'", "echo {} $1", "source bin/activate; ls {} &> log"] {
+        let implicit = run_pool("it's", &["--dry-run", script]).expect(0);
+        let named = run_pool("it's", &["--dry-run", "--shell=bash", script]).expect(0);
+        assert_eq!((named.stdout, named.stderr), (implicit.stdout, implicit.stderr));
+    }
+}
+
+#[test]
+fn job_in_an_ssh_login_does_not_read_bashrc() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join(".bashrc"), "echo again").unwrap();
+    for words in [&["echo {} $SSH_CLIENT"][..], &["env", "bash", "-c", "echo $0 $SSH_CLIENT"]] {
+        let mut command = pool(words);
+        command.env("HOME", dir.path()).env("SSH_CLIENT", "client").env("SHLVL", "0");
+        assert_eq!(run_with(command, "a").expect(0).stdout, "a client\n");
+    }
+}
+
+#[test]
+fn parameter_beside_a_sourced_file_gets_a_warning() {
+    let script = "source /dev/null; f() { echo $1; }; f {}";
+    assert_eq!(run_pool("a", &[script]).expect(0).expect_stderr(&["empty in GNU parallel"]).stdout, "a\n");
     for script in ["f() { echo $1; }; f {}", "echo {} | awk '{print $1}'", "trap 'echo $PWD' EXIT; echo {}"] {
         assert_eq!(run_pool("a", &[script]).expect(0).stderr, "", "{script}");
     }
@@ -224,7 +270,7 @@ fn empty_name_is_explained_and_can_be_allowed() {
 
 #[test]
 fn directory_of_a_bare_name_within_a_path_gets_one_warning() {
-    let result = run_pool("a/x\ny\nz", &["-k", "env", "echo", "out/{//}/*"]).expect(0);
+    let result = run_pool("a/x\ny\nz", &["-k", "--", "env", "echo", "out/{//}/*"]).expect(0);
     assert_eq!(result.stdout, "out/a/*\nout/./*\nout/./*\n");
     assert_eq!(result.expect_stderr(&["job 2 (y) has no directory"]).stderr.lines().count(), 1);
     assert_eq!(run_pool("y", &["env", "echo", "{//}/out"]).expect(0).stderr, "");

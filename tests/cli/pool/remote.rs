@@ -453,3 +453,14 @@ fn unstarted_job_is_not_reported_lost_if_host_disconnects() {
     signal(farm.session("a"), "KILL");
     assert_eq!(jobs_and_summary(&wait_for_exit(process).expect(1)).1["lost_jobs"], json!([1]));
 }
+
+#[test]
+fn start_up_file_of_the_login_is_not_read_again() {
+    let Some(farm) = Farm::start("") else { return };
+    fs::write(farm.path("a/.bashrc"), "export WHERE=login BASH_ENV=~/.bashrc SHELL=/bin/zsh; cd /; echo welcome")
+        .unwrap();
+    let result = farm.run(&["-S", "a", "--env", "WHERE", "ls {}; echo $WHERE", ":::", "known"]);
+    assert_eq!(result.expect(0).stdout, "known\nhere\n");
+    write_script(&farm.path("a/zsh"), "#!/bin/sh\necho $1 $2\n");
+    assert_eq!(farm.run(&["-S", "a", "--shell=zsh", "true", ":::", "x"]).expect(0).stdout, "-f -c\n");
+}

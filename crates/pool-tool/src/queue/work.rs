@@ -36,7 +36,7 @@ pub(super) async fn run(
     workdir.map(fchdir).transpose().or_local(|| "--workdir")?;
     if let Some(program) = options.program().filter(|program| !args::has_program(program, Path::is_file)) {
         return Err(Failure::usage(format!(
-            "cannot run {}: command not found. Check its name, or use --shell",
+            "cannot run {}: command not found. Check its name, or use --shell=bash",
             program.display()
         )));
     }

@@ -98,7 +98,11 @@ impl Agent {
         match request {
             Request::Run { argv_base64, .. } if argv_base64.is_empty() => return Err(Error::NoCommand),
             Request::Run { job, worker, argv_base64 } => {
-                let command = argv_base64.into_iter().map(|word| OsString::from_vec(word.0)).collect();
+                let mut command: Vec<_> = argv_base64.into_iter().map(|word| OsString::from_vec(word.0)).collect();
+                // The login has read `~/.zshenv`, and a second reading could undo `--workdir` and `--env`.
+                if Path::new(&command[0]).ends_with("zsh") && names_file("SHELL", "zsh") {
+                    command.insert(1, "-f".into());
+                }
                 let text = |bytes: &Base64| OsString::from_vec(bytes.0.clone());
                 let given = self.setup.iter().flat_map(|setup| &setup.variables_base64);
                 let variables = given.map(|(name, value)| (text(name), text(value))).chain(job::variables(job, worker));
@@ -111,7 +115,11 @@ impl Agent {
         Ok(())
     }
 
-    fn set_up(&mut self, setup: Setup) -> Result<(), Error> {
+    fn set_up(&mut self, mut setup: Setup) -> Result<(), Error> {
+        // Each bash would read the login's file again.
+        if names_file("BASH_ENV", ".bashrc") {
+            setup.variables_base64.insert(0, (Base64(b"BASH_ENV".to_vec()), Base64(Vec::new())));
+        }
         if let Some(dir) = setup.workdir_base64.as_ref().map(|dir| Path::new(OsStr::from_bytes(&dir.0))) {
             let in_home = dir.strip_prefix("~").ok().and_then(|rest| Some(std::env::home_dir()?.join(rest)));
             std::env::set_current_dir(in_home.as_deref().unwrap_or(dir))
@@ -137,6 +145,10 @@ impl Agent {
             Order::Kill => cancel.kill.cancel(),
         }
     }
+}
+
+fn names_file(variable: &str, name: &str) -> bool {
+    std::env::var_os(variable).is_some_and(|path| Path::new(&path).ends_with(name))
 }
 
 /// Runs one job, and sends its output and result to the pool.

@@ -2,88 +2,83 @@
 
 use std::process::{Command, Stdio};
 
+use super::scan::scan;
+
+/// A script with one of these cannot work in a shell that lacks it.
+const FATAL: [Bashism; 7] = [
+    Bashism { name: "&>", probe: r#"[ -z "$(echo a &>/dev/null)" ]"# },
+    Bashism { name: ">& FILE", probe: ": >&/dev/null" },
+    Bashism { name: "|&", probe: ": |& :" },
+    Bashism { name: "<<<", probe: ": <<< a" },
+    Bashism { name: "<(..)", probe: ": <(:)" },
+    Bashism { name: "function NAME", probe: "function f { :; }; f" },
+    Bashism { name: "[[", probe: "[[ a ]]" },
+];
+/// These can be meant as text, or be guarded.
+const DOUBTFUL: [Bashism; 12] = [
+    Bashism { name: "an array", probe: "a=(b)" },
+    Bashism { name: "${NAME/..} or ${NAME:N}", probe: "a=b; : ${a/b/c} ${a:1}" },
+    Bashism { name: "((..))", probe: "((1))" },
+    Bashism { name: "{a,b} or {1..3}", probe: "set -- {a,b}; [ $# = 2 ]" },
+    Bashism { name: "$'..'", probe: "[ $'a' = a ]" },
+    Bashism { name: "source", probe: "source /dev/null" },
+    Bashism { name: "let", probe: "let 1" },
+    Bashism { name: "declare, shopt, pushd or mapfile", probe: "declare a" },
+    Bashism { name: "pipefail", probe: "set -o pipefail" },
+    Bashism { name: "echo -e", probe: r#"[ "$(echo -e a)" = a ]"# },
+    Bashism { name: "==", probe: "[ a == a ]" },
+    Bashism { name: "$RANDOM", probe: r#"[ "$RANDOM" ]"# },
+];
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Bashism {
-    RedirectBoth,
-    RedirectToFile,
-    PipeBoth,
-    HereString,
-    ProcessSubstitution,
-    Function,
-    Test,
-    Array,
-    Parameter,
-    ArithmeticCommand,
-    Braces,
-    DollarQuotes,
-    Source,
-    Let,
-    Declare,
-    Pipefail,
-    EchoEscapes,
-    DoubleEquals,
-    Random,
+pub struct Bashism {
+    pub name: &'static str,
+    probe: &'static str,
 }
 
 impl Bashism {
-    /// Returns true if a script with this syntax cannot work in a shell that lacks it. The other kinds can be meant as text, or be guarded.
-    pub fn is_fatal(self) -> bool {
-        self <= Self::ProcessSubstitution || matches!(self, Self::Function | Self::Test)
+    /// Returns each kind that occurs in `script`, once.
+    pub fn find(script: &[u8]) -> Vec<Self> {
+        let script = scan(script);
+        let mut names = script.bashisms;
+        for command in &script.commands {
+            names.push(match command.words.iter().map(|word| &word.text[..]).collect::<Vec<_>>()[..] {
+                [b"[[", ..] => "[[",
+                [b"source", ..] => "source",
+                [b"let", ..] => "let",
+                [b"declare" | b"shopt" | b"pushd" | b"mapfile", ..] => "declare, shopt, pushd or mapfile",
+                [b"set", .., b"pipefail"] => "pipefail",
+                [b"echo", b"-e" | b"-ne" | b"-en", ..] => "echo -e",
+                [b"[" | b"test", _, b"==", ..] => "==",
+                _ => continue,
+            });
+        }
+        names.extend(script.variables.iter().any(|name| name == b"RANDOM").then_some("$RANDOM"));
+        FATAL.into_iter().chain(DOUBTFUL).filter(|kind| names.contains(&kind.name)).collect()
     }
 
-    pub const fn name(self) -> &'static str {
-        self.name_and_probe().0
+    pub fn is_fatal(self) -> bool {
+        FATAL.contains(&self)
     }
 
     /// Runs a harmless example in the local `sh`, which can be dash, BusyBox or bash. Returns true if `sh` cannot be started.
     pub fn works_in_sh(self) -> bool {
         let mut sh = Command::new("sh");
-        sh.args(["-c", self.name_and_probe().1]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+        sh.args(["-c", self.probe]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         sh.status().map_or(true, |status| status.success())
-    }
-
-    const fn name_and_probe(self) -> (&'static str, &'static str) {
-        match self {
-            Self::RedirectBoth => ("&>", r#"[ -z "$(echo a &>/dev/null)" ]"#),
-            Self::RedirectToFile => (">& FILE", ": >&/dev/null"),
-            Self::PipeBoth => ("|&", ": |& :"),
-            Self::HereString => ("<<<", ": <<< a"),
-            Self::ProcessSubstitution => ("<(..)", ": <(:)"),
-            Self::Function => ("function NAME", "function f { :; }; f"),
-            Self::Test => ("[[", "[[ a ]]"),
-            Self::Array => ("an array", "a=(b)"),
-            Self::Parameter => ("${NAME/..} or ${NAME:N}", "a=b; : ${a/b/c} ${a:1}"),
-            Self::ArithmeticCommand => ("((..))", "((1))"),
-            Self::Braces => ("{a,b} or {1..3}", "set -- {a,b}; [ $# = 2 ]"),
-            Self::DollarQuotes => ("$'..'", "[ $'a' = a ]"),
-            Self::Source => ("source", "source /dev/null"),
-            Self::Let => ("let", "let 1"),
-            Self::Declare => ("declare, shopt, pushd or mapfile", "declare a"),
-            Self::Pipefail => ("pipefail", "set -o pipefail"),
-            Self::EchoEscapes => ("echo -e", r#"[ "$(echo -e a)" = a ]"#),
-            Self::DoubleEquals => ("==", "[ a == a ]"),
-            Self::Random => ("$RANDOM", r#"[ "$RANDOM" ]"#),
-        }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Bashism::*;
     use super::*;
 
     #[test]
     fn each_probe_is_recognised_and_works_in_bash() {
-        let fatal = [RedirectBoth, RedirectToFile, PipeBoth, HereString, ProcessSubstitution, Function, Test];
-        let others = [Array, Parameter, ArithmeticCommand, Braces, DollarQuotes, Source, Let, Declare, Pipefail];
-        for bashism in [&fatal[..], &others, &[EchoEscapes, DoubleEquals, Random]].concat() {
-            let probe = bashism.name_and_probe().1;
-            assert_eq!(
-                (Bashism::find(probe.as_bytes()), bashism.is_fatal()),
-                (vec![bashism], fatal.contains(&bashism))
-            );
+        for bashism @ Bashism { name, probe } in FATAL.into_iter().chain(DOUBTFUL) {
+            assert_eq!(Bashism::find(probe.as_bytes()), [bashism]);
             let works = Command::new("bash").args(["-c", probe]).status().unwrap().success();
-            assert!(works || bashism == PipeBoth && !netbelt_os::IS_LINUX, "{probe}"); // macOS has bash 3.2
+            assert!(works || name == "|&" && !netbelt_os::IS_LINUX, "{probe}"); // macOS has bash 3.2
         }
     }
 

@@ -123,6 +123,34 @@ pub fn analyse(text: &[u8]) -> Option<Analysis> {
     (!script.is_too_deep).then_some(Analysis { usages, changes_parameters, uses_parameters, sourced })
 }
 
+/// Returns true if the first placeholder of `script` may reach another shell as code.
+pub(crate) fn is_parsed_again(script: &[u8]) -> bool {
+    guards(&scan(script), 0).first().is_none_or(|guards| !guards.is_empty())
+}
+
+/// Returns the position of the script in a command such as `sh -c SCRIPT` or `ssh HOST SCRIPT`.
+pub fn script_among(words: &[&[u8]]) -> Option<usize> {
+    let words: Vec<_> = words.iter().map(|text| Word { text: text.to_vec(), ..Word::default() }).collect();
+    let Code::Words([script, ..]) = code(&words) else { return None };
+    words.iter().position(|word| std::ptr::eq(word, script))
+}
+
+/// Returns true if a shell would interpret a part of `word`. Text in brackets, as in `{print $1}` or `<%s>`, is another language.
+pub fn has_syntax(word: &[u8]) -> bool {
+    let mut rest = word;
+    while let [first, tail @ ..] = rest {
+        let close = memchr::memchr(*first, b"{[(<").and_then(|kind| memchr::memchr(b"}])>"[kind], tail));
+        rest = match (close, first, tail) {
+            (Some(close), ..) => &tail[close + 1..],
+            (_, b'\\', [_, after @ ..]) => after,
+            (_, b'|' | b'&' | b';' | b'<' | b'>' | b'*' | b'`', _) => return true,
+            (_, b'$', [next, ..]) if next.is_ascii_alphanumeric() || b"_({@$?".contains(next) => return true,
+            _ => tail,
+        };
+    }
+    word.starts_with(b"~") || !word.contains(&b' ') && scan::has_brace_list(word)
+}
+
 /// Returns true if a placeholder in this context is quoted again if its word is code. An unquoted one stays code, as in GNU parallel.
 const fn is_requoted(context: Context) -> bool {
     matches!(context, Context::DoubleQuotes | Context::SingleQuotes | Context::Document | Context::QuotedDocument)
@@ -227,31 +255,6 @@ fn input_readers(script: &Script) -> Vec<Reader> {
         }
     }
     readers
-}
-
-impl Bashism {
-    /// Returns each kind that occurs in `script`, once.
-    pub fn find(script: &[u8]) -> Vec<Self> {
-        let script = scan(script);
-        let mut found = script.bashisms;
-        for command in &script.commands {
-            let words: Vec<_> = command.words.iter().map(|word| &word.text[..]).collect();
-            found.extend(match words[..] {
-                [b"[[", ..] => Some(Self::Test),
-                [b"source", ..] => Some(Self::Source),
-                [b"let", ..] => Some(Self::Let),
-                [b"declare" | b"shopt" | b"pushd" | b"mapfile", ..] => Some(Self::Declare),
-                [b"set", .., b"pipefail"] => Some(Self::Pipefail),
-                [b"echo", b"-e" | b"-ne" | b"-en", ..] => Some(Self::EchoEscapes),
-                [b"[" | b"test", _, b"==", ..] => Some(Self::DoubleEquals),
-                _ => None,
-            });
-        }
-        found.extend(script.variables.iter().any(|name| name == b"RANDOM").then_some(Self::Random));
-        found.sort_unstable();
-        found.dedup();
-        found
-    }
 }
 
 impl Command {

@@ -4,8 +4,6 @@
 use std::mem;
 use std::ops::Range;
 
-use super::bashism::Bashism;
-
 /// Marks the position of a placeholder. NUL is safe as a marker, because a script cannot contain it.
 pub const PLACEHOLDER: u8 = 0;
 /// Stands for a parameter or a command substitution in the text of a word.
@@ -77,7 +75,8 @@ pub(super) struct Script {
     pub(super) variables: Vec<Vec<u8>>,
     /// Names of the functions that the script defines.
     pub(super) functions: Vec<Vec<u8>>,
-    pub(super) bashisms: Vec<Bashism>,
+    /// Names of the syntax that only bash may have.
+    pub(super) bashisms: Vec<&'static str>,
     /// The placeholders in a pattern of `${..}` in a here-document, where dash ignores quotes.
     pub(super) unquotable: Vec<usize>,
     /// True if the scanner stopped at [`MAX_DEPTH`], so that the other fields are incomplete.
@@ -148,7 +147,7 @@ impl<'a> Scanner<'a> {
                     list.command = self.begin_command(None);
                 }
                 [b'(', b'(', rest @ ..] if is_arithmetic(rest) => {
-                    self.script.bashisms.push(Bashism::ArithmeticCommand);
+                    self.script.bashisms.push("((..))");
                     self.skip(1);
                     self.arithmetic(b'(', b')');
                     self.skip(1);
@@ -165,7 +164,7 @@ impl<'a> Scanner<'a> {
                     self.nested(|scanner| scanner.list(true));
                 }
                 [b'&', b'>', ..] => {
-                    self.script.bashisms.push(Bashism::RedirectBoth);
+                    self.script.bashisms.push("&>");
                     self.skip(1);
                 }
                 [b';', b';', b'&', ..] | [b';', b';' | b'&', ..] => {
@@ -179,7 +178,7 @@ impl<'a> Scanner<'a> {
                 }
                 [b'|', rest @ ..] => {
                     let has_stderr = rest.starts_with(b"&");
-                    self.script.bashisms.extend(has_stderr.then_some(Bashism::PipeBoth));
+                    self.script.bashisms.extend(has_stderr.then_some("|&"));
                     self.skip(1 + usize::from(has_stderr));
                     list.command = self.begin_command(Some(pipeline));
                 }
@@ -216,7 +215,7 @@ impl<'a> Scanner<'a> {
             (Some(b"function"), _) => {
                 command.words.clear();
                 self.script.functions.push(word.text);
-                self.script.bashisms.push(Bashism::Function);
+                self.script.bashisms.push("function NAME");
             }
             (Some(b"case"), b"in") if command.words.len() == 2 => {
                 (list.cases, list.is_pattern, command.is_compound) = (list.cases + 1, true, true);
@@ -227,7 +226,7 @@ impl<'a> Scanner<'a> {
                 list.is_test = if list.is_test { source != b"]]" } else { first.is_none() && source == b"[[" };
                 command.is_compound |= first.is_none() && source == b"for";
                 command.words.push(word);
-                self.script.bashisms.extend(has_brace_list(source).then_some(Bashism::Braces));
+                self.script.bashisms.extend(has_brace_list(source).then_some("{a,b} or {1..3}"));
             }
         }
     }
@@ -241,7 +240,7 @@ impl<'a> Scanner<'a> {
         let word = self.word();
         match operator {
             b"<<<" => {
-                self.script.bashisms.push(Bashism::HereString);
+                self.script.bashisms.push("<<<");
                 self.script.commands[command].inputs.push(word);
             }
             b"<<" | b"<<-" => {
@@ -251,13 +250,8 @@ impl<'a> Scanner<'a> {
                 let delimiter = if is_quoted { word.text } else { source.to_vec() };
                 self.documents.push(Document { command, delimiter, is_quoted, strips_tabs: operator == b"<<-" });
             }
-            b">&"
-                if word
-                    .text
-                    .iter()
-                    .any(|byte| !byte.is_ascii_digit() && ![b'-', EXPANSION, PLACEHOLDER].contains(byte)) =>
-            {
-                self.script.bashisms.push(Bashism::RedirectToFile);
+            b">&" if !word.text.iter().all(|byte| matches!(*byte, b'0'..=b'9' | b'-' | EXPANSION | PLACEHOLDER)) => {
+                self.script.bashisms.push(">& FILE");
             }
             b"<" => self.script.commands[command].sources.push(word),
             b">" | b">>" | b">|" => self.script.commands[command].targets.push(word),
@@ -295,14 +289,14 @@ impl<'a> Scanner<'a> {
         loop {
             match self.rest {
                 [b'<' | b'>', b'(', ..] => {
-                    self.script.bashisms.push(Bashism::ProcessSubstitution);
+                    self.script.bashisms.push("<(..)");
                     self.skip(2);
                     word.is_process = true;
                     word.text.push(EXPANSION);
                     self.nested(|scanner| scanner.list(true));
                 }
                 [b'(', ..] if word.text.ends_with(b"=") => {
-                    self.script.bashisms.push(Bashism::Array);
+                    self.script.bashisms.push("an array");
                     self.skip(1);
                     self.nested(|scanner| scanner.unquoted(b")", &mut word));
                     self.skip(1);
@@ -348,7 +342,7 @@ impl<'a> Scanner<'a> {
                     was_escaped || **byte != b'\''
                 });
                 let length = inside.count();
-                self.script.bashisms.push(Bashism::DollarQuotes);
+                self.script.bashisms.push("$'..'");
                 self.skip(2);
                 self.oddly_quoted(|scanner| scanner.literal(length, Context::SingleQuotes, word));
                 self.skip(1);
@@ -426,12 +420,12 @@ impl<'a> Scanner<'a> {
         self.skip(if matches!(self.rest, [_, b'#' | b'!', next, ..] if *next != b'}') { 2 } else { 1 });
         self.variable();
         if self.rest.starts_with(b"[") {
-            self.script.bashisms.push(Bashism::Array);
+            self.script.bashisms.push("an array");
             self.arithmetic(b'[', b']');
         }
         let is_substring = matches!(self.rest, [b':', next, ..] if !b"-=?+".contains(next));
         let is_substitution = matches!(self.rest, [b'/' | b'^' | b',', ..]);
-        self.script.bashisms.extend((is_substring || is_substitution).then_some(Bashism::Parameter));
+        self.script.bashisms.extend((is_substring || is_substitution).then_some("${NAME/..} or ${NAME:N}"));
         // The quotes around an expansion do not quote its pattern.
         let is_pattern = is_substitution || matches!(self.rest, [b'#' | b'%', ..]);
         let ignored = &mut Word::default();
@@ -540,7 +534,7 @@ pub(super) fn is_assignment(word: &[u8]) -> bool {
 }
 
 /// Returns true if the source of a word has `{a,b}` or `{1..3}` before its first quote or expansion.
-fn has_brace_list(source: &[u8]) -> bool {
+pub(super) fn has_brace_list(source: &[u8]) -> bool {
     let unquoted = &source[..until(source, b"'\"\\$`")];
     unquoted.split(|byte| *byte == b'{').skip(1).any(|rest| {
         let inside = &rest[..until(rest, b"}")];
