@@ -208,14 +208,15 @@ impl Parsed {
         let is_idiom = follows(r#"] ) ^ ": ^. (. \. \g"#)
             || is_bare && (substitution(before) == Some(b".") || before == b"@" && number < 0);
         let last = before.last().copied().unwrap_or(b' ');
-        let is_repetition = !exists && !before.is_empty() && takes_regex(braces.command);
+        let has_operand = !before.is_empty() || memmem::find(braces.command, b"<<").is_some();
+        let is_repetition = !exists && has_operand && takes_regex(braces.command);
         if is_idiom || !syntax.is_strict {
             self.unsure = self.unsure.take().or((exists && syntax.job == b"{}").then_some(text));
             return false;
         } else if exists {
             let warning = format!("{text} is replaced by the line: write {{}} for the line, or add -I {{}} for text");
             self.replaced = self.replaced.take().or((is_bare && syntax.is_plain_line).then_some(warning));
-        } else if !is_bare || number < 2 || !(is_repetition || last.is_ascii_alphanumeric() || last == b'.') {
+        } else if !is_bare || number < 2 || !(is_repetition || last.is_ascii_alphanumeric() || b".@".contains(&last)) {
             self.unknown.get_or_insert(Refusal::NoSuchValue { text, values: syntax.values });
         } else {
             self.next_number =
