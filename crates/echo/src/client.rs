@@ -1,23 +1,18 @@
 //! An echo client, which sends messages and returns the replies.
 
-use std::cell::Cell;
-use std::convert::Infallible;
 use std::io;
-use std::net::Shutdown;
 use std::pin::pin;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
-use socket2::SockRef;
+use bytes::{Buf, Bytes, BytesMut};
 use thiserror::Error;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::sync::{Notify, mpsc};
-use tokio::time::error::Elapsed;
+use tokio::sync::mpsc;
+use tokio::time::sleep;
 
 use super::delivery;
-use netbelt_base::codec::{self, FrameCodec, FrameError, Framing};
+use netbelt_base::codec::{FrameCodec, FrameError, Framing};
 use netbelt_wire::defaults::ECHO_READ;
 
 /// Maximum time to wait for a connection to end cleanly before it is dropped.
@@ -53,30 +48,37 @@ pub enum EchoError {
     Frame(#[from] FrameError),
 }
 
-/// The reason why data did not reach a server that does not echo.
-#[derive(Debug, Error)]
-pub(crate) enum DeliveryError {
-    #[error("the connection failed: {0}")]
-    Broken(#[from] codec::Error),
-    #[error("the server read nothing for {}", humantime::format_duration(*.0))]
-    TimedOut(Duration),
-    #[error("the reply ends in the middle of a frame")]
-    HalfFrame,
+/// What [`Client::transfer`] does after the last message, and when it ends.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Plan {
+    pub(crate) half_closes: bool,
+    pub(crate) goal: Goal,
 }
 
-/// How [`Client::deliver`] ended, after the server had acknowledged all data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Delivered {
-    Closed,
-    Silent,
+pub(crate) enum Goal {
+    /// As much data as this transfer sends.
+    Reply,
+    /// The end of the server's data. Without a half-close, an exact echo is enough.
+    Echo,
+    /// The end of the server's data, and the acknowledgement of all data that was sent.
+    Close,
+    /// Like `Close`, but waits for the end of the input, because a receiver may half-close at once.
+    Upload,
 }
 
-/// The state of the sending side in [`Client::deliver`].
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Phase {
-    WaitingForInput,
-    Sending,
-    Delivered,
+/// How [`Client::transfer`] ended.
+#[derive(Debug)]
+pub(crate) enum End {
+    /// The goal is reached, and the connection is open.
+    Replied,
+    Closed,
+    /// The server took all data, and then sent nothing for the timeout.
+    Silent,
+    /// The server took no more data for the timeout.
+    Stuck,
+    Broken(io::Error),
+    Invalid(FrameError),
 }
 
 fn format_cause(source: Option<&io::Error>) -> String {
@@ -87,20 +89,14 @@ fn format_cause(source: Option<&io::Error>) -> String {
 pub struct Client {
     framing: Framing,
     timeout: Duration,
-    input: Input,
-    output: OwnedWriteHalf,
-    sent: Cell<Sum>,
-}
-
-/// The read half of the connection, with its buffer.
-#[derive(Debug)]
-struct Input {
-    stream: OwnedReadHalf,
+    stream: TcpStream,
     codec: FrameCodec,
+    /// Received data that does not form a frame yet.
     buffer: BytesMut,
+    sent: Sum,
     received: Sum,
-    /// Whether the server closed the connection in the middle of a frame.
-    is_cut: bool,
+    /// Whether the last line that was sent lacks its newline.
+    is_in_line: bool,
 }
 
 /// Size and checksum of the data in one direction of a connection.
@@ -129,52 +125,29 @@ impl Sum {
     }
 }
 
-impl Input {
-    /// Returns the payload of the next frame, or `None` if the server has closed the connection. A last line without a newline counts as a
-    /// frame.
-    async fn next(&mut self) -> Result<Option<Bytes>, codec::Error> {
-        let mut is_end = false;
-        loop {
-            let payload = self.take(is_end)?;
-            if payload.is_some() || is_end {
-                return Ok(payload);
-            }
-            self.buffer.reserve(ECHO_READ);
-            is_end = self.stream.read_buf(&mut self.buffer).await? == 0;
-        }
+/// Returns a queue that ends after `frame`.
+pub(crate) fn queue_of(frame: Option<Bytes>) -> mpsc::Receiver<Bytes> {
+    let (messages, queue) = mpsc::channel(1);
+    if let Some(frame) = frame {
+        messages.try_send(frame).expect("the queue is empty");
     }
-
-    /// Removes the next frame from the buffer, and returns its payload.
-    fn take(&mut self, is_end: bool) -> Result<Option<Bytes>, codec::Error> {
-        // `Decoder::decode` would omit the prefix or newline, which the checksum covers.
-        if let Some(frame) = self.codec.split_frame(&mut self.buffer, is_end)? {
-            self.received.add(&frame);
-            self.received.frames += u64::from(!is_end);
-            return Ok(Some(self.codec.payload(frame)));
-        }
-        if is_end {
-            self.is_cut |= !self.buffer.is_empty();
-            self.received.add(&self.buffer.split());
-        }
-        Ok(None)
-    }
+    queue
 }
 
 impl Client {
     /// Creates a client that accepts replies of up to `max_frame` bytes. `timeout` limits each wait for more data of a reply.
     pub fn new(stream: TcpStream, framing: Framing, max_frame: usize, timeout: Duration) -> Self {
-        let (input, output) = stream.into_split();
         let codec = FrameCodec::new(framing, max_frame);
-        let input = Input { stream: input, codec, buffer: BytesMut::new(), received: Sum::default(), is_cut: false };
-        Self { framing, timeout, input, output, sent: Cell::default() }
+        let none = Sum::default();
+        Self { framing, timeout, stream, codec, buffer: BytesMut::new(), sent: none, received: none, is_in_line: false }
     }
 
     pub const fn sent(&self) -> Sum {
-        self.sent.get()
+        self.sent
     }
 
     pub const fn received(&self) -> Sum {
-        self.input.received
+        self.received
     }
 
     /// Sends one message and returns its echo. If `last` is true, closes the write half after sending, so that the server does not wait for
@@ -183,31 +156,16 @@ impl Client {
     /// # Errors
     /// Fails if the server does not echo the whole message.
     pub async fn ask(&mut self, message: &[u8], last: bool) -> Result<Bytes, EchoError> {
-        let Self { framing, timeout, input, output, sent } = self;
-        let frame = framing.frame(message);
-        let sent = sent.get_mut();
-        sent.add(&frame);
-        sent.frames += 1;
-        let before = input.received.units(*framing);
-        let expected = before + if *framing == Framing::Raw { frame.len() as u64 } else { 1 };
-        let write = async {
-            // Ignore write errors. If the connection is closed, the concurrent read of the reply reports that.
-            if output.write_all(&frame).await.is_ok() && last {
-                let _ = output.shutdown().await;
-            }
+        let mut reply = BytesMut::new();
+        let collect = |payload: Bytes| {
+            reply.extend_from_slice(&payload);
             Ok::<(), EchoError>(())
         };
-        let read = async {
-            let mut reply = BytesMut::new();
-            // Count only data that arrives after this request. Earlier data, such as the server's greeting, is not the reply.
-            while input.received.units(*framing) < expected {
-                let result = tokio::time::timeout(*timeout, input.next()).await;
-                reply.extend_from_slice(&payload_or_error(result, *framing, *timeout, input.received, *sent)?);
-            }
-            Ok(reply.freeze())
-        };
-        let (reply, ()) = tokio::try_join!(read, write)?;
-        Ok(reply)
+        let plan = Plan { half_closes: last, goal: Goal::Reply };
+        match self.transfer(queue_of(Some(self.framing.frame(message))), plan, collect).await? {
+            End::Replied => Ok(reply.freeze()),
+            end => Err(self.error(end)),
+        }
     }
 
     /// Sends all data from `messages`, and calls `reply` for each payload that arrives. Returns when `messages` has ended and the server
@@ -219,154 +177,178 @@ impl Client {
     /// Fails if the server does not echo all data. Also passes on any error that `reply` returns.
     pub async fn stream<E: From<EchoError>>(
         &mut self,
-        mut messages: mpsc::Receiver<Bytes>,
-        mut reply: impl FnMut(Bytes) -> Result<(), E>,
+        messages: mpsc::Receiver<Bytes>,
+        reply: impl FnMut(Bytes) -> Result<(), E>,
     ) -> Result<(), E> {
-        let Self { framing, timeout, input, output, sent } = self;
-        let (framing, timeout) = (*framing, *timeout);
-        let (sent, ended, progress) = (&*sent, Cell::new(false), Notify::new());
-        let write = async {
-            while let Some(bytes) = messages.recv().await {
-                let mut sum = sent.get();
-                sum.add(&bytes);
-                sum.frames += match framing {
-                    Framing::Lines => memchr::memchr_iter(b'\n', &bytes).count() as u64,
-                    Framing::Raw | Framing::Length => 1,
-                };
-                sent.set(sum);
-                progress.notify_one();
-                if output.write_all(&bytes).await.is_err() {
-                    break; // the `read` future reports the closed connection
-                }
-            }
-            ended.set(true);
-            progress.notify_one();
-            let _ = output.shutdown().await;
-            std::future::pending::<Infallible>().await
-        };
-        let read = async {
-            loop {
-                let next = tokio::time::timeout(timeout, input.next()).await;
-                let is_all_echoed = input.received.units(framing) >= sent.get().units(framing);
-                match next {
-                    Err(_) if is_all_echoed && ended.get() => return Ok(()), // all data was echoed, but the server has not closed
-                    Err(_) if is_all_echoed => continue, // no reply is pending, so wait for more input
-                    Ok(Ok(None) | Err(codec::Error::Io(_))) if is_all_echoed => {
-                        // The server has echoed everything and closed the connection. Wait briefly to see whether `messages` has more
-                        // input. More input would be an error, because the server can no longer echo it.
-                        if ended.get() || tokio::time::timeout(LINGER, progress.notified()).await.is_err() {
-                            return Ok(());
-                        }
-                    }
-                    next => reply(payload_or_error(next, framing, timeout, input.received, sent.get())?)?,
-                }
-            }
-        };
-        tokio::select! {
-            result = read => result,
-            never = write => match never {},
+        let end = self.transfer(messages, Plan { half_closes: true, goal: Goal::Echo }, reply).await?;
+        match self.check_echo(end)? {
+            End::Replied | End::Closed | End::Silent if !self.has_half_frame() => Ok(()),
+            end => Err(self.error(end).into()),
         }
     }
 
-    /// Like [`Client::stream`], for a server that does not echo. Succeeds when the server has acknowledged all data, and has then closed the
-    /// connection or stayed silent for the timeout.
-    pub(crate) async fn deliver<E: From<DeliveryError>>(
+    /// Sends `messages`, and calls `reply` for each payload that arrives. Fails only if `reply` fails.
+    pub(crate) async fn transfer<E>(
         &mut self,
         mut messages: mpsc::Receiver<Bytes>,
+        Plan { half_closes, goal }: Plan,
         mut reply: impl FnMut(Bytes) -> Result<(), E>,
-    ) -> Result<Delivered, E> {
-        let Self { timeout, input, output, sent, .. } = self;
-        let stream: &TcpStream = output.as_ref();
-        let phase = Cell::new(Phase::WaitingForInput);
-        let steps = Cell::new(0u64); // counts the reads and writes
-        let write = async {
-            while let Some(bytes) = messages.recv().await {
-                phase.set(Phase::Sending);
-                sent.get_mut().add(&bytes);
-                let mut rest = &bytes[..];
-                while !rest.is_empty() {
-                    steps.update(|steps| steps + 1);
-                    stream.writable().await?;
-                    match stream.try_write(rest) {
-                        Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                        written => rest = &rest[written?..],
-                    }
+    ) -> Result<End, E> {
+        let expects_echo = matches!(goal, Goal::Reply | Goal::Echo);
+        let owed_before = self.owed();
+        let mut unsent = Bytes::new();
+        let mut has_input = true;
+        let mut is_closed = false;
+        let mut failure = None;
+        let mut silence = Silence::default();
+        let mut check = pin!(sleep(self.timeout / CHECKS_PER_TIMEOUT));
+        let end = loop {
+            let is_answered = goal == Goal::Reply && self.owed() <= owed_before;
+            match if is_answered { Ok(None) } else { self.take(is_closed) } {
+                Ok(Some(payload)) => {
+                    reply(payload)?;
+                    continue;
                 }
-                phase.set(Phase::WaitingForInput);
+                Ok(None) => {}
+                Err(error) => return Ok(End::Invalid(error)),
             }
-            phase.set(Phase::Sending);
-            steps.update(|steps| steps + 1);
-            let _ = SockRef::from(stream).shutdown(Shutdown::Write); // `complete` has the better error
-            delivery::complete(stream).await?;
-            phase.set(Phase::Delivered);
-            io::Result::Ok(())
-        };
-        let read = async {
-            while let Some(payload) = input.next().await.map_err(DeliveryError::Broken)? {
-                steps.update(|steps| steps + 1);
-                reply(payload)?;
+            let is_written = !has_input && failure.is_none();
+            if is_written && (is_answered || goal == Goal::Echo && !half_closes && self.is_exact_echo()) {
+                return Ok(End::Replied);
             }
-            Ok::<(), E>(())
-        };
-        let exchange = async {
-            let mut read = pin!(read);
-            let mut write = pin!(write);
-            let written = tokio::select! {
-                result = &mut read => result.map(|()| None)?,
-                written = &mut write => Some(written),
-            };
-            let written = match written {
-                Some(written) => read.await.map(|()| written)?, // also after a failed write, because the reply may have the reason
-                None => write.await,
-            };
-            written.map_err(|error| E::from(DeliveryError::Broken(error.into())))
-        };
-        let silence = async {
-            let progress = || (steps.get(), delivery::progress(stream));
-            let mut silent_checks = 0;
-            while silent_checks < CHECKS_PER_TIMEOUT {
-                let before = progress();
-                tokio::time::sleep(*timeout / CHECKS_PER_TIMEOUT).await;
-                let is_silent = progress() == before && phase.get() != Phase::WaitingForInput;
-                silent_checks = if is_silent { silent_checks + 1 } else { 0 };
+            let is_idle = has_input && unsent.is_empty();
+            if is_closed {
+                // An echo proves the delivery. Otherwise only the acknowledgement does.
+                let is_pending = !expects_echo && delivery::is_pending(&self.stream);
+                if !expects_echo && failure.is_none() {
+                    failure = self.stream.take_error().unwrap_or_else(Some);
+                }
+                if expects_echo && self.is_exact_echo() && unsent.is_empty() {
+                    failure = None; // some servers close with a reset
+                }
+                if failure.is_some() || !has_input && !is_pending || expects_echo && self.owed() > 0 {
+                    break End::Closed;
+                }
             }
+            // Data beyond the answer waits in the buffer for the next transfer.
+            let may_read = !is_closed && (!is_answered || self.buffer.len() < ECHO_READ);
+            let is_waiting = !is_idle || expects_echo && self.owed() > 0;
+            if self.buffer.capacity() - self.buffer.len() < ECHO_READ / 2 {
+                self.buffer.reserve(ECHO_READ);
+            }
+            let (mut input, mut output) = self.stream.split();
+            tokio::select! {
+                biased;
+                message = messages.recv(), if is_idle => if let Some(message) = message {
+                    self.count_sent(&message);
+                    unsent = message;
+                } else {
+                    has_input = false;
+                    if half_closes {
+                        let _ = output.shutdown().await; // the next read has the better error
+                    }
+                },
+                written = output.write(&unsent), if !unsent.is_empty() && failure.is_none() => match written {
+                    Ok(written) => unsent.advance(written),
+                    Err(error) => failure = Some(error), // reading goes on, because the reply may have the reason
+                },
+                read = input.read_buf(&mut self.buffer), if may_read => {
+                    is_closed = !matches!(read, Ok(1..));
+                    failure = failure.or(read.err());
+                }
+                // Input that is on its way must not be dropped without an error.
+                () = async { sleep(LINGER).await }, if is_closed && is_idle && goal != Goal::Upload => has_input = false,
+                () = &mut check, if is_waiting => {
+                    check.set(sleep(self.timeout / CHECKS_PER_TIMEOUT));
+                    if silence.has_lasted(&self.stream) {
+                        break if is_written && !delivery::is_pending(&self.stream) { End::Silent } else { End::Stuck };
+                    }
+                    continue;
+                }
+                () = async { sleep(delivery::POLL_INTERVAL).await }, if is_closed && !has_input => continue,
+            }
+            silence.checks = 0;
         };
-        let end = tokio::select! {
-            biased;
-            result = exchange => result.map(|()| Delivered::Closed)?,
-            () = silence => Delivered::Silent,
-        };
-        if let Some(last_line) = input.take(true).map_err(DeliveryError::Broken)? {
+        if let Ok(Some(last_line)) = self.take(true) {
             reply(last_line)?;
         }
-        match phase.get() {
-            Phase::Delivered if input.is_cut => Err(DeliveryError::HalfFrame.into()),
-            Phase::Delivered => Ok(end),
-            Phase::WaitingForInput | Phase::Sending => Err(DeliveryError::TimedOut(*timeout).into()),
+        Ok(failure.map_or(end, End::Broken))
+    }
+
+    fn count_sent(&mut self, bytes: &[u8]) {
+        self.sent.add(bytes);
+        self.sent.frames += match self.framing {
+            Framing::Lines => memchr::memchr_iter(b'\n', bytes).count() as u64,
+            Framing::Raw | Framing::Length => 1,
+        };
+        self.is_in_line = self.framing == Framing::Lines && !bytes.ends_with(b"\n");
+    }
+
+    /// Removes the next frame from the buffer, and returns its payload. At the end of the data, a line needs no newline.
+    fn take(&mut self, is_end: bool) -> Result<Option<Bytes>, FrameError> {
+        // `Decoder::decode` would omit the prefix or newline, which the checksum covers.
+        let Some(frame) = self.codec.split_frame(&mut self.buffer, is_end)? else { return Ok(None) };
+        self.received.add(&frame);
+        self.received.frames += u64::from(self.framing != Framing::Lines || frame.ends_with(b"\n"));
+        Ok(Some(self.codec.payload(frame)))
+    }
+
+    /// Returns the number of bytes or frames that lack an echo. It is negative if the server has sent more.
+    fn owed(&self) -> i128 {
+        i128::from(self.sent.units(self.framing)) - i128::from(self.received.units(self.framing))
+    }
+
+    fn lacks_last_line(&self) -> bool {
+        self.is_in_line && self.owed() == 0 && self.received.bytes < self.sent.bytes
+    }
+
+    pub(crate) fn is_exact_echo(&self) -> bool {
+        let Self { sent, received, buffer, .. } = self;
+        sent.bytes > 0 && (sent.bytes, sent.crc) == (received.bytes, received.crc) && buffer.is_empty()
+    }
+
+    pub(crate) fn has_half_frame(&self) -> bool {
+        !self.buffer.is_empty()
+    }
+
+    /// Fails if a part of the echo is missing. An exact echo is complete, even if the server does not close.
+    pub(crate) fn check_echo(&self, end: End) -> Result<End, EchoError> {
+        match end {
+            end if self.owed() > 0 || self.lacks_last_line() => Err(self.error(end)),
+            End::Silent | End::Stuck if self.is_exact_echo() => Ok(End::Replied),
+            end => Ok(end),
+        }
+    }
+
+    pub(crate) fn error(&self, end: End) -> EchoError {
+        let framing = if self.lacks_last_line() { Framing::Raw } else { self.framing };
+        let (received, sent) = (self.received.units(framing), self.sent.units(framing));
+        let unit = match framing {
+            Framing::Raw => "bytes",
+            Framing::Lines => "lines",
+            Framing::Length => "frames",
+        };
+        match end {
+            End::Replied | End::Closed => EchoError::Closed { received, sent, unit, source: None },
+            End::Broken(error) => EchoError::Closed { received, sent, unit, source: Some(error) },
+            End::Silent | End::Stuck => EchoError::TimedOut { received, sent, unit, after: self.timeout },
+            End::Invalid(error) => error.into(),
         }
     }
 }
 
-/// Returns the payload of a successful read, or converts a failed read into an `EchoError`.
-fn payload_or_error(
-    result: Result<Result<Option<Bytes>, codec::Error>, Elapsed>,
-    framing: Framing,
-    after: Duration,
-    received: Sum,
-    sent: Sum,
-) -> Result<Bytes, EchoError> {
-    let (received, sent) = (received.units(framing), sent.units(framing));
-    let unit = match framing {
-        Framing::Raw => "bytes",
-        Framing::Lines => "lines",
-        Framing::Length => "frames",
-    };
-    match result {
-        Ok(Ok(Some(payload))) => Ok(payload),
-        Ok(Ok(None)) => Err(EchoError::Closed { received, sent, unit, source: None }),
-        Ok(Err(codec::Error::Io(error))) => Err(EchoError::Closed { received, sent, unit, source: Some(error) }),
-        Ok(Err(codec::Error::Frame(error))) => Err(error.into()),
-        Ok(Err(error)) => Err(EchoError::Closed { received, sent, unit, source: Some(io::Error::other(error)) }),
-        Err(_) => Err(EchoError::TimedOut { received, sent, unit, after }),
+/// Counts the checks since the last progress. Counting keeps the time in a blocked stdout out of the timeout.
+#[derive(Default)]
+struct Silence {
+    checks: u32,
+    delivered: Option<delivery::Progress>,
+}
+
+impl Silence {
+    /// Makes a check. Returns true if nothing has moved for the timeout.
+    fn has_lasted(&mut self, stream: &TcpStream) -> bool {
+        let before = std::mem::replace(&mut self.delivered, delivery::progress(stream));
+        self.checks = if before == self.delivered { self.checks + 1 } else { 1 };
+        self.checks > CHECKS_PER_TIMEOUT
     }
 }

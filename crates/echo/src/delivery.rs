@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 pub(super) use netbelt_os::tcp::{Progress, is_pending, progress};
 
 /// The kernel has no notification for acknowledgements.
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Waits until the peer has acknowledged all data. Fails if the connection breaks first.
 pub(super) async fn complete(stream: &TcpStream) -> io::Result<()> {

@@ -1,4 +1,4 @@
-//! The faults that a server injects for testing clients: delayed replies, dropped messages, resets and a limit of bandwidth.
+//! The faults that a server injects for testing clients: delays, stalls, resets, dropped messages and a limit of bandwidth.
 
 use std::num::NonZeroU64;
 use std::time::Duration;
@@ -33,6 +33,48 @@ impl Faults {
     pub(super) const NONE: Self = Self { delay: Duration::ZERO, drop: 0.0, reset: 0.0, seed: 0 };
 }
 
+/// A fault that stops the replies of a connection.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Cutoff {
+    /// Number of bytes that pass. The next byte triggers the fault.
+    pub(crate) after: usize,
+    /// Whether the connection is reset. Otherwise it stalls.
+    pub(crate) resets: bool,
+}
+
+/// The delay of each reply.
+#[derive(Default)]
+pub(super) struct Delay {
+    mean: Duration,
+    jitter: Option<(Duration, Box<ChaCha8Rng>)>,
+}
+
+impl Delay {
+    pub(super) fn new(faults: Faults, jitter: Option<Duration>, connection: u64) -> Self {
+        Self {
+            mean: faults.delay,
+            jitter: jitter.map(|jitter| (jitter, Box::new(generator(faults.seed, !connection)))),
+        }
+    }
+
+    pub(super) fn longest(&self) -> Duration {
+        self.jitter.as_ref().map_or(self.mean, |(jitter, _)| self.mean.saturating_add(*jitter))
+    }
+
+    pub(super) fn draw(&mut self) -> Duration {
+        const STEPS: u32 = 1000;
+        let Some((jitter, random)) = &mut self.jitter else { return self.mean };
+        let offset = (*jitter / STEPS).saturating_mul(random.next_u32() % (2 * STEPS + 1));
+        self.mean.saturating_add(offset).saturating_sub(*jitter)
+    }
+}
+
+fn generator(seed: u64, stream: u64) -> ChaCha8Rng {
+    let mut random = ChaCha8Rng::seed_from_u64(seed);
+    random.set_stream(stream);
+    random
+}
+
 /// Divides the data of a client into messages, and decides for each whether to pass it, drop it or reset the connection.
 pub(super) struct Filter {
     codec: FrameCodec,
@@ -46,8 +88,7 @@ impl Filter {
     /// Returns `None` if the data would pass unchanged.
     pub(super) fn new(framing: Framing, max_frame: usize, faults: Faults, connection: u64) -> Option<Self> {
         (framing != Framing::Raw || faults.drop > 0.0 || faults.reset > 0.0).then(|| {
-            let mut random = ChaCha8Rng::seed_from_u64(faults.seed);
-            random.set_stream(connection);
+            let random = generator(faults.seed, connection);
             Self { codec: FrameCodec::new(framing, max_frame), faults, random, partial: BytesMut::new() }
         })
     }
@@ -58,7 +99,7 @@ impl Filter {
 
     /// Returns the messages that `read` completes and that pass, and their number. An empty `read` is the end of the input, where a last
     /// line needs no newline.
-    pub(super) fn apply(&mut self, read: &[u8]) -> Result<(Vec<u8>, u64), ConnectionError> {
+    pub(super) fn apply(&mut self, read: &[u8], is_faulty: bool) -> Result<(Vec<u8>, u64), ConnectionError> {
         let is_end = read.is_empty();
         let mut passed = Vec::new();
         let mut frames = 0;
@@ -66,7 +107,7 @@ impl Filter {
         while let Some(frame) = self.codec.split_frame(&mut self.partial, is_end)? {
             // Always draw both random numbers, so that enabling one fault does not change which messages the other fault affects.
             let [is_reset, is_dropped] =
-                [self.faults.reset, self.faults.drop].map(|part| self.draw_with_probability(part));
+                [self.faults.reset, self.faults.drop].map(|part| self.draw_with_probability(part) && is_faulty);
             if is_reset {
                 return Err(ConnectionError::Reset);
             }

@@ -3,7 +3,7 @@
 //! - [`server`]: accepts connections, distributes them to the workers, and drains them at shutdown;
 //! - `connection`: echoes complete frames on one connection, and stops reading while the client does not read;
 //! - `pump`: one direction of a connection that is relayed, stored or given faults;
-//! - [`faulty`]: drops, resets and the limit of bandwidth;
+//! - [`faulty`]: delays, stalls, resets, drops and the limit of bandwidth;
 //! - `relay`: two pumps between a client and a target;
 //! - `capture`: stores what clients send;
 //! - `one_way`: a connection whose data is discarded, or that sends data to a benchmark client;

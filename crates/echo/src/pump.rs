@@ -11,14 +11,16 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use rustix::io::ioctl_fionread;
-use tokio::io::{AsyncRead, ReadBuf};
+use tokio::io::{AsyncRead, Interest, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::capture::Capture;
 use super::connection::{ConnectionError, Done, SCRATCH, Share, try_write};
-use super::faulty::{Filter, Pace};
+use super::delivery;
+use super::faulty::{Cutoff, Delay, Filter, Pace};
 use super::registry::Watched;
 use netbelt_os::splice::{self, Lost, Passed};
 use netbelt_wire::defaults::MAX_HELD;
@@ -35,7 +37,10 @@ pub(super) struct Stages<'a> {
     pub(super) pace: Option<Pace>,
     pub(super) capture: Option<&'a Capture>,
     pub(super) filter: Option<Filter>,
-    pub(super) delay: Duration,
+    pub(super) delay: Delay,
+    pub(super) cutoff: Option<Cutoff>,
+    /// Whether the faults are on. Without a switch, they always are.
+    pub(super) switch: Option<watch::Receiver<bool>>,
 }
 
 /// The sockets of a pump. The traffic of the client is counted.
@@ -73,16 +78,29 @@ pub(super) struct Pump<'a> {
     queued_bytes: usize,
     share: Share<'a>,
     is_bulk: bool,
+    is_faulty: bool,
+    /// The cutoff that is in force, with the number of bytes that may still pass.
+    cutoff: Option<Cutoff>,
     /// Number of frames that have passed.
     pub(super) frames: u64,
 }
 
 struct Chunk {
     received_at: Instant,
+    delay: Duration,
     bytes: Bytes,
     frames: u64,
     /// The memory that the chunk uses. It includes this struct, which is significant for small messages.
     size: usize,
+}
+
+/// What the oldest chunk waits for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Wait {
+    Delay(Duration),
+    Destination,
+    Stall,
+    Reset,
 }
 
 /// The result of a read.
@@ -102,7 +120,19 @@ impl<'a> Pump<'a> {
         share: Share<'a>,
     ) -> Self {
         let queue = VecDeque::new();
-        Self { input, direction, client, stages, queue, queued_bytes: 0, share, is_bulk: false, frames: 0 }
+        Self {
+            input,
+            direction,
+            client,
+            cutoff: stages.cutoff,
+            stages,
+            queue,
+            queued_bytes: 0,
+            share,
+            is_bulk: false,
+            is_faulty: true,
+            frames: 0,
+        }
     }
 
     /// Runs until the source ends, and then sends the queue. After `stop`, only the data that has already arrived is read. Keeps
@@ -115,13 +145,17 @@ impl<'a> Pump<'a> {
         let mut stop = pin!(stop);
         let mut left = None::<usize>; // bytes that remain to be read after `stop`
         let mut end = None;
+        let mut switch = self.stages.switch.take();
+        if let Some(switch) = &mut switch {
+            self.set_faulty(*switch.borrow_and_update());
+        }
         loop {
-            let due_in = self.write_due().map_err(PumpError::Write)?;
-            has_data.store(due_in.is_some() || self.partial_bytes() > 0, Ordering::Relaxed);
+            let wait = self.write_due().map_err(PumpError::Write)?;
+            has_data.store(wait.is_some() || self.partial_bytes() > 0, Ordering::Relaxed);
             if left == Some(0) {
                 end.get_or_insert(Ok(Done::Stopped));
             }
-            if due_in.is_none()
+            if wait.is_none()
                 && let Some(end) = end.take()
             {
                 if let Some(capture) = self.stages.capture {
@@ -136,7 +170,8 @@ impl<'a> Pump<'a> {
                 () = &mut stop, if left.is_none() => {
                     left = Some(ioctl_fionread(self.input.as_ref()).map_or(0, |arrived| arrived as usize));
                 }
-                ready = can_write(output, due_in) => ready.map_err(PumpError::Write)?,
+                Some(is_on) = switched(switch.as_mut()) => self.set_faulty(is_on),
+                ready = can_write(output, wait) => ready?,
                 input = self.read(), if may_read => match input {
                     Ok(input) => {
                         let read = self.accept(input).await.map_err(PumpError::Stage)?;
@@ -151,6 +186,21 @@ impl<'a> Pump<'a> {
                 },
             }
         }
+    }
+
+    /// Switches the faults. That releases the data that they hold, and restarts the count of the cutoff.
+    fn set_faulty(&mut self, is_on: bool) {
+        self.is_faulty = is_on;
+        self.cutoff = self.stages.cutoff.filter(|_| is_on);
+        self.queue.iter_mut().for_each(|chunk| chunk.delay = Duration::ZERO);
+    }
+
+    fn has_delay(&self) -> bool {
+        self.is_faulty && !self.stages.delay.longest().is_zero()
+    }
+
+    fn pace(&self) -> Option<&Pace> {
+        self.stages.pace.as_ref().filter(|_| self.is_faulty)
     }
 
     fn output(&self) -> &'a TcpStream {
@@ -174,18 +224,20 @@ impl<'a> Pump<'a> {
     /// A delay must hold all data that is in flight. Its queue may grow to a third of the free memory, so that others always find some.
     fn has_room(&self) -> bool {
         self.queue.is_empty()
-            || !self.stages.delay.is_zero() && self.queued_bytes < MAX_HELD.saturating_sub(self.share.total()) / 3
+            || self.has_delay()
+                && self.cutoff.is_none_or(|cutoff| cutoff.after > 0)
+                && self.queued_bytes < MAX_HELD.saturating_sub(self.share.total()) / 3
     }
 
     fn read_size(&self) -> usize {
-        let limit = if self.stages.delay.is_zero() { MAX_UNSENT } else { MAX_HELD };
+        let limit = if self.has_delay() { MAX_HELD } else { MAX_UNSENT };
         let size = (limit.saturating_sub(self.share.total()) / 32).clamp(MIN_READ, MAX_READ);
-        self.stages.pace.as_ref().map_or(size, |pace| size.min(pace.read_size()))
+        self.pace().map_or(size, |pace| size.min(pace.read_size()))
     }
 
     /// Waits for data. Cancelling the future loses none.
     async fn read(&mut self) -> Result<Input, Lost> {
-        if let Some(wait) = self.stages.pace.as_ref().map(Pace::wait).filter(|wait| !wait.is_zero()) {
+        if let Some(wait) = self.pace().map(Pace::wait).filter(|wait| !wait.is_zero()) {
             tokio::time::sleep(wait).await;
         }
         poll_fn(|cx| self.poll_read(cx)).await
@@ -193,7 +245,8 @@ impl<'a> Pump<'a> {
 
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<Input, Lost>> {
         ready!(self.input.as_ref().poll_read_ready(cx)).map_err(Lost::Source)?;
-        let is_direct = self.stages.capture.is_none() && self.stages.filter.is_none() && self.stages.delay.is_zero();
+        let is_direct =
+            self.stages.capture.is_none() && self.stages.filter.is_none() && self.cutoff.is_none() && !self.has_delay();
         let size = self.read_size();
         if is_direct
             && self.is_bulk
@@ -230,14 +283,14 @@ impl<'a> Pump<'a> {
                 if let Some(capture) = self.stages.capture.filter(|_| read > 0) {
                     capture.put(self.client.number(), bytes.clone()).await?;
                 }
-                match self.stages.filter.as_mut().map(|filter| filter.apply(&bytes)).transpose()? {
+                match self.stages.filter.as_mut().map(|filter| filter.apply(&bytes, self.is_faulty)).transpose()? {
                     Some((passed, frames)) => self.push(passed.into(), frames),
                     None => self.push(bytes, 1),
                 }
                 read
             }
         };
-        if let Some(pace) = &mut self.stages.pace {
+        if let Some(pace) = self.stages.pace.as_mut().filter(|_| self.is_faulty) {
             pace.count(read);
         }
         // The queue limits itself by reading less. An incomplete frame cannot.
@@ -255,44 +308,70 @@ impl<'a> Pump<'a> {
         if !bytes.is_empty() {
             let size = size_of::<Chunk>() + bytes.len();
             self.queued_bytes += size;
-            self.queue.push_back(Chunk { received_at: Instant::now(), bytes, frames, size });
+            let delay = if self.is_faulty { self.stages.delay.draw() } else { Duration::ZERO };
+            self.queue.push_back(Chunk { received_at: Instant::now(), delay, bytes, frames, size });
         }
     }
 
-    /// Writes the chunks that are due, as far as the socket accepts them. Returns the time until the rest is due, if there is a rest.
-    fn write_due(&mut self) -> io::Result<Option<Duration>> {
+    /// Writes the chunks that are due, as far as the socket accepts them. Returns `None` if no chunk is left.
+    fn write_due(&mut self) -> io::Result<Option<Wait>> {
         let output = self.output();
-        let due_in = loop {
+        let wait = loop {
             let Some(chunk) = self.queue.front_mut() else { break None };
-            let due_in = self.stages.delay.saturating_sub(chunk.received_at.elapsed());
-            if !due_in.is_zero() {
-                break Some(due_in);
-            }
-            let written = try_write(output, &chunk.bytes)?;
+            let due_in = chunk.delay.saturating_sub(chunk.received_at.elapsed());
+            let allowed = match self.cutoff {
+                _ if !due_in.is_zero() => break Some(Wait::Delay(due_in)),
+                Some(Cutoff { after: 0, resets }) => break Some(if resets { Wait::Reset } else { Wait::Stall }),
+                Some(Cutoff { after, .. }) => chunk.bytes.len().min(after),
+                None => chunk.bytes.len(),
+            };
+            let written = try_write(output, &chunk.bytes[..allowed])?;
             chunk.bytes.advance(written);
             self.count(0, written);
-            let Some(sent) = self.queue.pop_front_if(|chunk| chunk.bytes.is_empty()) else { break Some(due_in) };
-            self.frames += sent.frames;
-            self.queued_bytes -= sent.size;
+            if let Some(cutoff) = &mut self.cutoff {
+                cutoff.after -= written;
+            }
+            if written < allowed {
+                break Some(Wait::Destination);
+            }
+            if let Some(sent) = self.queue.pop_front_if(|chunk| chunk.bytes.is_empty()) {
+                self.frames += sent.frames;
+                self.queued_bytes -= sent.size;
+            }
         };
-        if due_in.is_none() {
+        if wait.is_none() {
             self.queue.shrink_to(4);
         }
-        if !self.stages.delay.is_zero() {
-            self.client.set_waiting(due_in.is_none_or(|wait| wait.is_zero())); // a client that waits for a delayed reply is not idle
+        if !self.stages.delay.longest().is_zero() {
+            self.client.set_waiting(!matches!(wait, Some(Wait::Delay(_)))); // a client that waits for a delayed reply is not idle
         }
         self.share.set(self.queued_bytes + self.partial_bytes()).expect("the share has not grown");
-        Ok(due_in)
+        Ok(wait)
     }
 }
 
-/// Waits until the oldest chunk is due, or if it is, until `output` accepts more.
-async fn can_write(output: &TcpStream, due_in: Option<Duration>) -> io::Result<()> {
-    match due_in {
-        Some(Duration::ZERO) => poll_fn(|cx| output.poll_write_ready(cx)).await,
-        Some(wait) => {
-            tokio::time::sleep(wait).await;
+/// Waits until the faults are switched. Returns `None` if that cannot happen.
+async fn switched(switch: Option<&mut watch::Receiver<bool>>) -> Option<bool> {
+    let switch = switch?;
+    switch.changed().await.ok()?;
+    Some(*switch.borrow_and_update())
+}
+
+/// Waits until the oldest chunk can be written.
+async fn can_write(output: &TcpStream, wait: Option<Wait>) -> Result<(), PumpError> {
+    match wait {
+        Some(Wait::Destination) => poll_fn(|cx| output.poll_write_ready(cx)).await.map_err(PumpError::Write),
+        Some(Wait::Delay(time)) => {
+            tokio::time::sleep(time).await;
             Ok(())
+        }
+        Some(Wait::Stall) => {
+            let _ = Box::pin(output.ready(Interest::ERROR)).await; // fails only if the runtime ends
+            Err(PumpError::Write(io::ErrorKind::ConnectionReset.into()))
+        }
+        Some(Wait::Reset) => {
+            Box::pin(delivery::complete(output)).await.map_err(PumpError::Write)?; // a reset discards the send buffer
+            Err(PumpError::Stage(ConnectionError::Reset))
         }
         None => pending().await,
     }

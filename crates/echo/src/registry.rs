@@ -121,13 +121,6 @@ impl Watched {
         self.resets_on_drop.store(tcp::reset(self.stream()) == Reset::OnClose, Ordering::Relaxed);
     }
 
-    /// Waits until the registry requests a reset that only the end of the connection's task can cause.
-    pub(super) async fn reset_requested(&self) {
-        while !self.resets_on_drop.load(Ordering::Relaxed) {
-            self.shut_down().await;
-        }
-    }
-
     fn ask_to_stop(&self) {
         self.stopping.store(true, Ordering::Relaxed);
         self.stop.notify_one();
@@ -153,7 +146,7 @@ impl Watched {
             self.reset();
         }
         if self.resets_on_drop.load(Ordering::Relaxed) {
-            return self.shut_down.notify_one(); // the task may have woken before the flag was set
+            return; // a shutdown would send a FIN before the reset
         }
         // An error is harmless, because it means that the connection is already closed.
         let _ = SockRef::from(self.stream()).shutdown(Shutdown::Both);

@@ -102,7 +102,7 @@ impl Relay<'_> {
         let link = Link {
             client,
             target: stream,
-            delay: replies.delay,
+            delay: replies.delay.longest(),
             has_data: Default::default(),
             is_broken: AtomicBool::new(false),
         };

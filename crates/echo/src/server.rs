@@ -11,14 +11,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::capture::Capture;
 use super::client::LINGER;
 use super::connection::{self, BufferedBytes, ConnectionError, Done, Echo, Share};
-use super::faulty::{Faults, Filter, Pace};
+use super::faulty::{Cutoff, Delay, Faults, Filter, Pace};
 use super::pump::{Direction, Pump, Stages};
 use super::registry::{Registry, Watched};
 use super::relay::{Relay, Target};
@@ -59,6 +59,12 @@ pub(crate) struct Extras {
     pub(crate) capture: Option<Capture>,
     /// Bytes per second for each connection and direction.
     pub(crate) bandwidth: Option<NonZeroU64>,
+    pub(crate) jitter: Option<Duration>,
+    pub(crate) cutoff: Option<Cutoff>,
+    /// Whether the faults are on.
+    pub(crate) switch: Option<watch::Receiver<bool>>,
+    /// Number of connections after which the server ends.
+    pub(crate) count: Option<u64>,
 }
 
 impl Extras {
@@ -149,7 +155,7 @@ impl fmt::Display for End {
             Self::Stopped => f.write_str("the server stopped"),
             Self::Idle => f.write_str("idle timeout"),
             Self::Protocol(why) => f.write_str(why),
-            Self::Reset => f.write_str("reset on purpose (--reset)"),
+            Self::Reset => f.write_str("reset on purpose (--reset or --reset-after)"),
             Self::Cut => f.write_str("the server stopped before all data was sent"),
             Self::Broken(error) => error.fmt(f),
         }
@@ -231,12 +237,17 @@ impl Server {
     /// Serves clients on `workers` until `stop` is cancelled. After that, the server still echoes the data that has already arrived, and
     /// waits up to [`DRAIN`] for the connections to end. Returns the number of connections that had to be closed by force.
     pub async fn serve(self: Arc<Self>, listener: Listener, workers: Workers, stop: CancellationToken) -> usize {
-        let mut acceptor = Acceptor::new(listener);
+        let mut acceptor = Some(Acceptor::new(listener));
+        let accepted = || self.connections.load(Ordering::Relaxed);
+        let wants_more = || self.extras.count.is_none_or(|count| accepted() < count);
         let accept = async {
-            loop {
+            while let Some(acceptor) = acceptor.as_mut().filter(|_| wants_more()) {
                 let (stream, peer) = acceptor.next().await;
                 self.dispatch(&workers, stream, peer);
             }
+            acceptor = None;
+            // The number falls if a worker cannot take a connection.
+            while tokio::time::timeout(LINGER, self.registry.wait_ended(accepted())).await.is_err() {}
         };
         let drained = async {
             stop.cancelled().await;
@@ -249,12 +260,13 @@ impl Server {
         }
         // Also serve the clients in the accept backlog, because they connected before the shutdown began and may have sent data.
         for _ in 0..BACKLOG {
+            let Some(acceptor) = acceptor.as_mut().filter(|_| wants_more()) else { break };
             tokio::task::yield_now().await; // lets the runtime poll the listener
             let Ok((stream, peer)) = tokio::time::timeout(Duration::ZERO, acceptor.next()).await else { break };
             self.dispatch(&workers, stream, peer);
         }
         drop(acceptor);
-        let accepted = self.connections.load(Ordering::Relaxed);
+        let accepted = accepted();
         let _ = tokio::time::timeout(DRAIN, self.registry.wait_ended(accepted)).await; // connections that outlast the timeout are closed below
         let cut = self.registry.len();
         self.registry.close_all();
@@ -313,8 +325,8 @@ impl Server {
                 return Ok(Done::Stopped);
             }
             let Options { framing, max_frame, .. } = self.options;
-            let Extras { target, capture, bandwidth } = &self.extras;
-            let is_plain = target.is_none() && capture.is_none() && bandwidth.is_none();
+            let Extras { target, capture, .. } = &self.extras;
+            let is_plain = target.is_none() && capture.is_none();
             // Boxing keeps the future of every connection small.
             match self.options.answers {
                 Answers::Echo if is_plain => {
@@ -364,8 +376,8 @@ impl Server {
         self.registry.remove(&watched);
     }
 
-    /// Serves a connection that is relayed, stored or given faults. Drops and resets affect the client's messages, and the delay affects
-    /// the replies, with or without a target.
+    /// Serves a connection that is relayed, stored or given faults. Drops and resets affect the client's messages, and the delay and
+    /// the cutoff affect the replies, with or without a target.
     async fn pump(
         &self,
         input: &mut OwnedReadHalf,
@@ -378,21 +390,27 @@ impl Server {
             Answers::Faulty(faults) => (framing, faults),
             Answers::Nothing => (Framing::Raw, Faults { drop: 1.0, ..Faults::NONE }),
         };
-        let pace = || self.extras.bandwidth.map(Pace::new);
         let filter = Filter::new(framing, max_frame, faults, client.number());
-        let requests = Stages { pace: pace(), capture: self.extras.capture.as_ref(), filter, delay: Duration::ZERO };
+        let both = || Stages {
+            pace: self.extras.bandwidth.map(Pace::new),
+            switch: self.extras.switch.clone(),
+            ..Stages::default()
+        };
+        let requests = Stages { capture: self.extras.capture.as_ref(), filter, ..both() };
+        let delay = Delay::new(faults, self.extras.jitter, client.number());
+        let cutoff = self.extras.cutoff;
         if let Some(target) = &self.extras.target {
-            let replies = Stages { pace: pace(), delay: faults.delay, ..Stages::default() };
+            let replies = Stages { delay, cutoff, ..both() };
             return Relay { target, client, buffered: &self.buffered, requests, replies }.run(input, frames).await;
         }
-        let stages = Stages { delay: faults.delay, ..requests };
+        let stages = Stages { delay, cutoff, ..requests };
         let mut pump = Pump::new(input, Direction::ClientToClient, client, stages, Share::of(&self.buffered));
         // Only the client can end an upload. It has until the end of the drain.
         let stop = async { if self.extras.capture.is_some() { pending().await } else { client.stopping().await } };
         let has_data = AtomicBool::new(false);
         let result = tokio::select! {
             biased;
-            () = client.reset_requested() => Err(io::Error::from(io::ErrorKind::ConnectionAborted).into()),
+            () = client.shut_down() => Err(io::Error::from(io::ErrorKind::ConnectionAborted).into()),
             result = pump.run(stop, &has_data) => result.map_err(ConnectionError::from),
         };
         *frames = pump.frames;

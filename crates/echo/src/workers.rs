@@ -63,7 +63,10 @@ impl Workers {
 
     /// Runs a task on the worker with the fewest tasks.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let worker = self.least_loaded();
+        Self::spawn_on(self.least_loaded(), task);
+    }
+
+    fn spawn_on(worker: &Worker, task: impl Future<Output = ()> + Send + 'static) {
         let busy = LoadGuard::on(&worker.load);
         let task = async move {
             task.await;
@@ -81,12 +84,13 @@ impl Workers {
         stream: TcpStream,
         serve: impl FnOnce(io::Result<TcpStream>) -> F + Send + 'static,
     ) {
-        if self.least_loaded().remote.is_none() {
-            return self.spawn(serve(Ok(stream)));
+        let worker = self.least_loaded();
+        if worker.remote.is_none() {
+            return Self::spawn_on(worker, serve(Ok(stream)));
         }
         // A tokio socket belongs to one runtime, so deregister it from the current runtime and register it again on the worker's.
         let stream = stream.into_std();
-        self.spawn(async move { serve(stream.and_then(TcpStream::from_std)).await });
+        Self::spawn_on(worker, async move { serve(stream.and_then(TcpStream::from_std)).await });
     }
 
     /// Stops the worker threads and cancels their remaining tasks.

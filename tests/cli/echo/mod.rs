@@ -11,8 +11,10 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use crate::common::{Process, ProcessResult, Server, WAIT_TIMEOUT, run, system, tcp_echo};
 
 mod bench;
+mod cut_replies;
 mod faults;
 mod hostile;
+mod own_limits;
 mod probe;
 mod real_clients;
 mod relay;

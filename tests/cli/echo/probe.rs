@@ -107,3 +107,17 @@ fn socket_that_connects_to_itself_is_not_open_port() {
     run(net.on(1, &one_port)).expect(0);
     run(net.on(1, tcp_echo().args(["probe", "127.0.0.1:40000", "--timeout", "1h"]))).expect(3);
 }
+
+#[test]
+fn command_replaces_probe_only_if_every_port_is_open() {
+    let server = serving(&[]);
+    let addr = server.addr.to_string();
+    let mut shell = std::process::Command::new("sh");
+    let script = r#"ulimit -Sn 200; exec "$0" probe --wait 1h "$1" -- sh -c "[ \$\$ = $$ ] && ulimit -n; exit 42""#;
+    shell.args(["-c", script]).arg(tcp_echo().get_program()).arg(&addr);
+    assert_eq!(run(shell).expect(42).expect_stderr(&["connected to"]).stdout, "200\n");
+    assert_eq!(echo(&["probe", &addr, "127.0.0.1:1", "--wait", "100ms", "--", "echo", "ran"]).expect(124).stdout, "");
+    echo(&["probe", &addr, "--", "/no/such"]).expect(127).expect_stderr(&["cannot run /no/such"]);
+    echo(&["probe", "--", "true"]).expect(2);
+    assert!(echo(&["probe", "--", &addr]).expect(0).stdout.starts_with("connected to"));
+}

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -24,7 +24,7 @@ use super::meter::{Meter, Reading};
 use super::schedule::Schedule;
 use crate::registry::{Registry, Watched, lock};
 use crate::route::Route;
-use crate::{connection, one_way};
+use crate::{NOTICE, connection, one_way};
 use netbelt_base::tcp;
 use netbelt_base::tcp_info::TcpInfo;
 
@@ -44,6 +44,8 @@ pub(super) struct Shared {
     /// For each client, the scheduled send time of its oldest unanswered message, in nanoseconds since the start. 0 means none.
     pub(super) oldest_pending: Vec<AtomicU64>,
     pub(super) measuring: AtomicBool,
+    /// False once a source address in 127.0.0.0/8 has proved missing.
+    pub(super) has_loopback_net: AtomicBool,
     /// Number of retransmitted segments on connections that are already closed.
     pub(super) retransmits: AtomicU64,
     /// Bytes that the server has reported as read during the measurement.
@@ -63,7 +65,7 @@ impl Shared {
 
 #[derive(Debug, Error)]
 enum ClientError {
-    #[error("cannot connect: {0}")]
+    #[error("cannot connect: {}{}", .0, local_limit(.0))]
     Connect(io::Error),
     #[error("the connection failed: {0}")]
     Io(#[source] io::Error),
@@ -83,8 +85,15 @@ enum ClientError {
     Unsupported,
     #[error("the server sent nothing for {}", humantime::format_duration(*.0))]
     ReadTimedOut(Duration),
+    #[error("the server rejected the client: {0:?}")]
+    Rejected(String),
     #[error("the reply differs from the message: {0:?}")]
     Different(String),
+}
+
+fn local_limit(error: &io::Error) -> &'static str {
+    let lacks_port = matches!(error.kind(), io::ErrorKind::AddrNotAvailable | io::ErrorKind::AddrInUse);
+    if lacks_port { "; this machine has no free source port, so lower --rate or --conns" } else { "" }
 }
 
 impl From<io::Error> for ClientError {
@@ -271,8 +280,10 @@ impl Client {
             if is_counted {
                 return Err(self.read_reports(input).await);
             }
-            match input.read(&mut [0]).await? {
+            let mut reply = [0; 100];
+            match input.read(&mut reply).await? {
                 0 => Err(ClientError::Closed),
+                read if reply.starts_with(NOTICE.as_bytes()) => Err(different(&reply[..read])),
                 _ => Err(ClientError::UnexpectedReply),
             }
         };
@@ -315,10 +326,18 @@ impl Client {
         self.set_oldest_pending_if_unset(due);
         let exchange = async {
             let mut stream = self.reconnect().await.map_err(ClientError::Connect)?;
-            stream.write_all(message).await?;
-            let mut reply = vec![0; message.len()];
-            stream.read_exact(&mut reply).await?;
-            if reply == message[..] { Ok(()) } else { Err(different(&reply)) }
+            let (input, mut output) = stream.split();
+            let read = async {
+                let mut reply = Vec::with_capacity(message.len());
+                input.take(message.len() as u64).read_to_end(&mut reply).await?;
+                match message.strip_prefix(&reply[..]) {
+                    Some([]) => Ok(()),
+                    Some(_) => Err(ClientError::Closed),
+                    None => Err(different(&reply)),
+                }
+            };
+            // A message that exceeds the socket buffers can be written only while its echo is read.
+            tokio::try_join!(async { Ok(output.write_all(message).await?) }, read).map(drop)
         };
         let result = tokio::time::timeout(load.timeout, exchange).await;
         result.map_err(|_| ClientError::TimedOut(load.timeout))??;
@@ -328,18 +347,25 @@ impl Client {
     }
 
     /// Opens a connection for a single message. A local port stays blocked for one second after use, so one source address can open only
-    /// about 14,000 connections per second to one server. On loopback, each client therefore uses its own source address.
-    /// macOS has only 127.0.0.1.
+    /// about 14,000 connections per second to one server. On loopback, each client therefore uses its own source address,
+    /// if the system has more than 127.0.0.1.
     async fn reconnect(&self) -> io::Result<TcpStream> {
         let route = &self.shared.load.route;
         let Route::Tcp { to, from: None, keep_alive: None } = route else { return route.connect().await };
-        match to[..] {
-            [SocketAddr::V4(server)] if netbelt_os::IS_LINUX && server.ip().is_loopback() => {
-                let [_, _, high, low] = u32::try_from(self.number % 60_000 + 256).unwrap_or_default().to_be_bytes();
-                tcp::connect_from((Ipv4Addr::new(127, 0, high, low), 0).into(), to).await
+        if matches!(to[..], [SocketAddr::V4(server)] if server.ip().is_loopback())
+            && self.shared.has_loopback_net.load(Ordering::Relaxed)
+        {
+            let [_, _, high, low] = u32::try_from(self.number % 60_000 + 256).unwrap_or_default().to_be_bytes();
+            let from = (Ipv4Addr::new(127, 0, high, low), 0).into();
+            match tcp::connect_from(from, to).await {
+                // A lack of ports has the same error.
+                Err(error) if error.kind() == io::ErrorKind::AddrNotAvailable && UdpSocket::bind(from).is_err() => {
+                    self.shared.has_loopback_net.store(false, Ordering::Relaxed);
+                }
+                connected => return connected,
             }
-            _ => route.connect().await,
         }
+        route.connect().await
     }
 }
 
@@ -347,12 +373,24 @@ impl Client {
 async fn read_confirmation(input: &mut (impl AsyncRead + Unpin)) -> Result<(), ClientError> {
     let mut reply = [0; one_way::ACCEPTED.len()];
     input.read_exact(&mut reply).await?;
+    if NOTICE.as_bytes().starts_with(&reply) {
+        let mut notice = reply.to_vec();
+        input.take(100).read_buf(&mut notice).await?;
+        // An echo of the request begins in the same way.
+        if notice.starts_with(NOTICE.as_bytes()) {
+            return Err(different(&notice));
+        }
+    }
     if reply == one_way::ACCEPTED { Ok(()) } else { Err(ClientError::Unsupported) }
 }
 
 fn different(reply: &[u8]) -> ClientError {
     let start = &reply[..reply.len().min(100)];
-    ClientError::Different(String::from_utf8_lossy(start).trim_end().to_owned())
+    let text = String::from_utf8_lossy(start).trim_end().to_owned();
+    match text.split_once(NOTICE) {
+        Some((_, why)) => ClientError::Rejected(why.to_owned()),
+        None => ClientError::Different(text),
+    }
 }
 
 /// The state of the messages in flight on one connection.

@@ -60,6 +60,7 @@ impl Bench {
             started: Instant::now(),
             oldest_pending: (0..load.connections).map(|_| AtomicU64::new(0)).collect(),
             measuring: AtomicBool::new(false),
+            has_loopback_net: AtomicBool::new(true),
             retransmits: AtomicU64::new(0),
             reported_bytes: AtomicU64::new(0),
             registry: Registry::default(),

@@ -7,6 +7,7 @@ use netbelt_cli::{Common, Failure, Output, Tool};
 mod bench;
 mod capture;
 mod common;
+mod faults;
 mod probe;
 mod rows;
 mod send;
@@ -31,10 +32,13 @@ mod serve;
         Equivalents of other tools:\n  \
         socat TCP-LISTEN:7000,fork PIPE     serve\n  \
         socat TCP-LISTEN:7000,fork TCP:ADDR serve --forward ADDR\n  \
-        toxiproxy: latency, bandwidth       serve --forward ADDR --delay, --bandwidth\n  \
+        toxiproxy: latency, bandwidth       serve --forward ADDR --delay, --jitter, --bandwidth\n  \
+        toxiproxy: timeout, limit_data      serve --forward ADDR --stall-after, --reset-after\n  \
+        nc -l 7000 >FILE                    serve --discard --out FILE --count 1\n  \
         nc -lk 7000 >FILE                   serve --discard --out FILE\n  \
+        nc HOST PORT                        send HOST:PORT --no-echo --keep-open\n  \
         nc -N HOST PORT <FILE               send HOST:PORT --no-echo <FILE\n  \
-        nc -z, wait-for-it, tcping          probe, probe --wait 30s, probe --count 5\n  \
+        nc -z, wait-for-it, tcping          probe, probe --wait 30s -- COMMAND, probe --count 5\n  \
         socat UNIX-LISTEN:PATH, nc -U PATH  serve --listen unix:PATH, send unix:PATH\n  \
         socat ..,bind=ADDR, nc -s ADDR      --bind ADDR[:PORT]\n  \
         socat ..,keepalive,keepidle=30      --keepalive-time 30s\n  \
@@ -69,12 +73,17 @@ pub fn main() -> std::process::ExitCode {
 
 impl Tool for Args {
     const NAME: &'static str = "tcp-echo";
+    const TAKES_ALL_FILES: bool = false;
 
     fn common(&self) -> &Common {
         &self.common
     }
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
+        // The command of `probe` would inherit the limit.
+        if !matches!(&self.command, Command::Probe(options) if options.has_command()) {
+            netbelt_cli::raise_file_limit();
+        }
         match self.command {
             Command::Serve(options) => serve::run(options, output).await,
             Command::Send(options) => send::run(options, output).await,

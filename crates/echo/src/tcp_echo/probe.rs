@@ -1,5 +1,9 @@
 //! `tcp-echo probe`.
 
+use std::ffi::OsString;
+use std::io::{self, ErrorKind};
+use std::os::unix::process::CommandExt;
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,17 +30,20 @@ const PAUSES: std::ops::RangeInclusive<Duration> = Duration::from_millis(20)..=D
 /// Test whether ports accept connections, or wait until they do
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
-        tcp-echo probe example.com:443 localhost:22\n  \
-        tcp-echo probe db:5432 cache:6379 --wait 30s && ./start\n  \
-        tcp-echo probe example.com:443 --count 5\n  \
+        tcp-echo probe localhost:7000\n  \
+        tcp-echo probe --wait 30s localhost:7000 localhost:6379 -- echo ready\n  \
+        tcp-echo probe localhost:7000 --count 5\n  \
         tcp-echo probe localhost:{8000..8010} --json | jq -r 'select(.open).addr'\n\n\
         All addresses are tried at the same time, and no data is sent. The time does not include the look-up of the name.\n\n\
         Exit codes: 0 every address accepted, 1 only some attempts of --count succeeded, 3 refused, no route or unknown name, \
-        124 no answer within --timeout, or --wait has expired")]
+        124 no answer within --timeout, or --wait has expired. With COMMAND: its exit code, or 126 or 127 if it cannot start")]
 pub(super) struct Options {
     /// Addresses to connect to: HOST:PORT or unix:PATH
-    #[arg(value_name = "HOST:PORT", required = true, value_parser = place)]
+    #[arg(value_name = "HOST:PORT", required_unless_present = "command", value_parser = place)]
     addrs: Vec<String>,
+    /// Command that replaces tcp-echo if every address has accepted
+    #[arg(last = true)]
+    command: Vec<OsString>,
     /// Retry for up to this time, until every name exists and every port is open
     #[arg(long, value_name = "DURATION", value_parser = args::duration, conflicts_with_all = ["count", "interval"])]
     wait: Option<Duration>,
@@ -53,7 +60,33 @@ pub(super) struct Options {
 
 type Outcome = Result<Opened, ConnectError>;
 
-pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure> {
+impl Options {
+    /// Returns the words after `--` if all are addresses.
+    fn trailing_addrs(&self) -> Option<Vec<String>> {
+        self.command.iter().map(|word| place(word.to_str().filter(|word| word.contains(':'))?).ok()).collect()
+    }
+
+    pub(super) fn has_command(&self) -> bool {
+        self.trailing_addrs().is_none()
+    }
+}
+
+pub(super) async fn run(mut options: Options, output: &Output) -> Result<(), Failure> {
+    if let Some(addrs) = options.trailing_addrs() {
+        options.addrs.extend(addrs);
+        options.command.clear();
+    }
+    if options.addrs.is_empty() {
+        return Err(Failure::usage("no address to probe: write HOST:PORT before --"));
+    }
+    probe_all(&options, &if options.command.is_empty() { output.clone() } else { output.beside(false) }).await?;
+    let Some((program, arguments)) = options.command.split_first() else { return Ok(()) };
+    let error = Command::new(program).args(arguments).exec();
+    let code = if error.kind() == ErrorKind::NotFound { 127 } else { 126 };
+    Err(Failure::of(Kind::Command { code }, error).context(format!("cannot run {}", program.display())))
+}
+
+async fn probe_all(options: &Options, output: &Output) -> Result<(), Failure> {
     let mut signals = Signals::install()?;
     let started = Instant::now();
     let mut scores: Vec<_> = options.addrs.iter().map(|addr| Score::new(addr)).collect();
@@ -75,7 +108,7 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
                 Signal::Stop(signal) => break Some(signal),
                 Signal::Interval => output.result(&totals("interval", &scores, started), || text(&scores))?,
             },
-            () = &mut closed, if options.count.is_some() => return Err(Failure::new(Kind::ClosedPipe, "")),
+            () = &mut closed, if options.count.is_some() && options.command.is_empty() => return Err(Failure::new(Kind::ClosedPipe, "")),
         }
     };
     if output.is_json() || options.count.is_some() {
@@ -86,7 +119,7 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
     for score in scores.iter().filter(|score| score.attempts == 0) {
         tracing::warn!("still waiting for {}", escape::escaped(score.addr));
     }
-    signal.map_or_else(|| conclude(&options, &scores), |signal| Err(interrupted(signal)))
+    signal.map_or_else(|| conclude(options, &scores), |signal| Err(interrupted(signal)))
 }
 
 /// The exit code is the answer, so it must not become 0 because the reader of stdout has left.
@@ -126,7 +159,7 @@ impl Prober {
             let pause = tokio::time::sleep(self.options.interval);
             let outcome = match self.options.wait {
                 Some(wait) => self.wait_for(addr, wait).await,
-                None => self.attempt(addr).await,
+                None => self.attempt(addr, &mut false).await,
             };
             if self.report.send((index, outcome)).await.is_ok() && left > 0 {
                 pause.await;
@@ -134,8 +167,9 @@ impl Prober {
         }
     }
 
-    async fn attempt(&self, addr: &str) -> Outcome {
+    async fn attempt(&self, addr: &str, has_tried: &mut bool) -> Outcome {
         let _slot = self.slots.acquire().await.expect("it is never closed");
+        *has_tried = true;
         probe::attempt(addr, Remote::at(addr).route(), self.options.timeout).await
     }
 
@@ -143,9 +177,10 @@ impl Prober {
     async fn wait_for(&self, addr: &str, wait: Duration) -> Outcome {
         let mut last = ConnectError::TimedOut { addr: addr.to_owned(), after: wait };
         let mut backoff = Backoff::new(PAUSES);
+        let mut has_tried = false;
         let retry = async {
             loop {
-                match self.attempt(addr).await {
+                match self.attempt(addr, &mut has_tried).await {
                     Err(error) if may_pass(&error) => last = error,
                     outcome => return outcome,
                 }
@@ -154,6 +189,10 @@ impl Prober {
             }
         };
         let outcome = tokio::time::timeout(wait, retry).await;
+        if !has_tried {
+            let source = io::Error::other("not tried, because too many other attempts were open (lower --timeout)");
+            last = ConnectError::Local { addr: addr.to_owned(), source };
+        }
         outcome.unwrap_or(Err(last))
     }
 }

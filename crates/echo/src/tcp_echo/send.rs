@@ -5,16 +5,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use netbelt_base::backoff::Backoff;
+use netbelt_base::helpers::counted;
 use serde_json::json;
-use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::common::{Frame, Remote, for_stdout, max_frame, text_or_hex, unreachable};
 use crate::NOTICE;
-use crate::client::{Client, Delivered, DeliveryError, EchoError};
+use crate::client::{Client, EchoError, End, Goal, Plan, queue_of};
 use crate::input::{self, InputError};
 use crate::probe::may_pass;
-use netbelt_base::codec;
 use netbelt_cli::helpers::interrupted;
 use netbelt_cli::measure::microseconds;
 use netbelt_cli::signals::Signals;
@@ -22,17 +21,18 @@ use netbelt_cli::{Failure, Kind, OrFail, Output, args};
 use netbelt_wire::defaults::RECONNECT;
 use netbelt_wire::frame::Framing;
 
+const WAIT_LONGER: &str = "increase --timeout if the server is slow";
+
 /// Send a message or stdin, and print the replies
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
         tcp-echo send 127.0.0.1:7000 hello\n  \
-        tcp-echo send localhost:6379 PING --frame lines --no-echo\n  \
-        tcp-echo send backup:9000 --no-echo <photos.tar\n  \
+        printf 'GET / HTTP/1.0\\r\\n\\r\\n' | tcp-echo send localhost:8080 --no-echo --keep-open\n  \
+        tcp-echo send localhost:6379 PING --frame lines --no-echo --keep-open --timeout 1s\n  \
         tcp-echo send localhost:7000 ping --frame lines --count 3 --json\n  \
-        tcp-echo send 127.0.0.1:7000 --check <picture.png >/dev/null\n  \
-        tcp-echo send unix:/run/echo.sock hello\n\n\
-        With --frame length, each line of stdin becomes a message. After the last message, send closes its half of the \
-        connection, and prints what arrives until the server closes the connection or --timeout expires.")]
+        seq 100000 | tcp-echo send 127.0.0.1:7000 --check >/dev/null\n\n\
+        With --frame length, each line of stdin becomes a message. After the last message, send half-closes the connection, unless \
+        you pass --keep-open. It prints what arrives until the server closes the connection or --timeout expires.")]
 pub(super) struct Options {
     #[command(flatten)]
     remote: Remote,
@@ -62,6 +62,9 @@ pub(super) struct Options {
     /// Accept any reply or none, for a server that does not echo
     #[arg(long, conflicts_with_all = ["check", "count"])]
     no_echo: bool,
+    /// Do not half-close after sending, which makes many servers drop the reply
+    #[arg(long)]
+    keep_open: bool,
 }
 
 pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure> {
@@ -75,38 +78,30 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
     let started = Instant::now();
     let framing = options.frame.framing();
     let mut client = Client::new(stream, framing, options.max_frame, options.timeout);
-    let mut printer = Printer { output, framing, replies: 0, in_line: false, notice: None, has_timed_out: false };
-    let exchange = async {
-        match &message {
-            Some(message) if options.no_echo => deliver_message(&options, message, &mut client, &mut printer).await,
-            Some(message) => send_message(&options, message, &mut client, &mut printer).await,
-            None => pipe(&options, &mut client, &mut printer).await,
-        }
+    let mut printer = Printer { output, framing, replies: 0, in_line: false, notice: None };
+    let (ended, signal) = tokio::select! {
+        ended = exchange(&options, message.as_deref(), &mut client, &mut printer) => (ended, None),
+        signal = signals.stop() => (Ok(false), Some(signal)),
     };
-    let signal = tokio::select! {
-        ended = exchange => ended.map(|()| None)?,
-        signal = signals.stop() => Some(signal),
-    };
+    let rejection = printer.notice.as_ref().filter(|_| !client.is_exact_echo());
+    let mut rejection = rejection.map(|notice| refused(&options.remote.addr, notice));
+    let has_timed_out =
+        ended.map_err(|failure| rejection.take_if(|_| failure.kind == Kind::Closed).unwrap_or(failure))?;
 
     let (sent, received) = (client.sent(), client.received());
     if output.is_json() {
         let seconds = (started.elapsed().as_secs_f64() * 1e6).round() / 1e6;
-        let mut summary = json!({
+        let summary = json!({
             "event": "summary", "addr": options.remote.addr, "sent_bytes": sent.bytes, "received_bytes": received.bytes,
-            "replies": printer.replies, "seconds": seconds, "interrupted": signal.is_some(),
+            "replies": printer.replies, "seconds": seconds, "interrupted": signal.is_some(), "timed_out": has_timed_out,
         });
-        if options.no_echo {
-            summary["timed_out"] = json!(printer.has_timed_out);
-        }
         output.line(&summary.to_string())?;
     }
     if let Some(signal) = signal {
         return Err(interrupted(signal));
     }
-    if let Some(notice) = &printer.notice
-        && sent != received
-    {
-        return Err(refused(&options.remote.addr, notice));
+    if let Some(rejection) = rejection {
+        return Err(rejection);
     }
     if options.check && (sent.bytes, sent.crc) != (received.bytes, received.crc) {
         return Err(Failure::new(
@@ -139,64 +134,113 @@ fn message(options: &Options) -> Result<Option<String>, Failure> {
     Ok(Some(message))
 }
 
-/// Sends `message` `--count` times and waits for each reply. Then prints any further data from the server.
-async fn send_message(
+/// Sends `message` or stdin, and prints the replies. Returns true if `--timeout` ended them.
+async fn exchange(
     options: &Options,
-    message: &str,
+    message: Option<&str>,
     client: &mut Client,
     printer: &mut Printer<'_>,
-) -> Result<(), Failure> {
-    for number in 1..=options.count {
-        let sent_at = Instant::now();
-        let reply = client.ask(message.as_bytes(), number == options.count).await;
-        let reply = reply.map_err(|error| explain(&options.remote.addr, error))?;
-        if is_notice(&reply) && reply != message.as_bytes() {
-            return Err(refused(&options.remote.addr, &reply));
+) -> Result<bool, Failure> {
+    let max = options.max_frame;
+    let (queue, failed) = match message {
+        None => input::start(printer.framing, max).map(|(queue, failed)| (queue, Some(failed))).or_fail(Kind::Local)?,
+        Some(message) if options.no_echo => (queue_of(Some(printer.framing.frame(message.as_bytes()))), None),
+        Some(message) => {
+            repeat(options, message.as_bytes(), client, printer).await?;
+            (queue_of(None), None)
         }
-        printer.reply(&reply, Some(sent_at.elapsed()))?;
+    };
+    let goal = match options.no_echo {
+        false => Goal::Echo,
+        true if options.keep_open || std::io::stdin().is_terminal() => Goal::Close,
+        true => Goal::Upload,
+    };
+    let end = client
+        .transfer(queue, Plan { half_closes: !options.keep_open, goal }, |payload| printer.part(&payload))
+        .await?;
+    if message.is_some() && !options.no_echo || std::io::stdout().is_terminal() {
+        printer.end_line()?;
     }
-    let (_, nothing) = mpsc::channel(1);
-    let rest = client.stream(nothing, |payload| printer.reply(&payload, None).map_err(StreamError::Output)).await;
-    rest.map_err(|error| error.into_failure(&options.remote.addr))
+    match failed.and_then(|mut failed| failed.try_recv().ok()) {
+        Some(InputError::TooLong(line)) => {
+            Err(Failure::usage(format!("line {line} of stdin is longer than --max-frame allows ({max} bytes)")))
+        }
+        Some(error) => Err(Failure::of(Kind::Local, error)),
+        None if options.no_echo => conclude(options, client, end),
+        None => conclude(options, client, client.check_echo(end).map_err(|error| explain(options, error))?),
+    }
 }
 
-/// Sends `message` to a server that does not echo, and prints what arrives.
-async fn deliver_message(
+/// Sends `message` `--count` times, and waits for each reply.
+async fn repeat(
     options: &Options,
-    message: &str,
+    message: &[u8],
     client: &mut Client,
     printer: &mut Printer<'_>,
 ) -> Result<(), Failure> {
-    let (messages, queue) = mpsc::channel(1);
-    messages.try_send(options.frame.framing().frame(message.as_bytes())).expect("the queue is empty");
-    drop(messages);
-    let delivered = client.deliver(queue, |payload| printer.part(&payload).map_err(StreamError::Output)).await;
-    printer.end_line()?;
-    printer.note_end(options, delivered.map_err(|error| error.into_failure(&options.remote.addr))?);
-    if printer.replies == 0 && printer.framing == Framing::Raw && !message.ends_with('\n') {
-        tracing::info!("no reply: pass --frame lines if the server waits for a newline");
+    let frame = printer.framing.frame(message);
+    for number in 1..=options.count {
+        let plan = Plan { half_closes: number == options.count && !options.keep_open, goal: Goal::Reply };
+        let mut reply = Vec::new();
+        let collect = |payload: Bytes| {
+            reply.extend_from_slice(&payload);
+            Ok::<(), Failure>(())
+        };
+        let sent_at = Instant::now();
+        let end = client.transfer(queue_of(Some(frame.clone())), plan, collect).await?;
+        if is_notice(&reply) && !message.starts_with(&reply) {
+            return Err(refused(&options.remote.addr, &reply));
+        }
+        let End::Replied = end else { return Err(explain(options, client.error(end))) };
+        printer.print(&reply, Some(sent_at.elapsed()))?;
+        // More of the last reply may follow, unless it is the echo.
+        if number < options.count || reply == message {
+            printer.end_line()?;
+        }
     }
     Ok(())
 }
 
-/// Sends stdin and prints the replies.
-async fn pipe(options: &Options, client: &mut Client, printer: &mut Printer<'_>) -> Result<(), Failure> {
-    let max = options.max_frame;
-    let (queue, mut failed) = input::start(options.frame.framing(), max).or_fail(Kind::Local)?;
-    let print = |payload| printer.part(&payload).map_err(StreamError::Output);
-    let streamed = if options.no_echo {
-        client.deliver(queue, print).await.map(|end| printer.note_end(options, end))
-    } else {
-        client.stream(queue, print).await
-    };
-    printer.end_line()?;
-    match failed.try_recv() {
-        Ok(InputError::TooLong(line)) => {
-            Err(Failure::usage(format!("line {line} of stdin is longer than --max-frame allows ({max} bytes)")))
+/// Fails if the reply is cut, and warns if it may be. Returns true if `--timeout` ended it.
+fn conclude(options: &Options, client: &Client, end: End) -> Result<bool, Failure> {
+    let addr = &options.remote.addr;
+    let timeout = humantime::format_duration(options.timeout);
+    let received = client.received().bytes;
+    let fail = |kind, why: String| Err(Failure::new(kind, why).context(addr));
+    let is_silent = matches!(end, End::Silent);
+    let lacks_newline =
+        matches!(options.frame, Frame::Raw) && options.text.last().is_some_and(|text| !text.ends_with('\n'));
+    let newline = if lacks_newline { ", or pass --frame lines if it waits for a newline" } else { "" };
+    match end {
+        End::Broken(error) => {
+            return fail(
+                Kind::Closed,
+                format!("the connection failed after {} of the reply: {error}", counted(received, "byte")),
+            );
         }
-        Ok(error) => Err(Failure::of(Kind::Local, error)),
-        Err(_) => streamed.map_err(|error| error.into_failure(&options.remote.addr)),
+        End::Stuck => return fail(Kind::Deadline, format!("the server read nothing for {timeout} ({WAIT_LONGER})")),
+        End::Invalid(error) => return Err(explain(options, error.into())),
+        End::Closed | End::Silent if client.has_half_frame() => {
+            return fail(
+                Kind::Peer,
+                "the reply ends in the middle of a frame (does the server use the same --frame?)".into(),
+            );
+        }
+        End::Silent if received == 0 && options.keep_open => {
+            return fail(Kind::Deadline, format!("no reply within {timeout} ({WAIT_LONGER}{newline})"));
+        }
+        End::Silent => tracing::warn!(
+            "{addr} was silent for {timeout} and did not close: increase --timeout if a reply is missing"
+        ),
+        End::Closed if received == 0 && options.keep_open => {
+            tracing::warn!("{addr} closed the connection without a reply")
+        }
+        End::Closed | End::Replied => {}
     }
+    if received == 0 && client.sent().bytes > 0 && !options.keep_open {
+        tracing::info!("no reply: pass --keep-open if the server should send one{newline}");
+    }
+    Ok(is_silent)
 }
 
 async fn connect(options: &Options) -> Result<tokio::net::TcpStream, Failure> {
@@ -211,54 +255,19 @@ async fn connect(options: &Options) -> Result<tokio::net::TcpStream, Failure> {
     }
 }
 
-/// An error that ends the data transfer early.
-enum StreamError {
-    Echo(EchoError),
-    Delivery(DeliveryError),
-    Output(Failure),
-}
-
-impl From<EchoError> for StreamError {
-    fn from(error: EchoError) -> Self {
-        Self::Echo(error)
-    }
-}
-
-impl From<DeliveryError> for StreamError {
-    fn from(error: DeliveryError) -> Self {
-        Self::Delivery(error)
-    }
-}
-
-impl StreamError {
-    fn into_failure(self, addr: &str) -> Failure {
-        match self {
-            Self::Echo(error) => explain(addr, error),
-            Self::Delivery(error) => {
-                let (kind, hint) = match error {
-                    DeliveryError::Broken(codec::Error::Frame(_)) | DeliveryError::HalfFrame => {
-                        (Kind::Peer, " (does the server use the same --frame?)")
-                    }
-                    DeliveryError::Broken(_) => (Kind::Closed, ""),
-                    DeliveryError::TimedOut(_) => (Kind::Deadline, " (increase --timeout if the server is slow)"),
-                };
-                Failure::of(kind, error).context(addr).remedy(hint)
-            }
-            Self::Output(failure) => failure,
-        }
-    }
-}
-
-fn explain(addr: &str, error: EchoError) -> Failure {
+fn explain(options: &Options, error: EchoError) -> Failure {
     let (kind, hint) = match error {
+        EchoError::Closed { source: None, received: 0, .. } if !options.keep_open => {
+            (Kind::Closed, " (pass --no-echo if it is not an echo server, and --keep-open if it should reply)")
+        }
         EchoError::Closed { source: None, .. } => (Kind::Closed, " (pass --no-echo if it is not an echo server)"),
         EchoError::Closed { .. } => (Kind::Closed, ""),
         EchoError::TimedOut { .. } => {
             (Kind::Deadline, " (increase --timeout if the server is slow, or pass --no-echo)")
         }
-        EchoError::Frame(_) => (Kind::Peer, " (does the server use the same --frame?)"),
+        EchoError::Frame(_) => (Kind::Peer, " (increase --max-frame, or check that the server uses the same --frame)"),
     };
-    Failure::of(kind, error).context(addr).remedy(hint)
+    Failure::of(kind, error).context(&options.remote.addr).remedy(hint)
 }
 
 /// Returns true if `payload` looks like an error message from a tcp-echo server.
@@ -279,25 +288,16 @@ struct Printer<'a> {
     in_line: bool,
     /// The last payload, if it looks like an error message from the server.
     notice: Option<Bytes>,
-    /// Whether `--timeout` ended the reply of `--no-echo`.
-    has_timed_out: bool,
 }
 
 impl Printer<'_> {
-    fn note_end(&mut self, options: &Options, end: Delivered) {
-        self.has_timed_out = end == Delivered::Silent;
-        if self.has_timed_out {
-            let timeout = humantime::format_duration(options.timeout);
-            tracing::warn!(
-                "{} was silent for {timeout} and did not close: increase --timeout if a reply is missing",
-                options.remote.addr
-            );
-        }
-    }
-
-    /// Prints a reply on its own line, as text or as JSON.
-    fn reply(&mut self, payload: &Bytes, round_trip: Option<Duration>) -> Result<(), Failure> {
+    /// Prints raw data unchanged, and a frame or JSON as a line.
+    fn print(&mut self, payload: &[u8], round_trip: Option<Duration>) -> Result<(), Failure> {
         self.replies += 1;
+        if !self.output.is_json() && self.framing == Framing::Raw {
+            self.in_line = !payload.ends_with(b"\n");
+            return self.output.bytes(&for_stdout(payload));
+        }
         if !self.output.is_json() {
             let end: &[u8] = if payload.ends_with(b"\n") { b"" } else { b"\n" };
             return self.output.bytes(&for_stdout(&[payload, end].concat()));
@@ -310,21 +310,13 @@ impl Printer<'_> {
         self.output.line(&event.to_string())
     }
 
-    /// Prints a received payload. With raw framing and without `--json`, prints the bytes unchanged. Otherwise prints one line.
     fn part(&mut self, payload: &Bytes) -> Result<(), Failure> {
         self.notice = is_notice(payload).then(|| payload.clone());
-        match self.framing {
-            Framing::Raw if !self.output.is_json() => {
-                self.replies += 1;
-                self.in_line = !payload.ends_with(b"\n");
-                self.output.bytes(&for_stdout(payload))
-            }
-            Framing::Raw | Framing::Lines | Framing::Length => self.reply(payload, None),
-        }
+        self.print(payload, None)
     }
 
-    /// If the output is a terminal and its last line is unfinished, prints a newline, so that the shell prompt starts on a new line.
-    fn end_line(&self) -> Result<(), Failure> {
-        if self.in_line && std::io::stdout().is_terminal() { self.output.bytes(b"\n") } else { Ok(()) }
+    /// Prints a newline if the last line is unfinished.
+    fn end_line(&mut self) -> Result<(), Failure> {
+        if std::mem::take(&mut self.in_line) { self.output.bytes(b"\n") } else { Ok(()) }
     }
 }

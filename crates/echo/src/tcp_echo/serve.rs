@@ -1,19 +1,21 @@
 //! `tcp-echo serve`.
 
 use std::io::ErrorKind;
-use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::pin::pin;
+use std::sync::{Arc, Once, OnceLock};
 use std::time::Duration;
 
 use clap::builder::ArgPredicate;
 use serde_json::{Value, json};
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::capture;
 use super::common::{Frame, connect_kind, cores, keep_alive, max_frame, place, too_many_threads, unix_path};
-use crate::faulty;
+use super::faults::Faults;
 use crate::relay::{self, Target};
 use crate::route::Listener;
 use crate::server::{self, Answers, End, Event, Extras, Server};
@@ -22,7 +24,7 @@ use netbelt_base::helpers::counted;
 use netbelt_base::tcp::{self, ConnectError};
 use netbelt_base::{address, unix};
 use netbelt_cli::events::Events;
-use netbelt_cli::helpers::{bind_failure, entropy, resolve};
+use netbelt_cli::helpers::{bind_failure, resolve};
 use netbelt_cli::measure::rounded_seconds;
 use netbelt_cli::signals::{Signal, Signals};
 use netbelt_cli::{Failure, Kind, OrFail, Output, args, closed, ready};
@@ -30,21 +32,25 @@ use netbelt_wire::defaults::{DRAIN, ECHO_MAX_CONNECTIONS};
 
 /// Time for writing the last data of `--out` after the connections have ended.
 const LAST_WRITE: Duration = Duration::from_secs(2);
+/// During a stall, only a keepalive probe can tell a client that has left from one that has half-closed.
+const STALL_KEEP_ALIVE: Duration = Duration::from_secs(10);
 
 /// Run a server that echoes what it receives, or relays it to another server
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
         tcp-echo serve\n  \
-        tcp-echo serve --forward localhost:6379 --delay 50ms --bandwidth 10Mbit\n  \
-        tcp-echo serve --discard --out -\n  \
+        tcp-echo serve --forward localhost:6379 --delay 50ms --jitter 20ms --bandwidth 10Mbit\n  \
+        tcp-echo serve --forward localhost:6379 --reset-after 0\n  \
+        tcp-echo serve --forward localhost:8080 --stall-after 1KiB\n  \
+        tcp-echo serve --discard --out - --count 1\n  \
         tcp-echo serve --listen '[::]:7000' --max-conns 100 --idle-timeout 30s\n  \
-        tcp-echo serve --listen unix:/run/echo.sock\n  \
+        tcp-echo serve --listen unix:echo.sock\n  \
         tcp-echo serve --frame lines --max-frame 64KiB\n  \
         tcp-echo serve --json | jq -c 'select(.event == \"disconnect\")'\n  \
         tcp-echo serve --greet 'Hello from server' --hangup\n  \
         tcp-echo serve --frame lines --delay 50ms --drop 1% --reset 1% --seed 7\n\n\
         On SIGINT or SIGTERM, the server handles the data that has arrived, and closes all connections within 5 s.\n\
-        SIGUSR1 prints the totals so far.")]
+        SIGUSR1 prints the totals so far. SIGUSR2 switches the faults off and on, also for open connections.")]
 pub(super) struct Options {
     /// Address to listen on: HOST:PORT, where port 0 selects a free port, or unix:PATH
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7000", value_parser = place)]
@@ -74,6 +80,9 @@ pub(super) struct Options {
     #[arg(long, value_name = "N", default_value_t = ECHO_MAX_CONNECTIONS, value_parser = args::at_least_one)]
     #[arg(default_value_if("forward", ArgPredicate::IsPresent, "5000"))]
     max_conns: usize,
+    /// Accept this many connections, and exit when they have ended; the exit code is 5 if one has failed
+    #[arg(long, short = 'n', value_name = "N", value_parser = args::at_least_one)]
+    count: Option<usize>,
     /// Close a connection after this time without traffic; the default with --forward is 24h
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = args::duration)]
     #[arg(default_value_if("forward", ArgPredicate::IsPresent, "24h"))]
@@ -100,78 +109,10 @@ pub(super) struct Options {
     faults: Faults, // must be last, or later options would appear under its help heading
 }
 
-/// Options that inject faults, for testing clients.
-#[derive(Clone, Copy, Debug, clap::Args)]
-#[command(
-    next_help_heading = "Faults for testing clients (with --frame raw, the data of one read counts as a message)"
-)]
-struct Faults {
-    /// Delay each reply by this time
-    #[arg(long, value_name = "DURATION", value_parser = args::duration)]
-    delay: Option<Duration>,
-    /// Limit each connection and direction to this much per second, such as 10Mbit or 1MiB
-    #[arg(long, value_name = "RATE", value_parser = bandwidth)]
-    bandwidth: Option<NonZeroU64>,
-    /// Drop this share of the clients' messages, such as 1%
-    #[arg(long, value_name = "PERCENT", value_parser = percent)]
-    drop: Option<f64>,
-    /// Reset the connection (RST) at this share of the clients' messages
-    #[arg(long, value_name = "PERCENT", value_parser = percent)]
-    reset: Option<f64>,
-    /// Seed for --drop and --reset; the same seed chooses the same messages again [default: random]
-    #[arg(long, value_name = "N")]
-    seed: Option<u64>,
-}
-
-impl Faults {
-    /// Converts the options to the server's reply mode. Logs a randomly chosen seed, so that the faults can be reproduced.
-    fn answers(self) -> Result<Answers, Failure> {
-        let Self { delay, drop, reset, seed, .. } = self;
-        let is_drawn = drop.is_some() || reset.is_some();
-        let seed = match seed {
-            Some(_) if !is_drawn => {
-                return Err(Failure::usage("--seed has no effect without --drop or --reset: add one of them"));
-            }
-            Some(seed) => seed,
-            None if is_drawn => {
-                let seed = entropy()? >> 32; // 32 bits are short enough to type
-                tracing::info!("use --seed {seed} to repeat these faults");
-                seed
-            }
-            None if delay.is_none() => return Ok(Answers::Echo),
-            None => 0,
-        };
-        Ok(Answers::Faulty(faulty::Faults {
-            delay: delay.unwrap_or_default(),
-            drop: drop.unwrap_or_default(),
-            reset: reset.unwrap_or_default(),
-            seed,
-        }))
-    }
-}
-
-/// Parses a percentage such as `1%` into a fraction from 0 to 1. The `%` is required, because a bare number would be ambiguous.
-fn percent(text: &str) -> Result<f64, String> {
-    let number = text.strip_suffix('%').and_then(|number| number.trim().parse().ok());
-    let part = number.filter(|number| (0.0..=100.0).contains(number)).map(|number: f64| number / 100.0);
-    part.ok_or_else(|| "it must be a percentage from 0% to 100%, such as 1% or 0.5%".to_owned())
-}
-
-/// Parses bits or bytes per second, such as `10Mbit` or `1MiB/s`, into bytes per second.
-fn bandwidth(text: &str) -> Result<NonZeroU64, String> {
-    let amount = text.strip_suffix("/s").unwrap_or(text);
-    let bytes = match amount.strip_suffix("bit") {
-        Some(bits) => args::size(bits).ok().map(|bits| bits / 8),
-        None if amount.ends_with('b') => None, // could be either unit
-        None => args::size(amount).ok(),
-    };
-    let bytes = bytes.ok_or("it must be a number with a unit such as kbit, Mbit, kB or MiB")?;
-    NonZeroU64::new(bytes as u64).ok_or_else(|| "it must be at least one byte per second".to_owned())
-}
-
-/// Runs the server until a stop signal arrives or the reader of stdout closes the pipe.
+/// Runs the server until a stop signal arrives, `--count` is reached, or the reader of stdout closes the pipe.
 pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure> {
     let mut signals = Signals::install()?;
+    let mut toggles = signal(SignalKind::user_defined2()).or_local(|| "cannot handle signals")?;
     ready::forget(options.ready_file.as_deref());
     let is_tcp = |place: &String| unix_path(place).is_none();
     if !is_tcp(&options.listen) && !options.forward.as_ref().is_some_and(is_tcp) && options.keepalive_time.is_some() {
@@ -197,14 +138,11 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
     let output = &if has_data { output.beside(false) } else { output.clone() };
 
     let threads = Workers::start("echo", workers).map_err(too_many_threads(workers))?;
+    let trouble = Arc::new(Trouble::new());
     let on_event = {
-        let (json, events) = (output.is_json(), events.clone());
+        let (json, events, trouble) = (output.is_json(), events.clone(), Arc::clone(&trouble));
         move |event: Event| {
-            if let Event::Disconnected { connection, why, .. } = &event
-                && let Some(error) = target_error(why)
-            {
-                tracing::warn!("connection {connection}: {error}");
-            }
+            trouble.note(&event);
             if json { event_lines(&event, |line| events.put(line)) } else { log(&event) }
         }
     };
@@ -217,25 +155,40 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
         });
     }
     let started = Instant::now();
-    let extras = Extras { target, capture: capture.clone(), bandwidth: options.faults.bandwidth };
+    let switch = matches!(how.answers, Answers::Faulty(_)).then(|| watch::Sender::new(true));
+    let extras = Extras {
+        target,
+        capture: capture.clone(),
+        switch: switch.as_ref().map(watch::Sender::subscribe),
+        count: options.count.map(|count| count as u64),
+        ..options.faults.extras()
+    };
     let server = Server::with_extras(how, extras, on_event);
     let mut serving = tokio::spawn(server.clone().serve(listener, threads, stop.clone()));
     ready::announce(output, "tcp-echo", None::<&str>, addr, options.ready_file.as_deref())?;
 
+    let mut ended = None;
     let mut result = loop {
         tokio::select! {
+            biased;
             () = stop.cancelled() => break Err(Failure::new(Kind::ClosedPipe, "")),
             failure = &mut capture_failed => break Err(failure),
             signal = signals.next() => match signal {
                 Signal::Stop(_) => break Ok(()),
                 Signal::Interval => totals(output, None, &server, &events, started)?,
             },
-            ended = &mut serving => return Err(Failure::local(format!("the server stopped unexpectedly: {ended:?}"))),
+            _ = toggles.recv() => toggle(switch.as_ref(), output, &events),
+            served = &mut serving => {
+                ended = Some(served);
+                break Ok(());
+            }
         }
     };
     ready::stopping();
     stop.cancel();
-    let cut = serving.await.or_fail(Kind::Local)?;
+    let is_complete = ended.is_some();
+    let served = if let Some(served) = ended { served } else { serving.await };
+    let cut = served.or_local(|| "the server stopped unexpectedly")?;
     if cut > 0 {
         tracing::warn!("closed {} that did not finish within {DRAIN:?}", counted(cut as u64, "connection"));
     }
@@ -253,8 +206,56 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
     if result.as_ref().is_err_and(|failure| failure.kind == Kind::ClosedPipe) || !events.written_within(DRAIN).await {
         return result.and(Err(Failure::new(Kind::ClosedPipe, "")));
     }
-    totals(output, Some(result.is_ok()), &server, &events, started)?;
-    result
+    totals(output, Some(result.is_ok() && !is_complete), &server, &events, started)?;
+    let failure = trouble.first_failure.get().filter(|_| is_complete);
+    result.and(failure.map_or(Ok(()), |failure| Err(Failure::new(Kind::Closed, failure))))
+}
+
+/// Switches the faults. They apply to all data that arrives after the report.
+fn toggle(switch: Option<&watch::Sender<bool>>, output: &Output, events: &Events) {
+    let Some(switch) = switch else { return tracing::warn!("SIGUSR2 has no effect, because the server has no faults") };
+    let is_on = !*switch.borrow();
+    switch.send_replace(is_on);
+    if output.is_json() {
+        events.put(json!({ "event": "faults", "on": is_on }).to_string());
+    } else {
+        tracing::info!("the faults are {}", if is_on { "on" } else { "off" });
+    }
+}
+
+/// Reports the connections that fail. To a client, a limit of the server can look like a fault of the network, so each warns once.
+struct Trouble {
+    first_failure: OnceLock<String>,
+    rejected: Once,
+    idle: Once,
+    invalid: Once,
+}
+
+impl Trouble {
+    const fn new() -> Self {
+        Self { first_failure: OnceLock::new(), rejected: Once::new(), idle: Once::new(), invalid: Once::new() }
+    }
+
+    fn note(&self, event: &Event) {
+        let warn = |once: &Once, text: std::fmt::Arguments<'_>| {
+            once.call_once(|| tracing::warn!("{text}; -v logs further cases"))
+        };
+        let (connection, why) = match event {
+            Event::Connected { .. } => return,
+            Event::Rejected { peer, max_connections } => {
+                return warn(&self.rejected, format_args!("rejected {peer} because of --max-conns {max_connections}"));
+            }
+            Event::Disconnected { connection, why, .. } => (connection, why),
+        };
+        match why {
+            End::Idle => warn(&self.idle, format_args!("closed connection {connection} because of --idle-timeout")),
+            End::Protocol(_) => warn(&self.invalid, format_args!("closed connection {connection}: {why}")),
+            End::Broken(_) if target_error(why).is_some() => tracing::warn!("connection {connection}: {why}"),
+            End::Broken(_) => {}
+            End::Closed | End::HungUp | End::Stopped | End::Reset | End::Cut => return,
+        }
+        self.first_failure.get_or_init(|| format!("connection {connection} failed: {why}"));
+    }
 }
 
 /// Returns the target of `--forward`. Checks who can reach the listener, and that a relay does not forward to itself.
@@ -332,12 +333,21 @@ fn server_options(options: &Options, workers: usize) -> Result<server::Options, 
             options.max_conns
         );
     }
+    if options.forward.is_some()
+        && matches!(options.frame, Frame::Raw)
+        && options.faults.drop.is_some_and(|drop| drop > 0.0)
+    {
+        tracing::warn!(
+            "--drop without --frame cuts holes into the stream, which no network does, and the target may store corrupt data. \
+             Use --stall-after, --reset-after or --jitter"
+        );
+    }
     Ok(server::Options {
         framing,
         max_frame: options.max_frame,
         max_connections,
         idle_timeout: options.idle_timeout,
-        keep_alive: options.keepalive_time,
+        keep_alive: options.keepalive_time.or(options.faults.stall_after.map(|_| STALL_KEEP_ALIVE)),
         greeting: options.greet.as_ref().map(|greeting| framing.frame(greeting.as_bytes())),
         hang_up: options.hangup,
         answers: if options.discard { Answers::Nothing } else { options.faults.answers()? },
