@@ -1,7 +1,13 @@
 #!/bin/sh
 # Compares tcp-echo with socat and with epoll-echo.c, a minimal server that shows what the machine allows. `tcp-echo bench` is the client
-# of all three. Then measures the memory of tcp-echo with many idle connections.
-# Environment: see lib.sh; SECONDS_EACH (1); IDLE, the number of idle connections (10000; 0 skips them)
+# of all three. ROWS selects among:
+#   small      50 connections, 64 bytes
+#   large-2    2 connections, 64 KiB
+#   large-50   50 connections, 64 KiB
+#   reconnect  a new connection for each message
+#   latency    1 connection, 64 bytes
+#   idle       the memory of tcp-echo with many idle connections
+# Environment: see lib.sh; ROWS (all); SECONDS_EACH (1); IDLE, the number of idle connections (10000; 0 skips them)
 set -eu
 
 name=echo.sh
@@ -10,7 +16,7 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 . "$root/benches/lib.sh"
 need jq
 find_tools tcp-echo
-idle=${IDLE:-10000}
+idle=0
 
 servers=''
 # serve NAME COMMAND...: starts a server that listens on $port, and adds NAME:PORT to `servers`.
@@ -32,6 +38,7 @@ fi
 if has_program cc; then
     cc -O2 -pthread -o "$dir/epoll-echo" "$root/benches/epoll-echo.c"
     serve epoll "$dir/epoll-echo" "$port"
+    serve epoll-spread "$dir/epoll-echo" "$port" spread
 fi
 
 # measure ROW FIELD ARGUMENT...: runs `tcp-echo bench` against each server, and records FIELD of its summary.
@@ -47,10 +54,16 @@ measure() {
     done
 }
 for round in $(seq "$rounds"); do
-    measure '50 connections, 64 bytes: messages/s' msgs_per_s --conns 50 --size 64
-    measure '50 connections, 64 KiB: MB/s' mb_per_s --conns 50 --size 64KiB
-    measure 'a new connection for each message: messages/s' msgs_per_s --conns 8 --reconnect
-    measure '1 connection, 64 bytes: median round trip, us' p50_us --conns 1 --size 64
+    for choice in ${ROWS:-small large-2 large-50 reconnect latency idle}; do
+        case $choice in
+        small) measure '50 connections, 64 bytes: messages/s' msgs_per_s --conns 50 --size 64 ;;
+        large-2 | large-50) measure "${choice#*-} connections, 64 KiB: MB/s" mb_per_s --conns "${choice#*-}" --size 64KiB ;;
+        reconnect) measure 'a new connection for each message: messages/s' msgs_per_s --conns 8 --reconnect ;;
+        latency) measure '1 connection, 64 bytes: median round trip, us' p50_us --conns 1 --size 64 ;;
+        idle) idle=${IDLE:-10000} ;;
+        *) fail "unknown row in ROWS: $choice" ;;
+        esac
+    done
 done
 
 all_open() { [ "$(find "/proc/$own_pid/fd" -lname 'socket:*' | wc -l)" -gt "$idle" ]; }

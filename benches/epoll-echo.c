@@ -1,7 +1,8 @@
 // A minimal echo server, as a baseline for benches/echo.sh. It has one thread per core, each with its own listener (SO_REUSEPORT) and epoll
-// instance. It has no timeouts, limits or back-pressure.
+// instance. It has no timeouts, limits or back-pressure. With `spread`, the threads take the connections in turn: the kernel would put two
+// connections on the same thread half of the time.
 //
-//     cc -O2 -pthread -o epoll-echo benches/epoll-echo.c && ./epoll-echo PORT
+//     cc -O2 -pthread -o epoll-echo benches/epoll-echo.c && ./epoll-echo PORT [spread]
 
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -11,23 +12,24 @@
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-static int port;
+static int port, spreads, cores, *epolls;
+static _Atomic unsigned turn;
 
 static int die(const char *what) {
     perror(what);
     exit(6);
 }
 
-static void *serve(void *unused) {
-    (void)unused;
+static void *serve(void *own_epoll) {
     static __thread char buffer[128 << 10];
     struct sockaddr_in addr = {.sin_family = AF_INET, .sin_port = htons(port)};
     addr.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    int one = 1, epoll = epoll_create1(0), listener = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
+    int one = 1, epoll = *(int *)own_epoll, listener = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
     setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one);
     setsockopt(listener, SOL_SOCKET, SO_REUSEPORT, &one, sizeof one);
     if (bind(listener, (struct sockaddr *)&addr, sizeof addr)) die("bind");
@@ -43,7 +45,7 @@ static void *serve(void *unused) {
                 if (client < 0) continue;
                 setsockopt(client, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
                 event.data.fd = client;
-                epoll_ctl(epoll, EPOLL_CTL_ADD, client, &event);
+                epoll_ctl(spreads ? epolls[turn++ % cores] : epoll, EPOLL_CTL_ADD, client, &event);
                 continue;
             }
             ssize_t got = read(fd, buffer, sizeof buffer), sent = 0;
@@ -62,13 +64,16 @@ static void *serve(void *unused) {
 }
 
 int main(int argc, char **argv) {
-    if (argc != 2) {
-        fprintf(stderr, "usage: epoll-echo PORT\n");
+    spreads = argc == 3 && !strcmp(argv[2], "spread");
+    if (argc != 2 + spreads) {
+        fprintf(stderr, "usage: epoll-echo PORT [spread]\n");
         return 2;
     }
     port = atoi(argv[1]);
-    long cores = sysconf(_SC_NPROCESSORS_ONLN);
+    cores = sysconf(_SC_NPROCESSORS_ONLN);
+    if (!(epolls = calloc(cores, sizeof *epolls))) die("calloc");
+    for (int i = 0; i < cores; i++) epolls[i] = epoll_create1(0);
     pthread_t thread;
-    for (long i = 1; i < cores; i++) pthread_create(&thread, NULL, serve, NULL);
-    serve(NULL);
+    for (long i = 1; i < cores; i++) pthread_create(&thread, NULL, serve, epolls + i);
+    serve(epolls);
 }

@@ -102,8 +102,8 @@ pub(super) struct Echo<'a> {
     /// Number of bytes at the start of `pending` that belong to complete frames.
     sendable: usize,
     share: Share<'a>,
-    /// Whether the stream is raw and its last read was large.
-    is_bulk: bool,
+    /// Whether the stream is raw and each of its last two reads was large. One small read is often the tail of a large message.
+    were_large: [bool; 2],
     /// Number of frames echoed.
     pub(super) frames: u64,
 }
@@ -124,7 +124,7 @@ impl<'a> Echo<'a> {
             pending: BytesMut::new(),
             sendable: 0,
             share: Share::of(held),
-            is_bulk: false,
+            were_large: [false; 2],
             frames: 0,
         }
     }
@@ -144,7 +144,7 @@ impl<'a> Echo<'a> {
                 return self.finish().await.map(|()| Done::Closed);
             }
             if let Some(read) = read {
-                self.is_bulk = self.framing == Framing::Raw && read >= splice::BULK;
+                self.were_large = [self.were_large[1], self.framing == Framing::Raw && read >= splice::BULK];
             }
             // Backpressure: read no more until the client has accepted the pending replies.
             self.flush().await?;
@@ -175,7 +175,7 @@ impl<'a> Echo<'a> {
 
     /// Reads the available data and echoes as much as the socket accepts without blocking. Returns the number of bytes read.
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ConnectionError>> {
-        if self.is_bulk {
+        if self.were_large.contains(&true) {
             let stream = self.watched.stream();
             ready!(stream.poll_read_ready(cx))?;
             let passed = splice::pass(stream, stream, ECHO_READ);

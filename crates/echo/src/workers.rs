@@ -14,7 +14,11 @@ use netbelt_base::threads;
 
 /// A set of worker threads with one runtime each. The thread that creates the set is the first worker.
 #[derive(Debug)]
-pub struct Workers(Vec<Worker>);
+pub struct Workers {
+    all: Vec<Worker>,
+    /// Index of the worker that took the last task.
+    last: AtomicUsize,
+}
 
 #[derive(Debug)]
 struct Worker {
@@ -49,21 +53,30 @@ impl Workers {
             let (handle, thread) = threads::with_runtime(&format!("{name}-{number}"), run)?;
             workers.push(Worker { load: Arc::default(), remote: Some(WorkerThread { runtime: handle, stop, thread }) });
         }
-        Ok(Self(workers))
+        Ok(Self { all: workers, last: AtomicUsize::new(0) })
     }
 
     /// Returns the number of running tasks on all workers.
     pub fn load(&self) -> usize {
-        self.0.iter().map(|worker| worker.load.load(Ordering::Relaxed)).sum()
+        self.all.iter().map(|worker| worker.load.load(Ordering::Relaxed)).sum()
     }
 
-    fn least_loaded(&self) -> &Worker {
-        self.0.iter().min_by_key(|worker| worker.load.load(Ordering::Relaxed)).expect("there is one")
+    /// Chooses the worker with the fewest tasks. Tasks that start together tend to be busy together, so a tie goes to another worker than
+    /// the last one, unless that is idle.
+    fn choose(&self) -> &Worker {
+        let last = self.last.load(Ordering::Relaxed);
+        let rank = |index: &usize| {
+            let load = self.all[*index].load.load(Ordering::Relaxed);
+            (load, load > 0 && *index == last)
+        };
+        let index = (0..self.all.len()).min_by_key(rank).expect("the first worker always exists");
+        self.last.store(index, Ordering::Relaxed);
+        &self.all[index]
     }
 
     /// Runs a task on the worker with the fewest tasks.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        Self::spawn_on(self.least_loaded(), task);
+        Self::spawn_on(self.choose(), task);
     }
 
     fn spawn_on(worker: &Worker, task: impl Future<Output = ()> + Send + 'static) {
@@ -84,7 +97,7 @@ impl Workers {
         stream: TcpStream,
         serve: impl FnOnce(io::Result<TcpStream>) -> F + Send + 'static,
     ) {
-        let worker = self.least_loaded();
+        let worker = self.choose();
         if worker.remote.is_none() {
             return Self::spawn_on(worker, serve(Ok(stream)));
         }
@@ -95,7 +108,7 @@ impl Workers {
 
     /// Stops the worker threads and cancels their remaining tasks.
     pub fn end(self) {
-        for remote in self.0.into_iter().filter_map(|worker| worker.remote) {
+        for remote in self.all.into_iter().filter_map(|worker| worker.remote) {
             remote.stop.cancel();
             drop(remote.thread.join()); // the panic hook has already reported any panic
         }
