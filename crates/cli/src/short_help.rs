@@ -25,7 +25,7 @@ const USUAL_OPTIONS: [(&str, &str); 21] = [
     ("tcp-echo send", "count frame check no-echo timeout retries"),
     ("tcp-echo serve", "listen forward out frame max-conns greet delay bandwidth drop"),
     ("udp-listen", "listen count duration reply hex stats out join"),
-    ("udp-send", "count rate size duration wait-reply hex stamp"),
+    ("udp-send", "file wait-reply replies hex count rate size duration stamp"),
     ("worker-pool", "workers keep-order timeout retries shell null dry-run"),
     ("worker-pool work", "workers timeout retries shell joblog creds"),
 ];

@@ -12,10 +12,15 @@ use crate::payloads::{Feeder, InputError, Payloads};
 use crate::receiver::{Datagram, Details, Receiver};
 use crate::sender::{Pace, Sender};
 use crate::stamp::{Machine, Stamp};
-use crate::table::is_unsent;
+use crate::table::{dropped, is_unsent};
 use netbelt_base::helpers::{at, or_never, unix_time};
 use netbelt_base::latency::latency_histogram;
-use netbelt_wire::defaults::{UDP_MAX_DATAGRAM, UDP_RECEIVE_BATCH};
+use netbelt_wire::defaults::{UDP_MAX_DATAGRAM, UDP_RCVBUF, UDP_RECEIVE_BATCH};
+
+/// Default wait for an ICMP error from another machine. It covers a local network, and each call in a script pays it.
+const UDP_WAIT_ERROR: Duration = Duration::from_millis(20);
+/// Bounds the replies that are read after the deadline, so that a flood cannot prolong the wait. The receive buffer holds fewer.
+const UDP_QUEUED_REPLIES: usize = UDP_RCVBUF / 128;
 
 #[derive(Debug, thiserror::Error)]
 pub enum SendError {
@@ -30,6 +35,16 @@ pub enum SendError {
     /// Replies are missing. The text tells how many arrived.
     #[error("{0} from {1} within {2:?}")]
     Late(String, SocketAddr, Duration),
+    #[error("{0} of the replies reached this machine, but were dropped because the receive buffer was full")]
+    Overflow(u64),
+}
+
+/// The replies that end the wait.
+#[derive(Clone, Copy, Debug)]
+pub enum Replies {
+    Count(u64),
+    /// The wait takes its whole time, and one reply is a success.
+    All,
 }
 
 pub struct Plan {
@@ -42,8 +57,12 @@ pub struct Plan {
     /// Maximum number of datagrams.
     pub limit: u64,
     pub duration: Option<Duration>,
-    /// Time to wait for replies after the last datagram. If `None`, nothing is received.
+    /// Time to wait for replies after the last datagram. If `None`, replies are ignored.
     pub wait_reply: Option<Duration>,
+    /// By default one for each datagram, or all for a multicast or broadcast address.
+    pub replies: Option<Replies>,
+    /// Time to wait for an ICMP error after the last datagram, without `wait_reply`. The default depends on the address.
+    pub wait_error: Option<Duration>,
     /// If set, each datagram has a [`Stamp`] with this random id, which distinguishes it from those of other senders.
     pub run: Option<u64>,
 }
@@ -52,6 +71,8 @@ pub struct Plan {
 pub struct Totals {
     pub started: Instant,
     pub sent: u64,
+    /// The part of `sent` that a full queue of this machine has dropped.
+    pub dropped: u64,
     pub bytes: u64,
     pub last_sent_at: Option<Instant>,
     pub replies: u64,
@@ -67,6 +88,13 @@ pub enum Step<T> {
     Done,
 }
 
+enum Phase {
+    Sending,
+    Waiting,
+    /// The wait has ended, and up to this many replies are still read from the buffer.
+    Draining(usize),
+}
+
 pub struct SendLoop {
     pub plan: Plan,
     pub totals: Totals,
@@ -74,7 +102,7 @@ pub struct SendLoop {
     input_error: Option<InputError>,
     machine: Option<u64>,
     receiver: Receiver,
-    is_sending: bool,
+    phase: Phase,
     /// The end of the time for sending, and afterwards of the wait for replies.
     end: Pin<Box<dyn Future<Output = ()>>>,
 }
@@ -83,11 +111,11 @@ impl SendLoop {
     pub fn new(plan: Plan) -> Self {
         let machine = plan.run.and_then(|run| Machine::here().mark(run));
         let (started, round_trips) = (Instant::now(), plan.run.map(|_| latency_histogram()));
-        let totals = Totals { started, sent: 0, bytes: 0, last_sent_at: None, replies: 0, round_trips };
+        let totals = Totals { started, sent: 0, dropped: 0, bytes: 0, last_sent_at: None, replies: 0, round_trips };
         let kept = if plan.wait_reply.is_some() { UDP_MAX_DATAGRAM } else { 0 };
         let receiver = Receiver::new(UDP_RECEIVE_BATCH, kept, Details::None);
         let end = Box::pin(at(plan.duration.and_then(|duration| started.checked_add(duration))));
-        Self { plan, totals, input_error: None, machine, receiver, is_sending: true, end }
+        Self { plan, totals, input_error: None, machine, receiver, phase: Phase::Sending, end }
     }
 
     /// Sends each datagram at its scheduled time, and then waits for the replies. Call it again until it fails or returns [`Step::Done`].
@@ -99,7 +127,7 @@ impl SendLoop {
     ) -> Result<Step<T>, SendError> {
         let Plan { pace, limit, wait_reply, run, .. } = self.plan;
         let mut interrupt = pin!(interrupt);
-        while self.is_sending {
+        while matches!(self.phase, Phase::Sending) {
             let (sent, ready, started) = (self.totals.sent, self.plan.payloads.len() as u64, self.totals.started);
             if sent >= limit || self.plan.feeder.is_none() && ready == 0 {
                 self.input_error.take().or((sent == 0).then_some(InputError::Empty)).map_or(Ok(()), Err)?;
@@ -132,25 +160,75 @@ impl SendLoop {
                 }
             }
         }
-        let (Plan { sender, to, .. }, &Totals { sent, replies, .. }) = (&self.plan, &self.totals);
-        // For multicast and broadcast, the expected number of replies is unknown.
-        let Some(timeout) = wait_reply.filter(|_| sent > 0 && (replies < sent || sender.is_to_many())) else {
-            return Ok(Step::Done);
-        };
-        tokio::select! {
-            biased;
-            result = interrupt => Ok(Step::Interrupted(result)),
-            received = self.receiver.receive(sender.socket(), usize::MAX, |reply| {
-                self.totals.record(&reply, run, &mut on_reply);
-            }) => Ok(received.map(|_| Step::Replies)?),
-            () = &mut self.end => match replies {
-                // The datagram may be queued until ARP or neighbour discovery ends. The kernel takes seconds to report their failure.
-                0 if is_unsent(sender.socket()) == Some(true) => Err(SendError::Unsent(*to, timeout)),
-                0 => Err(SendError::Late("no reply".to_owned(), *to, timeout)),
-                _ if sender.is_to_many() => Ok(Step::Done),
-                _ => Err(SendError::Late(format!("only {replies} of {sent} replies"), *to, timeout)),
+        match wait_reply {
+            _ if self.totals.sent == 0 => Ok(Step::Done),
+            Some(timeout) => self.wait_for_replies(timeout, interrupt, on_reply).await,
+            None if self.error_wait().is_zero() => Ok(Step::Done),
+            None => tokio::select! {
+                biased;
+                result = interrupt => Ok(Step::Interrupted(result)),
+                // A reply proves that the port is open.
+                received = self.receiver.receive(self.plan.sender.socket(), 1, |_| {}) => Ok(received.map(|_| Step::Done)?),
+                () = &mut self.end => Ok(self.plan.sender.check().map(|()| Step::Done)?),
             },
         }
+    }
+
+    async fn wait_for_replies<T>(
+        &mut self,
+        timeout: Duration,
+        interrupt: impl Future<Output = T>,
+        mut on_reply: impl FnMut(&Datagram<'_>, Option<u64>, Option<Duration>),
+    ) -> Result<Step<T>, SendError> {
+        let (Plan { sender, to, run, .. }, &Totals { sent, replies, .. }) = (&self.plan, &self.totals);
+        let wanted = self.plan.replies.unwrap_or(if sender.is_to_many() { Replies::All } else { Replies::Count(sent) });
+        let at_most = match wanted {
+            Replies::Count(count) if replies >= count => return Ok(Step::Done),
+            Replies::Count(count) if self.plan.replies.is_some() => (count - replies) as usize,
+            Replies::Count(_) | Replies::All => usize::MAX,
+        };
+        let mut record = |reply: Datagram<'_>| self.totals.record(&reply, *run, &mut on_reply);
+        if matches!(self.phase, Phase::Waiting) {
+            tokio::select! {
+                biased;
+                result = interrupt => return Ok(Step::Interrupted(result)),
+                () = &mut self.end => self.phase = Phase::Draining(UDP_QUEUED_REPLIES),
+                received = self.receiver.receive(sender.socket(), at_most, &mut record) => {
+                    return Ok(received.map(|_| Step::Replies)?);
+                }
+            }
+        }
+        if let Phase::Draining(left @ 1..) = self.phase {
+            match self.receiver.take(sender.socket(), at_most.min(left), record) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                count => {
+                    self.phase = Phase::Draining(left - count?);
+                    return Ok(Step::Replies);
+                }
+            }
+        }
+        if let Some(count @ 1..) = dropped(sender.socket()) {
+            return Err(SendError::Overflow(count));
+        }
+        match (replies, wanted) {
+            // The datagram may be queued until ARP or neighbour discovery ends. The kernel takes seconds to report their failure.
+            (0, _) if is_unsent(sender.socket()) == Some(true) => Err(SendError::Unsent(*to, timeout)),
+            (0, _) => Err(SendError::Late("no reply".to_owned(), *to, timeout)),
+            (_, Replies::All) => Ok(Step::Done),
+            (_, Replies::Count(count)) => {
+                Err(SendError::Late(format!("only {replies} of {count} replies"), *to, timeout))
+            }
+        }
+    }
+
+    /// Returns the time to wait for an ICMP error. A group sends none, and Linux reports its own closed ports within the send call.
+    fn error_wait(&self) -> Duration {
+        let Plan { sender, to, wait_error, .. } = &self.plan;
+        let is_here = to.ip().is_loopback()
+            || to.ip().is_unspecified()
+            || sender.socket().local_addr().is_ok_and(|own| own.ip() == to.ip());
+        let is_needless = sender.is_to_many() || is_here && !netbelt_os::is_portable();
+        wait_error.unwrap_or(if is_needless { Duration::ZERO } else { UDP_WAIT_ERROR })
     }
 
     /// Sends up to `count` datagrams, as many as the socket accepts without blocking.
@@ -160,15 +238,16 @@ impl SendLoop {
         if sent > 0 {
             self.totals.bytes += self.plan.payloads.mark_sent(sent);
             self.totals.sent += sent as u64;
+            self.totals.dropped = self.plan.sender.dropped();
             self.totals.last_sent_at = Some(Instant::now());
         }
         Ok(())
     }
 
     fn stop_sending(&mut self) -> io::Result<()> {
-        let end = self.totals.last_sent_at.zip(self.plan.wait_reply).and_then(|(last, wait)| last.checked_add(wait));
-        (self.is_sending, self.end) = (false, Box::pin(at(end)));
-        // Check for an ICMP error. If the receiver is local or nearby and its port is closed, that error has already arrived.
+        let wait = self.plan.wait_reply.unwrap_or_else(|| self.error_wait());
+        let end = self.totals.last_sent_at.and_then(|last| last.checked_add(wait));
+        (self.phase, self.end) = (Phase::Waiting, Box::pin(at(end)));
         self.plan.sender.check()
     }
 

@@ -18,7 +18,7 @@ use tokio::task::coop::consume_budget;
 
 use crate::error::{Error, setup};
 use crate::socket;
-use netbelt_wire::defaults::UDP_SEND_BATCH;
+use netbelt_wire::defaults::{UDP_RCVBUF, UDP_SEND_BATCH};
 
 #[derive(Clone, Debug, Default)]
 pub struct Options {
@@ -43,6 +43,9 @@ pub struct Sender {
     socket: UdpSocket,
     /// The destination, or `None` if the socket is connected.
     to: Option<SockaddrStorage>,
+    is_to_many: bool,
+    /// Number of datagrams that a full queue of this machine has dropped.
+    dropped: Cell<u64>,
     batch: usize,
     /// Whether to use segmentation offload. Cleared when an attempt fails, because some devices do not support it.
     use_gso: Cell<bool>,
@@ -57,6 +60,22 @@ impl Sender {
     /// The socket is connected if `addr` is a unicast address. The kernel then reports a closed port, and delivers only replies from this
     /// address.
     pub fn open(addr: SocketAddr, options: &Options, batch: usize) -> Result<Self, Error> {
+        Self::create(addr, options, batch, !addr.ip().is_multicast())
+    }
+
+    /// Like [`open`](Self::open), but the socket receives from every address. Only Linux then reports a closed port.
+    #[doc(hidden)]
+    pub fn open_unconnected(addr: SocketAddr, options: &Options, batch: usize) -> Result<Self, Error> {
+        // Only an attempt to connect reveals a broadcast address or a missing route.
+        let sender = Self::open(addr, options, batch)?;
+        if sender.is_to_many {
+            return Ok(sender);
+        }
+        drop(sender); // frees the source port
+        Self::create(addr, options, batch, false)
+    }
+
+    fn create(addr: SocketAddr, options: &Options, batch: usize, connects: bool) -> Result<Self, Error> {
         let socket = Socket::new(Domain::for_address(addr), Type::DGRAM, Some(Protocol::UDP));
         let socket = socket.map_err(setup("create a socket"))?;
         socket.set_nonblocking(true).map_err(setup("set up a socket"))?;
@@ -83,26 +102,34 @@ impl Sender {
             };
             set.map_err(setup(&format!("send through {name}")))?;
         }
+        udp::ask_for_buffer(&socket, UDP_RCVBUF).map_err(setup("set up a socket"))?;
         udp::prepare_sender(&socket, addr).map_err(setup("set up a socket"))?;
         if let Some(source) = options.source {
             socket.bind(&source.into()).map_err(|reason| Error::Source { addr: source, reason })?;
         }
-        let mut to = None;
-        if addr.ip().is_multicast() {
-            to = Some(addr.into());
-        } else if let Err(reason) = udp::connect(&socket, addr) {
+        let mut is_to_many = addr.ip().is_multicast();
+        if connects && let Err(reason) = udp::connect(&socket, addr) {
             // Connecting to a broadcast address fails with `PermissionDenied`.
             match reason.kind() {
                 io::ErrorKind::PermissionDenied if options.broadcast => {
                     socket.set_broadcast(true).map_err(setup("turn on broadcasts"))?;
-                    to = Some(addr.into());
+                    is_to_many = true;
                 }
                 io::ErrorKind::PermissionDenied => return Err(Error::Broadcast { addr }),
                 _ => return Err(Error::Unreachable { addr, reason }),
             }
         }
         let socket = UdpSocket::from_std(socket.into()).map_err(setup("register a socket"))?;
-        Ok(Self { socket, to, batch, use_gso: Cell::new(!options.apart), send_single: Cell::new(false) })
+        let to = (is_to_many || !connects).then(|| addr.into());
+        Ok(Self {
+            socket,
+            to,
+            is_to_many,
+            dropped: Cell::new(0),
+            batch,
+            use_gso: Cell::new(!options.apart),
+            send_single: Cell::new(false),
+        })
     }
 
     pub const fn socket(&self) -> &UdpSocket {
@@ -111,7 +138,18 @@ impl Sender {
 
     /// Returns true if the destination is a multicast or broadcast address.
     pub const fn is_to_many(&self) -> bool {
-        self.to.is_some()
+        self.is_to_many
+    }
+
+    /// Returns how many of the sent datagrams a full queue of this machine has dropped.
+    pub(crate) fn dropped(&self) -> u64 {
+        self.dropped.get()
+    }
+
+    /// Records and returns the `count` of datagrams that met a full queue (ENOBUFS). They count as sent, which keeps the schedule.
+    fn count_dropped(&self, count: usize) -> usize {
+        self.dropped.set(self.dropped.get() + count as u64);
+        count
     }
 
     /// Returns the kernel's current estimate of the path MTU, which includes the headers. macOS does not report it.
@@ -159,8 +197,8 @@ impl Sender {
             let batch = gso_prefix(datagrams);
             if let (2.., Ok(size)) = (batch.len(), u16::try_from(batch[0].len())) {
                 match udp::send_segments(&self.socket, batch, size, self.to.as_ref()) {
-                    // ENOBUFS means that a full local queue dropped the datagrams. Count them as sent, as if a router had dropped them.
-                    Ok(_) | Err(Errno::ENOBUFS) => return Ok((batch.len(), batch.len())),
+                    Ok(_) => return Ok((batch.len(), batch.len())),
+                    Err(Errno::ENOBUFS) => return Ok((self.count_dropped(batch.len()), batch.len())),
                     // Segmentation failed: the datagrams are too large for the device, or it lacks checksum offload. Use `sendmmsg`.
                     Err(Errno::EINVAL | Errno::EIO | Errno::EMSGSIZE | Errno::EOPNOTSUPP) => self.use_gso.set(false),
                     Err(error) => return Err(error.into()),
@@ -171,7 +209,7 @@ impl Sender {
         let addresses = vec![self.to; datagrams.len()];
         let sent = match udp::send_batch(&self.socket, &slices, &addresses, None) {
             Ok(sent) => sent,
-            Err(Errno::ENOBUFS) => 1, // a full local queue dropped the first datagram, which counts as sent
+            Err(Errno::ENOBUFS) => self.count_dropped(1),
             Err(error) => return Err(error.into()),
         };
         Ok((sent, datagrams.len()))

@@ -1,7 +1,10 @@
 //! Tests that `udp-listen` counts dropped datagrams.
 
-use super::{BURST, listener, send, stop_listener};
+use super::{BURST, client, listener, pause, send, stop_listener};
 use crate::common::system::has_linux;
+use crate::common::{Process, udp_listen};
+use netbelt_udp::stamp::Stamp;
+use std::time::Duration;
 
 #[test]
 fn every_datagram_is_counted_as_received_or_dropped() {
@@ -39,4 +42,28 @@ fn burst_of_datagrams_is_received_without_drops() {
         let expected = format!("{:.<64}", number + 1);
         assert_eq!(packet["text"], expected);
     }
+}
+
+#[test]
+fn quiet_summary_blames_own_buffer_for_loss() {
+    if !has_linux("the count of dropped datagrams") {
+        return;
+    }
+    let mut command = udp_listen();
+    command.args(["0", "--quiet", "--rcvbuf", "1", "--stats", "20ms"]);
+    let mut process = Process::start(command);
+    let ready = process.out.line_with("ready on");
+    let socket = client("127.0.0.1:0");
+    let send_number = |number| {
+        let stamp = Stamp { is_end: false, run: 1, number, at: Duration::ZERO, since: Duration::ZERO, machine: None };
+        socket.send_to(&stamp.bytes(), ready.rsplit(' ').next().unwrap()).unwrap();
+    };
+    pause(&process);
+    (1..100).for_each(send_number);
+    process.signal("CONT");
+    process.err.line_with(" received");
+    send_number(100);
+    process.signal("INT");
+    process.wait_for_exit();
+    assert!(process.out.text().contains("met a full receive buffer: raise --rcvbuf"), "{}", process.out.text());
 }

@@ -5,13 +5,15 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::common::{Process, ProcessResult, Server, WAIT_TIMEOUT, run, udp_listen, udp_send};
+use crate::common::system::process_state;
+use crate::common::{Process, ProcessResult, Server, WAIT_TIMEOUT, eventually, run, udp_listen, udp_send};
 
 mod capture;
 mod listen;
 mod losses;
 mod multicast;
 mod reply;
+mod requests;
 mod send;
 mod send_options;
 mod stamps;
@@ -59,6 +61,11 @@ fn next_datagram(socket: &UdpSocket) -> Vec<u8> {
     let len = socket.recv(&mut buffer).expect("a datagram in time");
     buffer.truncate(len);
     buffer
+}
+
+fn pause(process: &Process) {
+    process.signal("STOP");
+    eventually("the stop", || (process_state(process.pid()) == Some('T')).then_some(()).ok_or("it runs"));
 }
 
 /// Returns the events of type `name` that the process has printed.

@@ -32,7 +32,7 @@ fn multicast_datagram_reaches_all_listeners_in_group() {
     let arguments = ["--join", "239.255.7.8%127.0.0.1", "--reply", "echo"];
     let mut one = start_listener(&[&arguments[..], &["--listen", "0.0.0.0:0"]].concat());
     let port = one.addr.port();
-    let mut other = start_listener(&[&arguments[..], &["--listen", &format!("0.0.0.0:{port}")]].concat());
+    let mut other = start_listener(&[&arguments[..], &[&*port.to_string()]].concat());
     let group = format!("239.255.7.8:{port}");
     send(&[&group, "hello", "--interface", LOOPBACK]).expect(0);
     for server in [&mut one, &mut other] {

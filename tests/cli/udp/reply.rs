@@ -2,9 +2,10 @@
 
 use std::io::ErrorKind;
 
-use super::{BURST, client, listener, next_datagram, stop_listener};
+use super::{BURST, client, listener, next_datagram, send, stop_listener};
+use crate::common::net::Net;
 use crate::common::system::has_linux_kernel;
-use crate::common::{Server, udp_listen};
+use crate::common::{Process, Server, run, udp_listen, udp_send};
 
 #[test]
 fn echo_reply_returns_payload_unchanged() {
@@ -29,6 +30,7 @@ fn text_reply_is_truncated_to_request_length() {
         client.send(payload).unwrap();
         assert_eq!(next_datagram(&client), expected);
     }
+    server.process.err.line_with("cut to the length of its request");
 }
 
 #[test]
@@ -84,6 +86,7 @@ fn datagram_from_port_below_1024_gets_no_reply() {
     other.send_to(b"hello", server.addr).unwrap();
     assert_eq!(next_datagram(&other), b"hello");
     assert_eq!(stop_listener(&mut server)["withheld"], 1);
+    server.process.err.line_with("below 1024");
     service.set_nonblocking(true).unwrap();
     assert_eq!(service.recv(&mut [0; 9]).unwrap_err().kind(), ErrorKind::WouldBlock);
 }
@@ -105,6 +108,28 @@ fn reply_rate_is_limited_per_source() {
         ["packets", "replies", "withheld", "bytes"].map(|field| summary[field].as_u64().unwrap());
     assert_eq!((packets, bytes), (BURST + 1, 5 * (BURST + 1)));
     assert_eq!(replies + withheld, packets);
+    assert_eq!(summary["rate_limited"], withheld);
     let seconds = summary["seconds"].as_f64().unwrap();
     assert!((6..=6 + (5.0 * seconds) as u64).contains(&replies), "{summary}");
+}
+
+#[test]
+fn default_reply_rate_spares_loopback() {
+    let mut server = listener(&["--reply", "echo", "--quiet"]);
+    send(&[&server.addr.to_string(), "x", "--count", &BURST.to_string(), "--wait-reply", "1m"]).expect(0);
+    assert_eq!(stop_listener(&mut server)["replies"], BURST);
+}
+
+#[test]
+fn quiet_listener_names_reply_rate_for_another_machine() {
+    let Some(net) = Net::of(2, &[]) else { return };
+    let (mut listen, mut ask) = (udp_listen(), udp_send());
+    listen.args(["10.99.0.2:9000", "--reply", "echo", "--quiet"]);
+    let mut server = Process::start(net.on(2, &listen));
+    server.out.line_with("ready on");
+    ask.args(["10.99.0.2:9000", "x", "--count", "2000"]);
+    run(net.on(1, &ask)).expect(0);
+    server.signal("INT");
+    server.wait_for_exit();
+    assert!(server.out.text().contains(" over --reply-rate)"), "{}", server.out.text());
 }

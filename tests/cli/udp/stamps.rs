@@ -114,7 +114,7 @@ fn send_through_qdisc(net: &Net, queue: &str, arguments: &[&str]) -> Option<Valu
     let send = |arguments: &[&str]| {
         let mut command = udp_send();
         command.arg(server.addr.to_string()).args(arguments);
-        run(net.on(1, &command)).expect(0);
+        run(net.on(1, &command)).expect(0)
     };
     send(&["hello"]); // This first datagram resolves the link-layer addresses, before `tc` installs a queue that drops packets.
     let mut tc = Command::new("tc");
@@ -125,8 +125,10 @@ fn send_through_qdisc(net: &Net, queue: &str, arguments: &[&str]) -> Option<Valu
         crate::common::skip(format!("tc, and a kernel that knows '{queue}' ({})", why.trim()));
         return None;
     }
-    send(&[&["--stamp"], arguments].concat());
-    Some(stop_listener(&mut server)["runs"][0].clone())
+    let sent = send(&[&["--stamp", "--json"], arguments].concat()).json();
+    let mut run = stop_listener(&mut server)["runs"][0].clone();
+    run["sender"] = sent;
+    Some(run)
 }
 
 #[test]
@@ -156,6 +158,7 @@ fn full_send_queue_causes_loss_but_no_error() {
     let arguments = ["--size", "1000", "--rate", "2Mbit", "--count", "100"];
     let Some(run) = send_through_qdisc(&net, "tbf rate 1mbit burst 3k limit 5k", &arguments) else { return };
     assert!(run["sent"] == 100 && run["lost"].as_u64().is_some_and(|lost| (1..100).contains(&lost)), "{run}");
+    assert!(netbelt_os::is_portable() || run["sender"]["dropped"] == run["lost"], "{run}");
 }
 
 #[test]

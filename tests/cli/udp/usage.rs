@@ -46,10 +46,9 @@ fn non_local_listen_address_is_rejected() {
 #[test]
 fn invalid_arguments_are_rejected_with_reason() {
     for (arguments, words) in [
-        (&["--listen", "9000"][..], &["--listen", "HOST:PORT, such as 127.0.0.1:9000"][..]),
+        (&["--listen", "here"][..], &["--listen here:PORT"][..]),
         (&["--listen", ":9000"], &["':9000' has no host", "127.0.0.1:9000, or [::]:9000 to listen on every"]),
         (&["--listen", ":::9000"], &["[::]:9000"]),
-        (&["--listen", "127.0.0.1", "9000"], &["an address is one word: 127.0.0.1:9000"]),
         (&["--count", "0"], &["--count"]),
         (&["--duration", "5"], &["--duration", "500ms"]),
         (&["--stats", "0s"], &["--stats", "above zero"]),
@@ -67,7 +66,7 @@ fn invalid_arguments_are_rejected_with_reason() {
         (&[][..], &["HOST:PORT"][..]),
         (&["9000", "x"], &["HOST:PORT, such as 127.0.0.1:9000"]),
         (&["[::1]", "hi"], &["'[::1]' has no port"]),
-        (&["127.0.0.1", "9000", "hi"], &["'127.0.0.1' has no port", "in one word"]),
+        (&["127.0.0.1:9", "x", "--replies", "2"], &["--wait-reply"]),
         (&["127.0.0.1:0", "x"], &["port 0"]),
         (&["127.0.0.1:9", "--rate", "0", "x"], &["--rate", "per second"]),
         (&["127.0.0.1:9", "--rate", "fast", "x"], &["--rate"]),

@@ -14,7 +14,7 @@ use netbelt_cli::helpers::entropy;
 use netbelt_cli::measure::rounded_seconds;
 use netbelt_cli::signals::{self, Signal, Signals};
 use netbelt_cli::{Common, Failure, Kind, OrFail, Output, Tool, closed, ready};
-use netbelt_udp::listener::{Listener, Replier, Sink, Sources, Totals, Writers};
+use netbelt_udp::listener::{Listener, Replier, Shortfall, Sink, Sources, Totals, Writers};
 use netbelt_udp::receiver::{Datagram, Receiver};
 use netbelt_udp::runs::Runs;
 use netbelt_udp::socket;
@@ -48,7 +48,6 @@ impl Tool for Args {
         let socket = self.open().await?;
         let addr = socket.local_addr().or_local(|| "cannot listen")?;
         let writers = Writers { lines: self.writer()?, packets: self.pcap_writer().await? };
-        let warn = |from: IpAddr| tracing::warn!("{from} exceeds --reply-rate, so some of its datagrams get no reply");
         let replier = match &self.reply {
             Some(text) => Some(Replier::new(text, self.reply_rate, addr, entropy()?, warn).map_err(udp_failure)?),
             None => None,
@@ -102,6 +101,17 @@ impl Tool for Args {
             Err(Failure::local(format!("cannot write all output within {DRAIN:?}: its reader or the disk is too slow")))
         })
     }
+}
+
+fn warn(from: IpAddr, shortfall: Shortfall) {
+    let text = match shortfall {
+        Shortfall::Rate => format!("{from} exceeds --reply-rate, so some of its datagrams get no reply"),
+        Shortfall::Unsafe(why) => format!("a datagram from {from} gets no reply: {why}"),
+        Shortfall::Unsent(ErrorKind::WouldBlock) => format!("cannot reply to {from}: the send buffer is full"),
+        Shortfall::Unsent(why) => format!("cannot reply to {from}: {why}"),
+        Shortfall::Cut => format!("a reply to {from} is cut to the length of its request, to prevent amplification"),
+    };
+    tracing::warn!("{text}");
 }
 
 /// A reason to stop that lies outside of the listener.
@@ -195,6 +205,7 @@ impl Args {
             truncated: self.size.map(|_| totals.truncated),
             replies: replies.then_some(totals.replies),
             withheld: replies.then_some(totals.withheld),
+            rate_limited: replies.then_some(totals.rate_limited),
             runs: Vec::new(),
             sources: None,
             interrupted: None,

@@ -23,7 +23,7 @@ use netbelt_udp::listener::Writer;
 use netbelt_udp::receiver::Details;
 use netbelt_udp::socket::{self, Listen};
 use netbelt_udp::stamp::STAMP_BYTES;
-use netbelt_wire::defaults::{UDP_MAX_DATAGRAM, UDP_RCVBUF, UDP_REPLY_RATE};
+use netbelt_wire::defaults::{UDP_MAX_DATAGRAM, UDP_RCVBUF};
 
 /// Largest receive buffer that a user may request. The kernel doubles the value and stores it in a signed 32-bit integer.
 const UDP_MAX_RCVBUF: usize = 1 << 30;
@@ -38,7 +38,7 @@ const UDP_MAX_RCVBUF: usize = 1 << 30;
     version,
     mut_arg("quiet", |quiet| quiet.help("Print no datagrams, only the summary, --stats and errors")),
     after_help = "Examples:\n  \
-        udp-listen\n  \
+        udp-listen 9000\n  \
         udp-listen --listen 0.0.0.0:514 --json --out packets.jsonl\n  \
         udp-listen --json | jq 'select(.event == \"packet\").len'\n  \
         udp-listen --quiet --stats 1s       # counts received and dropped datagrams\n  \
@@ -50,15 +50,15 @@ const UDP_MAX_RCVBUF: usize = 1 << 30;
         latency. SIGUSR1 prints the totals so far.\n\n\
         Equivalents of other tools:\n  \
         tcpdump -w FILE -s BYTES -c N    --pcap FILE --size BYTES --count N\n  \
-        nc -u -l -p PORT                 --listen 127.0.0.1:PORT\n  \
+        nc -u -l -p PORT                 PORT, or 0.0.0.0:PORT for other machines\n  \
         iperf3 -s                        --quiet --stats 1s\n  \
-        sockperf sr                      --quiet --stats 1s --reply echo\n\n\
+        sockperf sr                      --quiet --reply echo --reply-rate 1000000\n\n\
         Exit codes: 0 success, or stopped by a signal, 2 wrong command line, 3 unknown host name, 6 problem on this machine, \
         such as a port in use, a multicast group that cannot be joined or a full disk"
 )]
 pub struct Args {
     /// Address to listen on; port 0 selects a free port [default: 127.0.0.1:9000, or port 9000 of all addresses with --join]
-    #[arg(long, short, value_name = "HOST:PORT", value_parser = args::address)]
+    #[arg(long, short, value_name = "[HOST:]PORT", value_parser = port_or_address)]
     listen: Option<String>,
     /// Stop after this many datagrams
     #[arg(long, short = 'n', value_parser = clap::value_parser!(u64).range(1..))]
@@ -74,9 +74,9 @@ pub struct Args {
     /// Datagrams from source ports below 1024, from this socket, and to multicast or broadcast addresses get no reply.
     #[arg(long, value_name = "echo|TEXT")]
     pub(super) reply: Option<String>,
-    /// Maximum number of replies per second to each source address
-    #[arg(long, value_name = "PPS", requires = "reply", default_value_t = UDP_REPLY_RATE, value_parser = clap::value_parser!(u32).range(1..))]
-    pub(super) reply_rate: u32,
+    /// Maximum number of replies per second to each source address [default: 100; no limit on loopback]
+    #[arg(long, value_name = "PPS", requires = "reply", value_parser = clap::value_parser!(u32).range(1..))]
+    pub(super) reply_rate: Option<u32>,
     /// Print all data in hexadecimal, even if it is text
     #[arg(long)]
     pub(super) hex: bool,
@@ -157,13 +157,14 @@ impl Args {
     pub(super) async fn open(&self) -> Result<UdpSocket, Failure> {
         let options =
             Listen { buffer: self.rcvbuf.unwrap_or(UDP_RCVBUF), groups: self.join.clone(), details: self.details() };
-        let listen = match (&self.listen, &self.join[..]) {
-            (Some(listen), _) => listen,
-            (None, []) => "127.0.0.1:9000",
-            (None, groups) if groups.iter().all(|group| group.address.is_ipv4()) => "0.0.0.0:9000",
-            (None, _) => "[::]:9000",
+        let host = match &self.join[..] {
+            [] => "127.0.0.1",
+            groups if groups.iter().all(|group| group.address.is_ipv4()) => "0.0.0.0",
+            _ => "[::]",
         };
-        let addrs = resolve(listen).await?;
+        let listen = self.listen.as_deref().unwrap_or("9000");
+        let listen = if listen.contains(':') { listen.to_owned() } else { format!("{host}:{listen}") };
+        let addrs = resolve(&listen).await?;
         for group in &self.join {
             if !addrs.iter().any(|addr| can_receive(addr.ip(), group.address)) {
                 let wildcard = if group.address.is_ipv4() { "0.0.0.0" } else { "[::]" };
@@ -233,6 +234,10 @@ impl Args {
     pub(super) fn out_file(&self) -> Option<&PathBuf> {
         self.out.as_ref().filter(|file| file.as_os_str() != "-")
     }
+}
+
+fn port_or_address(text: &str) -> Result<String, String> {
+    args::port(text).map(|port| port.to_string()).or_else(|_| args::address(text))
 }
 
 fn started(writer: std::io::Result<Writer>) -> Result<Writer, Failure> {

@@ -29,6 +29,8 @@ pub(super) struct Event {
     pub(super) replies: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) withheld: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) rate_limited: Option<u64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) runs: Vec<RunReport>,
     #[serde(flatten)]
@@ -40,6 +42,11 @@ pub(super) struct Event {
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.runs.iter().try_for_each(|run| writeln!(f, "{}", run.text))?;
+        if let Some(count @ 1..) =
+            self.dropped.map(|dropped| self.runs.iter().fold(0, |sum, run| run.lost.saturating_add(sum)).min(dropped))
+        {
+            writeln!(f, "up to {count} of the lost datagrams arrived, but met a full receive buffer: raise --rcvbuf")?;
+        }
         self.sources.iter().try_for_each(|sources| write!(f, "{sources}"))?;
         write!(f, "{}, {}, ", counted(self.packets, "packet"), counted(self.bytes, "byte"))?;
         match self.dropped {
@@ -51,6 +58,9 @@ impl fmt::Display for Event {
         }
         if let (Some(replies), Some(withheld)) = (self.replies, self.withheld) {
             write!(f, ", {replies} answered, {withheld} unanswered")?;
+        }
+        if let Some(count @ 1..) = self.rate_limited {
+            write!(f, " ({count} over --reply-rate)")?;
         }
         write!(f, ", {:.3} s", self.seconds)?;
         self.pps.map_or(Ok(()), |pps| write!(f, ", {pps:.0}/s now"))

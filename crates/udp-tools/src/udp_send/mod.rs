@@ -1,6 +1,6 @@
 //! `udp-send`: sends datagrams, and optionally waits for replies.
 
-use std::io::ErrorKind;
+use std::io::{ErrorKind, IsTerminal};
 
 use crate::common::print_interval;
 use netbelt_cli::helpers::{entropy, interrupted, resolve};
@@ -9,6 +9,7 @@ use netbelt_cli::{Common, Failure, Kind, Output, Tool};
 use netbelt_udp::payloads::InputError;
 use netbelt_udp::send_loop::{Plan, SendError, SendLoop, Step};
 use netbelt_udp::sender::longest;
+use netbelt_wire::defaults::UDP_REPLY_RATE;
 
 mod options;
 mod report;
@@ -30,6 +31,7 @@ impl Tool for Args {
     }
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
+        let file = self.read_file()?; // blocks, so it precedes the signal handlers
         let mut signals = Signals::install()?;
         let resolved = async {
             let sources = match &self.source {
@@ -43,10 +45,22 @@ impl Tool for Args {
             signal = signals.stop() => return Err(interrupted(signal)),
         };
         let (sender, to) = self.open(&addrs, &sources)?;
-        let (payloads, feeder) = self.payloads(longest(to.ip()))?;
+        let (payloads, feeder) = self.payloads(file, longest(to.ip()))?;
         let (run, pace, limit) = (self.stamp.then(entropy).transpose()?, self.pace(&payloads)?, self.limit());
-        let Self { duration, wait_reply, .. } = self;
-        let mut sending = SendLoop::new(Plan { sender, to, payloads, feeder, pace, limit, duration, wait_reply, run });
+        let Self { duration, wait_reply, replies, wait_error, .. } = self;
+        let mut sending = SendLoop::new(Plan {
+            sender,
+            to,
+            payloads,
+            feeder,
+            pace,
+            limit,
+            duration,
+            wait_reply,
+            replies,
+            wait_error,
+            run,
+        });
         let outcome = self.send(&mut sending, &mut signals, output).await;
         sending.send_end_marker().await;
         let kind = outcome.as_ref().err().map(|failure| failure.kind);
@@ -61,11 +75,13 @@ impl Tool for Args {
 impl Args {
     async fn send(&self, sending: &mut SendLoop, signals: &mut Signals, output: &Output) -> Result<(), Failure> {
         let mut lines = Vec::new();
+        let is_terminal = std::io::stdout().is_terminal();
         loop {
             lines.clear();
-            let step =
-                sending.next(signals.next(), |reply, number, rtt| reply_line(self, reply, number, rtt, &mut lines));
-            match step.await.map_err(|error| failure(error, &sending.plan))? {
+            let step = sending.next(signals.next(), |reply, number, rtt| {
+                reply_line(self, is_terminal, reply, number, rtt, &mut lines)
+            });
+            match step.await.map_err(|error| failure(error, sending))? {
                 Step::Interrupted(Signal::Stop(signal)) => return Err(interrupted(signal)),
                 Step::Interrupted(Signal::Interval) => print_interval(output, &Event::new(self, sending, None))?,
                 Step::Replies => output.bytes(&lines)?,
@@ -76,7 +92,8 @@ impl Args {
 }
 
 /// Adds the exit code and a hint for the user.
-fn failure(error: SendError, Plan { sender, to, .. }: &Plan) -> Failure {
+fn failure(error: SendError, SendLoop { plan, totals, .. }: &SendLoop) -> Failure {
+    let Plan { sender, to, .. } = plan;
     match error {
         SendError::Input(InputError::Read(_)) => Failure::of(Kind::Local, error),
         SendError::Input(InputError::Empty) => {
@@ -84,6 +101,10 @@ fn failure(error: SendError, Plan { sender, to, .. }: &Plan) -> Failure {
         }
         SendError::Input(_) => Failure::of(Kind::Usage, error),
         SendError::Unsent(..) => Failure::of(Kind::Unreachable, error),
+        SendError::Overflow(_) => Failure::of(Kind::Deadline, error)
+            .remedy(format!(". Lower --rate, read the output faster, or raise {}", netbelt_os::udp::BUFFER_LIMIT)),
+        SendError::Late(..) if totals.replies >= UDP_REPLY_RATE.into() => Failure::of(Kind::Deadline, error)
+            .remedy(". If the receiver is udp-listen, its summary shows whether --reply-rate or --rcvbuf is the cause"),
         SendError::Late(..) => Failure::of(Kind::Deadline, error),
         SendError::Socket(error) => match error.kind() {
             ErrorKind::ConnectionRefused => {

@@ -2,25 +2,30 @@
 
 use std::collections::VecDeque;
 use std::ffi::OsString;
+use std::fs::File;
+use std::io::Read;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Parser;
 
 use super::values::{self, Rate};
 use crate::common::udp_failure;
-use netbelt_cli::{Common, Failure, Kind, OrFail, args};
+use netbelt_cli::{Common, Failure, Kind, OrFail, args, stdio};
 use netbelt_udp::payloads::{self, Feeder, Payloads};
+use netbelt_udp::send_loop::Replies;
 use netbelt_udp::sender::{Options, Pace, Sender};
 use netbelt_udp::stamp::STAMP_BYTES;
 use netbelt_wire::defaults::{UDP_MAX_DATAGRAM, UDP_SEND_BATCH};
+use netbelt_wire::hex;
 
 /// Default size of a datagram with `--stamp`.
 const UDP_STAMPED_BYTES: usize = 64;
 
 /// Send UDP datagrams, and optionally print the replies
 ///
-/// All words of TEXT together are one datagram. Without TEXT, --size and --stamp, each line of stdin is a datagram.
+/// All words of TEXT together are one datagram. Without TEXT, --file, --size and --stamp, each line of stdin is a datagram.
 #[derive(Debug, Parser)]
 #[command(
     name = "udp-send",
@@ -28,6 +33,9 @@ const UDP_STAMPED_BYTES: usize = 64;
     after_help = "Examples:\n  \
         udp-send 127.0.0.1:9000 hello\n  \
         udp-send 127.0.0.1:9000 hello --wait-reply 1s    # prints the reply\n  \
+        udp-send localhost 53 --file query.bin --wait-reply 1s > answer.bin\n  \
+        udp-send 127.0.0.1:5060 --file invite.sip --wait-reply 2s --replies all\n  \
+        udp-send 239.255.255.250:1900 --file - --wait-reply 2s --json < search.ssdp\n  \
         udp-send 127.0.0.1:9000 --hex 'de ad be ef'\n  \
         seq 100 | udp-send 127.0.0.1:9000 --rate 10      # sends one datagram per line\n  \
         udp-send 127.0.0.1:9000 --size 64 --count 1000000 --rate 500000\n  \
@@ -37,6 +45,7 @@ const UDP_STAMPED_BYTES: usize = 64;
         SIGUSR1 prints the totals so far.\n\n\
         Equivalents of other tools:\n  \
         nc -u -s ADDR -p PORT -w 1          --source ADDR:PORT --wait-reply 1s\n  \
+        nc -u -w 1 < FILE                   -f FILE --wait-reply 1s --replies all\n  \
         iperf3 -u -b 10M -l 1200 -t 10      --stamp --rate 10Mbit --size 1200 -d 10s\n  \
         iperf3 -B ADDR                      --source ADDR:0\n  \
         sockperf under-load --mps 1000      --stamp --rate 1000 --wait-reply 1s\n\n\
@@ -50,6 +59,11 @@ pub struct Args {
     /// Data to send; words are joined by spaces [default: stdin, one datagram per line]
     #[arg(conflicts_with = "size", allow_negative_numbers = true)]
     text: Vec<OsString>,
+    /// Send this file as one datagram; - is all of stdin
+    ///
+    /// Replies then go to a pipe or file unchanged, without a newline after each.
+    #[arg(long, short, value_name = "FILE", conflicts_with_all = ["text", "size", "stamp"])]
+    pub(super) file: Option<PathBuf>,
     /// Maximum number of datagrams [default: 1; no limit for stdin or with --duration]
     #[arg(long, short = 'n', value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
@@ -91,10 +105,23 @@ pub struct Args {
     df: bool,
     /// Print replies, and wait for them up to this time after the last datagram
     ///
-    /// udp-send exits as soon as it has a reply for each datagram, or with code 124 if one is missing after this time. For a
-    /// multicast or broadcast address it always waits for the whole time, and one reply is enough.
+    /// udp-send exits as soon as it has the number of --replies, or with code 124 if one is missing after this time.
     #[arg(long, value_name = "DURATION", value_parser = args::duration)]
     pub(super) wait_reply: Option<Duration>,
+    /// Number of replies to wait for [default: one per datagram; all for a group]
+    ///
+    /// With all, udp-send waits for the whole time of --wait-reply, and one reply is enough. A group is a multicast or broadcast
+    /// address.
+    #[arg(long, value_name = "N|all", requires = "wait_reply", value_parser = values::replies)]
+    pub(super) replies: Option<Replies>,
+    /// Also accept replies from other addresses and ports, as TFTP needs; always on for a group
+    #[arg(long, requires = "wait_reply")]
+    from_any: bool,
+    /// Wait this long for the report of a closed port, which takes a round trip [default: 20ms for another machine]
+    ///
+    /// A reply ends the wait early, and 0s turns it off.
+    #[arg(long, value_name = "DURATION", conflicts_with = "wait_reply", value_parser = args::duration_or_zero)]
+    pub(super) wait_error: Option<Duration>,
     #[command(flatten)]
     pub(super) common: Common,
 }
@@ -123,7 +150,8 @@ impl Args {
                 failed = failed.or(Some(Failure::usage(format!("--source {source} is {from}, but {addr} is {to}"))));
                 continue;
             }
-            match Sender::open(*addr, &options, UDP_SEND_BATCH) {
+            let open = if self.from_any { Sender::open_unconnected } else { Sender::open };
+            match open(*addr, &options, UDP_SEND_BATCH) {
                 Ok(sender) => return Ok((sender, *addr)),
                 Err(error) => failed = failed.or(Some(udp_failure(error))),
             }
@@ -131,9 +159,39 @@ impl Args {
         Err(failed.expect("a name has an address"))
     }
 
+    /// Returns the datagram of `--file`.
+    pub(super) fn read_file(&self) -> Result<Option<Vec<u8>>, Failure> {
+        let Some(path) = &self.file else { return Ok(None) };
+        let name = format!("--file {}", path.display());
+        let limit = 4 * UDP_MAX_DATAGRAM; // has room for hexadecimal digits with white space
+        let mut bytes = Vec::new();
+        let mut read = |from: &mut dyn Read| from.take(limit as u64).read_to_end(&mut bytes);
+        let length = if path.as_os_str() == "-" {
+            read(&mut stdio::stdin())
+        } else {
+            File::open(path).and_then(|mut file| read(&mut file))
+        };
+        match length.or_local(|| format!("cannot read {name}"))? {
+            0 => Err(Failure::usage(format!("nothing to send, because {name} is empty"))),
+            length if self.hex && length < limit => {
+                hex::parse(&bytes).map(Some).map_err(|why| Failure::usage(format!("{name}: {why}")))
+            }
+            _ => Ok(Some(bytes)),
+        }
+    }
+
     /// Returns the payloads to send. If they come from stdin, also returns the channel that delivers the lines. Fails if a payload has more
     /// than `longest` bytes.
-    pub(super) fn payloads(&self, longest: usize) -> Result<(Payloads, Option<Feeder>), Failure> {
+    pub(super) fn payloads(
+        &self,
+        file: Option<Vec<u8>>,
+        longest: usize,
+    ) -> Result<(Payloads, Option<Feeder>), Failure> {
+        match file {
+            Some(bytes) if bytes.len() > longest => return Err(too_long("--file", longest)),
+            Some(bytes) => return Ok((Payloads::Same(bytes), None)),
+            None => {}
+        }
         let payloads = match self.filler_size() {
             Some(size) if self.stamp && size < STAMP_BYTES => {
                 return Err(Failure::usage(format!(
@@ -186,7 +244,7 @@ impl Args {
 
     /// Returns the maximum number of datagrams to send.
     pub(super) fn limit(&self) -> u64 {
-        let reads_stdin = self.text.is_empty() && self.filler_size().is_none();
+        let reads_stdin = self.text.is_empty() && self.file.is_none() && self.filler_size().is_none();
         self.count.unwrap_or(if reads_stdin || self.duration.is_some() { u64::MAX } else { 1 })
     }
 }

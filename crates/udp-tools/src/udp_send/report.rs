@@ -13,6 +13,7 @@ use netbelt_base::helpers::counted;
 use netbelt_cli::measure::quantiles_text;
 use netbelt_udp::receiver::Datagram;
 use netbelt_udp::send_loop::SendLoop;
+use netbelt_udp::table::dropped;
 use netbelt_wire::hex;
 
 #[derive(Serialize)]
@@ -33,6 +34,7 @@ struct Reply<'a> {
 /// Appends the line for a reply. In text mode, a reply to a `--stamp` datagram has none: only its round-trip time appears, in the summary.
 pub(super) fn reply_line(
     args: &Args,
+    is_terminal: bool,
     reply: &Datagram<'_>,
     number: Option<u64>,
     rtt: Option<Duration>,
@@ -48,10 +50,19 @@ pub(super) fn reply_line(
         return;
     } else if args.hex {
         out.extend_from_slice(hex::of(reply.bytes).as_bytes());
+    } else if is_terminal && !is_printable(reply.bytes) {
+        out.extend_from_slice(format!("hex {}", hex::of(reply.bytes)).as_bytes());
     } else {
         out.extend_from_slice(reply.bytes);
+        if args.file.is_some() && !is_terminal {
+            return;
+        }
     }
     out.push(b'\n');
+}
+
+fn is_printable(bytes: &[u8]) -> bool {
+    std::str::from_utf8(bytes).is_ok_and(|text| text.chars().all(|c| !c.is_control() || c.is_ascii_whitespace()))
 }
 
 /// The statistics for a periodic report or for the final summary.
@@ -59,6 +70,7 @@ pub(super) fn reply_line(
 pub(super) struct Event {
     event: &'static str,
     sent: u64,
+    dropped: u64,
     bytes: u64,
     seconds: f64,
     pps: f64,
@@ -70,6 +82,9 @@ pub(super) struct Event {
     run: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     replies: Option<u64>,
+    /// Replies that met a full receive buffer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    replies_dropped: Option<u64>,
     #[serde(flatten)]
     round_trips: Option<Value>,
     #[serde(skip)]
@@ -94,6 +109,7 @@ impl Event {
         Self {
             event,
             sent: totals.sent,
+            dropped: totals.dropped,
             bytes: totals.bytes,
             seconds: (seconds * 1e6).round() / 1e6,
             pps: if pps < 100.0 { (pps * 100.0).round() / 100.0 } else { pps.round() },
@@ -101,6 +117,7 @@ impl Event {
             tells_bits: args.is_rate_in_bits(),
             run: plan.run.map(|run| format!("{run:016x}")),
             replies: args.wait_reply.map(|_| totals.replies),
+            replies_dropped: args.wait_reply.and_then(|_| dropped(plan.sender.socket())),
             round_trips: round_trips.map(|times| with_quantiles("rtt_", times)),
             round_trips_text: round_trips.map(quantiles_text),
             interrupted,
@@ -115,10 +132,16 @@ impl fmt::Display for Event {
         if self.tells_bits {
             write!(f, ", {} Mbit/s", self.mbit_per_s)?;
         }
+        if self.dropped > 0 {
+            write!(f, ", {} dropped by this machine's send queue", self.dropped)?;
+        }
         match self.replies {
             None => {}
             Some(1) => write!(f, "; 1 reply")?,
             Some(replies) => write!(f, "; {replies} replies")?,
+        }
+        if let Some(count @ 1..) = self.replies_dropped {
+            write!(f, ", {count} more dropped by this machine's receive buffer")?;
         }
         self.round_trips_text.as_ref().map_or(Ok(()), |text| write!(f, ", round trip {text}"))
     }

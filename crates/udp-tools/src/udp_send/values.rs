@@ -1,4 +1,6 @@
-//! Parsers for the values of `--rate` and `--dscp`.
+//! Parsers for the values of `--rate`, `--replies` and `--dscp`.
+
+use netbelt_udp::send_loop::Replies;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Rate {
@@ -26,6 +28,14 @@ pub(super) fn rate(text: &str) -> Result<Rate, String> {
          1Gbit"
             .to_owned()
     })
+}
+
+pub(super) fn replies(text: &str) -> Result<Replies, &'static str> {
+    match text.parse() {
+        Ok(count @ 1..) => Ok(Replies::Count(count)),
+        _ if text == "all" => Ok(Replies::All),
+        _ => Err("it must be a number of at least 1, or all"),
+    }
 }
 
 /// Parses a DSCP value, which is a number from 0 to 63 or a name: `CS0` to `CS7` (RFC 2474), `AF11` to `AF43` (RFC 2597), `EF` (RFC 3246),

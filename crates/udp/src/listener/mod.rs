@@ -14,7 +14,7 @@ mod sink;
 mod sources;
 mod writer;
 
-pub use sink::{Replier, Sink, Totals};
+pub use sink::{Replier, Shortfall, Sink, Totals};
 pub use sources::{Sources, Table};
 use writer::{Chunk, UDP_QUEUE_BYTES};
 pub use writer::{Writer, Writers};

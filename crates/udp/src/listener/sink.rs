@@ -1,5 +1,6 @@
 //! Processes each received datagram: counts, measures, captures and prints it, and sends the reply.
 
+use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
 
 use tokio::net::UdpSocket;
@@ -9,11 +10,12 @@ use super::sources::Sources;
 use super::writer::Chunk;
 use crate::error::Error;
 use crate::receiver::Datagram;
-use crate::reply::{self, RateLimit};
+use crate::reply::{self, RateLimit, Withheld};
 use crate::runs::Runs;
 use crate::stamp::{STAMP_BYTES, Stamp};
 use crate::{capture, socket};
 use netbelt_base::helpers::unix_time;
+use netbelt_wire::defaults::UDP_REPLY_RATE;
 
 /// Number of hash buckets in the per-source rate limiter for replies.
 const UDP_REPLY_BUCKETS: usize = 4096;
@@ -26,6 +28,8 @@ pub struct Totals {
     pub truncated: u64,
     pub replies: u64,
     pub withheld: u64,
+    /// The part of `withheld` that exceeded the rate.
+    pub rate_limited: u64,
 }
 
 #[derive(Debug)]
@@ -68,11 +72,27 @@ impl<F: FnMut(&Datagram<'_>, Option<&Stamp>, &mut Vec<u8>)> Sink<F> {
             form(datagram, stamp.as_ref(), &mut out.lines);
         }
         if let Some(replier) = &mut self.replier {
-            let counted =
-                if replier.answer(socket, datagram) { &mut self.totals.replies } else { &mut self.totals.withheld };
-            *counted += 1;
+            let shortfall = replier.answer(socket, datagram).err();
+            let is_sent = matches!(shortfall, None | Some(Shortfall::Cut));
+            self.totals.replies += u64::from(is_sent);
+            self.totals.withheld += u64::from(!is_sent);
+            self.totals.rate_limited += u64::from(shortfall == Some(Shortfall::Rate));
+            if let Some(new) = shortfall.filter(|shortfall| !replier.reported.contains(shortfall)) {
+                replier.reported.push(new);
+                (replier.report)(datagram.from.ip().to_canonical(), new);
+            }
         }
     }
+}
+
+/// Why a datagram did not get the whole reply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shortfall {
+    Unsafe(Withheld),
+    Rate,
+    Unsent(ErrorKind),
+    /// The reply was sent, but cut to the length of the datagram.
+    Cut,
 }
 
 #[derive(Debug)]
@@ -83,43 +103,44 @@ pub struct Replier {
     own: Vec<IpAddr>,
     port: u16,
     started: Instant,
-    /// Called for the first source that exceeds the rate.
-    on_limit: Option<fn(IpAddr)>,
+    limits_loopback: bool,
+    /// Called once for each kind of shortfall.
+    report: fn(IpAddr, Shortfall),
+    reported: Vec<Shortfall>,
 }
 
 impl Replier {
     /// Replies with `text`, or with the received datagram if `text` is the word "echo". Each source gets at most `rate` replies per second.
-    pub fn new(text: &str, rate: u32, addr: SocketAddr, seed: u64, on_limit: fn(IpAddr)) -> Result<Self, Error> {
+    /// The default rate spares loopback addresses, which another machine cannot forge.
+    pub fn new(
+        text: &str,
+        rate: Option<u32>,
+        addr: SocketAddr,
+        seed: u64,
+        report: fn(IpAddr, Shortfall),
+    ) -> Result<Self, Error> {
         Ok(Self {
             text: (text != "echo").then(|| text.as_bytes().to_vec()),
-            limit: RateLimit::new(rate, UDP_REPLY_BUCKETS, seed),
+            limit: RateLimit::new(rate.unwrap_or(UDP_REPLY_RATE), UDP_REPLY_BUCKETS, seed),
             own: socket::own_addresses()?,
             port: addr.port(),
             started: Instant::now(),
-            on_limit: Some(on_limit),
+            limits_loopback: rate.is_some(),
+            report,
+            reported: Vec::new(),
         })
     }
 
-    /// Replies to `datagram` if that is allowed. Returns true if a reply was sent.
-    fn answer(&mut self, socket: &UdpSocket, datagram: &Datagram<'_>) -> bool {
-        let local_addr = match reply::may_answer(datagram.from, datagram.to, &self.own, self.port) {
-            Ok(local_addr) => local_addr,
-            Err(why) => {
-                tracing::debug!("no reply to {}: {why}", datagram.from);
-                return false;
-            }
-        };
-        if !self.limit.allows(datagram.from.ip(), self.started.elapsed()) {
-            if let Some(on_limit) = self.on_limit.take() {
-                on_limit(datagram.from.ip().to_canonical());
-            }
-            return false;
+    fn answer(&mut self, socket: &UdpSocket, datagram: &Datagram<'_>) -> Result<(), Shortfall> {
+        let local_addr =
+            reply::may_answer(datagram.from, datagram.to, &self.own, self.port).map_err(Shortfall::Unsafe)?;
+        // A mapped address such as ::ffff:127.0.0.1 can be forged in an IPv6 packet, so the destination must be loopback too.
+        let is_loopback = [datagram.from.ip(), local_addr.ip].iter().all(|ip| ip.to_canonical().is_loopback());
+        if (self.limits_loopback || !is_loopback) && !self.limit.allows(datagram.from.ip(), self.started.elapsed()) {
+            return Err(Shortfall::Rate);
         }
         let answer = reply::answer(self.text.as_deref(), datagram);
-        let sent = reply::send(socket, answer, datagram.from, local_addr);
-        if let Err(error) = &sent {
-            tracing::debug!("cannot reply to {}: {error}", datagram.from);
-        }
-        sent.is_ok()
+        reply::send(socket, answer, datagram.from, local_addr).map_err(|error| Shortfall::Unsent(error.kind()))?;
+        if self.text.as_ref().is_some_and(|text| text.len() > answer.len()) { Err(Shortfall::Cut) } else { Ok(()) }
     }
 }
