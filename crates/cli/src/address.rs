@@ -34,7 +34,7 @@ pub fn address(text: &str) -> Result<String, String> {
     }
     match text.rsplit_once(':') {
         None if text.parse::<u16>().is_ok() => explain("has no host", &format!("127.0.0.1:{text}")),
-        None => explain("has no port", &format!("{text}:7001, in one word")),
+        None => explain("has no port", &format!("{text}:7001")),
         Some((host, port)) if host.contains(':') => {
             let written = match (is_ipv6(host), port.parse::<u16>(), is_ipv6(text)) {
                 (true, Ok(port), _) => format!("[{host}]:{port}"),
@@ -70,7 +70,7 @@ pub fn node_address(text: &str) -> Result<String, String> {
     }
 }
 
-fn is_ipv6(host: &str) -> bool {
+pub(super) fn is_ipv6(host: &str) -> bool {
     match host.split_once('%') {
         Some((_, "")) => false,
         Some((ip, _)) => ip.parse::<Ipv6Addr>().is_ok(),
@@ -108,7 +108,7 @@ mod tests {
     #[test]
     fn error_suggests_correction_for_invalid_address() {
         for (bad, what, write) in [
-            ("localhost", "no port", "localhost:7001, in one word"),
+            ("localhost", "no port", "localhost:7001"),
             ("9000", "no host", "127.0.0.1:9000"),
             (":9000", "no host", "127.0.0.1:9000, or [::]:9000 to listen on every address"),
             ("*:9000", "no host", "127.0.0.1:9000, or [::]:9000"),

@@ -143,7 +143,7 @@ pub fn main<T: Tool>() -> ExitCode {
         name: T::NAME,
         takes_all_files: T::TAKES_ALL_FILES,
         log_overrides: "",
-        shortens_help: false,
+        is_ours: false,
         tip: T::tip,
         complete: T::complete,
         common: T::common,

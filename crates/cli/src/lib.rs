@@ -36,6 +36,7 @@ pub mod compat;
 pub mod events;
 pub mod failure;
 mod generate;
+mod grammar;
 pub mod helpers;
 mod hints;
 mod manual;
@@ -136,7 +137,7 @@ pub fn main_as_task<T: Tool + 'static>() -> ExitCode {
         name: T::NAME,
         takes_all_files: T::TAKES_ALL_FILES,
         log_overrides: T::LOG_OVERRIDES,
-        shortens_help: true,
+        is_ours: true,
         tip: T::tip,
         complete: T::complete,
         common: T::common,
@@ -152,8 +153,8 @@ struct Traits<T> {
     name: &'static str,
     takes_all_files: bool,
     log_overrides: &'static str,
-    /// False for the tools of other crates, whose `-h` is their own.
-    shortens_help: bool,
+    /// False for the tools of other crates, whose `-h` and grammar are their own.
+    is_ours: bool,
     tip: fn(&str) -> Option<&'static str>,
     complete: fn(Vec<OsString>) -> Vec<OsString>,
     common: fn(&T) -> &Common,
@@ -179,7 +180,6 @@ fn main_with<T: Parser>(
         Err(mut error) => {
             hints::replace_tip(&mut error, traits.tip);
             origin::amend(&mut error, T::command());
-            hints::amend(&mut error, T::command());
             return usage(&error);
         }
     };
@@ -205,12 +205,31 @@ fn parse<T: Parser>(traits: &Traits<T>) -> Result<T, clap::Error> {
     let is_empty =
         |argument: &clap::Arg| argument.get_env().and_then(std::env::var_os).is_some_and(|set| set.is_empty());
     let define = || T::command().mut_args(|argument| if is_empty(&argument) { argument.env(None) } else { argument });
+    let read = |words: &[OsString]| {
+        let mut command = define();
+        let words = subcommand::move_to_front(&command, words.to_vec());
+        let mut matches = command
+            .try_get_matches_from_mut(&words)
+            .map_err(|error| if traits.is_ours { short_help::replace(error, define, &words) } else { error })?;
+        T::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
+    };
+    let words = (traits.complete)(arguments().collect());
+    let mut error = match read(&words) {
+        Err(error) if error.use_stderr() => error,
+        result => return result,
+    };
     let mut command = define();
-    let words = subcommand::move_to_front(&command, (traits.complete)(arguments().collect()));
-    let mut matches = command
-        .try_get_matches_from_mut(&words)
-        .map_err(|error| if traits.shortens_help { short_help::replace(error, define, &words) } else { error })?;
-    T::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
+    command.build();
+    if let Some(translation) = grammar::translate(&command, &words) {
+        let result = read(&translation.words);
+        if traits.is_ours && !translation.is_guess {
+            return result;
+        }
+        if result.is_ok() {
+            hints::set_tip(&mut error, format!("did you mean: {}", translation.line(traits.name)));
+        }
+    }
+    Err(error)
 }
 
 /// Raises the limit of open files to the maximum. The usual soft limit of 1024 exists only for programs that use `select`. With that limit,

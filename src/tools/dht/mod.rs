@@ -49,8 +49,13 @@ pub(super) struct NetworkOptions {
     #[arg(long, value_name = "DURATION", value_parser = args::duration)]
     timeout: Option<Duration>,
     /// Send from this address and port [default: any free port]
-    #[arg(long, value_name = "HOST:PORT", value_parser = args::address)]
+    #[arg(long, value_name = "[HOST:]PORT", value_parser = source)]
     listen: Option<String>,
+}
+
+/// A bare port is not on loopback, from where a client could reach no other machine.
+fn source(text: &str) -> Result<String, String> {
+    args::port(text).map(|port| format!("0.0.0.0:{port}")).or_else(|_| args::address(text))
 }
 
 impl NetworkOptions {

@@ -20,7 +20,7 @@ use netbelt_client::{Error, Status};
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct Options {
     /// Addresses of the nodes
-    #[arg(value_name = "HOST:PORT", required = true, value_parser = args::node_address)]
+    #[arg(value_name = "HOST:PORT", required = true, value_delimiter = ',', value_parser = args::node_address)]
     nodes: Vec<String>,
     #[command(flatten)]
     keys: KeyFiles,

@@ -129,7 +129,7 @@ fn invalid_address_is_rejected_with_valid_example() {
     }
     node(&["--peer", "a/b=127.0.0.1:7002"]).expect(2).expect_stderr(&["--peer", "'a/b' cannot name a node"]);
     for (bad, good) in [
-        ("7001", "127.0.0.1:7001"),
+        (":7001", "127.0.0.1:7001"),
         ("localhost", "localhost:7001"),
         ("::1:7001", "[::1]:7001"),
         ("127.0.0.1:seven", "127.0.0.1:7001"),
@@ -222,27 +222,6 @@ fn raft_ctl_rejects_invalid_arguments() {
 fn raft_ctl_accepts_options_before_or_after_subcommand() {
     for arguments in [["--nodes", "127.0.0.1:1", "get", "k"], ["get", "k", "--nodes", "127.0.0.1:1"]] {
         ctl(&arguments).expect(3).expect_stderr(&["127.0.0.1:1"]);
-    }
-}
-
-#[test]
-fn error_shows_address_syntax_if_only_port_is_given() {
-    let cases: [(fn() -> _, &[_], _); 10] = [
-        (tcp_echo, &["serve", "7000"], "write --listen 127.0.0.1:7000"),
-        (tcp_echo, &["serve", "0.0.0.0", "7005"], "write --listen 0.0.0.0:7005"),
-        (tcp_echo, &["serve", "--max-conns", "5", "7005"], "write --listen 127.0.0.1:7005"),
-        (tcp_echo, &["serve", "-p", "7005"], "address: --listen 127.0.0.1:7005"),
-        (tcp_echo, &["--port=7005"], "address: --listen 127.0.0.1:7005"),
-        (tcp_echo, &["send", "--port", "7005"], "address: 127.0.0.1:7005"),
-        (udp_listen, &["9005"], "write --listen 127.0.0.1:9005"),
-        (udp_listen, &["-p9005"], "address: --listen 127.0.0.1:9005"),
-        (dht_node, &["--port", "7005"], "address: --listen 127.0.0.1:7005"),
-        (raft_ctl, &["get", "-p", "7005", "a"], "address: --nodes 127.0.0.1:7005"),
-    ];
-    for (tool, arguments, tip) in cases {
-        let mut command = tool();
-        command.args(arguments);
-        run(command).expect(2).expect_stderr(&[tip]);
     }
 }
 

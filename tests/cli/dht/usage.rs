@@ -85,7 +85,7 @@ fn invalid_arguments_are_rejected_with_reason() {
         run_with_args(dht_get(), arguments).expect(2).expect_stderr(words);
     }
     for (arguments, words) in [
-        (&["--listen", "6881"][..], &["127.0.0.1:6881"][..]),
+        (&["--listen", ":6881"][..], &["127.0.0.1:6881"][..]),
         (&["--bootstrap", "x"], &["--bootstrap", "no port"]),
         (&["extra"], &["extra"]),
     ] {
