@@ -20,10 +20,13 @@ fn check_version(program: &OsStr, words: &[&str]) -> usize {
         assert!(stdout(option).ends_with(concat!(" ", env!("CARGO_PKG_VERSION"), "\n")), "{program:?} {words:?}");
     }
     let help = stdout("--help");
+    1 + subcommands(&help).map(|name| check_version(program, &[words, &[name]].concat())).sum::<usize>()
+}
+
+pub(super) fn subcommands(help: &str) -> impl Iterator<Item = &str> {
     let list = help.split_once("\nCommands:\n").map_or("", |(_, list)| list);
     let names = list.lines().take_while(|line| !line.is_empty()).filter_map(|line| line.get(2..)?.split(' ').next());
-    let below = names.filter(|name| !["", "help"].contains(name));
-    1 + below.map(|name| check_version(program, &[words, &[name]].concat())).sum::<usize>()
+    names.filter(|name| !["", "help"].contains(name))
 }
 
 #[test]

@@ -3,6 +3,8 @@
 mod conventions;
 mod demo;
 mod disk_space;
+mod examples;
+mod grammar;
 mod host_names;
 mod install;
 mod old_kernel;
