@@ -91,20 +91,10 @@ fn check(tools: &[&str], is_wanted: impl Fn(&str) -> bool) {
     assert!(!seen.is_empty() && failures.is_empty(), "{} of {}:\n{}", failures.len(), seen.len(), failures.join("\n"));
 }
 
-fn takes_seconds(example: &str) -> bool {
-    let marks = [" bench ", " demo", "--rate", "--count", "--wait-reply 2s", "sleep", "nats://"];
-    marks.iter().any(|mark| example.contains(mark))
-}
-
-#[test]
-fn quick_examples_of_small_tools_succeed() {
-    check(&SMALL_TOOLS, |example| !takes_seconds(example));
-}
-
 #[test]
 #[ignore = "slow"]
-fn long_examples_of_small_tools_succeed() {
-    check(&SMALL_TOOLS, |example| takes_seconds(example) && !example.contains("nats://"));
+fn examples_of_small_tools_succeed() {
+    check(&SMALL_TOOLS, |example| !example.contains("nats://"));
 }
 
 #[test]

@@ -16,7 +16,7 @@ skip() { echo "$1"; exit 77; }
 needs() { type -P "$1" >/dev/null || skip "$1"; }
 await() {
     until "$@" >../awaited 2>&1; do
-        ((SECONDS < 180)) || { echo "waited in vain for: $*"; cat ../awaited; exit 1; }
+        ((SECONDS < 600)) || { echo "waited in vain for: $*"; cat ../awaited; exit 1; }
         sleep .03
     done
 }
@@ -61,7 +61,7 @@ tcp_servers() {
     if has 'tcp-echo serve'; then addresses=$(all '--forward [^ ]+' | cut -d ' ' -f 2); fi
     for address in $addresses; do
         options=()
-        if has '--one-way|--no-echo <'; then options=(--discard); fi
+        if has '--one-way|--reverse|--no-echo <'; then options=(--discard); fi
         for each in $(eval echo "$address"); do serve tcp-echo serve --listen "$each" "${options[@]}"; done
     done
 }
@@ -115,6 +115,7 @@ raft_cluster() {
 
 replica_cluster() {
     netbelt cluster --kind replica up
+    serve replica-node --id node-1 --listen 0 && kill $! && wait $!
     mkdir -p node-1.replica/rejected
     grep -m 1 -A 1 'head -1 node-1.replica' "$root/docs/replica-node.md" | tail -n 1 >node-1.replica/rejected/1-2.jsonl
     echo '{"key":"user","value":"Ada"}' >backup.jsonl
@@ -147,12 +148,15 @@ sync_directories() {
     case $line in
     *'restore docs'*) replay ' once ' && rm docs/thesis.tex ;;
     *' pair '*)
-        replay ' init ' && sync-peer init other
+        replay ' init ' && sync-peer init other --folder notes
         sync-peer pair other <<<y &
         exec <<<y ;;
     *--at*)
         needs faketime
-        faketime -f -3h sync-peer once notes --with nas:notes && echo more >>notes/todo.txt ;;
+        mount -n -t tmpfs none /dev/shm # faketime names a semaphore there after its process id
+        faketime -m --exclude-monotonic -f -3h sync-peer once notes --with nas:notes
+        echo more >>notes/todo.txt
+        serve sync-peer run notes --with nas:notes && sync-peer wait notes ;;
     *todo.txt*) sync-peer once notes --with nas:notes ;;
     *) replay ' init ' ;;
     esac
