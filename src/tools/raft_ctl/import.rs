@@ -23,7 +23,7 @@ const ADD_AUTHORITY: &str =
     raft-ctl import https://etcd:2379 --cacert ca.crt --cert client.crt --key client.key")]
 pub(super) struct Options {
     /// Members of etcd, as HOST:PORT or URLs
-    #[arg(required = true, value_name = "ENDPOINT,...", value_delimiter = ',')]
+    #[arg(required = true, value_name = "HOST:PORT,...", value_delimiter = ',')]
     endpoints: Vec<Endpoint>,
     /// Then apply the changes of etcd; SIGINT or SIGTERM applies the rest and exits with 0
     #[arg(long)]
