@@ -189,7 +189,7 @@ stand_ins() {
 }
 
 # Prints the id of the first tool in the example.
-tool() { pgrep -o -s "$shell" '^(tcp-|udp-|dht-|raft-|replica-|bully-|belt-|sync-|worker-|netsim)'; }
+tool() { pgrep -o -s "$shell" '^(tcp-|udp-|dht-|raft-|replica-|bully-|belt-|sync-|worker-|netsim|netbelt)'; }
 has_ended() { ! kill -0 "$shell" 2>/dev/null; }
 handles_sigterm() { pid=$(tool) && ((0x$(sed -n 's/^SigCgt:\s*//p' "/proc/$pid/status") & 1 << 14)); }
 is_up() { has_ended || { handles_sigterm && ss "$1" | grep "pid=$pid,"; }; }
@@ -205,7 +205,7 @@ shell=$! stopped=0
 if has '^(tcp-echo serve|udp-listen)'; then
     await is_up -lntuxp
     has_ended || kill "$pid"
-elif has '(node|elect) --id|^NODE_ID|dht-node|netsim play|--web|sync-peer run|worker-pool work'; then
+elif has '(node|elect) --id|^NODE_ID|netbelt etcd|dht-node|netsim play|--web|sync-peer run|worker-pool work'; then
     await is_up -antuxp
     sleep 1
     has_ended || kill "$pid"
