@@ -3,6 +3,9 @@
 #
 #   docker build -t netbelt .                       builds the tools, too
 #   scripts/static.sh target/image && docker build --target prebuilt -t netbelt .      needs no registry
+#
+# The targets etcd and etcd-prebuilt take the place of etcd's image: see docs/etcd.md. The second one also needs
+# `scripts/static.sh --etcd target/image-etcd`.
 
 FROM scratch AS base
 # With INSECURE and PORT, a node listens on all addresses of its container, because other containers cannot reach its loopback. Ports
@@ -12,15 +15,35 @@ USER 65532:65532
 VOLUME /data
 CMD ["netbelt", "node"]
 
+# As in etcd's image, the user is root, who owns the volumes, and a relative data directory is below /var/lib/etcd.
+FROM scratch AS etcd-base
+ENV PATH=/usr/local/bin:/ RAFT_NODES=127.0.0.1:2379
+WORKDIR /var/lib/etcd
+EXPOSE 2379 2380
+CMD ["/usr/local/bin/etcd"]
+
 # Before the first stage that needs a registry, because the classic builder runs all stages up to the target. It also runs this stage
 # when target/image does not exist, and a pattern may match nothing if another source exists.
 FROM base AS prebuilt
 COPY --chown=65532:65532 LICENSE-MIT target/imag[e] /
 
+FROM etcd-base AS etcd-prebuilt
+COPY LICENSE-MIT target/imag[e] target/image-etc[d] /
+
 FROM rust:1-bookworm AS build
 WORKDIR /netbelt
 COPY . .
 RUN scripts/static.sh /image
+
+# Debian 12 has only etcdctl 3.4.
+FROM debian:13-slim AS etcdctl
+RUN apt-get update && apt-get install -y --no-install-recommends etcd-client
+COPY scripts/lib.sh scripts/static.sh /netbelt/scripts/
+RUN /netbelt/scripts/static.sh --etcd /image
+
+FROM etcd-base AS etcd
+COPY --from=build /image/ /
+COPY --from=etcdctl /image/ /
 
 FROM base
 COPY --from=build --chown=65532:65532 /image/ /

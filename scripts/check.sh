@@ -131,7 +131,7 @@ group_browser() {
 
 group_etcd() {
     build
-    tests/etcd/run.sh kubernetes differential services etcdctl keys import certificates operation alerts
+    tests/etcd/run.sh kubernetes differential services etcdctl keys import certificates command operation alerts
 }
 
 group_interop() {
@@ -141,7 +141,8 @@ group_interop() {
 
 group_containers() {
     build --features nats
-    in_parallel scripts/checks/docker-raft.sh scripts/checks/docker-replica.sh scripts/checks/docker-queue.sh
+    in_parallel scripts/checks/docker-raft.sh scripts/checks/docker-replica.sh scripts/checks/docker-queue.sh \
+        scripts/checks/docker-etcd.sh
 }
 
 group_packages() {

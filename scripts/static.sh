@@ -8,15 +8,19 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 
 usage() {
     cat <<END
-usage: scripts/static.sh DIR
+usage: scripts/static.sh [--etcd] DIR
 
 Fills DIR with all that the container image needs (Dockerfile): the executable 'netbelt', a link to it for each tool, its shared
 libraries, the licences, and an empty directory 'data'. For other hosts, use the packages of scripts/release.sh.
 
 If NETBELT_BIN names a directory, 'netbelt' comes from there, and nothing is built.
+
+With --etcd, DIR gets only what the target 'etcd' adds: that name, and the etcdctl on the PATH, which shares netbelt's libraries.
 END
 }
 
+etcd=''
+[ "${1:-}" != --etcd ] || { etcd=yes && shift; }
 case ${1:-} in
 -h | --help)
     usage
@@ -29,6 +33,23 @@ case ${1:-} in
 esac
 [ $# -eq 1 ] || { usage >&2 && exit 2; }
 dir=$1
+
+# copy_notices PATH...: copies the licences that this machine has.
+copy_notices() {
+    for notice; do
+        [ ! -e "$notice" ] || { mkdir -p "$dir${notice%/*}" && cp -RL "$notice" "$dir${notice%/*}"; }
+    done
+}
+
+if [ -n "$etcd" ]; then
+    etcdctl=$(command -v etcdctl) || fail "etcdctl is not installed (Debian: apt-get install etcd-client)"
+    mkdir -p "$dir/usr/local/bin" "$dir/tmp"
+    chmod 1777 "$dir/tmp"
+    cp "$etcdctl" "$dir/usr/local/bin"
+    ln -sf ../../../netbelt "$dir/usr/local/bin/etcd"
+    copy_notices /usr/share/doc/etcd-client/copyright /usr/share/common-licenses/Apache-2.0
+    exit
+fi
 
 if [ -z "${NETBELT_BIN:-}" ]; then
     need_cargo
@@ -55,7 +76,5 @@ else
     echo "$name: $dir lacks the licences of the crates. Install cargo before you publish the image." >&2
 fi
 # The licences of the shared libraries, where Debian and Fedora keep them.
-for notice in /usr/share/doc/libc6/copyright /usr/share/doc/libgcc-s1/copyright /usr/share/common-licenses/LGPL-2.1 \
-    /usr/share/common-licenses/GPL-3 /usr/share/licenses/glibc /usr/share/licenses/libgcc; do
-    [ ! -e $notice ] || { mkdir -p "$dir${notice%/*}" && cp -RL $notice "$dir${notice%/*}"; }
-done
+copy_notices /usr/share/doc/libc6/copyright /usr/share/doc/libgcc-s1/copyright /usr/share/common-licenses/LGPL-2.1 \
+    /usr/share/common-licenses/GPL-3 /usr/share/licenses/glibc /usr/share/licenses/libgcc

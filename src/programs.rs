@@ -11,7 +11,7 @@ use crate::tools;
 
 pub type Program = fn() -> ExitCode;
 
-/// Defines a main function for each tool, with the name of its module. A tool with its own crate is compiled there, and names no type here.
+/// Defines a main function for each tool, with the name of its module. A tool that names no type has its own `main`.
 macro_rules! programs {
     (@run $tool:ident) => { tools::$tool::main() };
     (@run $tool:ident $options:ident) => { main_as_task::<tools::$tool::$options>() };
@@ -35,7 +35,7 @@ programs! {
     "dht-put" => dht_put::Args,
     "netsim" => netsim::Args,
     "raft-ctl" => raft_ctl::Args,
-    "raft-node" => raft_node::CommandLine,
+    "raft-node" => raft_node,
     "replica-node" => replica_node::Invocation,
     "sync-peer" => sync_peer::Args,
     "tcp-echo" => tcp_echo,
@@ -52,14 +52,17 @@ pub fn netbelt() -> ExitCode {
     let called = words.next().unwrap_or_default();
     let called = Path::new(&called).file_name().unwrap_or_default().to_string_lossy();
     // Compare only the prefix, because `worker-pool --bring` appends a version to the name.
-    if let Some((_, run)) = ALL.iter().find(|(name, _)| called.starts_with(name)) {
+    if called == tools::raft_node::etcd::NAME {
+        return raft_node();
+    } else if let Some((_, run)) = ALL.iter().find(|(name, _)| called.starts_with(name)) {
         return run();
     }
     // `netbelt node` is the default command of the container image. Only replica-node reads `PEERS`.
     let node = if std::env::var_os("PEERS").is_some() { "replica-node" } else { "raft-node" };
     let skipped = Common::count_in(words.as_slice());
     let first = words.nth(skipped).unwrap_or_default();
-    match ALL.iter().find(|(name, _)| first == *name || (first == "node" && node == *name)) {
+    let mut all = ALL.into_iter().chain([(tools::raft_node::etcd::NAME, raft_node as Program)]);
+    match all.find(|(name, _)| first == *name || (first == "node" && node == *name)) {
         Some((name, run)) => {
             command::shift_arguments(name, 1 + skipped);
             run()

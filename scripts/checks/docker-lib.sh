@@ -16,7 +16,8 @@ build_image() {
     sources=unknown
     if [ -n "${NETBELT_BIN:-}" ]; then
         sources=$(cat "$NETBELT_BIN/netbelt" "$root/Dockerfile" "$root/scripts/static.sh" "$root/scripts/generate/notices.sh" | cksum)
-        [ "$(docker image inspect --format '{{.Config.Labels.sources}}' netbelt 2>&1)" != "$sources" ] || return 0
+        [ ! -d "$root/target/image" ] ||
+            [ "$(docker image inspect --format '{{.Config.Labels.sources}}' netbelt 2>&1)" != "$sources" ] || return 0
     fi
     rm -rf "$root/target/image"
     "$root/scripts/static.sh" "$root/target/image" || fail "scripts/static.sh fails"

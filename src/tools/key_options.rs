@@ -82,6 +82,10 @@ impl KeyFiles {
 }
 
 impl Security {
+    pub(super) fn new(key_files: &[String], server_name: Vec<String>) -> Self {
+        Self { keys: KeyFiles::new(key_files), insecure: Insecure::No, server_name }
+    }
+
     /// Returns true if the node may listen on an address that other machines can reach.
     pub(super) fn allows_other_machines(&self) -> bool {
         self.insecure != Insecure::No || self.keys.paths().next().is_some()

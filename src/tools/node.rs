@@ -56,33 +56,10 @@ impl Listen<'_> {
     ) -> Result<Site, Failure> {
         let (listener, addr) =
             self.start(|addr| refuse_exposed(addr).map_or(Ok(()), |why| Err(Failure::usage(why)))).await?;
-        let stopped = stop.clone().cancelled_owned();
-        tokio::spawn(async {
-            stopped.await;
-            ready::stopping();
-        });
-        Ok(Site {
-            program: self.tool,
-            id,
-            addr,
-            listener,
-            given_addrs: self.listen.map(str::to_owned).into_iter().collect(),
-            data_dir,
-            moved: false,
-            peers_have_no_data: false,
-            may_cut: false,
-            busy_poll: Duration::ZERO,
-            keyring: None,
-            certificates: None,
-            names: SettingNames {
-                peers: origin::name("--peer", peers_variable),
-                join: origin::name("--join", "JOIN"),
-                advertise: "--advertise",
-                peers_have_no_data: "--peers-have-no-data",
-                vote: "--rule vote",
-            },
-            stop: stop.clone(),
-        })
+        let mut site = new_site(self.tool, (id, data_dir), (listener, addr), stop);
+        site.given_addrs.extend(self.listen.map(str::to_owned));
+        site.names.peers = origin::name("--peer", peers_variable);
+        Ok(site)
     }
 
     async fn bind(
@@ -116,6 +93,43 @@ impl Listen<'_> {
             }
         }
         tcp::bind(&listen, &addrs).map_err(bind_failure)
+    }
+}
+
+/// Returns a site with the default settings.
+pub(super) fn new_site(
+    program: &'static str,
+    (id, data_dir): (NodeId, PathBuf),
+    (listener, addr): (TcpListener, SocketAddr),
+    stop: &CancellationToken,
+) -> Site {
+    let stopped = stop.clone().cancelled_owned();
+    tokio::spawn(async {
+        stopped.await;
+        ready::stopping();
+    });
+    Site {
+        program,
+        id,
+        addr,
+        listener,
+        ports: Vec::new(),
+        given_addrs: Vec::new(),
+        data_dir,
+        moved: false,
+        peers_have_no_data: false,
+        may_cut: false,
+        busy_poll: Duration::ZERO,
+        keyring: None,
+        certificates: None,
+        names: SettingNames {
+            peers: "--peer",
+            join: origin::name("--join", "JOIN"),
+            advertise: "--advertise",
+            peers_have_no_data: "--peers-have-no-data",
+            vote: "--rule vote",
+        },
+        stop: stop.clone(),
     }
 }
 

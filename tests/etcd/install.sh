@@ -1,7 +1,7 @@
 #!/bin/sh
 # Installs the programs of run.sh into a directory, on Debian 12 or later: install.sh [--all] [DIR]
 #
-# DIR is target/ci-tools/etcd by default, where run.sh looks. --all adds Patroni, PostgreSQL, etcd's integration tests and the suites of three
+# DIR is target/ci-tools/etcd by default, where run.sh looks. --all adds Patroni, PostgreSQL, etcd's own tests and the suites of three
 # client libraries. It needs python3-venv, and micromamba for Kubernetes and PostgreSQL.
 set -eu
 all=''

@@ -6,6 +6,7 @@
 #   etcdctl       its commands, except the load generators of `check`
 #   keys          certificates and tokens
 #   certificates  an operator's own certificates
+#   command       etcd's command line with certificates, beside etcd
 #   alerts        probes, and etcd's alerts in Prometheus
 #   operation     kubeadm, members, and ordinary gRPC clients
 #   import        raft-ctl import, and the way back
@@ -13,6 +14,7 @@
 #   patroni       two PostgreSQL servers under three kinds of failure
 #   suites        the tests of etcd3gw, aetcd and the crate etcd-client, on both stores
 #   integration   etcd's own integration tests, on both stores; select with -k 'Lease and on_netbelt', or -k on_etcd
+#   e2e           etcd's own end-to-end tests, likewise
 #
 # Without a part, all run. install.sh installs the programs; ETCD_TOOLS is its directory. Each part has its own network and processes.
 set -eu
@@ -35,12 +37,12 @@ end_with clean
 apart='unshare --net --pid --fork --kill-child --mount-proc'
 
 failed=''
-for part in ${parts:-differential services etcdctl keys certificates alerts operation import kubernetes patroni suites integration}; do
+for part in ${parts:-differential services etcdctl keys certificates command alerts operation import kubernetes patroni suites integration e2e}; do
     case $part in
     kubernetes | certificates) needed=kubernetes/bin/kube-apiserver option='' ;;
     patroni) needed=python/bin/patroni option=' --all' ;;
     suites) needed=suites/target option=' --all' ;;
-    integration) needed=integration/go option=' --all' ;;
+    integration | e2e) needed=integration/go option=' --all' ;;
     *) needed=python/bin/pytest option='' ;;
     esac
     if [ ! -e "$ETCD_TOOLS/$needed" ]; then

@@ -1,10 +1,12 @@
 """Starts clusters of raft-node, etcd and other programs. The ports are fixed, so the tests need the network namespace of run.sh."""
 
 import contextlib
+import functools
 import itertools
 import json
 import os
 import select
+import shutil
 import socket
 import ssl
 import subprocess
@@ -15,6 +17,15 @@ from pathlib import Path
 from api import TIMEOUT, Gateway
 
 PORTS = itertools.count(22000)
+
+
+@functools.cache
+def as_etcd():
+    """Returns a directory in which etcd is raft-node, beside etcdctl."""
+    links = Path(tempfile.mkdtemp())
+    (links / "etcd").symlink_to(shutil.which("raft-node"))
+    (links / "etcdctl").symlink_to(shutil.which("etcdctl"))
+    return links
 
 
 def until(condition, seconds=TIMEOUT):

@@ -187,6 +187,7 @@ impl<S: JsonMachine> Service<S> {
             id,
             listener,
             addr,
+            ports: Vec::new(),
             given_addrs,
             data_dir: config.data_dir,
             moved: false,
@@ -207,14 +208,13 @@ impl<S: JsonMachine> Service<S> {
             join: config.join,
             place,
             client_addr: None,
+            client_urls: Vec::new(),
             snapshot_every: config.snapshot_every,
             max_data: None,
             max_history: None,
         };
         let (node, api, _) =
-            raft::start(site, None, raft, Some(released.clone().drop_guard()), Arc::new(|_| ()), |api, _| {
-                ServiceApi(api)
-            })?;
+            raft::start(site, raft, Some(released.clone().drop_guard()), Arc::new(|_| ()), |api, _| ServiceApi(api))?;
         Ok(Self {
             api,
             addr,

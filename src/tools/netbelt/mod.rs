@@ -48,6 +48,7 @@ impl Invocation {
                 tools::replica_node::Invocation::command(),
                 tools::raft_node::CommandLine::command(),
                 tools::raft_ctl::Args::command(),
+                tools::raft_node::etcd::definition(),
                 tools::dht_node::Args::command(),
                 tools::dht_put::Args::command(),
                 tools::dht_get::Args::command(),

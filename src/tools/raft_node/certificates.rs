@@ -43,7 +43,7 @@ impl CertificateFiles {
     pub(super) fn apply(&self, site: &mut Site) -> Result<(), Failure> {
         if let (Some(chain), Some(key), Some(keys)) = (&self.cert_file, &self.cert_key_file, &site.keyring) {
             let paths = Paths { chain: chain.clone(), key: key.clone(), authorities: self.trusted_ca_file.clone() };
-            site.certificates = Some(Certificates::open(paths, keys).or_fail(Kind::Local)?);
+            site.certificates = Some(Certificates::open(paths, Some(keys)).or_fail(Kind::Local)?);
         }
         Ok(())
     }

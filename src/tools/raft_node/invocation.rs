@@ -3,7 +3,7 @@
 use clap::{ArgMatches, Args as _, Command, FromArgMatches};
 
 use super::args::Args;
-use super::{dump, etcd_flags, restore};
+use super::{dump, etcd, restore};
 use crate::command::{Common, Failure, Output, Tool};
 use crate::tools::invocation::{impl_parser, node_command};
 use crate::tools::{health, keygen};
@@ -87,7 +87,7 @@ impl Tool for CommandLine {
     const NAME: &'static str = Args::NAME;
 
     fn tip(option: &str) -> Option<&'static str> {
-        etcd_flags::tip(option)
+        etcd::tip(option)
     }
 
     fn common(&self) -> &Common {

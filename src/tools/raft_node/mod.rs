@@ -1,14 +1,17 @@
 //! `raft-node`: one member of a Raft key-value cluster.
 
+use std::path::Path;
+use std::process::ExitCode;
 use std::sync::Arc;
 
 use netbelt_base::tcp;
+use netbelt_node::http::server::{Port, Purpose};
 use netbelt_node::node::Error;
 use netbelt_node::node::raft::{self, Config, Notice};
 use serde_json::json;
 use tokio::net::TcpListener;
 
-use crate::command::{Common, Failure, OrFail, Output, Tool, origin, ready, signals};
+use crate::command::{Common, Failure, OrFail, Output, Tool, arguments, main_as_task, origin, ready, signals};
 use crate::defaults::SNAPSHOT_EVERY;
 use crate::node_id::NodeId;
 use crate::tools::node::node_failure;
@@ -18,7 +21,7 @@ mod addresses;
 mod args;
 mod certificates;
 mod dump;
-mod etcd_flags;
+pub(crate) mod etcd;
 mod force_new_cluster;
 mod invocation;
 mod peer;
@@ -27,6 +30,16 @@ mod restore;
 pub use args::Args;
 pub(crate) use invocation::CommandLine;
 pub use invocation::Invocation;
+
+/// Runs raft-node, with etcd's command line if it has that name.
+pub(crate) fn main() -> ExitCode {
+    let called = arguments().next().unwrap_or_default();
+    if Path::new(&called).ends_with(etcd::NAME) {
+        main_as_task::<etcd::Invocation>()
+    } else {
+        main_as_task::<CommandLine>()
+    }
+}
 
 impl Tool for Args {
     const NAME: &'static str = "raft-node";
@@ -47,6 +60,8 @@ impl Tool for Args {
         let probes = bind_metrics(&self).await.map_err(|failure| failure.context(option))?;
         let metrics_addr = probes.as_ref().map(TcpListener::local_addr).transpose();
         let metrics_addr = metrics_addr.or_local(|| format!("cannot read the address of {option}"))?;
+        let for_probes = |listener| Port { listener, purpose: Purpose::Probes, allows_plain: true, certificates: None };
+        site.ports.extend(probes.map(for_probes));
         let config = Config {
             raft: self.timing(),
             has_fixed_timeout: self.election_timeout.is_some(),
@@ -54,6 +69,7 @@ impl Tool for Args {
             join: self.join.clone(),
             place: self.server_address(addr).await,
             client_addr: self.advertise_client.clone().or_else(|| self.advertise.clone()),
+            client_urls: Vec::new(),
             snapshot_every: self.snapshot_every.unwrap_or(SNAPSHOT_EVERY),
             max_data: self.max_data,
             max_history: self.max_history,
@@ -65,7 +81,7 @@ impl Tool for Args {
             self.check_join(addr, &config.place).await?; // a node with existing data does not need to join again
         }
         let printer = output.clone();
-        let node = raft::start_store(site, probes, config, Arc::new(move |notice| report(&printer, id, notice)))
+        let node = raft::start_store(site, config, Arc::new(move |notice| report(&printer, id, notice)))
             .await
             .map_err(failure)?;
         ready::announce_with(output, Self::NAME, Some(id.as_str()), addr, metrics_addr, self.ready_file.as_deref())?;

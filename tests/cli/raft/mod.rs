@@ -7,6 +7,7 @@ mod ctl;
 mod ctl_bench;
 mod disk;
 mod durability;
+mod etcd_command;
 mod failover;
 mod founding;
 mod grpc;

@@ -28,6 +28,8 @@ pub use crate::admin::loader;
 pub use connection::server;
 #[doc(hidden)]
 pub use etcd::fuzzing::check_etcd_message;
+#[doc(hidden)]
+pub use etcd::maintenance::ETCD_VERSION;
 pub use exchange::{machine, reply};
 pub use monitoring::{feed, page};
 pub use peering::{roster, upgrade};

@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use std::{io, net};
 
-use futures_util::future::join_all;
 use hyper::Request;
 use hyper::body::Incoming;
 use tokio::net::TcpListener;
@@ -15,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use super::site::Site;
 use crate::http::monitoring::loading;
 use crate::http::reply::Reply;
-use crate::http::server::{self, AsyncHandler};
+use crate::http::server::{self, AsyncHandler, Port};
 use crate::http::upgrade;
 use netbelt_base::threads;
 
@@ -43,31 +42,27 @@ impl AsyncHandler for Loading {
     }
 }
 
-/// Runs `load`, and serves the port of `site` and the one for `probes` on another thread meanwhile.
-pub(super) fn serve_during<T>(
-    site: &Site,
-    handler: Loading,
-    probes: Option<&TcpListener>,
-    load: impl FnOnce() -> T,
-) -> T {
+/// Runs `load`, and serves the ports of `site` on another thread meanwhile.
+pub(super) fn serve_during<T>(site: &Site, handler: Loading, load: impl FnOnce() -> T) -> T {
     let loaded = CancellationToken::new();
     let start = || {
         let duplicate = |listener: &TcpListener| listener.as_fd().try_clone_to_owned().map(net::TcpListener::from);
         let listener = duplicate(&site.listener)?;
-        let probes = probes.map(duplicate).transpose()?;
+        let mut ports = Vec::new();
+        for port in &site.ports {
+            ports.push((duplicate(&port.listener)?, port.purpose, port.allows_plain, port.certificates.clone()));
+        }
         let (credentials, loaded) = (site.credentials(), loaded.clone());
         let serve = async move {
             if loaded.run_until_cancelled(tokio::time::sleep(PATIENCE)).await.is_some() {
-                let server = tokio::spawn(server::serve_with(
-                    TcpListener::from_std(listener)?,
-                    handler.clone(),
-                    credentials,
-                    loaded.clone(),
-                ));
-                let probes = probes.map(TcpListener::from_std).transpose()?;
-                let probes = probes.map(|probes| tokio::spawn(server::serve_probes(probes, handler, loaded.clone())));
+                let register = |(listener, purpose, allows_plain, certificates)| {
+                    Ok(Port { listener: TcpListener::from_std(listener)?, purpose, allows_plain, certificates })
+                };
+                let ports = ports.into_iter().map(register).collect::<io::Result<_>>()?;
+                let listener = TcpListener::from_std(listener)?;
+                let server = tokio::spawn(server::serve_with(listener, ports, handler, credentials, loaded.clone()));
                 loaded.cancelled().await;
-                drop(tokio::time::timeout(DRAIN, join_all(probes.into_iter().chain([server]))).await);
+                drop(tokio::time::timeout(DRAIN, server).await);
             }
             io::Result::Ok(())
         };

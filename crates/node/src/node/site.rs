@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::error::{Error, entropy};
 use crate::http::roster::{Roster, RosterProtocol, Settings};
-use crate::http::server::{self, AsyncHandler, Credentials};
+use crate::http::server::{self, AsyncHandler, Credentials, Port};
 use crate::net::driver::Driver;
 use crate::net::identity::boot_history::BootHistory;
 use crate::net::identity::data_dir::{Claim, DataDir};
@@ -47,6 +47,8 @@ pub struct Site {
     pub id: NodeId,
     pub listener: TcpListener,
     pub addr: SocketAddr,
+    /// Further listeners.
+    pub ports: Vec<Port>,
     /// The addresses of this node as the user wrote them, and those of its load balancers.
     pub given_addrs: Vec<String>,
     pub data_dir: PathBuf,
@@ -150,7 +152,7 @@ impl Site {
         F: FnMut(P::Event),
     {
         let credentials = self.credentials();
-        let server = tokio::spawn(server::serve_with(self.listener, api, credentials, self.stop.clone()));
+        let server = tokio::spawn(server::serve_with(self.listener, self.ports, api, credentials, self.stop.clone()));
         let held = (tasks.ended.clone().drop_guard(), self.stop.clone().drop_guard());
         async move {
             let _held = held;

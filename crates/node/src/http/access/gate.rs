@@ -177,7 +177,7 @@ fn check_token<B>(request: &mut Request<B>, caller: &Caller, keyring: &Keyring, 
 }
 
 /// Returns an error response that ends the connection, so that a refused caller does not keep a connection slot.
-fn closing_error(status: StatusCode, why: &str) -> Box<Reply> {
+pub(super) fn closing_error(status: StatusCode, why: &str) -> Box<Reply> {
     closing(error(status, why))
 }
 

@@ -87,7 +87,7 @@ async fn handshake(stream: HangupAware, ip: IpAddr, credentials: &Credentials, a
     let signer = leaf.and_then(|leaf| keys?.signer_of(leaf));
     let certificate = leaf.filter(|_| operator.is_none()).and_then(tls::node_name).zip(signer.clone());
     let client_key = signer.filter(|_| leaf.is_some_and(tls::is_for_client));
-    let certifier = operator.filter(|_| leaf.is_some_and(|leaf| tls::issuer_name(leaf).is_none()));
+    let certifier = operator.filter(|_| leaf.is_some_and(|leaf| keys.is_none() || tls::issuer_name(leaf).is_none()));
     let caller = Caller { ip, is_encrypted: true, certificate, client_key, is_certified: certifier.is_some() };
     if let Some(certifier) = certifier {
         socket.tether.tie_to_authorities(certifier.distrusted);

@@ -6,8 +6,9 @@
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
+use std::io;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use futures_util::future::poll_immediate;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper::{Request, StatusCode, Version};
+use hyper::{Request, Version};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
@@ -28,6 +29,9 @@ use super::accept::{Accepted, TLS_HANDSHAKE, accept};
 use super::hangup::{EventStream, HangupAware, StreamSlot};
 use super::http2;
 use crate::http::access::gate::{self, Caller};
+use crate::http::access::port::refuse_plain;
+#[doc(hidden)]
+pub use crate::http::access::port::{Port, Purpose};
 use crate::http::access::tether::Tether;
 use crate::http::exchange::request::MAX_HEADER_BYTES;
 use crate::http::limits::share::{Pools, Share};
@@ -35,7 +39,7 @@ use crate::http::monitoring::probe;
 use crate::http::reply::{Body, BoxedReply, Refusal, Reply};
 use crate::http::upgrade;
 use crate::net::budget::Budget;
-use netbelt_base::tcp::{Acceptor, most_connections};
+use netbelt_base::tcp::{Acceptor, Listen, most_connections};
 use netbelt_client::http::socket::prepare;
 use netbelt_client::tls::Keyring;
 use netbelt_protocols::defaults::{ACCEPT_PAUSE, CLIENT_STALL};
@@ -60,24 +64,52 @@ where
 {
     let credentials = Credentials { keys: Keyring::share_installed(), certificates: None };
     let policy = Policy::new(credentials, false, handle.etcd_pools());
-    run(listener, handle, policy, stop).await;
+    run(vec![(listener, policy)], handle, stop).await;
 }
 
-/// Like [`serve`], for the routes of a cluster node.
+/// Like [`serve`], for the routes of a cluster node. If clients have `ports` of their own, only a key admits them to `listener`.
 pub(crate) async fn serve_with(
     listener: TcpListener,
+    ports: Vec<Port>,
     handle: impl AsyncHandler,
     credentials: Credentials,
     stop: CancellationToken,
 ) {
-    let policy = Policy::new(credentials, true, handle.etcd_pools());
-    run(listener, handle, policy, stop).await;
+    let mut own = Policy::new(credentials, true, handle.etcd_pools());
+    if own.credentials.keys.is_none() && ports.iter().any(|port| port.purpose == Purpose::Clients) {
+        (own.purpose, own.pools) = (Purpose::Peers, None);
+    }
+    let (mut listeners, mut probes) = (vec![(listener, own.clone())], Vec::new());
+    for Port { listener, purpose, allows_plain, certificates } in ports {
+        let credentials = Credentials { keys: None, certificates };
+        let policy = Policy { credentials, has_probes: true, purpose, allows_plain, pools: None };
+        match purpose {
+            Purpose::All | Purpose::Peers => listeners.push((listener, own.clone())),
+            Purpose::Clients => listeners.push((listener, Policy { pools: handle.etcd_pools(), ..policy })),
+            Purpose::Probes => probes.push((listener, policy)),
+        }
+    }
+    tokio::join!(run(listeners, handle.clone(), stop.clone()), run(probes, handle, stop));
 }
 
-/// Serves only the probes and the metrics of `handle`, in plain HTTP/1 and without a token.
-pub(crate) async fn serve_probes(listener: TcpListener, handle: impl AsyncHandler, stop: CancellationToken) {
-    run(listener, handle, Policy { has_only_probes: true, ..Policy::new(Credentials::default(), true, None) }, stop)
-        .await;
+/// Listeners that share one limit of connections. They take turns, so that a flood at one does not starve the others.
+struct Listeners {
+    all: Vec<(TcpListener, Policy)>,
+    turn: AtomicUsize,
+}
+
+impl Listen for Listeners {
+    type Peer = Policy;
+
+    fn accept(&self) -> impl Future<Output = io::Result<(TcpStream, Policy)>> + Send {
+        let first = self.turn.fetch_add(1, Ordering::Relaxed) % self.all.len().max(1);
+        std::future::poll_fn(move |context| {
+            let in_turn = self.all[first..].iter().chain(&self.all[..first]);
+            let mut polls = in_turn
+                .map(|(listener, policy)| listener.poll_accept(context).map_ok(|(stream, _)| (stream, policy.clone())));
+            polls.find(Poll::is_ready).unwrap_or(Poll::Pending)
+        })
+    }
 }
 
 /// How the server treats a request before the handler gets it.
@@ -86,7 +118,9 @@ struct Policy {
     credentials: Credentials,
     /// Whether the handler has the routes of [`probe`].
     has_probes: bool,
-    has_only_probes: bool,
+    purpose: Purpose,
+    /// A key can forbid connections without TLS too.
+    allows_plain: bool,
     /// Present if the handler has etcd's API. Only then does the server speak HTTP/2.
     pools: Option<Arc<Pools>>,
 }
@@ -94,7 +128,7 @@ struct Policy {
 impl Policy {
     fn new(mut credentials: Credentials, has_probes: bool, pools: Option<Arc<Pools>>) -> Self {
         credentials.keys.take_if(|keys| !keys.is_node());
-        Self { credentials, has_probes, has_only_probes: false, pools }
+        Self { credentials, has_probes, purpose: Purpose::All, allows_plain: true, pools }
     }
 
     /// Returns the error response if the handler must not get the request.
@@ -102,29 +136,33 @@ impl Policy {
         if self.has_probes {
             probe::options_to_get(request);
         }
-        if self.has_only_probes && !probe::is_check_or_metrics(request.uri().path()) {
-            let why = "this port serves only /health, /livez, /readyz and /metrics";
-            return Some(Box::new(Refusal::new(StatusCode::NOT_FOUND, why).into_reply()));
+        if !self.allows_plain && !caller.is_encrypted {
+            return Some(refuse_plain());
+        }
+        if let Some(refusal) = self.purpose.refusal(request) {
+            return Some(refusal);
         }
         let admitted = gate::admit(request, caller, self.credentials.keys.as_ref()?, self.pools.is_some());
         admitted.map(|key| key.map(|key| tether.tie_to(key, request.version() == Version::HTTP_2))).err()
     }
 }
 
-async fn run(listener: TcpListener, handle: impl AsyncHandler, policy: Policy, stop: CancellationToken) {
+async fn run(listeners: Vec<(TcpListener, Policy)>, handle: impl AsyncHandler, stop: CancellationToken) {
+    let pools = listeners.iter().find_map(|(_, policy)| policy.pools.clone());
+    let has_only_probes = listeners.iter().all(|(_, policy)| policy.purpose == Purpose::Probes);
     // Each connection holds a `Sender` of this channel, so the channel closes when the last connection has ended.
     let (connection, mut connections) = mpsc::channel::<()>(1);
     let most = most_connections(MAX_CONNECTIONS.min(Budget::of_process().connections()) + OVERFLOW_SLOTS);
-    let most = if policy.has_only_probes { most.min(PROBE_SLOTS) } else { most };
+    let most = if has_only_probes { most.min(PROBE_SLOTS) } else { most };
     let mut doorstep = Overflow { size: OVERFLOW_SLOTS.min(most / 4), latest: VecDeque::new() };
     let slots = Arc::new(Semaphore::new(most - doorstep.size));
-    let mut acceptor = Acceptor::new(listener);
+    let mut acceptor = Acceptor::new(Listeners { all: listeners, turn: AtomicUsize::new(0) });
     loop {
-        let (stream, _) = tokio::select! {
+        let (stream, policy) = tokio::select! {
             () = stop.cancelled() => break,
             accepted = acceptor.next() => accepted,
         };
-        let (handle, policy, stop, connection) = (handle.clone(), policy.clone(), stop.clone(), connection.clone());
+        let (handle, stop, connection) = (handle.clone(), stop.clone(), connection.clone());
         if let Ok(slot) = slots.clone().try_acquire_owned() {
             tokio::spawn(async move {
                 serve_connection(stream, handle, policy, ConnectionLimits::REGULAR, stop).await;
@@ -138,7 +176,7 @@ async fn run(listener: TcpListener, handle: impl AsyncHandler, policy: Policy, s
             }));
         }
     }
-    policy.pools.inspect(|pools| pools.stopping.cancel());
+    pools.inspect(|pools| pools.stopping.cancel());
     drop(connection);
     connections.recv().await;
 }
@@ -251,7 +289,8 @@ async fn serve_connection<H: AsyncHandler>(
     let accepted = accept(stream, remote.ip().to_canonical(), &policy.credentials, pools.is_some());
     let accepted = stop.run_until_cancelled(tokio::time::timeout(limits.header_timeout, accepted)).await;
     let Some(Ok(Some(Accepted { stream, caller, is_http2 }))) = accepted else { return };
-    if let Some(pools) = pools.filter(|_| is_http2) {
+    // HTTP/1 closes the connection after its refusal.
+    if let Some(pools) = pools.filter(|_| is_http2 && (policy.allows_plain || caller.is_encrypted)) {
         let refuse = move |request: &mut _| policy.apply(request, &caller, &tether);
         let answer = move |request, share| handle.answer_boxed(request, on_loopback, share);
         return Box::pin(http2::serve(stream, remote.ip().to_canonical(), pools, Box::new(refuse), Box::new(answer)))

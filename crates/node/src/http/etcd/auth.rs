@@ -4,10 +4,17 @@ use super::context::{Context, invalid};
 use super::messages::{AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, Empty};
 use super::status::{Code, Status};
 use crate::http::access::refusal_log;
+use netbelt_client::tls::Keyring;
+
+/// Returns the keys that apply to clients.
+fn keyring(context: &Context) -> Option<&Keyring> {
+    let members = &context.etcd.node.info.members;
+    members.keyring.as_deref().filter(|_| !members.has_client_ports)
+}
 
 /// Authentication is enabled if this node demands a token or a certificate. The revision is that of an etcd without users.
 pub(super) async fn status(context: &Context, _: Empty) -> Result<AuthStatusResponse, Status> {
-    let enabled = context.etcd.node.info.members.keyring.as_ref().is_some_and(|keyring| !keyring.allows_plain);
+    let enabled = keyring(context).is_some_and(|keyring| !keyring.allows_plain);
     Ok(AuthStatusResponse { header: context.local_header(), enabled, revision: 1 })
 }
 
@@ -16,7 +23,7 @@ pub(super) async fn authenticate(
     context: &Context,
     request: AuthenticateRequest,
 ) -> Result<AuthenticateResponse, Status> {
-    let Some(keyring) = &context.etcd.node.info.members.keyring else {
+    let Some(keyring) = keyring(context) else {
         return Err(Status::new(Code::FailedPrecondition, "etcdserver: authentication is not enabled"));
     };
     match keyring.access(request.password.as_bytes()) {

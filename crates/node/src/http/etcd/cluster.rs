@@ -16,10 +16,13 @@ pub(super) async fn list(context: &Context, request: MemberListRequest) -> Resul
     let (node, info) = (&context.etcd.node, context.etcd.node.info.clone());
     let scheme = if info.members.keyring.is_some() { "https" } else { "http" };
     let rows = node.machine.inspect(move |machine| member_rows(machine, &info.members, &info.addr)).await?;
+    let stated_urls =
+        |id: &str| Some(node.info.members.client_addrs(id.parse().ok()?).urls).filter(|urls| !urls.is_empty());
     let members = rows.into_iter().map(|row| Member {
         id: member_id(&row.id),
         peer_urls: vec![format!("{scheme}://{}", row.addr)],
-        client_urls: vec![format!("{scheme}://{}", row.client_addr.unwrap_or(row.addr))],
+        client_urls: stated_urls(&row.id)
+            .unwrap_or_else(|| vec![format!("{scheme}://{}", row.client_addr.unwrap_or(row.addr))]),
         is_learner: !row.voter,
         name: row.id,
     });

@@ -27,7 +27,7 @@ use crate::http::raft::outage::Kind;
 use crate::http::raft::{administer, backup};
 
 /// The release of etcd whose behaviour we match. kube-apiserver chooses its features by it, and kubeadm 1.34 demands this one.
-pub(super) const ETCD_VERSION: &str = "3.5.24";
+pub const ETCD_VERSION: &str = "3.5.24";
 /// The size of the data is reported in whole pages, because some clients take 0 for a failure.
 const PAGE_BYTES: u64 = 4096;
 

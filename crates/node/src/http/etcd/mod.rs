@@ -21,7 +21,7 @@ mod health;
 mod kv;
 mod lease;
 mod lock;
-mod maintenance;
+pub(super) mod maintenance;
 pub(crate) mod messages;
 pub(super) mod meter;
 mod metrics;

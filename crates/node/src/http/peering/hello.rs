@@ -9,9 +9,10 @@
 //! netbelt-start: 9 d4..         the number and id of the sender's last boot that the receiver saw, if that is an older boot
 //! netbelt-applies: 4            the newest data format whose log the sender can apply, see http::raft::switch
 //! netbelt-clients: db1:2379     the dialler's address for clients, if the operator has given one
+//! netbelt-urls: http://db1:2379 the URLs of the dialler's ports for clients, if it has such ports
 //! ```
 //!
-//! Older versions do not send `state`, `knows`, `start`, `applies` or `clients`.
+//! Older versions do not send `state`, `knows`, `start`, `applies`, `clients` or `urls`.
 
 use std::str::FromStr;
 
@@ -20,6 +21,7 @@ use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use super::upgrade::{Version, parse_header};
 use crate::net::identity::data_dir::{FORMAT, STORE_FORMAT};
 use crate::net::identity::known_peers::Hello;
+use crate::net::peer_addrs::is_addr;
 
 const CLUSTER: HeaderName = HeaderName::from_static("netbelt-cluster");
 const INCARNATION: HeaderName = HeaderName::from_static("netbelt-incarnation");
@@ -28,9 +30,39 @@ const START: HeaderName = HeaderName::from_static("netbelt-start");
 const STATE: HeaderName = HeaderName::from_static("netbelt-state");
 const KNOWS: HeaderName = HeaderName::from_static("netbelt-knows");
 pub(crate) const APPLIES: &str = "netbelt-applies";
-pub(crate) const CLIENTS: HeaderName = HeaderName::from_static("netbelt-clients");
+const URLS: HeaderName = HeaderName::from_static("netbelt-urls");
+const CLIENTS: HeaderName = HeaderName::from_static("netbelt-clients");
 const NEW: &str = "new";
 const BEGUN: &str = "begun";
+
+/// Where clients reach a node, as far as its operator has stated that.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ClientAddrs {
+    pub(crate) addr: Option<String>,
+    pub(crate) urls: Vec<String>,
+}
+
+impl ClientAddrs {
+    /// More could exceed the limit of a request's headers.
+    const MAX_URLS: usize = 16;
+
+    /// Commas separate the `urls`. Drops invalid items.
+    pub(crate) fn new(addr: Option<String>, urls: &str) -> Self {
+        let urls = urls.split(',').filter(|url| url.split_once("://").is_some_and(|(_, addr)| is_addr(addr)));
+        Self { addr: addr.filter(|addr| is_addr(addr)), urls: urls.take(Self::MAX_URLS).map(str::to_owned).collect() }
+    }
+
+    pub(crate) fn in_headers(headers: &HeaderMap) -> Self {
+        Self::new(parse_header(headers, &CLIENTS), &parse_header::<String>(headers, &URLS).unwrap_or_default())
+    }
+
+    pub(crate) fn introduce(self, headers: &mut HeaderMap) {
+        for (name, text) in [(CLIENTS, self.addr.unwrap_or_default()), (URLS, self.urls.join(","))] {
+            headers
+                .extend(HeaderValue::try_from(text).ok().filter(|value| !value.is_empty()).map(|value| (name, value)));
+        }
+    }
+}
 
 /// Writes this node's identity and netbelt version into `headers`.
 pub(crate) fn introduce(hello: &Hello, headers: &mut HeaderMap) {

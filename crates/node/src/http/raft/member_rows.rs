@@ -39,7 +39,7 @@ pub(in crate::http) fn rows(machine: &Replicated<impl Served>, members: &Members
             round_trip_ms: round_trip.map(fractional_ms),
             transfer,
             id: id.as_str().to_owned(),
-            client_addr: members.client_addr(*id).filter(|client_addr| *client_addr != addr),
+            client_addr: members.client_addrs(*id).addr.filter(|client_addr| *client_addr != addr),
             addr,
             voter: member.voter,
             connected: (*id != members.id()).then(|| link.is_some_and(|link| link.is_up)),

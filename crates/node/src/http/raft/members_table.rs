@@ -13,13 +13,13 @@ use super::claims::Claims;
 use super::history::Ages;
 use super::readiness::Readiness;
 use crate::http::limits::quota::Quota;
-use crate::http::peering::hello::hello_in;
+use crate::http::peering::hello::{ClientAddrs, hello_in};
 use crate::http::upgrade::{self, Version};
 use crate::net::identity::known_peers::{KnownPeers, PeerRejected};
 use crate::net::identity::random_id::{MemberAddr, RandomId};
 use crate::net::link::Outbox;
 use crate::net::links::Links;
-use crate::net::peer_addrs::{PeerAddrs, is_addr};
+use crate::net::peer_addrs::PeerAddrs;
 use crate::net::x509::Certificates;
 use netbelt_client::tls::Keyring;
 use netbelt_protocols::node_id::NodeId;
@@ -47,6 +47,8 @@ pub struct Members {
     pub(crate) service: Option<&'static str>,
     pub(crate) keyring: Option<Arc<Keyring>>,
     pub(crate) certificates: Option<Arc<Certificates>>,
+    /// True if clients have ports of their own, where they need no token.
+    pub(crate) has_client_ports: bool,
     /// `None` for a user's service.
     pub(crate) quota: Option<Arc<Quota>>,
     pub(crate) restored_from: Beginning,
@@ -69,8 +71,7 @@ struct View {
     versions: BTreeMap<NodeId, Version>,
     /// The newest data format that a peer can apply, for each peer that has answered since this node started.
     formats: BTreeMap<NodeId, u32>,
-    /// The address for clients of each node that has stated one.
-    client_addrs: BTreeMap<NodeId, String>,
+    client_addrs: BTreeMap<NodeId, ClientAddrs>,
     /// The newest format to which the log has held a switch, or 0.
     required_format: u32,
 }
@@ -108,6 +109,7 @@ impl Members {
             service,
             keyring,
             certificates: None,
+            has_client_ports: false,
             quota: None,
             restored_from: Beginning(None),
             is_undecided: AtomicBool::new(false),
@@ -280,18 +282,15 @@ impl Members {
         self.view.borrow().versions.clone()
     }
 
-    pub(crate) fn record_client_addr(&self, id: NodeId, addr: Option<String>) {
+    pub(crate) fn record_client_addrs(&self, id: NodeId, addrs: ClientAddrs) {
         self.view.send_if_modified(|view| {
-            match addr.filter(|addr| is_addr(addr)) {
-                Some(addr) => _ = view.client_addrs.insert(id, addr),
-                None => _ = view.client_addrs.remove(&id),
-            }
+            view.client_addrs.insert(id, addrs);
             false // no task waits for this change
         });
     }
 
-    pub(super) fn client_addr(&self, id: NodeId) -> Option<String> {
-        self.view.borrow().client_addrs.get(&id).cloned()
+    pub(in crate::http) fn client_addrs(&self, id: NodeId) -> ClientAddrs {
+        self.view.borrow().client_addrs.get(&id).cloned().unwrap_or_default()
     }
 
     pub(super) fn record_format(&self, id: NodeId, format: u32) {

@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use super::members_table::Members;
 use crate::http::limits::quota::Quota;
 use crate::http::peering::handshake::{self, Handshake};
-use crate::http::peering::hello::{CLIENTS, applied_format, hello_in};
+use crate::http::peering::hello::{applied_format, hello_in};
 use crate::http::peering::peers::{self, Call, Verdict};
 use crate::http::reply::{Reply, error};
 use crate::http::upgrade::{Admission, DialError, PeerProtocol, Revoked, Version};
@@ -70,8 +70,7 @@ impl Call for RaftCall<'_> {
         self.handshake.introduce(headers);
         self.from.members.beginning().introduce(headers);
         self.from.members.quota().inspect(|quota| quota.introduce(headers));
-        let client_addr = self.from.members.client_addr(self.from.id);
-        headers.extend(client_addr.and_then(|addr| addr.try_into().ok()).map(|addr| (CLIENTS, addr)));
+        self.from.members.client_addrs(self.from.id).introduce(headers);
     }
 
     fn judge(&mut self, status: StatusCode, headers: &HeaderMap) -> Verdict {

@@ -18,7 +18,7 @@ use crate::http::etcd::{self, Etcd};
 use crate::http::exchange::request::Parameters;
 use crate::http::limits::share::{Pools, Share};
 use crate::http::monitoring::{monitor, probe, welcome};
-use crate::http::peering::hello::{APPLIES, CLIENTS, applied_format};
+use crate::http::peering::hello::{APPLIES, ClientAddrs, applied_format};
 use crate::http::peering::{partition, peers};
 use crate::http::reply::{BoxedReply, Refusal, Reply, json};
 use crate::http::server::{self, AsyncHandler};
@@ -173,7 +173,7 @@ pub(super) async fn route(node: &RaftApi<impl Served>, request: Request<Incoming
         }
         (&Method::GET, upgrade::PATH) => {
             let (from, format) = (upgrade::dialler(&request), applied_format(request.headers()));
-            let client_addr = upgrade::parse_header(request.headers(), &CLIENTS);
+            let client_addrs = ClientAddrs::in_headers(request.headers());
             node.info.members.wait_for_join_response().await;
             let (members, headers) = (&node.info.members, request.headers());
             let conflict = |from| members.record_claim(from, headers).or_else(|| members.check_backup(from, headers));
@@ -187,7 +187,7 @@ pub(super) async fn route(node: &RaftApi<impl Served>, request: Request<Incoming
                 from.filter(|_| !reply.status().is_client_error() && reply.headers().contains_key(APPLIES))
             {
                 node.info.members.record_format(from, format);
-                node.info.members.record_client_addr(from, client_addr);
+                node.info.members.record_client_addrs(from, client_addrs);
             }
             Ok(reply)
         }

@@ -29,7 +29,7 @@ pub struct Paths {
     /// The node's certificate, followed by its intermediates.
     pub chain: PathBuf,
     pub key: PathBuf,
-    /// The CAs of the clients. Without them, a client needs a token or a certificate from the key file.
+    /// The CAs of the clients.
     pub authorities: Option<PathBuf>,
 }
 
@@ -61,8 +61,9 @@ pub(crate) struct Current {
 }
 
 impl Certificates {
-    /// Loads the files, and loads them again whenever they change. `keys` are those of the node.
-    pub fn open(paths: Paths, keys: &Arc<Keyring>) -> Result<Arc<Self>, FileError> {
+    /// Loads the files, and loads them again whenever they change. `keys` are those of the node, if they apply to the same port.
+    /// Otherwise the handshake alone admits a client: it demands a certificate if there are CAs.
+    pub fn open(paths: Paths, keys: Option<&Arc<Keyring>>) -> Result<Arc<Self>, FileError> {
         let (contents, chain) = (paths.read()?, paths.chain.clone());
         let certificates = Arc::new(Self(Mutex::new(Current::new(&contents, keys)?)));
         let followed = Arc::downgrade(&certificates);
@@ -92,7 +93,7 @@ impl Certificates {
 
     fn replace(&self, contents: &Contents) -> Result<(), FileError> {
         let old = self.current();
-        let mut new = Current::new(contents, &old.loaded.keys)?;
+        let mut new = Current::new(contents, old.loaded.keys.as_ref())?;
         let keeps_all = new.loaded.authorities.include(&old.loaded.authorities);
         if keeps_all {
             new.distrusted = old.distrusted.clone();
@@ -132,7 +133,7 @@ fn follow(certificates: &Weak<Certificates>, paths: &Paths, first: Contents) {
 }
 
 impl Current {
-    fn new(contents: &Contents, keys: &Arc<Keyring>) -> Result<Self, FileError> {
+    fn new(contents: &Contents, keys: Option<&Arc<Keyring>>) -> Result<Self, FileError> {
         let (identity, leaf) = contents.chain.with_key(&contents.key)?;
         let authorities = contents.authorities.as_ref().map(Authorities::parse).transpose()?.unwrap_or_default();
         let name = |file: &PemFile, index: usize| format!("certificate {} in {}", index + 1, file.path.display());
@@ -142,8 +143,14 @@ impl Current {
         if let Some(file) = &contents.authorities {
             dates.extend(authorities.dates().map(|(index, validity)| (name(file, index), validity)));
         }
-        let loaded =
-            Arc::new(Loaded { identity: Arc::new(identity), leaf, authorities, dates, keys: Arc::clone(keys) });
+        let loaded = Arc::new(Loaded {
+            identity: Arc::new(identity),
+            leaf,
+            authorities,
+            dates,
+            keys: keys.cloned(),
+            has_authorities: contents.authorities.is_some(),
+        });
         let configs = ServerConfigs::new(loaded.clone(), loaded.clone());
         Ok(Self { configs, distrusted: CancellationToken::new(), loaded, reload_failure: None })
     }
@@ -156,7 +163,8 @@ struct Loaded {
     authorities: Authorities,
     /// The names and dates of the chain and the CAs, in this order.
     dates: Vec<(String, Validity)>,
-    keys: Arc<Keyring>,
+    keys: Option<Arc<Keyring>>,
+    has_authorities: bool,
 }
 
 impl Loaded {
@@ -176,7 +184,7 @@ impl ResolvesServerCert for Loaded {
             let has_name = |leaf: &CertificateDer<'_>| {
                 EndEntityCert::try_from(leaf).and_then(|leaf| leaf.verify_is_valid_for_subject_name(&name)).is_ok()
             };
-            let own = self.keys.server(false)?.cert_resolver.resolve(hello)?;
+            let own = self.keys.as_ref()?.server(false)?.cert_resolver.resolve(hello)?;
             (has_name(own.cert.first()?) && !has_name(&self.leaf.as_leaf)).then_some(own)
         };
         from_key().or_else(|| Some(Arc::clone(&self.identity)))
@@ -191,16 +199,20 @@ impl ClientCertVerifier for Loaded {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
-        if tls::issuer_name(leaf).is_some() {
-            return self.keys.verifier().verify_client_cert(leaf, intermediates, now);
+        if let Some(keys) = self.keys.as_ref().filter(|_| tls::issuer_name(leaf).is_some()) {
+            return keys.verifier().verify_client_cert(leaf, intermediates, now);
         }
         self.authorities.verify(&Certificate::parse(leaf)?, intermediates, KeyUsage::client_auth(), now)?;
         Ok(ClientCertVerified::assertion())
     }
 
-    /// A client can present a token instead, and a probe needs neither.
+    fn offer_client_auth(&self) -> bool {
+        self.keys.is_some() || self.has_authorities
+    }
+
+    /// With keys, a client can present a token instead, and a probe needs neither.
     fn client_auth_mandatory(&self) -> bool {
-        false
+        self.keys.is_none() && self.has_authorities
     }
 
     /// With a list, Go's clients would withhold a foreign certificate, and the log could not name the cause.

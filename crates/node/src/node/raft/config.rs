@@ -8,6 +8,7 @@ use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{self, RoleName, Term};
 
 use crate::net::advertise::ServerAddress;
+use crate::net::budget::Budget;
 use crate::net::identity::random_id::RandomId;
 
 /// How long a leader collects new writes into one batch while earlier writes are in flight. A batch needs only one disk write and one
@@ -30,6 +31,8 @@ pub struct Config {
     pub place: ServerAddress,
     /// The address that etcd's clients get for this node, instead of the one that its peers dial.
     pub client_addr: Option<String>,
+    /// Likewise, if clients have ports of their own.
+    pub client_urls: Vec<String>,
     pub snapshot_every: u64,
     /// The limit of the store, instead of the one that follows from the memory.
     pub max_data: Option<u64>,
@@ -46,6 +49,11 @@ pub enum Notice {
 pub fn timing(id: NodeId, heartbeat: Duration, election_timeout: RangeInclusive<Duration>) -> raft::Config {
     let (batch_delay, note_commit) = (BATCH_DELAY, COMMIT_RECORD_DELAY);
     raft::Config { heartbeat, election_timeout, batch_delay, note_commit, ..raft::Config::new(id, 0, []) }
+}
+
+/// Returns the default of [`Config::max_data`].
+pub fn data_limit_of_memory() -> u64 {
+    Budget::of_process().data()
 }
 
 impl Config {

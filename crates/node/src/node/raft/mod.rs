@@ -9,11 +9,10 @@ pub mod restored;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-pub use config::{Config, Notice, timing};
+pub use config::{Config, Notice, data_limit_of_memory, timing};
 use netbelt_protocols::raft::Record;
 use netbelt_protocols::replicated::{Event, PROTOCOL, Replicated};
 pub use recovery::{LogContents, read, write_log, write_snapshot};
-use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::DropGuard;
 
@@ -24,8 +23,9 @@ use super::storage::{first_request, reserve, start_writer};
 use super::{loading, upkeep};
 use crate::http::limits::quota::{Quota, Usage};
 use crate::http::machine::Halted;
+use crate::http::peering::hello::ClientAddrs;
 use crate::http::raft::{Api, Beginning, Claims, Dialler, Listeners, Members, NodeInfo, RaftApi, Served, usage};
-use crate::http::server::{self, AsyncHandler};
+use crate::http::server::{AsyncHandler, Purpose};
 use crate::net::budget::Budget;
 use crate::net::driver::Driver;
 use crate::net::links::Links;
@@ -48,14 +48,8 @@ fn usage_with_deleted(machine: &Replicated<impl Served>, quota: &Quota) -> Usage
     usage
 }
 
-/// The listener `probes` serves only probes and metrics.
-pub async fn start_store(
-    site: Site,
-    probes: Option<TcpListener>,
-    config: Config,
-    notify: Notify,
-) -> Result<Node, Error> {
-    let (node, _, listens_until) = start(site, probes, config, None, notify, Api::of_store)?;
+pub async fn start_store(site: Site, config: Config, notify: Notify) -> Result<Node, Error> {
+    let (node, _, listens_until) = start(site, config, None, notify, Api::of_store)?;
     if let Some(end) = listens_until {
         sleep_until(end).await;
     }
@@ -68,7 +62,6 @@ pub async fn start_store(
 /// program, and ends if its disk is full.
 pub(crate) fn start<A: Served, H: AsyncHandler>(
     site: Site,
-    probes: Option<TcpListener>,
     mut config: Config,
     released: Option<DropGuard>,
     notify: Notify,
@@ -82,7 +75,7 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     let handler =
         if service.is_none() { loading::Loading::Store(Arc::clone(&was_dialled)) } else { loading::Loading::Other };
     let (mut log, mut machine, known) =
-        loading::serve_during(&site, handler, probes.as_ref(), || recovery::recover::<A>(&site, &config, &mut dir))?;
+        loading::serve_during(&site, handler, || recovery::recover::<A>(&site, &config, &mut dir))?;
     if config.has_fixed_timeout {
         machine.fix_timeouts();
     }
@@ -108,10 +101,12 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
         links.clone(),
     )?;
     (members.service, members.keyring, members.quota) = (service, site.keyring.clone(), quota.clone());
-    members.certificates.clone_from(&site.certificates);
+    members.certificates =
+        site.certificates.clone().or_else(|| site.ports.iter().find_map(|port| port.certificates.clone()));
+    members.has_client_ports = site.ports.iter().any(|port| port.purpose == Purpose::Clients);
     members.restored_from = beginning;
     members.claims = is_lone_founder.then(|| Claims::new(listens_until.is_some()));
-    members.record_client_addr(site.id, config.client_addr.take());
+    members.record_client_addrs(site.id, ClientAddrs::new(config.client_addr.take(), &config.client_urls.join(",")));
     let members = Arc::new(members);
     let on_event = {
         let (listeners, notify, members) = (listeners.clone(), Arc::clone(&notify), Arc::clone(&members));
@@ -168,9 +163,6 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     }
 
     let (routes, watchers) = (routes(Arc::clone(&api), &listeners), listeners.clone());
-    if let Some(probes) = probes {
-        tasks.spawn(server::serve_probes(probes, routes.clone(), site.stop.clone()));
-    }
     let on_stop = async move {
         watchers.dismiss_watchers();
         api.transfer_leadership(None).await;

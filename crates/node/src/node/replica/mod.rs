@@ -47,7 +47,7 @@ pub fn start(site: Site, mut config: Config, print: Print) -> Result<Node, Error
     let own = config.advertise.clone().unwrap_or_else(|| guess_advertised_addr(site.addr).to_string());
     let place = config.advertise.clone().map_or(ServerAddress::Listening(site.addr), ServerAddress::Said);
     let RecoveredNode { dir, mut log, machine, known, cluster, stored_names, has_begun, rejected } =
-        loading::serve_during(&site, loading::Loading::Other, None, || recovery::recover(&site, &config, &own))?;
+        loading::serve_during(&site, loading::Loading::Other, || recovery::recover(&site, &config, &own))?;
     let quota = Arc::new(Quota::open(site.id, config.max_data, dir.path()));
     let (dir, known, cluster) = (Arc::new(Mutex::new(dir)), known.map(Arc::new), Arc::new(cluster));
     let reserve = reserve(&mut log, machine.state().snapshot_bytes());

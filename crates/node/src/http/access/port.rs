@@ -1,0 +1,61 @@
+//! Ports for one purpose each, as etcd has them.
+//!
+//! The peer protocol carries the whole log and forwarded writes. So a client port never opens a peer's link, and a node that demands
+//! certificates of its clients must have a key for its peers.
+
+use std::sync::Arc;
+
+use hyper::{Method, Request, StatusCode};
+use tokio::net::TcpListener;
+
+use super::gate::closing_error;
+use crate::http::monitoring::probe;
+use crate::http::reply::{Refusal, Reply};
+use crate::http::upgrade;
+use crate::net::x509::Certificates;
+
+/// A listener beside the node's own. One for peers is protected like that, and the others only as their fields say.
+#[derive(Debug)]
+pub struct Port {
+    pub listener: TcpListener,
+    pub purpose: Purpose,
+    pub allows_plain: bool,
+    /// Without them, the port has no TLS.
+    pub certificates: Option<Arc<Certificates>>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    All,
+    Clients,
+    /// Links and joins, and the reports that raft-ctl requests at the address of each member.
+    Peers,
+    Probes,
+}
+
+impl Purpose {
+    /// Returns the error response if the request belongs to another port.
+    pub(crate) fn refusal<B>(self, request: &Request<B>) -> Option<Box<Reply>> {
+        let path = request.uri().path();
+        let (is_served, why) = match self {
+            Self::All => return None,
+            Self::Clients => (path != upgrade::PATH, "this port serves only clients. Use the node's peer URL"),
+            Self::Peers => (
+                matches!(path, upgrade::PATH | "/members" | "/status")
+                    || matches!(path, "/version" | "/restore") && request.method() == Method::GET
+                    || probe::is_check(path),
+                "this port serves only peers. Use the node's client URL",
+            ),
+            Self::Probes => {
+                (probe::is_check_or_metrics(path), "this port serves only /health, /livez, /readyz and /metrics")
+            }
+        };
+        // raft-ctl would take 404 for a missing key.
+        let status = if self == Self::Probes { StatusCode::NOT_FOUND } else { StatusCode::FORBIDDEN };
+        (!is_served).then(|| Box::new(Refusal::new(status, why).into_reply()))
+    }
+}
+
+pub(crate) fn refuse_plain() -> Box<Reply> {
+    closing_error(StatusCode::BAD_REQUEST, "this port speaks only https")
+}

@@ -1,0 +1,194 @@
+//! The table of etcd's flags: their effect under the name `etcd`, and what replaces them in raft-node's own command line.
+
+use Effect::{Ignored, Refused, Switch, Value};
+
+#[derive(Clone, Copy)]
+pub(super) enum Effect {
+    /// A translated flag, with the name of its value, its default and its help.
+    Value { kind: &'static str, default: &'static str, help: &'static str },
+    /// A translated flag without a value, with its help.
+    Switch(&'static str),
+    /// Tuning without a meaning here, or a limit that raft-node keeps anyway.
+    Ignored,
+    /// The node does not start, unless the flag is empty or has the `harmless` value.
+    Refused { harmless: &'static str, why: &'static str },
+}
+
+pub(super) struct Row {
+    /// Flags without their dashes. `*` stands for any ending.
+    pub(super) names: &'static str,
+    pub(super) effect: Effect,
+    /// Empty if raft-node has an option of this name, or if only Bitnami's image has the setting.
+    advice: &'static str,
+}
+
+const fn value(names: &'static str, [kind, default, help]: [&'static str; 3], advice: &'static str) -> Row {
+    Row { names, effect: Value { kind, default, help }, advice }
+}
+
+const fn switch(names: &'static str, help: &'static str, advice: &'static str) -> Row {
+    Row { names, effect: Switch(help), advice }
+}
+
+const fn ignored(names: &'static str, advice: &'static str) -> Row {
+    Row { names, effect: Ignored, advice }
+}
+
+const fn refused(names: &'static str, harmless: &'static str, why: &'static str, advice: &'static str) -> Row {
+    Row { names, effect: Refused { harmless, why }, advice }
+}
+
+const ONE_PORT: &str = "unlike etcd, raft-node has one port for clients and peers: use --listen HOST:PORT";
+const MEMBERS: &str =
+    "instead of this flag of etcd, use --peer ID=HOST:PORT for a new cluster, or --join HOST:PORT for a running one";
+const KEY: &str = "instead of this flag of etcd, give all nodes the same --key-file from raft-node keygen";
+const TOKENS: &str =
+    "unlike etcd, raft-node has no users and roles: use the full and the read-only token of raft-node keygen";
+const TLS: &str = "omit this flag of etcd: raft-node offers TLS 1.3, and TLS 1.2 with ECDHE and AEAD ciphers";
+const LOG: &str = "instead of this flag of etcd, use -v, -q or RUST_LOG; the log goes to stderr";
+const NO_SETTING: &str = "omit this flag of etcd: raft-node has no such setting (see docs/etcd.md, 'What differs')";
+
+pub(super) const NO_USERS: &str =
+    "raft-node has no users and passwords. Demand client certificates with --trusted-ca-file instead";
+pub(super) const NO_FILE: &str =
+    "raft-node reads no configuration file. Give each setting as a flag or an ETCD_ variable";
+const NO_PEER_CERTIFICATES: &str = "raft-node has no peer certificates. Replace these settings with NETBELT_KEY_FILE, \
+    the same file from raft-node keygen on all members";
+const FIXED_TLS: &str =
+    "raft-node always offers TLS 1.3, and TLS 1.2 with ECDHE and AEAD ciphers. Remove the setting if that is enough";
+
+/// The first match applies. `-h` shows the first [`USUAL`] rows.
+pub(super) const TABLE: &[Row] = &[
+    value("name", ["NAME", "default", "Name of this member"], "instead of etcd's --name, use --id"),
+    value("data-dir", ["DIR", "", "Directory for the data [default: NAME.etcd]"], ""),
+    value("listen-client-urls", ["URLS", "http://localhost:2379", "Ports for clients"], ONE_PORT),
+    value("listen-peer-urls", ["URLS", "http://localhost:2380", "Ports for peers"], ONE_PORT),
+    value("initial-cluster", ["LIST", "", "All members, as NAME=PEER_URL,..."], MEMBERS),
+    value("initial-cluster-state", ["STATE", "new", "With 'existing', an empty node joins the others"], MEMBERS),
+    value(
+        "advertise-client-urls",
+        ["URLS", "", "This member's URLs in the member list [default: its ports for clients]"],
+        "instead of this flag of etcd, use --advertise-client HOST:PORT",
+    ),
+    value(
+        "initial-advertise-peer-urls",
+        ["URLS", "", "This member's URL for peers, without --initial-cluster; the first one counts"],
+        "instead of this flag of etcd, use --advertise HOST:PORT",
+    ),
+    value("listen-client-http-urls", ["URLS", "", "Further ports for clients"], ONE_PORT),
+    value(
+        "listen-metrics-urls",
+        ["URLS", "", "Ports for probes and /metrics"],
+        "instead of this flag of etcd, use --listen-metrics HOST:PORT",
+    ),
+    value("cert-file", ["FILE", "", "Certificate of the https ports for clients and metrics"], ""),
+    value("key-file", ["FILE", "", "Private key of that certificate"], ""),
+    value("trusted-ca-file", ["FILE", "", "Demand a certificate from these CAs at the https ports"], ""),
+    switch(
+        "client-cert-auth",
+        "Do not start without --trusted-ca-file",
+        "omit this flag of etcd: with --key-file, each client needs a token or a certificate from --trusted-ca-file",
+    ),
+    value(
+        "quota-backend-bytes",
+        ["BYTES", "", "Limit of the data [default and maximum: about a quarter of the memory]"],
+        "instead of this flag of etcd, use --max-data SIZE",
+    ),
+    value(
+        "heartbeat-interval",
+        ["MS", "100", "Time between two heartbeats"],
+        "omit this flag of etcd and --election-timeout, which follows the network, or write --heartbeat 100ms --election-timeout 1s..2s",
+    ),
+    value(
+        "election-timeout",
+        ["MS", "1000", "Shortest wait for a leader. If neither time is set, raft-node's shorter ones apply"],
+        "",
+    ),
+    value("log-level", ["LEVEL", "info", "debug logs more; error, panic and fatal log only errors"], LOG),
+    switch("moved", "Accept a data directory that was moved, as raft-node does", ""),
+    switch("peers-have-no-data", "Found the cluster without the members that do not answer, as raft-node does", ""),
+    value("server-name", ["HOSTS", "", "Further names of this node for the header Host, as in raft-node"], ""),
+    refused("root-password*", "", NO_USERS, ""),
+    refused("auth-token", "simple", NO_USERS, TOKENS),
+    refused("peer-auto-tls peer-client-cert-auth", "false", NO_PEER_CERTIFICATES, KEY),
+    refused("peer-cert* peer-key* peer-client* peer-trusted* peer-ca* peer-crl*", "", NO_PEER_CERTIFICATES, KEY),
+    refused("auto-tls", "false", "raft-node makes no certificate for clients. Set --cert-file and --key-file", KEY),
+    refused(
+        "client-crl* client-cert-allowed-*",
+        "",
+        "raft-node admits every valid certificate from --trusted-ca-file. Use a CA that has signed only the wanted clients",
+        "unlike etcd, raft-node admits every valid certificate from --trusted-ca-file: use a CA that has signed only the wanted clients",
+    ),
+    refused(
+        "ca-file trusted-ca* client-cert-auth*",
+        "",
+        "raft-node reads the CAs of its clients only from --trusted-ca-file. Set that instead",
+        "instead of this flag of etcd, use --trusted-ca-file",
+    ),
+    refused("cipher-suites", "", FIXED_TLS, TLS),
+    refused("tls-min-version", "TLS1.2", FIXED_TLS, TLS),
+    refused(
+        "host-whitelist",
+        "*",
+        "raft-node checks host names only on loopback. Remove the setting, or use https",
+        "instead of this flag of etcd, use --server-name",
+    ),
+    refused(
+        "enable-grpc-gateway",
+        "true",
+        "each client port of raft-node has the gateway. Remove the setting",
+        NO_SETTING,
+    ),
+    refused(
+        "config-file conf-file cfg-*",
+        "",
+        NO_FILE,
+        "unlike etcd, raft-node has no configuration file: use the options or variables in --help",
+    ),
+    refused(
+        "discovery discovery-srv discovery-token discovery-endpoints",
+        "",
+        "raft-node has no discovery. List the members in --initial-cluster",
+        MEMBERS,
+    ),
+    refused("proxy", "off", "raft-node is no proxy. Give clients the URLs of the members", NO_SETTING),
+    refused(
+        "force-new-cluster",
+        "false",
+        "it is a separate step here. Run raft-node --id NAME --data-dir DIR --force-new-cluster once instead",
+        "",
+    ),
+    refused(
+        "start-from-snapshot disaster-recovery",
+        "false",
+        "raft-node does not run Bitnami's scripts. Use raft-node restore",
+        "",
+    ),
+    ignored("initial-cluster-token discovery-*", MEMBERS),
+    ignored("self-signed-cert-validity client-cert-file client-key-file peer-skip-client-san-verification", KEY),
+    ignored("auth-token-ttl bcrypt-cost", TOKENS),
+    ignored("tls-max-version", TLS),
+    ignored("auto-compaction-*", "instead of this flag of etcd, use --max-history SIZE"),
+    ignored("snapshot-count", "instead of this flag of etcd, use --snapshot-every SIZE"),
+    ignored("wal-dir", "unlike etcd, raft-node keeps its log in --data-dir"),
+    ignored("log-* logger debug enable-log-rotation", LOG),
+    ignored(
+        "experimental-* feature-gates enable-v2 enable-pprof enable-distributed-tracing distributed-tracing-* v2-deprecation proxy-* \
+         cors metrics grpc-keepalive-* backend-* socket-reuse-* raft-* max-snapshots max-wals max-txn-ops max-request-bytes \
+         max-concurrent-streams max-learners pre-vote strict-reconfig-check initial-election-tick-advance unsafe-no-fsync \
+         watch-progress-notify-interval snapshot-catchup-entries compaction-* corrupt-check-time warning-* unsupported-arch \
+         skip-hash-check bump-revision mark-compacted",
+        NO_SETTING,
+    ),
+];
+pub(super) const USUAL: usize = 5;
+
+pub(super) fn find(name: &str) -> Option<&'static Row> {
+    let matches = |flag: &str| flag.strip_suffix('*').map_or(flag == name, |start| name.starts_with(start));
+    TABLE.iter().find(|row| row.names.split(' ').any(matches))
+}
+
+/// Returns the advice for a flag of etcd in raft-node's own command line.
+pub(crate) fn tip(option: &str) -> Option<&'static str> {
+    Some(find(option.strip_prefix("--")?)?.advice).filter(|advice| !advice.is_empty())
+}

@@ -1,0 +1,200 @@
+//! raft-node under the name `etcd`: translates etcd's flags, variables and defaults into the configuration of a node.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::error::ErrorKind;
+use clap::{ArgMatches, Command, FromArgMatches};
+use netbelt_node::http::server::Purpose;
+use netbelt_node::net::advertise::ServerAddress;
+use netbelt_node::node::raft::{self, Config, Notice};
+use netbelt_node::node::{Error, Site};
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+
+use crate::command::{Common, Failure, Kind, Output, Tool, arguments, ready, signals};
+use crate::defaults::{ELECTION_TIMEOUT, HEARTBEAT, SNAPSHOT_EVERY};
+use crate::node_id::NodeId;
+use crate::tools::invocation::impl_parser;
+use crate::tools::node::{new_site, node_failure};
+
+mod flags;
+mod members;
+mod ports;
+mod settings;
+mod url;
+
+pub(super) use flags::tip;
+use members::Members;
+use ports::Plan;
+use settings::Settings;
+pub(crate) use settings::{NAME, definition};
+use url::Url;
+
+/// The data directory records this name, so that raft-node's commands accept it.
+const PROGRAM: &str = "raft-node";
+/// raft-node's default.
+const BUSY_POLL: Duration = Duration::from_micros(200);
+
+pub(super) struct Invocation {
+    settings: Settings,
+    common: Common,
+}
+
+impl_parser!(Invocation);
+
+impl Invocation {
+    fn definition() -> Command {
+        settings::definition_for(arguments())
+    }
+
+    fn read(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let invalid = |why: String| clap::Error::raw(ErrorKind::InvalidValue, why);
+        let (settings, mut common) = (Settings::read(matches).map_err(invalid)?, Common::from_arg_matches(matches)?);
+        match settings.text("log-level").to_ascii_lowercase().as_str() {
+            "debug" => common.verbose = common.verbose.max(1),
+            "info" | "warn" | "warning" => {}
+            "error" | "panic" | "fatal" => common.quiet = true,
+            _ => return Err(invalid(format!("{} must be debug, info, warn or error", settings.source("log-level")))),
+        }
+        Ok(Self { settings, common })
+    }
+}
+
+impl Tool for Invocation {
+    const NAME: &'static str = NAME;
+
+    fn complete(arguments: Vec<OsString>) -> Vec<OsString> {
+        arguments.into_iter().map(settings::with_two_dashes).collect()
+    }
+
+    fn common(&self) -> &Common {
+        &self.common
+    }
+
+    async fn run(self, output: &Output) -> Result<(), Failure> {
+        let (site, config) = translate(&self.settings, &signals::stop_token()?).await?;
+        let first = |purpose| site.ports.iter().find(|port| port.purpose == purpose)?.listener.local_addr().ok();
+        let (id, addr, metrics_addr) = (site.id, first(Purpose::Clients).unwrap_or(site.addr), first(Purpose::Probes));
+        let has_leader = Arc::new(Notify::new());
+        let wakes = Arc::clone(&has_leader);
+        let on_notice = move |notice| {
+            if let Notice::Role { leader: Some(_), .. } = notice {
+                wakes.notify_one();
+            }
+        };
+        let node = raft::start_store(site, config, Arc::new(on_notice)).await.map_err(failure)?;
+        ready::announce_with(output, PROGRAM, Some(id.as_str()), addr, metrics_addr, None)?;
+        tokio::spawn(async move {
+            has_leader.notified().await;
+            tracing::info!("ready to serve client requests"); // scripts wait for etcd's words
+        });
+        node.await.map_err(failure)
+    }
+}
+
+/// Checks all settings, and only then binds the ports.
+async fn translate(settings: &Settings, stop: &CancellationToken) -> Result<(Site, Config), Failure> {
+    settings.screen()?;
+    let members = Members::read(settings)?;
+    let mut plan = Plan::read(settings, &members)?;
+    let mut client_urls = settings.list("advertise-client-urls", Url::parse)?;
+    let fixed_timing = fixed_timing(settings, members.id)?;
+    let max_data = quota(settings)?;
+    let (moved, peers_have_no_data) = (settings.switch("moved")?, settings.switch("peers-have-no-data")?);
+    let data_dir = data_dir(settings, &members)?;
+    let join = if members.joins { members.contact().await } else { None };
+
+    let mut site_addrs: Vec<_> =
+        plan.urls(Purpose::Peers).chain(plan.urls(Purpose::Clients)).map(|url| url.addr.clone()).collect();
+    site_addrs.extend(client_urls.iter().map(|url| url.addr.clone()).chain(members.advertised.clone()));
+    let mut ports = plan.bind().await?;
+    let (addr, own) = ports.remove(0);
+    let mut site = Site {
+        ports: ports.into_iter().map(|(_, port)| port).collect(),
+        given_addrs: site_addrs,
+        moved,
+        peers_have_no_data,
+        busy_poll: BUSY_POLL,
+        ..new_site(PROGRAM, (members.id, data_dir), (own.listener, addr), stop)
+    };
+    (site.names.peers, site.names.advertise) = ("--initial-cluster", "--initial-cluster");
+    site.names.join = "--initial-cluster-state=existing";
+    plan.protect(&mut site)?;
+    if client_urls.is_empty() {
+        client_urls.extend(plan.urls(Purpose::Clients).cloned());
+    }
+    let config = Config {
+        has_fixed_timeout: fixed_timing.is_some(),
+        raft: fixed_timing.unwrap_or_else(|| raft::timing(members.id, HEARTBEAT, ELECTION_TIMEOUT)),
+        peers: if members.joins { BTreeMap::new() } else { members.others },
+        join,
+        place: members.advertised.map_or(ServerAddress::Listening(addr), ServerAddress::Said),
+        client_addr: client_urls.first().map(|url| url.addr.clone()),
+        client_urls: client_urls.iter().map(Url::to_string).collect(),
+        snapshot_every: SNAPSHOT_EVERY,
+        max_data,
+        max_history: None,
+    };
+    Ok((site, config))
+}
+
+fn data_dir(settings: &Settings, members: &Members) -> Result<PathBuf, Failure> {
+    let dir = match settings.text("data-dir") {
+        "" => PathBuf::from(format!("{}.etcd", members.id)),
+        dir => dir.into(),
+    };
+    if dir.join("member").exists() {
+        return Err(Failure::local(format!(
+            "{} has etcd's data, which raft-node cannot read and has not changed. Start on an empty --data-dir, and copy the \
+             running etcd with raft-ctl import",
+            dir.display()
+        )));
+    }
+    if members.joins && members.others.is_empty() && !dir.join("netbelt.json").exists() {
+        let why =
+            format!("{} has no data, and there is no member to join. List them in --initial-cluster", dir.display());
+        return Err(settings.invalid("initial-cluster-state", why));
+    }
+    Ok(dir)
+}
+
+/// Returns `None` if neither time is set.
+fn fixed_timing(settings: &Settings, id: NodeId) -> Result<Option<crate::raft::Config>, Failure> {
+    let flags = ["heartbeat-interval", "election-timeout"];
+    let [heartbeat, timeout] = flags.map(|flag| match settings.text(flag).parse() {
+        Ok(ms @ 1..=50_000) => Ok(Duration::from_millis(ms)),
+        _ => Err(settings.invalid(flag, "must be 1 to 50000 milliseconds, without a unit")),
+    });
+    let timeout = timeout?;
+    let timing = raft::timing(id, heartbeat?, timeout..=2 * timeout);
+    let remedy = ": raise --election-timeout or lower --heartbeat-interval";
+    timing.validate().map_err(|error| Failure::of(Kind::Usage, error).remedy(remedy))?;
+    Ok(flags.iter().any(|flag| settings.given(flag).is_some()).then_some(timing))
+}
+
+/// etcd's quota limits a file, so it can exceed the memory. Zero and less mean the default.
+fn quota(settings: &Settings) -> Result<Option<u64>, Failure> {
+    const FLAG: &str = "quota-backend-bytes";
+    let Some(text) = settings.given(FLAG) else { return Ok(None) };
+    let bytes: i64 = text.parse().map_err(|_| settings.invalid(FLAG, "must be a number of bytes, without a unit"))?;
+    let (bytes, most) = (bytes.max(0).cast_unsigned(), raft::data_limit_of_memory());
+    if bytes > most {
+        tracing::warn!("lowering {} to {most}, because all data is in memory", settings.source(FLAG));
+    }
+    Ok((1..=most).contains(&bytes).then_some(bytes))
+}
+
+fn failure(error: Error) -> Failure {
+    let Error::OtherMembers { dir, stored, given, .. } = error else { return node_failure(error) };
+    Failure::local(format!(
+        "{} belongs to a cluster of {}, and --initial-cluster also names {}. To add members, start all nodes with \
+         --initial-cluster-state=existing",
+        dir.display(),
+        stored.join(", "),
+        given.join(", "),
+    ))
+}

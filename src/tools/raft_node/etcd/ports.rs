@@ -1,0 +1,145 @@
+//! Checks that each port gets the protection that the flags ask for, and binds the ports.
+
+use std::net::{Ipv6Addr, SocketAddr};
+use std::sync::Arc;
+
+use netbelt_base::tcp;
+use netbelt_client::tls::{self, Key, Keyring};
+use netbelt_node::http::server::{Port, Purpose};
+use netbelt_node::net::x509::{Certificates, Paths};
+use netbelt_node::node::Site;
+
+use super::members::Members;
+use super::settings::{Settings, variable};
+use super::url::Url;
+use crate::command::{Failure, Kind, OrFail};
+use crate::tools::key_options::{Security, server_name};
+use crate::tools::resolve;
+
+const FLAGS: [(&str, Purpose); 4] = [
+    ("listen-peer-urls", Purpose::Peers),
+    ("listen-client-urls", Purpose::Clients),
+    ("listen-client-http-urls", Purpose::Clients),
+    ("listen-metrics-urls", Purpose::Probes),
+];
+const SET_KEY: &str = "Set NETBELT_KEY_FILE to the same file from raft-node keygen on all members";
+
+struct Listed {
+    source: String,
+    purpose: Purpose,
+    url: Url,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PeerKey {
+    None,
+    File,
+    /// A node without peers locks its peer ports with a key that only its process has.
+    Random,
+}
+
+pub(super) struct Plan {
+    listed: Vec<Listed>,
+    certificates: Option<Arc<Certificates>>,
+    peer_key: PeerKey,
+    security: Security,
+}
+
+impl Plan {
+    pub(super) fn read(settings: &Settings, members: &Members) -> Result<Self, Failure> {
+        let mut listed = Vec::new();
+        for (flag, purpose) in FLAGS {
+            let urls = settings.list(flag, Url::parse)?;
+            listed.extend(urls.into_iter().map(|url| Listed { source: settings.source(flag), purpose, url }));
+        }
+        let has_https = |purpose| listed.iter().any(|port| port.purpose == purpose && port.url.is_https);
+        let key_files: Vec<_> =
+            variable("NETBELT_KEY_FILE").unwrap_or_default().split(',').map(str::to_owned).collect();
+        let security = Security::new(&key_files, settings.list("server-name", server_name)?);
+        let peer_key = if security.keys.keyring()?.is_some() {
+            PeerKey::File
+        } else if members.has_https || has_https(Purpose::Peers) {
+            return Err(Failure::usage(format!("a peer URL has https, but this node has no key. {SET_KEY}")));
+        } else if settings.given("trusted-ca-file").is_none() {
+            PeerKey::None
+        } else if members.others.is_empty() {
+            PeerKey::Random
+        } else {
+            let why = format!("the plain peer port would give access to all data without a certificate. {SET_KEY}");
+            return Err(settings.invalid("trusted-ca-file", why));
+        };
+        let certificates = certificates(settings, has_https(Purpose::Clients) || has_https(Purpose::Probes))?;
+        Ok(Self { listed, certificates, peer_key, security })
+    }
+
+    /// Returns the ports, the first of which is for peers. Puts the chosen ports into the URLs.
+    pub(super) async fn bind(&mut self) -> Result<Vec<(SocketAddr, Port)>, Failure> {
+        let (mut ports, mut exposed) = (Vec::<(SocketAddr, Port)>::new(), Vec::new());
+        for Listed { source, purpose, url } in &mut self.listed {
+            let addrs = candidates(url).await.map_err(|failure| failure.context(&*source))?;
+            // An address can be listed with both schemes, and under several names.
+            let known = ports.iter().position(|(addr, port)| port.purpose == *purpose && addrs.contains(addr));
+            let index = known.unwrap_or(ports.len());
+            if known.is_none() {
+                let listener = tcp::bind(&format!("{url} ({source})"), &addrs).or_fail(Kind::Local)?;
+                let addr = listener.local_addr().or_local(|| format!("cannot read the address of {url}"))?;
+                ports.push((addr, Port { listener, purpose: *purpose, allows_plain: false, certificates: None }));
+            }
+            let (addr, port) = &mut ports[index];
+            *url = url.with_port(addr.port());
+            if url.is_https {
+                port.certificates.clone_from(&self.certificates);
+            } else if *purpose != Purpose::Peers || self.peer_key == PeerKey::None {
+                port.allows_plain = true;
+                exposed.extend((!addr.ip().is_loopback()).then(|| url.to_string()));
+            }
+        }
+        if !exposed.is_empty() {
+            tracing::warn!("other machines can use {} without encryption or authentication", exposed.join(", "));
+        }
+        Ok(ports)
+    }
+
+    pub(super) fn urls(&self, purpose: Purpose) -> impl Iterator<Item = &Url> {
+        self.listed.iter().filter(move |port| port.purpose == purpose).map(|port| &port.url)
+    }
+
+    /// Gives the node the key of its peer ports.
+    pub(super) fn protect(&self, site: &mut Site) -> Result<(), Failure> {
+        self.security.apply(site)?;
+        if self.peer_key == PeerKey::Random {
+            tracing::info!("no peer can join, because clients need certificates and NETBELT_KEY_FILE is not set");
+            let node = tls::Node { id: site.id, hosts: ["localhost".to_owned()].into(), allows_plain: false };
+            let keyring = Key::generate().and_then(|key| Keyring::new(vec![key], Some(node)));
+            site.keyring = Some(Arc::new(keyring.or_fail(Kind::Local)?));
+        }
+        Ok(())
+    }
+}
+
+/// As in etcd, CAs alone make client certificates mandatory.
+fn certificates(settings: &Settings, has_https: bool) -> Result<Option<Arc<Certificates>>, Failure> {
+    let [chain, key, authorities] = ["cert-file", "key-file", "trusted-ca-file"].map(|flag| settings.given(flag));
+    if settings.switch("client-cert-auth")? && authorities.is_none() {
+        return Err(settings.invalid("client-cert-auth", "it needs the CAs of the clients. Set --trusted-ca-file"));
+    }
+    if !has_https {
+        let unused =
+            ["trusted-ca-file", "cert-file", "key-file"].into_iter().find(|flag| settings.given(flag).is_some());
+        let why = "it would protect no port. Write https in --listen-client-urls";
+        return unused.map_or(Ok(None), |flag| Err(settings.invalid(flag, why)));
+    }
+    let (chain, key) = chain.zip(key).ok_or_else(|| Failure::usage("an https URL needs --cert-file and --key-file"))?;
+    let paths = Paths { chain: chain.into(), key: key.into(), authorities: authorities.map(Into::into) };
+    Certificates::open(paths, None).map(Some).or_fail(Kind::Local)
+}
+
+/// Returns the addresses to try. As in Go, a name prefers IPv4, and 0.0.0.0 includes IPv6.
+async fn candidates(url: &Url) -> Result<Vec<SocketAddr>, Failure> {
+    let mut addrs = resolve(&url.addr).await?;
+    addrs.sort_by_key(SocketAddr::is_ipv6);
+    if url.is_wildcard() {
+        addrs.insert(0, (Ipv6Addr::UNSPECIFIED, addrs[0].port()).into());
+    }
+    Ok(addrs)
+}

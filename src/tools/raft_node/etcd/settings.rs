@@ -1,0 +1,199 @@
+//! Collects the values of etcd's flags from the command line, the environment and the defaults.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fmt::Display;
+use std::path::Path;
+
+use clap::{Arg, ArgMatches, Args as _, Command};
+use netbelt_node::http::ETCD_VERSION;
+
+use super::flags::{self, Effect, NO_FILE, NO_USERS, TABLE, USUAL};
+use crate::command::escape::escaped;
+use crate::command::{Common, Failure, args};
+
+pub(crate) const NAME: &str = "etcd";
+
+/// Bitnami's image does not start without this variable or a root password.
+const BITNAMI: &str = "ALLOW_NONE_AUTHENTICATION";
+const BITNAMI_DEFAULTS: [(&str, &str); 3] = [
+    ("data-dir", "/bitnami/etcd/data"),
+    ("listen-client-urls", "http://0.0.0.0:2379"),
+    ("advertise-client-urls", "http://127.0.0.1:2379"),
+];
+/// Bitnami's image reads this file without any flag.
+const BITNAMI_FILE: &str = "/opt/bitnami/etcd/conf/etcd.yaml";
+
+const NOTES: &str = "Examples:\n  \
+    netbelt etcd --data-dir data\n  \
+    ETCD_LISTEN_CLIENT_URLS=http://127.0.0.1:12379 netbelt etcd\n\n\
+    A flag has one or two dashes, and ETCD_DATA_DIR stands for --data-dir. Of etcd's other flags, tuning is ignored, and protection is \
+    refused: see docs/etcd.md. NETBELT_KEY_FILE protects the ports for peers.\n\n\
+    Exit codes: 0 stopped by a signal, 2 wrong or refused setting, 6 problem with a port, the data directory or the disk";
+
+/// Defines the translated flags.
+pub(crate) fn definition() -> Command {
+    let translated = TABLE.iter().enumerate().filter_map(|(index, row)| {
+        let flag = Arg::new(row.names).long(row.names).hide_short_help(index >= USUAL).allow_negative_numbers(true);
+        match row.effect {
+            Effect::Value { kind, default: "", help } => Some(flag.value_name(kind).help(help)),
+            Effect::Value { kind, default, help } => {
+                Some(flag.value_name(kind).help(format!("{help} [default: {default}]")))
+            }
+            Effect::Switch(help) => Some(optional_value(flag).require_equals(true).value_name("BOOL").help(help)),
+            Effect::Ignored | Effect::Refused { .. } => None,
+        }
+    });
+    // Scripts read the first line, "etcd Version: ...".
+    let version = format!("Version: {ETCD_VERSION}\nraft-node {}", env!("CARGO_PKG_VERSION"));
+    Common::augment_args(Command::new(NAME).args(translated))
+        .about("Run raft-node with etcd's flags, variables and defaults")
+        .long_about(None)
+        .version(&*version.leak())
+        .after_help(NOTES)
+        .args_override_self(true)
+}
+
+/// Also defines the ignored and refused flags among `words`, for which the table has only patterns.
+pub(super) fn definition_for(words: impl Iterator<Item = OsString>) -> Command {
+    let mut command = definition();
+    for word in words {
+        if let Some(name) = flag_name(&word).filter(|name| flags::find(name).is_some())
+            && command.get_arguments().all(|known| known.get_id() != name)
+        {
+            let name = &*name.to_owned().leak();
+            command = command.arg(optional_value(Arg::new(name).long(name)).allow_negative_numbers(true).hide(true));
+        }
+    }
+    command
+}
+
+fn optional_value(flag: Arg) -> Arg {
+    flag.num_args(0..=1).default_missing_value("true")
+}
+
+fn flag_name(word: &OsString) -> Option<&str> {
+    word.to_str()?.strip_prefix('-')?.trim_start_matches('-').split('=').next()
+}
+
+/// Turns `-name` into `--name`, but leaves short options and negative numbers.
+pub(super) fn with_two_dashes(word: OsString) -> OsString {
+    let is_long = flag_name(&word).is_some_and(|name| name.len() > 3 && name.starts_with(char::is_alphabetic));
+    if is_long { format!("--{}", word.to_string_lossy().trim_start_matches('-')).into() } else { word }
+}
+
+/// Parses Go's and Bitnami's forms. An empty text may come from a variable that was meant to be true.
+fn parse_switch(text: &str) -> Option<bool> {
+    match text.trim() {
+        "" => None,
+        "t" | "T" => Some(true),
+        "f" | "F" => Some(false),
+        text => args::switch(text).ok(),
+    }
+}
+
+/// An empty variable is unset.
+pub(super) fn variable(name: &str) -> Option<String> {
+    std::env::var_os(name).filter(|value| !value.is_empty()).map(|value| value.to_string_lossy().into_owned())
+}
+
+struct Given {
+    /// The flag or the variable, for messages.
+    source: String,
+    value: String,
+}
+
+pub(super) struct Settings {
+    given: BTreeMap<String, Given>,
+    unknown_variables: Vec<String>,
+    is_bitnami: bool,
+}
+
+impl Settings {
+    pub(super) fn read(matches: &ArgMatches) -> Result<Self, String> {
+        let (mut given, mut unknown_variables) = (BTreeMap::new(), Vec::new());
+        for name in matches.ids().map(clap::Id::as_str).filter(|name| flags::find(name).is_some()) {
+            let value = matches.get_one::<String>(name).cloned().unwrap_or_default();
+            given.insert(name.to_owned(), Given { source: format!("--{name}"), value });
+        }
+        for (source, value) in std::env::vars_os().filter(|(_, value)| !value.is_empty()) {
+            let source = escaped(&source.to_string_lossy()).to_string();
+            let Some(name) = source.strip_prefix("ETCD_") else { continue };
+            let name = name.to_ascii_lowercase().replace('_', "-");
+            if flags::find(&name).is_none() {
+                unknown_variables.push(source);
+            } else if let Some(other) = given.get(&name) {
+                return Err(format!("both {} and {source} are set. Remove one of them", other.source));
+            } else {
+                let value = value.into_string().map_err(|_| format!("{source} is not UTF-8"))?;
+                given.insert(name, Given { source, value });
+            }
+        }
+        Ok(Self { given, unknown_variables, is_bitnami: variable(BITNAMI).is_some() })
+    }
+
+    /// Fails at a refused setting, and logs those without an effect. No message has a value, which could be a password.
+    pub(super) fn screen(&self) -> Result<(), Failure> {
+        let refuse = |source: &str, why: &str| Err(Failure::usage(format!("cannot apply {source}: {why}")));
+        let mut ignored = Vec::new();
+        for (name, Given { source, value }) in self.given.iter().filter(|(_, given)| !given.value.is_empty()) {
+            match flags::find(name).map(|row| row.effect) {
+                Some(Effect::Refused { harmless, why }) => {
+                    if value != harmless && parse_switch(harmless).is_none_or(|on| parse_switch(value) != Some(on)) {
+                        return refuse(source, why);
+                    }
+                }
+                Some(Effect::Ignored) => ignored.push(source.as_str()),
+                Some(Effect::Value { .. } | Effect::Switch(_)) | None => {}
+            }
+        }
+        if variable(BITNAMI).is_some_and(|value| parse_switch(&value) != Some(true)) {
+            return refuse(BITNAMI, NO_USERS);
+        } else if self.is_bitnami && Path::new(BITNAMI_FILE).exists() {
+            return refuse(BITNAMI_FILE, NO_FILE);
+        }
+        if let Some(name) =
+            ["NETBELT_CERT_FILE", "NETBELT_TRUSTED_CA_FILE"].iter().find(|name| variable(name).is_some())
+        {
+            return refuse(name, "it belongs to raft-node's own command line. Use etcd's flags for certificates");
+        }
+        if !self.unknown_variables.is_empty() {
+            tracing::warn!("ignoring unknown variables: {}", self.unknown_variables.join(", "));
+        }
+        if !ignored.is_empty() {
+            tracing::info!("these settings have no effect on raft-node: {}", ignored.join(", "));
+        }
+        Ok(())
+    }
+
+    pub(super) fn given(&self, name: &str) -> Option<&str> {
+        self.given.get(name).map(|given| given.value.as_str()).filter(|value| !value.is_empty())
+    }
+
+    /// Returns the value or the default, which may be empty.
+    pub(super) fn text(&self, name: &str) -> &str {
+        let Some(Effect::Value { default, .. }) = flags::find(name).map(|row| row.effect) else {
+            unreachable!("the table has no value for {name}")
+        };
+        let of_bitnami = BITNAMI_DEFAULTS.iter().find(|(known, _)| self.is_bitnami && *known == name);
+        self.given(name).unwrap_or(of_bitnami.map_or(default, |(_, default)| default))
+    }
+
+    pub(super) fn switch(&self, name: &str) -> Result<bool, Failure> {
+        let value = self.given.get(name).map_or(Some(false), |given| parse_switch(&given.value));
+        value.ok_or_else(|| self.invalid(name, "must be true or false"))
+    }
+
+    pub(super) fn list<T>(&self, name: &str, parse: impl Fn(&str) -> Result<T, String>) -> Result<Vec<T>, Failure> {
+        let items = self.text(name).split_terminator(',');
+        items.map(|item| parse(item.trim()).map_err(|why| self.invalid(name, why))).collect()
+    }
+
+    pub(super) fn source(&self, name: &str) -> String {
+        self.given.get(name).map_or_else(|| format!("--{name}"), |given| given.source.clone())
+    }
+
+    pub(super) fn invalid(&self, name: &str, why: impl Display) -> Failure {
+        Failure::usage(format!("{}: {why}", self.source(name)))
+    }
+}

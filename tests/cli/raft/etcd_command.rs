@@ -1,0 +1,118 @@
+//! `netbelt etcd`. `tests/etcd/test_command.py` has the cases with TLS.
+
+use std::fs;
+use std::net::{SocketAddr, TcpListener};
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::json;
+
+use crate::common::cluster::reserve_port;
+use crate::common::{TestNode, data_dir, eventually, http, netbelt, raft_ctl, run};
+
+const ANY: &str = "http://127.0.0.1:0";
+
+/// A word of `line` that starts with a capital sets a variable.
+fn etcd(dir: &Path, line: &str) -> Command {
+    let mut command = netbelt();
+    command.args(["etcd", "--json"]).current_dir(dir);
+    for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"ETCD_")) {
+        command.env_remove(name);
+    }
+    for word in line.split_whitespace() {
+        match word.split_once('=').filter(|_| word.starts_with(char::is_uppercase)) {
+            Some((name, value)) => command.env(name, value),
+            None => command.arg(word),
+        };
+    }
+    command
+}
+
+fn reserved() -> SocketAddr {
+    ([127, 0, 0, 1], reserve_port()).into()
+}
+
+#[test]
+fn flags_and_variables_start_a_node_that_keeps_its_data() {
+    let dir = data_dir();
+    let line = format!(
+        "-name first -name=one ETCD_NAME= ETCD_LISTEN_CLIENT_URLS={ANY} --listen-peer-urls {ANY} -enable-v2 --max-wals -1 \
+         ETCD_SNAPSHOT_COUNT=5 ETCD_COLOUR=green --peer-cert-file= ETCD_AUTO_TLS=no --auth-token simple --client-cert-auth=false \
+         --quota-backend-bytes 1000000 --election-timeout 5000 NODE_ID=other DATA_DIR=other"
+    );
+    let mut node = TestNode::start(etcd(dir.path(), &line));
+    node.process.err.line_with("ready to serve client requests");
+    node.process.err.line_with("no effect on raft-node: --enable-v2, --max-wals, ETCD_SNAPSHOT_COUNT");
+    node.process.err.line_with("unknown variables: ETCD_COLOUR");
+    node.set("a", "1");
+    assert!(node.get("/metrics").text().contains("\netcd_server_quota_backend_bytes 1000000\n"));
+    assert!(node.stop().success() && dir.path().join("one.etcd").is_dir());
+
+    let line = format!("{line} --initial-cluster-state existing --quota-backend-bytes {}", i64::MAX);
+    let node = TestNode::start(etcd(dir.path(), &line));
+    node.wait_healthy();
+    assert_eq!(node.value("a").as_deref(), Some("1"));
+    node.process.err.line_with("lowering --quota-backend-bytes");
+}
+
+#[test]
+fn wrong_or_refused_setting_ends_before_a_port_is_bound() {
+    let (dir, taken) = (data_dir(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let ports = format!("--listen-peer-urls=http://{} --listen-client-urls={ANY}", taken.local_addr().unwrap());
+    let refused = "ETCD_ROOT_PASSWORD=secret ETCD_ROOT_PASSWORD_FILE=f ALLOW_NONE_AUTHENTICATION=no --config-file=f ETCD_CONFIG_FILE=f \
+        --peer-cert-file=f ETCD_PEER_TRUSTED_CA_FILE=f --peer-auto-tls --peer-client-cert-auth=maybe --peer-crl-file=f --auto-tls \
+        ETCD_CLIENT_CRL_FILE=false --client-cert-allowed-hostname=h --cipher-suites=c --tls-min-version=TLS1.3 --host-whitelist=h \
+        --auth-token=jwt ETCD_CA_FILE=f NETBELT_TRUSTED_CA_FILE=f --force-new-cluster --proxy=on --discovery-srv=d \
+        --client-cert-auth --client-cert-auth= ETCD_CLIENT_CERT_AUTH='true' --trusted-ca-file=f --cert-file=f --trusted-file=f \
+        --election-timeout=1s --heartbeat-interval=2000 --quota-backend-bytes=1GB --initial-cluster-state=existing \
+        --listen-client-urls=unix://s:0 --listen-client-urls=, --initial-cluster=a=http://127.0.0.1:1";
+    let named = refused.split_whitespace().map(|setting| (setting, setting.split('=').next().unwrap()));
+    for (setting, message) in named.chain([
+        ("--name=a ETCD_NAME=a", "both --name and ETCD_NAME"),
+        ("--client-cert-auth false", "unexpected argument"),
+        ("--listen-metrics-urls=https://127.0.0.1:0", "needs --cert-file"),
+        ("--initial-advertise-peer-urls=https://127.0.0.1:1", "NETBELT_KEY_FILE"),
+        ("--trusted-ca-file=f --initial-cluster=default=http://127.0.0.1:1,b=http://127.0.0.1:2", "plain peer port"),
+    ]) {
+        let result = run(etcd(dir.path(), &format!("{ports} {setting}"))).expect_stderr(&[message]).expect(2);
+        assert!(!result.stderr.contains("secret"));
+    }
+    run(etcd(dir.path(), &ports)).expect(6).expect_stderr(&["cannot listen", "--listen-peer-urls"]);
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
+
+    fs::create_dir_all(dir.path().join("default.etcd/member/wal")).unwrap();
+    run(etcd(dir.path(), &ports)).expect(6).expect_stderr(&["raft-ctl import"]);
+    assert_eq!(fs::read_dir(dir.path().join("default.etcd")).unwrap().count(), 1);
+}
+
+#[test]
+fn cluster_grows_and_keeps_clients_and_peers_apart() {
+    let (dir, peers) = (data_dir(), [reserved(), reserved(), reserved()]);
+    let start = |number: usize, size: usize, state: &str| {
+        let members: Vec<_> = (0..size).map(|number| format!("n{number}=http://{}", peers[number])).collect();
+        let (peer, members) = (peers[number], members.join(","));
+        let line = format!(
+            "--name n{number} --listen-client-urls {ANY} --listen-peer-urls http://{peer} --initial-cluster {members} \
+             --initial-cluster-state {state}"
+        );
+        TestNode::start(etcd(dir.path(), &line))
+    };
+    let nodes = [start(0, 2, "new"), start(1, 2, "new"), start(2, 3, "existing")];
+    nodes[2].wait_healthy();
+    let mut set = raft_ctl();
+    set.args(["--nodes", &nodes[2].addr.to_string(), "--timeout=30s", "set", "a", "1"]);
+    run(set).expect(0);
+    for (number, node) in nodes.iter().enumerate() {
+        let wanted = json!([[format!("http://{}", node.addr)], [format!("http://{}", peers[number])]]);
+        eventually("the URLs of a member", || {
+            let member = nodes[0].request("POST", "/v3/cluster/member/list", "{}").json()["members"][number].clone();
+            (json!([member["clientURLs"], member["peerURLs"]]) == wanted).then_some(()).ok_or(member)
+        });
+    }
+    assert!(nodes[0].get("/peer").expect(403).error().contains("only clients"));
+    for path in ["/kv", "/kv/a", "/snapshot", "/debug", "/watch", "/txn", "/restore", "/members/n1", "/v3/kv/range"] {
+        for method in ["GET", "POST", "DELETE"] {
+            assert!(http::send_request(peers[0], method, path, "").unwrap().expect(403).error().contains("only peers"));
+        }
+    }
+}
