@@ -50,7 +50,7 @@ jobs:
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
-      - run: sudo apt-get update && sudo apt-get install -y nats-server && sudo systemctl stop nats-server
+      - run: sudo apt-get update && sudo apt-get install -y etcd-client nats-server && sudo systemctl stop nats-server
       - run: scripts/checks/report.sh --allow .ci/skips scripts/check.sh containers
 
   readme-on-macos:

@@ -16,9 +16,14 @@ APART = ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", 
 class Suite:
     """A subclass has `command`, with the arguments of env, and `reason_for`, which explains an outcome other than "passed"."""
 
+    # These tests run first, one at a time.
+    alone = ()
+
     def execute(self, store, name):
         """Returns the outcome of one test, and its output with the logs of the servers."""
-        command = ["env", "-u", "ETCD_TOOLS", *self.command(store), "-test.v", "-test.timeout=3m", f"-test.run=^{name}$"]
+        # A shell's background job ignores SIGINT, which tests send to their clients.
+        command = ["env", "--default-signal", "-u", "ETCD_TOOLS", *self.command(store)]
+        command += ["-test.v", "-test.timeout=3m", f"-test.run=^{name}$"]
         output = run(*APART, *command, status=None, timeout=200)
         found = re.search(rf"--- (PASS|SKIP): {name} ", output)
         return {"PASS": "passed", "SKIP": "skipped"}[found[1]] if found else "failed", output
@@ -27,8 +32,10 @@ class Suite:
         """A fixture that starts the selected tests in the background, and prints the counts at the end."""
         selected = [item.callspec.params for item in request.session.items if item.originalname == "test_passes"]
         pool, self.futures = ThreadPoolExecutor(WORKERS), collections.defaultdict(dict)
-        for case in selected:
-            self.futures[case["store"]][case["name"]] = pool.submit(self.execute, **case)
+        for case in sorted(selected, key=lambda case: case["name"] not in self.alone):
+            future = self.futures[case["store"]][case["name"]] = pool.submit(self.execute, **case)
+            if case["name"] in self.alone:
+                future.result()
         yield self
         pool.shutdown(cancel_futures=True)
         for store, started in self.futures.items():

@@ -50,7 +50,7 @@ def etcdctl(url, *arguments):
 def assert_locked(peer):
     for route in (RANGE, LINK, JOIN, ["/kv"], ["/snapshot"], ["/status"], ["/metrics"]):
         assert status(f"http://{peer}", *route) == 400
-        assert status(f"https://{peer}", *route) in (400, 401, 403)
+        assert status(f"https://{peer}", *route, "--http1.1") in (400, 401, 403)
         assert status(f"https://{peer}", *route, *CLIENT) == 0
     assert status(f"http://{peer}", *RANGE, "--http2-prior-knowledge") in (0, 400)
 

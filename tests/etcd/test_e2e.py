@@ -13,30 +13,45 @@ from servers import as_etcd, run
 
 PACKAGE = build.TESTS / "end_to_end"
 PROGRAM = PACKAGE / "end_to_end.test"
-MIN_TESTS = 100
+MIN_TESTS = 103
 # The subjects that do not apply, with a pattern for their tests. The first match counts.
 LEFT_OUT = {
     "the v2 API": "V2",
     "refused: peer certificates, --auto-tls, revocation lists, ciphers, files and sockets": (
-        "PeerTLS|AutoTLS|AllTLS|EtcdPeer|TLSVersion|MissingClientTLS|_TLS_|CRL|CurlCipher|ExampleConfig|UnixPeers"
+        "PeerTLS|AutoTLS|AllTLS|EtcdPeer|TLSVersion|MissingClientTLS|_TLS_|CRL|CurlCipher|ExampleConfig|UnixPeers|ClusterVersion|WatchDelay"
     ),
     "users and roles": "Auth(?!ority)|CtlV3Role|CtlV3User",
     "MemberAdd and MemberUpdate": "Member(Add|Update|Replace)",
-    "etcd's files and log lines": "Corrupt|Offline|[Ee]tcdutl|BootstrapDefrag|JsonLogging|RejectMessage|Authority",
+    "etcd's files and log lines": "Corrupt|Offline|[Ee]tcdutl|RevBump|BootstrapDefrag|JsonLogging|RejectMessage|Authority",
     "etcd's proxies": "Grpc[Pp]roxy|TestGateway",
     "an older etcd, or one with failpoints": "Upgrade|MixVersions|FailoverOnDefrag|Reproduce17780|TestLeaseRevoke_",
 }
+ON_BOTH = {
+    "with Debian's libraries, it sends a malformed request": "CurlTxn",
+    "it expects the cluster id that etcd derives from an https peer URL": "GetFormat",
+}
 FAILURES = {
-    "etcd": {},
-    "netbelt": {},
+    "etcd": ON_BOTH | {"Debian's build formats JSON differently": "MissiongLeaderKey|MaintenanceHash"},
+    "netbelt": ON_BOTH
+    | {
+        "two of its clients use the v2 API": "ConnectionMultiplexing",
+        "the history does not count towards the quota, and a full store raises no alarm": "CtlV3Alarm|HTTPHealth|HTTPLivez",
+        "it expects 2 as the first term": "MaintenanceHash$",
+        "client certificates beside plain peer ports are refused": "MemberRemoveClientTLS",
+        "half of its cases need peer certificates": "MoveLeaderScenarios",
+        "etcdctl cannot read the backup that it has saved": "CtlV3Snapshot|Issue6361",
+        "it expects etcd_mvcc_put_total, and the version 3.5.16": "V3Metrics",
+        "--max-concurrent-streams is ignored": "ReachLimit",
+    },
 }
 
 
 def compile_program():
-    """Drops the lines with which Debian skips most tests. Tests that choose no transport get plain peers, not --peer-auto-tls."""
+    """Drops the lines with which Debian skips most tests. Tests of other subjects run without self-signed certificates."""
     shutil.copytree(build.TESTS / "e2e", PACKAGE, dirs_exist_ok=True)
     for path in PACKAGE.glob("*.go"):
         text = re.sub(r'.*t\.Skip\("Debian-disabled.*\n', "", path.read_text())
+        text = re.sub(r"IsClientAutoTLS: true,\n\s*ClientTLS: +e2e\.ClientTLS,", "", text)
         path.write_text(re.sub(r"(cfg(: +\*| := )e2e\.NewConfig)AutoTLS", r"\1NoTLS", text))
     run(build.TOOLS / "go/bin/go", "test", "-c", *build.OPTIONS, cwd=PACKAGE, env=os.environ | build.ENVIRONMENT, timeout=1800)
 
@@ -52,6 +67,9 @@ TESTS = [name for name in ALL if not subject_of(name, LEFT_OUT)]
 
 
 class EndToEnd(Suite):
+    # They allow etcdctl 100 ms to start, so they need an idle machine.
+    alone = ("TestCtlV3Elect", "TestCtlV3Lock")
+
     def reason_for(self, store, name, _outcome):
         return subject_of(name, FAILURES[store])
 

@@ -28,7 +28,7 @@ pub struct Port {
 pub enum Purpose {
     All,
     Clients,
-    /// Links and joins, and the reports that raft-ctl requests at the address of each member.
+    /// Links and joins, and the status that raft-ctl requests at the address of each member.
     Peers,
     Probes,
 }
@@ -42,7 +42,7 @@ impl Purpose {
             Self::Clients => (path != upgrade::PATH, "this port serves only clients. Use the node's peer URL"),
             Self::Peers => (
                 matches!(path, upgrade::PATH | "/members" | "/status")
-                    || matches!(path, "/version" | "/restore") && request.method() == Method::GET
+                    || path == "/version" && request.method() == Method::GET
                     || probe::is_check(path),
                 "this port serves only peers. Use the node's client URL",
             ),
