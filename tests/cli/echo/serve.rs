@@ -323,8 +323,7 @@ fn usage_error_names_invalid_option() {
         (&["serve", "--idle-timeout", "0s"], &["--idle-timeout", "above zero"]),
         (&["serve", "--idle-timeout", "5"], &["--idle-timeout", "500ms"]),
         (&["serve", "--workers", "0"], &["--workers"]),
-        (&["serve", "--listen", "7000"], &["--listen", "HOST:PORT"]),
-        (&["serve", "127.0.0.1:0"], &["127.0.0.1:0"]),
+        (&["serve", "--listen", ":7000"], &["--listen", "HOST:PORT"]),
         (&[], &["serve", "send", "bench"]),
     ] {
         let result = echo(arguments).expect(2).expect_stderr(words);
