@@ -47,7 +47,7 @@ const SMALL_ANSWER: usize = 1 << 10;
 const HEADER_BYTES: usize = 128;
 /// A connection is closed after this time without a stream.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// h2 resets a stream that ends with an unread body, and curl then drops the response. So the error for a large upload ends this late.
+/// h2 resets a stream that ends with an unread body, and curl then drops the response. So the error for a large or refused upload ends this late.
 const LINGER: Duration = Duration::from_millis(500);
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -72,7 +72,8 @@ pub(crate) async fn serve(stream: ServerStream, ip: IpAddr, pools: Arc<Pools>, r
             if refusal.is_some() || request.extensions().get::<Stranger>().is_some() { &stranger } else { &share };
         let is_read = is_head || request.method() == Method::GET;
         let counts_itself = is_etcd_path(request.uri().path());
-        let is_upload = !is_grpc(request.headers()) && body_size(&request) > GUARANTEED;
+        let is_upload =
+            !is_grpc(request.headers()) && body_size(&request) > if refusal.is_some() { 0 } else { GUARANTEED };
         let mut charge = share.charge(Kind::Stream, memory_of(&request));
         let answering = if let Some(refusal) = refusal {
             meter::count_refusal(request.uri().path(), &refusal);
