@@ -229,7 +229,10 @@ impl Options {
         Syntax {
             is_plain_line,
             is_strict: self.replace.is_none(),
-            opens_single_quotes: self.shell != Some(None),
+            opens_single_quotes: self
+                .shell
+                .as_ref()
+                .is_none_or(|shell| shell.iter().any(|name| std::path::Path::new(name).ends_with("bash"))),
             has_implicit_shell: self.shell.is_none(),
             allows_empty: self.allow_empty,
             ..Syntax::plain(job, values)

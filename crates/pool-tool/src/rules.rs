@@ -210,8 +210,8 @@ pub(super) fn warn_of_lines_in_words(sources: &[Source], terminator: u8, warn: &
 pub(super) fn warn_of_shell_syntax(command: &[OsString], warn: &dyn Fn(&str)) {
     let words: Vec<_> = command.iter().map(|word| word.as_bytes()).collect();
     let script = script_among(&words);
-    let is_syntax =
-        |nth: &usize| Some(*nth) != script && has_syntax(words[*nth]) || *nth == 0 && words[0].contains(&b'=');
+    let is_builtin = |word: &[u8]| word.contains(&b'=') || matches!(word, b"cd" | b"for" | b"if" | b"exit" | b"export");
+    let is_syntax = |nth: &usize| Some(*nth) != script && has_syntax(words[*nth]) || *nth == 0 && is_builtin(words[0]);
     if let Some(nth) = (0..words.len()).find(is_syntax) {
         warn(&format!(
             "there is no local shell to interpret {}: use --shell=bash. If it is text, put -- before the command (-q with :::)",

@@ -1,11 +1,13 @@
 //! Splits a command into text and placeholders, and rejects braces that were meant as a placeholder but are none.
 //! docs/design/worker-pool.md has the rules as a table.
 
+use std::mem;
+
 use memchr::memmem;
 
 use super::parts::Part;
 use super::refusal::Refusal;
-use super::shell::{self, PLACEHOLDER, is_shell};
+use super::shell::{self, is_shell};
 
 /// Maximum length of the text between a placeholder's braces.
 const MAX_INSIDE: usize = 256;
@@ -47,6 +49,8 @@ pub(super) struct Parsed {
     pub(super) words: Vec<Vec<Piece>>,
     /// True if a shell gets the values.
     pub(super) has_shell: bool,
+    /// True if the command names a program that expands `${1}`. Variables and files can carry any word to it.
+    has_inner_shell: bool,
     /// The first braces that were taken for text, although they may be meant as a placeholder.
     unsure: Option<String>,
     /// The warning for the first placeholder that may be meant as text.
@@ -63,11 +67,9 @@ struct Braces<'a> {
     word: &'a [u8],
     /// The part of `word` before the braces.
     before: &'a [u8],
-    /// The simple command up to the braces, or only the file of a redirection.
+    /// The simple command up to the braces, or nothing for the file of a redirection.
     command: &'a [u8],
     is_in_script: bool,
-    /// Returns true if the word goes to a program that expands `${1}` itself.
-    is_code: &'a dyn Fn() -> bool,
 }
 
 impl Syntax {
@@ -86,7 +88,8 @@ impl Syntax {
         if self.is_strict && has_braces_of_find(&line) {
             return Err(Refusal::Find);
         }
-        let mut parsed = Parsed { has_shell: is_script || expands_parameters(&line), ..Parsed::default() };
+        let has_inner_shell = expands_parameters(&line);
+        let mut parsed = Parsed { has_shell: is_script || has_inner_shell, has_inner_shell, ..Parsed::default() };
         parsed.unsure = perl_expression(&line).filter(|_| !self.job.starts_with(b"{=")).map(lossy);
         parsed.unknown = parsed.unsure.clone().map(Refusal::Perl);
         let (script, mut start) = (if is_script { Some(0) } else { shell::script_among(words) }, 0);
@@ -115,7 +118,7 @@ impl Parsed {
 
     /// Splits the last word of `text`, which begins at `offset`.
     fn add_word(&mut self, syntax: &Syntax, text: &[u8], offset: usize, is_in_script: bool) -> Result<(), Refusal> {
-        let gaps = if is_in_script { gaps(text, offset) } else { Vec::new() };
+        let gaps = if is_in_script { split(text, offset).0 } else { Vec::new() };
         let (mut pieces, mut start, mut at) = (Vec::new(), offset, offset);
         while at < text.len() {
             let found = if !syntax.job.is_empty() && text[at..].starts_with(&syntax.job) {
@@ -126,17 +129,9 @@ impl Parsed {
                 let (left, right) = gaps.split_at(gaps.partition_point(|gap| *gap < at));
                 let first = left.last().map_or(offset, |gap| gap + 1);
                 let word = &text[first..*right.first().unwrap_or(&text.len())];
-                // A here-document belongs to the command that opens it.
-                let head = memmem::rfind(&text[..at], b"<<").unwrap_or(at);
-                let operator = left.iter().rfind(|gap| **gap < head && b"\n;&|>".contains(&text[**gap]));
-                let command = &text[*operator.unwrap_or(&0)..at];
-                let is_code = &|| {
-                    let marked = [&text[offset..at], &[PLACEHOLDER], &text[close + 1..]].concat();
-                    [&text[..offset], command, word].into_iter().any(expands_parameters)
-                        || is_in_script && shell::is_parsed_again(&marked)
-                };
+                let command = if is_in_script { &own_command(&text[offset..at]) } else { &text[..at] };
                 let inside = &text[at + 1..close];
-                let braces = Braces { inside, word, before: &text[first..at], command, is_in_script, is_code };
+                let braces = Braces { inside, word, before: &text[first..at], command, is_in_script };
                 self.placeholder(syntax, &braces)?.map(|piece| (close + 1, piece))
             } else {
                 None
@@ -173,7 +168,7 @@ impl Parsed {
             (.., b"#") => Some(Piece::Number),
             (.., b"%") => Some(Piece::Worker),
             _ if syntax.names.is_empty() || Part::named(inside).is_some() => Part::named(inside).map(Piece::Each),
-            _ if is_parameter && (braces.is_code)() => None,
+            _ if is_parameter && self.has_inner_shell => None,
             _ => {
                 self.check_name(syntax, braces);
                 None
@@ -181,8 +176,12 @@ impl Parsed {
         };
         if piece.is_some() && (is_parameter || is_escaped) {
             let text = format!("${{{}}}", lossy(inside));
+            let is_for_interpreter = names(braces.command).any(|name| {
+                name.ends_with(b"awk")
+                    || matches!(name, b"sed" | b"jq" | b"yq" | b"python" | b"python3" | b"ruby" | b"node")
+            });
             // An unknown program can run `rm build/${1}` too.
-            if before.ends_with(b"/$") && substitution(before).is_none() || (braces.is_code)() {
+            if before.ends_with(b"/$") && !is_for_interpreter || self.has_inner_shell {
                 self.unsure.get_or_insert(text);
                 return Ok(None);
             } else if is_parameter {
@@ -205,9 +204,15 @@ impl Parsed {
         } else if follows(r"$ \ HEAD@ stash@ main@ master@") || is_bare && memmem::find(braces.word, b"{0}").is_some() {
             return false;
         }
-        let is_idiom = follows(r#"] ) ^ ": ^. (. \. \g"#)
-            || is_bare && (substitution(before) == Some(b".") || before == b"@" && number < 0);
         let last = before.last().copied().unwrap_or(b' ');
+        let follows_atom = is_bare && number > 0 && (last.is_ascii_alphanumeric() || last == b'.');
+        let is_idiom = follows(r#"] ) ^ ": ^. (. \."#)
+            || exists && follows_atom && takes_regex(braces.command)
+            || follows("@") && !follows("git@") && names(braces.command).any(|name| name == b"git");
+        // A quoted assignment may hold a pattern for any program.
+        let is_assigned = last != b'/'
+            && !before.starts_with(b"-")
+            && before.windows(3).any(|three| matches!(three, [b'=', b'"' | b'\'', _]));
         let has_operand = !before.is_empty() || memmem::find(braces.command, b"<<").is_some();
         let is_repetition = !exists && has_operand && takes_regex(braces.command);
         if is_idiom || !syntax.is_strict {
@@ -216,7 +221,7 @@ impl Parsed {
         } else if exists {
             let warning = format!("{text} is replaced by the line: write {{}} for the line, or add -I {{}} for text");
             self.replaced = self.replaced.take().or((is_bare && syntax.is_plain_line).then_some(warning));
-        } else if !is_bare || number < 2 || !(is_repetition || last.is_ascii_alphanumeric() || b".@".contains(&last)) {
+        } else if !is_bare || number < 2 || !(is_repetition || follows_atom || is_assigned || last == b'@') {
             self.unknown.get_or_insert(Refusal::NoSuchValue { text, values: syntax.values });
         } else {
             self.next_number =
@@ -249,40 +254,86 @@ impl Parsed {
     }
 }
 
-/// Returns the positions of the blanks and operators between the words of a script.
-fn gaps(text: &[u8], start: usize) -> Vec<usize> {
-    let (mut gaps, mut closers, mut bytes) = (Vec::new(), Vec::new(), text.iter().enumerate().skip(start));
+/// Returns the positions of the blanks and operators between the words of a script, and the words of its last simple command. These
+/// begin with the gap before them, and lack their command substitutions. A here-document continues the command that opens it.
+fn split(text: &[u8], start: usize) -> (Vec<usize>, Vec<Vec<u8>>) {
+    let (mut gaps, mut closers, mut bytes) = (Vec::new(), Vec::new(), text.iter().enumerate().skip(start).peekable());
+    let (mut words, mut outer, mut opener, mut delimiter) = (Vec::<Vec<u8>>::new(), Vec::new(), Vec::new(), None);
     while let Some((at, byte)) = bytes.next() {
+        let (left, right) = text.split_at(at);
+        if *byte == b'\n' && left.rsplit(|byte| b"\n\t".contains(byte)).next() == delimiter {
+            opener.clear();
+            closers.pop_if(|closer| *closer == b'\'');
+        }
         match (closers.last(), byte) {
+            (Some(b')'), b')') | (Some(b'`'), b'`') => words = closers.pop().and(outer.pop()).unwrap_or_default(),
             (Some(closer), _) if closer == byte => _ = closers.pop(),
             (Some(b'\''), _) => {}
-            (_, b'\\') => _ = bytes.next(),
-            (_, b'(') if text[..at].ends_with(b"$") => closers.push(b')'),
-            (Some(b'"'), _) => {}
+            (_, b'\\') if !right.get(1).is_some_and(u8::is_ascii_alphabetic) => _ = bytes.next(),
+            (None, b'#') if at == start || gaps.last() == Some(&(at - 1)) => {
+                while bytes.next_if(|next| *next.1 != b'\n').is_some() {}
+            }
+            (_, b'|') if words.iter().nth_back(1).is_some_and(|word| word.ends_with(b"=~")) => {}
+            (Some(b'"'), _) if *byte != b'`' && !text[..=at].ends_with(b"$(") => {}
+            (_, b'(' | b'`') => {
+                closers.push(if *byte == b'(' { b')' } else { b'`' });
+                // Brackets after `=~` and in a here-document are groups of a regex.
+                let is_group = *byte == b'(' && !matches!(left, [.., b'$' | b'<' | b'>']);
+                outer.push(if is_group { words.clone() } else { mem::take(&mut words) });
+            }
             (_, b'\'' | b'"') => closers.push(*byte),
-            _ => gaps.extend(b" \t\n;&|<>".contains(byte).then_some(at)),
+            (_, b' ' | b'\t' | b'\n' | b';' | b'&' | b'|' | b'<' | b'>') => {
+                if *byte == b'\n' {
+                    words.clone_from(&opener);
+                } else if b";&|".contains(byte) && !left.ends_with(b">") && !right.starts_with(b"&>") {
+                    words.clear();
+                } else if right.starts_with(b"<<") && !right.starts_with(b"<<<") && !left.ends_with(b"<") {
+                    delimiter =
+                        right.split(|byte| b"<>-)".contains(byte)).flat_map(names).find(|name| !name.is_empty());
+                    opener = vec![words.concat(), b" <<".to_vec()];
+                }
+                words.extend(gaps.last().is_none_or(|gap| gap + 1 < at).then(Vec::new));
+                gaps.push(at);
+            }
+            _ => {}
+        }
+        match words.last_mut() {
+            Some(word) => word.push(*byte),
+            None => words.push(vec![*byte]),
         }
     }
-    gaps
+    (gaps, words)
+}
+
+/// Returns the simple command that gets the end of `script` as an argument.
+fn own_command(script: &[u8]) -> Vec<u8> {
+    let mut words = split(script, 0).1;
+    let (last, others) = (words.pop().unwrap_or_default(), words.concat());
+    let is_for_shell = names(&others).any(|name| is_shell(name) || name == b"ssh") && !takes_regex(&others);
+    match last.trim_ascii_start() {
+        file @ ([b'<' | b'>', ..] | [b'&', b'>', ..]) if !file.starts_with(b"<<") => Vec::new(),
+        [b'"' | b'\'', code @ ..] if is_for_shell => own_command(code),
+        _ => [others, last].concat(),
+    }
 }
 
 fn names(command: &[u8]) -> impl Iterator<Item = &[u8]> {
-    command.split(|byte| b" \t\n|;&(/'\"`".contains(byte))
+    command.split(|byte| b" \t\n|;&(/\\'\"`".contains(byte))
 }
 
 fn expands_parameters(command: &[u8]) -> bool {
-    names(command).any(|name| is_shell(name) || matches!(name, b"ssh" | b"su" | b"perl" | b"-c" | b"--command"))
+    names(command).any(|name| {
+        is_shell(name)
+            || matches!(
+                name,
+                b"ssh" | b"su" | b"eval" | b"trap" | b"$SHELL" | b"$BASH" | b"perl" | b"-c" | b"--command"
+            )
+    })
 }
 
 fn takes_regex(command: &[u8]) -> bool {
     let is_tool = |name: &[u8]| matches!(name, b"sed" | b"perl" | b"rg" | b"-regex" | b"=~");
     names(command).any(|name| is_tool(name) || name.ends_with(b"grep") || name.ends_with(b"awk"))
-}
-
-/// Returns the text after the last `s/` in a word such as `1,3s/old/new/`.
-fn substitution(word: &[u8]) -> Option<&[u8]> {
-    let is_command = |at: &usize| word[..*at].last().is_none_or(|byte| !byte.is_ascii_alphabetic());
-    memmem::rfind_iter(word, b"s/").find(is_command).map(|at| &word[at + 2..])
 }
 
 /// Returns true if the text in braces is code for awk, jq or the like.

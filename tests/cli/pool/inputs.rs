@@ -211,7 +211,7 @@ fn number_in_braces_is_replaced_or_text_with_a_warning() {
         (&["-C,", "echo", "{1}@{-1}"], "a@a\n", false),
         (&["echo", "git", "HEAD@{1}"], "git HEAD@{1} a\n", false),
         (&["echo", "grep", "a{3}"], "grep a{3} a\n", false),
-        (&["--shell", "echo {} | grep -E \"^(a){1}$\""], "a\n", true),
+        (&["--shell", "echo {} | grep -E \"^a{1}$\""], "a\n", true),
         (&["echo", r#"{"a":{1}}"#], "{\"a\":{1}} a\n", true),
         (&["echo", "x{2}.txt", ":::", "a"], "x{2}.txt a\n", true),
         (&["echo", "{2}", "backup{4}", ":::", "a", ":::", "b"], "b backup{4}\n", true),

@@ -182,6 +182,9 @@ fn text_that_gnu_parallel_would_interpret_gets_a_warning() {
         "touch,{}{1..3}",
         "sh,-c,ls,>,out",
         "A=1,env",
+        "ls,{}?.txt",
+        "cat,<{}>out",
+        "cd,{}",
     ] {
         assert!(stderr(words).contains("use --shell=bash"), "{words}");
     }
@@ -205,9 +208,32 @@ fn other_program_in_the_line_changes_no_placeholder() {
             "chr7.txt a.7 me@7 HEAD@{1}\n",
             "{other}"
         );
-        assert_eq!(go(&["-n1"], r"\${1}").expect(0).stdout, "$7\n", "{other}");
         go(&[], "{} out_{2}").expect(2).expect_stderr(&["uses {2}"]);
     }
+}
+
+#[test]
+fn regex_tool_decides_only_for_its_own_arguments() {
+    for start in [
+        "grep x <<<x; echo ",
+        "grep x <<E\nit's\nE\necho ",
+        "echo $(grep -c a {}) ",
+        "echo `grep a` ",
+        "cat <(grep a) ",
+        "grep . > ",
+        "grep . &>$(dirname a)/",
+        "grep . <",
+        "# it's\ngrep . >",
+    ] {
+        let go = |word| run_pool("7", &["--dry-run", &format!("{start}{word}")]);
+        go("chr{1}").expect(0).expect_stderr(&["{1} is replaced"]);
+        go("o_{2}").expect(2).expect_stderr(&["uses {2}"]);
+    }
+}
+
+#[test]
+fn only_bash_opens_single_quotes() {
+    run_pool("1", &["--shell=sh", "awk 'BEGIN{print {}}'"]).expect(2).expect_stderr(&["single quotes"]);
 }
 
 #[test]

@@ -123,11 +123,6 @@ pub fn analyse(text: &[u8]) -> Option<Analysis> {
     (!script.is_too_deep).then_some(Analysis { usages, changes_parameters, uses_parameters, sourced })
 }
 
-/// Returns true if the first placeholder of `script` may reach another shell as code.
-pub(crate) fn is_parsed_again(script: &[u8]) -> bool {
-    guards(&scan(script), 0).first().is_none_or(|guards| !guards.is_empty())
-}
-
 /// Returns the position of the script in a command such as `sh -c SCRIPT` or `ssh HOST SCRIPT`.
 pub fn script_among(words: &[&[u8]]) -> Option<usize> {
     let words: Vec<_> = words.iter().map(|text| Word { text: text.to_vec(), ..Word::default() }).collect();
@@ -137,13 +132,16 @@ pub fn script_among(words: &[&[u8]]) -> Option<usize> {
 
 /// Returns true if a shell would interpret a part of `word`. Text in brackets, as in `{print $1}` or `<%s>`, is another language.
 pub fn has_syntax(word: &[u8]) -> bool {
+    let end = word.rsplit(|byte| *byte == b'>').next().and_then(|end| end.trim_ascii().first());
+    let ends_with_file = end.is_some_and(|first| first.is_ascii_alphanumeric() || b"{/._~".contains(first));
     let mut rest = word;
     while let [first, tail @ ..] = rest {
         let close = memchr::memchr(*first, b"{[(<").and_then(|kind| memchr::memchr(b"}])>"[kind], tail));
         rest = match (close, first, tail) {
-            (Some(close), ..) => &tail[close + 1..],
+            (Some(close), ..) if *first != b'<' || !ends_with_file => &tail[close + 1..],
             (_, b'\\', [_, after @ ..]) => after,
             (_, b'|' | b'&' | b';' | b'<' | b'>' | b'*' | b'`', _) => return true,
+            (_, b'?', _) if memchr::memmem::find(word, b"://").is_none() => return true,
             (_, b'$', [next, ..]) if next.is_ascii_alphanumeric() || b"_({@$?".contains(next) => return true,
             _ => tail,
         };
