@@ -214,7 +214,8 @@ pub(super) fn warn_of_shell_syntax(command: &[OsString], warn: &dyn Fn(&str)) {
     let is_syntax = |nth: &usize| Some(*nth) != script && has_syntax(words[*nth]) || *nth == 0 && is_builtin(words[0]);
     if let Some(nth) = (0..words.len()).find(is_syntax) {
         warn(&format!(
-            "there is no local shell to interpret {}: use --shell=bash. If it is text, put -- before the command (-q with :::)",
+            "there is no local shell to interpret {}. If the program should get it as text, put -- before the command (-q with :::); \
+             otherwise use --shell=bash",
             netbelt_pool::quote::quote(words[nth])
         ));
     }

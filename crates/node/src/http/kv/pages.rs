@@ -246,7 +246,6 @@ fn put_value(out: &mut BytesMut, value: &[u8], mut at: Piece, limit: usize) -> O
 
 #[cfg(test)]
 mod tests {
-    use netbelt_protocols::kv::changes::Change;
     use proptest::prelude::*;
 
     use super::*;
