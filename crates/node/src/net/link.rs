@@ -187,7 +187,11 @@ where
                 }
             }
             Ok(None) => {}
-            Err(error) => warn_once(format!("cannot connect to {name}: {error}; trying again"), &mut last_warning),
+            Err(error) => {
+                let repeated = error.split_once(": ").filter(|(addr, _)| name.ends_with(addr));
+                let why = repeated.map_or(&*error, |(_, why)| why);
+                warn_once(format!("cannot connect to {name}: {why}; trying again"), &mut last_warning);
+            }
         }
         backoff.wait().await;
     }

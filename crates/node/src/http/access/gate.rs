@@ -106,7 +106,9 @@ fn refuse_plain<B>(request: &Request<B>, caller: &Caller, keyring: &Keyring) -> 
     refusal_log::log(upgrade::dialler(request), caller.ip, &why);
     let why = format!("this port speaks https and needs {own}. Pass --key-file, or for curl use keygen --curl");
     if speaks_grpc(request) {
-        let why = format!("this port speaks https and needs {own}. Use the files from keygen --etcd");
+        let why = format!(
+            "this port speaks https and needs {own}. If it is a peer URL, use the client URL; otherwise the files from keygen --etcd"
+        );
         return Box::new(Status::new(Code::Unauthenticated, why).into_grpc());
     }
     let mut reply = closing_error(StatusCode::BAD_REQUEST, &why);

@@ -118,11 +118,12 @@ fn find(method: &Method, path: &str) -> Result<usize, String> {
     match found {
         Some(index) if method == Method::POST => Ok(index),
         Some(_) => Err(format!("method not allowed: use POST {path}")),
-        None if path.contains("Cluster/Member") || path.contains("cluster/member") => {
-            Err(format!("raft-node does not implement {path}. Start a new member with --join, or use raft-ctl members"))
-        }
+        None if path.contains("Cluster/Member") || path.contains("cluster/member") => Err(format!(
+            "raft-node does not implement {path}. Start a new member with --initial-cluster-state=existing \
+                 (as raft-node: --join), or use raft-ctl members"
+        )),
         None if path.contains(".Auth/") || path.contains("/auth/") => {
-            Err("raft-node has no users and roles. Protect it with --key-file, which has a full and a read-only token"
+            Err("raft-node has no users and roles. Demand client certificates with --trusted-ca-file; see docs/etcd.md"
                 .to_owned())
         }
         None => Err(format!("raft-node does not implement {path}")),

@@ -15,6 +15,8 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// File that records the tool and the node to which the data directory belongs. The other files are unusable without it.
 pub(crate) const IDENTITY: &str = "netbelt.json";
+/// A directory with only these entries counts as empty.
+pub(super) const HARMLESS: [&str; 4] = ["lost+found", ".gitkeep", ".gitignore", ".DS_Store"];
 /// File with the node's boot history.
 pub(super) const STARTS: &str = "starts.json";
 /// File with the names of the peers, keyed by address.

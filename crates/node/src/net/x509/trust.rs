@@ -84,7 +84,11 @@ fn convert(error: webpki::Error) -> CertificateError {
 
 /// Returns the cause and the remedy if a handshake has failed because of the other side's certificate.
 pub(crate) fn problem_in(error: &io::Error) -> Option<String> {
-    let rustls::Error::InvalidCertificate(problem) = error.get_ref()?.downcast_ref()? else { return None };
+    let error = error.get_ref()?.downcast_ref()?;
+    let rustls::Error::InvalidCertificate(problem) = error else {
+        let why = "it has sent no certificate. It needs one from a trusted CA";
+        return matches!(error, rustls::Error::NoCertificatesPresented).then(|| why.to_owned());
+    };
     let text = match problem {
         CertificateError::Expired => "or its CA has expired. Renew it",
         CertificateError::NotValidYet => "is not valid yet. Check the clocks",

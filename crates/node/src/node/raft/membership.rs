@@ -73,7 +73,15 @@ pub(super) async fn begin(
         tokio::time::sleep_until(end).await;
         claims.wait_until_none().await;
     }
-    wait_for_founding(members.known_peers()).await;
+    let for_etcd = [
+        ("'The first start'", ". If they never had data, start the other nodes once with --peers-have-no-data"),
+        (
+            "'A lost data directory'",
+            ". If a majority still has its data, run etcdctl member remove for this node, and start it with an empty directory \
+             and --initial-cluster-state=existing",
+        ),
+    ];
+    wait_for_founding(members.known_peers(), if members.has_client_ports { &for_etcd } else { &[] }).await;
     let _ = machine.start().await; // fails only if the driver has stopped
 }
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use super::identity::{FileId, Identity, LOCK, Origin, STORE_FORMAT, lock};
 use super::replacement::LOG;
-use crate::net::identity::files::{DataDirError, VERSION, create_durably, io_error, sync};
+use crate::net::identity::files::{DataDirError, HARMLESS, VERSION, create_durably, io_error, sync};
 use crate::net::identity::random_id::RandomId;
 use netbelt_base::file_lock::LockedFile;
 
@@ -27,7 +27,7 @@ impl Fresh {
         let is_free = || {
             let leftovers = if Self::is_unfinished(path) { &[UNFINISHED, LOG, "netbelt.json.tmp"][..] } else { &[] };
             let is_ours =
-                |name: std::ffi::OsString| [LOCK, "lost+found"].iter().chain(leftovers).any(|ours| name == *ours);
+                |name: std::ffi::OsString| [LOCK].iter().chain(&HARMLESS).chain(leftovers).any(|ours| name == *ours);
             fs::read_dir(path)?
                 .try_fold(true, |is_free, entry| entry.map(|entry| is_free && is_ours(entry.file_name())))
         };

@@ -25,7 +25,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::files::{self, IDENTITY, create_durably, io_error};
+use super::files::{self, HARMLESS, IDENTITY, create_durably, io_error};
 use super::random_id::RandomId;
 use crate::net::private;
 use netbelt_base::file_lock::LockedFile;
@@ -85,7 +85,7 @@ impl DataDir {
             // Without an identity file, the directory must be empty except for the leftovers of an interrupted first start.
             for entry in fs::read_dir(path).map_err(io_error("list", path))? {
                 let name = entry.map_err(io_error("list", path))?.file_name();
-                if ![LOCK, "netbelt.json.tmp", IDENTITY, "lost+found"].iter().any(|ours| name == *ours) {
+                if ![LOCK, "netbelt.json.tmp", IDENTITY].iter().chain(&HARMLESS).any(|ours| name == *ours) {
                     return Err(DataDirError::Foreign(path.to_owned()));
                 }
             }
