@@ -4,6 +4,7 @@ import contextlib
 import itertools
 import json
 import re
+import shutil
 from pathlib import Path
 
 import pytest
@@ -34,8 +35,8 @@ def start(program, clients, peers, *flags, name="n0"):
     return Process("env", "-u", "ETCD_TOOLS", program, f"--name={name}", *urls, *flags, log=Path(f"{name}.log"))
 
 
-def wait(name="n0"):
-    until(lambda: "ready to serve client requests" in Path(f"{name}.log").read_text())
+def wait(name="n0", text="ready to serve client requests"):
+    until(lambda: text in Path(f"{name}.log").read_text())
 
 
 def status(url, path, *options):
@@ -90,6 +91,9 @@ def test_no_port_of_a_single_node_bypasses_certificates(monkeypatch):
     addr, metrics, *peers = addrs(4)
     with start(OURS, f"https://{addr}", ",".join(f"http://{peer}" for peer in peers), *MUTUAL, f"--listen-metrics-urls=http://{metrics}"):
         wait()
+        assert status(f"https://{addr}", *RANGE) == 0
+        wait(text="it has sent no certificate")
+        assert "use the client URL" in run("etcdctl", "--endpoints", peers[0], "get", "k", status=1)
         for peer in peers:
             assert_locked(peer)
         assert status(f"https://{addr}", *LINK, *CLIENT, "--http1.1") == 403
@@ -115,6 +119,32 @@ def test_key_protects_the_peer_ports_of_a_cluster(monkeypatch, scheme):
         assert_locked(peers[0])
         assert status(urls[0], *RANGE) == 0
         assert run("raft-ctl", "--nodes", peers[0], "get", "k").strip() == "2"
+
+
+def test_advice_names_flags_that_work():
+    urls, peers = ([f"http://{addr}" for addr in addrs(3)] for _ in range(2))
+    members = ",".join(f"n{n}={peer}" for n, peer in enumerate(peers))
+    ctl = ["etcdctl", "--endpoints", urls[0]]
+
+    def member(n, *flags):
+        return start(OURS, urls[n], peers[n], "--initial-cluster", members, *flags, name=f"n{n}")
+
+    with member(0), member(1):
+        wait(text="once with --peers-have-no-data")
+        wait(text=f"n2 at {peers[2].removeprefix('http://')}: Connection refused")
+        with member(2):
+            until(lambda: status(urls[2], *RANGE) == 200)
+            lost = re.search(r"(\w+), started, n2", run(*ctl, "member", "list"))[1]
+        shutil.rmtree("n2.etcd")
+        with member(2):
+            wait("n2", "etcdctl member remove")
+        until(lambda: status(urls[0], *RANGE) == 200)
+        run(*ctl, "member", "remove", lost)
+        shutil.rmtree("n2.etcd")
+        with member(2, "--initial-cluster-state=existing"):
+            until(lambda: status(urls[2], *RANGE) == 200)
+        assert "--initial-cluster-state=existing" in run(*ctl, "member", "add", "n3", "--peer-urls", peers[2], status=1)
+        assert "--trusted-ca-file" in run(*ctl, "user", "add", "root:x", status=1)
 
 
 def test_each_flag_of_etcd_is_known():

@@ -42,7 +42,7 @@ pub(super) async fn run(
         client.status_timeout = timeout.unwrap_or(interval.clamp(STATUS_TIMEOUT / 4, STATUS_TIMEOUT));
         return watch(&client, interval, output).await;
     }
-    let nodes = signals::interruptible(async { Ok(client.statuses().await) }).await?;
+    let nodes = signals::interruptible(async { Ok(distinct(&client).await) }).await?;
     if output.is_json() {
         nodes.iter().try_for_each(|(addr, status)| output.line(&json_of(addr, status).to_string()))?;
     } else {
@@ -54,6 +54,21 @@ pub(super) async fn run(
         return Ok(());
     }
     Err(silence(nodes, |_| Failure::new(Kind::Unreachable, "no node answers. Start them, or name others with --nodes")))
+}
+
+/// Omits the peer address of a node that has answered at its address for clients, who need not reach the former.
+async fn distinct(client: &Client) -> Statuses {
+    let (mut nodes, asked) = (client.statuses().await, client.nodes());
+    let repeated = asked.iter().filter_map(|addr| {
+        let status = nodes.get(addr)?.as_ref().ok()?.raft();
+        let own =
+            status.members.into_iter().find(|member| member.id == status.node_id && member.client_addr.is_some())?;
+        let is_other = nodes.get(&own.addr)?.as_ref().is_ok_and(|other| other.raft().incarnation != status.incarnation);
+        (!is_other && !asked.contains(&own.addr)).then_some(own.addr)
+    });
+    let repeated: Vec<_> = repeated.collect();
+    nodes.retain(|addr, _| !repeated.contains(addr));
+    nodes
 }
 
 /// Returns a message if the nodes belong to more than one cluster.
@@ -89,7 +104,7 @@ async fn watch(client: &Client, interval: Duration, output: &Output) -> Result<(
     let stop_signal = loop {
         let round = async {
             let next = Instant::now() + interval;
-            let nodes = client.statuses().await;
+            let nodes = distinct(client).await;
             let ts = now();
             let mut table = table(&nodes);
             table.notes.extend(different_clusters(&nodes));

@@ -38,15 +38,20 @@ fn flags_and_variables_start_a_node_that_keeps_its_data() {
     let line = format!(
         "-name first -name=one ETCD_NAME= ETCD_LISTEN_CLIENT_URLS={ANY} --listen-peer-urls {ANY} -enable-v2 --max-wals -1 \
          ETCD_SNAPSHOT_COUNT=5 ETCD_COLOUR=green --peer-cert-file= ETCD_AUTO_TLS=no --auth-token simple --client-cert-auth=false \
-         --quota-backend-bytes 1000000 --election-timeout 5000 NODE_ID=other DATA_DIR=other"
+         --quota-backend-bytes 1000000 --election-timeout 5000 NODE_ID=other DATA_DIR=other --max-txn-ops 128 \
+         --max-request-bytes 1572865"
     );
+    fs::create_dir(dir.path().join("one.etcd")).unwrap();
+    fs::write(dir.path().join("one.etcd/.gitkeep"), "").unwrap();
     let mut node = TestNode::start(etcd(dir.path(), &line));
     node.process.err.line_with("ready to serve client requests");
-    node.process.err.line_with("no effect on raft-node: --enable-v2, --max-wals, ETCD_SNAPSHOT_COUNT");
+    node.process.err.line_with("no effect on raft-node: --max-txn-ops, --max-wals, ETCD_SNAPSHOT_COUNT");
+    node.process.err.line_with("no v2 API");
+    node.process.err.line_with("a request has at most 1572864 bytes");
     node.process.err.line_with("unknown variables: ETCD_COLOUR");
     node.set("a", "1");
     assert!(node.get("/metrics").text().contains("\netcd_server_quota_backend_bytes 1000000\n"));
-    assert!(node.stop().success() && dir.path().join("one.etcd").is_dir());
+    assert!(node.stop().success() && dir.path().join("one.etcd/log").is_dir());
 
     let line = format!("{line} --initial-cluster-state existing --quota-backend-bytes {}", i64::MAX);
     let node = TestNode::start(etcd(dir.path(), &line));
@@ -69,6 +74,9 @@ fn wrong_or_refused_setting_ends_before_a_port_is_bound() {
     let named = refused.split_whitespace().map(|setting| (setting, setting.split('=').next().unwrap()));
     for (setting, message) in named.chain([
         ("--name=a ETCD_NAME=a", "both --name and ETCD_NAME"),
+        ("ALLOW_NONE_AUTHENTICATION=no", "other than yes"),
+        ("--listen-metrics-urls=https://127.0.0.1:0 --trusted-ca-file=f", "no client port"),
+        ("--listen-client-urls=https://127.0.0.1:0 --client-cert-auth", "needs the CAs"),
         ("--client-cert-auth false", "unexpected argument"),
         ("--listen-metrics-urls=https://127.0.0.1:0", "needs --cert-file"),
         ("--initial-advertise-peer-urls=https://127.0.0.1:1", "NETBELT_KEY_FILE"),
@@ -78,11 +86,15 @@ fn wrong_or_refused_setting_ends_before_a_port_is_bound() {
         assert!(!result.stderr.contains("secret"));
     }
     run(etcd(dir.path(), &ports)).expect(6).expect_stderr(&["cannot listen", "--listen-peer-urls"]);
+    let shared = format!("--listen-peer-urls=http://{0} --listen-client-urls=http://{0}", reserved());
+    run(etcd(dir.path(), &shared)).expect(2).expect_stderr(&["--listen-peer-urls already uses"]);
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
 
     fs::create_dir_all(dir.path().join("default.etcd/member/wal")).unwrap();
-    run(etcd(dir.path(), &ports)).expect(6).expect_stderr(&["raft-ctl import"]);
+    run(etcd(dir.path(), &ports)).expect(6).expect_stderr(&["raft-ctl import", "--nodes"]);
     assert_eq!(fs::read_dir(dir.path().join("default.etcd")).unwrap().count(), 1);
+    fs::write(dir.path().join("default.etcd/netbelt.json"), "").unwrap();
+    run(etcd(dir.path(), &ports)).expect(6).expect_stderr(&["both", "move default.etcd/member away"]);
 }
 
 #[test]
@@ -109,6 +121,9 @@ fn cluster_grows_and_keeps_clients_and_peers_apart() {
             (json!([member["clientURLs"], member["peerURLs"]]) == wanted).then_some(()).ok_or(member)
         });
     }
+    let mut status = raft_ctl();
+    status.args(["--nodes", &nodes[0].addr.to_string(), "--timeout=30s", "status", "--json"]);
+    assert_eq!(run(status).expect(0).stdout.lines().count(), 3);
     assert!(nodes[0].get("/peer").expect(403).error().contains("only clients"));
     for path in ["/kv", "/kv/a", "/snapshot", "/debug", "/watch", "/txn", "/restore", "/members/n1", "/v3/kv/range"] {
         for method in ["GET", "POST", "DELETE"] {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,6 +20,7 @@ use crate::node_id::NodeId;
 use crate::tools::invocation::impl_parser;
 use crate::tools::node::{new_site, node_failure};
 
+mod data_dir;
 mod flags;
 mod members;
 mod ports;
@@ -105,7 +105,7 @@ async fn translate(settings: &Settings, stop: &CancellationToken) -> Result<(Sit
     let fixed_timing = fixed_timing(settings, members.id)?;
     let max_data = quota(settings)?;
     let (moved, peers_have_no_data) = (settings.switch("moved")?, settings.switch("peers-have-no-data")?);
-    let data_dir = data_dir(settings, &members)?;
+    let data_dir = data_dir::choose(settings, &members)?;
     let join = if members.joins { members.contact().await } else { None };
 
     let mut site_addrs: Vec<_> =
@@ -140,26 +140,6 @@ async fn translate(settings: &Settings, stop: &CancellationToken) -> Result<(Sit
         max_history: None,
     };
     Ok((site, config))
-}
-
-fn data_dir(settings: &Settings, members: &Members) -> Result<PathBuf, Failure> {
-    let dir = match settings.text("data-dir") {
-        "" => PathBuf::from(format!("{}.etcd", members.id)),
-        dir => dir.into(),
-    };
-    if dir.join("member").exists() {
-        return Err(Failure::local(format!(
-            "{} has etcd's data, which raft-node cannot read and has not changed. Start on an empty --data-dir, and copy the \
-             running etcd with raft-ctl import",
-            dir.display()
-        )));
-    }
-    if members.joins && members.others.is_empty() && !dir.join("netbelt.json").exists() {
-        let why =
-            format!("{} has no data, and there is no member to join. List them in --initial-cluster", dir.display());
-        return Err(settings.invalid("initial-cluster-state", why));
-    }
-    Ok(dir)
 }
 
 /// Returns `None` if neither time is set.

@@ -68,6 +68,11 @@ impl Plan {
             let why = format!("the plain peer port would give access to all data without a certificate. {SET_KEY}");
             return Err(settings.invalid("trusted-ca-file", why));
         };
+        let demands_certificates = settings.switch("client-cert-auth")? || settings.given("trusted-ca-file").is_some();
+        if demands_certificates && !has_https(Purpose::Clients) {
+            let flag = if settings.switch("client-cert-auth")? { "client-cert-auth" } else { "trusted-ca-file" };
+            return Err(settings.invalid(flag, "it would protect no client port. Write https in --listen-client-urls"));
+        }
         let certificates = certificates(settings, has_https(Purpose::Clients) || has_https(Purpose::Probes))?;
         Ok(Self { listed, certificates, peer_key, security })
     }
@@ -81,6 +86,10 @@ impl Plan {
             let known = ports.iter().position(|(addr, port)| port.purpose == *purpose && addrs.contains(addr));
             let index = known.unwrap_or(ports.len());
             if known.is_none() {
+                if let Some((addr, port)) = ports.iter().find(|(addr, _)| overlap(*addr, addrs[0])) {
+                    let (flag, _) = FLAGS.iter().find(|(_, of)| *of == port.purpose).expect("each port has a flag");
+                    return Err(Failure::usage(format!("{source}: --{flag} already uses {addr}. Choose another port")));
+                }
                 let listener = tcp::bind(&format!("{url} ({source})"), &addrs).or_fail(Kind::Local)?;
                 let addr = listener.local_addr().or_local(|| format!("cannot read the address of {url}"))?;
                 ports.push((addr, Port { listener, purpose: *purpose, allows_plain: false, certificates: None }));
@@ -124,14 +133,17 @@ fn certificates(settings: &Settings, has_https: bool) -> Result<Option<Arc<Certi
         return Err(settings.invalid("client-cert-auth", "it needs the CAs of the clients. Set --trusted-ca-file"));
     }
     if !has_https {
-        let unused =
-            ["trusted-ca-file", "cert-file", "key-file"].into_iter().find(|flag| settings.given(flag).is_some());
+        let unused = ["cert-file", "key-file"].into_iter().find(|flag| settings.given(flag).is_some());
         let why = "it would protect no port. Write https in --listen-client-urls";
         return unused.map_or(Ok(None), |flag| Err(settings.invalid(flag, why)));
     }
     let (chain, key) = chain.zip(key).ok_or_else(|| Failure::usage("an https URL needs --cert-file and --key-file"))?;
     let paths = Paths { chain: chain.into(), key: key.into(), authorities: authorities.map(Into::into) };
     Certificates::open(paths, None).map(Some).or_fail(Kind::Local)
+}
+
+fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
+    one == other || one.port() == other.port() && (one.ip().is_unspecified() || other.ip().is_unspecified())
 }
 
 /// Returns the addresses to try. As in Go, a name prefers IPv4, and 0.0.0.0 includes IPv6.

@@ -11,13 +11,16 @@ use netbelt_node::http::ETCD_VERSION;
 use super::flags::{self, Effect, NO_FILE, NO_USERS, TABLE, USUAL};
 use crate::command::escape::escaped;
 use crate::command::{Common, Failure, args};
+use crate::kv::request::MAX_REQUEST_BYTES;
+use crate::kv::txn::MAX_OPERATIONS;
 
 pub(crate) const NAME: &str = "etcd";
 
 /// Bitnami's image does not start without this variable or a root password.
 const BITNAMI: &str = "ALLOW_NONE_AUTHENTICATION";
+pub(super) const BITNAMI_DATA: &str = "/bitnami/etcd/data";
 const BITNAMI_DEFAULTS: [(&str, &str); 3] = [
-    ("data-dir", "/bitnami/etcd/data"),
+    ("data-dir", BITNAMI_DATA),
     ("listen-client-urls", "http://0.0.0.0:2379"),
     ("advertise-client-urls", "http://127.0.0.1:2379"),
 ];
@@ -29,7 +32,7 @@ const NOTES: &str = "Examples:\n  \
     ETCD_LISTEN_CLIENT_URLS=http://127.0.0.1:12379 netbelt etcd\n\n\
     A flag has one or two dashes, and ETCD_DATA_DIR stands for --data-dir. Of etcd's other flags, tuning is ignored, and protection is \
     refused: see docs/etcd.md. NETBELT_KEY_FILE protects the ports for peers.\n\n\
-    Exit codes: 0 stopped by a signal, 2 wrong or refused setting, 6 problem with a port, the data directory or the disk";
+    Exit codes: 0 stopped by a signal, 2 wrong or refused setting, 3 unknown host, 6 problem with a port, a file or the disk";
 
 /// Defines the translated flags.
 pub(crate) fn definition() -> Command {
@@ -92,6 +95,19 @@ fn parse_switch(text: &str) -> Option<bool> {
     }
 }
 
+/// Explains an ignored setting that asks for more than raft-node offers.
+fn shortfall(name: &str, value: &str) -> Option<String> {
+    let exceeds = |limit| value.parse().is_ok_and(|wanted: usize| wanted > limit);
+    Some(match name {
+        "max-txn-ops" if exceeds(MAX_OPERATIONS) => format!("a transaction has at most {MAX_OPERATIONS} operations"),
+        "max-request-bytes" if exceeds(MAX_REQUEST_BYTES) => format!("a request has at most {MAX_REQUEST_BYTES} bytes"),
+        "enable-v2" if parse_switch(value) == Some(true) => {
+            "there is no v2 API. Use v3, in Patroni with etcd3".to_owned()
+        }
+        _ => return None,
+    })
+}
+
 /// An empty variable is unset.
 pub(super) fn variable(name: &str) -> Option<String> {
     std::env::var_os(name).filter(|value| !value.is_empty()).map(|value| value.to_string_lossy().into_owned())
@@ -106,7 +122,7 @@ struct Given {
 pub(super) struct Settings {
     given: BTreeMap<String, Given>,
     unknown_variables: Vec<String>,
-    is_bitnami: bool,
+    pub(super) is_bitnami: bool,
 }
 
 impl Settings {
@@ -143,12 +159,15 @@ impl Settings {
                         return refuse(source, why);
                     }
                 }
-                Some(Effect::Ignored) => ignored.push(source.as_str()),
+                Some(Effect::Ignored) => match shortfall(name, value) {
+                    Some(why) => tracing::warn!("ignoring {source}, so clients may fail: {why}"),
+                    None => ignored.push(source.as_str()),
+                },
                 Some(Effect::Value { .. } | Effect::Switch(_)) | None => {}
             }
         }
         if variable(BITNAMI).is_some_and(|value| parse_switch(&value) != Some(true)) {
-            return refuse(BITNAMI, NO_USERS);
+            return refuse(&format!("{BITNAMI} other than yes"), NO_USERS);
         } else if self.is_bitnami && Path::new(BITNAMI_FILE).exists() {
             return refuse(BITNAMI_FILE, NO_FILE);
         }
