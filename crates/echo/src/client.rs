@@ -97,6 +97,10 @@ pub struct Client {
     received: Sum,
     /// Whether the last line that was sent lacks its newline.
     is_in_line: bool,
+    /// Whether the last line that was received lacks its newline.
+    pub(crate) has_half_line: bool,
+    /// Whether the server closed the connection before the input ended.
+    pub(crate) has_unread_input: bool,
 }
 
 /// Size and checksum of the data in one direction of a connection.
@@ -139,7 +143,18 @@ impl Client {
     pub fn new(stream: TcpStream, framing: Framing, max_frame: usize, timeout: Duration) -> Self {
         let codec = FrameCodec::new(framing, max_frame);
         let none = Sum::default();
-        Self { framing, timeout, stream, codec, buffer: BytesMut::new(), sent: none, received: none, is_in_line: false }
+        Self {
+            framing,
+            timeout,
+            stream,
+            codec,
+            buffer: BytesMut::new(),
+            sent: none,
+            received: none,
+            is_in_line: false,
+            has_half_line: false,
+            has_unread_input: false,
+        }
     }
 
     pub const fn sent(&self) -> Sum {
@@ -223,10 +238,11 @@ impl Client {
                 if !expects_echo && failure.is_none() {
                     failure = self.stream.take_error().unwrap_or_else(Some);
                 }
-                if expects_echo && self.is_exact_echo() && unsent.is_empty() {
+                let is_echoed = expects_echo && self.is_exact_echo() && unsent.is_empty();
+                if is_echoed && !has_input && !self.has_unread_input {
                     failure = None; // some servers close with a reset
                 }
-                if failure.is_some() || !has_input && !is_pending || expects_echo && self.owed() > 0 {
+                if failure.is_some() && !is_echoed || !has_input && !is_pending || expects_echo && self.owed() > 0 {
                     break End::Closed;
                 }
             }
@@ -257,7 +273,11 @@ impl Client {
                     failure = failure.or(read.err());
                 }
                 // Input that is on its way must not be dropped without an error.
-                () = async { sleep(LINGER).await }, if is_closed && is_idle && goal != Goal::Upload => has_input = false,
+                () = async { sleep(LINGER).await }, if is_closed && is_idle && goal != Goal::Upload => {
+                    (has_input, self.has_unread_input) = (false, true);
+                }
+                // After the end of the server's data, no read reports a reset.
+                () = async { sleep(LINGER).await }, if is_closed && is_idle && goal == Goal::Upload => {}
                 () = &mut check, if is_waiting => {
                     check.set(sleep(self.timeout / CHECKS_PER_TIMEOUT));
                     if silence.has_lasted(&self.stream) {
@@ -289,7 +309,8 @@ impl Client {
         // `Decoder::decode` would omit the prefix or newline, which the checksum covers.
         let Some(frame) = self.codec.split_frame(&mut self.buffer, is_end)? else { return Ok(None) };
         self.received.add(&frame);
-        self.received.frames += u64::from(self.framing != Framing::Lines || frame.ends_with(b"\n"));
+        self.has_half_line = self.framing == Framing::Lines && !frame.ends_with(b"\n");
+        self.received.frames += u64::from(!self.has_half_line);
         Ok(Some(self.codec.payload(frame)))
     }
 

@@ -70,7 +70,7 @@ pub(crate) struct Extras {
 impl Extras {
     /// Returns true if a client could take a normal close as a sign that its data has been handled completely.
     const fn resets_on_failure(&self) -> bool {
-        self.target.is_some() || self.capture.is_some()
+        self.target.is_some() || self.capture.is_some() || self.cutoff.is_some()
     }
 }
 

@@ -5,7 +5,7 @@ use std::net::{TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
 use super::{assert_echoes, dial, echo, random_bytes, read_bytes, reset, serving};
-use crate::common::{Process, Server, eventually, run_with, tcp_echo};
+use crate::common::{Process, Server, WAIT_TIMEOUT, eventually, run_with, tcp_echo};
 
 /// Starts `send`, and returns it with its stdin and the server's end of its connection.
 fn sending(arguments: &str) -> (Process, impl Write + use<>, TcpStream) {
@@ -13,7 +13,11 @@ fn sending(arguments: &str) -> (Process, impl Write + use<>, TcpStream) {
     let mut command = tcp_echo();
     command.args(["send", &listener.local_addr().unwrap().to_string()]).args(arguments.split_whitespace());
     let (client, stdin) = Process::start_with_stdin(command);
-    (client, stdin, listener.accept().unwrap().0)
+    listener.set_nonblocking(true).unwrap();
+    let (server, _) = eventually("the connection", || listener.accept());
+    server.set_nonblocking(false).unwrap();
+    server.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
+    (client, stdin, server)
 }
 
 #[track_caller]
@@ -51,7 +55,8 @@ fn keep_open_sends_no_fin_and_ends_when_server_closes() {
         server.write_all(b"OK").unwrap();
         drop(server);
         assert_eq!(client.wait_for_exit().code(), Some(0));
-        assert_eq!((client.out.text().as_str(), client.err.text().as_str()), ("OK", ""));
+        assert_eq!(client.out.text(), "OK");
+        assert_eq!(client.err.text().contains("before the end of stdin"), !ends_input);
     }
 }
 
@@ -91,7 +96,7 @@ fn reset_after_exact_echo_is_success() {
 
 #[test]
 fn timeout_in_long_reply_is_reported_in_echo_mode() {
-    let (mut client, stdin, mut server) = sending("--timeout 300ms --json");
+    let (mut client, stdin, mut server) = sending("--timeout 300ms --json -q");
     server.write_all(b"the start").unwrap();
     client.out.event("reply");
     drop(stdin);
@@ -109,6 +114,7 @@ fn long_reply_to_text_gets_no_newlines_between_reads() {
     drop(server);
     assert_eq!(client.wait_for_exit().code(), Some(0));
     assert!(client.out.text() == reply + "\n");
+    client.err.line_with("pass --keep-open");
 }
 
 #[test]
@@ -167,7 +173,8 @@ fn stalled_connection_ends_with_reset_or_idle_timeout() {
     });
     with_and_without_target(&["--stall-after", "0", "--idle-timeout", "200ms"], |server| {
         let mut client = dial(server.addr);
-        let _ = client.write_all(b"hello"); // on a stalled machine, the timeout comes first
+        // On a stalled machine, the timeout precedes the write.
+        client.write_all(b"hello").and_then(|()| client.read(&mut [0])).unwrap_err();
         server.process.err.line_with("because of --idle-timeout");
     });
 }
@@ -204,4 +211,27 @@ fn relay_warns_of_drop_only_without_frame() {
         relay.process.wait_for_exit();
         assert_eq!(relay.process.err.text().contains("cuts holes"), frame == "raw");
     }
+}
+
+#[test]
+fn reset_before_end_of_input_fails() {
+    let (mut client, mut stdin, mut server) = sending("--check --timeout 1h");
+    stdin.write_all(b"a\n").unwrap();
+    server.write_all(&read_bytes(&server, 2)).unwrap();
+    client.out.line_with("a");
+    reset(server);
+    assert_eq!(client.wait_for_exit().code(), Some(5));
+}
+
+#[test]
+fn idle_upload_notices_reset_after_half_close() {
+    let (mut client, mut stdin, mut server) = sending("--no-echo --frame lines --timeout 1h");
+    server.write_all(b"printed at the close").unwrap();
+    server.shutdown(std::net::Shutdown::Write).unwrap();
+    client.out.line_with("printed");
+    stdin.write_all(b"a").unwrap();
+    read_bytes(&server, 1);
+    assert_silent(&server);
+    reset(server);
+    assert_eq!(client.wait_for_exit().code(), Some(5));
 }

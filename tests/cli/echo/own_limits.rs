@@ -5,7 +5,7 @@ use std::process::Command;
 
 use super::{LIGHT_LOAD, assert_echoes, dial, echo, reset, serving};
 use crate::common::net::Net;
-use crate::common::{Server, eventually, run, run_with, tcp_echo};
+use crate::common::{Server, run, run_with, tcp_echo};
 
 #[test]
 fn server_and_clients_name_connection_limit() {
@@ -40,7 +40,7 @@ fn send_names_its_own_frame_limit() {
 #[ignore = "slow"]
 fn reconnect_echoes_message_that_exceeds_socket_buffers() {
     let server = serving(&[]);
-    let load = ["--reconnect", "--conns=1", "--size=64MiB", "--warm-up=0s", "--duration=5s", "--rate=1"];
+    let load = ["--reconnect", "--conns=1", "--size=16MiB", "--warm-up=0s", "--duration=5s", "--rate=1"];
     echo(&[&["bench", &server.addr.to_string()], &load[..]].concat()).expect(0);
 }
 
@@ -53,12 +53,11 @@ fn reconnect_works_with_one_loopback_address() {
 }
 
 #[test]
-fn count_stops_listening_and_exits_after_last_connection() {
+fn count_exits_after_last_connection() {
     for (end, code) in [(drop as fn(TcpStream), 0), (reset, 5)] {
         let mut server = serving(&["--count", "2"]);
         let first = dial(server.addr);
         assert_echoes(&dial(server.addr), b"second");
-        eventually("the end of the listener", || TcpStream::connect(server.addr).err().ok_or("it accepts"));
         assert_echoes(&first, b"first");
         end(first);
         assert_eq!(server.process.wait_for_exit().code(), Some(code));

@@ -157,11 +157,9 @@ fn timeout_prints_unfinished_line_and_is_reported() {
     server.write_all(b"hi\nlogin: ").unwrap();
     client.out.event("reply");
     drop(stdin);
-    assert_eq!(client.wait_for_exit().code(), Some(0));
-    let summary = client.out.event("summary");
-    assert!(summary["timed_out"] == true && summary["received_bytes"] == 10, "{summary}");
+    assert_eq!(client.wait_for_exit().code(), Some(124));
     assert_eq!(client.out.events()[1]["text"], "login: ");
-    client.err.line_with("did not close");
+    client.err.line_with("middle of a frame");
 }
 
 #[test]

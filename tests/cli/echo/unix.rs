@@ -163,3 +163,14 @@ fn invalid_socket_path_is_rejected_with_hint() {
     run(command).expect(6).expect_stderr(&["--ready-file"]);
     assert!(!dir.path().join("echo.sock").exists(), "it goes with a server that did not begin, too");
 }
+
+#[test]
+fn count_stops_listening_and_reset_after_warns() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("s");
+    let server = serving_at(&path, &["--count", "1", "--reset-after", "3"]);
+    server.err.line_with("has no reset");
+    let mut held = UnixStream::connect(&path).unwrap();
+    eventually("the end of the listener", || UnixStream::connect(&path).err().ok_or("it accepts"));
+    held.write_all(b"x").unwrap();
+}

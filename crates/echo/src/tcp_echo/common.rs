@@ -91,7 +91,7 @@ pub(super) fn unix_path(addr: &str) -> Option<&Path> {
 /// Parses `ADDR` or `ADDR:PORT`. The default port is 0, which selects a free port.
 fn own_address(text: &str) -> Result<SocketAddr, String> {
     let addr = text.parse::<IpAddr>().map(|ip| SocketAddr::new(ip, 0)).or_else(|_| text.parse());
-    addr.map_err(|_| "it must be an address such as 192.168.1.7, 192.168.1.7:7001, ::1 or [::1]:7001".to_owned())
+    addr.map_err(|_| "it must be an address such as 192.168.1.7, 192.168.1.7:PORT, ::1 or [::1]:PORT".to_owned())
 }
 
 /// Parses a keepalive time. The kernel accepts only whole seconds, up to 32767.

@@ -25,7 +25,7 @@ pub(super) struct Faults {
     bandwidth: Option<NonZeroU64>,
     /// Reset a connection when its replies exceed this size; with 0, the request arrives and its reply is lost
     #[arg(long, value_name = "SIZE", value_parser = args::size)]
-    reset_after: Option<usize>,
+    pub(super) reset_after: Option<usize>,
     /// Hold back replies beyond this size, until SIGUSR2 switches the faults off
     #[arg(long, value_name = "SIZE", value_parser = args::size, conflicts_with = "reset_after")]
     pub(super) stall_after: Option<usize>,

@@ -112,6 +112,9 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
             ),
         ));
     }
+    if !options.keep_open && !has_timed_out && sent.bytes > 0 && received.bytes > 0 && !client.is_exact_echo() {
+        tracing::info!("some servers cut their reply after a half-close: pass --keep-open if it is incomplete");
+    }
     Ok(())
 }
 
@@ -220,7 +223,13 @@ fn conclude(options: &Options, client: &Client, end: End) -> Result<bool, Failur
         }
         End::Stuck => return fail(Kind::Deadline, format!("the server read nothing for {timeout} ({WAIT_LONGER})")),
         End::Invalid(error) => return Err(explain(options, error.into())),
-        End::Closed | End::Silent if client.has_half_frame() => {
+        End::Silent if client.has_half_frame() || client.has_half_line => {
+            return fail(
+                Kind::Deadline,
+                format!("the reply stalled for {timeout} in the middle of a frame ({WAIT_LONGER})"),
+            );
+        }
+        End::Closed if client.has_half_frame() => {
             return fail(
                 Kind::Peer,
                 "the reply ends in the middle of a frame (does the server use the same --frame?)".into(),
@@ -229,13 +238,20 @@ fn conclude(options: &Options, client: &Client, end: End) -> Result<bool, Failur
         End::Silent if received == 0 && options.keep_open => {
             return fail(Kind::Deadline, format!("no reply within {timeout} ({WAIT_LONGER}{newline})"));
         }
+        // An error, so that --quiet shows it.
+        End::Silent if received > 0 => tracing::error!(
+            "{addr} was silent for {timeout} and did not close: increase --timeout if the reply is incomplete"
+        ),
         End::Silent => tracing::warn!(
             "{addr} was silent for {timeout} and did not close: increase --timeout if a reply is missing"
         ),
         End::Closed if received == 0 && options.keep_open => {
-            tracing::warn!("{addr} closed the connection without a reply")
+            tracing::warn!("{addr} closed the connection without a reply");
         }
         End::Closed | End::Replied => {}
+    }
+    if client.has_unread_input && !std::io::stdin().is_terminal() {
+        tracing::warn!("{addr} closed the connection before the end of stdin, so further input is not sent");
     }
     if received == 0 && client.sent().bytes > 0 && !options.keep_open {
         tracing::info!("no reply: pass --keep-open if the server should send one{newline}");

@@ -238,7 +238,7 @@ impl Trouble {
 
     fn note(&self, event: &Event) {
         let warn = |once: &Once, text: std::fmt::Arguments<'_>| {
-            once.call_once(|| tracing::warn!("{text}; -v logs further cases"))
+            once.call_once(|| tracing::warn!("{text}; -v logs further cases"));
         };
         let (connection, why) = match event {
             Event::Connected { .. } => return,
@@ -341,6 +341,9 @@ fn server_options(options: &Options, workers: usize) -> Result<server::Options, 
             "--drop without --frame cuts holes into the stream, which no network does, and the target may store corrupt data. \
              Use --stall-after, --reset-after or --jitter"
         );
+    }
+    if options.faults.reset_after.is_some() && unix_path(&options.listen).is_some() {
+        tracing::warn!("a Unix socket has no reset, so clients see --reset-after as a normal close");
     }
     Ok(server::Options {
         framing,
