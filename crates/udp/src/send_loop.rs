@@ -183,7 +183,12 @@ impl SendLoop {
         let (Plan { sender, to, run, .. }, &Totals { sent, replies, .. }) = (&self.plan, &self.totals);
         let wanted = self.plan.replies.unwrap_or(if sender.is_to_many() { Replies::All } else { Replies::Count(sent) });
         let at_most = match wanted {
-            Replies::Count(count) if replies >= count => return Ok(Step::Done),
+            Replies::Count(count) if replies >= count => {
+                // Later replies may have taken the place of dropped ones. The first one always fits.
+                let lost =
+                    self.plan.replies.and_then(|_| dropped(sender.socket())).filter(|&lost| lost > 0 && count > 1);
+                return lost.map_or(Ok(Step::Done), |lost| Err(SendError::Overflow(lost)));
+            }
             Replies::Count(count) if self.plan.replies.is_some() => (count - replies) as usize,
             Replies::Count(_) | Replies::All => usize::MAX,
         };

@@ -88,15 +88,20 @@ fn replies_that_overflow_the_buffer_are_counted() {
     if !has_linux("the count of dropped datagrams") {
         return;
     }
-    let (mut process, server, from) = request("--wait-reply 2s --replies all");
-    pause(&process);
-    for _ in 0..200 {
-        server.send_to(&[b'x'; 60_000], from).unwrap();
+    for replies in ["all", "2"] {
+        let (mut process, server, from) = request(&format!("--wait-reply 2s --replies {replies}"));
+        pause(&process);
+        for _ in 0..200 {
+            server.send_to(&[b'x'; 60_000], from).unwrap();
+        }
+        process.signal("CONT");
+        assert_eq!(process.wait_for_exit().code(), Some(124));
+        let expected = format!(": {} of the replies reached this machine", 200 - process.out.text().lines().count());
+        assert!(
+            process.err.text().contains(if replies == "all" { &expected } else { "buffer was full" }),
+            "{expected}"
+        );
     }
-    process.signal("CONT");
-    assert_eq!(process.wait_for_exit().code(), Some(124));
-    let expected = format!(": {} of the replies reached this machine", 200 - process.out.text().lines().count());
-    assert!(process.err.text().contains(&expected), "{expected}");
 }
 
 #[test]
@@ -119,5 +124,26 @@ fn closed_port_is_reported_after_a_round_trip() {
         let mut command = udp_send();
         command.args(["10.99.0.2:9000", "--size", "2900"]).args(options);
         run(net.on(1, &command)).expect(3).expect_stderr(&["nothing listens"]);
+    }
+}
+
+#[test]
+fn summary_stays_out_of_raw_replies() {
+    let server = listener(&["--reply", "echo"]);
+    let mut command = udp_send();
+    command.args([&server.addr.to_string(), "--file=-", "--count=2", "--wait-reply=1m"]);
+    assert_eq!(run_with(command, "abc").expect(0).expect_stderr(&["sent 2 datagrams"]).stdout, "abcabc");
+}
+
+#[test]
+fn datagram_dropped_by_own_queue_is_reported() {
+    let Some(net) = Net::of(1, &[]).filter(|_| has(&["tc"]) && has_linux("the count of dropped datagrams")) else {
+        return;
+    };
+    if run(net.on(1, Command::new("tc").args("qdisc add dev lo root pfifo limit 0".split(' ')))).code != Some(0) {
+        return crate::common::skip("a kernel that knows pfifo");
+    }
+    for (option, code) in [("--quiet", 6), ("--wait-reply=10ms", 124)] {
+        run(net.on(1, udp_send().args(["127.0.0.1:9", "x", option]))).expect(code).expect_stderr(&["dropped 1 of 1"]);
     }
 }

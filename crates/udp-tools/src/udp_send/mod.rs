@@ -7,7 +7,7 @@ use netbelt_cli::helpers::{entropy, interrupted, resolve};
 use netbelt_cli::signals::{Signal, Signals};
 use netbelt_cli::{Common, Failure, Kind, Output, Tool};
 use netbelt_udp::payloads::InputError;
-use netbelt_udp::send_loop::{Plan, SendError, SendLoop, Step};
+use netbelt_udp::send_loop::{Plan, SendError, SendLoop, Step, Totals};
 use netbelt_udp::sender::longest;
 use netbelt_wire::defaults::UDP_REPLY_RATE;
 
@@ -66,7 +66,16 @@ impl Tool for Args {
         let kind = outcome.as_ref().err().map(|failure| failure.kind);
         if kind != Some(Kind::ClosedPipe) && (output.is_json() || sending.totals.sent > 1 || self.stamp) {
             let summary = Event::new(&self, &sending, Some(matches!(kind, Some(Kind::Interrupted { .. }))));
+            let has_raw_replies = self.file.is_some() && wait_reply.is_some();
+            let output = if has_raw_replies { &output.beside(self.common.quiet) } else { output };
             output.result(&summary, || summary.to_string())?;
+        }
+        if let Totals { sent, dropped: dropped @ 1.., .. } = sending.totals {
+            let loss = format!("this machine's send queue dropped {dropped} of {sent} datagrams");
+            if dropped == sent && outcome.is_ok() {
+                return Err(Failure::new(Kind::Local, loss));
+            }
+            tracing::warn!("{loss}");
         }
         outcome
     }
@@ -79,7 +88,7 @@ impl Args {
         loop {
             lines.clear();
             let step = sending.next(signals.next(), |reply, number, rtt| {
-                reply_line(self, is_terminal, reply, number, rtt, &mut lines)
+                reply_line(self, is_terminal, reply, number, rtt, &mut lines);
             });
             match step.await.map_err(|error| failure(error, sending))? {
                 Step::Interrupted(Signal::Stop(signal)) => return Err(interrupted(signal)),
