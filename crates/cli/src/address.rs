@@ -11,7 +11,7 @@ pub fn address(text: &str) -> Result<String, String> {
     let text = text.trim();
     let explain = |what: &str, write: &str| Err(format!("'{text}' {what}: write HOST:PORT, such as {write}"));
     if text.is_empty() {
-        return explain("is not an address", "127.0.0.1:7001");
+        return explain("is not an address", "127.0.0.1:PORT");
     }
     if let Some((_, rest)) = text.split_once("://") {
         return explain("is a URL", rest.split('/').next().unwrap_or(rest));
@@ -21,25 +21,25 @@ pub fn address(text: &str) -> Result<String, String> {
     }
     if let Some(inside) = text.strip_prefix('[') {
         let Some((host, rest)) = inside.split_once(']') else {
-            return explain("has one bracket without the other", "[::1]:7001");
+            return explain("has one bracket without the other", "[::1]:PORT");
         };
         return match rest.strip_prefix(':') {
-            _ if !is_ipv6(host) => explain("has brackets, but they are only for IPv6 addresses", "[::1]:7001"),
+            _ if !is_ipv6(host) => explain("has brackets, but they are only for IPv6 addresses", "[::1]:PORT"),
             Some(port) => checked_port(text, port),
-            None => explain("has no port", &format!("[{host}]:7001")),
+            None => explain("has no port", &format!("[{host}]:PORT")),
         };
     }
     if text.contains(['[', ']']) {
-        return explain("has one bracket without the other", "[::1]:7001");
+        return explain("has one bracket without the other", "[::1]:PORT");
     }
     match text.rsplit_once(':') {
         None if text.parse::<u16>().is_ok() => explain("has no host", &format!("127.0.0.1:{text}")),
-        None => explain("has no port", &format!("{text}:7001")),
+        None => explain("has no port", &format!("{text}:PORT")),
         Some((host, port)) if host.contains(':') => {
             let written = match (is_ipv6(host), port.parse::<u16>(), is_ipv6(text)) {
                 (true, Ok(port), _) => format!("[{host}]:{port}"),
-                (_, _, true) => format!("[{text}]:7001"),
-                (_, _, false) => "[::1]:7001".to_owned(),
+                (_, _, true) => format!("[{text}]:PORT"),
+                (_, _, false) => "[::1]:PORT".to_owned(),
             };
             explain("has an IPv6 address without brackets", &written)
         }
@@ -82,9 +82,9 @@ fn checked_port(text: &str, port: &str) -> Result<String, String> {
     match port.parse::<u16>() {
         // Check the digits, because `str::parse` accepts a leading `+` that other parsers would reject.
         Ok(_) if port.bytes().all(|byte| byte.is_ascii_digit()) => Ok(text.to_owned()),
-        Ok(_) | Err(_) => Err(format!(
-            "'{text}' has no valid port: write HOST:PORT, such as 127.0.0.1:7001; a port is a number from 0 to 65535"
-        )),
+        Ok(_) | Err(_) => {
+            Err(format!("'{text}' has no valid port: write HOST:PORT; a port is a number from 0 to 65535"))
+        }
     }
 }
 
@@ -108,17 +108,17 @@ mod tests {
     #[test]
     fn error_suggests_correction_for_invalid_address() {
         for (bad, what, write) in [
-            ("localhost", "no port", "localhost:7001"),
+            ("localhost", "no port", "localhost:PORT"),
             ("9000", "no host", "127.0.0.1:9000"),
             (":9000", "no host", "127.0.0.1:9000, or [::]:9000 to listen on every address"),
             ("*:9000", "no host", "127.0.0.1:9000, or [::]:9000"),
-            ("::1", "without brackets", "[::1]:7001"),
+            ("::1", "without brackets", "[::1]:PORT"),
             ("::1:9000", "without brackets", "[::1]:9000"),
             (":::9000", "without brackets", "[::]:9000"),
             ("fe80::1%eth0:9000", "without brackets", "[fe80::1%eth0]:9000"),
-            ("[::1]", "no port", "[::1]:7001"),
-            ("[::1", "one bracket", "[::1]:7001"),
-            ("::1]:7001", "one bracket", "[::1]:7001"),
+            ("[::1]", "no port", "[::1]:PORT"),
+            ("[::1", "one bracket", "[::1]:PORT"),
+            ("::1]:7001", "one bracket", "[::1]:PORT"),
             ("127.0.0.1 9000", "a blank", "127.0.0.1:9000"),
             ("http://127.0.0.1:9000/x", "a URL", "127.0.0.1:9000"),
         ] {

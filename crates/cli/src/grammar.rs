@@ -5,6 +5,7 @@
 
 use std::ffi::OsString;
 
+use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, Command};
 
 use super::address::{is_ipv6, node_address};
@@ -29,11 +30,13 @@ pub(super) fn translate(mut command: &Command, words: &[OsString]) -> Option<Tra
     let (mut nodes, mut port) = (Vec::new(), None);
     let names_nodes = (1..words.len()).map(text).take_while(|word| *word != "--").any(is_nodes_option);
     let (mut at, mut start, mut positionals) = (1, 1, 0);
+    let mut has_endpoints = false;
     while at < words.len() {
         let (word, first) = (text(at), at);
         at += 1;
         if word.len() > 1 && word.starts_with('-') {
             let (name, attached) = split_option(command, word);
+            has_endpoints |= name == "--endpoints";
             let name = if is_nodes_option(name) { "--nodes" } else { name };
             let option = find_option(command, name);
             let value = attached.unwrap_or(text(at));
@@ -54,12 +57,24 @@ pub(super) fn translate(mut command: &Command, words: &[OsString]) -> Option<Tra
         } else if let Some(inner) = command.find_subcommand(word).filter(|_| positionals == 0) {
             new.words.push(word.into());
             (command, start) = (inner, new.words.len());
+        } else if let Some(inner) =
+            command.find_subcommand("send").filter(|_| word == "localhost" || word.contains(['.', ':']))
+        {
+            new.words.push("send".into());
+            (command, start, at, new.is_guess) = (inner, new.words.len(), first, true);
         } else {
             let has_port = is_host(word) && is_port(text(at));
             // `--nodes` fills the first position, unless the command has that option.
             let index = positionals + usize::from(names_nodes && find_option(command, "--nodes").is_none());
             match (positional(command, index), main_address(command)) {
                 (Some(place), _) if is_address(place) && !word.is_empty() => {
+                    let is_program = positionals > 0 && !word.contains(':') && !is_number(word) && !is_number(text(at));
+                    if is_program && command.get_positionals().any(Arg::is_last_set) && !words.contains(&"--".into()) {
+                        new.words.push("--".into());
+                        new.words.extend_from_slice(&words[first..]);
+                        new.is_guess = true;
+                        break;
+                    }
                     at += new.push_address(place, word, text(at));
                 }
                 (None, Some((place, Some(name))))
@@ -71,7 +86,7 @@ pub(super) fn translate(mut command: &Command, words: &[OsString]) -> Option<Tra
                     new.is_guess |= positionals > 0
                         || has_port && command.has_subcommands()
                         || if is_port(word) {
-                            word.len() < 4 && word != "0" && text(first - 1).starts_with("--")
+                            word.len() < 4 && text(first - 1).starts_with("--")
                         } else {
                             command.get_arguments().any(|other| is_address(other) && is_list(other) && !is_list(place))
                         };
@@ -84,14 +99,25 @@ pub(super) fn translate(mut command: &Command, words: &[OsString]) -> Option<Tra
             positionals += 1;
         }
     }
-    new.insert_addresses(command, start, &nodes, port)?;
+    // With two clusters, as in `raft-ctl import`, `--endpoints` could mean either.
+    let takes_cluster = command.get_positionals().any(|place| is_address(place) && is_list(place));
+    if has_endpoints && takes_cluster && find_option(command, "--nodes").is_some() {
+        return None;
+    }
+    new.insert_addresses(command, start, &nodes, port, positionals > 0)?;
     (new.words != words).then_some(new)
+}
+
+/// Returns true if the `translated` error names a wrong value of the user, and the `original` one only the form.
+pub(super) fn is_clearer(translated: &clap::Error, original: &clap::Error) -> bool {
+    (original.kind(), translated.kind()) == (ErrorKind::UnknownArgument, ErrorKind::ValueValidation)
+        && !translated.to_string().contains(UNKNOWN_PORT)
 }
 
 impl Translation {
     /// Appends `word` as the address for `place`. Returns 1 if `next` is its port, and otherwise 0.
     fn push_address(&mut self, place: &Arg, word: &str, next: &str) -> usize {
-        let has_port = is_host(word) && is_port(next);
+        let has_port = is_host(word) && is_number(next);
         let mut address = if is_ipv6(word) && has_port { format!("[{word}]") } else { word.to_owned() };
         if has_port {
             address = format!("{address}:{next}");
@@ -116,18 +142,31 @@ impl Translation {
         start: usize,
         nodes: &[&str],
         mut port: Option<&str>,
+        has_positionals: bool,
     ) -> Option<()> {
         if let Some(host) = self.bare_host {
             self.words[host].push(port.take().map_or(UNKNOWN_PORT.to_owned(), |port| format!(":{port}")));
             self.is_guess = true;
         }
         let rest = self.words.split_off(start);
+        let option = |name| Some((find_option(command, name)?, Some(name)));
         if let Some(port) = port {
-            let (place, name) = main_address(command)?;
+            // For a client of the DHT, `--listen` is only the source address.
+            let own = option("--bootstrap").filter(|_| has_positionals).or(option("--port")).or(option("--listen"));
+            let (place, name) = own.or(main_address(command)).filter(|(_, name)| name.is_some() || !has_positionals)?;
             self.words.extend(name.map(OsString::from));
-            self.push_address(place, port, "");
+            if is_address(place) {
+                self.push_address(place, port, "");
+            } else {
+                self.words.push(port.into());
+            }
         }
         for (index, node) in nodes.iter().enumerate() {
+            if option("--bootstrap").is_some() {
+                self.words.extend(["--bootstrap", node].map(OsString::from));
+                self.is_guess = true;
+                continue;
+            }
             let place = positional(command, 0).filter(|place| is_address(place))?;
             if index == 0 || is_list(place) {
                 self.push_address(place, node, "");
@@ -214,6 +253,10 @@ fn needs_value(option: &Arg) -> bool {
 fn is_host(word: &str) -> bool {
     let is_name = !word.bytes().all(|byte| byte.is_ascii_digit()) && !word.bytes().any(|byte| b":/ ".contains(&byte));
     is_name && !word.starts_with('-') || word.ends_with(']') || is_ipv6(word)
+}
+
+fn is_number(word: &str) -> bool {
+    !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 fn is_port(word: &str) -> bool {

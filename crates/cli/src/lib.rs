@@ -225,8 +225,10 @@ fn parse<T: Parser>(traits: &Traits<T>) -> Result<T, clap::Error> {
         if traits.is_ours && !translation.is_guess {
             return result;
         }
-        if result.is_ok() {
-            hints::set_tip(&mut error, format!("did you mean: {}", translation.line(traits.name)));
+        match result {
+            Ok(_) => hints::set_tip(&mut error, format!("did you mean: {}", translation.line(traits.name))),
+            Err(translated) if traits.is_ours && grammar::is_clearer(&translated, &error) => return Err(translated),
+            Err(_) => {}
         }
     }
     Err(error)

@@ -3,7 +3,7 @@
 # examples.rs starts it in new network, mount and PID namespaces, in a directory with the tools. All processes end with this script.
 # shellcheck disable=SC2016,SC2317  # inner shells expand the variables, and functions are called by name
 set -eu
-[ $$ = 1 ] || { echo "needs its own namespaces"; exit 2; }
+[[ $$ = 1 && -z $(PATH=$PATH:/usr/sbin ip -o address 2>&1) ]] || { echo "needs its own namespaces"; exit 2; }
 example=$1 earlier=("${@:2}") root=$(dirname "$0")/../../.. bin=$PWD
 line=${example%% # *}
 mkdir home remote && cd home

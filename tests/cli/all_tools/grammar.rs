@@ -84,6 +84,13 @@ fn ambiguous_command_is_shown_corrected() {
         ("tcp-echo serve :7005", "tcp-echo serve --listen 127.0.0.1:7005"),
         ("tcp-echo --port=7005 serve --forward 1", "tcp-echo serve --listen 127.0.0.1:7005 --forward 127.0.0.1:1"),
         ("raft-ctl get -p 7005 a", "raft-ctl get --nodes 127.0.0.1:7005 a"),
+        ("bully-elect --id 1 --quorum 0", "bully-elect --id 1 --quorum --listen 127.0.0.1:0"),
+        ("dht-get k --port 1", "dht-get --bootstrap 127.0.0.1:1 k"),
+        ("dht-get --endpoints localhost:1 k", "dht-get --bootstrap localhost:1 k"),
+        ("tcp-echo localhost 1", "tcp-echo send localhost:1"),
+        ("tcp-echo probe localhost:1 echo -n hi", "tcp-echo probe localhost:1 -- echo -n hi"),
+        ("belt-view --web -p 8080 1", "belt-view --listen 127.0.0.1:8080 --web 127.0.0.1:1"),
+        ("raft-node --id 1 -p 7005 --advertise 1", "raft-node --port 7005 --id 1 --advertise 127.0.0.1:1"),
         ("dht-node localhost:7005", "dht-node --listen localhost:7005"),
         ("bully-elect --id 1 --quorum 2", "bully-elect --id 1 --quorum --listen 127.0.0.1:2"),
         ("replica-node restore file --nodes localhost:1,localhost:2", "replica-node restore localhost:1 file"),
@@ -91,4 +98,17 @@ fn ambiguous_command_is_shown_corrected() {
         run(command(line)).expect(2).expect_stderr(&[&format!("did you mean: {corrected}\n")]);
     }
     run(command("raft-ctl gte 5")).expect(2).expect_stderr(&["'gte'"]);
+}
+
+#[test]
+fn error_invents_neither_command_nor_port() {
+    for (line, error) in [
+        ("raft-ctl import --endpoints localhost:1 localhost:2", "unexpected argument '--endpoints'"),
+        ("raft-ctl status --endpoints a,b", "'a' has no port"),
+        ("udp-send -p 5000 localhost 1", "unexpected argument '-p'"),
+        ("udp-send localhost 99999 hi", "from 0 to 65535"),
+    ] {
+        let stderr = run(command(line)).expect(2).expect_stderr(&[error]).stderr;
+        assert!(!stderr.contains("did you mean") && !stderr.contains("7001"), "{stderr}");
+    }
 }

@@ -139,7 +139,7 @@ fn invalid_address_is_rejected_with_valid_example() {
         node(&["--listen", bad]).expect(2).expect_stderr(&["--listen", bad, good]);
     }
     for option in ["--join", "--advertise"] {
-        node(&[option, "nowhere"]).expect(2).expect_stderr(&[option, "nowhere", "nowhere:7001"]);
+        node(&[option, "nowhere"]).expect(2).expect_stderr(&[option, "nowhere", "nowhere:PORT"]);
     }
     node(&["--snapshot-every", "1KiB"]).expect(2).expect_stderr(&["--snapshot-every", "at least 4096 bytes"]);
     node(&["--peer", "n2=127.0.0.1:1", "--peer", "n2=127.0.0.1:2"]).expect(2).expect_stderr(&[
