@@ -130,9 +130,9 @@ fn invalid_address_is_rejected_with_valid_example() {
     node(&["--peer", "a/b=127.0.0.1:7002"]).expect(2).expect_stderr(&["--peer", "'a/b' cannot name a node"]);
     for (bad, good) in [
         (":7001", "127.0.0.1:7001"),
-        ("localhost", "localhost:7001"),
+        ("localhost", "localhost:PORT"),
         ("::1:7001", "[::1]:7001"),
-        ("127.0.0.1:seven", "127.0.0.1:7001"),
+        ("127.0.0.1:seven", "from 0 to 65535"),
         ("https://n1:7001", "http://n1:7001"),
         ("http://n1:7001/kv", "http://n1:7001"),
     ] {
