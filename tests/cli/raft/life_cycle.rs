@@ -166,8 +166,8 @@ fn invalid_env_var_is_named_in_error() {
         ("PORT", "seventy", "from 0 to 65535"),
         ("LISTEN", ":7001", "127.0.0.1:7001"),
         ("LISTEN", "0.0.0.0:0", "--insecure"),
-        ("JOIN", "nowhere", "nowhere:7001"),
-        ("ADVERTISE", "nowhere", "nowhere:7001"),
+        ("JOIN", "nowhere", "nowhere:PORT"),
+        ("ADVERTISE", "nowhere", "nowhere:PORT"),
         ("INSECURE", "perhaps", "1 or 0"),
         ("PEER_IDS", "n2=a:1,n2=b:2", "n2 twice"),
     ] {
@@ -182,7 +182,7 @@ fn invalid_env_var_is_named_in_error() {
     run(nameless).expect(2).expect_stderr(&["NODE_ID", "'a/b' cannot name a node"]);
     let mut nodes = raft_ctl();
     nodes.args(["get", "k"]).env("RAFT_NODES", "here");
-    run(nodes).expect(2).expect_stderr(&["RAFT_NODES", "here:7001"]);
+    run(nodes).expect(2).expect_stderr(&["RAFT_NODES", "here:PORT"]);
     // An option overrides its environment variable, so the error names the option.
     let mut option = raft_node();
     option.args(["--id", "n1", "--peer", "n2"]).env("PEER_IDS", "n3");
