@@ -17,7 +17,7 @@ CMD ["netbelt", "node"]
 
 # As in etcd's image, the user is root, who owns the volumes, and a relative data directory is below /var/lib/etcd.
 FROM scratch AS etcd-base
-ENV PATH=/usr/local/bin:/ RAFT_NODES=127.0.0.1:2379
+ENV PATH=/usr/local/bin:/bin:/ RAFT_NODES=127.0.0.1:2379
 WORKDIR /var/lib/etcd
 EXPOSE 2379 2380
 CMD ["/usr/local/bin/etcd"]
@@ -35,11 +35,13 @@ WORKDIR /netbelt
 COPY . .
 RUN scripts/static.sh /image
 
-# Debian 12 has only etcdctl 3.4.
+# Debian 12 has only etcdctl 3.4. The classic builder runs this stage for the default target too.
 FROM debian:13-slim AS etcdctl
 RUN apt-get update && apt-get install -y --no-install-recommends etcd-client
 COPY scripts/lib.sh scripts/static.sh /netbelt/scripts/
 RUN /netbelt/scripts/static.sh --etcd /image
+# This shell matches the image's glibc.
+COPY --from=build /usr/bin/dash /image/bin/sh
 
 FROM etcd-base AS etcd
 COPY --from=build /image/ /

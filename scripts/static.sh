@@ -15,7 +15,8 @@ libraries, the licences, and an empty directory 'data'. For other hosts, use the
 
 If NETBELT_BIN names a directory, 'netbelt' comes from there, and nothing is built.
 
-With --etcd, DIR gets only what the target 'etcd' adds: that name, and the etcdctl on the PATH, which shares netbelt's libraries.
+With --etcd, DIR gets only what the target 'etcd' adds: that name, Bitnami's paths, and the etcdctl and dash on the PATH, which share
+netbelt's libraries.
 END
 }
 
@@ -43,11 +44,14 @@ copy_notices() {
 
 if [ -n "$etcd" ]; then
     etcdctl=$(command -v etcdctl) || fail "etcdctl is not installed (Debian: apt-get install etcd-client)"
-    mkdir -p "$dir/usr/local/bin" "$dir/tmp"
-    chmod 1777 "$dir/tmp"
+    dash=$(command -v dash) || fail "dash is not installed"
+    mkdir -p "$dir/usr/local/bin" "$dir/opt/bitnami/etcd/bin" "$dir/bin" "$dir/tmp" "$dir/bitnami/etcd/data"
+    chmod 1777 "$dir/tmp" "$dir/bitnami/etcd" "$dir/bitnami/etcd/data" # a new volume inherits the mode
+    cp "$dash" "$dir/bin/sh"
+    ln -sf /usr/local/bin/etcd /usr/local/bin/etcdctl "$dir/opt/bitnami/etcd/bin"
     cp "$etcdctl" "$dir/usr/local/bin"
     ln -sf ../../../netbelt "$dir/usr/local/bin/etcd"
-    copy_notices /usr/share/doc/etcd-client/copyright /usr/share/common-licenses/Apache-2.0
+    copy_notices /usr/share/doc/etcd-client/copyright /usr/share/doc/dash/copyright /usr/share/common-licenses/Apache-2.0
     exit
 fi
 

@@ -12,7 +12,6 @@ x-cluster: &cluster
 
 x-member: &member
   image: netbelt-etcd
-  build: { context: ../.., target: etcd }
   restart: unless-stopped
   healthcheck:
     test: ["CMD", "etcdctl", "endpoint", "health"]
@@ -22,6 +21,7 @@ x-member: &member
 services:
   etcd1:
     <<: *member
+    build: { context: ../.., target: etcd }
     environment:
       <<: *cluster
       ETCD_NAME: etcd1
@@ -31,6 +31,7 @@ services:
     volumes: ["etcd1:/etcd-data"]
   etcd2:
     <<: *member
+    pull_policy: never
     environment:
       <<: *cluster
       ETCD_NAME: etcd2
@@ -40,6 +41,7 @@ services:
     volumes: ["etcd2:/etcd-data"]
   etcd3:
     <<: *member
+    pull_policy: never
     environment:
       <<: *cluster
       ETCD_NAME: etcd3

@@ -35,6 +35,19 @@ survives() {
     check "each advertised URL is healthy" within 20 client endpoint health --cluster
 }
 
+# advises DIR OPTION of docker...: the node names DIR as its data directory. The state ends a node that misses the volume.
+advises() {
+    wanted=$1
+    shift
+    docker run --rm --network none -e ETCD_INITIAL_CLUSTER_STATE=existing "$@" netbelt-etcd 2>&1 | grep -q "Set it to $wanted"
+}
+step "A data directory outside the volume"
+check "an older image's default is refused" advises /default.etcd -v /default.etcd
+check "and so is a relative path" advises /data/etcd -v /data -e ETCD_DATA_DIR=data/etcd
+check "but not without that volume" not advises / -e ETCD_DATA_DIR=data/etcd
+check "Bitnami's volume counts" advises /bitnami/etcd/data -v /bitnami/etcd -e ALLOW_NONE_AUTHENTICATION=yes -e ETCD_DATA_DIR=/opt/data
+check "but only if it is mounted" not advises / -e ALLOW_NONE_AUTHENTICATION=yes -e ETCD_DATA_DIR=/opt/data
+
 survives tests/etcd/compose/flags.yml restart
 check "the second port serves too" within_node etcd etcdctl --endpoints etcd:4001 get colour
 check "and so does raft-ctl" within_node etcd raft-ctl get colour

@@ -5,7 +5,7 @@ services:
     entrypoint: /usr/local/bin/etcd
     command: --listen-client-urls http://0.0.0.0:2379 --advertise-client-urls http://etcd:2379
     healthcheck:
-      test: ["CMD", "etcdctl", "endpoint", "health"]
+      test: /opt/bitnami/etcd/bin/etcdctl endpoint health || exit 1
       interval: 2s
       retries: 30
   client:

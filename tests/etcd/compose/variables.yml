@@ -2,6 +2,8 @@
 services:
   etcd:
     image: netbelt-etcd
+    user: "1001"
+    command: /opt/bitnami/etcd/bin/etcd
     environment:
       - ALLOW_NONE_AUTHENTICATION=yes
       - ETCD_ADVERTISE_CLIENT_URLS=http://etcd:2379
