@@ -22,7 +22,7 @@ class Suite:
     def execute(self, store, name):
         """Returns the outcome of one test, and its output with the logs of the servers."""
         # A shell's background job ignores SIGINT, which tests send to their clients.
-        command = ["env", "--default-signal", "-u", "ETCD_TOOLS", *self.command(store)]
+        command = ["env", "--default-signal", "-u", "ETCD_TOOLS", *self.command(store, name)]
         command += ["-test.v", "-test.timeout=3m", f"-test.run=^{name}$"]
         output = run(*APART, *command, status=None, timeout=200)
         found = re.search(rf"--- (PASS|SKIP): {name} ", output)

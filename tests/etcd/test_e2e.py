@@ -4,6 +4,8 @@ import collections
 import os
 import re
 import shutil
+import tempfile
+import zlib
 from pathlib import Path
 
 import pytest
@@ -12,13 +14,24 @@ from go_tests import Suite
 from servers import as_etcd, run
 
 PACKAGE = build.TESTS / "end_to_end"
-PROGRAM = PACKAGE / "end_to_end.test"
-MIN_TESTS = 103
+# The patterns that are replaced in the copy, for both stores. docs/etcd.md lists each change.
+CHANGES = {
+    r'.*t\.Skip\("Debian-disabled.*\n': "",
+    r"IsClientAutoTLS: true,\n\s*ClientTLS: +e2e\.ClientTLS,": "",
+    r"(cfg(: +\*| := )e2e\.NewConfig)AutoTLS": r"\1NoTLS",
+    r"IsClientAutoTLS: true, ": "",
+    r'cfg\.BasePeerScheme = "unix"': "",
+    r'("Secure": +\{cfg: \*e2e\.NewConfig)TLS': r"\1ClientTLS",
+    r't\.Run\("(client)?v2", func.*': r"\g<0> t.SkipNow()",
+}
+WITH_KEY = ("TestCtlV3MemberRemoveClientTLS", "TestCtlV3MoveLeaderScenarios")
+PROGRAM = PACKAGE / f"{zlib.crc32(repr(CHANGES).encode()):x}.test"
+MIN_TESTS = 107
 # The subjects that do not apply, with a pattern for their tests. The first match counts.
 LEFT_OUT = {
     "the v2 API": "V2",
     "refused: peer certificates, --auto-tls, revocation lists, ciphers, files and sockets": (
-        "PeerTLS|AutoTLS|AllTLS|EtcdPeer|TLSVersion|MissingClientTLS|_TLS_|CRL|CurlCipher|ExampleConfig|UnixPeers|ClusterVersion|WatchDelay"
+        "PeerTLS|AutoTLS|AllTLS|EtcdPeer|TLSVersion|MissingClientTLS|_TLS_|CRL|CurlCipher|ExampleConfig|UnixPeers"
     ),
     "users and roles": "Auth(?!ority)|CtlV3Role|CtlV3User",
     "MemberAdd and MemberUpdate": "Member(Add|Update|Replace)",
@@ -34,11 +47,9 @@ FAILURES = {
     "etcd": ON_BOTH | {"Debian's build formats JSON differently": "MissiongLeaderKey|MaintenanceHash"},
     "netbelt": ON_BOTH
     | {
-        "two of its clients use the v2 API": "ConnectionMultiplexing",
+        "the interval of progress reports is fixed": "WatchDelayForPeriodic",
         "the history does not count towards the quota, and a full store raises no alarm": "CtlV3Alarm|HTTPHealth|HTTPLivez",
         "it expects 2 as the first term": "MaintenanceHash$",
-        "client certificates beside plain peer ports are refused": "MemberRemoveClientTLS",
-        "half of its cases need peer certificates": "MoveLeaderScenarios",
         "etcdctl cannot read the backup that it has saved": "CtlV3Snapshot|Issue6361",
         "it expects etcd_mvcc_put_total, and the version 3.5.16": "V3Metrics",
         "--max-concurrent-streams is ignored": "ReachLimit",
@@ -47,13 +58,13 @@ FAILURES = {
 
 
 def compile_program():
-    """Drops the lines with which Debian skips most tests. Tests of other subjects run without self-signed certificates."""
     shutil.copytree(build.TESTS / "e2e", PACKAGE, dirs_exist_ok=True)
     for path in PACKAGE.glob("*.go"):
-        text = re.sub(r'.*t\.Skip\("Debian-disabled.*\n', "", path.read_text())
-        text = re.sub(r"IsClientAutoTLS: true,\n\s*ClientTLS: +e2e\.ClientTLS,", "", text)
-        path.write_text(re.sub(r"(cfg(: +\*| := )e2e\.NewConfig)AutoTLS", r"\1NoTLS", text))
-    run(build.TOOLS / "go/bin/go", "test", "-c", *build.OPTIONS, cwd=PACKAGE, env=os.environ | build.ENVIRONMENT, timeout=1800)
+        text = path.read_text()
+        for pattern, replacement in CHANGES.items():
+            text = re.sub(pattern, replacement, text)
+        path.write_text(text)
+    run(build.TOOLS / "go/bin/go", "test", "-c", "-o", PROGRAM, *build.OPTIONS, cwd=PACKAGE, env=os.environ | build.ENVIRONMENT, timeout=1800)
 
 
 def subject_of(name, subjects):
@@ -67,14 +78,19 @@ TESTS = [name for name in ALL if not subject_of(name, LEFT_OUT)]
 
 
 class EndToEnd(Suite):
-    # They allow etcdctl 100 ms to start, so they need an idle machine.
-    alone = ("TestCtlV3Elect", "TestCtlV3Lock")
+    # They allow etcdctl 100 ms to start, or a watch 150 ms of delay, so they need an idle machine.
+    alone = ("TestCtlV3Elect", "TestCtlV3Lock", *(name for name in TESTS if "WatchDelay" in name))
 
     def reason_for(self, store, name, _outcome):
         return subject_of(name, FAILURES[store])
 
-    def command(self, store):
-        return ["-C", PACKAGE, PROGRAM, "-bin-dir", as_etcd() if store == "netbelt" else Path(shutil.which("etcd")).parent]
+    def command(self, store, name):
+        variables = []
+        if name in WITH_KEY:
+            key = Path(tempfile.mkdtemp(), "belt.key")
+            run("raft-node", "keygen", "--out", key)
+            variables.append(f"NETBELT_KEY_FILE={key}")
+        return ["-C", PACKAGE, *variables, PROGRAM, "-bin-dir", as_etcd() if store == "netbelt" else Path(shutil.which("etcd")).parent]
 
 
 @pytest.fixture(scope="module")

@@ -21,7 +21,7 @@ class Integration(Suite):
     def reason_for(self, store, name, outcome):
         return (SKIPS if outcome == "skipped" else FAILURES[store]).get(name)
 
-    def command(self, store):
+    def command(self, store, _name):
         return [f"STORE={store}", PROGRAM]
 
 
