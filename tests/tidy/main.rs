@@ -163,13 +163,12 @@ fn pure_modules_use_only_deterministic_apis() {
             let path: Vec<_> = bad.split("::").collect();
             let words = file.tokens.iter().filter(|token| token.text == *bad).map(|token| token.line);
             let paths = names.iter().filter(|named| {
-                // A shared pointer is deterministic, the atomics of `PathMap` are only a cache, and holds affect no replicated state.
+                // `Arc` and `OnceLock` are deterministic, the atomics of `PathMap` are only a cache, and holds affect no replicated state.
                 let is_of_holds = file.path.ends_with("kv/holds.rs") && *bad == "std::sync";
                 !is_of_holds
-                    && named
-                        .path
-                        .get(2)
-                        .is_none_or(|name| name != "Arc" && !(name == "atomic" && file.path.ends_with("path_map.rs")))
+                    && named.path.get(2).is_none_or(|name| {
+                        name != "Arc" && name != "OnceLock" && !(name == "atomic" && file.path.ends_with("path_map.rs"))
+                    })
                     && named.path.len() >= path.len()
                     && path.iter().zip(&named.path).all(|(bad, name)| bad == name)
             });
