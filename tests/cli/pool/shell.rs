@@ -157,7 +157,7 @@ fn syntax_of_bash_is_reported_only_if_sh_lacks_it() {
 #[test]
 fn operator_without_a_shell_is_text_and_gets_a_warning() {
     assert_eq!(
-        run_pool("a", &["echo", "{}", "|", "wc"]).expect(0).expect_stderr(&["'|': use --shell"]).stdout,
+        run_pool("a", &["echo", "{}", "|", "wc"]).expect(0).expect_stderr(&["'|'", "use --shell=bash"]).stdout,
         "a | wc\n"
     );
     assert_eq!(run_pool("a", &["--", "echo", "{}", "|", "wc"]).expect(0).stderr, "");
