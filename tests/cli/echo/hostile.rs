@@ -266,7 +266,8 @@ fn random_hostile_clients_do_not_disturb_normal_client() {
                 assert_echoes(&good, &hello);
             }
         });
-        assert_eq!(server.process.err.text(), "");
+        let log = server.process.err.text();
+        assert!(log.lines().count() <= 1 && log.lines().all(|line| line.ends_with("-v logs further cases")), "{log}");
         drop(good);
         within(WAIT_TIMEOUT, "all of them to end", || {
             let text = server.process.out.text();
