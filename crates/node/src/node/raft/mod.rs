@@ -48,12 +48,18 @@ fn usage_with_deleted(machine: &Replicated<impl Served>, quota: &Quota) -> Usage
     usage
 }
 
-pub async fn start_store(site: Site, config: Config, notify: Notify) -> Result<Node, Error> {
-    let (node, _, listens_until) = start(site, config, None, notify, Api::of_store)?;
-    if let Some(end) = listens_until {
-        sleep_until(end).await;
+/// An `async fn` would be compiled in its caller's crate, with the whole server, and that crate is optimised less.
+#[inline(never)]
+pub fn start_store(site: Site, config: Config, notify: Notify) -> impl Future<Output = Result<Node, Error>> {
+    let started =
+        start(site, config, None, notify, Api::of_store).map(|(node, _, listens_until)| (node, listens_until));
+    async {
+        let (node, listens_until) = started?;
+        if let Some(end) = listens_until {
+            sleep_until(end).await;
+        }
+        Ok(node)
     }
-    Ok(node)
 }
 
 /// `routes` adds the routes of the application. A new store without peers waits for their calls until the returned time.
