@@ -69,7 +69,8 @@ for server in raft-node floor; do
         strace -f -c -U calls,name -o "$dir/trace" -p "$measured" 2>"$dir/$server.$call.log" &
         await grep attached "$dir/$server.$call.log"
         load
-        kill $! && wait $! 2>/dev/null || true
+        kill $!
+        wait $! 2>/dev/null || true
         count 'system calls' "$dir/trace" '$2 == "total" { sum = $1 }'
     done
     stop_with KILL

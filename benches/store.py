@@ -78,7 +78,7 @@ async def key(nodes: list[Node]) -> None:
         await asyncio.sleep(3)
         sizes.append([node.mebibytes("RssAnon") for node in nodes[:2]])
     written, loaded = (((after - before) << 20) / (COUNT / 2) for before, after in zip(*sizes, strict=True))
-    print(f"a key with a value of {SIZE} bytes takes {written:.0f} bytes with its log entry, and {loaded:.0f} after a restart")
+    print(f"a key with a value of {SIZE} bytes takes {written:.0f} bytes with its history, and {loaded:.0f} after a restart")
 
 
 async def main() -> None:
