@@ -113,7 +113,7 @@ fn segment(bytes: &[u8]) {
             let read = read.collect::<Vec<_>>().concat();
             assert!(read == frames.concat() || is_damaged && read == frames[..frames.len() - 1].concat());
         }
-        Err(error) => assert!(is_damaged || error.to_string().contains("do not add up"), "{error}"),
+        Err(error) => assert!(is_damaged || error.to_string().contains("record lengths are invalid"), "{error}"),
     }
 }
 

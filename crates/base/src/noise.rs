@@ -28,7 +28,7 @@ pub enum SessionError {
     #[error(transparent)]
     Envelope(#[from] EnvelopeError),
     /// Authentication failed: the data was modified in transit or belongs to another connection.
-    #[error("the received data was changed on its way")]
+    #[error("the received data was modified in transit")]
     Forged,
 }
 

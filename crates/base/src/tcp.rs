@@ -74,7 +74,7 @@ pub async fn connect_to(addrs: &[SocketAddr]) -> io::Result<TcpStream> {
 pub async fn connect_from(from: SocketAddr, to: &[SocketAddr]) -> io::Result<TcpStream> {
     let to: Vec<_> = to.iter().copied().filter(|to| to.is_ipv4() == from.is_ipv4()).collect();
     if to.is_empty() {
-        return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, "one address is of IPv4, the other of IPv6"));
+        return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, "one address is IPv4, and the other is IPv6"));
     }
     let unbound = move |error: io::Error| io::Error::new(error.kind(), format!("from {from}: {error}"));
     race(&to, |to| async move { bound_to(from).map_err(unbound)?.connect(to).await }).await

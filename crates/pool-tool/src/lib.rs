@@ -45,7 +45,7 @@ mod unsupported;
 /// Jobs can also follow ::: on the command line, or come from a file (-a). If a job has several values, {1} and {2} are the first
 /// two, and {-1} is the last. $PARALLEL_SEQ and $PARALLEL_JOBSLOT are the same as {#} and {%}.
 ///
-/// CMD runs in bash if it is one word with blanks, and otherwise without a shell unless you use --shell=bash. It can also be a function that bash has exported. The output of a job is printed in one piece when the job ends.
+/// A quoted command runs in bash. Any other CMD runs without a shell unless you use --shell=bash. CMD can also be a function that bash has exported. The output of a job is printed in one piece when the job ends.
 #[derive(Debug, Parser)]
 #[command(
     name = "worker-pool",

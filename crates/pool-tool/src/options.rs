@@ -165,10 +165,10 @@ pub(super) struct Options {
     /// it. With a placeholder, write to NAME, NAME.err and NAME.seq, or into NAME/ if it ends with a slash
     #[arg(long, aliases = ["result", "res"], value_name = "DIR|NAME", conflicts_with_all = ["tag", "line_buffer", "tty"])]
     pub(super) results: Option<OsString>,
-    /// Print each command to stderr before it runs, as -v does among other messages
+    /// Print each command to stderr before it runs; -v also does this
     #[arg(long, short = 't')]
     pub(super) print_commands: bool,
-    /// Show the progress bar of a terminal also with --json and --quiet
+    /// On a terminal, show the progress bar even with --json and --quiet
     #[arg(long, visible_aliases = ["eta", "progress"], conflicts_with = "tty")]
     pub(super) bar: bool,
     /// Accepted for scripts that were written for GNU parallel

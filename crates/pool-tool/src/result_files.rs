@@ -179,7 +179,9 @@ impl ResultFiles {
         if path == usual.path {
             return Ok(usual);
         }
-        tracing::warn!("the results of job {job} go to {path:?}, because this disk has their name in another spelling");
+        tracing::warn!(
+            "the results of job {job} go to {path:?}, because the file system cannot distinguish their name from an existing one"
+        );
         let place = Place { path, ..usual };
         lock(&self.diverted).insert(job, place.clone());
         Ok(place)

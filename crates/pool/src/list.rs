@@ -176,7 +176,7 @@ impl Rows {
             && !std::mem::replace(&mut self.has_warned_of_quotes, true)
         {
             self.warnings.push(format!(
-                "line {first_line} has a column in quotes, which the command gets, too (--csv removes them)"
+                "line {first_line} has a column in quotes, which the command gets, too (--csv removes the quotes)"
             ));
         }
         self.count += 1;

@@ -74,7 +74,7 @@ pub(super) struct Args {
     /// Use only terms above this number. A new cluster that replaces an old one needs this, so that its fencing tokens are higher
     #[arg(long, value_name = "TERM", requires = "quorum", default_value_t = 0)]
     pub(super) first_term: u64,
-    /// Keep the leader when a node returns that --rule prefers
+    /// Keep the leader when a node that --rule prefers returns
     #[arg(long)]
     pub(super) sticky: bool,
     /// Time between two heartbeats of a node

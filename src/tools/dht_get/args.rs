@@ -55,7 +55,7 @@ pub struct Args {
     /// Write the value to this file when it is complete; - means stdout
     #[arg(long, short, value_name = "FILE")]
     pub(super) out: Option<PathBuf>,
-    /// Also append the signed value to this file, from which dht-node --keep stores it again
+    /// Also append the signed value to this file, from which dht-node --keep republishes it
     #[arg(long, value_name = "FILE")]
     pub(super) save: Option<PathBuf>,
     /// Print a line for each queried node: its distance, round trip time, program and answer

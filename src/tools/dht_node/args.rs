@@ -39,7 +39,7 @@ pub struct Args {
     /// Answer no queries and store no values: for a node that others cannot reach (BEP 43)
     #[arg(long)]
     pub(super) read_only: bool,
-    /// Store the values of this file again every 45 minutes, and add newer versions to it; --save of dht-put and dht-get writes it
+    /// Republish this file's values every 45 minutes, and append newer versions; --save of dht-put and dht-get writes the file
     #[arg(long, value_name = "FILE")]
     pub(super) keep: Option<PathBuf>,
     /// Also write the ready line to this file, as JSON

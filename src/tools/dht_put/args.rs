@@ -23,7 +23,7 @@ const DHT_POLITE_BYTES: usize = 16 << 10;
 /// Store a value under a name in a distributed hash table (DHT)
 ///
 /// Prints the address with which other users find the value: your public key and the name. The nodes delete a value after two hours
-/// unless it is stored again. dht-node --keep does this every 45 minutes: see --save.
+/// unless it is republished. dht-node --keep does this every 45 minutes: see --save.
 #[derive(Debug, Parser)]
 #[command(
     name = "dht-put",
@@ -71,7 +71,7 @@ pub struct Args {
     /// Fail if fewer nodes store the value [default: 3, or all nodes of a smaller network]
     #[arg(long, value_name = "N", value_parser = args::at_least_one)]
     pub(super) min_copies: Option<usize>,
-    /// Also append the signed value to this file, from which dht-node --keep stores it again without your key
+    /// Also append the signed value to this file, from which dht-node --keep republishes it without your key
     #[arg(long, value_name = "FILE")]
     pub(super) save: Option<PathBuf>,
     /// Allow a value of more than 16 KiB with --mainline

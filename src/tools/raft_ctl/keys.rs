@@ -80,7 +80,7 @@ pub(super) struct Del {
     /// Change the key only if it has this version
     #[arg(long, value_name = "VERSION")]
     if_version: Option<u64>,
-    /// Delete all keys that start with KEY, at one version; exit 0 also if there is none
+    /// Atomically delete all keys that start with KEY; exit 0 even if there is none
     #[arg(long, conflicts_with = "if_version")]
     prefix: bool,
 }

@@ -54,7 +54,7 @@ pub(super) struct Options {
     /// Value that --show prints while this process holds the lock
     #[arg(long)]
     value: Option<String>,
-    /// Time between SIGTERM and SIGKILL, at most a third of --ttl [default: a fifth]
+    /// Time between SIGTERM and SIGKILL, at most a third of --ttl [default: a fifth of --ttl]
     #[arg(long, value_name = "DURATION", value_parser = args::duration_or_zero, requires = "command")]
     grace: Option<Duration>,
     /// Print the holder and the waiters

@@ -87,7 +87,7 @@ enum Command {
     Cas(keys::Cas),
     /// Print keys and values, sorted by key
     List(keys::List),
-    /// Compare, write and read several keys at one version; exit 1 if a compare fails
+    /// Compare, write and read several keys atomically; exit 1 if a compare fails
     Txn(txn::Options),
     /// Grant, renew, revoke or show leases, whose keys are deleted when they end
     Lease(lease::Options),
@@ -129,7 +129,7 @@ enum Command {
         #[arg(value_delimiter = ',')]
         peers: Vec<crate::node_id::NodeId>,
     },
-    /// Measure throughput, latency and the longest pause without an answer
+    /// Measure throughput, latency and the longest stall
     ///
     /// The benchmark writes the keys bench/0, bench/1, ... and does not delete them.
     Bench(bench::Options),

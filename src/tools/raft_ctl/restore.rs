@@ -17,15 +17,13 @@ use netbelt_node::admin::restore::{self, Restored};
 use netbelt_node::net::identity::random_id::RandomId;
 
 #[derive(Clone, Debug, clap::Args)]
-#[command(
-    after_help = "Clients see the old keys or the new ones. raft-node restore creates a new cluster instead.\n\n\
+#[command(after_help = "The restore is atomic. raft-node restore creates a new cluster instead.\n\n\
     If clients have seen versions of 16 digits and the backup has shorter ones, fencing tokens can go back.\n\
     See docs/operation.md, 'Backups', before clients connect.\n\n\
     Examples:\n  \
     raft-ctl restore today.backup\n  \
     raft-ctl restore today.backup --force\n  \
-    zstd -dc today.backup.zst | raft-ctl restore -"
-)]
+    zstd -dc today.backup.zst | raft-ctl restore -")]
 pub(super) struct Options {
     /// Backup file; - reads it from stdin and stores it in $TMPDIR until it is verified
     file: PathBuf,

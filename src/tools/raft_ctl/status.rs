@@ -53,7 +53,9 @@ pub(super) async fn run(
     } else if nodes.values().any(Result::is_ok) {
         return Ok(());
     }
-    Err(silence(nodes, |_| Failure::new(Kind::Unreachable, "no node answers. Start them, or name others with --nodes")))
+    Err(silence(nodes, |_| {
+        Failure::new(Kind::Unreachable, "no node answers. Start the nodes, or name others with --nodes")
+    }))
 }
 
 /// Omits the peer address of a node that has answered at its address for clients, who need not reach the former.

@@ -49,13 +49,13 @@ pub struct Args {
     /// Also serve /health, /livez, /readyz and /metrics on this address, without TLS and without a token
     #[arg(long, env = "LISTEN_METRICS", value_name = "HOST:PORT", value_parser = args::address)]
     pub(super) listen_metrics: Option<String>,
-    /// The port, without --listen
+    /// Port if --listen is not set
     #[arg(long, env = "PORT", hide = true, value_parser = args::port)]
     pub(super) port: Option<u16>,
     /// Another node of a new cluster; repeat the option for each node
     ///
-    /// After the first start, it only tells where that member is. HOST:PORT without a name uses the host as the name. The entry
-    /// of this node itself is its address for the others.
+    /// After the first start, the option only sets that member's address. HOST:PORT without a name uses the host as the name. This node's
+    /// own entry is its advertised address.
     #[arg(
         long = "peer",
         env = "PEER_IDS",
@@ -94,7 +94,7 @@ pub struct Args {
     /// a slow network]
     #[arg(long, value_name = "MIN..MAX", value_parser = election_timeout)]
     pub(super) election_timeout: Option<RangeInclusive<Duration>>,
-    /// Reject writes that grow the data beyond this size; a key counts 320 bytes more than it has. The smallest value in the cluster
+    /// Reject writes that grow the data beyond this size; each key adds 320 bytes of overhead. The smallest value in the cluster
     /// applies [default: about a quarter of the memory of the smallest node]
     #[arg(long, env = "MAX_DATA", value_name = "SIZE", value_parser = node::max_data)]
     pub(super) max_data: Option<u64>,

@@ -10,7 +10,7 @@ use crate::command::{Failure, Kind, OrFail};
 #[derive(Debug, clap::Args)]
 #[command(about = None, long_about = None)]
 pub(super) struct CertificateFiles {
-    /// Certificate for clients other than netbelt's, followed by its intermediates. A change of it, its key or the CAs applies at once
+    /// Certificate for clients other than netbelt's, followed by its intermediates. The certificate, key and CAs are reloaded on change
     #[arg(long, env = "NETBELT_CERT_FILE", value_name = "FILE")]
     cert_file: Option<PathBuf>,
     /// Private key of --cert-file; etcd calls it --key-file

@@ -35,7 +35,7 @@ pub struct Options {
     out: PathBuf,
     /// Leave out entries that are not known to be committed
     ///
-    /// Without this option, they are in the backup. They may contain acknowledged writes, but also writes that were never
+    /// Without this option, these entries are in the backup. They may contain acknowledged writes, but also writes that were never
     /// acknowledged or that failed.
     #[arg(long)]
     committed_only: bool,

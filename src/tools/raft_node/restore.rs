@@ -43,7 +43,7 @@ pub(crate) struct Options {
     /// New or empty directory [default: ID.raft]
     #[arg(long, env = "DATA_DIR", value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Address at which the other nodes will reach this one [default: the one that it states when they join]
+    /// Address of this node for the other nodes [default: its advertised address when they join]
     #[arg(long, env = "ADVERTISE", value_name = "HOST:PORT", value_parser = args::node_address)]
     advertise: Option<String>,
     /// Shorten versions of 16 digits, which Lua clients round. Clients must then forget all versions and fencing tokens
@@ -118,7 +118,7 @@ async fn restore(options: Options, output: &Output) -> Result<(), Failure> {
 
 fn check_memory(file: &Path, memory: u64) -> Result<(), Failure> {
     restored::check_memory(file, memory)
-        .map_err(|error| node_failure(error).remedy(", or pass --ignore-memory if it has them"))?;
+        .map_err(|error| node_failure(error).remedy(", or pass --ignore-memory if the node will have that much"))?;
     if restored::exceeds_default_limit(memory) {
         tracing::warn!(
             "the backup exceeds the default --max-data of this machine, so the node would reject new keys. Give it more than {} MiB",

@@ -97,11 +97,11 @@ pub(super) struct Args {
     /// acknowledged writes are lost
     #[arg(long)]
     pub(super) peers_have_no_data: bool,
-    /// Reject writes that grow the data beyond this size; a key counts 320 bytes more than it has. The smallest value in the cluster
+    /// Reject writes that grow the data beyond this size; each key adds 320 bytes of overhead. The smallest value in the cluster
     /// applies [default: about a quarter of the memory of the smallest node]
     #[arg(long, env = "MAX_DATA", value_name = "SIZE", value_parser = node::max_data)]
     pub(super) max_data: Option<u64>,
-    /// Memory for the log that is kept for followers that reconnect; a follower that missed more gets a full copy [default: half of
+    /// Memory for the log that is kept for followers that reconnect; a follower that missed more gets a full resync [default: half of
     /// --max-data up to 128MiB, or half of the data if that is more]
     #[arg(long, value_name = "SIZE", value_parser = backlog)]
     pub(super) backlog: Option<u64>,

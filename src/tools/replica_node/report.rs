@@ -36,11 +36,11 @@ fn event_text(id: NodeId, event: &Event) -> String {
             let nodes: Vec<_> = nodes.iter().map(NodeId::as_str).collect();
             format!("in-sync set: {}", nodes.join(", "))
         }
-        Event::Resync { at, done: false } => format!("{id} receives a full copy, up to offset {}", at.offset.0),
-        Event::Resync { at, done: true } => format!("{id} has received a full copy, up to offset {}", at.offset.0),
+        Event::Resync { at, done: false } => format!("{id} starts a full resync, up to offset {}", at.offset.0),
+        Event::Resync { at, done: true } => format!("{id} has finished a full resync, up to offset {}", at.offset.0),
         Event::Differs { at, .. } => {
             format!(
-                "the data of {id} differs from its leader's at offset {}: {id} rejects reads until it has a full copy",
+                "the data of {id} differs from its leader's at offset {}: {id} rejects reads until a full resync ends",
                 at.0
             )
         }

@@ -431,11 +431,11 @@ impl Run {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Prefer {
-    /// That of DIR
+    /// The version in DIR
     Here,
-    /// That of --with
+    /// The version in --with
     There,
-    /// The one with the later date. The other becomes a conflict copy
+    /// The newer version. The older version becomes a conflict copy
     Newer,
 }
 

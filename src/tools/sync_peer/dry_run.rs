@@ -30,7 +30,7 @@ pub(super) async fn dry_run(run: &Run, output: &Output) -> Result<(), Failure> {
                     warn_always(&format!("without a terminal, this run is refused. {why}"), output);
                 }
                 let changes =
-                    |file| format!("the rules in {file} change, and the files that they release are not listed");
+                    |file| format!("the rules in {file} change, and files that are no longer ignored are not listed");
                 meeting.changed_rules().into_iter().for_each(|file| warn_always(&changes(file), output));
                 return Ok(());
             }

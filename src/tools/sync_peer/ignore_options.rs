@@ -6,7 +6,7 @@ use crate::folder::IgnoreRules;
 
 #[derive(Clone, Debug, Args)]
 pub(super) struct IgnoreOptions {
-    /// Ignore this on both sides; repeatable. In both directions, the rule is also added to .syncignore for later runs
+    /// Ignore matching files on both sides; repeatable. A two-way sync also adds the rule to .syncignore
     #[arg(long, value_name = "RULE", value_parser = rule)]
     ignore: Vec<String>,
     /// Ignore what the .gitignore files ignore, like --ignore with the line '#include .gitignore'

@@ -125,7 +125,7 @@ fn normalise(path: &Path, given: &OsStr) -> Result<RelPath, Failure> {
             Normal(name) => names.push(name),
             CurDir => {}
             ParentDir if names.pop() => {}
-            ParentDir => return Err(bad(&"it leads out of it")),
+            ParentDir => return Err(bad(&"it leads outside the directory")),
             RootDir | Prefix(_) => return Err(bad(&"it is absolute")),
         }
     }

@@ -182,7 +182,7 @@ fn values_that_differ_only_in_case_keep_their_output_on_exfat() {
             let mut stored: Vec<_> = stored.lines().collect();
             stored.sort_by_key(|text| values.iter().position(|value| value == text));
             assert_eq!(stored, values[..count], "{name}");
-            assert_eq!(stderr.matches("another spelling").count(), diverted, "{stderr}");
+            assert_eq!(stderr.matches("cannot distinguish their name").count(), diverted, "{stderr}");
         }
     }
 }

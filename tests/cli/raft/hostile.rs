@@ -374,17 +374,17 @@ fn invalid_peer_handshake_is_rejected_with_reason() {
             421,
             "this is n1, not n7",
         ),
-        (&[UPGRADE[0], UPGRADE[1], "netbelt-from: n2", "netbelt-to: n1"], 400, "which incarnation"),
-        (&[UPGRADE[0], UPGRADE[1], UPGRADE[2], "netbelt-from: n2", "netbelt-to: n1"], 400, "its starts"),
+        (&[UPGRADE[0], UPGRADE[1], "netbelt-from: n2", "netbelt-to: n1"], 400, "the incarnation"),
+        (&[UPGRADE[0], UPGRADE[1], UPGRADE[2], "netbelt-from: n2", "netbelt-to: n1"], 400, "boot history"),
         (
             &[UPGRADE[0], UPGRADE[1], "netbelt-starts: 7", UPGRADE[2], "netbelt-from: n2", "netbelt-to: n1"],
             400,
-            "its starts",
+            "boot history",
         ),
         (
             &[UPGRADE[0], UPGRADE[1], "netbelt-incarnation: 7", UPGRADE[3], "netbelt-from: n2", "netbelt-to: n1"],
             400,
-            "which incarnation",
+            "the incarnation",
         ),
     ];
     for (headers, status, why) in rows {

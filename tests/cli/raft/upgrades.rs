@@ -43,7 +43,7 @@ impl StoppedNode {
         let result = run(node_in(self.root.path(), "n1"))
             .expect(6)
             .expect_stderr(&["written by a newer version of netbelt", name]);
-        for wrong in ["damaged", "give it its name back", "restore", "remove", "replace"] {
+        for wrong in ["damaged", "restore", "remove", "replace"] {
             assert!(!result.stderr.contains(wrong), "{wrong:?} is bad advice:\n{}", result.stderr);
         }
         if !self.files.contains_key(&file) && file.is_file() {
@@ -115,7 +115,7 @@ fn node_explains_that_file_is_from_newer_version() {
 fn misnamed_log_file_is_not_mistaken_for_newer_format() {
     let stopped = StoppedNode::new();
     fs::write(stopped.dir.join("log/old.log"), "").unwrap();
-    let result = run(node_in(stopped.root.path(), "n1")).expect(6).expect_stderr(&["old.log", "give it its name back"]);
+    let result = run(node_in(stopped.root.path(), "n1")).expect(6).expect_stderr(&["old.log", "restore its name"]);
     assert!(!result.stderr.contains("newer"), "{}", result.stderr);
 }
 

@@ -32,7 +32,7 @@ pub enum ResolveError {
     },
     /// A link-local address has no zone, so its interface is unknown.
     #[error(
-        "cannot find {addr}: each link has addresses like that one, so say which is meant: [{ip}%INTERFACE]:{port} (there are: \
+        "cannot find {addr}: a link-local address needs an interface: [{ip}%INTERFACE]:{port} (available: \
          {known})"
     )]
     NoZone {

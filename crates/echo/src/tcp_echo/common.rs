@@ -108,7 +108,7 @@ pub(super) enum Frame {
     Raw,
     /// Each line is a message
     Lines,
-    /// Each message follows its length, a big-endian number of 4 bytes
+    /// Each message has a 4-byte big-endian length prefix
     Length,
 }
 

@@ -43,7 +43,7 @@ pub(super) async fn check(client: &Client, backup: &mut Backup, memory: u64, lim
         return Err(RestoreError::TooManyKept { needed, limit });
     } else if hidden > 0 {
         tracing::warn!(
-            "{hidden} keys differ from the backup and stay as they are, because they have a lease: {}{}. Delete those that are no locks, \
+            "{hidden} keys differ from the backup and stay as they are, because they have a lease: {}{}. Delete the keys that are not locks, \
              and restore again",
             names.join(", "),
             if hidden > names.len() { ", ..." } else { "" }

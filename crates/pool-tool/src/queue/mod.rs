@@ -35,6 +35,8 @@ pub(super) async fn run(command: &Command, console: &Arc<Console>, output: &Outp
 pub(super) async fn run(command: &Command, _: &Arc<Console>, _: &Output) -> Result<(), Failure> {
     command.reject_csv()?;
     Err(Failure::usage(
-        "this build has no support for NATS queues. Install it from a checkout of netbelt with: cargo install --path . --features nats",
+        "this build has no support for NATS queues. In a checkout of netbelt, run cargo install --locked --features nats --path . \
+         (for worker-pool alone: cargo install --locked --path crates/standalone --profile standalone --example worker-pool \
+         --features worker-pool,nats)",
     ))
 }

@@ -77,7 +77,7 @@ impl Printer<'_> {
             }
             if let Some(file) = missing {
                 self.console.notice(&format!(
-                    "{job}: only the start of its {stream} is shown, and the whole is in {file} there"
+                    "{job}: only the start of its {stream} is shown, and the full output is in {file} on the worker's machine"
                 ));
             }
         }
@@ -122,7 +122,9 @@ impl Printer<'_> {
             }
             None if pending > 0 && report.is_over => {
                 let missing = counted(pending, "job");
-                no(format!("the server has lost {missing} of this run, or the results have expired. Submit them again"))
+                no(format!(
+                    "the server has lost {missing} of this run, or the results have expired. Submit these jobs again"
+                ))
             }
             None if report.tally.ok < report.tally.jobs => no(text),
             None if self.incomplete > 0 => Err(Failure::local(format!(

@@ -25,7 +25,7 @@ pub struct Sizing {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("cannot start a job: the limit of open files leaves {room}, but {needed} are needed")]
+#[error("cannot start a job: the limit of open files leaves {room} file descriptors, but {needed} are needed")]
 pub struct TooFewFiles {
     room: u64,
     needed: u64,

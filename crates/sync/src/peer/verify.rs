@@ -79,7 +79,7 @@ fn difference(disk: &Disk, path: &RelPath, entry: &Entry) -> io::Result<Option<&
     Ok(match (entry, stat.kind) {
         (Entry::Directory { .. }, Is::Directory) => None,
         (Entry::Symlink { target }, Is::Symlink) => {
-            (disk.read_link(path)? != *target).then_some("the link leads elsewhere")
+            (disk.read_link(path)? != *target).then_some("the link has another target")
         }
         (Entry::File { size, .. }, Is::File) if stat.size != *size => Some("it has another size"),
         (Entry::File { content, size, mtime, .. }, Is::File) => {
@@ -90,6 +90,6 @@ fn difference(disk: &Disk, path: &RelPath, entry: &Entry) -> io::Result<Option<&
             let what = if stat.mtime == *mtime { DAMAGED } else { "it has another content" };
             (!is_same).then_some(what)
         }
-        _ => Some("it is something else"),
+        _ => Some("it has another file type"),
     })
 }

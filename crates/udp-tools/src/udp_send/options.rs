@@ -117,7 +117,7 @@ pub struct Args {
     /// Also accept replies from other addresses and ports, as TFTP needs; always on for a group
     #[arg(long, requires = "wait_reply")]
     from_any: bool,
-    /// Wait this long for the report of a closed port, which takes a round trip [default: 20ms for another machine]
+    /// Wait this long for an ICMP port unreachable, which takes a round trip [default: 20ms for another machine]
     ///
     /// A reply ends the wait early, and 0s turns it off.
     #[arg(long, value_name = "DURATION", conflicts_with = "wait_reply", value_parser = args::duration_or_zero)]

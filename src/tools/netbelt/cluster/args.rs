@@ -30,7 +30,7 @@ pub(in crate::tools::netbelt) struct Options {
     /// Directory of the cluster [default: RAFT_DIR or .raft-cluster; REPLICA_DIR or .replica-cluster]
     #[arg(long, global = true, value_name = "DIR")]
     pub(super) dir: Option<PathBuf>,
-    /// Take the nodes from this directory, such as those of another version
+    /// Directory of the node binaries, such as those of another version
     #[arg(long, global = true, env = "NETBELT_BIN", value_name = "DIR", hide_env_values = true)]
     pub(super) bin: Option<std::ffi::OsString>,
     #[command(flatten)]

@@ -34,7 +34,7 @@ pub(crate) fn gauge(count: u64) -> i64 {
 pub(crate) fn register_disk(registry: &mut Registry, what: &str, disk: &DiskMetrics) {
     let fsync_age = Gauge::<f64, AtomicU64>::default();
     fsync_age.set(disk.pending_write_time().as_secs_f64());
-    let help = format!("For how long the disk has had the {what} that is on its way");
+    let help = format!("Age of the {what} that is being written to disk");
     registry.register("fsync_in_hand_seconds", help, fsync_age);
     registry.register("fsync_seconds", format!("Time to make a {what} durable"), disk.fsync_seconds.clone());
     if let Some(space) = disk.space() {

@@ -23,7 +23,7 @@ use netbelt_protocols::node_id::NodeId;
 
 /// Error message for a peer that sends no identity headers.
 pub(crate) const NO_HELLO: &str =
-    "a peer says which incarnation it is, and its starts: run the same version everywhere";
+    "the handshake lacks the incarnation and boot history: run the same version everywhere";
 
 /// The dialling node's side of the handshake. The peer may request proof of identity: the random id of an earlier start of this node. The
 /// dial is then retried once with that id.
@@ -67,7 +67,7 @@ impl<'a> Handshake<'a> {
             return if is_waiting { Verdict::Skip } else { Verdict::RejectedByPeer };
         }
         match verified {
-            None => Verdict::Reject("it does not say who it is: run the same version everywhere"),
+            None => Verdict::Reject("its handshake lacks its identity: run the same version everywhere"),
             Some(true) if !was_new => Verdict::Accept,
             Some(_) => Verdict::Skip,
         }

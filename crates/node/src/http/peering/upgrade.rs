@@ -113,7 +113,7 @@ impl Revoked {
         match self {
             Self::Cut => tracing::info!("disconnected {peer}, as POST /cut asks"),
             Self::Removed => tracing::info!("disconnected {peer}, which was removed from the cluster"),
-            Self::Replaced => tracing::warn!("disconnected {peer}: another node answers at its place"),
+            Self::Replaced => tracing::warn!("disconnected {peer}: another node answers at its address"),
         }
     }
 }

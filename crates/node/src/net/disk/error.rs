@@ -67,7 +67,7 @@ pub enum Error {
     NewerFile { file: PathBuf },
     /// A `.log` or `.first` file has an invalid name. The file cannot be ignored, because it may be a log file that was renamed.
     #[error(
-        "{} is not named like a file of the log: give it its name back, or, if it never belonged here, move it elsewhere",
+        "{} is not named like a file of the log: restore its name, or move it away if it is not part of the log",
         file.display()
     )]
     UnknownFile { file: PathBuf },

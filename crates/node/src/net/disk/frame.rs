@@ -123,7 +123,7 @@ pub(super) fn scan(segment: &[u8], start: usize, seal: Seal, chain: u32) -> Scan
 /// one is durable. So if a header follows, the frame was complete and is `Damaged`. Otherwise it is `Torn` by an interrupted write.
 fn torn_unless_followed(segment: &[u8], from: usize, seal: Seal) -> Rest {
     match (from..segment.len()).step_by(ALIGN).any(|at| Header::read(segment, at, seal).is_some()) {
-        true => Rest::Damaged("a frame that later ones follow fails its checksum"),
+        true => Rest::Damaged("a frame in the middle of the log fails its checksum"),
         false => Rest::Torn,
     }
 }

@@ -203,12 +203,14 @@ impl Recovery {
         for body in &bodies {
             if !has_valid_lengths(&self.buffer[body.clone()]) {
                 let frame = body.start - frame::HEADER_BYTES;
-                return Err(corrupt(frame as u64, "the frame is whole but its records do not add up"));
+                return Err(corrupt(frame as u64, "the frame is complete, but its record lengths are invalid"));
             }
         }
         match rest {
             Rest::Damaged(why) => return Err(corrupt(end as u64, why)),
-            Rest::Torn if !is_last => return Err(corrupt(end as u64, "what follows the last whole frame is not zero")),
+            Rest::Torn if !is_last => {
+                return Err(corrupt(end as u64, "the bytes after the last complete frame are not zero"));
+            }
             Rest::Zeros if !is_last && file_len != segment.size => {
                 return Err(corrupt(file_len.min(segment.size), "the file does not have the size in its header"));
             }
@@ -219,7 +221,7 @@ impl Recovery {
             let first_body = self.first.offset as usize + frame::HEADER_BYTES;
             let forgotten = bodies.partition_point(|body| body.start < first_body);
             if bodies.get(forgotten).is_none_or(|body| body.start > first_body) {
-                return Err(corrupt(self.first.offset, "the log begins here, and no frame does"));
+                return Err(corrupt(self.first.offset, "the first frame of the log is missing"));
             }
             bodies.drain(..forgotten);
         }

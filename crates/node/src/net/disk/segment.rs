@@ -106,7 +106,7 @@ impl Segment {
         }
         let size = u64_at(&header, SIZE_AT);
         if header[FORMAT_AT] != FORMAT || !Options::is_valid_segment_size(size) {
-            return Err(corrupt(FORMAT_AT, "the segment's header holds values that were never written"));
+            return Err(corrupt(FORMAT_AT, "the segment's header has invalid values"));
         }
         let (chain, seal) = (u32_at(&header, CHAIN_AT), Seal::new(u64_at(&header, SALT_AT), number));
         Ok(Segment { file, path, number, size, chain, seal })

@@ -63,7 +63,7 @@ pub struct BootHistory {
 }
 
 #[derive(Clone, Copy, Debug, Error)]
-#[error("not a number of starts with the marks of the latest")]
+#[error("not a valid boot history")]
 pub struct InvalidBootHistory;
 
 #[derive(Serialize, Deserialize)]
@@ -83,7 +83,8 @@ impl BootHistory {
         // The file is missing at the first start, and after an upgrade from a version without a boot history.
         let before = read_json(&file, FORMAT)?.unwrap_or(HistoryFile { format: FORMAT, number: 0, ids: Vec::new() });
         let last = Self::new(before.number, before.ids.clone());
-        let number = before.number.checked_add(1).ok_or_else(|| damaged("no node starts so often".to_owned()))?;
+        let number =
+            before.number.checked_add(1).ok_or_else(|| damaged("the boot counter is out of range".to_owned()))?;
         let ids: Vec<_> = [fresh].into_iter().chain(before.ids).collect();
         let starts = Self::new(number, ids).map_err(|why| damaged(why.to_string()))?;
         match (starts.write(dir), last) {

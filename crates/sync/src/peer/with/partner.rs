@@ -269,7 +269,7 @@ impl Partner {
 
     /// Ends the connection, and waits until the agent has closed its engine.
     pub async fn close(mut self) -> Result<(), PartnerError> {
-        let Some(link) = self.link.take() else { return Err(self.lost("it has not come back")) };
+        let Some(link) = self.link.take() else { return Err(self.lost("no attempt to reconnect succeeded")) };
         match link.ssh.finish(NO_LIMIT).await {
             Exit { code: Some(0), .. } => Ok(()),
             exit => Err(self.explain(exit)),

@@ -527,7 +527,7 @@ impl<S: RosterProtocol> Call for Caller<'_, S> {
                 Verdict::Accept
             }
             (Verdict::Accept, None) => {
-                Verdict::Reject("it does not say which of its starts it is: run the same version everywhere")
+                Verdict::Reject("its handshake lacks its boot id: run the same version everywhere")
             }
             (verdict, _) => verdict,
         }
@@ -571,9 +571,7 @@ impl<S: RosterProtocol> Admission for Roster<S> {
 
     fn hello_in(headers: &HeaderMap) -> Result<Introduction, &'static str> {
         let (Some(settings), Some(boot)) = (parse_header(headers, &SETTINGS), parse_header(headers, &BOOT)) else {
-            return Err(
-                "a peer says what its settings are, and which of its starts it is: run the same version everywhere",
-            );
+            return Err("the handshake lacks the settings or the boot id: run the same version everywhere");
         };
         Ok(Introduction { settings, boot, cluster: parse_header(headers, &CLUSTER), hello: hello_in(headers) })
     }

@@ -449,7 +449,7 @@ impl KnownPeers {
         });
         match kept {
             Ok(()) if awaited.is_empty() => {
-                tracing::info!("{} starts a new cluster: every peer is new, too, or knows it", self.me);
+                tracing::info!("{} starts a new cluster: every peer is also new, or already knows this node", self.me);
             }
             Ok(()) => tracing::warn!(
                 "{} starts without {}, as --peers-have-no-data allows",
