@@ -20,6 +20,7 @@
 #   key-file           keys     2eeec434
 #   0.2.0/KIND         KIND     e34e3173
 #   0.3.0/KIND         KIND     763a5c1a
+#   0.4.0/KIND         KIND     384a211d
 set -eu
 name=make.sh
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -148,6 +149,24 @@ founded() {
     pack n1
 }
 
+# A cluster from a backup, with one later write. n1 was restored, n3 has joined it, and n2 was restored but never started.
+joined() {
+    rctl() { raft-ctl --nodes 127.0.0.1:21911 -q --timeout 60s "$@"; }
+    start old raft-node --id n1 --listen 127.0.0.1:21911 --data-dir old
+    rctl set saved 1
+    rctl snapshot --out whole.backup
+    stop old
+    for id in n1 n2; do raft-node restore whole.backup --id $id --data-dir $id; done
+    start n1 raft-node --id n1 --listen 127.0.0.1:21911 --data-dir n1 --peer n2=127.0.0.1:21912 --peer n3=127.0.0.1:21913 \
+        --peers-have-no-data
+    start n3 raft-node --id n3 --listen 127.0.0.1:21913 --data-dir n3 --join 127.0.0.1:21911
+    rctl set later 2
+    rctl list --json >"$sample/list.jsonl"
+    within 600 jq -e .cluster n3/peers.json
+    for id in n1 n3; do stop $id KILL; done
+    pack n1 n2 n3
+}
+
 # One alarm in a snapshot, and one in the log after it.
 alarms() {
     nodes=127.0.0.1:21911
@@ -260,6 +279,14 @@ bully() {
     pack 1.bully 2.bully 3.bully
 }
 
+# A node whose command has failed twice.
+failing() {
+    for _ in 1 2; do
+        bully-elect --id 2 --listen 127.0.0.1:21932 --peer 1=127.0.0.1:21931 --data-dir 2.bully -- false || [ $? = 1 ]
+    done
+    pack 2.bully
+}
+
 # Two peers with an edit, a deletion, a conflict, a link, an executable and an empty directory.
 peers() {
     ada=$(sync-peer init ada --folder notes) ben=$(sync-peer init ben --folder notes)
@@ -337,6 +364,51 @@ mirror() {
     pull
     sed -i "s|\"[^\"]*:$work|\"PLACE|" source/.sync/peers.jsonl mirror/.sync/peers.jsonl
     pack source mirror
+}
+
+# zero_reserve DIRECTORY: only the size of .sync/reserve matters, and its 2 MiB would not compress.
+zero_reserve() {
+    for piece in "$1"/.sync/reserve/*; do dd if=/dev/zero of="$piece" bs="$(wc -c <"$piece")" count=1 conv=notrunc status=none; done
+}
+
+# A source and its backup, at rest and with a pinned ignore rule. The backup has a deleted file and a reverted edit.
+backup() {
+    push() { sync-peer once source --with backup --send-only --keep 36500d --ignore '*.own'; }
+    mkdir source
+    echo first >source/note
+    echo deleted >source/gone
+    echo private >source/notes.own
+    push
+    rm source/gone
+    echo local edit >backup/note
+    # shellcheck disable=SC2317
+    is_at_rest() { push && ls source/.sync/at-rest backup/.sync/at-rest; }
+    within 20 is_at_rest
+    sed -i "s|\"[^\"]*:$work|\"PLACE|" source/.sync/peers.jsonl backup/.sync/peers.jsonl
+    for peer in source backup; do zero_reserve $peer; done
+    pack source backup
+}
+
+# An exFAT image with two peers, whose indexes record the id of the volume. Needs root.
+exfat() {
+    mkdir disk
+    truncate -s 16M image
+    mkfs.exfat image
+    mount -t exfat-fuse -o loop image disk
+    # shellcheck disable=SC2317
+    end_exfat() { umount -lq disk || true; clean; }
+    end_with end_exfat
+    ada=$(sync-peer init disk/ada --folder notes) ben=$(sync-peer init disk/ben --folder notes)
+    sync-peer trust disk/ada "$ben" --name ben
+    sync-peer trust disk/ben "$ada" --name ada
+    for file in kept obsolete; do echo $file >disk/ada/$file; done
+    start ada sync-peer run disk/ada --no-discovery --listen 127.0.0.1:21941
+    sync-peer once disk/ben --no-discovery --listen 127.0.0.1:21942 --peer 127.0.0.1:21941
+    stop ada
+    for peer in ada ben; do zero_reserve disk/$peer; done
+    cat /dev/zero >disk/zeros 2>/dev/null || rm disk/zeros # erases deleted files
+    umount disk
+    pack image
 }
 
 # Four jobs, of which one has failed.

@@ -1,7 +1,7 @@
 //! Data directories of `bully-elect`.
 
 use super::{json_lines, sample_text, unpack};
-use crate::common::electors::Electors;
+use crate::common::electors::{Electors, TIMES};
 
 #[test]
 fn bully_elect_continues_above_stored_term() {
@@ -16,4 +16,15 @@ fn assert_electors_open(sample: &str) {
     unpack(sample, electors.dir());
     let term = electors.started().wait_for(3);
     assert!(before > 1000 && term > before, "term {term} after {before}");
+}
+
+#[test]
+fn bully_elect_stays_standby_after_stored_failures() {
+    let mut electors = Electors::of(2, &TIMES).with_command(&["sleep", "600"]);
+    unpack("0.4.0/failing", electors.dir());
+    electors.start(1);
+    electors.wait_for(1);
+    electors.start(2);
+    electors.wait_for(1);
+    assert_eq!(electors.status(2).unwrap()["failedRuns"], 2);
 }

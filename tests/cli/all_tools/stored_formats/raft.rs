@@ -8,6 +8,7 @@ use netbelt::kv::backup;
 use serde_json::{Value, json};
 
 use super::{in_dir, json_lines, sample_path, sample_text, unpack};
+use crate::common::cluster::Cluster;
 use crate::common::http::{Http, listing};
 use crate::common::{TestNode, node_in, raft_ctl, raft_node, run};
 
@@ -190,15 +191,31 @@ fn raft_ctl_restores_leases_from_backup_etcd_backup_and_dump() {
     assert_backup_restores("0.3.0/switched", "whole.backup");
     assert_backup_restores("0.3.0/switched", "etcd.backup");
     assert_backup_restores("0.3.0/founded", "dump.backup");
+    assert_backup_restores("0.4.0/founded", "dump.backup");
 }
 
 #[test]
 fn raft_node_opens_directory_from_restore() {
-    let dir = tempfile::tempdir().unwrap();
-    let node = start_unpacked("0.3.0/founded", dir.path());
-    assert_has_keys_and_leases(&node, "0.3.0/founded");
-    let version = ctl(&node, &["set", "new", "1"])[0]["version"].as_u64().unwrap();
-    assert!(version > 1 << 40, "the restore has skipped versions: {version}");
+    for sample in ["0.3.0/founded", "0.4.0/founded"] {
+        let dir = tempfile::tempdir().unwrap();
+        let node = start_unpacked(sample, dir.path());
+        assert_has_keys_and_leases(&node, sample);
+        let version = ctl(&node, &["set", "new", "1"])[0]["version"].as_u64().unwrap();
+        assert!(version > 1 << 40, "the restore has skipped versions: {version}");
+    }
+}
+
+#[test]
+fn restored_and_joined_members_recognise_their_backup() {
+    let sample = "0.4.0/joined";
+    let mut cluster = Cluster::of_three_not_started();
+    unpack(sample, cluster.dir());
+    // n2 has no cluster id yet, so it accepts n3 only if both have stored the same backup.
+    cluster.restart_with(2, &["--moved"]);
+    cluster.restart_with(1, &["--moved", "--peers-have-no-data"]);
+    cluster.leader();
+    cluster.restart_with(0, &["--moved"]);
+    assert_eq!(cluster.converged(), list(sample));
 }
 
 fn start_unpacked(sample: &str, dir: &Path) -> TestNode {

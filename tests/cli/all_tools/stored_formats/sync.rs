@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+use std::process::Command;
 
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use super::{edit, in_dir, json_lines, sample_text, unpack};
+use crate::common::mount::Mount;
 use crate::common::{Server, run, sync_peer};
 
 #[test]
@@ -98,7 +100,7 @@ fn assert_packed_peer_opens(sample: &str) {
 fn sync_peer_keeps_mirror_role_limits_and_rules() {
     let dir = tempfile::tempdir().unwrap();
     let dir = &dir.path().canonicalize().unwrap();
-    unpack_mirror(dir);
+    unpack_pair("0.3.0/mirror", "mirror", dir);
     let text = |path: &str| fs::read_to_string(dir.join(path)).unwrap();
 
     // The command has neither the mirror's `--receive-only` nor its longer `--keep`.
@@ -115,16 +117,51 @@ fn sync_peer_keeps_mirror_role_limits_and_rules() {
 fn sync_peer_refuses_known_place_without_its_directory() {
     let dir = tempfile::tempdir().unwrap();
     let dir = &dir.path().canonicalize().unwrap();
-    unpack_mirror(dir);
+    unpack_pair("0.3.0/mirror", "mirror", dir);
     fs::rename(dir.join("mirror"), dir.join("unmounted")).unwrap();
     let refusal = run(in_dir(sync_peer(), dir, &["once", "source", "--with", "mirror"])).expect(5).stderr;
     assert!(refusal.contains("was synchronised before"), "{refusal}");
 }
 
-fn unpack_mirror(dir: &Path) {
-    unpack("0.3.0/mirror", dir);
+#[test]
+fn sync_peer_keeps_backup_roles_pinned_rules_and_old_versions() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = &dir.path().canonicalize().unwrap();
+    unpack_pair("0.4.0/backup", "backup", dir);
+    let sync = |words: &str| run(in_dir(sync_peer(), dir, &words.split(' ').collect::<Vec<_>>()));
+    let text = |path: &str| fs::read_to_string(dir.join(path)).unwrap();
+    assert_eq!(sync("status source --json").expect(0).json()["trusts"][0]["backup"], true);
+    sync("once source --with backup").expect(2).expect_stderr(&["is a backup"]);
+
+    // `gc` publishes changes, and only the pinned rule hides `notes.own` from it.
+    sync("gc source").expect(0);
+    let log = sync("log source --json").expect(0).stdout;
+    assert!(log.contains("gone") && !log.contains("notes.own"), "{log}");
+
+    fs::write(dir.join("source/new"), "new\n").unwrap();
+    sync("once source --with backup --send-only --keep 36500d --ignore *.own").expect(0);
+    sync("restore old gone --with backup").expect(0);
+    sync("restore old note --reverted --with backup").expect(0);
+    assert_eq!(["backup/new", "old/gone", "old/note"].map(text), ["new\n", "deleted\n", "local edit\n"]);
+}
+
+/// A directory that counted as a copy would not publish the deletion.
+#[test]
+fn sync_peer_recognises_stored_exfat_volume() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let Some(_probe) = Mount::exfat(&dir.join("probe")) else { return };
+    unpack("0.4.0/exfat", dir);
+    let script = r#"mkdir disk; mount -t exfat-fuse -o loop image disk >&2; trap 'umount disk' EXIT
+        rm disk/ben/obsolete; "$0" once disk/ada --with disk/ben >&2; ls disk/ada"#;
+    let arguments = ["-m", "sh", "-ec", script, env!("CARGO_BIN_EXE_sync-peer")];
+    assert_eq!(run(in_dir(Command::new("unshare"), dir, &arguments)).expect(0).stdout, "kept\n");
+}
+
+fn unpack_pair(sample: &str, target: &str, dir: &Path) {
+    unpack(sample, dir);
     let place = format!("{}:{}", netbelt_os::machine::host_name(), dir.display());
-    for peer in ["source", "mirror"] {
+    for peer in ["source", target] {
         edit(&dir.join(peer).join(".sync/peers.jsonl"), "PLACE", &place);
     }
 }
