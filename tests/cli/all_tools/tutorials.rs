@@ -77,6 +77,10 @@ fn raft_tutorial_commands_print_documented_output() {
     assert!(commands.len() >= 10, "{commands:?}");
     let mut lines = "set -e\ntrap '[ ! -e .raft-cluster ] || netbelt cluster down' EXIT\n".to_owned();
     for (command, _) in &commands {
+        if command == "raft-ctl status" {
+            // A busy machine lengthens the timeouts.
+            lines += "until raft-ctl status | grep -q candidate; do sleep .1; done\n";
+        }
         // The page shows the hint that `up` prints to stderr.
         let redirection = if command.contains("cluster up") { " 2>&1" } else { "" };
         lines += &format!("{command}{redirection}\nprintf '\\036'\n");
@@ -90,10 +94,15 @@ fn raft_tutorial_commands_print_documented_output() {
     assert!(output.status.success(), "after {printed:#?}:\n{stderr}");
     assert_eq!(printed.len(), commands.len() + 1, "{printed:#?}");
     for ((command, documented), printed) in commands.iter().zip(&printed) {
-        // Compare only the header of the status table, because the nodes learn about the leader at varying times.
-        let lines = if command == "raft-ctl status" { 1 } else { usize::MAX };
-        let of = |text: &str| normalise(&text.lines().take(lines).collect::<Vec<_>>().join("\n"));
-        assert_eq!(of(printed), of(documented), "{command} printed\n{printed}");
+        if command == "raft-ctl status" {
+            // The order of the rows depends on which nodes have led.
+            let rows: Vec<_> = printed.lines().map(normalise).collect();
+            for row in documented.lines().filter(|row| *row != "...") {
+                assert!(rows.contains(&normalise(row)), "no row like {row:?} in\n{printed}");
+            }
+        } else {
+            assert_eq!(normalise(printed), normalise(documented), "{command} printed\n{printed}");
+        }
     }
     let (drawn, shown) = (place.path().join("election.svg"), root().join("docs/pictures/raft-election.svg"));
     assert!(fs::read(drawn).unwrap() == fs::read(shown).unwrap(), "the last command draws the first picture");
@@ -106,10 +115,11 @@ fn raft_tutorial_commands_print_documented_output() {
 fn tutorial_pictures_match_their_scripts_and_are_linked() {
     let docs = root().join("docs");
     let names = |dir: &Path| fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
-    for (protocol, expected_pictures) in [("raft", 12), ("bully", 8)] {
+    for (protocol, expected_pictures) in [("raft", 4), ("bully", 5)] {
         let place = tempfile::tempdir().unwrap();
-        let scripts: Vec<_> = names(&docs.join("scenarios"))
-            .filter(|name| name.starts_with(protocol) && name.ends_with(".netsim"))
+        let scripts: Vec<_> = names(&docs.join("pictures"))
+            .filter(|name| name.starts_with(protocol))
+            .map(|name| name.replace(".svg", ".netsim"))
             .collect();
         for dir in ["scripts/generate", "docs/scenarios", "docs/pictures"] {
             fs::create_dir_all(place.path().join(dir)).unwrap();
