@@ -2,6 +2,7 @@
 
 import json
 import re
+from pathlib import Path
 from urllib.parse import quote
 
 import grpc
@@ -11,7 +12,8 @@ from servers import PORTS, Cluster, Etcd, Process, run, until
 
 SERVING, NOT_SERVING, SERVICE_UNKNOWN = b"\x08\x01", b"\x08\x02", b"\x08\x03"
 RULES = {
-    "NoLeader": "etcd_server_has_leader == 0",
+    # etcd's standard alerts all have this selector.
+    "NoLeader": 'etcd_server_has_leader{job=~".*etcd.*"} == 0',
     "NewLeader": "changes(etcd_server_leader_changes_seen_total[5m]) > 0",
     "PeerDown": "increase(etcd_network_peer_sent_failures_total[5s]) > 0",
     "CallsFail": 'grpc_server_handled_total{grpc_code="Unavailable", grpc_method="Put", grpc_type="unary"} > 0',
@@ -24,6 +26,12 @@ LEVELS = {
     "Full": "etcd_mvcc_db_total_size_in_bytes / etcd_server_quota_backend_bytes",
     "Files": "process_open_fds / process_max_fds",
 }
+
+
+def documented_job():
+    guide = Path(__file__).parents[2] / "docs/operation.md"
+    (name,) = re.findall(r"job_name: (\S+)", guide.read_text())
+    return name
 
 
 def curl(*arguments):
@@ -76,7 +84,7 @@ def test_alerts_fire_when_the_leader_and_then_the_majority_are_lost(tmp_path):
             "rule_files": ["rules"],
             "scrape_configs": [
                 {
-                    "job_name": "etcd",
+                    "job_name": documented_job(),
                     "static_configs": [
                         {"targets": [f"127.0.0.1:{port}" for port in ports]}
                     ],

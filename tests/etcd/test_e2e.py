@@ -14,7 +14,7 @@ from go_tests import Suite
 from servers import as_etcd, run
 
 PACKAGE = build.TESTS / "end_to_end"
-# The patterns that are replaced in the copy, for both stores. docs/etcd.md lists each change.
+# The patterns that are replaced in the copy, for both stores. docs/design/etcd.md lists each change.
 CHANGES = {
     r'.*t\.Skip\("Debian-disabled.*\n': "",
     r"IsClientAutoTLS: true,\n\s*ClientTLS: +e2e\.ClientTLS,": "",
