@@ -1,114 +1,90 @@
 #!/bin/sh
-# Demonstrates leader election with three bully-elect processes. The leader fails and returns, and only the leader runs a command. With
-# --quorum, a minority elects no leader. Prints PASS or FAIL at the end.
+# Bully exercise 1: the leader of three bully-elect processes fails and returns, and only the leader runs a job. With --quorum, a minority
+# elects no leader. Needs curl.
+# shellcheck disable=SC2016,SC2154  # `show` evaluates the command lines, which set variables
 set -eu
 name=bully-demo
 root=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
+need curl
 # A command that locks the file on its stdin, or fails at once.
-export TRY_LOCK="perl -e 'exit !flock STDIN, 6'" # optional
-if command -v flock >/dev/null; then TRY_LOCK='flock -n 0'; else need perl; fi # optional
+try_lock='perl -e "exit !flock STDIN, 6"' # optional
+if command -v flock >/dev/null; then try_lock='flock -n 0'; else need perl; fi # optional
 chosen_port=${BULLY_PORT:-}
-begin_demo bully-elect tcp-echo
+begin_demo bully-elect
+echo "This exercise needs curl."
+explain_pasting
 
-elect() { "$NETBELT_BIN/bully-elect" "$@"; }
-addr() { echo "127.0.0.1:$((port + $1))"; }
-PEER_IDS="1=$(addr 1),2=$(addr 2),3=$(addr 3)"
-export PEER_IDS
-
-# The command that the leader runs. It prints its fencing token, and reports if another node runs the command at the same time.
-cat >work.sh <<'END'
-#!/bin/sh
-exec 9>at-work # the kernel releases the lock when its holder exits, even after kill -9
-sh -c "$TRY_LOCK" <&9 || echo "TWO COMMANDS RUN AT THE SAME TIME: token $NETBELT_TERM"
-trap 'echo "node $NETBELT_ID stops the command, token $NETBELT_TERM"; exit 0' TERM
-echo "node $NETBELT_ID runs the command, token $NETBELT_TERM"
-while :; do sleep 0.1; done
-END
-chmod +x work.sh
-
-# start NODE FLAG...: starts a node. The output of its command is appended to the file `work`.
 start() {
-    node=$1
-    shift
-    rm -f "ready.$node"
-    "$NETBELT_BIN/bully-elect" --id "$node" --listen "$(addr "$node")" --heartbeat 100ms --timeout 1s --grace 300ms --cut \
-        --ready-file "ready.$node" --quiet "$@" -- ./work.sh >>work 2>"log.$node" &
-    eval "pid$node=$!"
+    show "bully-elect --id $1 --listen \$n$1 --quorum --heartbeat 100ms --timeout 1s --grace 300ms --cut -- sh job.sh >>job.log 2>$1.log & pid$1=\$!"
 }
-up() {
-    for node in 1 2 3; do start $node "$@"; done
-    for node in 1 2 3; do eventually test -s "ready.$node" || fail "node $node did not start: $(cat "log.$node")"; done
+# takes_over ID: waits until this node leads and runs the job.
+takes_over() {
+    show "bully-elect wait \$n1 --leader $1 --timeout 1m" "^$1\$"
+    show_until "tail -n 1 job.log | grep 'node $1 starts'"
 }
-pid() { eval "echo \$pid$1"; }
-status() { elect status "$(addr 1)" "$(addr 2)" "$(addr 3)" || true; }
-leads() { elect wait "$(addr "$2")" --leader "$1" --timeout 1m; }
-works() { [ "$(tail -n 1 work)" = "node $1 runs the command, token $(token)" ]; }
-token() { sed -n 's/.*runs the command, token //p' work | tail -n 1; }
-tokens_grow() { sed -n 's/.*runs the command, token //p' work | sort -n -u -c -; }
-never_two() { ! grep 'TWO COMMANDS' work; }
-without_leader() { elect status "$(addr "$1")" --json | grep -q '"leaderId":null'; }
-# cut_off NODE PEERS: sends POST /cut. tcp-echo serves as the client, so that curl is not needed.
-cut_off() {
-    body="{\"peers\":[$2]}"
-    printf 'POST /cut HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Length: %s\r\n\r\n%s' ${#body} "$body" |
-        tcp-echo send "$(addr "$1")" --timeout 30s >answer || true
-    grep -q '^HTTP/1.1 200' answer || fail "node $1 rejected POST /cut: $(cat answer)"
-}
+steps_down() { show_until "curl -s \$n3/status | grep -o '\"leaderId\":null'"; }
 
-ask "Three nodes know the ID and the address of each other. Which node becomes the leader?"
-step "With --quorum, the node with the highest ID leads, and only this node runs the command"
-up --quorum
-check "node 3 leads" leads 3 1
-check "only node 3 runs the command" eventually works 3
-status
+step "Write a job that logs its fencing token, and detects a second instance by a file lock"
+show "echo 'exec 9>lock; $try_lock <&9 || echo OVERLAP' >job.sh"
+show "echo 'trap \"echo node \$NETBELT_ID stops; exit\" TERM' >>job.sh"
+show "echo 'echo node \$NETBELT_ID starts, token \$NETBELT_TERM; while :; do sleep 0.1; done' >>job.sh"
 
-step "kill -9 of the leader: its command ends, and the next node takes over"
-ask "bully-elect on node 3 is dead, so it cannot end its command. Which process does, and when can node 2 take over?"
-kill -9 "$(pid 3)"
+step "Three nodes elect a leader"
+ask "Three nodes have each other's IDs and addresses. Which node becomes the leader?"
+show_addresses 3
+show 'export PEER_IDS=1=$n1,2=$n2,3=$n3'
+for id in 1 2 3; do start $id; done
+takes_over 3
+show 'bully-elect status $n1 $n2 $n3' '' '*'
+answer "Node 3: the bully algorithm elects the running node with the highest ID. Only the leader runs the job."
+
+step "The leader crashes"
+ask "A killed node cannot stop its job. Which process does, and when can node 2 take over?"
 begun=$(now_ms)
-check "node 2 leads" leads 2 1
-check "node 2 runs the command" eventually works 2
-echo "      $(($(now_ms) - begun)) ms after the kill"
-check "the command never ran on two nodes at the same time" never_two
+show 'kill -9 $pid3'
+takes_over 2
+answer "A separate guard process stops the job. Node 2 waits until the old leader's lease has expired: the failover took" \
+    "$(($(now_ms) - begun)) ms."
 
-step "The node with the highest ID comes back"
-start 3 --quorum
-check "node 3 takes over" leads 3 1
-check "node 3 runs the command, with a higher token" eventually works 3
-stopped_first() {
-    stops=$(sed -n "/^node $1 stops/=" work | tail -n 1)
-    begins=$(sed -n "/^node $2 runs/=" work | tail -n 1)
-    [ -n "$stops" ] && [ "$stops" -lt "$begins" ]
-}
-check "node 2 stopped its command first" stopped_first 2 3
+step "The node with the highest ID returns"
+ask "Node 2 is a healthy leader. Does it remain the leader when node 3 restarts?"
+start 3
+takes_over 3
+show 'grep "node 2" job.log | tail -n 1' '^node 2 stops$'
+answer "No. The higher ID takes over, which gives the algorithm its name. Node 2 stops its job first."
 
-step "A network partition separates the leader from both other nodes"
-ask "Node 3 still runs and receives no error. Why does it stop being the leader?"
-cut_off 3 '"1","2"'
-check "node 2 leads the majority" leads 2 1
-check "node 3 has no leader" eventually without_leader 3
-check "node 2 runs the command" eventually works 2
-cut_off 3 ''
-check "node 3 leads again after the partition" leads 3 1
-check "node 3 runs the command" eventually works 3
+step "A network partition isolates the leader"
+ask "Node 3 still runs, and receives no error. Why does it step down?"
+show "curl -fsS -d '{\"peers\":[\"1\",\"2\"]}' \$n3/cut"
+takes_over 2
+steps_down
+show "curl -fsS -d '{\"peers\":[]}' \$n3/cut"
+takes_over 3
+answer "With --quorum, the leadership is a lease, which expires unless a majority acknowledges the heartbeats. Nodes 1 and 2 are a" \
+    "majority, so node 2 leads until the partition heals."
 
-step "The process of the leader is paused (kill -STOP)"
-kill -STOP "$(pid 3)"
-check "node 2 leads" leads 2 1
-check "node 2 runs the command" eventually works 2
-kill -CONT "$(pid 3)"
-check "node 3 leads again after the pause" leads 3 1
-check "node 3 runs the command" eventually works 3
+step "The leader is paused"
+ask "A paused node cannot step down. Do two jobs run when node 2 takes over?"
+show 'kill -STOP $pid3'
+takes_over 2
+show 'kill -CONT $pid3'
+takes_over 3
+answer "No. The guard stops the job when the lease expires. If the whole machine pauses, jobs can overlap, and the storage must reject" \
+    "the lower fencing token."
 
-step "Only one of three nodes runs, which is no majority"
-kill -9 "$(pid 1)" "$(pid 2)"
-check "node 3 has no leader" eventually without_leader 3
-at_rest() { sh -c "$TRY_LOCK" <at-work; }
-check "no node runs the command" eventually at_rest
+step "Two of three nodes crash"
+ask "Only node 3 is left. Does it keep running the job?"
+show 'kill -9 $pid1 $pid2'
+steps_down
+show_until "sh -c '$try_lock' <lock"
+show 'cat job.log'
+assert "the job never ran on two nodes at once" not grep OVERLAP job.log
+tokens_rise() { sed -n 's/.*token //p' job.log | sort -n -u -c -; }
+assert "each token is higher than all earlier tokens" tokens_rise
+answer "No, one of three is no quorum. In the whole log, no jobs overlap, and each fencing token is higher than the last."
 
-check "the command never ran on two nodes at the same time" never_two
-check "each token is higher than all earlier tokens" tokens_grow
-cat work
+step "Clean up"
+show 'kill $pid3 && wait $pid3; unset PEER_IDS'
 verdict

@@ -104,14 +104,14 @@ test_queue() {
 }
 group_queue() { test_queue pool::usage::; }
 
-# shellcheck disable=SC2016  # the inner shells expand the variables
 group_exercises() {
     build --examples
+    run=scripts/checks/exercises.sh
     in_parallel \
-        'scripts/demo.sh replica; for exercise in faults lag election; do scripts/replica-$exercise.sh; done' \
-        'scripts/demo.sh raft; for exercise in basics failover partition persistence disaster lost-disk; do scripts/raft-$exercise.sh; done' \
-        'for demo in tcp udp pool sync sim; do scripts/demo.sh $demo; done; EXAMPLES=target/debug/examples scripts/checks/examples.sh' \
-        'scripts/demo.sh bully; scripts/bully-split-brain.sh; scripts/demo.sh dht; scripts/dht-nat.sh'
+        "$run replica-basics replica-faults replica-lag replica-election" \
+        "scripts/demo.sh raft; $run raft-basics raft-partition raft-persistence raft-disaster raft-lost-disk" \
+        "$run echo-demo udp-demo pool-demo sync-demo; scripts/demo.sh sim; EXAMPLES=target/debug/examples scripts/checks/examples.sh" \
+        "$run bully-demo bully-split-brain dht-demo dht-nat raft-failover"
 }
 
 # The groups slow and browser divide the slow tests by these names.

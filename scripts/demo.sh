@@ -16,7 +16,7 @@ Shows every tool in about 100 lines. A NAME, or the name of a tool, selects a lo
   tcp      tcp-echo
   udp      udp-listen, udp-send
   pool     worker-pool
-  bully    bully-elect
+  bully    bully-elect (needs curl)
   replica  replica-node (needs curl and jq)
   raft     raft-node, raft-ctl, belt-view
   dht      dht-node, dht-put, dht-get

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Demonstrates a DHT of twenty nodes. A value is stored through one node and found through another, even after half of the nodes are killed.
-# Prints PASS or FAIL at the end.
+# DHT exercise 1: a value is stored through one of twenty nodes and found through another, even after half of the nodes are killed.
+# shellcheck disable=SC2016,SC2154  # `show` evaluates the command lines, which set variables
 set -eu
 name=dht-demo
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -8,68 +8,41 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 . "$root/scripts/lib.sh"
 chosen_port=${DHT_PORT:-}
 begin_demo dht-node dht-put dht-get
-export DHT_DIR="$work/nodes" DHT_PORT="$port"
-end_network() {
-    cluster down >/dev/null 2>&1 || true
-    rm -rf "$work"
-}
-end_with end_network
-cluster() { "$root/scripts/dht-cluster.sh" "$@"; }
-through() { echo "127.0.0.1:$((DHT_PORT + $1 - 1))"; }
-print_command() {
-    printf '$'
-    for word in "$@"; do printf ' %s' "$(quoted "$word")"; done
-    echo
-}
-# Prints a command, runs it and prints its output. Also stores its stdout in `said`.
-run() {
-    print_command "$@"
-    said=$("$@" 2>"$work/notes") || fail "'$*' fails: $(tail -n 1 "$work/notes")"
-    cat "$work/notes"
-    printf '%s\n' "$said"
-}
+explain_pasting
+node() { echo "127.0.0.1:$((port + $1 - 1))"; }
 
-step "Twenty nodes, each started with the addresses of two nodes"
+step "Start twenty nodes, each with the addresses of two nodes"
 warn_of_speed
-begun=$(now_ms)
-cluster up 20
-echo "      $(($(now_ms) - begun)) ms until each node knew other nodes"
+show "export DHT_BOOTSTRAP=$(node 1),$(node 2) XDG_DATA_HOME=\"\$PWD\""
+show "for i in \$(seq 20); do dht-node --listen 127.0.0.1:\$(($((port - 1)) + i)) >\$i.log 2>&1 & echo \$! >\$i.pid; done"
+show 'for i in $(seq 20); do until grep -qs joined $i.log; do sleep 0.1; done; done'
 
-step "A value under a name"
-ask "dht-put contacts the third node. Which nodes will store the value, and how does a client of the ninth node find them?"
-run dht-put greeting 'hello, world' --bootstrap "$(through 3)"
-address=$said
-check "a client of another node finds the value" [ "$(dht-get "$address" --bootstrap "$(through 9)")" = 'hello, world' ]
-run dht-get "$address" --bootstrap "$(through 9)"
+step "Store a value"
+ask "dht-put contacts the third node. Which nodes store the value, and how does a client of the ninth node find them?"
+show "address=\$(dht-put greeting 'hello, world' --bootstrap $(node 3)) && echo \$address"
+show "dht-get \$address --bootstrap $(node 9)" '^hello, world$'
+answer "The eight nodes whose IDs are closest to the hash of the address, by XOR distance. A reader computes the same hash, and asks" \
+    "each node for closer ones (an iterative lookup)."
 
-step "A value that is too large for one datagram"
-seq 1 20000 >"$work/numbers"
-run dht-put numbers @numbers --bootstrap "$(through 5)"
-check "the value is found" dht-get "$said" --out "$work/back" --bootstrap "$(through 12)"
-check "all $(($(wc -c <"$work/back"))) bytes are the same" cmp "$work/numbers" "$work/back"
+step "Store a large value"
+ask "Can the DHT store a value that does not fit into one datagram?"
+show "seq 20000 >numbers; large=\$(dht-put numbers @numbers --bootstrap $(node 5))"
+show "dht-get \$large --out copy --bootstrap $(node 12) && cmp numbers copy && wc -c copy"
+answer "Yes. dht-put splits it into chunks, and stores each under its own hash. dht-get verifies and joins them."
 
-step "kill -9 of every second node"
-ask "Eight nodes stored the value, and about half of them are dead. Does anything have to be repaired first?"
-cluster kill half
-check "the value is found without any repair" \
-    [ "$(dht-get "$address" --bootstrap "$(through 9)")" = 'hello, world' ]
+step "Every second node crashes"
+ask "About half of the value's eight replicas are lost. Does a lookup need a repair first?"
+show 'for i in $(seq 2 2 20); do kill -9 $(cat $i.pid); rm $i.pid; done'
+show "dht-get \$address --trace --bootstrap $(node 9)" '^hello, world$'
+output_has 'has it'
+answer "No. The lookup queries several nodes in parallel, and skips those that time out. One surviving replica is enough."
 
-step "How the value is found: the search asks the closest nodes that it knows"
-print_command dht-get "$address" --trace --bootstrap "$(through 9)"
-dht-get "$address" --trace --bootstrap "$(through 9)" >"$work/value" 2>"$work/trace" || fail "$(cat "$work/trace")"
-cat "$work/trace"
-check "a node that has the value was asked" grep -q 'has it' "$work/trace"
+step "A missing value, and a dead bootstrap node"
+ask "How does a script distinguish a missing value from an unreachable network?"
+show "dht-get nothing --bootstrap $(node 9); echo exit code \$?" '^exit code 1$'
+show "dht-get nothing --bootstrap $(node 2) --timeout 1s; echo exit code \$?" '^exit code 3$'
+answer "By the exit code: 1 if the closest nodes respond without the value, and 3 if no node responds."
 
-step "A missing value and a dead node"
-ask "No node has a value under this name. How does a script distinguish that from a network that is down?"
-# fails_with CODE COMMAND..
-fails_with() {
-    wanted=$1 code=0
-    shift
-    print_command "$@"
-    "$@" 2>&1 || code=$?
-    check "exit code $wanted" [ "$code" = "$wanted" ]
-}
-fails_with 1 dht-get nothing --bootstrap "$(through 9)"
-fails_with 3 dht-get nothing --bootstrap "$(through 2)" --timeout 1s
+step "Clean up"
+show 'kill $(cat *.pid) && wait $(cat *.pid); unset DHT_BOOTSTRAP XDG_DATA_HOME'
 verdict

@@ -1,6 +1,7 @@
 #!/bin/sh
-# Demonstrates the DHT across NAT, with one public node and two home networks that cannot be reached from outside. A value that is stored in
-# one home is found in the other. Needs root, ip and nft, and uses temporary namespaces. Prints PASS or FAIL at the end.
+# DHT exercise 2: one public node, and two home networks behind NAT. A value that is stored in one home is found in the other. Needs Linux,
+# root, ip and nft, and uses temporary namespaces.
+# shellcheck disable=SC2016,SC2154  # `show` evaluates the command lines, which set variables
 set -eu
 name=dht-nat
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -17,74 +18,61 @@ if [ "${1:-}" != apart ]; then
     fi
     find_tools dht-node dht-put dht-get
     work=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-$name.XXXXXX")
-    export work
     end_with clean
-    $apart "$0" apart
+    TMPDIR=$work $apart "$0" apart
     exit
 fi
 
-: "${work:?}"
 mount -t tmpfs none /run # `ip netns` stores its namespaces in /run
-in_ns() {
-    ns=$1
-    shift
-    ip netns exec "$ns" env XDG_DATA_HOME="$work/$ns" DHT_BOOTSTRAP="$public" "$@"
-}
-# link NAMESPACE ADDRESS NAMESPACE ADDRESS: connects two namespaces with a veth pair.
-link() {
-    ip -n "$1" link add "to-$3" type veth peer name "to-$1" netns "$3"
-    ip -n "$1" addr add "$2" dev "to-$3"
-    ip -n "$3" addr add "$4" dev "to-$1"
-    ip -n "$1" link set "to-$3" up
-    ip -n "$3" link set "to-$1" up
-}
+chosen_port=6881
+begin_demo dht-node dht-put dht-get
+echo "This exercise needs root, ip and nft. No packet leaves its network namespaces."
+explain_pasting
+namespaces='dht-public dht-router1 dht-router2 dht-home1 dht-home2'
+for_both() { show "for i in 1 2; do $1; done"; }
 
-# Use public IP addresses, because dht-node applies other rules to private addresses. No packet leaves this machine.
-public=9.9.0.1:6881
-for ns in public router-a router-b home-a home-b; do
-    ip netns add "$ns"
-    ip -n "$ns" link set lo up
-done
-ip -n public addr add 9.9.0.1/32 dev lo
-for home in a b; do
-    [ $home = a ] && net=1 || net=2
-    link public "9.9.$net.1/24" "router-$home" "9.9.$net.2/24"
-    link "router-$home" 192.168.1.1/24 "home-$home" 192.168.1.2/24
-    ip -n "router-$home" route add default via "9.9.$net.1"
-    ip -n "home-$home" route add default via 192.168.1.1
-    ip netns exec "router-$home" sysctl -qw net.ipv4.ip_forward=1
-    ip netns exec "router-$home" nft -f - <<END
-table ip nat {
-    chain out { type nat hook postrouting priority srcnat; oifname "to-public" masquerade; }
-}
-END
-done
-ip netns exec public sysctl -qw net.ipv4.ip_forward=1 # this namespace acts as the internet
+# The addresses are public, because dht-node applies other rules to private ones.
+step "Build an internet, and two homes with NAT routers"
+show "for ns in $namespaces; do ip netns add \$ns && ip -n \$ns link set lo up; done"
+show 'ip -n dht-public addr add 9.9.0.1/32 dev lo'
+for_both 'ip -n dht-router$i link add wan type veth peer name line$i netns dht-public'
+for_both 'ip -n dht-router$i link add lan type veth peer name eth0 netns dht-home$i'
+for_both 'ip -n dht-public addr add 9.9.$i.1/24 dev line$i && ip -n dht-public link set line$i up'
+for_both 'ip -n dht-router$i addr add 9.9.$i.2/24 dev wan && ip -n dht-router$i link set wan up'
+for_both 'ip -n dht-router$i addr add 192.168.1.1/24 dev lan && ip -n dht-router$i link set lan up'
+for_both 'ip -n dht-home$i addr add 192.168.1.2/24 dev eth0 && ip -n dht-home$i link set eth0 up'
+for_both 'ip -n dht-router$i route add default via 9.9.$i.1 && ip -n dht-home$i route add default via 192.168.1.1'
+for_both 'ip netns exec dht-router$i nft "table ip nat { chain out { type nat hook postrouting priority srcnat; oifname wan masquerade; }; }"'
+show 'for ns in dht-public dht-router1 dht-router2; do ip netns exec $ns sysctl -qw net.ipv4.ip_forward=1; done'
 
-torrent=0123456789abcdef0123456789abcdef01234567
-node() {
-    ns=$1
-    shift
-    in_ns "$ns" "$NETBELT_BIN/dht-node" --json "$@" >"$work/$ns.log" 2>&1 &
-}
-node public --listen "$public"
-eventually grep -q ready "$work/public.log" || fail "the public node did not start: $(cat "$work/public.log")"
-node home-a --listen 192.168.1.2:6881
-node home-b --listen 192.168.1.2:6881
-for home in a b; do
-    eventually grep -q bootstrapped "$work/home-$home.log" || fail "home $home finds no other node: $(cat "$work/home-$home.log")"
-done
-pass "the node in each home knows the public node"
-check "a node outside cannot reach the node in home b" \
-    not in_ns home-a "$NETBELT_BIN/dht-get" $torrent --bootstrap 9.9.2.2:6881 --timeout 500ms
+step "Start a public node, and a node in each home"
+ask "Can a node behind NAT join the DHT, and can the other home reach it?"
+show 'export DHT_BOOTSTRAP=9.9.0.1:6881; hash=0123456789abcdef0123456789abcdef01234567'
+show 'ip netns exec dht-public dht-node --listen 9.9.0.1:6881 >public.log 2>&1 & echo $! >pids'
+show_until 'grep -s ready public.log'
+for_both 'ip netns exec dht-home$i dht-node --listen 192.168.1.2:6881 >home$i.log 2>&1 & echo $! >>pids'
+for_both 'until grep -s joined home$i.log; do sleep 0.1; done'
+show_failure 'ip netns exec dht-home1 dht-get $hash --bootstrap 9.9.2.2:6881 --timeout 500ms'
+answer "It can join, because its outgoing query creates a NAT mapping for the reply. The other home cannot reach it: an unsolicited" \
+    "datagram matches no mapping."
 
-for way in "a b" "b a"; do
-    here=${way% *} there=${way#* }
-    address=$(in_ns "home-$here" "$NETBELT_BIN/dht-put" letter "from $here") || fail "home $here cannot store a value"
-    got=$(in_ns "home-$there" "$NETBELT_BIN/dht-get" "$address") || fail "home $there does not find $address"
-    check "home $there finds the value that home $here stored" [ "$got" = "from $here" ]
+step "Exchange values"
+ask "Can one home read a value that the other home has stored?"
+for home in 1 2; do
+    show "address=\$(XDG_DATA_HOME=\"\$PWD/home$home\" ip netns exec dht-home$home dht-put letter 'from home $home')"
+    show "ip netns exec dht-home$((3 - home)) dht-get \$address" "^from home $home\$"
 done
-in_ns home-a "$NETBELT_BIN/dht-put" --announce $torrent --port 6001 >/dev/null || fail "home a cannot announce a torrent"
-check "a torrent of home a is announced at the public address of its router" \
-    [ "$(in_ns home-b "$NETBELT_BIN/dht-get" --peers $torrent)" = 9.9.1.2:6001 ]
+answer "Yes. The public node stores the value, and both homes reach it with outgoing queries."
+
+step "Announce a torrent"
+ask "A peer at 192.168.1.2 announces a torrent. Which address do other peers get?"
+show 'ip netns exec dht-home1 dht-put --announce $hash --port 6001'
+show 'ip netns exec dht-home2 dht-get --peers $hash --quiet'
+output_is 9.9.1.2:6001
+answer "The public address of its router, because a node records the source address of the announcement. To accept connections there," \
+    "the router needs port forwarding."
+
+step "Clean up"
+show 'kill $(cat pids) && wait $(cat pids); unset DHT_BOOTSTRAP'
+show "for ns in $namespaces; do ip netns del \$ns; done"
 verdict

@@ -11,14 +11,21 @@ bold='' plain=''
 if [ -t 1 ] && [ -z "${NO_COLOR:-}" ]; then bold=$(printf '\033[1m') plain=$(printf '\033[0m'); fi
 step() { printf '\n%s== %s%s\n' "$bold" "$*" "$plain"; }
 
-# Prints a question that the following checks answer. In a terminal, waits until the user presses Enter.
+# paragraph MARK TEXT...: prints wrapped text after a mark of two characters.
+paragraph() {
+    mark=$1
+    shift
+    printf '%s\n' "$*" | fold -s -w 100 | sed "s/ *\$//; s/^/   /; 1s/^  /$mark/; s/.*/$bold&$plain/"
+}
+# Prints a question, which the next commands and `answer` resolve. In a terminal, waits until the user presses Enter.
 ask() {
-    printf '%s?  %s%s\n' "$bold" "$*" "$plain"
+    paragraph '? ' "$@"
     if [ -t 0 ] && [ -t 1 ]; then
-        printf '   (Enter shows) '
+        printf '   (Press Enter to find out) '
         read -r _ || true
     fi
 }
+answer() { paragraph '=>' "$@"; }
 
 checks=0
 # Counts and prints a successful check.
@@ -36,6 +43,11 @@ check() {
     shift
     "$@" >/dev/null 2>&1 || fail "$what"
     pass "$what"
+}
+# assert DESCRIPTION COMMAND...: like `check`, but silent on success. The subshell protects the variables of shown commands.
+assert() {
+    (check "$@") >/dev/null || exit
+    checks=$((checks + 1))
 }
 verdict() { printf '\n%s: PASS (%s checks)\n' "$name" "$checks"; }
 
@@ -308,23 +320,52 @@ quoted() {
 }
 
 # show LINE [PATTERN [CODE]]: prints a command line, runs it in this shell, and prints its output. Fails unless a line of the output matches
-# the extended regular expression PATTERN and the exit code is CODE (0). Needs begin_demo.
+# the extended regular expression PATTERN and the exit code matches the glob CODE (0). Needs begin_demo.
+# The shown lines of an exercise must work when pasted at once: they include every action and every wait, and use only variables that they
+# set. A variable holds one word, because zsh does not split it.
 show() {
     printf '%s$ %s%s\n' "$bold" "$1" "$plain"
     yields "$@" || reject "$@"
     print_output
+    checks=$((checks + 1))
 }
-# show_when LINE PATTERN: like `show`, but first waits until the command has this output.
+# show_failure LINE [PATTERN]: shows a command that must fail.
+show_failure() { show "$1" "${2:-}" '[1-9]*'; }
+# show_until CONDITION [PATTERN]: shows a loop that waits until the command line CONDITION succeeds.
+show_until() { show "until $1; do sleep 0.1; done" "${2:-}"; }
+# show_when LINE PATTERN: like `show`, but first waits until the command has this output. The wait is not shown, so exercises use show_until.
 show_when() {
     printf '%s$ %s%s    # after a moment\n' "$bold" "$1" "$plain"
     eventually yields "$@" || reject "$@"
     print_output
 }
+# show_addresses COUNT: stores the addresses from $port on in the variables n1, n2, ...
+show_addresses() { show "$(for number in $(seq "$1"); do echo "n$number=127.0.0.1:$((port + number - 1))"; done | xargs)"; }
+# address_in VARIABLE: prints shell code for the address of the node whose name is in VARIABLE.
+address_in() { echo "127.0.0.1:\$(($((port - 1)) + \${$1#n}))"; }
+# Prints the output of the last shown command.
+output() { cat "$work/.output"; }
+# output_has PATTERN...: fails unless each extended regular expression matches a line of that output.
+output_has() { for pattern; do assert "expected an output with /$pattern/" grep -Eq -e "$pattern" "$work/.output"; done; }
+# output_is LINE...: fails unless that output has exactly these lines.
+output_is() { assert "expected the output: $*" [ "$(output)" = "$(printf '%s\n' "$@")" ]; }
+
 yields() {
-    code=0
-    eval "$1" >"$work/.output" 2>&1 </dev/null || code=$?
+    code=0 deadline=''
+    # Gives the shown loops a deadline, without cluttering them.
+    # shellcheck disable=SC2317,SC2329  # eval calls it
+    sleep() {
+        [ "$(date +%s)" -lt "${deadline:=$(($(date +%s) + 60))}" ] || fail "the command still waits after 60 s. $(output | tail -n 3)" 2>&8
+        command sleep "$@"
+    }
+    eval "$1" 8>&2 >"$work/.output" 2>&1 </dev/null || code=$?
+    unset -f sleep
     [ -z "${BASH_VERSION:-}" ] || remove_job_reports
-    [ "$code" = "${3:-0}" ] && { [ -z "${2:-}" ] || grep -Eq -e "$2" "$work/.output"; }
+    # shellcheck disable=SC2254  # CODE is a glob
+    case $code in
+    ${3:-0}) [ -z "${2:-}" ] || grep -Eq -e "$2" "$work/.output" ;;
+    *) return 1 ;;
+    esac
 }
 # bash, which is the sh of macOS, reports a killed job in the output of a later command, even in the middle of a line.
 remove_job_reports() {
@@ -365,22 +406,9 @@ up() {
     cluster up "$@"
     nodes=$(cluster nodes)
 }
-ctl() { ctl_with "$nodes" "$@"; }
-# ctl_with ADDRESSES ARGUMENT...: runs raft-ctl, with a default timeout that is enough on a busy machine.
-ctl_with() {
-    case " $* " in
-    *' --timeout '* | *' bench '* | *' status '*) "$NETBELT_BIN/raft-ctl" --nodes "$@" ;;
-    *) "$NETBELT_BIN/raft-ctl" --timeout 30s --nodes "$@" ;;
-    esac
-}
+# Runs raft-ctl with a timeout that is enough on a busy machine.
+ctl() { "$NETBELT_BIN/raft-ctl" --timeout 30s --nodes "$nodes" "$@"; }
 addr_of() { echo "$nodes" | cut -d , -f "${1#n}"; }
-# ctl_at NODE ARGUMENT...: runs raft-ctl with only the address of NODE.
-ctl_at() {
-    at=$(addr_of "$1")
-    shift
-    ctl_with "$at" "$@"
-}
-ids() { seq 1 "$(echo "$nodes" | tr , '\n' | grep -c .)" | sed 's/^/n/'; }
 
 # within TENTHS COMMAND...: retries COMMAND until it succeeds, for about TENTHS tenths of a second.
 within() {
@@ -395,23 +423,6 @@ within() {
 # Retries a command until it succeeds, for at least 30 s.
 eventually() { within 300 "$@"; }
 not() { ! "$@"; }
-leads_other_than() { new=$(ctl leader) && [ "$new" != "$1" ]; }
-has() { [ "$(ctl_at "$1" get "$2")" = "$3" ]; }
-# Succeeds if the local data of all given nodes has the same keys, values and versions.
-same_on() {
-    first_list=''
-    for node in "$@"; do
-        ctl_at "$node" list --stale --json >"$RAFT_DIR/$node.list" || return 1
-        first_list=${first_list:-$RAFT_DIR/$node.list}
-        cmp -s "$first_list" "$RAFT_DIR/$node.list" || return 1
-    done
-    [ -s "$first_list" ]
-}
-# field NODE NAME: prints one field of the node's status. The grep is needed because raft-ctl also prints the other members.
-field() {
-    ctl_at "$1" status --json | grep "\"nodeId\":\"$1\"" |
-        sed -n "s/.*\"$2\":\"\{0,1\}\([^,\"]*\)\"\{0,1\}[,}].*/\1/p" | head -n 1
-}
 # Prints a time in milliseconds. The date of macOS and of some builds of BusyBox lacks %3N; the uptime has hundredths of a second.
 now_ms() {
     case $(date +%3N) in # optional

@@ -1,73 +1,72 @@
 #!/bin/sh
 # Raft exercise 5: two of three nodes lose their disks. The script backs up the surviving node, makes it the only member of a new cluster,
-# and adds new nodes. No acknowledged key may be lost. Prints PASS or FAIL at the end.
+# and adds new nodes. No key of the survivor may be lost.
+# shellcheck disable=SC2016,SC2154  # `show` evaluates the command lines, which set variables
 set -eu
 name=raft-disaster
 root=$(cd "$(dirname "$0")/.." && pwd)
-# shellcheck source=scripts/lib.sh
-. "$root/scripts/lib.sh"
-begin_cluster
+# shellcheck source=scripts/raft-lib.sh
+. "$root/scripts/raft-lib.sh"
+begin_raft
 
-node() { "$NETBELT_BIN/raft-node" --id "$survivor" --data-dir "$RAFT_DIR/$survivor" "$@"; }
-dump() { "$NETBELT_BIN/raft-node" dump --data-dir "$1" --out "$RAFT_DIR/$2"; }
-jumps() { ctl_at "$survivor" set after x | grep -Eq 'version [0-9]{13,14}$'; }
-recommended() { ctl_at "$survivor" status | grep -q "continue with $survivor"; }
-others() { ids | grep -vx "$survivor"; }
-# Prints the test keys on the surviving node, with their values and versions.
-keys() { ctl_at "$survivor" list key/ --json; }
-files() { find "$1" -type f -exec cksum {} + | sort; }
-voters() { [ "$(ctl_at "$survivor" members --json | grep -o '"voter":true' | grep -c .)" -eq "$1" ]; }
+force='raft-node --id n1 --data-dir .raft-cluster/n1 --force-new-cluster'
+files() { find .raft-cluster/n1 -type f -exec cksum {} + | sort; }
+compare_keys() { show 'raft-ctl --nodes $n1 list key/ --json --timeout 30s | cmp - before && echo unchanged' '^unchanged$'; }
 
-up 3
-survivor=$(ctl leader)
+step "Start three nodes, and write keys"
+show_up 3
+show_addresses 1
+show 'for i in $(seq 30); do raft-ctl set key/$i "value $i" --timeout 30s; done | tail -n 1' '^ok'
+show 'raft-ctl del key/30 --timeout 30s'
+show_until 'raft-ctl transfer n1'
+show 'raft-ctl --nodes $n1 list key/ --json --timeout 30s | tee before | wc -l' '^ *29$'
 
-step "Keys, each of which was acknowledged"
-for number in $(seq 1 30); do ctl set "key/$number" "value $number" >/dev/null; done
-ctl del key/30 >/dev/null
-before=$(keys)
-check "the leader, $survivor, has all 29" [ "$(ctl_at "$survivor" list key/ --keys | wc -l)" -eq 29 ]
+step "Two of three nodes lose their disks"
+ask "Only n1 is left, and it has all keys. Does the cluster recover by itself?"
+show 'netbelt cluster kill n2 n3 && netbelt cluster wipe n2 n3'
+show_failure 'raft-ctl --nodes $n1 set doubtful 1 --timeout 1s'
+show_until 'raft-ctl status | grep "There is no leader"' 'continue with n1'
+show_failure 'raft-ctl leader'
+answer "No. The quorum is lost, so n1 can neither commit a write nor remove the dead members. It cannot distinguish this from a" \
+    "partition, so an operator must decide."
 
-step "Two of three lose their disks"
-for id in $(others); do
-    cluster kill "$id"
-    cluster wipe "$id"
-done
-check "a write fails" not ctl_at "$survivor" set doubtful "nobody was told" --timeout 1s
-check "there is no leader any more" eventually not ctl leader --timeout 1s
-check "raft-ctl status names $survivor as the node to continue with" recommended
-check "$survivor is backed up as it is" ctl_at "$survivor" snapshot --stale --out "$RAFT_DIR/stale.backup"
-check "a plain backup wants a leader" not ctl_at "$survivor" snapshot --out "$RAFT_DIR/plain.backup" --timeout 1s
-check "its directory is not touched while it runs" not node --force-new-cluster
+step "Back up the survivor"
+ask "Can you make a backup without a leader?"
+show_failure 'raft-ctl --nodes $n1 snapshot --out plain.backup --timeout 1s'
+show 'raft-ctl --nodes $n1 snapshot --stale --out stale.backup --timeout 30s'
+assert "--force-new-cluster rejects the directory of a running node" not sh -c "$force"
+show 'netbelt cluster kill n1'
+original=$(files)
+show 'raft-node dump --data-dir .raft-cluster/n1 --out dump.backup'
+assert "dump changes no file" [ "$(files)" = "$original" ]
+answer "Yes, of one node's local state: with --stale while the node runs, or with dump after it has stopped."
 
-step "A backup from its directory"
-cluster kill "$survivor"
-files "$RAFT_DIR/$survivor" >"$RAFT_DIR/.before"
-check "raft-node dump" dump "$RAFT_DIR/$survivor" dump.backup
-files "$RAFT_DIR/$survivor" >"$RAFT_DIR/.after"
-check "changes nothing" cmp "$RAFT_DIR/.before" "$RAFT_DIR/.after"
+step "Force a new cluster"
+ask "How can n1 accept writes again, and what is the risk?"
+show "$force"
+show 'raft-node dump --data-dir .raft-cluster/n1/before-* --out again.backup && cmp dump.backup again.backup'
+show 'netbelt cluster restart n1'
+compare_keys
+show 'raft-ctl leader --timeout 30s' '^n1$'
+show 'raft-ctl set after x --timeout 30s' 'version [0-9]{13,14}$'
+assert "a second --force-new-cluster is rejected" not sh -c "$force"
+answer "n1 becomes the only member of a new cluster, with a quorum of one. This bypasses Raft's guarantee: a write that only n2 and n3" \
+    "had would be lost. Versions therefore jump, so that none is issued twice. The old data stays in before-*."
 
-step "$survivor goes on, in a new cluster"
-node --force-new-cluster
-kept=$(echo "$RAFT_DIR/$survivor"/before-*)
-check "the old data is kept" dump "$kept" again.backup
-check "and makes the same backup" cmp "$RAFT_DIR/dump.backup" "$RAFT_DIR/again.backup"
-cluster restart "$survivor"
-check "$survivor leads alone" eventually ctl_at "$survivor" leader
-check "every acknowledged key is there, with its value and version" [ "$(keys)" = "$before" ]
-check "a new write gets a version that the old cluster cannot have used" jumps
-check "nobody forces it twice" not node --force-new-cluster
+step "Add two empty nodes"
+ask "n2 and n3 join with empty directories. Does the cluster then survive the loss of n1?"
+show 'netbelt cluster join n2 && netbelt cluster join n3'
+show_until "[ \$(raft-ctl members --json | grep -o '\"voter\":true' | wc -l) -eq 3 ]"
+show_checksums
+show 'netbelt cluster kill n1'
+show_until 'netbelt cluster leader 2>/dev/null' '^n[23]$'
+show 'netbelt cluster restart n1'
+show_checksums
+compare_keys
+answer "Yes. Each new node copies the data as a learner, and then becomes a voter. Two of the three voters elect a leader."
 
-step "The others join with empty directories"
-for id in $(others); do cluster join "$id" "$survivor"; done
-check "three of them vote" eventually voters 3
-check "all three have the same" eventually same_on n1 n2 n3
-
-step "The new cluster is like any other"
-cluster kill "$survivor"
-check "the two others elect a leader" eventually leads_other_than "$survivor"
-cluster restart "$survivor"
-check "all three have the same" eventually same_on n1 n2 n3
-check "every acknowledged key is there, with its value and version" [ "$(keys)" = "$before" ]
-check "the backup from the directory can be restored" ctl restore --force "$RAFT_DIR/dump.backup"
-check "and has every key and value" [ "$(keys | sed 's/,"version".*//')" = "$(echo "$before" | sed 's/,"version".*//')" ]
-verdict
+step "Test the backup"
+show 'raft-ctl list key/ --timeout 30s >values'
+show 'raft-ctl restore --force dump.backup --timeout 30s'
+show 'raft-ctl list key/ --timeout 30s | cmp - values && echo unchanged' '^unchanged$'
+end_raft

@@ -1,58 +1,71 @@
 #!/bin/sh
-# Raft exercise 2: one leader after another is killed or stopped. The cluster must keep working and lose no data. Prints PASS or FAIL at the
-# end.
+# Raft exercise 2: one leader after another is killed or stopped. The cluster must keep working and lose no data.
+# shellcheck disable=SC2016,SC2154  # `show` evaluates the command lines, which set variables
 set -eu
 name=raft-failover
 root=$(cd "$(dirname "$0")/.." && pwd)
-# shellcheck source=scripts/lib.sh
-. "$root/scripts/lib.sh"
-begin_cluster
+# shellcheck source=scripts/raft-lib.sh
+. "$root/scripts/raft-lib.sh"
+begin_raft
 
-ask "A leader dies at once, without a word to anybody. How long are there no writes, and what of those before?"
-up 3
-ctl set before 0
-wrote() { ctl set "$1" "$2" --timeout 1s; }
-
-for round in 1 2 3; do
-    leader=$(ctl leader)
-    step "Round $round: kill -9 $leader, the leader"
+# replace_leader kill|stop KEY: ends the leader $old, and writes KEY. Stores the milliseconds for both in `took`.
+replace_leader() {
+    show 'old=$(netbelt cluster leader); echo $old' '^n.$'
     begun=$(now_ms)
-    cluster kill "$leader"
-    check "another one leads" eventually leads_other_than "$leader"
-    check "a write is taken" eventually wrote "round/$round" "$round"
-    echo "      $(($(now_ms) - begun)) ms after the kill, the time of asking included"
-    check "what was written before is there" [ "$(ctl get before)" = 0 ]
-    cluster restart "$leader"
-    check "$leader comes back and catches up" eventually has "$leader" "round/$round" "$round"
-    check "and follows" [ "$(field "$leader" state)" = follower ]
+    show "netbelt cluster $1 \$old"
+    show "raft-ctl set $2 written --timeout 30s" '^ok'
+    took=$(($(now_ms) - begun))
+    show_until 'netbelt cluster leader' "^n[^${old#n}]\$"
+}
+
+step "Start three nodes"
+show_up 3
+show 'raft-ctl set before kept --timeout 30s' '^ok'
+
+step "The leader crashes, three times"
+ask "The leader is killed with SIGKILL. How long do writes stall, and do the earlier writes survive?"
+stalls=''
+for round in 1 2 3; do
+    replace_leader kill "round/$round"
+    stalls="$stalls${stalls:+, }$took ms"
+    show 'raft-ctl get before --timeout 30s' '^kept$'
+    show 'netbelt cluster restart $old'
+    show "raft-ctl --nodes $(address_in old) get round/$round --timeout 30s" '^written$'
+    assert "$old returns as a follower" [ "$(field "$old" state)" = follower ]
+    echo
 done
+answer "Writes stall until the followers detect the crash and elect a new leader. Here, the kill and the next write took $stalls." \
+    "Every committed write survives: a majority stores it, and no node votes for a candidate whose log is older than its own." \
+    "The old leader returns as a follower, and catches up."
 
-step "A leader that is stopped in good order hands over first"
-ask "It knows that it will end. What can it do that one that is killed cannot, and is that quicker?"
-leader=$(ctl leader)
-begun=$(now_ms)
-cluster stop "$leader"
-check "another one leads" eventually leads_other_than "$leader"
-check "a write is taken" eventually wrote stopped yes
-echo "      $(($(now_ms) - begun)) ms after the stop, the draining of the node included"
-cluster restart "$leader"
+step "The leader shuts down gracefully"
+ask "The leader receives SIGTERM. What can it do that a crashed leader cannot?"
+replace_leader stop stopped
+show 'netbelt cluster restart $old'
+answer "It transfers the leadership before it exits, so the followers need not detect a failure. The shutdown and the next write" \
+    "took $took ms, including the time in which the node drains its connections."
 
-step "Leadership moves when asked to"
-ask "Nobody fails; another node is simply to lead. Must there be an election all the same?"
-leader=$(ctl leader)
-for other in n1 n2 n3; do [ "$other" = "$leader" ] || target=$other; done
-takes_over() { ctl transfer "$target" && [ "$(ctl leader)" = "$target" ]; }
-check "$target takes over from $leader" eventually takes_over
+step "Transfer the leadership"
+ask "No node fails, but you want another node to lead. Does that need an election?"
+show 'raft-ctl status' ' leader '
+show 'old=$(netbelt cluster leader); new=n$((${old#n} % 3 + 1)); echo $new' '^n.$'
+term=$(field "$old" term)
+show_until 'raft-ctl transfer $new'
+show 'raft-ctl status --timeout 30s' "^$new +[^ ]+ +leader "
+new_term=$(field "$new" term)
+assert "the transfer starts a new term" [ "$new_term" -gt "$term" ]
+answer "Yes: the term rose from $term to $new_term. A term has at most one leader, so $new must win a new term. The old leader only brings" \
+    "the log of $new up to date, and makes it start the election at once (TimeoutNow)."
 
-step "Without a majority nothing is taken, and nothing is lost"
-ask "Two of three are killed, and the leader itself is alive and well. May it take a write?"
-leader=$(ctl leader)
-for other in n1 n2 n3; do [ "$other" = "$leader" ] || cluster kill "$other"; done
-check "one of three takes no write" not ctl set minority 1 --timeout 2s
-for other in n1 n2 n3; do [ "$other" = "$leader" ] || cluster restart "$other"; done
-check "three of three do" eventually wrote majority 3
-
-check "all three nodes hold the same" eventually same_on n1 n2 n3
-[ "$(ctl list round/ --keys | wc -l)" -eq 3 ] || fail "an acknowledged write is gone"
-pass "every acknowledged write is there"
-verdict
+step "Both followers crash"
+ask "Only the leader is left. Can it commit a write?"
+show 'for id in n1 n2 n3; do [ $id = $new ] || netbelt cluster kill $id; done'
+show_failure 'raft-ctl set minority 1 --timeout 2s'
+show 'netbelt cluster up -q' '^3 nodes'
+show 'raft-ctl set majority 3 --timeout 30s' '^ok'
+show 'raft-ctl list --keys --timeout 30s'
+output_has '^before$' '^round/1$' '^round/2$' '^round/3$' '^stopped$' '^majority$'
+show_checksums
+answer "No. A commit needs a quorum, two of three. When the followers return, writes resume, and all nodes have every acknowledged write." \
+    "The key 'minority' may exist too: a write that timed out can stay in the log, and commit later."
+end_raft

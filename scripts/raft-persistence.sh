@@ -1,63 +1,56 @@
 #!/bin/sh
-# Raft exercise 4: all nodes are repeatedly killed with kill -9. They must recover every acknowledged write from their logs and snapshots.
-# Prints PASS or FAIL at the end.
+# Raft exercise 4: all nodes are repeatedly killed. They must recover every acknowledged write from their logs and snapshots.
+# shellcheck disable=SC2016,SC2154  # `show` evaluates the command lines, which set variables
 set -eu
 name=raft-persistence
 root=$(cd "$(dirname "$0")/.." && pwd)
-# shellcheck source=scripts/lib.sh
-. "$root/scripts/lib.sh"
-begin_cluster
+# shellcheck source=scripts/raft-lib.sh
+. "$root/scripts/raft-lib.sh"
+begin_raft
 
-up 3
-state() { ctl list --json; }
-kill_all_and_start() {
-    for id in $(ids); do cluster kill "$id"; done
-    cluster up >/dev/null
+crash_and_compare() {
+    show 'raft-ctl list --json --timeout 30s >before'
+    show 'netbelt cluster kill n1 n2 n3 && netbelt cluster up -q' '^3 nodes'
+    show 'raft-ctl list --json --timeout 30s | cmp - before && echo unchanged' '^unchanged$'
+    show_checksums
 }
 
-step "Keys, kill -9 of all three, keys"
-ask "All three nodes are killed in the same moment. Which of the acknowledged writes are gone?"
-for number in $(seq 1 20); do ctl set "key/$number" "value $number" >/dev/null; done
-ctl del key/20 >/dev/null
-before=$(state)
-kill_all_and_start
-check "19 keys are there" [ "$(ctl list key/ --keys | wc -l)" -eq 19 ]
-check "with their values and versions" [ "$(state)" = "$before" ]
-check "on all three" eventually same_on n1 n2 n3
+step "All nodes crash"
+ask "All three nodes are killed at once. Which acknowledged writes are lost?"
+show_up 3
+show 'for i in $(seq 20); do raft-ctl set key/$i "value $i" --timeout 30s; done | tail -n 1' '^ok'
+show 'raft-ctl del key/20 --timeout 30s'
+crash_and_compare
+show 'raft-ctl list key/ --keys --timeout 30s | wc -l' '^ *19$'
+answer "None. A write is acknowledged only after a majority has flushed it to the write-ahead log, which a node replays at its start."
 
-step "A snapshot takes the place of the log"
-ask "A log that only grows fills every disk. What may be thrown away, and what does a node start from then?"
-for id in $(ids); do check "$id writes a snapshot" ctl_at "$id" snapshot; done
-check "its log begins later" [ "$(field n1 snapshotIndex)" -gt 0 ]
-ctl set after snapshot
-before=$(state)
-kill_all_and_start
-check "snapshot and log make the same keys, values and versions" [ "$(state)" = "$before" ]
-check "on all three" eventually same_on n1 n2 n3
+step "A snapshot replaces the log"
+ask "A log that only grows fills the disk. Which entries can a node delete, and how does it recover without them?"
+show_addresses 3
+for id in n1 n2 n3; do show "raft-ctl --nodes \$$id snapshot --timeout 30s"; done
+assert "n1 has a snapshot" [ "$(field n1 snapshotIndex)" -gt 0 ]
+show 'raft-ctl set after snapshot --timeout 30s' '^ok'
+crash_and_compare
+answer "A node can delete the entries that its snapshot covers (log compaction). It loads the snapshot, and replays the later entries."
 
-step "kill -9 while writes go on"
-ask "And with writes on their way? Of a write that was not acknowledged, what may be found afterwards?"
+step "All nodes crash under load, five times"
+ask "The nodes are killed with writes in flight. Which writes exist after the restart?"
+load='raft-ctl bench --clients 8 --reads 0 --duration 1s --keys 100 >/dev/null 2>&1'
 for round in 1 2 3 4 5; do
-    ctl bench --clients 8 --reads 0 --duration 1s --keys 100 --quiet >/dev/null 2>&1 &
-    load=$!
-    acknowledged=0
-    while ctl set "round/$round" "$acknowledged" --timeout 1s >/dev/null 2>&1 && [ "$acknowledged" -lt 20 ]; do
-        acknowledged=$((acknowledged + 1))
-    done
-    for id in $(ids); do cluster kill "$id"; done
-    wait "$load" || true
-    cluster up >/dev/null
-    check "round $round: the last acknowledged write of $acknowledged is there" [ "$(ctl get "round/$round")" -ge $((acknowledged - 1)) ]
+    writes="for i in \$(seq 20); do raft-ctl set round/$round \$i --timeout 30s; done | grep -c ^ok"
+    show "$load & $writes; netbelt cluster kill n1 n2 n3" '^20$'
+    show "wait \$! ; netbelt cluster up -q && raft-ctl get round/$round --timeout 30s" '^20$'
 done
+answer "Every acknowledged write: each round counts 20 acknowledgements, and reads 20. A write in flight has an unknown outcome: it is" \
+    "either applied on all nodes or on none."
 
-step "A backup, and a new cluster from it"
-ask "The directories of all three are removed. What else must there be, and can it have been made while writes went on?"
-ctl snapshot --out "$RAFT_DIR/backup"
-before=$(ctl list | sort)
-cluster down
-mv "$RAFT_DIR/backup" "$RAFT_DIR/.backup"
-rm -rf "$RAFT_DIR"/n* "$RAFT_DIR/cluster"
-cluster up 3
-ctl restore "$RAFT_DIR/.backup"
-check "the new cluster has every key and value" [ "$(ctl list | sort)" = "$before" ]
-verdict
+step "All disks are lost"
+ask "All three data directories are deleted. What brings the data back, and must the cluster stop while you prepare it?"
+show 'raft-ctl snapshot --out backup --timeout 30s'
+show 'raft-ctl list --timeout 30s >before'
+show 'netbelt cluster destroy'
+show_up 3
+show 'raft-ctl restore backup --timeout 30s'
+show 'raft-ctl list --timeout 30s | cmp - before && echo unchanged' '^unchanged$'
+answer "Only a backup does. It is a consistent snapshot, which a running cluster provides. Writes after the backup are lost."
+end_raft

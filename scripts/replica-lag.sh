@@ -1,113 +1,77 @@
 #!/bin/sh
-# An exercise on replication lag: every message between nodes is delayed by 250 ms. Counts stale reads, and shows how to avoid them. Prints
-# PASS or FAIL at the end.
+# Replication exercise 3: every message between nodes is delayed. Counts stale reads, and shows how to avoid them. Needs curl and jq.
+# shellcheck disable=SC2016,SC2154  # `show` evaluates the command lines, which set variables
 set -eu
 name=replica-lag
 root=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck source=scripts/replica-lib.sh
 . "$root/scripts/replica-lib.sh"
-begin_replicas
+begin_replica_exercise
 delay=${DELAY_MS:-250}
 rounds=${ROUNDS:-4}
-timeout=2000ms..2500ms
 
-# write_and_read NODE VALUE [WAIT]: writes a value to the leader, and reads it from NODE. Prints each answer and its duration in seconds.
+# start RULE MODE
+start() {
+    show_up "$1" "$2" 2000ms..2500ms "--replication-delay ${delay}ms"
+    show_caught_up
+    show_leader
+    show 'if [ $id = n3 ]; then follower=$n2; else follower=$n3; fi'
+}
+
+timed="-s -w '%{time_total} '"
+# One curl process sends both requests, because starting a second one can take longer than the delay.
+read_at_once="--next $timed \$follower/key/counter"
+read_after="| tee write; curl $timed \"\$follower/key/counter?after=\$(jq -n input.offset write)&timeout=20s\""
+# write_and_read READ: repeatedly writes to the leader, and reads from the follower. Sets `stale`, and `write_ms` to the median.
 write_and_read() {
-    from=$(url "$1")/key/counter wait=${3:-}
-    set -- -s --max-time 30 -w ' %{time_total} ' -X PUT -d "$2" "$(url "$leader")/key/counter"
-    if [ -n "$wait" ]; then
-        curl "$@" | tee "$work/write"
-        curl -s --max-time 30 -w ' %{time_total}' "$from?after=$(jq -s '.[0].offset' "$work/write")&timeout=20s"
-    else
-        # One process sends both requests, because starting a second one can take longer than the delay.
-        curl "$@" --next -s --max-time 30 -w ' %{time_total}' "$from"
-    fi
+    show "for i in \$(seq $rounds); do curl $timed -X PUT -d \$i \$leader/key/counter $1; done >responses"
+    show "jq -c '{wrote: .value, write_seconds: input, read: input.value, read_seconds: input}' responses"
+    assert "the leader acknowledges every write" [ "$(jq '.success?' responses | grep -c true)" = "$rounds" ]
+    stale=$(output | jq -s 'map(select(.wrote != .read)) | length')
+    write_ms=$(output | jq -s 'map(.write_seconds) | sort | .[(length - 1) / 2 | floor] * 1000 | round')
 }
-# count_stale NODE [WAIT]: repeatedly writes to the leader and then reads from NODE, and counts the stale reads. With WAIT, each read waits
-# until NODE has reached the offset of the write.
-count_stale() {
-    stale=0 read_ms=0
-    : >"$work/write_ms"
-    round=0
-    while [ "$round" -lt "$rounds" ]; do
-        round=$((round + 1))
-        write_and_read "$1" "$round" "${2:-}" >"$work/answers" || fail "$1 did not answer"
-        jq -rs '"\(.[0].success) \(.[1] * 1000 | round) \(.[2].value) \(.[3] * 1000 | round)"' "$work/answers" >"$work/result"
-        read -r written write_ms seen took <"$work/result"
-        [ "$written" = true ] || fail "$leader rejected a write"
-        echo "$write_ms" >>"$work/write_ms"
-        read_ms=$((read_ms + took))
-        [ "$seen" = "$round" ] || stale=$((stale + 1))
-    done
-    read_ms=$((read_ms / rounds))
-}
-median() { sort -n "$work/write_ms" | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'; }
-least() { sort -n "$work/write_ms" | head -n 1; }
-row() { printf '%-34s %14s %14s %14s\n' "$@"; }
 
 step "Three nodes with a network delay of $delay ms"
-ask "One client writes to the leader, and right after that another client reads from a follower. How often does it get the old value?"
-fresh async lowest async "$timeout" "--replication-delay ${delay}ms"
-leader=$(leader)
-follower=$(others "$leader" | head -n 1)
-level() { [ "$(status_of "$leader" '| [.lag[] | select(.entries == 0 and .inSync)] | length')" -eq 2 ]; }
-check "$leader leads, and both followers have the same data" eventually level
-count_stale "$follower"
-async_stale=$stale async_ms=$(median) async_read=$read_ms
-row '' 'stale reads' 'ms per write' 'ms per read'
-row "read at $follower at once" "$stale of $rounds" "$async_ms" "$read_ms"
-check "some reads at $follower are stale" [ "$async_stale" -gt 0 ]
-eventually has "$follower" counter "$rounds" || fail "the last write does not reach $follower"
-check "a follower reports the age of its data" [ "$(ask_of "$follower" /key/counter | jq '.lagMs | type == "number"')" = true ]
+ask "A client writes to the leader, and at once reads from a follower. How often does it get an old value?"
+start lowest async
+write_and_read "$read_at_once"
+async_ms=$write_ms
+assert "some reads are stale" [ "$stale" -gt 0 ]
+show_until "curl -s \$follower/key/counter | grep '\"value\":$rounds,'" '"lagMs":[0-9]'
+answer "$stale of $rounds reads were stale. With asynchronous replication, the leader acknowledges a write before a follower has it." \
+    "The follower catches up later (eventual consistency)."
 
 step "Read your writes"
-ask "The answer to each write has an offset. What happens if the client sends this offset with its next read?"
-count_stale "$follower" wait
-row "read at $follower, ?after=OFFSET" "$stale of $rounds" "$(median)" "$read_ms"
-check "no read is stale" [ "$stale" -eq 0 ]
-echo "      the reads wait for the write: $read_ms ms instead of $async_read ms"
-ahead=$(($(status_of "$leader" lastOffset) + 1000))
-check "a read that waits for an offset that does not exist times out with 504" [ "$(code_of "$follower" "/key/counter?after=$ahead&timeout=200ms")" = 504 ]
+ask "The response to a write has an offset. What happens if the client sends this offset with its next read?"
+write_and_read "$read_after"
+assert "no read is stale" [ "$stale" -eq 0 ]
+show "curl -s -w '%{http_code}\\n' \"\$follower/key/counter?after=1000000&timeout=200ms\"" '504$'
+answer "No read is stale, but a read can take longer: the follower waits until it has applied that offset, or times out with 504. This is" \
+    "read-your-writes consistency."
 
-step "How far the followers are behind"
-ask "A client writes without a pause. How far are the followers behind, in entries, bytes and milliseconds?"
+step "Replication lag"
+ask "A client writes without a pause. How far are the followers behind?"
 warn_of_speed
-forget_writes
-touch "$work/writing"
-while [ -e "$work/writing" ]; do put_many "$leader" burst 20; done 2>/dev/null &
-writer=$!
-printf '%8s   %s\n' ms 'followers: entries, bytes, ms behind'
-begun=$(now_ms)
-most=0
-# Succeeds if a follower is behind, and stores by how many entries.
-is_behind() { ask_of "$leader" /status >"$work/status" && behind=$(jq '[.lag[].entries] | max' "$work/status") && [ "$behind" -gt 0 ]; }
-for _ in 1 2 3 4 5 6 7 8; do
-    eventually is_behind || fail "no follower is behind"
-    printf '%8s   %s\n' $(($(now_ms) - begun)) \
-        "$(jq -r '[.lag[] | "\(.id) \(.entries), \(.bytes), \(.ms // "-")"] | join("; ")' "$work/status")"
-    [ "$behind" -le "$most" ] || most=$behind
-    sleep 0.05
-done
-rm "$work/writing"
-wait "$writer"
-pass "the followers were behind, by up to $most entries"
-check "they catch up when the writes stop" eventually level
-is_close() { [ "$(code_of "$follower" '/replica?lag=0')" = 200 ]; }
-check "GET /replica?lag=0 returns 200 again, so a load balancer sends reads to $follower" eventually is_close
+show 'touch writing; while [ -e writing ]; do curl -s -X PUT -d 1 "$leader/key/burst-[1-20]"; done >/dev/null 2>&1 &'
+show "for i in \$(seq 8); do until curl -s \$leader/status | jq -c '.lag[0] | select(.entries > 0)' | grep .; do sleep 0.1; done; sleep 0.05; done"
+most=$(output | jq -s 'map(.entries) | max')
+show 'rm writing; wait $!'
+show_caught_up
+show_until 'curl -fs "$follower/replica?lag=0"'
+show 'netbelt cluster destroy'
+answer "Up to $most entries here, which is the write rate times the lag in time. A crash of the leader can lose these writes. When" \
+    "the writes stop, the lag drops to 0, which a load balancer can check with /replica?lag=0."
 
-step "Semi-sync waits for a follower"
-ask "The leader acknowledges a write only when the disk of a follower has it, too. How long does a write take, and can a read at a follower still be stale?"
-fresh semi-sync vote semi-sync "$timeout" "--replication-delay ${delay}ms"
-leader=$(leader)
-follower=$(others "$leader" | head -n 1)
-check "$leader leads, and both followers have the same data" eventually level
-count_stale "$follower"
-row '' 'stale reads' 'ms per write' 'ms per read'
-row "async, read at $follower" "$async_stale of $rounds" "$async_ms" "$async_read"
-row "semi-sync, read at $follower" "$stale of $rounds" "$(median)" "$read_ms"
-check "every write takes at least $delay ms: the fastest took $(least) ms" [ "$(least)" -ge "$delay" ]
-check "writes with async do not wait for a follower: $async_ms ms instead of $(median) ms" [ "$async_ms" -lt "$(median)" ]
-count_stale "$follower" wait
-row "semi-sync, ?after=OFFSET" "$stale of $rounds" "$(median)" "$read_ms"
-check "no read with ?after= is stale; reads without it can be" [ "$stale" -eq 0 ]
+step "Semi-synchronous replication"
+ask "The leader acknowledges a write only after one follower has stored it. How long does a write take, and can a read still be stale?"
+start vote semi-sync
+write_and_read "$read_at_once"
+assert "every write takes at least $delay ms" [ "$(output | jq -s "all(.write_seconds * 1000 >= $delay)")" = true ]
+assert "asynchronous writes are faster" [ "$async_ms" -lt "$write_ms" ]
+semi_sync_stale=$stale
+write_and_read "$read_after"
+assert "no read with ?after= is stale" [ "$stale" -eq 0 ]
+show 'netbelt cluster destroy'
+answer "A write waits for a round trip: $write_ms ms instead of $async_ms ms. Without ?after=, a read can still be stale" \
+    "($semi_sync_stale of $rounds here), because a follower applies a write only after the leader has announced its commit."
 verdict

@@ -1,103 +1,90 @@
 #!/bin/sh
-# Demonstrates sync-peer with three directories: pairing, changes on all peers, a conflict, a deletion while a peer is offline, the history,
-# and restoring a deleted file. Prints PASS or FAIL at the end.
+# An exercise on sync-peer with three directories: pairing, a conflict, a deletion while a peer is offline, the history, and a restore.
+# shellcheck disable=SC2016,SC2154  # `show` evaluates the command lines, which set variables
 set -eu
 name=sync-demo
 root=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
 begin_demo sync-peer
+explain_pasting
 
-# start PEER [ADDR..]: starts a peer. Without addresses, the peer finds the other peers by multicast.
-start() {
-    peer=$1
-    shift
-    for addr in "$@"; do set -- "$@" --peer "$addr"; shift; done
-    rm -f "$peer.ready"
-    sync-peer run "$peer" --ready-file "$peer.ready" "$@" >"$peer.log" 2>&1 &
-    eval "$peer=$!"
-    eventually test -s "$peer.ready" || fail "peer $peer does not start: $(tail -n 3 "$peer.log")"
-}
-addr_of() { echo "127.0.0.1:$(sed 's/.*"addr":"[^"]*:\([0-9]*\)".*/\1/' "$1.ready")"; }
-has() { [ "$(cat "$1" 2>/dev/null)" = "$2" ]; }
+# start PEER NUMBER [OPTIONS]: without --peer, the peer finds the others by multicast.
+start() { show "sync-peer run $1 --listen 0.0.0.0:$((port + $2))${3:+ $3} >$1.log 2>&1 & $1=\$!"; }
+stop_all() { show 'kill $ada $ben $cho && wait $ada $ben $cho'; }
+to_ada="--peer 127.0.0.1:$((port + 1))" to_ben="--peer 127.0.0.1:$((port + 2))"
 # differences DIR DIR: prints how the directories differ, except for their own state. BusyBox's diff cannot exclude a name.
 differences() { LC_ALL=C diff -rq "$1" "$2" 2>&1 | grep -Ev '[/ ]\.sync([/: ]|$)' || true; }
 are_same() { [ -z "$(differences ada ben)$(differences ada cho)" ]; }
 
-step "Prepare three directories; each gets its own key and id"
-for peer in ada ben cho; do
-    printf '$ sync-peer init %s --folder notes\n' $peer
-    sync-peer init $peer --folder notes
-done
+step "Prepare three directories, each with its own key and ID"
+for peer in ada ben cho; do show "sync-peer init $peer --folder notes"; done
 
-step "Pair two directories: Ada and Ben compare a code"
-ask "An attacker may intercept the connection. How do Ada and Ben notice it?"
-printf '$ sync-peer pair ada --name ben        $ sync-peer pair ben --name ada\n'
-echo yes | sync-peer pair ada --name ben --listen 127.0.0.1:0 --no-discovery --json >ada.pair 2>&1 &
-pairing=$!
-eventually grep -q addr ada.pair || fail "sync-peer pair ada does not start: $(cat ada.pair)"
-echo yes | sync-peer pair ben "$(sed -n 's/.*"addr":"\([^"]*\)".*/\1/p' ada.pair)" --name ada --json >ben.pair 2>&1 || fail "sync-peer pair ben failed: $(cat ben.pair)"
-wait "$pairing" || fail "sync-peer pair ada failed: $(cat ada.pair)"
-code_of() { sed -n 's/.*"code":"\([0-9]*\)".*/\1/p' "$1"; }
-printf 'ada sees %s, ben sees %s\n' "$(code_of ada.pair)" "$(code_of ben.pair)"
-check "both sides show the same six digits; an attacker would cause different ones" [ "$(code_of ada.pair)" = "$(code_of ben.pair)" ]
-# Cho does not use pairing. Its id is exchanged directly, with `sync-peer trust`.
+step "Pair two directories"
+ask "An attacker may intercept the first connection. How do Ada and Ben detect that?"
+show "echo yes | sync-peer pair ada --name ben --listen 127.0.0.1:$port --no-discovery --json >ada.pair 2>&1 &"
+show_until 'grep -qs addr ada.pair'
+show "echo yes | sync-peer pair ben 127.0.0.1:$port --name ada --json >ben.pair && wait \$!"
+show "grep -o '\"code\":\"[0-9]*\"' ada.pair ben.pair"
+assert "both sides show the same code" [ "$(output | sed -n 's/^ada//p')" = "$(output | sed -n 's/^ben//p')" ]
+answer "They compare the six digits before they answer yes. A man in the middle has a separate connection to each side, so the codes" \
+    "would differ."
+
+step "Add a third peer by its ID, and change files"
+ask "The peers start without each other's addresses. How does a file reach all of them?"
 for peer in ada ben; do
-    sync-peer trust cho "$(sync-peer id $peer)" --name $peer
-    sync-peer trust $peer "$(sync-peer id cho)" --name cho
+    show "sync-peer trust cho \$(sync-peer id $peer) --name $peer && sync-peer trust $peer \$(sync-peer id cho) --name cho"
 done
-
-step "Change files: every peer gets every change"
-for peer in ada ben cho; do start $peer; done
-echo 'milk, bread' >ada/shopping
-if within 100 has cho/shopping 'milk, bread'; then
-    check "the peers find each other without an address" true
-else
-    echo "      this network has no multicast, so the peers get addresses"
-    end_servers
-    start ada
-    start ben "$(addr_of ada)"
-    start cho "$(addr_of ada)" "$(addr_of ben)"
+start ada 1
+start ben 2
+start cho 3
+show "echo 'milk, bread' >ada/shopping"
+show 'for i in $(seq 100); do grep -s milk cho/shopping && break; sleep 0.1; done'
+if [ -z "$(output)" ]; then
+    echo "(This network has no multicast, so the peers need addresses.)"
+    stop_all
+    start ada 1
+    start ben 2 "$to_ada"
+    start cho 3 "$to_ada $to_ben"
 fi
-mkdir ben/photos
-seq 1 200000 >ben/photos/large
-eventually are_same || fail "the directories differ: $(differences ada ben)"
-check "all peers have the new directory and its large file" cmp ben/photos/large cho/photos/large
+show_until 'cmp -s ada/shopping ben/shopping && cmp -s ada/shopping cho/shopping'
+show 'seq 200000 >large; mkdir ben/photos; cp large ben/photos'
+show_until 'cmp -s large ada/photos/large && cmp -s large cho/photos/large'
+show 'cksum */shopping */photos/large'
+assert "the directories are equal" eventually are_same
+answer "Peers discover each other by multicast, or else need --peer. Each watches its directory, and sends changes to the peers that it trusts."
 
-step "Cause a conflict: while cho is disconnected, ada and cho change the same file, and ben deletes another file"
-# shellcheck disable=SC2154  # start has set it
-kill "$cho"
-wait "$cho" || true
-echo 'milk, bread, cheese' >ada/shopping
-echo 'milk, bread, wine' >cho/shopping
-rm ben/photos/large
-eventually has ben/shopping 'milk, bread, cheese' || fail "ben did not receive the change of ada"
-ask "cho connects again with its own version of the shopping list. Which version keeps the name, and what happens to the other one?"
-start cho "$(addr_of ada)" "$(addr_of ben)"
-eventually are_same || fail "the directories differ: $(differences ada cho)"
-check "all peers have both versions" [ "$(cat ada/shopping* | sort | tr '\n' ';')" = 'milk, bread, cheese;milk, bread, wine;' ]
-printf '$ sync-peer conflicts ada\n'
-sync-peer conflicts ada
-check "the file that ben deleted is deleted on cho, too" [ ! -e cho/photos/large ]
+step "Cause a conflict"
+ask "While Cho is offline, Ada and Cho edit the same file, and Ben deletes another one. What happens when Cho reconnects?"
+show 'kill $cho && wait $cho'
+show "echo 'milk, bread, cheese' >ada/shopping; rm ben/photos/large"
+show_until 'grep cheese ben/shopping'
+show "echo 'milk, bread, wine' >cho/shopping"
+start cho 3 "$to_ada $to_ben"
+show_until 'grep -q wine ada/shopping && [ ! -e cho/photos/large ]'
+show 'sync-peer wait ada --timeout 30s && grep milk */shopping*'
+assert "the directories are equal" eventually are_same
+assert "both versions exist" [ "$(sort ada/shopping* | tr '\n' ';')" = 'milk, bread, cheese;milk, bread, wine;' ]
+show 'sync-peer conflicts ada'
+answer "The edits are concurrent, so all peers keep both: the newer one keeps the name, and the other becomes a conflict copy. The" \
+    "deletion is replicated like an edit, so Cho deletes its copy too."
 
-step "Show all changes of a file, and the author of each line"
-printf '$ sync-peer log ada shopping\n'
-sync-peer log ada shopping
-printf '$ sync-peer blame ada shopping\n'
-sync-peer blame ada shopping
-check "blame shows that cho wrote the last version of the line" sh -c 'sync-peer blame ada shopping | grep -q "cho .*wine"'
+step "Show the history of a file, and the author of each line"
+show 'sync-peer log ada shopping'
+show 'sync-peer blame ada shopping' 'cho .*wine'
 
 step "Restore a deleted file"
-ask "ben deleted photos/large. Can ada restore it on all peers?"
-then=$(sync-peer log ada photos/large | awk 'NR == 1 { print $1 }')
-printf '$ sync-peer checkout ada before --at %s\n' "$then"
-sync-peer checkout ada before --at "$then"
-check "checkout wrote all files of that time to another directory" sh -c 'seq 1 200000 | cmp - before/photos/large && grep -q "^milk, bread$" before/shopping'
-printf '$ sync-peer restore ada photos/large\n'
-sync-peer restore ada photos/large
-sync-peer wait ada --timeout 30s || fail "the other peers did not receive the restored file"
-is_restored() { seq 1 200000 | cmp - cho/photos/large && [ -z "$(differences ada ben)" ]; }
-check "all peers have the restored file, with every byte" is_restored
-printf '$ sync-peer verify cho\n'
-sync-peer verify cho
+ask "Ben has deleted photos/large. Can Ada restore it on all peers?"
+show 'sync-peer log ada photos/large | tee changes'
+show "sync-peer checkout ada before --at \$(awk 'NR == 1 { print \$1 }' changes)"
+show 'cmp large before/photos/large && cat before/shopping' '^milk, bread$'
+show 'sync-peer restore ada photos/large'
+show 'sync-peer wait ada --timeout 30s && cmp large cho/photos/large && echo restored' '^restored$'
+assert "the directories are equal" are_same
+show 'sync-peer verify cho'
+answer "Yes, each peer keeps old versions. checkout copies an earlier state to another directory. restore makes an old version the newest" \
+    "change, which reaches all peers."
+
+step "Clean up"
+stop_all
 verdict
