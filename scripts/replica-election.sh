@@ -30,11 +30,12 @@ failovers() {
 }
 
 step "The leader crashes, with equal election timeouts"
-ask "Both followers time out at the same moment, and become candidates. How do they vote?"
+ask "Both followers time out at almost the same moment, and become candidates. What can go wrong?"
 # Each failover can take several timeouts. Ten rounds are enough to show this.
 failovers equal "${shortest}ms..${shortest}ms" $((rounds < 10 ? rounds : 10))
-answer "Each votes for itself, so neither has a majority: a split vote, which wastes a term. With equal timeouts, only jitter prevents" \
-    "or ends such a tie, and a busy machine has more jitter. Here, $(($(lines equal) + 1)) leaders took $(jq -s 'last.term' equal) terms."
+answer "Each can vote for itself, so that neither has a majority. Such a split vote wastes a term and a timeout, and only jitter keeps" \
+    "it from repeating. Here, $(($(lines equal) + 1)) leaders took $(jq -s 'last.term' equal) terms. A rejected pre-vote can also cost a" \
+    "timeout, but no term."
 
 step "The leader crashes, with random election timeouts"
 ask "Each node draws its timeout from $random. How does that help?"
