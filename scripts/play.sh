@@ -9,17 +9,25 @@ target=wasm32-unknown-unknown
 
 usage() {
     cat <<END
-usage: scripts/play.sh [FILE]
+usage: scripts/play.sh [--notices] [FILE]
 
 Writes the page of 'netsim play' to FILE (default: target/netsim-play.html), with the simulator and the known bugs as WebAssembly.
 'netsim play' offers the default file if it runs from target, and PREFIX/share/netbelt/netsim-play.html if it runs from PREFIX/bin.
 Exits with 3 if Rust's target $target is missing.
+
+Options:
+  --notices       append the licence notices, which a published page needs
 
 Environment:
   WASM_TOOLCHAIN  a directory with the cargo and rustc to use
 END
 }
 
+notices=''
+if [ "${1:-}" = --notices ]; then
+    notices=yes
+    shift
+fi
 case $#:${1:-} in
 1:-h | 1:--help) usage && exit ;;
 0: | 1:[!-]*) ;;
@@ -47,4 +55,8 @@ while IFS= read -r line; do
     *) printf '%s\n' "$line" ;;
     esac
 done <"$root/src/tools/netsim/play/page.html" >"$out"
+if [ -n "$notices" ]; then
+    licences=$(cat "$root/LICENSE-MIT" && "$root/scripts/generate/notices.sh" page)
+    { echo '<!--' && printf '%s\n' "$licences" | sed 's/--/- /g' && echo '-->'; } >>"$out"
+fi
 echo "$out has $(wc -c <"$out") bytes."
