@@ -1,5 +1,6 @@
 //! `netsim dht`: measures a large network, tests a small network with faults, or runs a script.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -14,7 +15,7 @@ use crate::command::{Common, Failure, OrFail, Output};
 use crate::kademlia::Hop;
 use crate::sim::kademlia::chance::{RoundTrips, Sessions};
 use crate::sim::kademlia::figures::{Figures, Sample};
-use crate::sim::kademlia::large::{Network, Setup};
+use crate::sim::kademlia::large::{Network, Progress, Setup};
 use crate::sim::kademlia::nodes::Nodes;
 use crate::sim::kademlia::script::DhtScript;
 use crate::sim::summary::merge_fields;
@@ -25,6 +26,8 @@ const MAX_NODES_WITH_FAULTS: usize = 99;
 const MAX_LOOKUPS: usize = 50_000;
 /// Default number of nodes in a performance measurement.
 const DEFAULT_NODES: usize = 1000;
+const REDRAW_INTERVAL: Duration = Duration::from_millis(100);
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 const EXAMPLES: &[&str] = &[
     "netsim dht --nodes 10000 --dead 0.5 --lookups 1000 --json",
@@ -42,7 +45,7 @@ const COMMANDS: &[(&str, &str)] = &[
          answers no queries. With n2:manner=liar, n2 invents values and nodes",
     ),
     ("put N NAME TEXT", "Let N store TEXT as the next version of NAME"),
-    ("get N NAME", "Let N search for the newest version of NAME"),
+    ("get N NAME", "Let N look up the newest version of NAME"),
     ("run MS", "Let MS milliseconds pass for all nodes, and deliver all messages"),
     (
         "fire N deadline|upkeep",
@@ -52,12 +55,12 @@ const COMMANDS: &[(&str, &str)] = &[
 
 /// Measure a large simulated DHT, test a small one with random faults, or run a script
 ///
-/// Without --seeds, --seed and --script, netsim measures a network of 1000 nodes, unless --nodes gives another number. All nodes join
-/// it and values are stored. Then --dead stops some of the nodes, and others search for the values.
+/// Without --seeds, --seed and --script, netsim measures a network of 1000 nodes, or of --nodes. The nodes join and store values.
+/// Then --dead stops some nodes, and the remaining nodes look up the values.
 ///
-/// With --seeds, a small network has all kinds of faults while clients store and search values. When the faults end, clients must
-/// find every value that a running node close to it has. Then the network grows and each node restarts once. The values must
-/// survive this, and must expire after two hours.
+/// With --seeds, clients store and look up values in a small network with faults. When the faults end, clients must find every value
+/// that has a copy on a running node close to its key. Then the network grows and each node restarts once. The values must
+/// survive the restarts, and must expire after two hours.
 #[derive(Debug, clap::Args)]
 #[command(after_help = script::help::<DhtScript>(EXAMPLES, COMMANDS))]
 pub(super) struct Options {
@@ -69,7 +72,7 @@ pub(super) struct Options {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["LargeOptions", "nodes", "seeds", "seed", "until", "faults", "check_determinism", "workers"])]
     script: Option<String>,
     /// Write the queries of the first lookup to FILE as JSON lines, or to stdout instead of the results if FILE is -. With --seed
-    /// or --script, all events are written, and with --seeds those of the first seed that fails
+    /// or --script, all events are written, and with --seeds the events of the first seed that fails
     #[arg(long, value_name = "FILE")]
     trace: Option<String>,
 }
@@ -79,34 +82,34 @@ pub(super) struct Options {
 #[command(next_help_heading = "Options to measure a network")]
 #[group(multiple = true, conflicts_with = "seeds")]
 struct LargeOptions {
-    /// Number of values that are stored and searched [default: 1000]
+    /// Number of values that are stored and looked up [default: 1000]
     #[arg(long, value_name = "N", value_parser = sweep::within(1, MAX_LOOKUPS))]
     lookups: Option<usize>,
-    /// Part of the nodes that stops after the values are stored, such as 0.5
+    /// Fraction of the nodes that stops after the values are stored, such as 0.5
     #[arg(long, value_name = "PART", value_parser = part)]
     dead: Option<f64>,
-    /// Part of the nodes that then still sends queries, but answers none
+    /// Fraction of the nodes that still sends queries, but answers none
     #[arg(long, value_name = "PART", value_parser = part)]
     silent: Option<f64>,
-    /// Part of the nodes that tries to hide the stored values, by naming false nodes close to them
+    /// Fraction of the nodes that tries to hide the stored values, by naming false nodes close to the keys
     #[arg(long, value_name = "PART", value_parser = part)]
     liars: Option<f64>,
     /// Median round-trip time between two nodes [default: 100ms]
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     rtt: Option<Duration>,
-    /// Standard deviation of the logarithm of the round-trip times; 0 makes them equal [default: 0.6]
+    /// Standard deviation of the logarithm of the round-trip times; 0 gives all links the same latency [default: 0.6]
     #[arg(long, value_name = "SIGMA", value_parser = sweep::within(0.0, 3.0))]
     rtt_spread: Option<f64>,
-    /// Replace nodes by new ones, for this long before values are stored and from then on [default: no node leaves]
+    /// Replace nodes continuously, starting this long before the values are stored [default: no node leaves]
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     churn: Option<Duration>,
-    /// Average time that a node stays in the network [default: 1h]
+    /// Mean session length: the time that a node stays in the network [default: 1h]
     #[arg(long, value_name = "DURATION", value_parser = duration, requires = "churn")]
     session: Option<Duration>,
-    /// Shape of the Weibull distribution of these times; below 1, old nodes stay longer, as in BitTorrent with 0.5 [default: 1]
+    /// Shape of the Weibull distribution of the session lengths; below 1, old nodes stay longer, as in BitTorrent with 0.5 [default: 1]
     #[arg(long, value_name = "K", value_parser = sweep::within(0.2, 10.0), requires = "churn")]
     session_shape: Option<f64>,
-    /// Measure for this long what nodes send while no client uses them [default: not measured]
+    /// Measure the idle traffic for this long [default: not measured]
     #[arg(long, value_name = "DURATION", value_parser = duration_or_zero)]
     idle: Option<Duration>,
 }
@@ -160,16 +163,22 @@ impl LargeOptions {
 async fn measure(setup: Setup, results: &Results<'_>) -> Result<(), Failure> {
     let (done, measured) = oneshot::channel();
     let Setup { nodes, seed, dead, silent, liars, .. } = setup;
+    let progress = Progress::default();
+    let shown = show_progress(progress.clone(), results.common);
     let work = move || {
         let start = Instant::now();
-        let network = Network::stand(setup);
+        let network = Network::stand_with_progress(setup, progress);
         let join_end = Instant::now();
         let (figures, hops) = network.measure();
         let _ = done.send((figures, hops, join_end - start, join_end.elapsed())); // the command may have been interrupted
     };
     threads::spawn("network", work).or_local(|| "cannot start a thread for the network")?;
+    let measured = tokio::select! {
+        measured = measured => measured,
+        never = shown => match never {},
+    };
     let (figures, hops, join_time, measure_time) =
-        measured.await.map_err(|_| Failure::local("the simulation has crashed with the message above"))?;
+        measured.map_err(|_| Failure::local("the simulation has crashed with the message above"))?;
     results.write_trace(|out| hops.iter().try_for_each(|hop| writeln!(out, "{}", hop_line(hop))))?;
     let memory = netbelt_os::memory::peak();
     let mut json =
@@ -186,6 +195,21 @@ async fn measure(setup: Setup, results: &Results<'_>) -> Result<(), Failure> {
             describe(&figures)
         )
     })
+}
+
+/// Draws a bar on a terminal, and logs lines elsewhere. Dropping the future clears the bar.
+async fn show_progress(progress: Progress, common: &Common) -> Infallible {
+    let bar = sweep::progress_bar(100, "[{bar:30}] {msg}: {pos} %, {elapsed}", common);
+    loop {
+        tokio::time::sleep(if bar.is_hidden() { LOG_INTERVAL } else { REDRAW_INTERVAL }).await;
+        let (phase, percent) = progress.current();
+        if bar.is_hidden() {
+            tracing::info!("{phase}: {percent} %");
+        } else {
+            bar.set_message(phase);
+            bar.set_position(percent);
+        }
+    }
 }
 
 /// Formats one query of a lookup as a JSON line, in the format of `dht-get --trace`.
@@ -239,5 +263,5 @@ fn short(value: f64) -> String {
 
 fn part(text: &str) -> Result<f64, String> {
     let part = text.parse().ok().filter(|part| (0.0..1.0).contains(part));
-    part.ok_or_else(|| format!("'{text}' is not a part such as 0.5, from 0 to below 1"))
+    part.ok_or_else(|| format!("'{text}' is not a fraction such as 0.5, from 0 to below 1"))
 }

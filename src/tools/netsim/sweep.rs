@@ -30,7 +30,7 @@ pub(super) struct SeedOptions<S: Experiment> {
         help = format!("Number of {} [default: {}]", S::PARTICIPANTS, S::COUNT)
     )]
     pub(super) nodes: Option<usize>,
-    /// Run the seeds from A up to B, without B itself, and stop at the first that fails
+    /// Run the seeds from A to B (exclusive), and stop at the first failure
     #[arg(long, value_name = "A..B", value_parser = seeds, conflicts_with = "seed")]
     pub(super) seeds: Option<Range<u64>>,
     /// Run one seed, and print its settings before it starts
@@ -41,7 +41,7 @@ pub(super) struct SeedOptions<S: Experiment> {
     until: Duration,
     #[arg(
         long, value_name = "KINDS", default_value = "all", value_parser = faults::<S>,
-        help = format!("Kinds of faults, joined by commas: all, none, or some of {}", names(&S::faults()).replace(',', " "))
+        help = format!("Comma-separated faults: all, none, or some of {}", names(&S::faults()).replace(',', " "))
     )]
     faults: Faults,
     /// Run every tenth seed twice, and fail if the two runs differ
@@ -128,7 +128,12 @@ impl<S: Experiment> Job<'_, S> {
             sweep::<S>(all, processors, &planned, check, |seed, result| ends.blocking_send((seed, result)).is_ok())
         });
         let sweeping = sweeping.or_local(no_thread)?;
-        let (bar, mut total) = (progress(&seeds, results.common), Total::<S::Figures>::default());
+        let bar = progress_bar(
+            seeds.end - seeds.start,
+            "[{bar:30}] {pos}/{len} seeds, {elapsed}, {eta} left",
+            results.common,
+        );
+        let mut total = Total::<S::Figures>::default();
         let print = |total: &Total<S::Figures>, event, interrupted| {
             let (json, text) = total.report::<S>(event, started.elapsed(), processors, interrupted);
             results.result(&json, || text)
@@ -192,13 +197,13 @@ impl<S: Experiment> Job<'_, S> {
     }
 }
 
-fn progress(seeds: &Range<u64>, common: &Common) -> ProgressBar {
+pub(super) fn progress_bar(length: u64, template: &str, common: &Common) -> ProgressBar {
     use std::io::IsTerminal;
     if common.quiet || !std::io::stderr().is_terminal() {
         return ProgressBar::hidden();
     }
-    let style = ProgressStyle::with_template("[{bar:30}] {pos}/{len} seeds, {elapsed}, {eta} left");
-    let bar = ProgressBar::with_draw_target(Some(seeds.end - seeds.start), ProgressDrawTarget::stderr());
+    let style = ProgressStyle::with_template(template);
+    let bar = ProgressBar::with_draw_target(Some(length), ProgressDrawTarget::stderr());
     bar.with_style(style.expect("the template is valid").progress_chars("=> "))
 }
 

@@ -3,7 +3,8 @@
 use serde_json::{Value, json};
 
 use super::{json_lines, sim};
-use crate::common::{ProcessResult, netsim, run_with};
+use crate::common::{ProcessResult, eventually, netsim, run_with};
+use crate::pool::terminal::Terminal;
 
 fn script(text: &str) -> ProcessResult {
     let mut command = netsim();
@@ -26,6 +27,28 @@ fn simulated_lookups_give_same_figures_on_every_run() {
     assert_eq!((&figures["event"], &figures["gets"]), (&json!("network"), &json!(20)));
     assert!(figures["found"].as_u64().unwrap() >= 18, "{figures}");
     assert_eq!(figures, measure());
+}
+
+#[test]
+fn long_measurement_draws_a_bar_on_a_terminal() {
+    let terminal = Terminal::open(&std::env::temp_dir());
+    terminal.send_keys("netsim dht --nodes 3000\n");
+    eventually("a percentage above 0", || {
+        terminal.wait_for("] joining nodes: ");
+        Some(terminal.wait_for(" %")).filter(|percent| percent != "0 %").ok_or("0 %")
+    });
+    terminal.send_keys("\x03");
+    terminal.wait_for("ready> ");
+}
+
+#[test]
+#[ignore = "slow"]
+fn long_measurement_logs_progress_to_a_pipe() {
+    let terminal = Terminal::open(&std::env::temp_dir());
+    terminal.send_keys("netsim dht --nodes 20 --idle 100000h 2>&1 >/dev/null | cat\n");
+    assert!(!terminal.wait_for("measuring idle traffic: ").contains("[>"));
+    terminal.send_keys("\x03");
+    terminal.wait_for("ready> ");
 }
 
 #[test]

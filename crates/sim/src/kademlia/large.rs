@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -48,6 +49,38 @@ pub struct Setup {
     pub idle: Duration,
 }
 
+/// Lets another thread follow a measurement.
+#[doc(hidden)]
+#[derive(Clone, Default)]
+pub struct Progress(Arc<Mutex<Phase>>);
+
+#[derive(Default)]
+struct Phase {
+    name: &'static str,
+    done: usize,
+    total: usize,
+}
+
+impl Progress {
+    /// Returns the name of the current phase, and the percentage of it that is done.
+    pub fn current(&self) -> (&'static str, u64) {
+        let phase = self.phase();
+        (phase.name, (100 * phase.done / phase.total.max(1)) as u64)
+    }
+
+    fn begin(&self, name: &'static str, total: usize) {
+        *self.phase() = Phase { name, done: 0, total };
+    }
+
+    fn advance(&self) {
+        self.phase().done += 1;
+    }
+
+    fn phase(&self) -> MutexGuard<'_, Phase> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 /// A large network that is ready to be measured.
 pub struct Network {
     setup: Setup,
@@ -56,6 +89,7 @@ pub struct Network {
     present: Vec<(Id, Node)>,
     leaving: BinaryHeap<Reverse<(Time, Node)>>,
     figures: Figures,
+    progress: Progress,
 }
 
 /// A test item and the nodes that store it.
@@ -76,20 +110,28 @@ struct Outcome {
 impl Network {
     /// Builds the network. The nodes join one at a time, and bootstrap from earlier nodes. The optional churn period follows.
     pub fn stand(setup: Setup) -> Self {
+        Self::stand_with_progress(setup, Progress::default())
+    }
+
+    #[doc(hidden)]
+    pub fn stand_with_progress(setup: Setup, progress: Progress) -> Self {
+        progress.begin("joining nodes", setup.nodes);
         let mut network = Self {
             swarm: Swarm::new(setup.seed, setup.trips),
             present: Vec::with_capacity(setup.nodes),
             leaving: BinaryHeap::new(),
             figures: Figures::default(),
             setup,
+            progress,
         };
         for _ in 0..network.setup.nodes {
             network.join();
             network.run_for(JOIN_INTERVAL);
+            network.progress.advance();
         }
-        network.run_for(SETTLE);
+        network.run_phase("filling routing tables", SETTLE);
         if let Some((_, lasts)) = network.setup.churn {
-            network.run_for(lasts);
+            network.run_phase("replacing nodes", lasts);
         }
         network
     }
@@ -114,7 +156,7 @@ impl Network {
         if lasts.is_zero() {
             return;
         }
-        self.run_for(lasts);
+        self.run_phase("measuring idle traffic", lasts);
         let per_node = |now, before| (now - before) as f64 / self.setup.nodes as f64 / lasts.as_secs_f64();
         let Sent { messages, bytes } = self.swarm.sent;
         self.figures.idle_messages = Some(per_node(messages, before.messages));
@@ -162,6 +204,18 @@ impl Network {
     fn run_for(&mut self, duration: Duration) {
         let end = self.swarm.now() + duration;
         while self.advance(end) {}
+    }
+
+    /// Like `run_for`, but reports the progress.
+    fn run_phase(&mut self, name: &'static str, duration: Duration) {
+        const PARTS: u32 = 100;
+        let end = self.swarm.now() + duration;
+        self.progress.begin(name, PARTS as usize);
+        for _ in 0..PARTS {
+            self.run_for(duration / PARTS);
+            self.progress.advance();
+        }
+        self.run_for(end.since(self.swarm.now()));
     }
 
     /// Runs the next step, which is a simulation event or the replacement of a departing node. Returns false if no step is due by `end`.
@@ -230,7 +284,7 @@ impl Network {
     fn store(&mut self, items: &mut [TestItem]) {
         let targets: Vec<_> = items.iter().map(|test_item| test_item.item.target()).collect();
         let search = |target| Search::Places { target, count: COPIES };
-        for outcome in self.search(targets.iter().copied().map(search)) {
+        for outcome in self.search("storing values", targets.iter().copied().map(search)) {
             let item = items[outcome.item_index].item.clone();
             let (id, what) = (RequestId(outcome.item_index as u64), Store::Item { item, cas: None });
             let places = outcome.found.places;
@@ -255,7 +309,7 @@ impl Network {
     fn get(&mut self, items: &[TestItem]) {
         let search =
             |test_item: &TestItem| Search::Item { target: test_item.item.target(), salt: Bytes::new(), first: true };
-        let outcomes = self.search(items.iter().map(search));
+        let outcomes = self.search("reading values", items.iter().map(search));
         for Outcome { item_index, took, found, .. } in outcomes {
             let test_item = &items[item_index];
             if !test_item.holders.iter().any(|node| self.swarm.answers(*node)) {
@@ -275,7 +329,8 @@ impl Network {
     fn look_up(&mut self, items: &[TestItem]) -> Vec<Hop> {
         let mut first_lookup = None;
         self.swarm.watched = items.iter().map(|test_item| (test_item.item.target(), 0)).collect();
-        let outcomes = self.search(items.iter().map(|test_item| Search::Nodes(test_item.item.target())));
+        let outcomes =
+            self.search("looking up nodes", items.iter().map(|test_item| Search::Nodes(test_item.item.target())));
         for Outcome { item_index, node, took, hops, found } in outcomes {
             let (target, holders) = (items[item_index].item.target(), &items[item_index].holders);
             let closest = self.closest(target, node);
@@ -298,7 +353,8 @@ impl Network {
 
     /// Starts the searches on random honest nodes, one per `REQUEST_INTERVAL`. Returns the results in the same order. A search has no
     /// result if its node has left the network.
-    fn search(&mut self, searches: impl Iterator<Item = Search>) -> Vec<Outcome> {
+    fn search(&mut self, phase: &'static str, searches: impl ExactSizeIterator<Item = Search>) -> Vec<Outcome> {
+        self.progress.begin(phase, searches.len());
         let mut pending = BTreeMap::new();
         let mut outcomes = BTreeMap::new();
         for (item_index, search) in searches.enumerate() {
@@ -325,6 +381,7 @@ impl Network {
                     Event::Found { id, found } if let Some((at, hops)) = pending.remove(&id) => {
                         let (item_index, took) = (id.0 as usize, self.swarm.now().since(at));
                         outcomes.insert(id, Outcome { item_index, node, took, hops, found: *found });
+                        self.progress.advance();
                     }
                     _ => {}
                 }
