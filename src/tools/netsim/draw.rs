@@ -11,7 +11,7 @@ use crate::sim::draw::{self, Axis, Theme, Trace, TraceError};
 /// Draw a trace as a picture (SVG), or as a page that goes through it step by step
 ///
 /// Each node has a lane, and time goes from left to right. Arrows are messages. In the trace of a script, each step has a column, and
-/// short logs are shown under the lanes. Of a long run, the picture shows the part with the most events. The trace of a DHT lookup is
+/// short logs are shown under the lanes. The picture of a long run shows the part with the most events. The trace of a DHT lookup is
 /// drawn by distance and time.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \

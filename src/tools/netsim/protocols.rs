@@ -47,7 +47,7 @@ impl Files {
 
 #[derive(Debug, clap::Args)]
 struct Links {
-    /// Connect the nodes by links of 5 to 100 Mbit/s, with round trips of up to 400 ms and short silences. The nodes then have four
+    /// Connect the nodes by links of 5 to 100 Mbit/s, with round trips of up to 400 ms and short stalls. The nodes then have four
     /// times as long to recover
     #[arg(long, value_name = "on|off", num_args = 0..=1, require_equals = true, default_missing_value = "on", value_parser = ["on", "off"])]
     links: Option<String>,
@@ -74,13 +74,13 @@ const RAFT_COMMANDS: &[(&str, &str)] = &[
     ),
     ("fire N election|heartbeat", "Let this timer of N expire now"),
     ("propose N TEXT", "Ask leader N to add TEXT to the log"),
-    ("write N TEXT", "Send TEXT to N as a client. A follower forwards it, and N answers once it is committed"),
+    ("write N TEXT", "Send TEXT to N as a client. A follower forwards the write, and N answers after the commit"),
     ("read N", "Ask N for a linearizable read of everything that it has applied"),
     ("snapshot N", "Replace the log of N by a snapshot"),
     ("transfer N M", "Let leader N hand its leadership over to M"),
     ("add N [OPTION..]", "Ask the leader to add N, which starts as a learner"),
     ("remove N", "Ask the leader to remove N"),
-    ("progress N", "Show what leader N knows about the logs of the others"),
+    ("progress N", "Show leader N's next and match index for each follower"),
 ];
 
 /// Simulate a Raft cluster with random faults, or run a script
@@ -104,7 +104,7 @@ pub(super) async fn raft(options: RaftOptions, common: &Common, output: &Output)
 
 /// Simulate transactions, leases, locks and watches on a Raft cluster with random faults
 ///
-/// All answers must be strictly serializable, and each watcher must get each change once, in order. A lease must end neither early
+/// All answers must be strictly serializable, and each watcher must get each change once, in order. A lease must expire neither early
 /// nor late, and a lock never has two holders. When the faults end, all nodes must have the same data and no lease within 6 s.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
@@ -127,10 +127,10 @@ pub(super) async fn store(options: StoreOptions, common: &Common, output: &Outpu
     sweep::run("store", "--seeds 0..100 or --seed 17", &options.sweep, &[options.links.choice()], &results).await
 }
 
-/// Check that a Raft cluster makes progress on slow and far links
+/// Check that a Raft cluster makes progress on slow, high-latency links
 ///
 /// Links have 5 to 100 Mbit/s, and round trips of up to 400 ms. Writes of up to 1 MB must succeed without an election. Then a new or
-/// lagging member must catch up within 1.5 times the link's time for the data plus 5 s, and a crashed leader must be replaced.
+/// lagging member must catch up within 1.5 times the transfer time plus 5 s, and a crashed leader must be replaced.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
     netsim progress --seeds 0..100\n  \
@@ -190,7 +190,7 @@ const BULLY_COMMANDS: &[(&str, &str)] = &[
     ),
     (
         "fire N silence|heartbeat",
-        "Let this timer of N expire now. `silence` ends the time that N waits for others, and `heartbeat` sends heartbeats",
+        "Let this timer of N expire now. `silence` is the election timeout, and `heartbeat` sends heartbeats",
     ),
     ("resign N", "Let leader N resign. N does not try to lead again for one timeout"),
     ("ended N", "Report to N that its command has exited, after N stopped leading"),
@@ -199,7 +199,7 @@ const BULLY_COMMANDS: &[(&str, &str)] = &[
 /// Simulate bully elections with random faults, or run a script
 ///
 /// Each node has a command that runs while the node leads. With --quorum, a term never has two leaders, and two commands never run
-/// at once. Without it, netsim counts the time with two leaders. When the faults end, all nodes must agree on one leader within 6 s.
+/// at once. Without --quorum, netsim counts the time with two leaders. When the faults end, all nodes must agree on one leader within 6 s.
 #[derive(Debug, clap::Args)]
 #[command(after_help = help::<BullyScript>(BULLY_EXAMPLES, BULLY_COMMANDS))]
 pub(super) struct BullyOptions {
@@ -208,10 +208,10 @@ pub(super) struct BullyOptions {
     /// Prefer the node with the highest or the lowest id as leader [default: the seed decides]
     #[arg(long, value_name = "RULE", conflicts_with = "script")]
     rule: Option<Rule>,
-    /// Require promises from a majority before a node leads [default: the seed decides]
+    /// Require votes from a majority before a node leads [default: the seed decides]
     #[arg(long, value_name = "on|off", num_args = 0..=1, require_equals = true, default_missing_value = "on", value_parser = ["on", "off"], conflicts_with = "script")]
     quorum: Option<String>,
-    /// Keep the leader when a node with a better id returns [default: the seed decides]
+    /// Keep the leader when a higher-ranked node returns [default: the seed decides]
     #[arg(long, value_name = "on|off", num_args = 0..=1, require_equals = true, default_missing_value = "on", value_parser = ["on", "off"], conflicts_with = "script")]
     sticky: Option<String>,
     #[command(flatten)]
@@ -240,10 +240,10 @@ const REPLICA_COMMANDS: &[(&str, &str)] = &[
         "Create the nodes. This is always the first command. The options are rule=vote, replication=semi-sync, min-replicas=N, \
          lag-timeout=MS, sticky=off and saves=by-hand. n2:sticky=off is for n2 only",
     ),
-    ("put N KEY VALUE [TERM]", "Send a write to N. With TERM, only a leader of this term accepts it"),
+    ("put N KEY VALUE [TERM]", "Send a write to N. With TERM, only a leader of this term accepts the write"),
     ("delete N KEY [TERM]", "Send a deletion to N"),
     ("get N KEY [OFFSET]", "Read from N, as soon as N has applied OFFSET"),
-    ("promote N [force]", "Let N lead. With force, N leads even if others have more writes"),
+    ("promote N [force]", "Let N lead. With force, N leads even if other nodes have more writes"),
     ("step-down N [M]", "Let leader N hand over to M, or to any other node"),
     ("verify N", "Let leader N compare the states of all nodes"),
     ("snapshot N", "Let N write a snapshot"),
@@ -268,10 +268,10 @@ pub(super) struct ReplicaOptions {
     /// Choose which disks must have a write before it is acknowledged [default: the seed decides]
     #[arg(long, value_name = "MODE", conflicts_with = "script", value_parser = ["async", "semi-sync", "sync"])]
     replication: Option<String>,
-    /// Number of followers that must have a write, or be close behind [default: the seed decides]
+    /// Number of followers that must have a write, or with async be within --lag-timeout [default: the seed decides]
     #[arg(long, value_name = "N", conflicts_with = "script")]
     min_replicas: Option<usize>,
-    /// Longest time that a follower may be behind, with async and sync; 0s sets no limit [default: the seed decides]
+    /// Maximum replication lag of a follower, with async and sync; 0s sets no limit [default: the seed decides]
     #[arg(long, value_name = "DURATION", conflicts_with = "script", value_parser = duration_or_zero)]
     lag_timeout: Option<Duration>,
     #[command(flatten)]
@@ -293,8 +293,8 @@ pub(super) async fn replica(options: ReplicaOptions, common: &Common, output: &O
 
 /// Simulate sync-peer while users change files and random faults happen
 ///
-/// The faults break connections, kill peers, cut the power, fill disks and change clocks. When they end, all peers must have the same
-/// files. No text may be missing unless a user replaced or deleted it.
+/// The faults break connections, kill peers, cut the power, fill disks and change clocks. When the faults end, all peers must have the
+/// same files. No content may be missing unless a user replaced or deleted it.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
     netsim sync --seeds 0..1000\n  \

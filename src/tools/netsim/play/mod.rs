@@ -28,8 +28,8 @@ const FILES: &[(&str, &str)] = &[
 
 /// Learn replication, elections, Raft and the DHT in a browser
 ///
-/// The page has a course and lessons, and lets you crash nodes, cut links and drop messages. It saves
-/// what you have played as a script for netsim.
+/// The page has a course and lessons, and lets you crash nodes, cut links and drop messages. You can
+/// save each run as a script for netsim.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
     netsim play                          # open http://127.0.0.1:7080\n  \
