@@ -80,8 +80,10 @@ impl Clients {
         sentences
     }
 
-    pub(super) fn is_waiting(&self) -> bool {
-        self.0.iter().any(|request| request.outcome == Outcome::Waiting)
+    /// Returns the values that a leader has appended for `propose`, and whose client has got an error.
+    pub(super) fn failed_proposals(&self) -> impl Iterator<Item = &str> {
+        let failed = self.0.iter().filter(|request| matches!(request.outcome, Outcome::Failed(_)));
+        failed.filter(|request| request.proposal.is_some()).map(|request| request.object.as_str())
     }
 
     fn waiting(&mut self) -> impl Iterator<Item = &mut Request> {

@@ -19,7 +19,7 @@ pub(super) enum Goal {
     LostWrite,
     Leaders(usize),
     LeaderIs(usize),
-    /// A log has lost a write, and each client has its answer.
+    /// A write that a leader has appended is in no log, and its client has got an error.
     DiscardedWrite,
     LeaderWithoutCommittedEntry,
     /// These nodes are down, and another one has the value.
@@ -35,7 +35,9 @@ impl Goal {
             Self::LostWrite => run.script.lost_writes().iter().any(|write| write.facts["stopped"][0].is_null()),
             Self::Leaders(count) => leaders.count() >= count,
             Self::LeaderIs(node) => leaders.any(|leader| leader == node),
-            Self::DiscardedWrite => run.story.has_discarded_write && !run.story.clients.is_waiting(),
+            Self::DiscardedWrite => run.story.clients.failed_proposals().any(|value| {
+                all.clone().filter_map(|node| S::log_of(nodes, node)).flatten().all(|entry| entry["data"] != value)
+            }),
             Self::LeaderWithoutCommittedEntry => {
                 run.violation.is_some() && leaders.any(|leader| lacking(run, leader).is_some())
             }

@@ -40,6 +40,11 @@ pub(super) trait Playable:
         None
     }
 
+    /// Returns the log of a node, from its disk if the node is down.
+    fn log_of(nodes: &Nodes<Self>, node: usize) -> Option<Vec<Value>> {
+        nodes.machine(node).map_or_else(|| Self::log(&Self::recover(nodes, node).0), Self::log)
+    }
+
     fn commit_index(_: &Self::Machine) -> u64 {
         0
     }

@@ -45,7 +45,8 @@ impl Playable for RaftScript {
 
     const PACE: u64 = 30;
     const TIMER: Option<(&'static str, Duration)> = Some(("election", Duration::from_millis(300)));
-    const REQUESTS: &'static [(&'static str, &'static str)] = &[("Write", "write N VALUE"), ("Read", "read N")];
+    const REQUESTS: &'static [(&'static str, &'static str)] =
+        &[("Write", "write N VALUE"), ("Write", "propose N VALUE"), ("Read", "read N")];
     const TWO_LEADERS: (&'static str, &'static str) =
         ("A stale leader", "The one in the lower term has no majority, so it can commit nothing.");
     const COMMITS: Option<&'static str> =
@@ -118,7 +119,7 @@ impl Playable for BullyScript {
     fn phrase(_: &Nodes<Self>, message: &Flight) -> Phrase {
         match message.label.kind {
             "election" => news(("E", "election"), "announces an election to {to}"),
-            "answer" => news(("A", "answer"), "answers {to}: it has the better id, and takes over"),
+            "answer" => news(("A", "answer"), "answers {to}: it ranks higher, and takes over"),
             "coordinator" => routine(("C", "coordinator"), "announces to {to} that it leads term {term}"),
             "released" => news(("R", "released"), "reports to {to} that its work has ended"),
             kind => shared(kind),

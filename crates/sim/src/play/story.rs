@@ -27,17 +27,9 @@ pub(super) struct Story<S: Playable> {
     pub(super) notes: S::Notes,
     /// The nodes that have led each term.
     pub(super) leaders: BTreeMap<u64, BTreeSet<usize>>,
-    /// True once a node has replaced a client's write in its log.
-    pub(super) has_discarded_write: bool,
     roles: BTreeMap<usize, Facts>,
-    logs: BTreeMap<usize, LogEnd>,
-}
-
-/// The indexes of a log's last entry, and of its last write.
-#[derive(Clone, Copy, Default)]
-struct LogEnd {
-    entry: u64,
-    write: Option<u64>,
+    /// The index of each log's last entry.
+    logs: BTreeMap<usize, u64>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -162,7 +154,7 @@ impl<S: Playable> Story<S> {
                 let next = if count < majority {
                     format!("needs {majority}")
                 } else {
-                    "waits for the better nodes".to_owned()
+                    "waits for the higher-ranked nodes".to_owned()
                 };
                 format!("has {count} of {all} {ballot}, and {next}")
             }
@@ -193,10 +185,7 @@ impl<S: Playable> Story<S> {
             "log" => {
                 let (keep, entries) = (facts["keep"].as_u64()?, facts["entries"].as_array()?);
                 let write = entries.iter().rfind(|entry| entry["kind"] == "command");
-                let end = self.logs.entry(node).or_default();
-                self.has_discarded_write |= end.write.take_if(|index| *index > keep).is_some();
-                end.write = write.and_then(|write| write["index"].as_u64()).or(end.write);
-                if std::mem::replace(&mut end.entry, keep + entries.len() as u64) > keep {
+                if self.logs.insert(node, keep + entries.len() as u64) > Some(keep) {
                     return Some(format!(
                         "discards its log from entry {} on, because the leader's log differs",
                         keep + 1
@@ -269,7 +258,7 @@ fn role(before: &Facts, after: &Facts, is_pre_vote: bool, cause: Cause<'_>) -> O
         Cause::Timer if has_led && state != "leader" => {
             "it could not confirm its leadership with a majority in time".to_owned()
         }
-        Cause::Timer if state == "leader" => "its timer has run out, and it reaches no better node".to_owned(),
+        Cause::Timer if state == "leader" => "its timer has run out, and it reaches no higher-ranked node".to_owned(),
         Cause::Timer if before["state"] == "leaving" => "its work has had time to end".to_owned(),
         Cause::Timer if before["leader"].is_null() => "its timer has run out".to_owned(),
         Cause::Timer => format!("its timer has run out without a heartbeat of n{}", before["leader"]),
@@ -279,11 +268,11 @@ fn role(before: &Facts, after: &Facts, is_pre_vote: bool, cause: Cause<'_>) -> O
             ("alive", "leader") if !has_led => "it ranks first among the nodes that it reaches".to_owned(),
             ("released", _) => format!("n{from} has stepped down"),
             ("timeout_now" | "take_over", _) => format!("n{from} has handed over"),
-            ("election", "leader") => format!("n{from} has started an election, and it reaches no better node"),
-            ("election" | "coordinator", "candidate" | "leader") => format!("it has a better id than n{from}"),
+            ("election", "leader") => format!("n{from} has started an election, and it reaches no higher-ranked node"),
+            ("election" | "coordinator", "candidate" | "leader") => format!("it outranks n{from}"),
             _ if label.facts["term"].as_u64() > before["term"].as_u64() => format!("n{from} has a higher term"),
             ("alive", _) if has_led => format!("n{from} has more writes, or ranks higher"),
-            ("answer" | "coordinator", _) => format!("n{from} has a better id"),
+            ("answer" | "coordinator", _) => format!("n{from} ranks higher"),
             (kind, _) => format!("it has received “{kind}” from n{from}"),
         },
     };

@@ -129,7 +129,7 @@ fn facts(state: &Value, is_held: bool) -> Vec<String> {
 }
 
 fn log<S: Playable>(nodes: &Nodes<S>, id: usize, committed: Option<u64>) -> Option<Vec<Value>> {
-    let mut entries = nodes.machine(id).map_or_else(|| S::log(&S::recover(nodes, id).0), S::log)?;
+    let mut entries = S::log_of(nodes, id)?;
     entries.drain(..entries.len().saturating_sub(MAX_ENTRIES));
     // A crashed node has forgotten its commit index, and a violation stops a node before it applies an entry.
     let settled = nodes.up(id).filter(|up| up.host.is_settled() && S::COMMITS.is_some());

@@ -8,12 +8,13 @@ pub(super) const CHAPTERS: &[Chapter] = &[ONE_COPY, REPLICATION, BULLY, ELECTION
 const ONE_COPY: Chapter = Chapter {
     name: "copy",
     title: "One copy",
+    summary: "Acknowledgements, crashes and disks",
     protocol: "replica",
     steps: &[
         Step::new(
             "An acknowledgement is a promise",
-            "This course shows how servers keep data while some of them fail. Here a client writes a=x. The server n1 stores it \
-             on its disk, and answers “ok”: the write is acknowledged, and the client relies on it.",
+            "A client writes a=x. The server n1 stores the write on its disk, and answers “ok”. The write is acknowledged, so \
+             the client relies on it.",
             "put 1 a x; expect 1 put=acknowledged",
         )
         .after("nodes 1"),
@@ -43,15 +44,18 @@ const ONE_COPY: Chapter = Chapter {
     },
 };
 
+const ALL_HAVE_X: &str = "nodes 3; pass 8500; put 1 a x; pass 300";
+
 const REPLICATION: Chapter = Chapter {
     name: "replication",
     title: "Replication",
+    summary: "Failover, stale reads and lost writes",
     protocol: "replica",
     steps: &[
         Step::new(
             "One node takes the writes",
             "Three servers, called nodes, keep a copy each. Only the leader takes writes, so they have one order. It answers “ok” \
-             at once, while the copies (A) are still on their way.",
+             at once, while the copies (A) are still in flight: replication is asynchronous.",
             "put 1 a x; pass 60; expect 1 put=acknowledged; expect 2 store=none",
         )
         .after("nodes 3; pass 8500"),
@@ -63,20 +67,43 @@ const REPLICATION: Chapter = Chapter {
         ),
         Step::new(
             "Silence reveals a crash",
-            "The arc around a follower is a timer, which each message of the leader winds up again. n1 crashes, so the timers \
+            "The arc around a follower is its election timer, which each message of the leader resets. n1 crashes, so the timers \
              run down.",
             "pass 120; crash 1; pass 6000; expect 2 leader=1; expect 3 leader=1",
         ),
         Step::new(
             "A follower takes over",
-            "The timers run out, and the follower with the lowest number, n2, takes over. Each new leader starts a new term. n1 is \
+            "The timers run out, and the follower with the lowest number, n2, takes over: a failover. Each new leader starts a new term. n1 is \
              still down, but the client can read x.",
             "pass 1600; get 2 a; expect 2 state=leader term=2 got=x",
         ),
+        Step::new(
+            "A stale read",
+            "Start again, with a=x on all nodes. n1 acknowledges a=y, and the client reads from n3 before the copy (A) arrives. It \
+             gets the old value x. Replication lag causes such stale reads.",
+            "put 1 a y; pass 60; get 3 a; expect 1 put=acknowledged store=a=y; expect 3 got=x",
+        )
+        .after(ALL_HAVE_X)
+        .named("stale-read"),
+        Step::new(
+            "One crash loses a write",
+            "Again n1 acknowledges a=y, but it crashes before the copies leave its machine. n2 takes over without y, so even the \
+             leader answers x. That is the risk of asynchronous replication.",
+            "put 1 a y; crash 1; drop all; pass 8000; get 2 a; expect 1 up=false; expect 2 state=leader got=x lacks=a=y",
+        )
+        .after(ALL_HAVE_X)
+        .named("lost-write"),
+        Step::new(
+            "The old leader rolls back",
+            "n2 accepts a=z, and n1 restarts with y on its disk. The logs have diverged, so n1 rolls back y and copies z. \
+             Synchronous replication avoids the loss: its “ok” waits for the copies.",
+            "put 2 a z; pass 300; restart 1; pass 2000; expect 1 leader=2 store=a=z rejected=a=y",
+        )
+        .named("rollback"),
     ],
     task: Task {
         title: "Lose an acknowledged write",
-        text: "Make a write vanish from every log. That takes two leaders with different writes, because only one log can stay. Click \
+        text: "Make a write vanish from every log, this time without a crash. That takes two leaders with different writes. Click \
                a node to act on it. Time stands still until you press Wait.",
         hint: "Cut off n1, and write to it. Wait for a second leader, and write to that one too. Then heal the network, and wait.",
         preparation: "nodes 3; pass 8500",
@@ -92,51 +119,60 @@ const REPLICATION: Chapter = Chapter {
 const BULLY: Chapter = Chapter {
     name: "bully",
     title: "The bully election",
+    summary: "Heartbeats, split brain and quorums",
     protocol: "bully",
     steps: &[
         Step::new(
             "The highest number leads",
             "The bully election has one rule: the running node with the highest number leads. n5 repeats “I am the coordinator” \
-             (C). Such a regular message is a heartbeat, and winds up the timers.",
+             (C). Such a regular message is a heartbeat, and resets the timers.",
             "pass 335; expect 1 leader=5",
         )
-        .after("nodes 5; pass 1200"),
+        .after("nodes 5; pass 2200"),
         Step::new(
             "A timeout starts an election",
-            "n5 crashes, and its heartbeats stop. The shortest timer is that of n2. When it runs out, n2 becomes a candidate, \
-             and sends “election” (E) to the higher nodes.",
-            "pass 165; crash 5; pass 1625; expect 2 state=candidate; expect 4 state=follower",
+            "n5 crashes, and its heartbeats stop. We let n2 time out first. It becomes a candidate, and sends “election” (E) to all \
+             higher nodes: n3, n4 and n5.",
+            "pass 165; crash 5; fire 2 silence; pass 35; expect 2 state=candidate; expect 4 state=follower",
         ),
         Step::new(
-            "The higher node wins",
-            "n3 and n4 answer “I take over” (A), so n2 will give up. Above n4, there is only the silent n5. Therefore n4 leads, and \
-             announces that to all (C).",
-            "pass 74; expect 4 state=leader; expect 2 state=candidate",
+            "Each node asks the higher ones",
+            "n3 and n4 answer “I take over” (A), so n2 will give up. Both become candidates, and ask the nodes above them (E): n3 \
+             asks n4 and n5, and n4 asks n5.",
+            "pass 70; expect 3 state=candidate; expect 4 state=candidate",
+        )
+        .named("ask-higher"),
+        Step::new(
+            "The highest running node wins",
+            "n4 answers n3, which gives up too. The crashed n5 never answers n4. After a timeout, n4 therefore leads, and announces \
+             that to the others (C).",
+            "pass 140; expect 3 state=follower; expect 4 state=candidate; fire 4 silence; pass 35; expect 4 state=leader; expect 2 \
+             state=follower",
         ),
         Step::new(
             "Silence can mislead",
-            "Start again. This time n5 runs on, but the network separates n4 and n5 from the others. To n3, that looks exactly \
+            "Start again. This time n5 runs on, but a network partition separates n4 and n5 from the others. To n3, that looks exactly \
              like two crashes, so it leads too. This is a split brain.",
             "isolate 4 5; pass 4000; expect 3 state=leader; expect 5 state=leader",
         )
         .after("nodes 5; pass 1700"),
         Step::new(
             "A majority prevents it",
-            "The same cut, but a leader needs the lasting support of a majority, or quorum: three of five. Only one side can have \
-             that. n5 steps down, and its polls (pre-votes) find only two. n3 is elected.",
+            "The same partition, but a leader needs the lasting support of a majority, or quorum: three of five. Only one side can have \
+             that. n5 steps down, because its side has only two nodes. n3 is elected.",
             "isolate 4 5; pass 2100; expect 3 state=leader; expect 5 leader=none",
         )
         .after("nodes 5 quorum=on; pass 2200"),
     ],
     task: Task {
         title: "Get three leaders",
-        text: "The rule of the majority is off again. Make three nodes act as leaders at the same time.",
+        text: "The quorum rule is off again. Make three nodes act as leaders at the same time.",
         hint: "Each part of a divided network elects its own leader. Cut off two nodes, one after the other, and wait.",
         preparation: "nodes 5; pass 1700",
         buttons: "crash restart isolate heal",
         wait_ms: 4000,
         goal: Goal::Leaders(3),
-        moral: "No node can distinguish a crash from a cut. That is why Raft lets a majority decide everything.",
+        moral: "No node can distinguish a crash from a partition. That is why Raft lets a majority decide everything.",
         command: "scripts/bully-split-brain.sh",
     },
 };
@@ -144,6 +180,7 @@ const BULLY: Chapter = Chapter {
 const ELECTION: Chapter = Chapter {
     name: "election",
     title: "Raft's election",
+    summary: "Terms, split votes and random timeouts",
     protocol: "raft",
     steps: &[
         Step::new(
@@ -173,9 +210,39 @@ const ELECTION: Chapter = Chapter {
             "pass 15; expect 2 state=leader",
         ),
         Step::new(
+            "The leader crashes",
+            "The heartbeats of n2 reset the election timers, until n2 crashes. The timer of n3 runs out first, so n3 starts term 2 \
+             and asks for votes (V).",
+            "pass 100; crash 2; pass 168; expect 2 up=false; expect 3 state=candidate term=2",
+        )
+        .named("leader-crash"),
+        Step::new(
+            "A new leader takes over",
+            "In a new term, every node has a new vote. n3 wins a majority and replaces n2. When n2 restarts, a message with the \
+             higher term makes it follow n3.",
+            "pass 50; restart 2; pass 90; expect 3 state=leader term=2; expect 2 leader=3 term=2",
+        )
+        .named("failover"),
+        Step::new(
+            "A split vote",
+            "Start again, with n2 down. Suppose that n1 and n4 time out at the same moment. n5 votes for n1, and n3 for n4. Neither \
+             candidate gets three votes, so term 1 has no leader.",
+            "fire 1 election; fire 4 election; pass 14; deliver 1 5; deliver 4 3; pass 20; expect 1 state=candidate term=1; expect \
+             4 state=candidate term=1; expect 5 voted_for=1; expect 3 voted_for=4",
+        )
+        .after("nodes 5 prevote=off checkquorum=off; crash 2")
+        .named("split-vote"),
+        Step::new(
+            "Random timeouts break the tie",
+            "With equal timeouts, the vote could split in every term. So each node draws a random election timeout, from 150 to 300 \
+             ms. n4 times out first, and wins term 2 before a rival starts.",
+            "pass 260; expect 4 state=leader term=2",
+        )
+        .named("random-timeouts"),
+        Step::new(
             "A pre-vote keeps the peace",
             "A higher term deposes a leader. So a real raft-node first asks whether it could win: a pre-vote. n3 is cut off, has only \
-             its own, and stays in term 1. Its return will not disturb n2.",
+             its own pre-vote, and stays in term 1. Its return will not disturb n2.",
             "isolate 3; pass 140; expect 3 pre_vote=true term=1; expect 2 state=leader",
         )
         .after("nodes 5; pass 400"),
@@ -198,6 +265,7 @@ const LED_BY_N1: &str = "nodes 3 prevote=off checkquorum=off; fire 1 election; p
 const LOG: Chapter = Chapter {
     name: "log",
     title: "Raft's log",
+    summary: "Commits, log repair and linearizable reads",
     protocol: "raft",
     steps: &[
         Step::new(
@@ -222,7 +290,7 @@ const LOG: Chapter = Chapter {
         ),
         Step::new(
             "A follower forwards a write",
-            "The client need not know the leader. It sends y to n3, which forwards it (W) to n1. When n1 reports the commit, n3 \
+            "The client need not know the leader. It sends y to n3, which forwards it to n1. When n1 reports the commit, n3 \
              answers the client.",
             "pass 20; write 3 y; pass 61; expect 1 data=x,y",
         ),
@@ -240,17 +308,26 @@ const LOG: Chapter = Chapter {
             "heal; pass 90; expect 3 last=4; expect 1 state=leader",
         )
         .showing(Focus::Node(1)),
+        Step::new(
+            "Raft allows no stale read",
+            "n1 is cut off, and n2 takes over and commits w. The stale leader n1 lacks w. It may answer a read only after a \
+             majority confirms its leadership, so the client waits. Reads are linearizable.",
+            "isolate 1; fire 2 election; pass 70; write 2 w; pass 40; read 1; pass 100; expect 1 state=leader data=x,y,z \
+             read=waits; expect 2 state=leader data=x,y,z,w",
+        )
+        .named("read"),
     ],
     task: Task {
         title: "Get a write discarded",
-        text: "Try the trick of chapter 2 on Raft: get a write into a log, and have it replaced. Watch what the client is told.",
+        text: "Try the trick of chapter 2 on Raft: get a write into a log, and have it replaced. In this task, nodes neither \
+               forward nor retry writes.",
         hint: "Cut off n1, and write to it. Wait until another node leads. Then heal the network, and wait.",
         preparation: LED_BY_N1,
-        buttons: "write crash restart isolate heal",
+        buttons: "propose crash restart isolate heal",
         wait_ms: 300,
         goal: Goal::DiscardedWrite,
-        moral: "The discarded entry had no “ok”, so no promise was broken. A client that still waits gets its “ok” only after \
-                the new leader has committed the write anew.",
+        moral: "The write never reached a majority, and is in no log. The client got an error instead of “ok”, so no promise \
+                was broken. A real raft-node would retry at the new leader.",
         command: "scripts/raft-partition.sh",
     },
 };
@@ -261,6 +338,7 @@ const N3_LACKS_X: &str =
 const RULES: Chapter = Chapter {
     name: "rules",
     title: "Breaking a rule",
+    summary: "Why votes and entries must be durable",
     protocol: "raft",
     steps: &[
         Step::new(
@@ -292,7 +370,8 @@ const RULES: Chapter = Chapter {
         buttons: "wipe fire",
         wait_ms: 120,
         goal: Goal::LeaderWithoutCommittedEntry,
-        moral: "That is why real nodes reject a peer that returns with an empty disk.",
+        moral: "The new leader lacks x, because a voter has lost its log. That is why real nodes reject a peer that returns \
+                with an empty disk.",
         command: "scripts/raft-lost-disk.sh",
     },
 };
@@ -311,6 +390,7 @@ macro_rules! network {
 const DHT: Chapter = Chapter {
     name: "dht",
     title: "The DHT",
+    summary: "XOR distance, buckets and lookups",
     protocol: "dht",
     steps: &[
         Step::new(
@@ -354,7 +434,7 @@ const DHT: Chapter = Chapter {
         ),
         Step::new(
             "The closest nodes answer",
-            "The third hop reaches nodes that have the value (V). n15 asks all eight, to get the newest version, and answers \
+            "The third hop reaches nodes that have the value. n15 asks all eight, to get the newest version, and answers \
              the client.",
             "deliver all; expect 15 got=x",
         ),

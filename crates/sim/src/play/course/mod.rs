@@ -14,13 +14,16 @@ pub(super) fn scenes() -> Vec<Value> {
     CHAPTERS.iter().flat_map(scenes_of).collect()
 }
 
-fn scenes_of(Chapter { name, title, protocol, steps, task }: &Chapter) -> Vec<Value> {
+fn scenes_of(Chapter { name, title, summary, protocol, steps, task }: &Chapter) -> Vec<Value> {
     let mut scenes = Vec::new();
     let mut past = String::new();
-    for (step, number) in steps.iter().zip(1..) {
+    let mut number = 0;
+    for step in *steps {
+        number += usize::from(step.name.is_none());
+        let part = step.name.map_or_else(|| number.to_string(), str::to_owned);
         past = step.preparation.map_or(past, str::to_owned);
         scenes.push(json!({
-            "name": format!("course-{name}-{number}"), "chapter": title, "protocol": protocol, "title": step.title,
+            "name": format!("course-{name}-{part}"), "chapter": title, "protocol": protocol, "title": step.title,
             "introduction": step.text, "script": script(&past, step.lines), "focus": step.focus,
         }));
         past = format!("{past}; {}", step.lines);
@@ -30,6 +33,7 @@ fn scenes_of(Chapter { name, title, protocol, steps, task }: &Chapter) -> Vec<Va
         "introduction": task.text, "script": script(task.preparation, ""),
         "task": { "hint": task.hint, "wait_ms": task.wait_ms, "moral": task.moral, "command": task.command },
     }));
+    scenes[0]["summary"] = json!(summary);
     scenes
 }
 
@@ -39,7 +43,7 @@ fn script(preparation: &str, lines: &str) -> String {
 
 /// Returns `None` if the scene is not in the course.
 pub(super) fn rules(scene: &str) -> Option<Rules> {
-    let (name, part) = scene.strip_prefix("course-")?.rsplit_once('-')?;
+    let (name, part) = scene.strip_prefix("course-")?.split_once('-')?;
     let task = &CHAPTERS.iter().find(|chapter| chapter.name == name)?.task;
     Some(if part == "task" {
         Rules { buttons: task.buttons, goal: Some(task.goal) }

@@ -7,12 +7,16 @@ use crate::play::goal::Goal;
 pub(super) struct Chapter {
     pub(super) name: &'static str,
     pub(super) title: &'static str,
+    /// The chapter's line in the overview.
+    pub(super) summary: &'static str,
     pub(super) protocol: &'static str,
     pub(super) steps: &'static [Step],
     pub(super) task: Task,
 }
 
 pub(super) struct Step {
+    /// The end of the step's link. Steps without a name are numbered, so an inserted step needs one to keep released links valid.
+    pub(super) name: Option<&'static str>,
     pub(super) title: &'static str,
     pub(super) text: &'static str,
     /// The hidden start of a new run. Without it, the step continues the previous one.
@@ -49,7 +53,11 @@ pub(super) struct Task {
 
 impl Step {
     pub(super) const fn new(title: &'static str, text: &'static str, lines: &'static str) -> Self {
-        Self { title, text, preparation: None, lines, focus: None }
+        Self { name: None, title, text, preparation: None, lines, focus: None }
+    }
+
+    pub(super) const fn named(self, name: &'static str) -> Self {
+        Self { name: Some(name), ..self }
     }
 
     pub(super) const fn after(self, preparation: &'static str) -> Self {
