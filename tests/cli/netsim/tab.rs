@@ -29,7 +29,7 @@ const FLAWS: &str = "{
         const box = one.getBoundingClientRect(), frame = (one.closest('#state, main') ?? one).getBoundingClientRect();
         return box.top < frame.top - 1 || box.bottom > Math.min(frame.bottom, innerHeight) + 1 || box.right > innerWidth;
     };
-    const hidden = all('#guide, #frame, #sentence, #alerts, #actions, td.marked, .bar button').filter(isHidden);
+    const hidden = all('#begin, #guide, #frame, #sentence, #alerts, #actions, td.marked, .bar button').filter(isHidden);
     const { scrollWidth, clientWidth } = document.documentElement;
     return [...overlaps, ...hidden.map(one => one.id || one.className), $('error').textContent, scrollWidth - clientWidth].filter(Boolean);
 }";

@@ -3,6 +3,7 @@ const LONGEST_SECONDS = 4, COURSE_STEP_MS = 1000, SHORT_CAPTION = 170, SOLVED_KE
 const solved = new Set(); // the titles of the chapters
 let showsHint = false;
 
+const isOverview = () => document.body.classList.contains('overview');
 const isTaskOpen = () => !!scene.task && !view.is_solved;
 // Clicking a message stops a step before its end.
 const isStepPaused = () => !scene.task && !isPlaying && !view.is_at_end;
@@ -13,9 +14,18 @@ function keepSolved() {
     JSON.parse(localStorage.getItem(SOLVED_KEY) ?? '[]').forEach(chapter => solved.add(chapter));
     localStorage.setItem(SOLVED_KEY, JSON.stringify([...solved]));
   } catch { /* see above */ }
+}
+
+function showOverview() {
   const chapters = [...Map.groupBy(catalogue.course, one => one.chapter)];
-  show('chapters', element('option', { value: '', disabled: '' }, 'Course'), ...chapters.map(([title, [first]], index) =>
-    element('option', { value: first.name }, `${solved.has(title) ? '✓ ' : ''}${index + 1}. ${title}`)));
+  show('chapters', ...chapters.map(([title, parts], index) => element('li', { class: solved.has(title) ? 'solved' : '' },
+    element('a', { class: 'card', href: `#${parts[0].name}` }, element('strong', {}, `${index + 1}. ${title}`),
+      element('small', {}, solved.has(title) ? '✓ solved' : `${parts.length - 1} steps`), element('span', {}, parts[0].summary)))));
+  const open = catalogue.course.find(one => !solved.has(one.chapter));
+  set($('begin'), { href: `#${(open ?? catalogue.scenes[0]).name}` }, !open ? 'Play freely' : solved.size ? 'Continue' : 'Start the course');
+  for (const menu of document.querySelectorAll('nav select')) menu.value = '';
+  document.body.classList.add('overview');
+  isPlaying = false;
 }
 
 // Returns the latest news, together with the moment before if both are short. That moment is often the cause.
@@ -36,23 +46,20 @@ function drawCourse() {
     solved.add(chapter);
     keepSolved();
   }
-  if (!$('chapters').value || view.is_solved) $('chapters').value = parts[0].name;
   show('title', view.is_solved ? `✓ Solved: ${title}` : task ? `Task: ${title}` : title);
   $('title').className = view.is_solved ? 'solved' : '';
   show('introduction', view.is_solved ? task.moral : showsHint ? `Hint: ${task.hint}` : introduction);
   $('real').hidden = !view.is_solved;
   show('real-command', task?.command ?? '');
-  show('progress', isPlaying && !task ? '▸ playing, ' : '', element('span', {}, `${chapter}: `),
+  show('progress', isPlaying && !task ? '▸ ' : '', element('span', {}, `${chapter}: `),
     `${parts.indexOf(scene) + 1}/${parts.length}`);
   show('next', nextLabel());
   $('hint').hidden = $('skip').hidden = !isTaskOpen();
   set($('hint'), { 'aria-pressed': showsHint });
-  set($('previous'), { 'aria-disabled': scene === catalogue.course[0] });
 }
 
 function turn(pages) {
-  const index = Math.max(catalogue.course.indexOf(scene) + pages, 0);
-  return goTo((catalogue.course[index] ?? catalogue.scenes[0]).name);
+  return goTo(catalogue.course[catalogue.course.indexOf(scene) + pages]?.name ?? '');
 }
 
 function proceed() {
@@ -75,7 +82,7 @@ function connectCourse() {
     $(id).onclick = () => {
       // A click on Wait must not turn the page if the task ends while the click is queued, or just before it.
       const wasWaiting = id === 'next' && (isTaskOpen() && !isOver(view) || $('next').getAnimations().length > 0);
-      request(() => scene.chapter && !(wasWaiting && isOver(view)) && action());
+      request(() => scene.chapter && !isOverview() && !(wasWaiting && isOver(view)) && action());
     };
   }
 }

@@ -17,9 +17,10 @@ const isLessonOver = () => view.is_at_end && view.script === lessonScript;
 const isFlowing = () => isPlaying && (view.flows || view.is_at_end);
 const protocolOf = name => name.split(/[-.]/)[0];
 const speed = () => scene.chapter ? 1 : Number($('speed').value);
-const menuOf = ({ bug, chapter, conclusion }) => chapter ? 'chapters' : !conclusion ? 'free' : bug ? 'rules' : 'lessons';
+const menuOf = ({ bug, chapter, conclusion }) => chapter ? null : !conclusion ? 'free' : bug ? 'rules' : 'lessons';
 
 function draw(flightMs = 0) {
+  if (isOverview()) return;
   const picked = view.messages.find(({ id, sign }) => id === choice.message || sign === choice.sign && !isPlaying)
     ?? view.nodes.find(({ id }) => id === choice.node);
   const leaders = view.nodes.filter(node => node.state === 'leader').sort((one, other) => other.term - one.term);
@@ -34,7 +35,8 @@ function draw(flightMs = 0) {
   drawActions(view, chosen, picked && (!scene.task || !!picked.sign));
   drawState(view);
   const isQuiet = !view.step.length && !conclusion && !view.is_violated;
-  drawStory(view, scene.chapter ? recentNews() : isFlowing() || isQuiet ? view.news : view.step, conclusion);
+  const isExplained = !!scene.chapter && (!isTaskOpen() || view.at === view.beginning);
+  drawStory(view, scene.chapter ? recentNews() : isFlowing() || isQuiet ? view.news : view.step, { conclusion, isExplained });
   $('sentence').classList.toggle('steady', isFlowing());
   drawRing(view, chosen, { isFlowing: isFlowing(), flightMs }); // last, because the texts decide its size
   drawScript(view);
@@ -93,6 +95,7 @@ async function act(action, at = view.at) {
   if (view.is_at_end) end = view.at;
   if (isOver(view) || isLessonOver() || view.time_ms >= waitUntil) isPlaying = false;
   draw(action === 'forward' ? FLIGHT_MS / haste : 0);
+  if (view.is_solved) await linkToRun();
 }
 
 // Queues a task of the user, which dismisses the last error and link.
@@ -110,9 +113,9 @@ function move(action, position = () => view.at) {
 }
 
 // Plays the whole script first, to find its mistakes and its length. A lesson or a moving step then returns to its beginning.
-async function load(next, bug) {
+async function load(next, bug, script = next.script) {
   const protocol = next.protocol ?? protocolOf(next.name), isStep = next.chapter && !next.task;
-  const play = { setup: { tab, protocol, bug, scene: next.name }, script: next.script, action: 'show' };
+  const play = { setup: { tab, protocol, bug, scene: next.name }, script, action: 'show' };
   const last = await ask({ ...play, at: END });
   view = next.conclusion || isStep && !reducedMotion.matches ? await ask({ ...play, at: last.beginning }) : last;
   [scene, setup, end, choice, signs, unspentMs] = [next, play.setup, last.at, { ...next.focus }, new Map(), 0];
@@ -123,6 +126,7 @@ async function load(next, bug) {
   waitUntil = Infinity;
   showsHint = false;
   $('value').value = 'x';
+  document.body.classList.remove('overview');
   drawScene();
   draw();
 }
@@ -136,7 +140,7 @@ function loadScene(name, bug) {
 
 function goTo(name) {
   if (location.hash !== `#${name}`) history.pushState(null, '', `#${name}`);
-  return loadScene(name);
+  return loadLink();
 }
 
 // The first line of a saved script names its protocol and its bug.
@@ -146,15 +150,18 @@ function loadScript(script, title) {
   return load({ protocol, script, title, bug, introduction: `Go back to watch this run of ${PROTOCOLS.get(protocol)}, or play on from its end.` }, bug);
 }
 
+// A link is empty for the overview, or it is #SCENE, #run=SCRIPT or #TASK&run=SCRIPT.
 function loadLink() {
-  const [, encoded] = location.hash.match(/^#run=(.*)/) ?? [];
-  if (encoded === undefined) return loadScene(location.hash.slice(1) || catalogue.course[0].name);
+  if (!location.hash) return showOverview();
+  const [, name, encoded] = location.hash.match(/^#(?:(.*)&)?run=(.*)/) ?? [];
+  if (encoded === undefined) return loadScene(location.hash.slice(1));
   let script = '';
   try {
     script = new TextDecoder('utf-8', { fatal: true }).decode(fromBase64(encoded));
   } catch { /* reported below */ }
   if (!/\nhash \w{16}\n$/.test(script)) throw new Error('This link is damaged or incomplete. Copy all of it.');
-  return loadScript(script, 'A shared run');
+  const task = catalogue.course.find(one => one.task && one.name === name);
+  return task ? load(task, null, script) : loadScript(script, 'A shared run');
 }
 
 function switchTo(loader) {
@@ -163,6 +170,11 @@ function switchTo(loader) {
 }
 
 const saved = async () => (await ask({ setup, script: view.script, at: view.at, action: 'save' })).saved;
+
+async function linkToRun() {
+  const encoded = btoa(String.fromCharCode(...new TextEncoder().encode(await saved())));
+  history.replaceState(null, '', `#${scene.task ? `${scene.name}&` : ''}run=${encoded}`);
+}
 
 function addLines(template) {
   const value = $('value').value.trim().replace(/[\s#]/g, '_') || 'x';
@@ -200,7 +212,7 @@ function onFrame(now) {
 function onKey(event) {
   const { key, target } = event;
   if (key === 'Escape') interruptions++;
-  if (event.altKey || event.ctrlKey || event.metaKey) return;
+  if (event.altKey || event.ctrlKey || event.metaKey || isOverview()) return;
   // A menu keeps the focus after a choice, and would take these arrows for the next choice.
   if (target.matches('select, #broken') && (key === 'ArrowLeft' || key === 'ArrowRight')) target.blur();
   else if (target.matches('input, select, pre, ul, #scroller')) return;
@@ -262,7 +274,7 @@ function connectFiles() {
     element('a', { href, download: `${setup.protocol}-played.netsim` }).click();
   });
   $('share').onclick = () => request(async () => {
-    history.replaceState(null, '', `#run=${btoa(String.fromCharCode(...new TextEncoder().encode(await saved())))}`);
+    await linkToRun();
     Object.assign($('link'), { hidden: false, value: location.href }).select();
     $('link').scrollIntoView({ block: 'nearest' });
   });
@@ -280,5 +292,5 @@ enqueue(async () => {
   await loadScene(catalogue.course[0].name);
   [connectControls, connectScenes, connectFiles].forEach(connect => connect());
   requestAnimationFrame(onFrame);
-  if (location.hash) await loadLink();
+  await loadLink();
 });

@@ -70,11 +70,12 @@ function paragraph(sentences) {
   return [...groups].map(([rest, group]) => group.length > 1 ? `Each of ${subjects(group)} ${rest}` : group[0]).join(' ');
 }
 
-function drawStory(view, sentences, conclusion) {
-  const card = (kind, title, text) => element('p', { class: `card ${kind}` }, element('strong', {}, `${title}. `), text);
+// `isExplained` means that the text of the course describes the picture, so an alert needs only its title.
+function drawStory(view, sentences, { conclusion, isExplained }) {
+  const card = (kind, title, text) => element('p', { class: `card ${kind}` }, element('strong', {}, text ? `${title}. ` : title), text);
   show('sentence', paragraph(sentences));
-  $('sentence').hidden = !sentences.length;
-  show('alerts', ...view.alerts.map(({ title, text }) => card('alert', `▲ ${title}`, text)),
+  $('sentence').hidden = isExplained || !sentences.length;
+  show('alerts', ...view.alerts.map(({ title, text }) => card('alert', `▲ ${title}`, isExplained ? '' : text)),
     ...view.dead_end ? [card('alert', 'Not solved', view.dead_end)] : [],
     ...conclusion ? [card('conclusion', 'End of the lesson', conclusion)] : []);
   show('history', ...view.history.map(([ms, text]) => element('li', {}, element('time', {}, seconds(ms)), element('span', {}, text))));
