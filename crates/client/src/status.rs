@@ -164,7 +164,7 @@ impl Status {
         self.rows().filter_map(|row| {
             let (name, transfer) = row.id.as_ref().zip(row.transfer)?;
             let [done, total] = [transfer.bytes, transfer.total_bytes?].map(|bytes| bytes as f64 / 1e6);
-            Some(format!("{name} receives a full copy: {done:.1} of at most {total:.1} MB"))
+            Some(format!("{name} receives a full resync: {done:.1} of at most {total:.1} MB"))
         })
     }
 

@@ -217,7 +217,7 @@ fn round_trips_and_transfers_are_shown() {
     follower["members"][2]["roundTripMs"] = json!(1.0);
     let frame = frame(&mut cluster_of(&[leader, follower, raft(3, 6, Some(1))]));
     assert_eq!(frame.nodes.iter().map(|row| row.round_trip_us).collect::<Vec<_>>(), [None, Some(250_000), None]);
-    assert_eq!(frame.notes, ["n3 receives a full copy: 1.5 of at most 6.0 MB"]);
+    assert_eq!(frame.notes, ["n3 receives a full resync: 1.5 of at most 6.0 MB"]);
 }
 
 #[test]

@@ -42,7 +42,7 @@ pub(super) async fn replica(node: &ReplicaApi, request: &Request<Incoming>) -> R
         let why = match (machine.role(), machine.leader()) {
             (RoleName::Leader, _) => Some("this node is the leader".to_owned()),
             (RoleName::Follower | RoleName::Candidate, None) => Some("this node has no leader".to_owned()),
-            _ if machine.differs() || machine.is_resyncing() => Some("this node is receiving a full copy".to_owned()),
+            _ if machine.differs() || machine.is_resyncing() => Some("this node is receiving a full resync".to_owned()),
             _ if machine.is_diverged() => Some("this node is saving writes that its leader does not have".to_owned()),
             _ if ms.is_none() => Some("this node has not caught up with its leader yet".to_owned()),
             _ if behind > most => {

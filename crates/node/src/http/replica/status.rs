@@ -167,7 +167,7 @@ impl Monitored<Replica> for NodeInfo {
         }
         match machine.leader() {
             Some(_) if machine.differs() => {
-                Health::fault("this node is receiving a full copy, because its data differs from that of its leader")
+                Health::fault("this node is receiving a full resync, because its data differs from that of its leader")
             }
             Some(_) => Health::ok(),
             None => {
