@@ -90,7 +90,7 @@ group_lints() {
     set -- 'cargo fmt --all --check' 'cargo fmt --manifest-path wasm/Cargo.toml --check'
     ! can_run shellcheck ||
         set -- "$@" "find . \( -name target -o -name node_modules \) -prune -o -name '*.sh' -exec shellcheck -x .ci/run .ci/install {} +"
-    ! can_run actionlint || set -- "$@" "actionlint $workflow"
+    ! can_run actionlint || set -- "$@" 'actionlint .github/workflows/*.yml'
     ! can_run ruff || set -- "$@" 'ruff check --no-cache benches scripts tests'
     ! can_run mypy || set -- "$@" 'mypy --strict --ignore-missing-imports --cache-dir /dev/null benches/backup.py \
         benches/libtorrent_node.py benches/memory.py benches/network.py benches/soak.py benches/store.py scripts/*.py scripts/*/*.py'

@@ -147,9 +147,7 @@ END
 
 pack_page() {
     page=$work/files/netbelt-$version-play.html
-    if "$root/scripts/play.sh" "$page" >/dev/null; then
-        "$root/scripts/generate/notices.sh" page >"$work/notices"
-        { echo '<!--' && sed 's/--/- /g' "$root/LICENSE-MIT" "$work/notices" && echo '-->'; } >>"$page"
+    if "$root/scripts/play.sh" --notices "$page" >/dev/null; then
         install -D -m 644 "$page" "$work/common/share/netbelt/netsim-play.html"
     else
         [ $? = 3 ] || fail "the build of the HTML file failed"

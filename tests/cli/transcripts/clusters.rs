@@ -8,8 +8,8 @@ const TABLE: &str = r"^n([0-9]) 127\.0\.0\.1:700([0-9]) (?:follower|leader) ([0-
 #[test]
 #[ignore = "slow"]
 fn sync_peer_manual_matches_real_output() {
-    // Event IDs vary.
-    let varies = &[r"\b([0-9a-f]{8})\b"];
+    // Event IDs vary, and a file system that shares blocks keeps more copies.
+    let varies = &[r"\b([0-9a-f]{8})\b", r"^removed ([0-9]+ history files?, [0-9]+) bytes; ([0-9]+) bytes"];
     runs_as_written(&Page { path: "docs/sync-peer.md", varies, ..Page::default() });
 }
 
