@@ -280,8 +280,12 @@ begin_demo() {
     find_tools "$@"
     PATH=$NETBELT_BIN:$PATH
     # The user's settings would point the tools to the user's own clusters and keys.
-    unset ADVERTISE DATA_DIR DHT_BOOTSTRAP INSECURE JOIN LISTEN MAX_DATA NETBELT_KEY_FILE NODE_ID NOTIFY_SOCKET PEERS PEER_IDS PORT \
-        RAFT_DIR RAFT_FLAGS RAFT_NODES RAFT_PORT REPLICA_DIR REPLICA_PORT RUST_LOG SERVER_NAMES
+    user_settings=''
+    for setting in ADVERTISE DATA_DIR DHT_BOOTSTRAP INSECURE JOIN LISTEN MAX_DATA NETBELT_KEY_FILE NODE_ID NOTIFY_SOCKET PEERS PEER_IDS PORT \
+        RAFT_DIR RAFT_FLAGS RAFT_NODES RAFT_PORT REPLICA_DIR REPLICA_PORT RUST_LOG SERVER_NAMES; do
+        eval "user_settings=\$user_settings\${$setting+' $setting'}"
+        unset "$setting"
+    done
     work=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-$name.XXXXXX")
     cd "$work" || exit
     work=$PWD
@@ -306,10 +310,10 @@ end_servers() {
     wait 2>/dev/null
 }
 
-# Prints how to get a shell in which the printed commands work.
+# Prints how to get a shell in which the printed commands work. With the user's RAFT_DIR, they would destroy the user's own cluster.
 explain_pasting() {
     echo "To repeat the commands, paste them one by one into a shell, after this line:"
-    echo "export PATH=$(quoted "$NETBELT_BIN"):\"\$PATH\"; cd \"\$(mktemp -d)\""
+    echo "${user_settings:+unset$user_settings; }export PATH=$(quoted "$NETBELT_BIN"):\"\$PATH\"; cd \"\$(mktemp -d)\""
 }
 # Prints $1 as one word of the shell.
 quoted() {

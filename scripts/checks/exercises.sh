@@ -7,6 +7,8 @@ root=$(cd "$(dirname "$0")/../.." && pwd)
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
 begin_demo netbelt
+# Stands for the user's own cluster: a command that uses it fails.
+export RAFT_DIR=/dev/null/own
 limit=''
 ! command -v timeout >/dev/null || limit='timeout 300' # optional
 
@@ -22,7 +24,7 @@ for exercise; do
     if grep -q "^SKIPPED $exercise:" printed; then continue; fi
     check "$exercise shows commands and an answer for each question" answers_each_question
     [ "$exercise" = raft-failover ] || continue
-    sed -n 's/^\$ //p' printed | $limit sh -u >pasted 2>&1 || fail "the pasted commands failed: $(cat pasted)"
+    sed -n 's/; export PATH=.*//p; s/^\$ //p' printed | $limit sh -u >pasted 2>&1 || fail "the pasted commands failed: $(cat pasted)"
     expected=$(results printed)
     [ "$(results pasted)" = "$expected" ] || fail "the pasted commands have other results: $(cat pasted)"
     pass "the commands of $exercise work when pasted"
