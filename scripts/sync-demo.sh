@@ -22,7 +22,8 @@ for peer in ada ben cho; do show "sync-peer init $peer --folder notes"; done
 
 step "Pair two directories"
 ask "An attacker may intercept the first connection. How do Ada and Ben detect that?"
-show "echo yes | sync-peer pair ada --name ben --listen 127.0.0.1:$port --no-discovery --json >ada.pair 2>&1 &"
+# Not a pipeline, because the clean-up signals only the first process of a job.
+show "echo yes >consent; sync-peer pair ada --name ben --listen 127.0.0.1:$port --no-discovery --json <consent >ada.pair 2>&1 &"
 show_until 'grep -qs addr ada.pair'
 show "echo yes | sync-peer pair ben 127.0.0.1:$port --name ada --json >ben.pair && wait \$!"
 show "grep -o '\"code\":\"[0-9]*\"' ada.pair ben.pair"
