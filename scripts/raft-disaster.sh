@@ -44,12 +44,12 @@ answer "Yes, of one node's local state: with --stale while the node runs, or wit
 step "Force a new cluster"
 ask "How can n1 accept writes again, and what is the risk?"
 show "$force"
+assert "a second --force-new-cluster is rejected" sh -c "! $force 2>rejection && grep 'already the only member' rejection"
 show 'raft-node dump --data-dir .raft-cluster/n1/before-* --out again.backup && cmp dump.backup again.backup'
 show 'netbelt cluster restart n1'
 compare_keys
 show 'raft-ctl leader --timeout 30s' '^n1$'
 show 'raft-ctl set after x --timeout 30s' 'version [0-9]{13,14}$'
-assert "a second --force-new-cluster is rejected" not sh -c "$force"
 answer "n1 becomes the only member of a new cluster, with a quorum of one. This bypasses Raft's guarantee: a write that only n2 and n3" \
     "had would be lost. Versions therefore jump, so that none is issued twice. The old data stays in before-*."
 

@@ -47,7 +47,7 @@ answer "It transfers the leadership before it exits, so the followers need not d
 
 step "Transfer the leadership"
 ask "No node fails, but you want another node to lead. Does that need an election?"
-show 'raft-ctl status' ' leader '
+show 'raft-ctl status --timeout 30s' ' leader '
 show 'old=$(netbelt cluster leader); new=n$((${old#n} % 3 + 1)); echo $new' '^n.$'
 term=$(field "$old" term)
 show_until 'raft-ctl transfer $new'

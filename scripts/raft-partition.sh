@@ -15,7 +15,7 @@ show_until 'raft-ctl transfer n1'
 show 'raft-ctl set colour red --timeout 30s' '^ok'
 show 'for node in $n1 $n2; do raft-ctl --nodes $node get colour --timeout 30s; done'
 output_is red red
-show 'raft-ctl status'
+show 'raft-ctl status --timeout 30s'
 term=$(field n1 term)
 
 step "The majority side of a partition"
@@ -43,7 +43,7 @@ for id in n1 n2; do show "raft-ctl --nodes \$$id get colour --timeout 30s" '^gre
 show 'raft-ctl list --keys --timeout 30s'
 output_is colour
 show_checksums
-show 'raft-ctl status'
+show 'raft-ctl status --timeout 30s'
 assert "n1 has a higher term" [ "$(field n1 term)" -gt "$term" ]
 answer "Those writes were never committed, and no node has them. n1 and n2 adopt the higher term, follow the new leader, and copy its log."
 end_raft

@@ -37,7 +37,7 @@ step "All nodes crash under load, five times"
 ask "The nodes are killed with writes in flight. Which writes exist after the restart?"
 load='raft-ctl bench --clients 8 --reads 0 --duration 1s --keys 100 >/dev/null 2>&1'
 for round in 1 2 3 4 5; do
-    writes="for i in \$(seq 20); do raft-ctl set round/$round \$i --timeout 30s; done | grep -c ^ok"
+    writes="for i in \$(seq 20); do raft-ctl set round/$round \$i --timeout 30s; done | grep -c '^ok'"
     show "$load & $writes; netbelt cluster kill n1 n2 n3" '^20$'
     show "wait \$! ; netbelt cluster up -q && raft-ctl get round/$round --timeout 30s" '^20$'
 done
