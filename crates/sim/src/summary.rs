@@ -90,9 +90,10 @@ impl<F: AddAssign + Display + Serialize> Total<F> {
         });
         merge_fields(&mut json, json!(figures));
         merge_fields(&mut json, json!({ "faults": tally::<S>(&self.faults), "interrupted": interrupted }));
+        let s = if *seeds == 1 { "" } else { "s" };
         let but = if *failed == 0 { "" } else { ", but the next seed failed" };
         let text = format!(
-            "{seeds} seeds: every property held{but}\n{hours:.2} simulated hours in {seconds:.1} s: {speed:.2} hours a second, \
+            "{seeds} seed{s}: every property held{but}\n{hours:.2} simulated hours in {seconds:.1} s: {speed:.2} hours a second, \
              {ratio:.0} times real time, {threads} at a time\n{figures}; slowest recovery {recovery} ms\n{}",
             describe_faults::<S>(&self.faults)
         );

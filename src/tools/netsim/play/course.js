@@ -20,7 +20,7 @@ function showOverview() {
   const chapters = [...Map.groupBy(catalogue.course, one => one.chapter)];
   show('chapters', ...chapters.map(([title, parts], index) => element('li', { class: solved.has(title) ? 'solved' : '' },
     element('a', { class: 'card', href: `#${parts[0].name}` }, element('strong', {}, `${index + 1}. ${title}`),
-      element('small', {}, solved.has(title) ? '✓ solved' : `${parts.length - 1} steps`), element('span', {}, parts[0].summary)))));
+      element('small', {}, solved.has(title) ? '✓ solved' : `${parts.length} steps`), element('span', {}, parts[0].summary)))));
   const open = catalogue.course.find(one => !solved.has(one.chapter));
   set($('begin'), { href: `#${(open ?? catalogue.scenes[0]).name}` }, !open ? 'Play freely' : solved.size ? 'Continue' : 'Start the course');
   for (const menu of document.querySelectorAll('nav select')) menu.value = '';

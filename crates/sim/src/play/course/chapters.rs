@@ -73,8 +73,8 @@ const REPLICATION: Chapter = Chapter {
         ),
         Step::new(
             "A follower takes over",
-            "The timers run out, and the follower with the lowest number, n2, takes over: a failover. Each new leader starts a new term. n1 is \
-             still down, but the client can read x.",
+            "The timers run out. The logs are equal, so the lowest number, n2, takes over: a failover. Each new leader starts a new \
+             term. n1 is still down, but the client can read x.",
             "pass 1600; get 2 a; expect 2 state=leader term=2 got=x",
         ),
         Step::new(
@@ -87,7 +87,7 @@ const REPLICATION: Chapter = Chapter {
         .named("stale-read"),
         Step::new(
             "One crash loses a write",
-            "Again n1 acknowledges a=y, but it crashes before the copies leave its machine. n2 takes over without y, so even the \
+            "Start again. n1 acknowledges a=y, but crashes before the copies leave its machine. n2 takes over without y, so even the \
              leader answers x. That is the risk of asynchronous replication.",
             "put 1 a y; crash 1; drop all; pass 8000; get 2 a; expect 1 up=false; expect 2 state=leader got=x lacks=a=y",
         )
@@ -137,7 +137,7 @@ const BULLY: Chapter = Chapter {
         ),
         Step::new(
             "Each node asks the higher ones",
-            "n3 and n4 answer “I take over” (A), so n2 will give up. Both become candidates, and ask the nodes above them (E): n3 \
+            "n3 and n4 answer “I take over” (A) and become candidates, so n2 will give up. Each asks the nodes above it (E): n3 \
              asks n4 and n5, and n4 asks n5.",
             "pass 70; expect 3 state=candidate; expect 4 state=candidate",
         )
@@ -159,7 +159,7 @@ const BULLY: Chapter = Chapter {
         Step::new(
             "A majority prevents it",
             "The same partition, but a leader needs the lasting support of a majority, or quorum: three of five. Only one side can have \
-             that. n5 steps down, because its side has only two nodes. n3 is elected.",
+             that. n5 steps down, and gets only two trial votes (pre-votes). n3 is elected.",
             "isolate 4 5; pass 2100; expect 3 state=leader; expect 5 leader=none",
         )
         .after("nodes 5 quorum=on; pass 2200"),
@@ -241,8 +241,8 @@ const ELECTION: Chapter = Chapter {
         .named("random-timeouts"),
         Step::new(
             "A pre-vote keeps the peace",
-            "A higher term deposes a leader. So a real raft-node first asks whether it could win: a pre-vote. n3 is cut off, has only \
-             its own pre-vote, and stays in term 1. Its return will not disturb n2.",
+            "A higher term deposes a leader, so a real raft-node first asks whether it could win: a pre-vote. Start again under n2. \
+             n3 is cut off and stays in term 1, so its return will not disturb n2.",
             "isolate 3; pass 140; expect 3 pre_vote=true term=1; expect 2 state=leader",
         )
         .after("nodes 5; pass 400"),
@@ -309,9 +309,9 @@ const LOG: Chapter = Chapter {
         )
         .showing(Focus::Node(1)),
         Step::new(
-            "Raft allows no stale read",
+            "A majority prevents a stale read",
             "n1 is cut off, and n2 takes over and commits w. The stale leader n1 lacks w. It may answer a read only after a \
-             majority confirms its leadership, so the client waits. Reads are linearizable.",
+             majority confirms its leadership, so the client waits. Such a read is linearizable.",
             "isolate 1; fire 2 election; pass 70; write 2 w; pass 40; read 1; pass 100; expect 1 state=leader data=x,y,z \
              read=waits; expect 2 state=leader data=x,y,z,w",
         )
@@ -326,7 +326,7 @@ const LOG: Chapter = Chapter {
         buttons: "propose crash restart isolate heal",
         wait_ms: 300,
         goal: Goal::DiscardedWrite,
-        moral: "The write never reached a majority, and is in no log. The client got an error instead of “ok”, so no promise \
+        moral: "The write was never committed, and is in no log. The client got an error instead of “ok”, so no promise \
                 was broken. A real raft-node would retry at the new leader.",
         command: "scripts/raft-partition.sh",
     },
