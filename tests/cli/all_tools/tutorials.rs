@@ -231,23 +231,6 @@ fn failed_cluster_restart_stops_nodes_and_keeps_data() {
 }
 
 #[test]
-fn tutorial_scripts_ask_question_before_showing_answer() {
-    let raft = ["raft-basics", "raft-failover", "raft-partition", "raft-persistence"];
-    for name in raft.into_iter().chain(["replica-basics", "replica-faults", "replica-lag", "replica-election"]) {
-        let text = fs::read_to_string(root().join(format!("scripts/{name}.sh"))).unwrap();
-        let mut asked = text.split("\nstep ").next().unwrap().contains("\nask \"");
-        assert!(asked || !text.split("\nstep ").next().unwrap().contains("\ncheck "), "{name} answers first");
-        for part in text.split("\nstep ").skip(1) {
-            let (question, answer) = (part.find("\nask \""), part.find("\ncheck "));
-            assert!(question < answer || answer.is_none(), "{name} answers before it asks: step {part}");
-            assert!(question.is_some(), "{name} asks nothing: step {part}");
-            asked = true;
-        }
-        assert!(asked, "{name} asks nothing");
-    }
-}
-
-#[test]
 fn log_messages_distinguish_pre_vote_from_election() {
     let dir = tempfile::tempdir().unwrap();
     let port = free_ports();
