@@ -33,7 +33,7 @@ FILM = [
 ]
 # The pictures of the manual: the size of the window, and the scenes whose ends stand side by side.
 STILLS = {
-    "play-chapter": (360, 640, [f"course-election-{part}" for part in (1, 2, 3, 4, 5, "task")]),
+    "play-chapter": (360, 640, [f"course-election-{part}" for part in (2, 4, "failover", "split-vote", "random-timeouts", "task")]),
     "play-lookup": (1366, 680, ["course-dht-7"]),
     "play-rule": (1366, 680, ["raft-figure-8"]),
 }
