@@ -23,7 +23,8 @@ pub(super) fn write(command: Command, dir: &Path) -> io::Result<()> {
 
 fn write_pages(command: &Command, dir: &Path) -> io::Result<()> {
     // The tools inside `netbelt` write their own pages.
-    let is_tool = |subcommand: &Command| command.get_name() == "netbelt" && subcommand.get_name() != "cluster";
+    let is_tool =
+        |subcommand: &Command| command.get_name() == "netbelt" && !matches!(subcommand.get_name(), "cluster" | "etcd");
     for subcommand in command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set() && !is_tool(subcommand)) {
         write_pages(subcommand, dir)?;
     }
