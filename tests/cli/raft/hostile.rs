@@ -167,14 +167,19 @@ fn connections_beyond_open_file_limit_get_503() {
 
 // Memory limits
 
-/// Returns true if the node has too little memory to return the value of the key `large`. Reads only the status code, because the body is
-/// slow to read.
-fn lacks_memory(addr: SocketAddr) -> io::Result<bool> {
-    let mut status = [0; 12];
-    let mut stream = TcpStream::connect(addr)?;
-    stream.write_all(&request("GET", "/kv/large", &[], b""))?;
-    stream.read_exact(&mut status)?;
-    Ok(status.ends_with(b"503"))
+/// Requests the key `large` on new connections until the node has no memory for the response. Reads only the status codes.
+fn add_slow_readers(addr: SocketAddr, readers: &mut Vec<TcpStream>) -> io::Result<()> {
+    for _ in 0..100 {
+        let mut status = [0; 12];
+        let mut stream = TcpStream::connect(addr)?;
+        stream.write_all(&request("GET", "/kv/large", &[], b""))?;
+        stream.read_exact(&mut status)?;
+        if status.ends_with(b"503") {
+            return Ok(());
+        }
+        readers.push(stream);
+    }
+    Err(io::Error::other("the node accepted 100 slow readers"))
 }
 
 /// Clients that never read their responses, so that the node runs out of response memory. Dropping this value disconnects them.
@@ -186,28 +191,17 @@ impl SlowReaders {
         node.request("POST", "/kv", &format!(r#"{{"key":"large","value":"{}"}}"#, "\\u0000".repeat(1 << 20)))
             .expect(200);
         let (addr, stops) = (node.addr, Arc::new(AtomicBool::new(false)));
-        let stopped = stops.clone();
+        let (stopped, mut readers) = (stops.clone(), Vec::new());
+        add_slow_readers(addr, &mut readers).unwrap();
         thread::spawn(move || {
-            let mut readers = Vec::new();
             while !stopped.load(Ordering::Relaxed) {
-                // Add readers whenever the node has free response memory. The node disconnects clients that read nothing for 20 s.
-                if lacks_memory(addr).is_ok_and(|lacks| !lacks) {
-                    readers.extend((0..32).filter_map(|_| {
-                        let mut reader = Http::connect(addr).ok()?;
-                        reader.send(request("GET", "/kv/large", &[], b"")).ok()?;
-                        Some(reader)
-                    }));
-                }
                 // Each probe makes the node process the large value. Without a long pause, it has no time left for an upload.
-                wait_for_output(Duration::from_millis(500));
+                wait_for_output(Duration::from_secs(2));
+                // The node disconnects clients that read nothing for 20 s.
+                let _ = add_slow_readers(addr, &mut readers);
             }
         });
-        let readers = Self(stops);
-        eventually("a node without memory for answers", || match lacks_memory(addr) {
-            Ok(true) => Ok(()),
-            other => Err(format!("{other:?}")),
-        });
-        readers
+        Self(stops)
     }
 }
 
@@ -271,9 +265,12 @@ fn stalled_uploads_do_not_block_smaller_requests() {
         assert_eq!(node.value("size").map(|value| value.len()), Some(size));
     }
     // The uploads that the node accepted can still complete. The node rejected the others because it was overloaded.
-    let (mut finished, mut refused) = (0, 0);
+    // End all uploads first: the node's limit of 20 s for a body also runs while it parses the other bodies.
     for connection in &mut unfinished {
         let _ = connection.send(end);
+    }
+    let (mut finished, mut refused) = (0, 0);
+    for connection in &mut unfinished {
         match connection.read_response(false) {
             Ok(response) if response.status == 200 => finished += 1,
             Ok(response) => {
