@@ -274,6 +274,9 @@ reserve_ports() {
     fail "no ports from $lowest_port on are free: if no script of netbelt runs, remove $locks/netbelt-ports.*"
 }
 
+# The seconds that a shown command may spend in a loop, in `wait`, or in one request of curl.
+patience=60
+
 # begin_demo TOOL...: puts the tools on the PATH, reserves ports, and changes to the empty directory $work. At exit, ends the background
 # jobs and the clusters there, and deletes the directory.
 begin_demo() {
@@ -291,23 +294,28 @@ begin_demo() {
     work=$PWD
     end_with end_demo
     reserve_ports
-    export XDG_DATA_HOME="$work/.data"
+    export XDG_DATA_HOME="$work/.data" CURL_HOME="$work"
+    echo "max-time = $patience" >.curlrc
 }
 end_demo() {
+    unset -f sleep # `yields` may have failed
     for kept in "$work"/.*-cluster; do
         [ ! -d "$kept" ] || netbelt cluster --dir "$kept" down >/dev/null 2>&1 || true
     done
     end_servers
     rm -rf "$work"
 }
-# Ends the background jobs, also those that are paused, and waits for them.
+# Ends the background jobs, also those that are paused, and waits for them. Kills a job that is still running after 10 s.
 end_servers() {
     jobs >/dev/null        # forgets the jobs that have ended, whose IDs other processes may have
     jobs -p >"$work/.jobs" # in a subshell, `jobs` lists nothing
     while read -r job; do
         if kill "$job"; then kill -CONT "$job" || true; fi
     done <"$work/.jobs" 2>/dev/null
-    wait 2>/dev/null
+    while read -r job; do
+        within 100 not kill -0 "$job" || kill -KILL "$job" || true
+    done <"$work/.jobs" 2>/dev/null
+    command wait 2>/dev/null
 }
 
 # Prints how to get a shell in which the printed commands work. With the user's RAFT_DIR, they would destroy the user's own cluster.
@@ -356,14 +364,22 @@ output_is() { assert "expected the output: $*" [ "$(output)" = "$(printf '%s\n' 
 
 yields() {
     code=0 deadline=''
-    # Gives the shown loops a deadline, without cluttering them.
+    # These functions give the shown loops and `wait PID...` a deadline, without cluttering them.
     # shellcheck disable=SC2317,SC2329  # eval calls it
     sleep() {
-        [ "$(date +%s)" -lt "${deadline:=$(($(date +%s) + 60))}" ] || fail "the command still waits after 60 s. $(output | tail -n 3)" 2>&8
+        [ "$(date +%s)" -lt "${deadline:=$(($(date +%s) + patience))}" ] ||
+            fail "the command still waits after $patience s. $(output | tail -n 3)" 2>&8
         command sleep "$@"
     }
+    # shellcheck disable=SC2317,SC2329
+    wait() {
+        for awaited; do
+            while kill -0 "$awaited" 2>/dev/null; do sleep 0.02; done
+        done
+        command wait "$@"
+    }
     eval "$1" 8>&2 >"$work/.output" 2>&1 </dev/null || code=$?
-    unset -f sleep
+    unset -f sleep wait
     [ -z "${BASH_VERSION:-}" ] || remove_job_reports
     # shellcheck disable=SC2254  # CODE is a glob
     case $code in

@@ -1,6 +1,7 @@
-//! Tests of `scripts/demo.sh`.
+//! Tests of `scripts/demo.sh`, and of the code that it shares with the exercises.
 
 use std::fs;
+use std::net::TcpListener;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
@@ -8,7 +9,7 @@ use std::process::Command;
 use tempfile::TempDir;
 
 use crate::common::system::proc;
-use crate::common::{Process, run, write_script};
+use crate::common::{Process, has, run, write_script};
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
@@ -46,6 +47,14 @@ impl Machine {
     fn demo(&self) -> Command {
         let mut command = self.unbuilt_demo();
         command.env("NETBELT_BIN", Path::new(env!("CARGO_BIN_EXE_netbelt")).parent().unwrap());
+        command
+    }
+
+    /// Returns an exercise with these lines, whose commands may wait for one second.
+    fn exercise(&self, lines: &str) -> Command {
+        let script = format!("set -eu; root=$0 name=test; . \"$root/scripts/lib.sh\"; patience=1; begin_demo; {lines}");
+        let mut command = Command::new("sh");
+        command.args(["-c", &script, ROOT]).env("TMPDIR", self.temp.path()).env("NETBELT_BIN", self.path.path());
         command
     }
 
@@ -92,6 +101,24 @@ fn interrupted_demo_leaves_no_process_or_file() {
     demo.signal("TERM");
     assert_eq!(demo.wait_for_exit().code(), Some(143));
     machine.assert_clean();
+}
+
+#[test]
+fn exercise_whose_server_ignores_sigterm_fails_and_leaves_no_process() {
+    let machine = Machine::new();
+    let lines = "trap '' TERM; command sleep 1000 & trap - TERM; show 'kill $! && wait $!'";
+    run(machine.exercise(lines)).expect(1).expect_stderr(&["the command still waits after 1 s"]);
+    machine.assert_clean();
+}
+
+#[test]
+fn exercise_whose_server_never_answers_curl_fails() {
+    if !has(&["curl"]) {
+        return;
+    }
+    let (machine, server) = (Machine::new(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let lines = format!("show 'curl -s {}'", server.local_addr().unwrap());
+    run(machine.exercise(&lines)).expect(1).expect_stderr(&["the exit code is 28"]);
 }
 
 #[test]
