@@ -21,7 +21,7 @@ fn number(datagram: &[u8]) -> Option<u64> {
     (datagram[7] == 1).then(|| u64::from_be_bytes(datagram[16..24].try_into().unwrap()))
 }
 
-/// Builds the payload header of `udp-send --stamp` (see docs/design/everyday-tools.md). The field for the sender's machine id is 0, which means unknown.
+/// Builds the payload header of `udp-send --stamp` (see crates/udp/src/stamp.rs). The sender's machine id is 0, which means unknown.
 fn stamp(run: u64, number: u64, since: Duration) -> Vec<u8> {
     let mut bytes = b"NBSTAMP\x01".to_vec();
     for field in [run, number, 0, since.as_nanos() as u64, 0] {

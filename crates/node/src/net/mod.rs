@@ -2,8 +2,7 @@
 //!
 //! One task, [`driver::Driver`], owns the state machine and feeds it each queued input. The task hands the machine's records to a
 //! [`writer::Journal`], and the machine's messages to a [`transport::Transport`]. Outputs that depend on a record are held back until the
-//! record is on the disk. All tasks share a single-threaded runtime. Only the disk write of a request runs on another thread. The modules
-//! are:
+//! record is on the disk. All tasks share a single-threaded runtime. Disk writes and pulses run on other threads. The modules are:
 //!
 //! - [`driver`]: the task, and the [`driver::Handle`] through which other tasks reach it;
 //! - [`transport`]: the trait for sending messages;
