@@ -20,7 +20,7 @@ start() {
 
 timed="-s -w '%{time_total} '"
 # One curl process sends both requests, because starting a second one can take longer than the delay.
-read_at_once="--next $timed \$follower/key/counter"
+read_at_once="--next -m 60 $timed \$follower/key/counter"
 read_after="| tee write; curl $timed \"\$follower/key/counter?after=\$(jq -n input.offset write)&timeout=20s\""
 # write_and_read READ: repeatedly writes to the leader, and reads from the follower. Sets `stale`, and `write_ms` to the median.
 write_and_read() {

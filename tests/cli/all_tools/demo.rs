@@ -117,8 +117,9 @@ fn exercise_whose_server_never_answers_curl_fails() {
         return;
     }
     let (machine, server) = (Machine::new(), TcpListener::bind("127.0.0.1:0").unwrap());
-    let lines = format!("show 'curl -s {}'", server.local_addr().unwrap());
+    let lines = format!("show 'curl -s --noproxy 127.0.0.1 {}'", server.local_addr().unwrap());
     run(machine.exercise(&lines)).expect(1).expect_stderr(&["the exit code is 28"]);
+    machine.assert_clean();
 }
 
 #[test]
