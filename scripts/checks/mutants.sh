@@ -147,7 +147,8 @@ printf '%s\n' $names | xargs -P "${JOBS:-$(nproc)}" -n 1 scripts/checks/mutants.
 case " $(echo "$names" | tr '\n' ' ') " in
     *" elected_without_majority "*)
         test=netsim::script::violation_exits_1_and_names_line_command_and_property
-        NETBELT_MUTANT=elected_without_majority cargo test --locked --features mutants --test cli -- --exact "$test" >"$MUTANTS_OUT/cli" 2>&1 || true
+        NETBELT_MUTANT=elected_without_majority cargo test --locked --features mutants --config .cargo/optimised.toml --test cli -- \
+            --exact "$test" >"$MUTANTS_OUT/cli" 2>&1 || true
         # Require one passed test, because cargo also succeeds if the name matches no test.
         grep -q '^test result: ok. 1 passed' "$MUTANTS_OUT/cli" || {
             cat "$MUTANTS_OUT/cli" >&2
