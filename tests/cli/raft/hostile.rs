@@ -1,12 +1,9 @@
 //! Tests with hostile input: port scanners, wrong protocols, broken clients and fake peers. The node must respond or disconnect, and must
 //! keep serving other clients.
 
-use std::io::{self, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::process::Command;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use rand_chacha::ChaCha8Rng;
@@ -14,7 +11,7 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use tempfile::TempDir;
 
 use crate::common::http::{self, Http, request, set_body};
-use crate::common::{TestNode, WAIT_TIMEOUT, data_dir, eventually, node_in, raft_ctl, run, wait_for_output};
+use crate::common::{TestNode, WAIT_TIMEOUT, data_dir, eventually, node_in, raft_ctl, run, with_128_mib};
 
 fn alone() -> (TestNode, TempDir) {
     let dir = data_dir();
@@ -167,80 +164,45 @@ fn connections_beyond_open_file_limit_get_503() {
 
 // Memory limits
 
-/// Requests the key `large` on new connections until the node has no memory for the response. Reads only the status codes.
-fn add_slow_readers(addr: SocketAddr, readers: &mut Vec<TcpStream>) -> io::Result<()> {
-    for _ in 0..100 {
-        let mut status = [0; 12];
-        let mut stream = TcpStream::connect(addr)?;
-        stream.write_all(&request("GET", "/kv/large", &[], b""))?;
-        stream.read_exact(&mut status)?;
-        if status.ends_with(b"503") {
-            return Ok(());
-        }
-        readers.push(stream);
-    }
-    Err(io::Error::other("the node accepted 100 slow readers"))
-}
-
-/// Clients that never read their responses, so that the node runs out of response memory. Dropping this value disconnects them.
-struct SlowReaders(Arc<AtomicBool>);
-
-impl SlowReaders {
-    fn of(node: &TestNode) -> Self {
-        // This value produces the largest possible response for one key, 6 MiB.
-        node.request("POST", "/kv", &format!(r#"{{"key":"large","value":"{}"}}"#, "\\u0000".repeat(1 << 20)))
-            .expect(200);
-        let (addr, stops) = (node.addr, Arc::new(AtomicBool::new(false)));
-        let (stopped, mut readers) = (stops.clone(), Vec::new());
-        add_slow_readers(addr, &mut readers).unwrap();
-        thread::spawn(move || {
-            while !stopped.load(Ordering::Relaxed) {
-                // Each probe makes the node process the large value. Without a long pause, it has no time left for an upload.
-                wait_for_output(Duration::from_secs(2));
-                // The node disconnects clients that read nothing for 20 s.
-                let _ = add_slow_readers(addr, &mut readers);
-            }
-        });
-        Self(stops)
-    }
-}
-
-impl Drop for SlowReaders {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::Relaxed);
-    }
+/// Runs `check` while a client that does not read its response holds all response memory of a small node. The node disconnects such a
+/// client after 20 s, so each check gets a new one.
+fn with_slow_reader<T>(node: &TestNode, check: impl FnOnce() -> T) -> T {
+    let mut status = [0; 12];
+    let mut reader = TcpStream::connect(node.addr).unwrap();
+    reader.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
+    reader.write_all(&request("GET", "/kv/large", &[], b"")).unwrap();
+    reader.read_exact(&mut status).unwrap();
+    assert_eq!(&status, b"HTTP/1.1 200");
+    check()
 }
 
 #[test]
 #[ignore = "slow"]
 fn write_is_acknowledged_even_if_response_memory_is_full() {
-    let (node, _dir) = alone();
+    let dir = data_dir();
+    let Some(node) = with_128_mib(&node_in(dir.path(), "n1")).map(TestNode::start) else { return };
+    node.wait_healthy();
+    // This value produces a response of 6 MiB, which exceeds both the node's response memory and the socket's buffers.
+    node.request("POST", "/kv", &format!(r#"{{"key":"large","value":"{}"}}"#, "\\u0000".repeat(1 << 20))).expect(200);
 
-    let _readers = SlowReaders::of(&node);
-    // The read must fail. Retry, because memory is briefly free after the node disconnects a slow reader, until the next one connects.
-    eventually("a read that is rejected", || match node.get("/kv/large") {
-        response if response.status == 503 && response.error() == "overloaded" => Ok(()),
-        response => Err(response.status.to_string()),
+    let value = "v".repeat(100_000);
+    with_slow_reader(&node, || {
+        assert_eq!(node.request("POST", "/kv", &set_body("new", &value)).expect(200).json()["value"], value);
+        assert_eq!(node.get("/kv/new").expect(503).error(), "overloaded");
     });
-    let body = format!(r#"{{"key":"new","value":"{}","if_value":null}}"#, "\\u0000".repeat(1 << 20));
-    assert_eq!(node.request("POST", "/kv", &body).expect(200).json()["value"].as_str().map(str::len), Some(1 << 20));
-    // The response reports the failed condition, but omits the current value because memory is short.
-    let version = eventually("an answer without the value", || {
-        let again = node.request("POST", "/kv", r#"{"key":"new","value":"x","if_value":null}"#).expect(412).json();
-        let version = again["version"].as_u64().expect("the key is there");
-        let expected = serde_json::json!({
-            "error": "condition failed", "key": "new", "value": null, "version": version, "omitted": true
-        });
-        if again == expected { Ok(version) } else { Err("it has the value") }
+    // The response reports the failed condition, but omits the current value.
+    let create = r#"{"key":"new","value":"x","if_value":null}"#;
+    let again = with_slow_reader(&node, || node.request("POST", "/kv", create).expect(412).json());
+    let expected =
+        serde_json::json!({ "error": "condition failed", "key": "new", "value": null, "version": 2, "omitted": true });
+    assert_eq!(again, expected);
+    let mut ctl = raft_ctl();
+    ctl.args(["--nodes", &node.addr.to_string(), "set", "new", "x", "--if-absent"]);
+    with_slow_reader(&node, || run(ctl).expect(1).expect_stderr(&["condition failed", "new is at version 2"]));
+    with_slow_reader(&node, || {
+        node.request("POST", "/kv", &set_body("small", "x")).expect(200);
+        node.request("DELETE", "/kv/new", "").expect(200);
     });
-    eventually("the same from raft-ctl", || {
-        let mut ctl = raft_ctl();
-        ctl.args(["--nodes", &node.addr.to_string(), "set", "new", "x", "--if-absent"]);
-        let stderr = run(ctl).expect(1).expect_stderr(&["condition failed", &format!("at version {version}")]).stderr;
-        if stderr.contains(&format!("new is at version {version}")) { Ok(()) } else { Err("it has the value") }
-    });
-    node.request("POST", "/kv", &set_body("small", "x")).expect(200);
-    node.request("DELETE", "/kv/new", "").expect(200);
 }
 
 #[test]
