@@ -6,6 +6,7 @@ use std::process::Command;
 
 use super::conventions::subcommands;
 use super::usage::every_tool;
+use crate::common::system::{can_show_proc, with_proc};
 use crate::common::{executable, has, run, skip};
 
 const NAMESPACES: [&str; 6] = ["--map-root-user", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"];
@@ -45,10 +46,10 @@ fn lists(words: &[&str]) -> Vec<Vec<String>> {
 }
 
 fn can_isolate() -> bool {
-    if !has(&["unshare", "bash", "ip", "ss", "pgrep", "jq"]) {
+    if !has(&["unshare", "bash", "ip", "ss", "pgrep", "jq"]) || !can_show_proc() {
         return false;
     }
-    let mut probe = Command::new("unshare");
+    let mut probe = with_proc(Command::new("unshare"));
     probe.args(NAMESPACES).args("ip link add eth0 type veth peer name eth1".split(' '));
     let works = run(probe).code == Some(0);
     if !works {
@@ -63,7 +64,7 @@ fn failure_of(example: &str, earlier: &[String]) -> Option<String> {
     for tool in tools() {
         symlink(executable(&tool), dir.path().join(tool)).unwrap();
     }
-    let mut command = Command::new("unshare");
+    let mut command = with_proc(Command::new("unshare"));
     command.args(NAMESPACES).args(["bash", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/all_tools/examples.sh")]);
     command.arg(example).args(earlier).current_dir(dir.path()).env_clear();
     command.envs(std::env::vars_os().filter(|(name, _)| name == "PATH" || name == netbelt_os::SWITCH));
