@@ -43,7 +43,7 @@ impl Replica {
         payloads.extend(self.first_in_sync_set().map(Payload::InSync));
         self.append(now, payloads, out);
         self.advance_commit(now, out);
-        self.complete_promotions(out);
+        self.complete_promotions(reason, out);
     }
 
     /// Returns the in-sync set (the nodes that must store each write) for a new leader to announce in `sync` mode. The leader must be in
@@ -154,6 +154,9 @@ impl Replica {
         let handed_over = self.requests.iter().filter(|(_, pending)| matches!(pending.work, Work::StepDown));
         for id in handed_over.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.respond(id, Ok(Answer::HandedOver { to: leadership.leader }), out);
+        }
+        if self.has_pending_promotion() {
+            self.send(leadership.leader, Body::HandOver, out);
         }
     }
 

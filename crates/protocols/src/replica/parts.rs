@@ -30,8 +30,8 @@ pub(super) enum Work {
     /// Waits until another node is the leader.
     StepDown,
     /// Waits until this node is the leader. `may_lose` counts the log entries that a peer has and this node lacks, which the promotion may
-    /// lose. `is_certain` is true if the old leader or a majority approves the promotion, which makes that count exact.
-    Promote { may_lose: u64, is_certain: bool },
+    /// lose.
+    Promote { may_lose: u64 },
     /// Waits until the followers have reported the hashes of their state at offset `at`.
     Verify { at: Option<Offset> },
     /// Waits until a snapshot is complete.

@@ -233,18 +233,16 @@ impl Replica {
             }
             (ahead, _) if is_forced => {
                 let may_lose = ahead.map_or(0, |(_, entries)| entries);
-                self.add_pending(now, id, Work::Promote { may_lose, is_certain: false }, deadline, out);
+                self.add_pending(now, id, Work::Promote { may_lose }, deadline, out);
                 self.has_hash_mismatch = false; // a forced promotion accepts this node's state as correct
                 self.become_leader(now, Reason::Promoted, out);
             }
             (_, Some(leader)) => {
-                self.add_pending(now, id, Work::Promote { may_lose: 0, is_certain: true }, deadline, out);
+                self.add_pending(now, id, Work::Promote { may_lose: 0 }, deadline, out);
                 self.send(leader, Body::HandOver, out);
             }
             (_, None) => {
-                // With `--rule vote`, a promotion loses no entries, because a majority must confirm that this node's log is up to date.
-                let is_certain = self.config.rule == Rule::Vote;
-                self.add_pending(now, id, Work::Promote { may_lose: 0, is_certain }, deadline, out);
+                self.add_pending(now, id, Work::Promote { may_lose: 0 }, deadline, out);
                 match self.config.rule {
                     Rule::Vote if self.may_start_election() => self.start_pre_vote(now, Reason::Promoted, out),
                     Rule::Vote => {}
@@ -263,18 +261,20 @@ impl Replica {
     }
 
     /// Responds to the pending promotion requests after this node has become the leader.
-    pub(super) fn complete_promotions(&mut self, out: &mut Effects<Self>) {
+    pub(super) fn complete_promotions(&mut self, reason: Reason, out: &mut Effects<Self>) {
+        // Only a majority or the old leader can confirm that this node's log is up to date.
+        let is_certain = self.config.rule == Rule::Vote || reason == Reason::HandedOver;
         let term = self.term();
         let mut promoted = Vec::new();
         for (id, pending) in &self.requests {
             match pending.work {
-                Work::Promote { may_lose, is_certain } => promoted.push((*id, may_lose, is_certain)),
+                Work::Promote { may_lose } => promoted.push((*id, may_lose)),
                 Work::Write | Work::Read { .. } | Work::StepDown | Work::Verify { .. } | Work::Snapshot => {}
             }
         }
         let unreachable_peers = self.peers.iter().filter(|(_, peer)| !peer.is_alive).map(|(id, _)| *id);
         let unreachable_peers: BTreeSet<_> = unreachable_peers.collect();
-        for (id, may_lose, is_certain) in promoted {
+        for (id, may_lose) in promoted {
             let unheard = if is_certain { BTreeSet::new() } else { unreachable_peers.clone() };
             let may_lose = (is_certain || unreachable_peers.is_empty() && self.unnamed == 0).then_some(may_lose);
             self.respond(id, Ok(Answer::Promoted { term, may_lose, unheard }), out);

@@ -208,6 +208,35 @@ fn new_node_waits_for_peers_before_becoming_leader() {
     assert_eq!(answers(&effects), [Ok(promoted)], "although 2 comes before 3");
 }
 
+/// Returns node 3, which has asked its leader, node 1, to hand over.
+fn promoted_follower(config: Config) -> TestNode {
+    let mut node = TestNode::new(config);
+    node.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
+    assert_eq!(sent_to(&node.ask(1, Ask::Promote { force: false }), 1), [Body::HandOver]);
+    node
+}
+
+#[test]
+fn pending_promotion_asks_the_next_leader_to_hand_over() {
+    for config in [config(3), votes(3)] {
+        let effects = promoted_follower(config).append(2, at(1, 2), entries(2, 3..=3, "b"), 2);
+        assert!(sent_to(&effects, 2).contains(&Body::HandOver));
+    }
+    let mut node = promoted_follower(config(3));
+    node.append(2, at(1, 2), entries(2, 3..=3, "b"), 2);
+    let promoted = Answer::Promoted { term: Term(3), may_lose: Some(0), unheard: [].into() };
+    assert_eq!(answers(&node.receive(2, 2, Body::TakeOver)), [Ok(promoted)]);
+}
+
+#[test]
+fn promotion_after_crash_of_leader_reports_unknown_loss() {
+    let mut node = promoted_follower(config(3));
+    node.advance_time(node.machine.config().timeout() * 2);
+    node.receive(2, 1, Body::Alive { last: at(1, 2), leader: None });
+    let promoted = Answer::Promoted { term: Term(2), may_lose: None, unheard: [n(1)].into() };
+    assert_eq!(answers(&node.fire(Timer::Election)), [Ok(promoted)]);
+}
+
 #[test]
 fn isolated_node_does_not_become_leader_in_sync_mode() {
     let sync = || Config { replication: Replication::Sync, ..config(3) };
