@@ -155,9 +155,6 @@ impl Replica {
         for id in handed_over.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.respond(id, Ok(Answer::HandedOver { to: leadership.leader }), out);
         }
-        if self.has_pending_promotion() {
-            self.send(leadership.leader, Body::HandOver, out);
-        }
     }
 
     /// Sends heartbeats to all peers and runs the periodic checks.
@@ -209,19 +206,16 @@ impl Replica {
         self.config.rule != Rule::Vote || self.is_majority(leader.followers.values().filter(follows).count() + 1)
     }
 
-    /// Asks the leader to hand over, if this follower has caught up and the election rule ranks its id above the leader's id. Does nothing
-    /// if leaders are elected by majority (`Rule::Vote`), or if `Config::sticky` lets the current leader stay.
+    /// Asks the leader to hand over, if a promotion is pending or the election rule prefers this follower. The leader pauses its writes
+    /// for the transfer, so the follower must be able to take over at once.
     fn request_leadership(&self, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &self.role else { return };
         let Some(leadership) = follower.leader else { return };
-        let is_preferred = self.config.rule.prefers(self.config.id, leadership.leader);
-        let is_caught_up = self.log.last().offset >= self.lag.last && follower.diverged.is_none();
-        if self.config.rule != Rule::Vote
+        let is_preferred = self.config.rule != Rule::Vote
             && !self.config.sticky
-            && is_preferred
-            && is_caught_up
-            && self.may_start_election()
-        {
+            && self.config.rule.prefers(self.config.id, leadership.leader);
+        let is_caught_up = self.log.last().offset >= self.lag.last && follower.diverged.is_none();
+        if (is_preferred || self.has_pending_promotion()) && is_caught_up && self.may_start_election() {
             self.send(leadership.leader, Body::HandOver, out);
         }
     }

@@ -219,9 +219,9 @@ pub enum Answer {
     /// This node is the leader.
     Promoted {
         term: Term,
-        /// Number of log entries that this node lacks although a peer has them. `None` if unknown, because some peers are unreachable.
+        /// Number of log entries that this node lacks although a peer has them. `None` if the log of a peer is unknown.
         may_lose: Option<u64>,
-        /// The unreachable peers, whose logs are unknown.
+        /// The peers whose logs are unknown: unreachable peers, and a leader that has not handed over.
         unheard: BTreeSet<NodeId>,
     },
     /// Result of a comparison of hashes.

@@ -239,7 +239,9 @@ impl Replica {
             }
             (_, Some(leader)) => {
                 self.add_pending(now, id, Work::Promote { may_lose: 0 }, deadline, out);
-                self.send(leader, Body::HandOver, out);
+                if self.may_start_election() {
+                    self.send(leader, Body::HandOver, out);
+                }
             }
             (_, None) => {
                 self.add_pending(now, id, Work::Promote { may_lose: 0 }, deadline, out);
@@ -272,11 +274,12 @@ impl Replica {
                 Work::Write | Work::Read { .. } | Work::StepDown | Work::Verify { .. } | Work::Snapshot => {}
             }
         }
-        let unreachable_peers = self.peers.iter().filter(|(_, peer)| !peer.is_alive).map(|(id, _)| *id);
-        let unreachable_peers: BTreeSet<_> = unreachable_peers.collect();
+        // A leader may have accepted writes since its last message.
+        let unknown_logs = self.peers.iter().filter(|(id, peer)| !peer.is_alive || peer.leader == Some(**id));
+        let unknown_logs: BTreeSet<_> = unknown_logs.map(|(id, _)| *id).collect();
         for (id, may_lose) in promoted {
-            let unheard = if is_certain { BTreeSet::new() } else { unreachable_peers.clone() };
-            let may_lose = (is_certain || unreachable_peers.is_empty() && self.unnamed == 0).then_some(may_lose);
+            let unheard = if is_certain { BTreeSet::new() } else { unknown_logs.clone() };
+            let may_lose = (is_certain || unknown_logs.is_empty() && self.unnamed == 0).then_some(may_lose);
             self.respond(id, Ok(Answer::Promoted { term, may_lose, unheard }), out);
         }
     }

@@ -217,15 +217,43 @@ fn promoted_follower(config: Config) -> TestNode {
 }
 
 #[test]
-fn pending_promotion_asks_the_next_leader_to_hand_over() {
-    for config in [config(3), votes(3)] {
-        let effects = promoted_follower(config).append(2, at(1, 2), entries(2, 3..=3, "b"), 2);
-        assert!(sent_to(&effects, 2).contains(&Body::HandOver));
+fn pending_promotion_asks_the_next_leader_at_each_heartbeat() {
+    for config in [config(3), votes(3), Config { replication: Replication::Sync, ..config(3) }] {
+        let mut node = promoted_follower(config);
+        node.append(2, at(1, 2), entries(2, 3..=3, "b"), 2);
+        for _ in 0..2 {
+            assert!(sent_to(&node.fire(Timer::Heartbeat), 2).contains(&Body::HandOver));
+        }
     }
     let mut node = promoted_follower(config(3));
     node.append(2, at(1, 2), entries(2, 3..=3, "b"), 2);
     let promoted = Answer::Promoted { term: Term(3), may_lose: Some(0), unheard: [].into() };
     assert_eq!(answers(&node.receive(2, 2, Body::TakeOver)), [Ok(promoted)]);
+}
+
+/// The leader would pause its writes for a successor that ignores `TakeOver`.
+#[test]
+fn promoted_node_asks_no_leader_until_it_may_lead() {
+    let machine = Replica::recover(votes(3), []).unwrap().without_memory();
+    let mut node = TestNode::start(machine);
+    node.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
+    assert_eq!(sent_to(&node.ask(1, Ask::Promote { force: false }), 1), []);
+    assert!(!sent_to(&node.fire(Timer::Heartbeat), 1).contains(&Body::HandOver));
+    node.receive(2, 1, Body::Alive { last: at(1, 2), leader: Some(n(1)) });
+    assert!(sent_to(&node.fire(Timer::Heartbeat), 1).contains(&Body::HandOver));
+}
+
+#[test]
+fn forced_promotion_reports_unknown_loss_while_a_peer_leads() {
+    for (leader, may_lose, unheard) in [(Some(n(1)), None, vec![n(1)]), (None, Some(0), vec![])] {
+        let mut node = TestNode::new(config(3));
+        node.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
+        for peer in [1, 2] {
+            node.receive(peer, 1, Body::Alive { last: at(1, 2), leader });
+        }
+        let promoted = Answer::Promoted { term: Term(2), may_lose, unheard: unheard.into_iter().collect() };
+        assert_eq!(answers(&node.ask(1, Ask::Promote { force: true })), [Ok(promoted)]);
+    }
 }
 
 #[test]
