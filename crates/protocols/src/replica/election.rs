@@ -58,10 +58,11 @@ impl Replica {
         }
     }
 
-    /// Returns true if the log position that `peer` last reported is ahead of this node's log.
+    /// Returns true if `peer` has reported writes that are newer than this leader's, and that no forced promotion has overruled.
     fn is_peer_ahead(&self, peer: NodeId) -> bool {
-        let own = self.election_position().reach();
-        self.peers.get(&peer).is_some_and(|peer| peer.last.reach() > own)
+        let (Role::Leader(leader), Some(peer)) = (&self.role, self.peers.get(&peer)) else { return false };
+        let is_overruled = leader.is_forced && peer.last.epoch.term < leader.epoch.term;
+        !is_overruled && peer.last.reach() > self.election_position().reach()
     }
 
     /// Steps down because a peer has a higher term. `other` is the leader that the peer follows, if any. If the peer has no leader and

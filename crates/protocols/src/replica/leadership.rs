@@ -28,6 +28,7 @@ impl Replica {
         self.role = Role::Leader(Leader {
             epoch,
             first: last.next(),
+            is_forced: false,
             followers: self.peers.keys().map(|peer| (*peer, Progress::new(last, now))).collect(),
             proposals: Vec::new(),
             writes: BTreeMap::new(),

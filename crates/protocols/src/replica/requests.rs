@@ -236,6 +236,9 @@ impl Replica {
                 self.add_pending(now, id, Work::Promote { may_lose }, deadline, out);
                 self.has_hash_mismatch = false; // a forced promotion accepts this node's state as correct
                 self.become_leader(now, Reason::Promoted, out);
+                if let Role::Leader(leader) = &mut self.role {
+                    leader.is_forced = true;
+                }
             }
             (_, Some(leader)) => {
                 self.add_pending(now, id, Work::Promote { may_lose: 0 }, deadline, out);
@@ -264,8 +267,9 @@ impl Replica {
 
     /// Responds to the pending promotion requests after this node has become the leader.
     pub(super) fn complete_promotions(&mut self, reason: Reason, out: &mut Effects<Self>) {
-        // Only a majority or the old leader can confirm that this node's log is up to date.
-        let is_certain = self.config.rule == Rule::Vote || reason == Reason::HandedOver;
+        // The old leader can confirm that this node has all acknowledged writes. Votes confirm that only if each write needs a majority.
+        let is_certain =
+            reason == Reason::HandedOver || self.config.rule == Rule::Vote && self.is_majority(self.needed_copies());
         let term = self.term();
         let mut promoted = Vec::new();
         for (id, pending) in &self.requests {

@@ -88,6 +88,8 @@ pub(super) struct Leader {
     pub(super) epoch: Epoch,
     /// Offset of the first entry that this leader has appended.
     pub(super) first: Offset,
+    /// True after a forced promotion, which overrules the writes of earlier terms.
+    pub(super) is_forced: bool,
     pub(super) followers: BTreeMap<NodeId, Progress>,
     /// Queued writes that are not in the log yet.
     pub(super) proposals: Vec<(RequestId, EncodedRequest)>,

@@ -257,6 +257,32 @@ fn forced_promotion_reports_unknown_loss_while_a_peer_leads() {
 }
 
 #[test]
+fn forced_leader_overrules_only_writes_of_earlier_terms() {
+    let mut node = TestNode::new(config(3));
+    node.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
+    node.ask(1, Ask::Promote { force: true });
+    let effects = node.receive(2, 2, Body::Alive { last: at(1, 5), leader: None });
+    assert_eq!(sent_to(&effects, 2).last(), Some(&Body::Alive { last: at(1, 2), leader: Some(n(3)) }));
+    assert_eq!(node.machine.role(), RoleName::Leader);
+    node.receive(2, 2, Body::Alive { last: at(2, 2), leader: None });
+    assert_eq!(node.machine.role(), RoleName::Follower, "a rival in the same term has accepted a write");
+}
+
+#[test]
+fn votes_rule_out_loss_only_if_writes_need_a_majority() {
+    let modes = [(Replication::SemiSync, Some(0), vec![]), (Replication::Async, None, vec![n(1)])];
+    for (replication, may_lose, unheard) in modes {
+        let mut node = promoted_follower(Config { replication, ..votes(3) });
+        node.advance_time(node.machine.config().timeout() * 2);
+        node.receive(2, 1, Body::Alive { last: at(1, 2), leader: None });
+        node.fire(Timer::Election);
+        node.receive(2, 1, Body::Willing);
+        let promoted = Answer::Promoted { term: Term(2), may_lose, unheard: unheard.into_iter().collect() };
+        assert_eq!(answers(&node.receive(2, 2, Body::Promise)), [Ok(promoted)]);
+    }
+}
+
+#[test]
 fn promotion_after_crash_of_leader_reports_unknown_loss() {
     let mut node = promoted_follower(config(3));
     node.advance_time(node.machine.config().timeout() * 2);
