@@ -161,7 +161,7 @@ impl Replica {
         for (id, pending) in &self.requests {
             match pending.work {
                 Work::Verify { at } => waiting.push((*id, at.unwrap_or_default())),
-                Work::Write | Work::Read { .. } | Work::StepDown | Work::Promote { .. } | Work::Snapshot => {}
+                Work::Write | Work::Read { .. } | Work::StepDown | Work::Promote | Work::Snapshot => {}
             }
         }
         waiting

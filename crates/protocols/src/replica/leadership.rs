@@ -17,6 +17,7 @@ use crate::protocol::{Effects, Time};
 impl Replica {
     /// Makes this node the leader, and appends a `Begin` entry to announce the new leadership to all peers.
     pub(super) fn become_leader(&mut self, now: Time, reason: Reason, out: &mut Effects<Self>) {
+        let missing = self.missing_entries().map_or(0, |(_, entries)| entries);
         if self.config.rule != Rule::Vote {
             self.counters.elections += 1;
             self.record_vote(Promise { term: self.highest_term.next(), to: Some(self.config.id) }, out);
@@ -44,7 +45,7 @@ impl Replica {
         payloads.extend(self.first_in_sync_set().map(Payload::InSync));
         self.append(now, payloads, out);
         self.advance_commit(now, out);
-        self.complete_promotions(reason, out);
+        self.complete_promotions(reason, missing, out);
     }
 
     /// Returns the in-sync set (the nodes that must store each write) for a new leader to announce in `sync` mode. The leader must be in

@@ -29,9 +29,8 @@ pub(super) enum Work {
     Read { key: Bytes, after: Offset },
     /// Waits until another node is the leader.
     StepDown,
-    /// Waits until this node is the leader. `may_lose` counts the log entries that a peer has and this node lacks, which the promotion may
-    /// lose.
-    Promote { may_lose: u64 },
+    /// Waits until this node is the leader.
+    Promote,
     /// Waits until the followers have reported the hashes of their state at offset `at`.
     Verify { at: Option<Offset> },
     /// Waits until a snapshot is complete.

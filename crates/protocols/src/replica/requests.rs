@@ -170,8 +170,8 @@ impl Replica {
                 self.end_transfer(out);
                 Err(RequestError::NoSuccessor)
             }
-            Work::Promote { .. } if self.config.rule == Rule::Vote => Err(RequestError::NoMajority),
-            Work::Promote { .. } | Work::Snapshot => Err(RequestError::TooLate),
+            Work::Promote if self.config.rule == Rule::Vote => Err(RequestError::NoMajority),
+            Work::Promote | Work::Snapshot => Err(RequestError::TooLate),
             Work::Verify { at } => self.verdict(at).ok_or(RequestError::TooLate),
         };
         self.respond(id, answer, out);
@@ -223,17 +223,14 @@ impl Replica {
             let answer = Ok(Answer::Promoted { term, may_lose: Some(0), unheard: BTreeSet::new() });
             return out.emit(Event::Answered { id, answer });
         }
-        let ahead =
-            self.peer_furthest_ahead().map(|(ahead, last)| (ahead, last.offset.since(self.log.last().offset).max(1)));
         let leader = self.leader().filter(|_| self.has_live_leader(now));
         let is_forced = force && self.config.rule != Rule::Vote;
-        match (ahead, leader) {
+        match (self.missing_entries(), leader) {
             (Some((ahead, entries)), None) if !is_forced => {
                 out.emit(Event::Answered { id, answer: Err(RequestError::Behind { ahead, entries }) });
             }
-            (ahead, _) if is_forced => {
-                let may_lose = ahead.map_or(0, |(_, entries)| entries);
-                self.add_pending(now, id, Work::Promote { may_lose }, deadline, out);
+            _ if is_forced => {
+                self.add_pending(now, id, Work::Promote, deadline, out);
                 self.has_hash_mismatch = false; // a forced promotion accepts this node's state as correct
                 self.become_leader(now, Reason::Promoted, out);
                 if let Role::Leader(leader) = &mut self.role {
@@ -241,13 +238,13 @@ impl Replica {
                 }
             }
             (_, Some(leader)) => {
-                self.add_pending(now, id, Work::Promote { may_lose: 0 }, deadline, out);
+                self.add_pending(now, id, Work::Promote, deadline, out);
                 if self.may_start_election() {
                     self.send(leader, Body::HandOver, out);
                 }
             }
             (_, None) => {
-                self.add_pending(now, id, Work::Promote { may_lose: 0 }, deadline, out);
+                self.add_pending(now, id, Work::Promote, deadline, out);
                 match self.config.rule {
                     Rule::Vote if self.may_start_election() => self.start_pre_vote(now, Reason::Promoted, out),
                     Rule::Vote => {}
@@ -262,29 +259,30 @@ impl Replica {
     }
 
     pub(super) fn has_pending_promotion(&self) -> bool {
-        self.requests.values().any(|pending| matches!(pending.work, Work::Promote { .. }))
+        self.requests.values().any(|pending| matches!(pending.work, Work::Promote))
     }
 
-    /// Responds to the pending promotion requests after this node has become the leader.
-    pub(super) fn complete_promotions(&mut self, reason: Reason, out: &mut Effects<Self>) {
+    /// Returns the peer that is furthest ahead of this node, and the number of its entries that this node lacks.
+    pub(super) fn missing_entries(&self) -> Option<(NodeId, u64)> {
+        self.peer_furthest_ahead().map(|(ahead, last)| (ahead, last.offset.since(self.log.last().offset).max(1)))
+    }
+
+    /// Responds to the pending promotion requests after this node has become the leader. It lacked `missing` entries of a peer.
+    pub(super) fn complete_promotions(&mut self, reason: Reason, missing: u64, out: &mut Effects<Self>) {
         // The old leader can confirm that this node has all acknowledged writes. Votes confirm that only if each write needs a majority.
         let is_certain =
             reason == Reason::HandedOver || self.config.rule == Rule::Vote && self.is_majority(self.needed_copies());
-        let term = self.term();
-        let mut promoted = Vec::new();
-        for (id, pending) in &self.requests {
-            match pending.work {
-                Work::Promote { may_lose } => promoted.push((*id, may_lose)),
-                Work::Write | Work::Read { .. } | Work::StepDown | Work::Verify { .. } | Work::Snapshot => {}
-            }
-        }
-        // A leader may have accepted writes since its last message.
-        let unknown_logs = self.peers.iter().filter(|(id, peer)| !peer.is_alive || peer.leader == Some(**id));
-        let unknown_logs: BTreeSet<_> = unknown_logs.map(|(id, _)| *id).collect();
-        for (id, may_lose) in promoted {
-            let unheard = if is_certain { BTreeSet::new() } else { unknown_logs.clone() };
-            let may_lose = (is_certain || unknown_logs.is_empty() && self.unnamed == 0).then_some(may_lose);
-            self.respond(id, Ok(Answer::Promoted { term, may_lose, unheard }), out);
+        let (may_lose, unheard) = if is_certain {
+            (Some(0), BTreeSet::new())
+        } else {
+            // A leader may have accepted writes since its last message.
+            let unheard = self.peers.iter().filter(|(id, peer)| !peer.is_alive || peer.leader == Some(**id));
+            let unheard: BTreeSet<_> = unheard.map(|(id, _)| *id).collect();
+            ((unheard.is_empty() && self.unnamed == 0).then_some(missing), unheard)
+        };
+        let promotions = self.requests.iter().filter(|(_, pending)| matches!(pending.work, Work::Promote));
+        for id in promotions.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.respond(id, Ok(Answer::Promoted { term: self.term(), may_lose, unheard: unheard.clone() }), out);
         }
     }
 }

@@ -270,11 +270,19 @@ fn forced_leader_overrules_only_writes_of_earlier_terms() {
 
 #[test]
 fn votes_rule_out_loss_only_if_writes_need_a_majority() {
-    let modes = [(Replication::SemiSync, Some(0), vec![]), (Replication::Async, None, vec![n(1)])];
-    for (replication, may_lose, unheard) in modes {
+    let cases = [
+        (Replication::SemiSync, false, Some(0), vec![]),
+        (Replication::SemiSync, true, Some(0), vec![]),
+        (Replication::Async, false, None, vec![n(1)]),
+        (Replication::Async, true, Some(7), vec![]),
+    ];
+    for (replication, has_restarted, may_lose, unheard) in cases {
         let mut node = promoted_follower(Config { replication, ..votes(3) });
         node.advance_time(node.machine.config().timeout() * 2);
         node.receive(2, 1, Body::Alive { last: at(1, 2), leader: None });
+        if has_restarted {
+            node.receive(1, 1, Body::Alive { last: at(1, 9), leader: None });
+        }
         node.fire(Timer::Election);
         node.receive(2, 1, Body::Willing);
         let promoted = Answer::Promoted { term: Term(2), may_lose, unheard: unheard.into_iter().collect() };
