@@ -104,6 +104,8 @@ impl Replica {
             Role::Candidate(candidate) => candidate.reason,
             Role::Leader(_) => return out.cancel_timer(Timer::Election),
         };
+        // After a timeout, the transfer has failed, and the old leader may have resumed its writes.
+        let reason = if reason == Reason::HandedOver { Reason::HeartbeatTimeout } else { reason };
         self.mark_timed_out_peers(now, out);
         // An election would end the copy. A leader whose process has ended is not measured.
         let sender = self.review_interrupted_copy(now);

@@ -223,6 +223,7 @@ impl Replica {
             let answer = Ok(Answer::Promoted { term, may_lose: Some(0), unheard: BTreeSet::new() });
             return out.emit(Event::Answered { id, answer });
         }
+        self.mark_timed_out_peers(now, out);
         let leader = self.leader().filter(|_| self.has_live_leader(now));
         let is_forced = force && self.config.rule != Rule::Vote;
         match (self.missing_entries(), leader) {
@@ -276,7 +277,8 @@ impl Replica {
             (Some(0), BTreeSet::new())
         } else {
             // A leader may have accepted writes since its last message.
-            let unheard = self.peers.iter().filter(|(id, peer)| !peer.is_alive || peer.leader == Some(**id));
+            let may_lead = |id| self.peers.values().any(|peer| peer.leader == Some(id));
+            let unheard = self.peers.iter().filter(|(id, peer)| !peer.is_alive || may_lead(**id));
             let unheard: BTreeSet<_> = unheard.map(|(id, _)| *id).collect();
             ((unheard.is_empty() && self.unnamed == 0).then_some(missing), unheard)
         };

@@ -257,6 +257,40 @@ fn forced_promotion_reports_unknown_loss_while_a_peer_leads() {
 }
 
 #[test]
+fn forced_promotion_reports_a_leader_that_only_a_peer_knows() {
+    let mut node = TestNode::new(config(3));
+    node.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
+    node.receive(2, 1, Body::Alive { last: at(1, 2), leader: Some(n(1)) });
+    node.receive(1, 2, Body::Alive { last: at(1, 2), leader: Some(n(2)) });
+    let promoted = Answer::Promoted { term: Term(3), may_lose: None, unheard: [n(1), n(2)].into() };
+    assert_eq!(answers(&node.ask(1, Ask::Promote { force: true })), [Ok(promoted)]);
+}
+
+/// The leader resumes its writes when the transfer times out.
+#[test]
+fn repeated_election_after_a_transfer_reports_unknown_loss() {
+    let mut node = promoted_follower(Config { replication: Replication::Async, ..votes(3) });
+    node.receive(1, 1, Body::TakeOver);
+    node.advance_time(node.machine.config().timeout() * 2);
+    node.receive(2, 1, Body::Alive { last: at(1, 2), leader: None });
+    node.fire(Timer::Election);
+    node.receive(2, 2, Body::Willing);
+    let promoted = Answer::Promoted { term: Term(3), may_lose: None, unheard: [n(1)].into() };
+    assert_eq!(answers(&node.receive(2, 3, Body::Promise)), [Ok(promoted)]);
+}
+
+#[test]
+fn promotion_before_the_election_timer_ignores_a_timed_out_leader() {
+    let mut node = TestNode::new(config(3));
+    let set = Entry { position: at(1, 3), payload: Payload::InSync([n(1), n(2), n(3)].into()) };
+    node.append(1, Position::ORIGIN, [entries(1, 1..=2, "a"), vec![set]].concat(), 3);
+    node.advance_time(node.machine.config().timeout());
+    node.receive(2, 1, Body::Alive { last: at(1, 2), leader: None });
+    let promoted = Answer::Promoted { term: Term(2), may_lose: None, unheard: [n(1)].into() };
+    assert_eq!(answers(&node.ask(1, Ask::Promote { force: false })), [Ok(promoted)]);
+}
+
+#[test]
 fn forced_leader_overrules_only_writes_of_earlier_terms() {
     let mut node = TestNode::new(config(3));
     node.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
