@@ -119,6 +119,7 @@ fn check_access(request: &Request<&[u8]>, keyring: &Keyring) {
     };
     if gate::admit(&mut request.clone(), &caller, keyring, false).is_ok() && request.method() != Method::OPTIONS {
         let is_probe = ["/health", "/livez", "/readyz"].iter().any(|path| request.uri().path().starts_with(path));
-        assert!(is_probe || request.headers().get(AUTHORIZATION).is_some_and(|header| header.len() > 48));
+        // The shortest accepted header is etcd's bare token of 48 digits.
+        assert!(is_probe || request.headers().get(AUTHORIZATION).is_some_and(|header| header.len() >= 48));
     }
 }
