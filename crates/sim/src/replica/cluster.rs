@@ -101,6 +101,8 @@ pub struct Cluster {
     /// True if the only faults are crashes and duplicated messages. This enables `check_running_copies`.
     only_crashes: bool,
     has_forked: bool,
+    /// Highest term that had a leader before the logs forked.
+    highest_term: Term,
     operator_rate: u32,
     guarantees: Guarantees,
     checker: Checker,
@@ -178,6 +180,7 @@ impl Scenario for Cluster {
             unnamed,
             only_crashes,
             has_forked: false,
+            highest_term: Term(0),
             operator_rate,
             up_since: BTreeMap::new(),
             next_request: 0,
@@ -417,8 +420,8 @@ impl Cluster {
     /// Checks that a new leader has every acknowledged write that another running node has. Applies only to `sync` mode without network
     /// faults. A node that has only just started is ignored, because the new leader may not have received its messages yet.
     ///
-    /// If all in-sync nodes were down at the same time, a leader may lack such writes. The logs then diverge, and the check is skipped for
-    /// the rest of the simulation.
+    /// With `min_replicas` 0, a node can lead alone, without the writes or the term of the previous leader. The logs then diverge, and the
+    /// check is skipped for the rest of the simulation. Otherwise, a new leader must have every acknowledged write.
     fn check_running_copies(&mut self, world: &World<Replica>, node: NodeId, term: Term) -> Result<(), String> {
         if !self.only_crashes || self.has_forked || self.config.replication != Replication::Sync {
             return Ok(());
@@ -439,7 +442,15 @@ impl Cluster {
                 ));
             }
         }
-        self.has_forked = self.ledger.losses(&self.checker.chains, term_start).lost > 0;
+        let lost = self.ledger.losses(&self.checker.chains, term_start).lost;
+        if self.config.min_replicas == 0 {
+            self.has_forked = lost > 0 || term <= self.highest_term;
+            self.highest_term = term;
+        } else if lost > 0 {
+            return Err(format!(
+                "in-sync copies: {node} leads {term:?} from {term_start:?} on, without {lost} acknowledged writes"
+            ));
+        }
         Ok(())
     }
 
