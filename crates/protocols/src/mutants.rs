@@ -114,6 +114,7 @@ pub const NAMES: &[&str] = &[
     "replica_resync_drops_the_old_state",
     "replica_shrinks_after_acknowledging",
     "replica_two_promises_a_term",
+    "replica_writes_in_unknown_term",
     // Bugs in the `host` module, which delays outputs until records are on disk.
     "messages_before_barrier",
     "later_batch_durable_too_soon",

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::message::{Event, Timer};
 use super::node::Replica;
 use super::role::{Flow, Role};
-use super::types::{Offset, Payload, Replication};
+use super::types::{Offset, Payload, Replication, Rule};
 use crate::mutant;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
@@ -87,6 +87,19 @@ impl Replica {
     #[doc(hidden)]
     pub fn is_established(&self) -> bool {
         matches!(&self.role, Role::Leader(leader) if self.is_majority(self.copies(leader.first)))
+    }
+
+    /// Returns false while a new leader must keep writes out of its log, because a later election might not learn of its term.
+    ///
+    /// A write of an unknown term can outrank the writes that the next leader acknowledges. Votes make a term known in advance. Without
+    /// votes, each election in `sync` mode [reaches](Self::may_start_election) one of any `min_in_sync` nodes.
+    pub(super) fn is_term_known(&self) -> bool {
+        let Role::Leader(leader) = &self.role else { return true };
+        self.config.replication != Replication::Sync
+            || self.config.rule == Rule::Vote
+            || self.commit >= leader.first
+            || self.copies(leader.first) >= self.config.min_in_sync()
+            || mutant!("replica_writes_in_unknown_term")
     }
 
     /// Returns the number of nodes that must have a write before it is acknowledged.

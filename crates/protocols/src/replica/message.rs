@@ -257,8 +257,9 @@ pub enum RequestError {
     /// The transfer was rejected because the requested new leader is unreachable.
     #[error("{0} is not connected to this node, so it cannot become the leader")]
     Unheard(NodeId),
-    /// The write was rejected because too many followers lag behind. This happens only in `async` mode with `--lag-timeout`.
-    #[error("only {close} followers are within --lag-timeout of the leader, and a write needs {needed}")]
+    /// The write was rejected because too many followers lag behind: in `async` mode with `--lag-timeout`, or at a new leader in `sync`
+    /// mode without votes.
+    #[error("only {close} followers are connected and within --lag-timeout of the leader, and a write needs {needed}")]
     TooFewReplicas {
         /// Number of followers that lag behind the leader by less than `--lag-timeout`.
         close: usize,

@@ -1,6 +1,8 @@
 //! The leader's side of replication: sends entries to the followers and handles their responses.
 
-use super::message::{Append, Body};
+use std::time::Duration;
+
+use super::message::{Append, Body, Timer};
 use super::node::Replica;
 use super::record::Record;
 use super::role::{Flow, Progress, Role};
@@ -23,6 +25,9 @@ impl Replica {
         }
         if self.is_almost_handed_over() {
             return; // new entries would delay the leadership transfer
+        }
+        if !self.is_term_known() {
+            return;
         }
         let Role::Leader(leader) = &mut self.role else { return };
         let proposals = std::mem::take(&mut leader.proposals);
@@ -186,6 +191,7 @@ impl Replica {
             return;
         }
         let last = self.log.last().offset;
+        let was_term_known = self.is_term_known();
         let Role::Leader(leader) = &mut self.role else { return };
         if matched > last {
             self.counters.bad_messages += 1;
@@ -203,6 +209,9 @@ impl Replica {
             self.state.close_view(view);
         }
         progress.on_matched(matched, last, now);
+        if !was_term_known && self.is_term_known() {
+            out.set_timer(Timer::Flush, Duration::ZERO..=Duration::ZERO);
+        }
         self.pace.on_stored(now, from, matched.0, last.0);
         self.advance_commit(now, out);
         self.send_entries(now, from, out);

@@ -96,9 +96,7 @@ impl Replica {
         if current.is_none() {
             return Err(RequestError::NotLeader { role: self.role(), leader: self.leader() });
         }
-        if self.memory_after(self.commit) > self.limits.uncommitted
-            || self.state.would_exceed(request, self.limits.data)
-        {
+        if self.uncommitted_memory() > self.limits.uncommitted || self.state.would_exceed(request, self.limits.data) {
             return Err(RequestError::Overloaded);
         }
         if self.config.replication == Replication::Async && self.config.lag_timeout.is_some() {
@@ -183,7 +181,12 @@ impl Replica {
         let waiting = leader.proposals.len();
         leader.proposals.retain(|(proposed, _)| *proposed != id);
         if leader.proposals.len() < waiting {
-            return RequestError::HandingOver;
+            let first = leader.first;
+            return if self.is_term_known() {
+                RequestError::HandingOver
+            } else {
+                RequestError::TooFewReplicas { close: self.copies(first) - 1, needed: self.config.min_replicas }
+            };
         }
         let term = leader.epoch.term;
         let place = leader.writes.iter().find(|(_, write)| **write == id).map(|(offset, _)| *offset);

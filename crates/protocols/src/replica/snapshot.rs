@@ -143,6 +143,18 @@ impl Replica {
         self.log.bytes_after(offset) + self.log.last().offset.since(offset) * ENTRY_MEMORY
     }
 
+    /// Returns the memory of the uncommitted entries, and of the writes that wait until the leader's term is known.
+    pub(super) fn uncommitted_memory(&self) -> u64 {
+        let held = if let Role::Leader(leader) = &self.role
+            && !self.is_term_known()
+        {
+            leader.proposals.iter().map(|(_, request)| request.as_bytes().len() as u64 + ENTRY_MEMORY).sum()
+        } else {
+            0
+        };
+        held + self.memory_after(self.commit)
+    }
+
     /// Returns the memory that the log uses, including the old values that are kept for rollbacks.
     pub(super) fn log_memory(&self) -> u64 {
         let entries = self.log.last().offset.since(self.log.base().at.offset);

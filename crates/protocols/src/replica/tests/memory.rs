@@ -7,14 +7,17 @@ use crate::replica::{Ask, Config, Record, Replication, RequestError, Timer};
 
 #[test]
 fn uncommitted_writes_count_with_their_overhead() {
-    let mut node = leader(Config { replication: Replication::Sync, ..config(1) });
-    node.machine.set_limits(Limits { uncommitted: 40_000, ..Limits::default() });
-    let accepted = (0..2000).position(|id| {
-        let effects = node.ask(id, Ask::Write { request: request("k", "1"), term: None });
-        node.fire(Timer::Flush);
-        answers(&effects) == [Err(RequestError::Overloaded)]
-    });
-    assert!(accepted.is_some_and(|writes| (90..110).contains(&writes)), "{accepted:?} writes of about 400 bytes");
+    // With 0, the writes wait in the log. With 1, the new leader holds them back.
+    for min_replicas in [0, 1] {
+        let mut node = leader(Config { replication: Replication::Sync, min_replicas, ..config(1) });
+        node.machine.set_limits(Limits { uncommitted: 40_000, ..Limits::default() });
+        let accepted = (0..2000).position(|id| {
+            let effects = node.ask(id, Ask::Write { request: request("k", "1"), term: None });
+            node.fire(Timer::Flush);
+            answers(&effects) == [Err(RequestError::Overloaded)]
+        });
+        assert!(accepted.is_some_and(|writes| (90..110).contains(&writes)), "{accepted:?} writes of about 400 bytes");
+    }
 }
 
 #[test]

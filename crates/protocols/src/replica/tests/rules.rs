@@ -1,5 +1,7 @@
 //! One test for each rule of the replication protocol.
 
+use std::time::Duration;
+
 use super::node::{TestNode, answers, at, config, entries, leader, n, request, sent_to, state_chunks};
 use crate::kv::command::{Operation, SessionRequest};
 use crate::replica::{
@@ -64,7 +66,7 @@ fn read_reports_no_lag_after_follower_catches_up() {
     let mut node = TestNode::new(config(2));
     node.ask(1, Ask::Read { key: "a".into(), after: Some(Offset(2)) });
     let effects = node.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
-    let lag = Some(std::time::Duration::ZERO);
+    let lag = Some(Duration::ZERO);
     assert!(matches!(&answers(&effects)[..], [Ok(Answer::Value { lag: known, .. })] if *known == lag), "{effects:?}");
 }
 
@@ -116,7 +118,7 @@ fn follower_echoes_timestamp_of_heartbeat() {
 fn write_is_invisible_until_enough_nodes_store_it() {
     let mut node = leader(votes(1));
     node.write(1, "a", "unseen");
-    node.advance_time(std::time::Duration::from_secs(6));
+    node.advance_time(Duration::from_secs(6));
     for other in [2, 3] {
         node.receive(other, 1, Body::Alive { last: Position::ORIGIN, leader: Some(n(1)) });
         node.appended(other, 0);
@@ -351,6 +353,21 @@ fn isolated_node_does_not_become_leader_in_sync_mode() {
         // An isolated node must not become the leader. The other two nodes may have acknowledged newer writes without this node.
         assert_eq!(node.machine.role() == RoleName::Leader, leads, "{min_replicas} {reaches_peer}");
     }
+}
+
+#[test]
+fn new_sync_leader_appends_no_write_until_enough_followers_know_its_term() {
+    let mut node = leader(Config { replication: Replication::Sync, min_replicas: 2, ..config(1) });
+    let last = node.machine.log().last();
+    node.write(1, "a", "dropped");
+    node.appended(2, last.offset.0);
+    node.advance_time(Duration::from_secs(5));
+    assert_eq!(answers(&node.fire(Timer::Deadline)), [Err(RequestError::TooFewReplicas { close: 1, needed: 2 })]);
+    node.write(2, "a", "held");
+    assert_eq!(node.machine.log().last(), last);
+    assert!(node.appended(3, last.offset.0).timers.contains_key(&Timer::Flush));
+    node.fire(Timer::Flush);
+    assert_eq!(node.machine.log().last().offset, last.offset.next());
 }
 
 #[test]
