@@ -8,7 +8,7 @@
 //! | durability | all | a node restarts with the vote and the log that its disk had |
 //! | copies | all | an acknowledged write is on as many disks as the mode requires; in `sync`, on the whole in-sync set |
 //! | one history, nothing lost | lossless | all nodes commit the same entries, every new leader has them, and no acknowledged or read write is lost |
-//! | one running in-sync copy is enough | `sync` without votes | if nodes only crash, a new leader has every acknowledged write that a running in-sync node has |
+//! | in-sync copies | `sync` without votes | if nodes only crash, a new leader has every acknowledged write; with `min_replicas` 0, those that a running node has |
 //! | bounded loss | `async` with votes and a lag timeout, if `min_replicas` + 1 is a majority | the writes that one leader loses fall within a period shorter than the lag timeout |
 //! | no write vanishes | all | a rolled-back write is saved in a file, unless a later write overwrote it and both were compacted into a snapshot |
 //! | reads | all | a read returns the value in the node's history at the reported offset, which is not before `after` |
