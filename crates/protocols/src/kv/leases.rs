@@ -25,6 +25,8 @@ pub const MAX_TICK: Duration = Duration::from_millis(250);
 pub const MAX_ENDS_PER_TICK: usize = 2000;
 /// The limit of etcd.
 pub const MAX_TTL: Duration = Duration::from_secs(9_000_000_000);
+/// The clock stops here, so that each end time fits the 64 bits of microseconds in a snapshot, whatever a tick claims.
+const MAX_CLOCK: Duration = Duration::from_micros(u64::MAX / 2);
 /// Memory of a lease in its two trees.
 pub(super) const LEASE_MEMORY: usize = 128;
 /// Memory that a key with a lease takes in addition, beyond a copy of its bytes.
@@ -196,7 +198,7 @@ impl Leases {
     }
 
     pub(super) fn advance(&mut self, elapsed: Duration) {
-        self.clock += elapsed;
+        self.clock = (self.clock + elapsed).min(MAX_CLOCK);
     }
 
     pub(super) fn first_due(&self) -> Option<LeaseId> {
