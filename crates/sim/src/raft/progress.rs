@@ -244,9 +244,13 @@ impl Progress {
         self.servers.clear();
         self.run_until(|run| Ok(run.writer.pending.is_none() && run.reader.pending.is_none()))?;
         self.term = None;
+        // The new leader may need a follower that still lacks the last write, before it can commit.
+        let commit = self.node(leader).raft().commit_index();
+        let lags = self.world.machines().any(|node| node.raft().log().position(commit).is_none());
+        let limit = self.failover_time() + self.settings.network.transmission_time(LARGEST) * lags.into();
         self.crash(leader);
         let crashed = self.world.now();
-        self.wait_for("no new leader after a crash", self.failover_time(), |run| run.leader().is_some())?;
+        self.wait_for("no new leader after a crash", limit, |run| run.leader().is_some())?;
         let (took, writes) = (self.world.now().since(crashed), self.figures.writes);
         self.servers = self.leader().map(|raft| raft.config().id).into_iter().collect();
         self.run_until(|run| Ok(run.figures.writes > writes))?;

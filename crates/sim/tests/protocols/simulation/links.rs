@@ -35,6 +35,13 @@ fn chosen_seeds_make_progress() {
     assert!(sum.needed_bytes > 20_000_000 && sum.reads > 100, "the runs must do something: {sum}");
 }
 
+/// The only follower lacks a write of 1 MB, on a link of 5 Mbit/s.
+#[test]
+fn failover_limit_allows_for_a_lagging_follower() {
+    let report = Progress::run(708, &Plan { nodes: 3, keep: Keep::Nothing, ..Plan::default() }).unwrap();
+    assert!(report.recovery > Duration::from_millis(2015), "the seed must exceed the usual limit");
+}
+
 #[test]
 #[ignore = "slow"]
 fn every_seed_makes_progress() {
