@@ -12,6 +12,9 @@ use tokio_util::sync::CancellationToken;
 
 use netbelt_base::threads;
 
+/// A runtime has descriptors for epoll, its waker and signal handling.
+pub(crate) const FILES_PER_WORKER: usize = 4;
+
 /// A set of worker threads with one runtime each. The thread that creates the set is the first worker.
 #[derive(Debug)]
 pub struct Workers {
@@ -36,7 +39,7 @@ struct WorkerThread {
 impl Workers {
     /// Returns how many of the `wanted` connections the limit of open files allows beside `count` workers.
     pub(crate) fn most_connections(count: usize, wanted: usize) -> usize {
-        let files = count * 4; // a runtime uses descriptors for epoll, its waker and signal handling
+        let files = count.saturating_mul(FILES_PER_WORKER);
         netbelt_base::tcp::most_connections(wanted.saturating_add(files)).saturating_sub(files).max(1)
     }
 

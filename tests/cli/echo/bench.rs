@@ -319,20 +319,34 @@ fn huge_durations_do_not_panic() {
 /// With `--rate`, each connection also needs a file descriptor for its timer, so only half as many connections fit.
 #[test]
 fn connection_count_must_fit_open_file_limit() {
-    for (most, more) in [(136, &[][..]), (68, &["--rate", "1000"])] {
-        let server = serving(&[]);
-        let (fits, too_many) = (most.to_string(), (most + 1).to_string());
-        let mut command = with_file_limit(200);
-        command.args(["bench", &server.addr.to_string(), "--conns", &too_many]).args(more);
+    for (most, more) in [(336, &[][..]), (168, &["--rate", "1000"])] {
+        let too_many = (most + 1).to_string();
+        let mut command = with_file_limit(400);
+        command.args(["bench", "127.0.0.1:1", "--conns", &too_many]).args(more);
         run(command).expect(2).expect_stderr(&[&format!("--conns {too_many}"), &format!("({most})"), "ulimit -n"]);
-
-        let bench = RunningBench::start_with(with_file_limit(200), server.addr, &[&["--conns", &fits], more].concat());
-        eventually("the probe and all connections", || {
-            let count = server.process.out.text().matches(r#""event":"connect""#).count();
-            if count > most { Ok(()) } else { Err(count) }
-        });
-        assert_eq!(bench.stop_after(1).get("first_error"), None);
+        assert_connects_with_400_files(most, more);
     }
+}
+
+#[test]
+fn worker_count_must_fit_open_file_limit() {
+    let mut command = with_file_limit(400);
+    command.args(["bench", "127.0.0.1:1", "--conns", "336", "--workers", "16"]);
+    let refused = run(command).expect(2).expect_stderr(&["--workers 16", "--conns 336", "ulimit -n"]);
+    let most = refused.stderr.split(['(', ')']).nth(1).unwrap();
+    assert_connects_with_400_files(336, &["--workers", most]);
+    assert_connects_with_400_files(16, &["--workers", "1000"]);
+}
+
+fn assert_connects_with_400_files(connections: usize, more: &[&str]) {
+    let server = serving(&[]);
+    let conns = ["--conns", &connections.to_string()];
+    let bench = RunningBench::start_with(with_file_limit(400), server.addr, &[&conns, more].concat());
+    eventually("the probe and all connections", || {
+        let count = server.process.out.text().matches(r#""event":"connect""#).count();
+        if count > connections { Ok(()) } else { Err(count) }
+    });
+    assert_eq!(bench.stop_after(1).get("first_error"), None);
 }
 
 #[test]

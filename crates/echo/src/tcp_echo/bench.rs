@@ -8,9 +8,10 @@ use serde_json::{Value, json};
 use socket2::SockRef;
 use tokio::time::Instant;
 
-use super::common::{Frame, Remote, cores, too_many_threads, unreachable};
+use super::common::{Frame, Remote, default_workers, too_many_threads, unreachable};
 use super::rows::{Rows, add_tcp_info, hundredths, tcp_info_text};
 use crate::bench::{Bench, Exchange, Load, RateCheck, Stall, Tally};
+use crate::workers::FILES_PER_WORKER;
 use netbelt_base::helpers::counted;
 use netbelt_base::tcp;
 use netbelt_base::tcp_info::TcpInfo;
@@ -66,7 +67,7 @@ pub(super) struct Options {
     /// Time limit for each connection attempt and each reply
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = args::duration)]
     timeout: Duration,
-    /// Number of threads that send messages [default: one per core]
+    /// Number of threads that send messages [default: one per core, as ulimit -n allows]
     #[arg(long, short = 'j', value_name = "N", value_parser = args::at_least_one)]
     workers: Option<usize>,
     #[command(flatten)]
@@ -113,6 +114,7 @@ fn rate(text: &str) -> Result<f64, String> {
 pub(super) async fn run(mut options: Options, output: &Output) -> Result<(), Failure> {
     options.one_way |= options.reverse;
     options.check()?;
+    let workers = options.worker_count()?;
     // Connect once first, so that an unreachable server gives a connection error instead of empty results.
     let probe = options.remote.connect(options.timeout).await.map_err(|error| unreachable(error, "--timeout"))?;
     if options.remote.fixed_source().is_some() {
@@ -130,12 +132,11 @@ pub(super) async fn run(mut options: Options, output: &Output) -> Result<(), Fai
         rate: options.rate,
         exchange: options.exchange(),
         timeout: options.timeout,
-        workers: options.workers.unwrap_or_else(cores).min(options.conns),
+        workers,
     };
-    let threads = load.workers;
     let mut rows =
         Rows::new(output, options.interval.is_some(), options.one_way, options.export.clone(), options.append)?;
-    let bench = Bench::start(load).map_err(too_many_threads(threads))?;
+    let bench = Bench::start(load).map_err(too_many_threads(workers))?;
     let mut began = Instant::now();
     let resent_before = Cell::new(0);
     let begin = || {
@@ -192,8 +193,7 @@ impl Options {
                 "--conns times --window is more than {MOST_MESSAGES} messages: reduce one of them"
             )));
         }
-        // With `--rate`, each connection needs a second file descriptor for its timer.
-        let most = tcp::most_connections(usize::MAX) / if self.rate.is_some() { 2 } else { 1 };
+        let most = tcp::most_connections(usize::MAX) / self.files_per_connection();
         if self.conns > most {
             return Err(Failure::usage(format!(
                 "--conns {} is more than the limit of open files allows ({most}): raise the limit with ulimit -n",
@@ -201,6 +201,26 @@ impl Options {
             )));
         }
         Ok(())
+    }
+
+    /// With `--rate`, each connection needs a second file descriptor for its timer.
+    const fn files_per_connection(&self) -> usize {
+        if self.rate.is_some() { 2 } else { 1 }
+    }
+
+    /// Returns the number of workers, which must fit into the open files that the connections leave.
+    fn worker_count(&self) -> Result<usize, Failure> {
+        let needed = self.conns * self.files_per_connection() + usize::from(self.export.is_some());
+        let left = usize::try_from(netbelt_base::files::left()).unwrap_or(usize::MAX);
+        // The first worker has its files already, but the thread for signals needs as many.
+        let most = (left.saturating_sub(needed) / FILES_PER_WORKER).max(1);
+        match self.workers {
+            Some(workers) if workers.min(self.conns) > most => Err(Failure::usage(format!(
+                "--workers {workers} is more than the limit of open files allows beside --conns {} ({most}): raise the limit with ulimit -n",
+                self.conns
+            ))),
+            chosen => Ok(chosen.unwrap_or_else(default_workers).min(most).min(self.conns)),
+        }
     }
 }
 

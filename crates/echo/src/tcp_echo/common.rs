@@ -11,6 +11,7 @@ use clap::ValueEnum;
 use tokio::net::TcpStream;
 
 use crate::route::Route;
+use crate::workers::FILES_PER_WORKER;
 use netbelt_base::address::{ResolveError, resolve};
 use netbelt_base::tcp::{self, ConnectError};
 use netbelt_base::unix;
@@ -171,9 +172,11 @@ pub(super) fn text_or_hex(bytes: &[u8]) -> (&'static str, String) {
     str::from_utf8(bytes).map_or_else(|_| ("hex", hex::of(bytes)), |text| ("text", text.to_owned()))
 }
 
-/// Returns the number of cores, which is the default number of worker threads.
-pub(super) fn cores() -> usize {
-    std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
+/// Returns one worker per core, but leaves three quarters of the open files to the connections.
+pub(super) fn default_workers() -> usize {
+    let files = usize::try_from(netbelt_os::files::current_limit()).unwrap_or(usize::MAX);
+    let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+    (files / 4 / FILES_PER_WORKER).clamp(1, cores)
 }
 
 pub(super) fn too_many_threads(threads: usize) -> impl Fn(std::io::Error) -> Failure {

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::capture;
-use super::common::{Frame, connect_kind, cores, keep_alive, max_frame, place, too_many_threads, unix_path};
+use super::common::{Frame, connect_kind, default_workers, keep_alive, max_frame, place, too_many_threads, unix_path};
 use super::faults::Faults;
 use crate::relay::{self, Target};
 use crate::route::Listener;
@@ -99,7 +99,7 @@ pub(super) struct Options {
     /// Read all data without sending replies; bench --one-way and bench --reverse require this
     #[arg(long, conflicts_with = "Faults")]
     discard: bool,
-    /// Number of threads that serve connections [default: one per core]
+    /// Number of threads that serve connections [default: one per core, as ulimit -n allows]
     #[arg(long, short = 'j', value_name = "N", value_parser = args::at_least_one)]
     workers: Option<usize>,
     /// Also write the ready line to this file, as JSON
@@ -118,7 +118,7 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
     if !is_tcp(&options.listen) && !options.forward.as_ref().is_some_and(is_tcp) && options.keepalive_time.is_some() {
         return Err(Failure::usage("--keepalive-time works only with TCP: remove it for a Unix socket"));
     }
-    let workers = options.workers.unwrap_or_else(cores);
+    let workers = options.workers.unwrap_or_else(default_workers);
     let how = server_options(&options, workers)?;
     let (listener, addr) = listen(&options.listen).await?;
     let target = target(&options, &listener).await?;
