@@ -1,7 +1,7 @@
 //! `sync-peer run` and `sync-peer once`.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,7 +57,14 @@ pub(super) fn config(keep: Keep) -> Config {
 }
 
 pub(super) async fn listen(addr: &str) -> Result<(TcpListener, SocketAddr), Failure> {
-    let listener = tcp::bind(addr, &resolve(addr).await?).map_err(bind_failure)?;
+    let mut addrs = resolve(addr).await?;
+    // The default, `[::]`, stands for all addresses, also if the kernel has no IPv6.
+    if let [every] = addrs[..]
+        && every.ip() == Ipv6Addr::UNSPECIFIED
+    {
+        addrs.push((Ipv4Addr::UNSPECIFIED, every.port()).into());
+    }
+    let listener = tcp::bind(addr, &addrs).map_err(bind_failure)?;
     listener.local_addr().map(|addr| (listener, addr)).or_local(|| "cannot listen")
 }
 
