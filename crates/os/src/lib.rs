@@ -48,6 +48,8 @@ pub mod process;
 pub mod socket;
 pub mod splice;
 pub mod tcp;
+#[cfg(test)]
+mod testing;
 pub mod timer;
 pub mod udp;
 

@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use crate::common::system::has_ipv6;
 use crate::common::{Server, TestNode, executable, netbelt, run};
 
 fn command(line: &str) -> Command {
@@ -31,6 +32,9 @@ fn listeners_take_a_port_or_host_and_port() {
         ("dht-node -l0", "127.0.0.1"),
         ("bully-elect --id 1 0", "127.0.0.1"),
     ] {
+        if host == "::1" && !has_ipv6() {
+            continue;
+        }
         let server = Server::start(command(&format!("{line} --json")));
         assert!(server.addr.ip().to_string() == host && server.addr.port() > 9000, "{line}: {}", server.addr);
     }

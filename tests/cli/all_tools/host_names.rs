@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::common::net::Net;
+use crate::common::system::has_ipv6;
 use crate::common::{
     Server, bully_elect, dht_node, dht_put, eventually, raft_ctl, raft_node, replica_node, run, within,
 };
@@ -94,7 +95,8 @@ fn node_advertises_reachable_address_when_bound_to_wildcard() {
     let _first = start(1, &["--listen", "0.0.0.0:7001"]);
     // The leader has had no contact with a peer yet. It must still report an address that a client on another host can use.
     retry_ctl(&net, 2, "10.99.0.1:7001", &["leader", "--json"], |leader| leader.contains(r#""addr":"10.99.0.1:7001""#));
-    let second = start(2, &["--listen", "[::]:7001", "--join", "10.99.0.1:7001"]);
+    let second =
+        start(2, &["--listen", if has_ipv6() { "[::]:7001" } else { "0.0.0.0:7001" }, "--join", "10.99.0.1:7001"]);
     second.process.out.event("joined");
     let third = start(3, &["--listen", "0.0.0.0:7001", "--join", "10.99.0.2:7001"]);
     third.process.out.event("joined");
@@ -174,6 +176,9 @@ fn client_reaches_name_whose_first_address_is_silent() {
 
 #[test]
 fn dht_works_over_ipv6_without_default_route() {
+    if !has_ipv6() {
+        return;
+    }
     let Some(net) = Net::of(2, &[]) else { return };
     let (home, mut node, mut put) = (tempfile::tempdir().unwrap(), dht_node(), dht_put());
     node.args(["--json", "--listen", "[::]:6881"]);

@@ -1,6 +1,7 @@
 //! Simulates separate hosts with network namespaces that are connected by a bridge.
 
 use std::fs;
+use std::net::UdpSocket;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -44,11 +45,13 @@ impl Net {
             net.ip(0, &format!("link add to{number} type veth peer name eth0 netns {}", net.name(number)));
             net.ip(0, &format!("link set to{number} master hub up"));
             net.ip(number, "link set lo up");
-            net.ip(number, "link set eth0 addrgenmode none"); // do not generate a link-local address; a fixed one is added below
+            if UdpSocket::bind("[::1]:0").is_ok() {
+                net.ip(number, "link set eth0 addrgenmode none");
+                net.ip(number, &format!("addr add fe80::{number}/64 dev eth0 nodad"));
+                net.ip(number, &format!("addr add fd00:99::{number}/64 dev eth0 nodad"));
+            }
             net.ip(number, "link set eth0 up");
             net.ip(number, &format!("addr add {}/24 dev eth0", Self::addr(number)));
-            net.ip(number, &format!("addr add fe80::{number}/64 dev eth0 nodad"));
-            net.ip(number, &format!("addr add fd00:99::{number}/64 dev eth0 nodad"));
         }
         Some(net)
     }

@@ -1,7 +1,8 @@
-//! Observes processes, through `/proc` or else through `ps`, and skips the tests that need Linux.
+//! Observes processes, through `/proc` or else through `ps`, and skips the tests that need what this system lacks.
 
 use std::fmt::Display;
 use std::fs;
+use std::net::UdpSocket;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -24,6 +25,11 @@ pub(crate) fn has_linux_kernel(what: &str) -> bool {
 /// Returns true if the paths of [`proc`] exist. Otherwise reports that the test is skipped.
 pub(crate) fn has_proc() -> bool {
     skip_unless(proc("self").exists(), "/proc")
+}
+
+/// Returns true if loopback has IPv6. Otherwise reports a skip, so a test with an IPv4 half runs that half in any case.
+pub(crate) fn has_ipv6() -> bool {
+    UdpSocket::bind("[::1]:0").inspect_err(|_| skip("IPv6")).is_ok()
 }
 
 fn skip_unless(is_present: bool, what: &str) -> bool {

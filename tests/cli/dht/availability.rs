@@ -14,6 +14,7 @@ use netbelt::kademlia::{Body, Id, Item, Method, Refusal, Reply};
 use super::fake::{self, reply};
 use super::large::noise;
 use super::{Network, configure, node_command};
+use crate::common::system::has_ipv6;
 use crate::common::{ProcessResult, Server, dht_get, dht_node, dht_put, eventually, run, run_with};
 
 fn node_at(listen: &str, arguments: &[&str]) -> Server {
@@ -32,10 +33,6 @@ fn get(node: SocketAddr, home: &Path, arguments: &[&str]) -> ProcessResult {
 
 fn file(home: &Path, name: &str) -> String {
     home.join(name).to_str().unwrap().to_owned()
-}
-
-fn has_ipv6() -> bool {
-    UdpSocket::bind("[::1]:0").inspect_err(|_| crate::common::skip("IPv6")).is_ok()
 }
 
 #[test]

@@ -12,6 +12,7 @@ use super::{
     assert_echoes, dial, echo, random_bytes, read_bytes, read_text_until_closed, read_until_closed, serving,
     serving_at, with_file_limit, with_length, write_until_stuck,
 };
+use crate::common::system::has_ipv6;
 use crate::common::{Process, ReadMode, Server, WAIT_TIMEOUT, eventually, run, tcp_echo};
 
 /// Writes `stream` in chunks of irregular sizes while it reads the echo. Returns all bytes received before the server closes.
@@ -261,6 +262,15 @@ fn second_sigterm_stops_server_immediately() {
 
 #[test]
 fn server_listens_on_ipv6_dual_stack_and_localhost() {
+    let server = serving_at("localhost:0", &[]);
+    assert_eq!(server.addr.ip().to_string(), "127.0.0.1", "as every tool reads it");
+    assert_echoes(&dial(server.addr), b"by name");
+    let second = format!("localhost:{}", server.addr.port());
+    echo(&["serve", "--listen", &second]).expect(6).expect_stderr(&[&second, "in use"]);
+    assert_eq!(echo(&["send", &second, "by name"]).expect(0).stdout, "by name\n");
+    if !has_ipv6() {
+        return;
+    }
     let server = serving_at("[::1]:0", &[]);
     assert!(server.addr.is_ipv6());
     assert_echoes(&dial(server.addr), b"six");
@@ -269,12 +279,6 @@ fn server_listens_on_ipv6_dual_stack_and_localhost() {
         assert_echoes(&dial(SocketAddr::new(host.parse().unwrap(), server.addr.port())), host.as_bytes());
     }
     assert!(server.process.err.text().contains("other machines"), "{}", server.process.err.text());
-    let server = serving_at("localhost:0", &[]);
-    assert_eq!(server.addr.ip().to_string(), "127.0.0.1", "as every tool reads it");
-    assert_echoes(&dial(server.addr), b"by name");
-    let second = format!("localhost:{}", server.addr.port());
-    echo(&["serve", "--listen", &second]).expect(6).expect_stderr(&[&second, "in use"]);
-    assert_eq!(echo(&["send", &second, "by name"]).expect(0).stdout, "by name\n");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use crate::common::net::Net;
+use crate::common::system::has_ipv6;
 use crate::common::{Server, data_dir, eventually, raft_ctl, raft_node, run, tcp_echo, udp_listen, udp_send};
 
 fn with(mut command: Command, arguments: &[&str]) -> Command {
@@ -12,6 +13,9 @@ fn with(mut command: Command, arguments: &[&str]) -> Command {
 
 #[test]
 fn link_local_address_works_only_with_interface_name() {
+    if !has_ipv6() {
+        return;
+    }
     let Some(net) = Net::of(2, &[]) else { return };
     let dir = data_dir();
     let serve = |inner: Command| Server::start(net.on(1, &inner));
@@ -45,6 +49,9 @@ fn link_local_address_works_only_with_interface_name() {
 
 #[test]
 fn localhost_is_ipv4_even_if_resolver_prefers_ipv6() {
+    if !has_ipv6() {
+        return;
+    }
     let Some(net) = Net::of(1, &[]) else { return };
     let dir = data_dir();
     let data = dir.path().display().to_string();

@@ -34,7 +34,7 @@ use std::process::Command;
 use tempfile::TempDir;
 
 use crate::common::net::Net;
-use crate::common::system::has_linux;
+use crate::common::system::{has_ipv6, has_linux};
 use crate::common::{ProcessResult, Server, eventually, run, sync_peer};
 
 /// A synchronised folder, with one directory per peer. All peers trust each other.
@@ -233,6 +233,9 @@ fn peers_find_each_other_without_configured_addresses() {
 
 #[test]
 fn peers_find_each_other_on_ipv6_only_network() {
+    if !has_ipv6() {
+        return;
+    }
     let Some(net) = Net::of(2, &[]) else { return };
     for machine in 1..=2 {
         let mut flush = Command::new("ip");

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::{client, events, listen_command, listener, send, stop_listener};
 use crate::common::cluster::reserve_port;
-use crate::common::system::{has_linux_kernel, has_proc, proc};
+use crate::common::system::{has_ipv6, has_linux_kernel, has_proc, proc};
 use crate::common::{Process, Server, eventually, udp_listen};
 
 /// Parses a pcap file. Returns the seconds, the nanoseconds and the IP packet of each record.
@@ -28,26 +28,39 @@ fn packets(capture: &[u8]) -> Vec<(u32, u32, Vec<u8>)> {
 fn capture_contains_ip_packets_with_kernel_timestamps() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("packets.pcap");
+    let is_dual = has_ipv6();
     let mut command = udp_listen();
-    command.args(["--listen", "[::]:0", "--json", "--pcap", file.to_str().unwrap()]);
+    command.args([
+        "--listen",
+        if is_dual { "[::]:0" } else { "0.0.0.0:0" },
+        "--json",
+        "--pcap",
+        file.to_str().unwrap(),
+    ]);
     let mut server = Server::start(command);
     let port = server.addr.port();
     send(&[&format!("127.0.0.1:{port}"), "--dscp", "EF", "--ttl", "9", "hello"]).expect(0);
-    send(&[&format!("[::1]:{port}"), "--dscp", "AF41", "--ttl", "8", "six"]).expect(0);
-    assert_eq!(stop_listener(&mut server)["packets"], 2);
+    if is_dual {
+        send(&[&format!("[::1]:{port}"), "--dscp", "AF41", "--ttl", "8", "six"]).expect(0);
+    }
+    let count = 1 + usize::from(is_dual);
+    assert_eq!(stop_listener(&mut server)["packets"], count);
     let packets = packets(&fs::read(&file).unwrap());
-    let [(seconds, nanoseconds, four), (.., six)] = &packets[..] else { panic!("{packets:?}") };
+    assert_eq!(packets.len(), count);
+    let (seconds, nanoseconds, four) = &packets[0];
     assert_eq!((four[0], four[9]), (0x45, 17));
-    if netbelt_os::has_linux_calls() {
+    if netbelt_os::has_linux_calls() || !is_dual {
         assert_eq!((four[1], four[8]), (46 << 2, 9));
     } else {
         server.process.err.line_with("cannot record the whole header of IPv4");
     }
     assert_eq!(four[12..20], [127, 0, 0, 1, 127, 0, 0, 1]);
     assert_eq!((&four[22..24], &four[28..]), (&port.to_be_bytes()[..], &b"hello"[..]));
-    let class = u16::from_be_bytes([six[0], six[1]]) >> 4;
-    assert_eq!((class, six[6], six[7]), (6 << 8 | 34 << 2, 17, 8));
-    assert_eq!(six[48..], *b"six");
+    if let Some((.., six)) = packets.get(1) {
+        let class = u16::from_be_bytes([six[0], six[1]]) >> 4;
+        assert_eq!((class, six[6], six[7]), (6 << 8 | 34 << 2, 17, 8));
+        assert_eq!(six[48..], *b"six");
+    }
     let ts = events(&server.process, "packet")[0]["ts"].clone();
     let time = std::time::UNIX_EPOCH + std::time::Duration::new(u64::from(*seconds), *nanoseconds);
     assert_eq!(ts, humantime::format_rfc3339_nanos(time).to_string());
@@ -67,6 +80,9 @@ fn capture_of_ipv4_socket_has_ttl_and_dscp() {
 #[test]
 #[ignore = "slow"]
 fn tshark_reads_capture_without_errors() {
+    if !has_ipv6() {
+        return;
+    }
     if !Command::new("tshark").arg("--version").output().is_ok_and(|output| output.status.success()) {
         return crate::common::skip("tshark");
     }

@@ -8,7 +8,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use serde_json::json;
 
 use super::{BURST, client, events, listen_command, listener, no_drops, stop_listener, without_drops};
-use crate::common::system::{has_linux_kernel, process_state};
+use crate::common::system::{has_ipv6, has_linux_kernel, process_state};
 use crate::common::{Process, ReadMode, Server, eventually, udp_listen};
 
 /// Starts a listener with text output. Returns the ready listener and a socket that is connected to it.
@@ -314,19 +314,22 @@ fn listener_fails_if_output_file_is_unwritable() {
 
 #[test]
 fn dual_stack_listener_shows_plain_ipv4_addresses() {
+    let (listen, hosts): (_, &[_]) =
+        if has_ipv6() { ("[::]:0", &["127.0.0.1", "[::1]"]) } else { ("0.0.0.0:0", &["127.0.0.1"]) };
     let mut command = udp_listen();
-    command.args(["--listen", "[::]:0", "--json"]);
+    command.args(["--listen", listen, "--json"]);
     let mut server = Server::start(command);
     server.process.err.line_with("is reachable from other machines");
-    let (v4, v6) = (client("127.0.0.1:0"), client("[::1]:0"));
-    v4.send_to(b"four", ("127.0.0.1", server.addr.port())).unwrap();
-    v6.send_to(b"six", ("::1", server.addr.port())).unwrap();
-    assert_eq!(stop_listener(&mut server)["packets"], 2);
+    let send = |host| {
+        let client = client(&format!("{host}:0"));
+        let to = format!("{host}:{}", server.addr.port());
+        client.send_to(b"hello", &to).unwrap();
+        json!([client.local_addr().unwrap(), to])
+    };
+    let sent: Vec<_> = hosts.iter().map(send).collect();
+    assert_eq!(stop_listener(&mut server)["packets"], sent.len());
     let packets = events(&server.process, "packet");
-    assert_eq!(packets[0]["from"], json!(v4.local_addr().unwrap()));
-    assert_eq!(packets[0]["to"], format!("127.0.0.1:{}", server.addr.port()));
-    assert_eq!(packets[1]["from"], json!(v6.local_addr().unwrap()));
-    assert_eq!(packets[1]["to"], format!("[::1]:{}", server.addr.port()));
+    assert_eq!(packets.iter().map(|packet| json!([packet["from"], packet["to"]])).collect::<Vec<_>>(), sent);
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, UdpSocket};
 use netbelt_os::socket::LOOPBACK;
 
 use super::{client, events, listen, send, stop_listener};
-use crate::common::system::has_linux_kernel;
+use crate::common::system::{has_ipv6, has_linux_kernel};
 use crate::common::{Server, udp_listen};
 
 /// Returns true if the loopback interface supports multicast. Otherwise prints a skip message.
@@ -58,6 +58,9 @@ fn listener_ignores_multicast_groups_it_has_not_joined() {
 
 #[test]
 fn listener_can_join_ipv6_multicast_group() {
+    if !has_ipv6() {
+        return;
+    }
     let probe = UdpSocket::bind("[::1]:0").unwrap();
     if probe.join_multicast_v6(&"ff15::7:7".parse().unwrap(), 1).is_err() {
         return crate::common::skip("IPv6 multicast on loopback");

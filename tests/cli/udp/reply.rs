@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 
 use super::{BURST, client, listener, next_datagram, send, stop_listener};
 use crate::common::net::Net;
-use crate::common::system::has_linux_kernel;
+use crate::common::system::{has_ipv6, has_linux_kernel};
 use crate::common::{Process, Server, run, udp_listen, udp_send};
 
 #[test]
@@ -48,6 +48,9 @@ fn reply_is_sent_from_destination_address_of_request() {
         return;
     }
     for (listen, destination) in [("0.0.0.0:0", "127.0.0.2"), ("[::]:0", "127.0.0.3"), ("[::]:0", "::1")] {
+        if listen == "[::]:0" && !has_ipv6() {
+            return;
+        }
         let mut command = udp_listen();
         command.args(["--json", "--quiet", "--reply", "echo", "--listen", listen]);
         let server = Server::start(command);

@@ -3,6 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use super::{client, events, listener, next_datagram, send, stop_listener};
+use crate::common::system::has_ipv6;
 use crate::common::{Process, Server, executable, run, run_with, udp_listen, udp_send};
 
 #[test]
@@ -83,7 +84,9 @@ fn generated_datagrams_are_padded_to_given_size() {
     send(&[&addr, "--size", "65507"]).expect(0);
     assert_eq!(next_datagram(&receiver).len(), 65_507);
     send(&[&addr, "--size", "65508"]).expect(2).expect_stderr(&["--size 65508", "at most 65507"]);
-    send(&["[::1]:9", "--size", "65528"]).expect(2).expect_stderr(&["--size 65528", "at most 65527"]);
+    if has_ipv6() {
+        send(&["[::1]:9", "--size", "65528"]).expect(2).expect_stderr(&["--size 65528", "at most 65527"]);
+    }
 }
 
 #[test]
@@ -220,12 +223,15 @@ fn sigint_stops_sender_while_it_waits_for_stdin() {
 
 #[test]
 fn sender_reaches_ipv6_address_and_localhost() {
+    let server = listener(&["--reply", "echo"]);
+    let result = send(&[&format!("localhost:{}", server.addr.port()), "four", "--wait-reply", "10s"]).expect(0);
+    assert_eq!(result.stdout, "four\n");
+    if !has_ipv6() {
+        return;
+    }
     let mut command = udp_listen();
     command.args(["--listen", "[::1]:0", "--json", "--reply", "echo"]);
     let server = Server::start(command);
     let result = send(&[&server.addr.to_string(), "six", "--wait-reply", "10s"]).expect(0);
     assert_eq!(result.stdout, "six\n");
-    let server = listener(&["--reply", "echo"]);
-    let result = send(&[&format!("localhost:{}", server.addr.port()), "four", "--wait-reply", "10s"]).expect(0);
-    assert_eq!(result.stdout, "four\n");
 }

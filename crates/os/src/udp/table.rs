@@ -53,6 +53,7 @@ fn unsent(row: &[&str]) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::skip;
 
     const TABLE: &str = "   sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode ref pointer drops            
   331: 0100007F:2328 00000000:0000 07 00000300:00000000 00:00000000 00000000     0        0 41523 2 0000000000000000 17        
@@ -72,7 +73,10 @@ mod tests {
     #[tokio::test]
     async fn counters_of_new_socket_are_zero_or_unknown() {
         for addr in ["127.0.0.1:0", "[::1]:0"] {
-            let socket = UdpSocket::bind(addr).await.unwrap();
+            let socket = match UdpSocket::bind(addr).await {
+                Err(_) if addr == "[::1]:0" => return skip("IPv6"),
+                bound => bound.unwrap(),
+            };
             let expected = if crate::is_portable() { (None, None) } else { (Some(0), Some(false)) };
             assert_eq!((dropped(&socket), is_unsent(&socket)), expected, "{addr}");
         }
