@@ -79,11 +79,14 @@ fn systemd_accepts_every_line_of_units() {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("systemd");
     for source in [source.join("user"), source] {
         let dir = tempfile::tempdir().unwrap();
+        // systemd would split the checkout's path at a space.
+        let bin = dir.path().join("bin");
+        std::os::unix::fs::symlink(tools(), &bin).unwrap();
         let mut units: Vec<PathBuf> = Vec::new();
         for entry in fs::read_dir(source).unwrap().map(Result::unwrap).filter(|entry| entry.path().is_file()) {
             let text = fs::read_to_string(entry.path()).unwrap();
             let unit = dir.path().join(entry.file_name());
-            fs::write(&unit, text.replace("ExecStart=/usr/local/bin", &format!("ExecStart={}", tools().display())))
+            fs::write(&unit, text.replace("ExecStart=/usr/local/bin", &format!("ExecStart={}", bin.display())))
                 .unwrap();
             units.push(unit);
         }

@@ -46,7 +46,7 @@ fn timeout_kills_jobs_of_nested_pool() {
     }
     let dir = tempfile::tempdir().unwrap();
     let inner = format!(
-        "exec {} -- sh -c 'trap : TERM; echo $$ >> pids; while :; do sleep 1; done'",
+        "exec '{}' -- sh -c 'trap : TERM; echo $$ >> pids; while :; do sleep 1; done'",
         executable("worker-pool")
     );
     let script = format!("echo x | {{ {inner}; }}");

@@ -48,7 +48,7 @@ fn effect(line: &str, variables: [&str; 4], home: &Path) -> (Effect, ProcessResu
     let mut command = Command::new("bash");
     command.args(["-o", "pipefail", "-c", line]).current_dir(dir.path());
     command.envs(["P", "X", "S", "B"].into_iter().zip(variables)).env_remove("PARALLEL");
-    command.env("HOME", home).env("PARALLEL_SHELL", "/bin/bash").env("LC_ALL", "C");
+    command.env("HOME", home).env("PARALLEL_SHELL", "/bin/bash");
     let result = run(with_dev_fd(command));
     let after = files(dir.path(), dir.path());
     let is_unchanged = after == before;
@@ -113,10 +113,14 @@ fn compare_list(list: &str) {
         return crate::common::skip("parallel, and dash as sh");
     }
     let program = std::env::var("WORKER_POOL_BIN").unwrap_or_else(|_| executable("worker-pool").to_owned());
+    // The lines do not quote the program, whose path can have a space.
+    let link = home.path().join("worker-pool");
+    std::os::unix::fs::symlink(program, &link).unwrap();
+    let program = link.to_str().unwrap();
     let text = list.replace("\\\n", "\0");
     let entries: Vec<_> = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
     let compare_all = |entries: &[&str]| {
-        entries.iter().map(|entry| compare(&entry.replace('\0', "\n"), &program, home.path())).collect::<Vec<_>>()
+        entries.iter().map(|entry| compare(&entry.replace('\0', "\n"), program, home.path())).collect::<Vec<_>>()
     };
     let compared: Vec<_> = thread::scope(|scope| {
         let threads: Vec<_> =
