@@ -129,11 +129,13 @@ pub(crate) fn mark() -> String {
     format!("{}{}/", PROGRAM.mark, thread::current().name().unwrap_or_default())
 }
 
-/// Sets `NETBELT_TEST` on a command so that its processes can be cleaned up, and gives the command its own process group.
+/// Sets `NETBELT_TEST` on a command so that its processes can be cleaned up, hides the user's settings, and gives the command its own
+/// process group.
 ///
 /// The separate group matters under `nohup`. Closing the terminal sends SIGHUP to the test program's whole process group. The test program
 /// would survive the signal, but children in its group would not.
 pub(crate) fn adopt(mut command: Command) -> Command {
+    super::environment::isolate(&mut command);
     command.env(MARK, mark()).process_group(0);
     command
 }

@@ -20,6 +20,7 @@ pub(crate) mod browser;
 pub(crate) mod children;
 pub(crate) mod cluster;
 pub(crate) mod electors;
+mod environment;
 pub(crate) mod fault_injector;
 pub(crate) mod http;
 pub(crate) mod mount;
@@ -33,31 +34,6 @@ pub(crate) use skip::skip;
 
 /// Longest time to wait for a condition. The value is generous to allow for a busy machine; only a failing test waits that long.
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
-
-/// Environment variables that netbelt reads. Child processes must not inherit them from the user who runs the tests.
-const VARIABLES: [&str; 21] = [
-    "NODE_ID",
-    "PEERS",
-    "PORT",
-    "PEER_IDS",
-    "LISTEN",
-    "LISTEN_METRICS",
-    "JOIN",
-    "ADVERTISE",
-    "ADVERTISE_CLIENT",
-    "NETBELT_CERT_FILE",
-    "NETBELT_CERT_KEY_FILE",
-    "NETBELT_TRUSTED_CA_FILE",
-    "DATA_DIR",
-    "INSECURE",
-    "SERVER_NAMES",
-    "NETBELT_KEY_FILE",
-    "RAFT_NODES",
-    "DHT_BOOTSTRAP",
-    "RUST_LOG",
-    "NOTIFY_SOCKET",
-    "NO_COLOR",
-];
 
 /// Returns the path of `tool`. `NETBELT_STANDALONE` names a directory with the separate builds of the small tools.
 pub(crate) fn executable(tool: &str) -> &'static str {
@@ -130,9 +106,6 @@ pub(crate) fn sync_peer() -> Command {
 }
 
 fn clean(mut command: Command) -> Command {
-    for variable in VARIABLES {
-        command.env_remove(variable);
-    }
     // Keep the tools' state files out of the user's home directory.
     command.env("XDG_STATE_HOME", concat!(env!("CARGO_TARGET_TMPDIR"), "/state"));
     command.env("XDG_DATA_HOME", concat!(env!("CARGO_TARGET_TMPDIR"), "/data"));

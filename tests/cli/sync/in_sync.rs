@@ -9,6 +9,7 @@ use std::thread;
 use std::time::Duration;
 
 use super::{Folder, save, sync, tree};
+use crate::common::children::adopt;
 use crate::common::mount::Mount;
 use crate::common::{Server, eventually, run, skip};
 
@@ -101,7 +102,12 @@ fn branch_switches_and_builds_need_no_confirmation() {
     let shell = |script: &str| {
         let git = "git() { command git -c user.name=x -c user.email=x@example.org -c gc.auto=0 \"$@\"; }";
         assert!(
-            Command::new("sh").current_dir(&a).args(["-ec", &format!("{git}\n{script}")]).status().unwrap().success()
+            adopt(Command::new("sh"))
+                .current_dir(&a)
+                .args(["-ec", &format!("{git}\n{script}")])
+                .status()
+                .unwrap()
+                .success()
         );
     };
     if Command::new("git").arg("--version").output().is_err() {

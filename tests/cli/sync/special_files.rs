@@ -9,6 +9,7 @@ use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use super::{Folder, save, sync, texts};
+use crate::common::children::adopt;
 use crate::common::{eventually, run};
 
 fn set_time(path: &Path, seconds: i64) {
@@ -144,7 +145,7 @@ fn reused_inode_is_not_mistaken_for_rename() {
 #[test]
 fn git_ignores_sync_state_directory() {
     let folder = Folder::of(1);
-    let git = |arguments: &[&str]| Command::new("git").arg("-C").arg(folder.dir(0)).args(arguments).output();
+    let git = |arguments: &[&str]| adopt(Command::new("git")).arg("-C").arg(folder.dir(0)).args(arguments).output();
     if git(&["init", "-q"]).is_err() {
         return crate::common::skip("git");
     }

@@ -53,7 +53,7 @@ impl Site {
     #[track_caller]
     fn shell(&self, script: &str) -> String {
         let mut command = Command::new("sh");
-        command.args(["-ec", script]).current_dir(&self.0).env("GIT_CONFIG_GLOBAL", "/dev/null");
+        command.args(["-ec", script]).current_dir(&self.0);
         command.envs(["GIT_AUTHOR_NAME", "GIT_COMMITTER_NAME", "EMAIL"].map(|name| (name, "test")));
         run(command).expect(0).stdout.split_whitespace().collect::<Vec<_>>().join(" ")
     }
