@@ -7,6 +7,11 @@
 PATH=${PATH:-/usr/bin:/bin}:${CARGO_HOME:-${HOME:-}/.cargo}/bin:/usr/sbin:/sbin
 export PATH
 
+# A proxy cannot reach the servers that the scripts start.
+no_proxy=${no_proxy:-${NO_PROXY:-}}
+case $no_proxy in '*' | 127.0.0.1,localhost*) ;; *) no_proxy=127.0.0.1,localhost${no_proxy:+,$no_proxy} ;; esac
+export no_proxy
+
 bold='' plain=''
 if [ -t 1 ] && [ -z "${NO_COLOR:-}" ]; then bold=$(printf '\033[1m') plain=$(printf '\033[0m'); fi
 step() { printf '\n%s== %s%s\n' "$bold" "$*" "$plain"; }
