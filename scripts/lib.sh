@@ -63,8 +63,13 @@ need() {
     done
 }
 
+# Exits unless cargo is installed. Makes first builds omit the incremental state, unless the user has a setting or the wrapper cannot run.
 need_cargo() {
     command -v cargo >/dev/null || fail "cargo is not installed, and this needs it: install a Rust toolchain (https://rustup.rs)"
+    wrapper=$root/scripts/rustc-wrapper.sh
+    if [ -z "${RUSTC_WRAPPER+set}${CARGO_INCREMENTAL:-}" ] && env a-b=1 "$wrapper" printenv a-b >/dev/null 2>&1; then
+        export RUSTC_WRAPPER="$wrapper"
+    fi
 }
 
 # The cargo profile and its output directory. A benchmark sets build_profile=release before it sources this file.

@@ -1,5 +1,6 @@
 //! Checks the structure of the code: no dependency cycles between files, no I/O in protocols, and no unused or overlong files.
 
+mod checkout;
 mod crates;
 mod cycles;
 mod os;
@@ -268,18 +269,4 @@ fn files_in_src_bin_are_short() {
         let lines = fs::read_to_string(&path).unwrap().lines().count();
         assert!(lines <= 99, "{} has {lines} lines", path.display());
     }
-}
-
-/// Large files must not be committed, because every user downloads them, and git keeps them in its history for ever.
-#[test]
-fn repository_has_no_large_file() {
-    if !root().join(".git").exists() {
-        return skip::skip("a git repository");
-    }
-    let mut git = std::process::Command::new("git");
-    let listed = git.args(["-c", "safe.directory=*", "ls-files", "-z"]).current_dir(root()).output().unwrap();
-    assert!(listed.status.success(), "{}", String::from_utf8_lossy(&listed.stderr));
-    let is_large = |name: &&str| root().join(name).metadata().is_ok_and(|file| file.len() > 256 << 10);
-    let names = String::from_utf8_lossy(&listed.stdout);
-    assert_eq!(names.split('\0').filter(is_large).collect::<Vec<_>>(), [""; 0]);
 }
