@@ -118,19 +118,23 @@ build_tools() {
 }
 remove_scratch() { rm -rf "$scratch"; }
 build_log() { tr '\r' '\n' <"$scratch/log" | sed "s/$(printf '\033')\\[K//g"; }
-# show_progress COMMAND: prints the state of a build that takes more than 2 s: in one line on a terminal, and otherwise every 15 s.
+build_state() { build_log | sed -n 's/\[[=> ]*\] //; s/ *$//; s/^ *\([A-Z][a-z]*ing \)/\1/p' | tail -n 1; }
+# show_state FUNCTION: prints the seconds since `began` and the output of FUNCTION: in one line on a terminal, and otherwise every 15 s.
+# Call it ten times a second, and count the calls in `tenths`.
+show_state() {
+    if [ -t 1 ]; then every=10 format='\r%4s s  %.70s\033[K'; else every=150 format='%4s s  %s\n'; fi
+    [ "$tenths" -ge 20 ] && [ $((tenths % every)) = 0 ] || return 0
+    # shellcheck disable=SC2059  # the format depends on the terminal
+    printf "$format" $(($(date +%s) - began)) "$("$1")"
+}
+# show_progress COMMAND: prints the state of a build that takes more than 2 s.
 show_progress() {
     tenths=0 began=$(date +%s)
     until [ -e "$scratch/status" ]; do
         sleep 0.1
         tenths=$((tenths + 1))
         [ "$tenths" != 20 ] || echo "$name: $1 (the first build takes a few minutes)"
-        if [ -t 1 ]; then every=10 format='\r%4s s  %.70s\033[K'; else every=150 format='%4s s  %.70s\n'; fi
-        if [ "$tenths" -ge 20 ] && [ $((tenths % every)) = 0 ]; then
-            state=$(build_log | sed -n 's/\[[=> ]*\] //; s/ *$//; s/^ *\([A-Z][a-z]*ing \)/\1/p' | tail -n 1)
-            # shellcheck disable=SC2059  # the format depends on the terminal
-            printf "$format" $(($(date +%s) - began)) "$state"
-        fi
+        show_state build_state
     done
     [ "$tenths" -ge 20 ] || return 0
     [ ! -t 1 ] || printf '\r\033[K'
@@ -331,7 +335,9 @@ end_servers() {
 # Prints how to get a shell in which the printed commands work. With the user's RAFT_DIR, they would destroy the user's own cluster.
 explain_pasting() {
     echo "To repeat the commands, paste them one by one into a shell, after this line:"
-    echo "${user_settings:+unset$user_settings; }export PATH=$(quoted "$NETBELT_BIN"):\"\$PATH\"; cd \"\$(mktemp -d)\""
+    proxy=${http_proxy:-}${https_proxy:-}${HTTPS_PROXY:-}${all_proxy:-}${ALL_PROXY:-}
+    direct=${proxy:+ no_proxy=$(quoted "$no_proxy")}
+    echo "${user_settings:+unset$user_settings; }export PATH=$(quoted "$NETBELT_BIN"):\"\$PATH\"$direct; cd \"\$(mktemp -d)\""
 }
 # Prints $1 as one word of the shell.
 quoted() {

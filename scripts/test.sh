@@ -10,23 +10,34 @@ cd "$root"
 case ${1:-} in
 -h | --help)
     cat <<END
-usage: scripts/test.sh [--portable] [--all | --slow] [NAME...]
+usage: scripts/test.sh [--portable] [--long]
+       scripts/test.sh [--portable] [--all | --slow] [NAME...]
        scripts/test.sh [--portable] OPTION of cargo test...
 
-Runs the same tests as 'cargo test', and ends with the skipped tests, the failed tests and the totals.
+Runs the default tests, and ends with the skipped tests, the failed tests and the totals.
 
   --portable  with the implementation that macOS uses (scripts/portable.sh)
-  --all       also the slow tests: browsers, floods, the model checker and many seeds
-  --slow      only the slow tests
-  NAME        only the tests whose names contain it, such as sync::
+  --long      only the rest of 'cargo test': the tests in tests/long.txt, tests/tidy and the doc-tests
+  --slow      only the slow tests: browsers, floods, the model checker and many seeds
+  --all       the default, long and slow tests
+  NAME        the default and long tests whose names contain it, such as sync::
 
+Without a NAME or an OPTION, cargo's output goes to target/test.log. NETBELT_VERBOSE=1 prints it instead.
 FEATURES=nats adds the tests of worker-pool's queue, which need nats-server.
 END
     exit
     ;;
 esac
 need_cargo
-[ -n "${NETBELT_REPORTED:-}" ] || exec scripts/checks/report.sh scripts/test.sh "$@"
+if [ -z "${NETBELT_REPORTED:-}" ]; then
+    is_verbose=${NETBELT_VERBOSE:-}
+    for word; do
+        case $word in --portable | --long | --slow | --all) ;; *) is_verbose=1 ;; esac
+    done
+    [ -z "$is_verbose" ] || exec scripts/checks/report.sh scripts/test.sh "$@"
+    echo "$name: building and running the tests, which takes a few minutes"
+    exec scripts/checks/report.sh --log "$root/target/test.log" scripts/test.sh "$@"
+fi
 runner='' portable=''
 if [ "${1:-}" = --portable ]; then
     shift
@@ -53,14 +64,24 @@ end_with end_run
 # heading.
 run() {
     set -- cargo test --locked ${FEATURES:+--features "$FEATURES"} "$@"
-    printf '\n== %s\n' "$*$portable"
+    printf '\n== %s\n' "$(echo "$*" | sed 's/ --exact .*/ --exact .../')$portable"
     $clean "$@" &
     pid=$!
     wait "$pid" || failed=1
     pid=''
 }
 
+long=$(sed '/^#/d' tests/long.txt)
+# shellcheck disable=SC2046,SC2086 # the names are words
 case ${1:-} in
+# cargo cannot exclude a test program, so two patterns divide them into tidy and the others.
+'') run --no-fail-fast --lib --test '[!t]*' -- --exact $(printf -- '--skip %s ' $long) ;;
+--long)
+    [ $# = 1 ] || fail "--long takes no NAME: a NAME alone also selects long tests"
+    run --no-fail-fast --lib --test '[!t]*' -- --exact $long
+    run --no-fail-fast --test 't*'
+    run --no-fail-fast --doc
+    ;;
 --all | --slow)
     if [ "$1" = --all ]; then slow=--include-ignored; else slow=--ignored; fi
     shift

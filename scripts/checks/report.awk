@@ -57,7 +57,7 @@ END {
     printf "\n%s: %d passed, %d failed, %d skipped in %d s.", (status == 0 && !is_empty ? "PASS" : "FAIL"), passed, failed, skipped, seconds
     if (is_empty) printf " No test ran."
     else if (status != 0 && failures == "") printf " The error is above."
-    else if (left && !has_groups) printf " --all adds %d slow tests.", left
+    else if (left && !has_groups) printf " --all adds the long tests and %d slow ones.", left
     print ""
     exit is_empty
 }

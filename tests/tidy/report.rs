@@ -91,7 +91,10 @@ FAIL: 5 passed, 2 failed, 0 skipped.
 fn slow_tests_are_counted_unless_they_run_later() {
     let default =
         "test a ... ignored, slow\ntest b ... ignored, slow\ntest result: ok. 1 passed; 0 failed; 2 ignored\n";
-    assert_eq!(run(None, default, 0).1, "PASS: 1 passed, 0 failed, 0 skipped. --all adds 2 slow tests.\n");
+    assert_eq!(
+        run(None, default, 0).1,
+        "PASS: 1 passed, 0 failed, 0 skipped. --all adds the long tests and 2 slow ones.\n"
+    );
     let slow = "test a ... ok\ntest b ... ok\ntest result: ok. 2 passed; 0 failed; 0 ignored\n";
     assert_eq!(run(None, &format!("{default}{slow}"), 0).1, "PASS: 3 passed, 0 failed, 0 skipped.\n");
 }
@@ -105,4 +108,25 @@ fn group_without_tests_passes() {
 fn name_that_matches_no_test_fails() {
     let output = "test result: ok. 0 passed; 0 failed; 0 ignored\n";
     assert_eq!(run(None, output, 0), (1, "FAIL: 0 passed, 0 failed, 0 skipped. No test ran.\n".to_owned()));
+}
+
+/// Prints `output` and exits with `code` under `--log`. Returns what is shown before the totals, without the progress.
+fn run_logged(output: &str, code: i32) -> String {
+    let dir = tempfile::tempdir().unwrap();
+    let mut command = Command::new(crate::root().join("scripts/checks/report.sh"));
+    command.args(["--log", "log", "sh", "-c", &format!("printf %s \"$0\"; exit {code}"), output]).current_dir(&dir);
+    let ran = command.output().unwrap();
+    assert_eq!(ran.status.code(), Some(code));
+    assert_eq!(std::fs::read_to_string(dir.path().join("log")).unwrap(), output);
+    let noise = regex::Regex::new("(?m)^( *[0-9]+ s  |PASS: |FAIL: )[ -~]*\n").unwrap();
+    noise.replace_all(&String::from_utf8(ran.stdout).unwrap(), "").into_owned()
+}
+
+#[test]
+fn log_hides_passed_tests_but_no_skip_or_error() {
+    let end =
+        "The whole output is in log.\n\n== Skipped tests, by what they need\njq\n    a\n    c::d\nroot\n    b\n\n";
+    assert_eq!(run_logged(SKIPS, 0), end);
+    let error = "---- e stdout ----\nassertion failed\nerror: could not compile\n";
+    assert_eq!(run_logged(&format!("   Compiling x v1\n{SKIPS}{error}"), 101), format!("{error}{end}"));
 }
