@@ -9,8 +9,8 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 cd "$root"
 PATH=$PATH:$root/target/ci-tools/bin:$root/target/ci-tools/python/bin
 
-gate='readme exercises lints queue'
-longer='slow browser etcd interop containers packages standalone macos crates bugs load'
+gate='readme long exercises lints queue'
+longer='slow browser etcd interop containers packages standalone macos crates bugs load elsewhere'
 
 usage() {
     cat <<END
@@ -72,9 +72,11 @@ group_readme() {
     ./scripts/test.sh
 }
 
+group_long() { scripts/test.sh --long; }
+
 group_lints() {
     workflow=.github/workflows/ci.yml
-    same_commands .ci/run 'as_user '
+    same_commands .ci/run 'from_readme '
     sed -n '/^  readme-on-macos:/,$p' $workflow >"$work/ci.yml"
     same_commands "$work/ci.yml" ' *- run: '
     for group in $longer; do
@@ -165,7 +167,7 @@ group_macos() {
     scripts/macos.sh check -- -D warnings ||
         { [ $? = 3 ] || exit 1 && echo "SKIPPED the check for macOS: needs the Rust target aarch64-apple-darwin"; }
     if scripts/portable.sh true; then
-        scripts/test.sh --portable
+        scripts/test.sh --portable --no-fail-fast
     else
         echo "SKIPPED the portable tests: needs root or user namespaces" >&2
     fi
@@ -195,6 +197,11 @@ group_load() {
         pids="$pids$! "
     done
     scripts/test.sh --test cli
+}
+
+group_elsewhere() {
+    scripts/checks/elsewhere.sh laptop
+    scripts/checks/elsewhere.sh container
 }
 
 groups=''

@@ -6,8 +6,19 @@ use std::path::Path;
 use regex::bytes::{Regex, RegexBuilder};
 
 /// The scripts, by the start of their names, that are for Linux.
-const LINUX_SCRIPTS: [&str; 12] = [
-    "chaos", "check", "dht-nat", "docker-", "fuzz", "macos", "mutants", "notices", "play", "portable", "release",
+const LINUX_SCRIPTS: [&str; 13] = [
+    "chaos",
+    "check",
+    "dht-nat",
+    "docker-",
+    "elsewhere",
+    "fuzz",
+    "macos",
+    "mutants",
+    "notices",
+    "play",
+    "portable",
+    "release",
     "static",
 ];
 const PAGES: [&str; 4] =

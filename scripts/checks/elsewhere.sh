@@ -1,0 +1,120 @@
+#!/bin/sh
+# Runs the README's commands in a clone, on an imitation of another machine: see --help.
+set -eu
+name=elsewhere
+root=$(cd "$(dirname "$0")/../.." && pwd)
+# shellcheck source=scripts/lib.sh
+. "$root/scripts/lib.sh"
+
+usage() {
+    cat <<'END'
+usage: scripts/checks/elsewhere.sh SETTING [COMMAND...]
+
+Runs the demo, the default tests, the long tests and the lessons with curl, or else COMMAND, in a clone of HEAD. Needs root.
+
+  laptop     16 processors, a kernel without IPv6, an ordinary user, a clone by Git for Windows with a space in its path,
+             a proxy, German, UTC+5:45, umask 002, and personal settings of git, curl and netbelt
+  container  64 processors, IPv6 switched off, root with Docker's capabilities, 64 MB in /dev/shm, umask 077,
+             and netbelt's default ports in use
+
+COMMIT selects another commit. WORK names a directory that keeps the clone and its build for the next run.
+END
+}
+
+# Creates the home in $WORK: the toolchain, the clone, and its crates, because the setting has no network.
+prepare() {
+    mkdir -p "$home/rust"
+    toolchain=$(rustc --print sysroot)
+    [ -d "$home/rust/bin" ] || cp -R "$toolchain/bin" "$toolchain/lib" "$home/rust"
+    chown -R root: "$home"
+    # shellcheck disable=SC2086 # the options are words
+    [ -d "$clone" ] || git clone --quiet --no-hardlinks --no-checkout $git_options "$root" "$clone"
+    git -C "$clone" fetch --quiet "$root" "$(git -C "$root" rev-parse "${COMMIT:-HEAD}")"
+    git -C "$clone" checkout --quiet --force --detach FETCH_HEAD
+    CARGO_HOME=$home/.cargo cargo fetch --quiet --locked --manifest-path "$clone/Cargo.toml"
+    # shellcheck disable=SC2086
+    cc -shared -fPIC -DPROCESSORS=$processors $defines -o "$home/machine.so" "$root/scripts/checks/elsewhere.c"
+}
+
+# on_laptop COMMAND...
+on_laptop() {
+    mkdir -p "$home/locales" "$home/.config/git"
+    localedef -i de_DE -f UTF-8 "$home/locales/de_DE.UTF-8"
+    for pair in commit.gpgSign=true core.autocrlf=true color.ui=always init.defaultBranch=trunk status.showUntrackedFiles=no; do
+        git config --file "$home/.gitconfig" "${pair%=*}" "${pair#*=}"
+    done
+    printf 'a\nnotes\n*.c\n' >"$home/.config/git/ignore"
+    printf 'include\nwrite-out = "\\n"\n' >"$home/.curlrc"
+    # ssh needs an account, which exists only in this mount namespace.
+    { cat /etc/passwd && echo "elsewhere:*:$user:$user::$home:/bin/sh"; } >"$home/passwd"
+    mount --bind "$home/passwd" /etc/passwd
+    chown -R $user:$user "$home"
+    proxy=http://127.0.0.1:3128
+    login setpriv --reuid $user --regid $user --clear-groups env LOCPATH="$home/locales" LANG=de_DE.UTF-8 LANGUAGE=de TZ=Asia/Kathmandu \
+        http_proxy=$proxy https_proxy=$proxy ALL_PROXY=$proxy PORT=3000 RAFT_NODES=127.0.0.1:1 RAFT_DIR=/dev/null/own RUST_LOG=debug "$@"
+}
+
+# on_container COMMAND...
+on_container() {
+    for interfaces in all default; do echo 1 >/proc/sys/net/ipv6/conf/$interfaces/disable_ipv6; done
+    mount -t tmpfs -o size=64m,noexec tmpfs /dev/shm
+    # The child keeps the ports until the PID namespace ends.
+    # shellcheck disable=SC2016
+    perl -MIO::Socket::INET -e '
+        push @held, IO::Socket::INET->new(LocalPort => $_, Listen => 5) || die, IO::Socket::INET->new(LocalPort => $_, Proto => "udp") || die
+            for 2379, 2380, 3001 .. 3005, 4001 .. 4005, 6881, 7000 .. 7005, 7070, 7080, 7101 .. 7105, 9000;
+        fork or sleep'
+    kept=+chown,+dac_override,+fowner,+fsetid,+kill,+setgid,+setuid,+setpcap,+net_bind_service,+net_raw,+sys_chroot,+mknod,+audit_write,+setfcap
+    login setpriv --inh-caps -all --bounding-set -all,$kept "$@"
+}
+
+# login COMMAND...: runs COMMAND with a new environment. The build keeps to the real number of processors.
+login() {
+    env -i HOME="$home" PATH="$home/rust/bin:/usr/local/bin:/usr/bin:/bin" LD_PRELOAD="$home/machine.so" CARGO_BUILD_JOBS="$(nproc)" "$@"
+}
+
+setting=${1:-}
+case $setting in
+laptop)
+    processors=16 defines=-DNO_IPV6_SOCKETS user=54321 folder='My Projects/netbelt' git_options='-c core.autocrlf=true -c core.symlinks=false'
+    umask 002
+    ;;
+container)
+    processors=64 defines='' folder=netbelt git_options=''
+    umask 077
+    ;;
+-h | --help) usage && exit ;;
+*) usage >&2 && exit 2 ;;
+esac
+shift
+namespaces='--net --mount --pid --fork --kill-child --mount-proc'
+
+if [ -z "${ELSEWHERE_HOME:-}" ]; then
+    # shellcheck disable=SC2086
+    if ! unshare $namespaces ip link set lo up 2>/dev/null || [ ! -e /usr/share/i18n/locales/de_DE ]; then
+        echo "SKIPPED the setting $setting: needs root, iproute2 and locales" >&2 && exit
+    fi
+    need cargo cc curl git jq perl
+    if [ -z "${WORK:-}" ]; then
+        WORK=$(mktemp -d)
+        # shellcheck disable=SC2317
+        remove_work() { rm -rf "$WORK"; }
+        end_with remove_work
+        chmod 755 "$WORK"
+    fi
+    home=$(realpath -m "$WORK/$setting")
+    clone=$home/$folder
+    prepare
+    cd "$clone"
+    # shellcheck disable=SC2086
+    ELSEWHERE_HOME=$home unshare $namespaces "$root/scripts/checks/elsewhere.sh" "$setting" "$@"
+    exit
+fi
+
+# From here on, the script is the first process of the namespaces.
+home=$ELSEWHERE_HOME
+ip link set lo up
+step "$setting, with $(login nproc) processors"
+[ $# -gt 0 ] || set -- sh -exc './scripts/demo.sh; ./scripts/test.sh; ./scripts/test.sh --long
+    for lesson in bully replica raft; do ./scripts/demo.sh $lesson >/dev/null; done'
+"on_$setting" "$@" </dev/null
