@@ -20,7 +20,7 @@
 #   key-file           keys     2eeec434
 #   0.2.0/KIND         KIND     e34e3173
 #   0.3.0/KIND         KIND     763a5c1a
-#   0.4.0/KIND         KIND     384a211d
+#   0.4.0/KIND         KIND     3c86ff54; for backup, exfat, failing, founded and joined 384a211d, which has the same formats
 set -eu
 name=make.sh
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -165,6 +165,37 @@ joined() {
     within 600 jq -e .cluster n3/peers.json
     for id in n1 n3; do stop $id KILL; done
     pack n1 n2 n3
+}
+
+# Two members of `netbelt etcd` in their default directories, with a compaction. Each has a lease and a key that was written twice in a
+# snapshot, and the same in the log after it.
+etcd() {
+    member() {
+        netbelt etcd --name "$1" --listen-client-urls "http://127.0.0.1:2191$2" --listen-peer-urls "http://127.0.0.1:2192$2" \
+            --initial-cluster one=http://127.0.0.1:21921,two=http://127.0.0.1:21922 --log-level error >/dev/null &
+        echo "{\"pid\":$!}" >"$1.ready"
+    }
+    call() { http "http://127.0.0.1:21911/v3/$1" -d "$2"; }
+    # put KEY VALUE LEASE
+    put() { call kv/put "$(jq -n '$ARGS.positional | {key: .[0] | @base64, value: .[1] | @base64, lease: .[2]}' --args "$@")"; }
+    # fill PREFIX LEASE
+    fill() {
+        for value in 1 2; do put "$1/twice" $value 0; done
+        call lease/grant '{"TTL":2000000000,"ID":'"$2}"
+        put "$1/leased" 'grün ☕' "$2"
+    }
+    ranges() { for n in 1 2; do http "http://127.0.0.1:2191$n/v3/kv/range" -d '{"key":"AA==","range_end":"AA=="}'; done; }
+    member one 1
+    member two 2
+    within 600 ranges
+    fill snapshot 1
+    call kv/compaction '{"revision":3}'
+    ranges # waits until both members have applied the writes
+    for n in 1 2; do raft-ctl --nodes 127.0.0.1:2191$n snapshot; done
+    fill log 2
+    ranges | jq -c . >"$sample/ranges.jsonl"
+    for id in one two; do stop $id KILL; done
+    pack one.etcd two.etcd
 }
 
 # One alarm in a snapshot, and one in the log after it.

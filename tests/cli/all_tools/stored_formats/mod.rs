@@ -3,6 +3,7 @@
 mod bully;
 mod cluster;
 mod dht;
+mod etcd;
 mod pool;
 mod raft;
 mod recordings;

@@ -178,7 +178,7 @@ fn assert_store_opens(sample: &str) {
 
 #[test]
 fn raft_node_opens_format_4_and_its_backup() {
-    for sample in ["raft-node-4", "0.3.0/restored"] {
+    for sample in ["raft-node-4", "0.3.0/restored", "0.4.0/restored"] {
         let dir = tempfile::tempdir().unwrap();
         let node = start_unpacked(sample, dir.path());
         assert_eq!(ctl(&node, &["list"]), json_lines(&sample_text(sample, "list.jsonl")));

@@ -1,0 +1,47 @@
+//! Data directories of `netbelt etcd`.
+
+use serde_json::{Value, json};
+
+use super::{in_dir, json_lines, sample_text, unpack};
+use crate::common::cluster::reserve_port;
+use crate::common::{TestNode, netbelt};
+
+#[test]
+fn etcd_members_keep_ids_revisions_and_leases() {
+    let sample = "0.4.0/etcd";
+    let dir = tempfile::tempdir().unwrap();
+    unpack(sample, dir.path());
+    let [one, two] = [reserve_port(), reserve_port()].map(|port| format!("http://127.0.0.1:{port}"));
+    let nodes = [("one", &one), ("two", &two)].map(|(name, url)| {
+        // Without --data-dir, a member must find its directory by its name.
+        let line = format!(
+            "etcd --json --moved --name {name} --listen-client-urls http://127.0.0.1:0 --listen-peer-urls {url} \
+             --initial-cluster one={one},two={two}"
+        );
+        let mut command = in_dir(netbelt(), dir.path(), &line.split(' ').collect::<Vec<_>>());
+        for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"ETCD_")) {
+            command.env_remove(name);
+        }
+        TestNode::start(command)
+    });
+
+    let ranges = json_lines(&sample_text(sample, "ranges.jsonl"));
+    for (number, node) in nodes.iter().enumerate() {
+        node.wait_healthy();
+        let call = |method: &str, body: Value| node.request("POST", &format!("/v3/{method}"), &body.to_string());
+        let range =
+            |revision: u64| call("kv/range", json!({ "key": "AA==", "range_end": "AA==", "revision": revision }));
+        let found = range(0).expect(200).json();
+        for field in ["/header/cluster_id", "/header/member_id", "/header/revision", "/kvs"] {
+            assert_eq!(found.pointer(field).unwrap(), ranges[number].pointer(field).unwrap(), "{field}");
+        }
+        assert_eq!(range(3).expect(200).json()["kvs"][0]["value"], "Mg==");
+        assert!(range(2).expect(400).text().contains("compacted"));
+        for lease in [1, 2] {
+            let found = call("lease/timetolive", json!({ "ID": lease })).expect(200).json();
+            assert_eq!(found["grantedTTL"], "2000000000");
+        }
+    }
+    nodes[0].set("new", "1");
+    assert_eq!(nodes[1].value("new").as_deref(), Some("1"));
+}
