@@ -53,6 +53,16 @@ jobs:
       - run: sudo apt-get update && sudo apt-get install -y etcd-client nats-server && sudo systemctl stop nats-server
       - run: scripts/checks/report.sh --allow .ci/skips scripts/check.sh containers
 
+  # The script takes its first seed from the clock, so each night has new seeds.
+  nightly-seeds:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    container: rust:1.95-bookworm
+    steps:
+      - uses: actions/checkout@v5
+      - run: scripts/checks/seeds.sh
+
   readme-on-macos:
     runs-on: macos-latest
     timeout-minutes: 45
