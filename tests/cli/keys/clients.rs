@@ -14,10 +14,9 @@ fn tools_work_with_a_file_for_clients() {
     let ctl = |arguments: &[&str]| keys.ctl(&[node.addr], &["client"], arguments).expect(0).stdout;
     assert_eq!(ctl(&["get", "colour"]), "green\n");
     assert!(ctl(&["status"]).contains("leader"));
-    assert!(
-        ctl(&["bench", "--clients", "2", "--value", "100000", "--duration", "200ms", "--json"])
-            .contains(r#""errors":0"#)
-    );
+    // With the default number of keys, a fast machine would store up to 1 GB.
+    let bench = ["bench", "--clients=2", "--value=100000", "--keys=20", "--warm-up=0s", "--duration=500ms", "--json"];
+    assert!(ctl(&bench).contains(r#""errors":0"#));
     ctl(&["snapshot", "--out", keys.path("backup").to_str().unwrap()]);
     let url = format!("https://{}", node.addr);
     for (mut tool, first) in [(raft_node(), "health"), (belt_view(), "--once")] {
