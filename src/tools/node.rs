@@ -133,6 +133,16 @@ pub(super) fn new_site(
     }
 }
 
+/// Returns the name of a node without `--id`. It is not `n1`, so that a bare command never opens the directory of a cluster's first member.
+pub(super) fn default_id() -> NodeId {
+    "default".parse().expect("the name is short and printable")
+}
+
+/// Returns the error for a node without `--id` whose `setting`, an option or a variable, names other nodes.
+pub(super) fn missing_id(setting: &str) -> Failure {
+    Failure::usage(format!("{setting} is set, so this node needs its own name. Pass --id, or set NODE_ID"))
+}
+
 /// Parses `--max-data` and `--max-history`. Rejects tiny values, because 0 elsewhere means "no limit", and a small number probably lacks its unit.
 pub(super) fn max_data(text: &str) -> Result<u64, String> {
     let size = args::size(text)? as u64;

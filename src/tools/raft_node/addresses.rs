@@ -31,7 +31,7 @@ impl Args {
              127.0.0.1, or leave out --cut"
         ))
         };
-        let site = listen.site((self.id, self.data_dir()), "PEER_IDS", stop, refuse_exposed).await?;
+        let site = listen.site((self.id(), self.data_dir()), "PEER_IDS", stop, refuse_exposed).await?;
         let Self { moved, peers_have_no_data, busy_poll, .. } = *self;
         Ok(Site { moved, peers_have_no_data, busy_poll, may_cut: self.cut, ..site })
     }
@@ -45,14 +45,14 @@ impl Args {
         if !addr.ip().is_unspecified() {
             return ServerAddress::Listening(addr);
         }
-        let named = self.peers.iter().flatten().find(|peer| peer.id == self.id);
+        let named = self.peers.iter().flatten().find(|peer| peer.id == self.id());
         if let Some(own) = named {
             return ServerAddress::Said(own.addr.clone());
         }
         // If a `--peer` entry has no ID, its host name serves as the ID. In such a cluster, this node's ID may be a host name too.
         // Advertise the ID as this node's host name if it resolves to this computer.
         if self.peers.iter().flatten().any(|peer| peer.is_bare) {
-            let own = format!("{}:{}", self.id, addr.port());
+            let own = format!("{}:{}", self.id(), addr.port());
             let found = tokio::time::timeout(LOOK_UP_TIMEOUT, resolve(&own)).await;
             let found = found.ok().and_then(Result::ok).unwrap_or_default();
             let here = own_addresses().unwrap_or_default();

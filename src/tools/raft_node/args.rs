@@ -19,7 +19,8 @@ use crate::tools::node;
 /// Run one node of a replicated key-value store (Raft)
 ///
 /// Clients send HTTP requests to any node: POST /kv, GET /kv/KEY, DELETE /kv/KEY, GET /kv?prefix=, GET /watch, GET /members,
-/// GET /status, /health, /metrics. The other nodes use the same port. Without --peer and --join, the node is a cluster of its own.
+/// GET /status, /health, /metrics. The other nodes use the same port. Without --peer and --join, the node is a cluster of its own,
+/// and needs no options.
 #[derive(Debug, Parser)]
 #[command(
     name = "raft-node",
@@ -40,9 +41,9 @@ use crate::tools::node;
         data directory or the disk"
 )]
 pub struct Args {
-    /// The name of this node, which stays the same at every start
+    /// Name of this node; required with --peer or --join. Use the same name at every start [default: default]
     #[arg(long, env = "NODE_ID")]
-    pub(super) id: NodeId,
+    id: Option<NodeId>,
     /// Address for clients and other nodes; port 0 chooses a free port [default: 127.0.0.1:7001]
     #[arg(long, env = "LISTEN", value_name = "HOST:PORT", value_parser = args::node_address)]
     pub(super) listen: Option<String>,
@@ -136,18 +137,22 @@ fn snapshot_every(text: &str) -> Result<u64, String> {
 }
 
 impl Args {
+    pub(super) fn id(&self) -> NodeId {
+        self.id.unwrap_or_else(node::default_id)
+    }
+
     pub(super) fn data_dir(&self) -> PathBuf {
-        self.data_dir.clone().unwrap_or_else(|| PathBuf::from(format!("{}.raft", self.id)))
+        self.data_dir.clone().unwrap_or_else(|| PathBuf::from(format!("{}.raft", self.id())))
     }
 
     /// Returns the `--peer` entries, without this node.
     pub(super) fn others(&self) -> impl Iterator<Item = &Peer> {
-        self.peers.iter().flatten().filter(|peer| peer.id != self.id)
+        self.peers.iter().flatten().filter(|peer| peer.id != self.id())
     }
 
     pub(super) fn timing(&self) -> Config {
         netbelt_node::node::raft::timing(
-            self.id,
+            self.id(),
             self.heartbeat,
             self.election_timeout.clone().unwrap_or(ELECTION_TIMEOUT),
         )
@@ -155,6 +160,12 @@ impl Args {
 
     /// Validates the options before the node opens any file or socket.
     pub(super) fn check(&self) -> Result<(), Failure> {
+        if self.id.is_none() && self.peers.iter().any(Option::is_some) {
+            return Err(node::missing_id(peers_option_name()));
+        }
+        if self.id.is_none() && self.join.is_some() {
+            return Err(node::missing_id(origin::name("--join", "JOIN")));
+        }
         self.certificates.check(self.security.keys.paths().next().is_some())?;
         let mut peers = BTreeMap::new();
         for Peer { id, addr, .. } in self.others() {

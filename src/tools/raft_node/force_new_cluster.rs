@@ -28,7 +28,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Converts the data directory to that of a new single-node cluster.
 pub(super) async fn run(args: &Args, output: &Output) -> Result<(), Failure> {
-    let (id, dir, keyring) = (args.id, args.data_dir(), args.security.keys.keyring()?);
+    let (id, dir, keyring) = (args.id(), args.data_dir(), args.security.keys.keyring()?);
     let remains = Remains::take(&dir, Args::NAME, id.as_str()).map_err(data_dir_failure)?;
     let LogContents { machine, committed } = raft::read(&remains).map_err(node_failure)?;
     let raft = machine.raft();

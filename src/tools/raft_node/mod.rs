@@ -55,7 +55,7 @@ impl Tool for Args {
             return force_new_cluster::run(&self, output).await;
         }
         let mut site = self.site(&stop).await?;
-        let (id, addr) = (self.id, site.addr);
+        let (id, addr) = (self.id(), site.addr);
         let option = origin::name("--listen-metrics", "LISTEN_METRICS");
         let probes = bind_metrics(&self).await.map_err(|failure| failure.context(option))?;
         let metrics_addr = probes.as_ref().map(TcpListener::local_addr).transpose();

@@ -22,7 +22,7 @@ pub(super) const NAME: &str = "replica-node";
 ///
 /// Clients send writes to the leader and reads to any node, over HTTP: PUT /key/KEY with any JSON as the body, GET /key/KEY, DELETE
 /// /key/KEY and GET /status. With the default settings, a failover can lose acknowledged writes. "guarantee" in /status describes
-/// the risk of your settings. Use raft-node for data that must not be lost.
+/// the risk of your settings. Use raft-node for data that must not be lost. Without options, one node runs alone.
 #[derive(Debug, Parser)]
 #[command(
     name = "replica-node",
@@ -41,9 +41,9 @@ pub(super) const NAME: &str = "replica-node";
         6 problem with the port, the data directory or the disk"
 )]
 pub(super) struct Args {
-    /// Name of this node. Use the same name at every start
+    /// Name of this node; required with --peer. Use the same name at every start [default: default]
     #[arg(long, env = "NODE_ID")]
-    pub(super) id: NodeId,
+    id: Option<NodeId>,
     /// Address on which the node serves clients and peers; with port 0, the system chooses a free port [default: 127.0.0.1:4001]
     #[arg(long, env = "LISTEN", value_name = "HOST:PORT", value_parser = args::node_address)]
     pub(super) listen: Option<String>,
@@ -173,14 +173,18 @@ pub(super) fn peers_option_name() -> &'static str {
 }
 
 impl Args {
+    pub(super) fn id(&self) -> NodeId {
+        self.id.unwrap_or_else(node::default_id)
+    }
+
     pub(super) fn data_dir(&self) -> PathBuf {
-        self.data_dir.clone().unwrap_or_else(|| PathBuf::from(format!("{}.replica", self.id)))
+        self.data_dir.clone().unwrap_or_else(|| PathBuf::from(format!("{}.replica", self.id())))
     }
 
     /// Returns the peers that were given with an ID, without this node.
     pub(super) fn named(&self) -> BTreeMap<NodeId, String> {
         let named = self.peers.iter().flatten().filter_map(|peer| Some((peer.id?, peer.addr.clone())));
-        named.filter(|(id, _)| *id != self.id).collect()
+        named.filter(|(id, _)| *id != self.id()).collect()
     }
 
     /// Returns the addresses of the peers that were given without an ID.
@@ -200,7 +204,7 @@ impl Args {
             election_timeout: self.election_timeout.clone().unwrap_or(REPLICA_ELECTION_TIMEOUT),
             backlog: self.backlog.unwrap_or_else(|| default_backlog(self.max_data)),
             hash_every: self.hash_every.unwrap_or(REPLICA_HASH_EVERY),
-            ..Config::new(self.id, 0, self.named().into_keys())
+            ..Config::new(self.id(), 0, self.named().into_keys())
         }
     }
 
@@ -230,10 +234,13 @@ impl Args {
     /// Validates the options before the node opens any file or socket.
     pub(super) fn check(&self) -> Result<(), Failure> {
         let from = peers_option_name();
+        if self.id.is_none() && self.peers.iter().any(Option::is_some) {
+            return Err(node::missing_id(from));
+        }
         let mut names = BTreeMap::new();
         let mut addrs = BTreeSet::new();
         for Peer { id, addr } in self.peers.iter().flatten() {
-            if let Some(id) = id.filter(|id| *id != self.id)
+            if let Some(id) = id.filter(|id| *id != self.id())
                 && let Some(other) = names.insert(id, addr)
             {
                 return Err(Failure::usage(format!(

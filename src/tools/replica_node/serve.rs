@@ -37,7 +37,8 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
          127.0.0.1, or omit --cut"
     ))
     };
-    let Args { id, moved, peers_have_no_data, busy_poll, change_settings, .. } = args;
+    let id = args.id();
+    let Args { moved, peers_have_no_data, busy_poll, change_settings, .. } = args;
     let site = listen.site((id, args.data_dir()), "PEERS", &stop, refuse_exposed).await?;
     let (addr, mut site) = (site.addr, Site { moved, peers_have_no_data, busy_poll, may_cut: args.cut, ..site });
     site.given_addrs.extend(args.advertise.clone());

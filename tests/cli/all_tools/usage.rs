@@ -5,8 +5,9 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::common::{
-    ProcessResult, TestNode, belt_view, bully_elect, dht_get, dht_node, dht_put, netsim, node_in, raft_ctl, raft_node,
-    replica_node, run, sync_peer, tcp_echo, udp_listen, udp_send, worker_pool,
+    ProcessResult, Server, TestNode, belt_view, bully_elect, data_dir, dht_get, dht_node, dht_put, eventually, http,
+    netbelt, netsim, node_in, raft_ctl, raft_node, replica_node, run, sync_peer, tcp_echo, udp_listen, udp_send,
+    worker_pool,
 };
 
 fn node(arguments: &[&str]) -> ProcessResult {
@@ -110,9 +111,64 @@ fn unknown_option_is_rejected_with_pointer_to_help() {
     node(&["--electon-timeout", "1s..2s"]).expect(2).expect_stderr(&["--election-timeout"]);
 }
 
+/// Returns the command `netbelt WORDS` for a node that runs in `dir`, on a free port.
+fn node_on_free_port(words: &str, dir: &Path) -> Command {
+    let mut command = netbelt();
+    command.args(words.split(' ')).arg("--json").env("PORT", "0").current_dir(dir);
+    command
+}
+
 #[test]
-fn missing_or_invalid_node_id_is_usage_error() {
-    run(raft_node()).expect(2).expect_stderr(&["--id"]);
+fn bare_node_leads_on_loopback_and_keeps_its_data() {
+    for (kind, method, write, read) in [("raft", "POST", "/kv", "/kv/a"), ("replica", "PUT", "/key/a", "/key/a")] {
+        let dir = data_dir();
+        let start = || {
+            let node = Server::start(node_on_free_port(&format!("{kind}-node"), dir.path()));
+            eventually("that the node leads", || match http::get(node.addr, "/leader").unwrap().status {
+                200 => Ok(()),
+                status => Err(status),
+            });
+            node
+        };
+        let mut node = start();
+        assert!(node.addr.ip().is_loopback() && node.ready["id"] == "default", "{}", node.ready);
+        http::send_request(node.addr, method, write, r#"{"key":"a","value":"kept"}"#).unwrap().expect(200);
+        assert!(node.stop().success());
+        assert!(dir.path().join(format!("default.{kind}")).is_dir());
+        let node = start();
+        assert!(http::get(node.addr, read).unwrap().expect(200).text().contains("kept"));
+    }
+}
+
+/// The image and the systemd units set `DATA_DIR`, so this happens to a member that has lost its other settings.
+#[test]
+fn bare_node_rejects_directory_of_named_node() {
+    for tool in ["node", "replica-node"] {
+        let dir = data_dir();
+        Server::start(node_on_free_port(&format!("{tool} --id n1 --data-dir data"), dir.path())).stop();
+        let mut bare = node_on_free_port(tool, dir.path());
+        bare.env("DATA_DIR", "data");
+        run(bare).expect(6).expect_stderr(&["start the node as n1"]);
+    }
+}
+
+#[test]
+fn node_with_peers_requires_id() {
+    let dir = data_dir();
+    for (tool, option, variable) in
+        [("raft-node", "--peer", "PEER_IDS"), ("raft-node", "--join", "JOIN"), ("replica-node", "--peer", "PEERS")]
+    {
+        let with_option = node_on_free_port(&format!("{tool} {option} 127.0.0.1:1"), dir.path());
+        run(with_option).expect(2).expect_stderr(&[option, "Pass --id"]);
+        let mut with_variable = node_on_free_port("node", dir.path());
+        with_variable.env(variable, "127.0.0.1:1");
+        run(with_variable).expect(2).expect_stderr(&[tool, variable, "Pass --id"]);
+    }
+    assert_eq!(dir.path().read_dir().unwrap().count(), 0);
+}
+
+#[test]
+fn invalid_node_id_is_usage_error() {
     let mut empty = raft_node();
     empty.args(["--id", ""]);
     run(empty).expect(2).expect_stderr(&["cannot name a node"]);
@@ -245,7 +301,7 @@ fn duration_of_two_to_the_64_seconds_is_rejected() {
         &["netsim", "draw", "-", "--from", huge],
     ];
     for words in calls {
-        let mut command = crate::common::netbelt();
+        let mut command = netbelt();
         command.args(words);
         run(command).expect(2).expect_stderr(&[huge]);
     }

@@ -113,8 +113,8 @@ fn empty_env_var_counts_as_unset() {
     command.envs(empty.map(|variable| (variable, "")));
     TestNode::start(command).wait_healthy();
     let mut nameless = raft_node();
-    nameless.env("NODE_ID", "");
-    run(nameless).expect(2).expect_stderr(&["--id <ID>"]);
+    nameless.env("NODE_ID", "").env("JOIN", "127.0.0.1:1");
+    run(nameless).expect(2).expect_stderr(&["Pass --id"]);
 }
 
 #[test]

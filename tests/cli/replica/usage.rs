@@ -17,7 +17,6 @@ fn invalid_options_are_rejected_with_advice() {
     for bad in ["", "a b", "a=b", "a/b", "a,b"] {
         replica(&["--id", bad]).expect(2).expect_stderr(&["--id", "cannot name a node", "printable ASCII"]);
     }
-    replica(&[]).expect(2).expect_stderr(&["--id"]);
     let with = |flags: &[&str]| replica(&[&["--id", "node-1", "--listen", "127.0.0.1:0"], flags].concat()).expect(2);
     with(&["--rule", "tallest"]).expect_stderr(&["'tallest' is not a rule: use lowest, highest or vote"]);
     with(&["--replication", "maybe"])
