@@ -92,7 +92,7 @@ show "export PEER_IDS=1=${bully}1,2=${bully}2,3=${bully}3"
 show "for i in 1 2 3; do bully-elect --id \$i --listen $bully\$i >b\$i.log 2>&1 & echo \$! >b\$i.pid; done"
 show "bully-elect wait ${bully}1 --leader 3 --timeout 1m" '^3$'
 show "kill -9 \$! && bully-elect wait ${bully}1 --leader 2 --timeout 1m" '^2$'
-show 'kill $(cat b1.pid b2.pid)'
+show 'kill $(cat b1.pid b2.pid); unset PEER_IDS'
 
 step "replica-node: a partition makes two leaders, and the write that loses is saved"
 show "netbelt cluster --kind replica up -q --port ${replica#*:}1 -- --heartbeat 100ms --election-timeout 1s" '^3 nodes'
@@ -105,7 +105,7 @@ show 'netbelt cluster heal'
 show_when 'grep -h colour .replica-cluster/*/rejected/*.jsonl' '"acknowledged":true'
 if grep -q '"red"' .output; then winner=blue; else winner=red; fi
 show_when "replica-node dump ${replica}1" "\"$winner\""
-show 'netbelt cluster down'
+show 'netbelt cluster destroy'
 
 step "raft-node, raft-ctl: three clients count under a lock, and the count survives the leader"
 show "netbelt cluster up -q --port ${raft#*:}1" '^3 nodes'
@@ -116,7 +116,7 @@ show 'netbelt cluster kill leader && raft-ctl get count --timeout 1m' '^3$'
 
 step "belt-view: what happened to that cluster"
 show_when 'belt-view --once | head -n 7' '^n. leads term [0-9]+; 2 of 3 nodes answer'
-show 'netbelt cluster down'
+show 'netbelt cluster destroy && unset RAFT_NODES'
 
 step "dht-node, dht-put, dht-get: a value is stored on several nodes, and survives a crash"
 show "export DHT_BOOTSTRAP=${dht}1,${dht}2"
@@ -124,7 +124,7 @@ show "for i in 1 2 3 4 5; do dht-node --listen $dht\$i >d\$i.log 2>&1 & echo \$!
 logged joined d1.log d2.log d3.log d4.log d5.log
 show_when "dht-put --public greeting hello --bootstrap ${dht}5" '^stored on [345] nodes'
 show 'kill -9 $! && dht-get --public greeting --quiet' '^hello$'
-show 'kill $(cat d[1-4].pid)'
+show 'kill $(cat d[1-4].pid); unset DHT_BOOTSTRAP'
 
 step "sync-peer: two directories become equal, and a conflict keeps both versions"
 show 'a=$(sync-peer init ada --folder notes) && b=$(sync-peer init ben --folder notes)'

@@ -59,6 +59,6 @@ step "Writes and reads of 64 clients"
 warn_of_speed
 show 'raft-ctl bench --reads 0 --duration 1s --warm-up 200ms'
 show 'raft-ctl bench --reads 1 --duration 1s --warm-up 200ms'
-show 'netbelt cluster down'
+show 'netbelt cluster destroy && unset RAFT_NODES'
 echo
 echo "raft-demo: all steps passed"

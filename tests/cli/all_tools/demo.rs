@@ -6,6 +6,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
 
+use regex::Regex;
 use tempfile::TempDir;
 
 use crate::common::system::proc;
@@ -91,6 +92,41 @@ fn short_demo_runs_every_tool_in_about_100_lines() {
     }
     assert!(lines[lines.len() - 4].contains("Three things to try"), "{}", result.stdout);
     machine.assert_clean();
+}
+
+/// Returns the exported variables and the cluster directories that the shown commands of `script` leave behind.
+fn leftovers(script: &str) -> Vec<&str> {
+    let assignment = Regex::new("([A-Z_]+)=").unwrap();
+    let new_cluster = Regex::new("show_up |netbelt cluster .*--port").unwrap();
+    let mut left = Vec::new();
+    let mut clusters = Vec::new();
+    for line in script.lines().map(str::trim).filter(|line| line.starts_with("show") || *line == "end_raft") {
+        if let Some((_, exports)) = line.split_once("export ") {
+            left.extend(assignment.captures_iter(exports).map(|found| found.get(1).unwrap().as_str()));
+        }
+        if let Some((_, names)) = line.split_once("unset ") {
+            left.retain(|name| !names.contains(name));
+        }
+        if new_cluster.is_match(line) {
+            clusters.push(line);
+        } else if line.contains("cluster destroy") || line == "end_raft" {
+            clusters.pop();
+        }
+    }
+    [left, clusters].concat()
+}
+
+/// A variable, or the ports in a cluster's directory, would redirect the README's examples in the same shell.
+#[test]
+fn pasted_commands_leave_no_variable_or_cluster() {
+    assert_eq!(leftovers("show 'export A=1 B=2'\nshow_up 3\nshow 'unset A'"), ["B", "show_up 3"]);
+    for entry in fs::read_dir(Path::new(ROOT).join("scripts")).unwrap() {
+        let path = entry.unwrap().path();
+        // Each exercise destroys the clusters that it starts through replica-lib.sh.
+        if path.is_file() && !path.ends_with("replica-lib.sh") {
+            assert_eq!(leftovers(&fs::read_to_string(&path).unwrap()), [""; 0], "{}", path.display());
+        }
+    }
 }
 
 #[test]
