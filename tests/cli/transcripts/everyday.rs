@@ -1,5 +1,6 @@
 //! Runs the pages of tcp-echo, UDP, the DHT and netsim.
 
+use super::Until::JobEnded;
 use super::{Page, runs_as_written};
 
 #[test]
@@ -10,15 +11,15 @@ fn udp_manual_matches_real_output() {
         "([0-9]{5,}) packets, ([0-9]+) bytes, ([0-9]+) dropped",
         "([0-9]+) packets, ([0-9]+) bytes, ([0-9]+) dropped, [0-9.]+ s, [0-9.]+/s now",
     ];
-    runs_as_written(&Page { path: "docs/udp.md", varies, ..Page::default() });
+    let waits = &[("'ff 00'", JobEnded)];
+    runs_as_written(&Page { path: "docs/udp.md", varies, waits, ..Page::default() });
 }
 
 #[test]
 #[ignore = "slow"]
 fn dht_manual_matches_real_output() {
-    let after = &[("dht-get greeting", "echo"), ("--trace", "echo")];
     let varies = &[r"2\^([0-9]+) ([0-9.]+ [mun]?s)"]; // the distance to a random ID, and the round-trip time
-    runs_as_written(&Page { path: "docs/dht.md", varies, after, ..Page::default() });
+    runs_as_written(&Page { path: "docs/dht.md", varies, ..Page::default() });
 }
 
 #[test]
@@ -29,8 +30,7 @@ fn tcp_echo_manual_matches_real_output() {
         r"([0-9]+) retransmits|cwnd ([0-9]+)",
         r"(?:in|min|mean) ([0-9.]+ [mun]?s)\b|([0-9.]+) Mbit/s",
     ];
-    let before = "ip route add default dev eth0\n";
-    runs_as_written(&Page { path: "docs/tcp-echo.md", varies, before, ..Page::default() });
+    runs_as_written(&Page { path: "docs/tcp-echo.md", varies, ..Page::default() });
 }
 
 #[test]
@@ -48,8 +48,7 @@ fn bully_tutorial_matches_real_output() {
 #[test]
 #[ignore = "slow"]
 fn dht_tutorial_matches_real_output() {
-    let after = &[("--trace", "echo"), ("--quiet photo", "echo")];
     // The ids are random, and so are the distances and the nodes that have the value.
     let varies = &[r"^hop [12] (2\^[ -~]+)"];
-    runs_as_written(&Page { path: "docs/dht-in-five-minutes.md", varies, after, ..Page::default() });
+    runs_as_written(&Page { path: "docs/dht-in-five-minutes.md", varies, ..Page::default() });
 }

@@ -1,5 +1,7 @@
 //! Runs the shell transcripts in the documentation and compares their output with the pages. Each page runs in its own network and PID
 //! namespaces, so that its ports are free and it cannot kill the nodes of other tests.
+//!
+//! A page must work as typed. Its test can wait, but has no way to act: a missing step belongs on the page.
 
 mod clusters;
 mod everyday;
@@ -7,9 +9,9 @@ mod operation;
 mod pool;
 #[cfg(feature = "nats")]
 mod queue;
+mod script;
 
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 use std::fs;
 use std::ops::Range;
 use std::os::unix::fs::symlink;
@@ -18,70 +20,26 @@ use std::process::{Command, Stdio};
 
 use regex::{Captures, Regex};
 
+use self::script::{Step, Until, script, steps};
 use crate::common::WAIT_TIMEOUT;
 
-/// A documentation page, and the extra setup that its transcript needs.
+/// A documentation page, and the waits that its transcript needs.
 #[derive(Default)]
 struct Page {
     path: &'static str,
     /// Regular expressions for output that differs between test runs on this page only. [`VARIES`] has the patterns for all pages.
     varies: &'static [&'static str],
-    /// Shell commands that run before the first command of the page.
-    before: &'static str,
-    /// Shell commands that the documentation omits, for example to wait for a server. In each pair `(suffix, commands)`, the commands run
-    /// after every documented command that ends with `suffix`. If this list is not empty, the real output may have extra lines.
-    after: &'static [(&'static str, &'static str)],
+    /// The end of a command, and a condition to wait for after that command.
+    waits: &'static [(&'static str, Until)],
 }
 
-/// Shell code that runs before the commands of each documentation page. It sets up an isolated network and defines helper functions.
-const PRELUDE: &str = r#"
+/// Sets up the machine, which is the same for all pages. Without a terminal, curl would print its progress.
+const MACHINE: &str = "
 ip link set lo up
 ip link add eth0 type veth peer name eth1 && ip address add 192.168.1.1/24 dev eth0 && ip link set eth0 up && ip link set eth1 up
-set -m
-ready=0
+{ mkdir -p /run/netns && mount -t tmpfs tmpfs /run/netns; } 2>/dev/null
 echo silent >.curlrc
-export CURL_HOME="$PWD"
-# Waits until one more server has said that it is ready.
-is_ready() {
-    ready=$((ready + 1))
-    until [ "$(grep -c 'ready on\|Server is ready\|"event":"ready"' "$OUT")" -ge "$ready" ]; do sleep .1; done
-}
-quietly() { "$@" >/dev/null 2>&1; }
-says() { "${@:2}" 2>&1 | tr '\n' ' ' | grep -q "$1"; }
-# Ends what runs in the background here, and forgets what it knew.
-anew() { kill -9 $(jobs -p) && wait; rm -rf n?.raft; } 2>/dev/null
-"#;
-
-#[derive(Debug)]
-struct Step {
-    command: String,
-    shown: Vec<String>,
-}
-
-fn steps(page: &str) -> Vec<Step> {
-    let mut steps: Vec<Step> = Vec::new();
-    let mut is_transcript = false;
-    for line in page.lines() {
-        let Some(line) = line.strip_prefix("    ").map(str::trim_start) else {
-            is_transcript &= line.is_empty();
-            continue;
-        };
-        match line.strip_prefix("$ ") {
-            Some(command) => {
-                is_transcript = true;
-                steps.push(Step { command: command.to_owned(), shown: Vec::new() });
-            }
-            None => {
-                steps
-                    .last_mut()
-                    .filter(|_| is_transcript)
-                    .into_iter()
-                    .for_each(|step| step.shown.push(line.to_owned()));
-            }
-        }
-    }
-    steps
-}
+";
 
 /// Patterns for output that varies between runs. Their capture groups are masked, and all other text must match the documentation.
 const VARIES: &[&str] = &[
@@ -90,7 +48,7 @@ const VARIES: &[&str] = &[
     r"([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]+Z)",
     r#""pid":([0-9]+)|process ([0-9]+)"#,
     r"[0-9\]]:([3-6][0-9]{4})\b",
-    r"-cluster, leader n([0-9])",
+    r"(?:-cluster, leader|^killed) n([0-9])",
     // Durations and rates measured with the real clock. The virtual times of netsim are deterministic and are not masked.
     r#""(?:seconds|ms|lagMs|rtt_us)":([0-9.]+)"#,
     r"(?:p50|p90|p99|p999|max|pause|rtt|jitter) ([0-9.]+ [mun]?s)\b",
@@ -143,54 +101,17 @@ fn differences(steps: &[Step], printed: &str, varies: &[Regex]) -> (Vec<String>,
     // A real log line has a timestamp before its level (such as `INFO`). Remove the timestamp, because the documentation omits it.
     let is_logged = |line: &&str| line.starts_with(char::is_uppercase);
     let without_time = |line: &str| line.strip_prefix("# ").filter(is_logged).unwrap_or(line).to_owned();
-    let printed: BTreeSet<_> = printed.lines().map(|line| without_time(&normalise(line, varies))).collect();
-    let shown = steps.iter().filter(|step| !is_left_out(&step.command));
-    let shown: BTreeSet<_> = shown.flat_map(|step| expected_lines(step, varies, &printed)).collect();
+    let lines = printed.lines().filter(|line| !line.is_empty());
+    let printed: BTreeSet<_> = lines.map(|line| without_time(&normalise(line, varies))).collect();
+    let shown: BTreeSet<_> = steps.iter().flat_map(|step| expected_lines(step, varies, &printed)).collect();
     let missing = shown.difference(&printed).filter(|line| *line != "...").cloned().collect();
     let more = if shown.contains("...") { Vec::new() } else { printed.difference(&shown).cloned().collect() };
     (missing, more)
 }
 
-/// Builds a shell script from the commands on a documentation page. Adds waits where a command depends on an earlier one.
-fn script(page: &Page, steps: &[Step], dir: &Path) -> String {
-    let mut script = PRELUDE.to_owned() + page.before;
-    let mut ends_by_itself = false;
-    for Step { command, shown } in steps {
-        if let Some(file) = command.strip_prefix("cat ") {
-            fs::write(dir.join(file), shown.join("\n") + "\n").unwrap(); // create the file that the documentation shows with `cat`
-        }
-        if is_left_out(command) {
-            continue;
-        }
-        let in_background = command.ends_with('&');
-        if in_background && ends_by_itself {
-            script += "wait $server\n";
-        }
-        // Replace `%1` with the server's PID, because a non-interactive shell may number its jobs differently.
-        writeln!(script, "{}", command.replace("%1", "$server")).unwrap();
-        if in_background {
-            let is_client = ["curl ", "raft-ctl "].iter().any(|client| command.starts_with(client));
-            script += if is_client { "" } else { "server=$!\nis_ready\n" };
-            ends_by_itself = command.contains("--count");
-        }
-        if command == "kill %1" {
-            script += "wait $server\n";
-        }
-        for (_, unseen) in page.after.iter().filter(|(end, _)| command.ends_with(end)) {
-            script += &format!("{unseen}\n");
-        }
-    }
-    script + "kill $(jobs -p) 2>/dev/null; wait\n"
-}
-
-/// Returns true if the test skips this documented command. Such a command needs a manual action while it runs, or has its own test.
-fn is_left_out(command: &str) -> bool {
-    command.contains("meanwhile") || command == "./scripts/raft-disaster.sh"
-}
-
 #[track_caller]
 fn runs_as_written(page: &Page) {
-    let container = ["--net", "--pid", "--fork", "--mount-proc"];
+    let container = ["--net", "--pid", "--kill-child", "--mount-proc"];
     let root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
     let text = fs::read_to_string(root.join(page.path)).unwrap();
     let works = |command: &mut Command| command.output().is_ok_and(|output| output.status.success());
@@ -205,12 +126,14 @@ fn runs_as_written(page: &Page) {
         return crate::common::skip(missing.into_iter().copied().collect::<Vec<_>>().join(", "));
     }
     let dir = tempfile::tempdir().unwrap();
-    for name in ["docs", "scripts"] {
-        symlink(root.join(name), dir.path().join(name)).unwrap();
+    if text.split_whitespace().collect::<Vec<_>>().join(" ").contains("In a checkout") {
+        for name in ["docs", "scripts"] {
+            symlink(root.join(name), dir.path().join(name)).unwrap();
+        }
     }
     let steps = steps(&text);
     assert!(steps.len() >= 2, "{steps:?}");
-    let script = script(page, &steps, dir.path());
+    let script = MACHINE.to_owned() + &script(&steps, page.waits);
     fs::write(dir.path().join("transcript.sh"), &script).unwrap();
     let out = dir.path().join("transcript.out");
     let output = fs::File::create(&out).unwrap();
@@ -218,9 +141,9 @@ fn runs_as_written(page: &Page) {
     let mut command = Command::new("timeout");
     command.args(["-k", "1", &(4 * WAIT_TIMEOUT).as_secs().to_string(), "unshare"]).args(container);
     command.args(["bash", "transcript.sh"]).current_dir(dir.path()).stdin(Stdio::null());
+    command.env_clear().envs(std::env::vars_os().filter(|(name, _)| name == netbelt_os::SWITCH));
     command.env("PATH", format!("{}:{}", tools.display(), std::env::var("PATH").unwrap())).env("OUT", &out);
-    command.env("NETBELT_BIN", tools).env("XDG_STATE_HOME", dir.path()).env("XDG_DATA_HOME", dir.path());
-    command.env_remove("RAFT_NODES").env_remove("DHT_BOOTSTRAP");
+    command.env("NETBELT_BIN", tools).env("HOME", dir.path()).env("WAIT_SECONDS", WAIT_TIMEOUT.as_secs().to_string());
     command.stdout(output.try_clone().unwrap()).stderr(output);
     let exit_status = command.status().unwrap();
     let printed = fs::read_to_string(&out).unwrap();
@@ -232,9 +155,7 @@ fn runs_as_written(page: &Page) {
 
     let (missing, more) = differences(&steps, &printed, &compile_patterns(page.varies));
     assert!(missing.is_empty(), "{} shows what nobody printed: {missing:#?}\nprinted: {printed}", page.path);
-    if page.before.is_empty() && page.after.is_empty() {
-        assert!(more.is_empty(), "{} does not show: {more:#?}", page.path);
-    }
+    assert!(more.is_empty(), "{} does not show: {more:#?}", page.path);
 }
 
 #[test]
@@ -249,5 +170,6 @@ fn wrong_number_in_documented_output_is_detected() {
 #[test]
 #[ignore = "slow"]
 fn readme_matches_real_output() {
-    runs_as_written(&Page { path: "README.md", varies: &["^killed n([0-9])"], ..Page::default() });
+    let waits = &[("9000 hello", Until::JobEnded)];
+    runs_as_written(&Page { path: "README.md", waits, ..Page::default() });
 }

@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use super::Until::Printed;
 use super::{Page, runs_as_written};
 
 #[test]
@@ -11,6 +12,6 @@ fn queue_manual_matches_real_output() {
         return crate::common::skip("nats-server");
     }
     let varies = &[r"^worker-pool: job [0-9]+ \([a-z.]+\) on ([A-Za-z0-9._-]+):"];
-    let before = "printf 'one\\n' >a.txt; printf 'one\\ntwo\\n' >b.txt\n";
-    runs_as_written(&Page { path: "docs/queue.md", varies, before, ..Page::default() });
+    let waits = &[("queue-data &", Printed("Server is ready"))];
+    runs_as_written(&Page { path: "docs/queue.md", varies, waits, ..Page::default() });
 }
