@@ -49,14 +49,18 @@ impl Listen<'_> {
     /// Starts to listen for a node. `peers_variable` stands for `--peer`. `refuse_exposed` returns a message if an option needs loopback.
     pub(super) async fn site(
         &self,
-        (id, data_dir): (NodeId, PathBuf),
+        (id, data_dir): (Option<NodeId>, PathBuf),
         peers_variable: &'static str,
         stop: &CancellationToken,
         refuse_exposed: impl FnOnce(SocketAddr) -> Option<String>,
     ) -> Result<Site, Failure> {
-        let (listener, addr) =
-            self.start(|addr| refuse_exposed(addr).map_or(Ok(()), |why| Err(Failure::usage(why)))).await?;
-        let mut site = new_site(self.tool, (id, data_dir), (listener, addr), stop);
+        let may_be_exposed = |addr| match refuse_exposed(addr) {
+            Some(why) => Err(Failure::usage(why)),
+            None if id.is_none() => Err(missing_id(&format!("other machines can reach {addr}"))),
+            None => Ok(()),
+        };
+        let (listener, addr) = self.start(may_be_exposed).await?;
+        let mut site = new_site(self.tool, (id.unwrap_or_else(default_id), data_dir), (listener, addr), stop);
         site.given_addrs.extend(self.listen.map(str::to_owned));
         site.names.peers = origin::name("--peer", peers_variable);
         Ok(site)
@@ -138,9 +142,11 @@ pub(super) fn default_id() -> NodeId {
     "default".parse().expect("the name is short and printable")
 }
 
-/// Returns the error for a node without `--id` whose `setting`, an option or a variable, names other nodes.
-pub(super) fn missing_id(setting: &str) -> Failure {
-    Failure::usage(format!("{setting} is set, so this node needs its own name. Pass --id, or set NODE_ID"))
+/// Returns the error for a node without `--id` that is not alone on loopback.
+pub(super) fn missing_id(reason: &str) -> Failure {
+    Failure::usage(format!(
+        "{reason}, so this node needs a name. Pass --id, or set NODE_ID; a node that has run without one is named 'default'"
+    ))
 }
 
 /// Parses `--max-data` and `--max-history`. Rejects tiny values, because 0 elsewhere means "no limit", and a small number probably lacks its unit.

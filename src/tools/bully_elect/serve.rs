@@ -39,7 +39,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
             "{name} works only on a loopback address, but other machines can reach {addr}: listen on 127.0.0.1, or omit {name}"
         ))
     };
-    let site = listen.site((name_of(args.id), args.data_dir()), "PEER_IDS", &stop, refuse_exposed).await?;
+    let site = listen.site((Some(name_of(args.id)), args.data_dir()), "PEER_IDS", &stop, refuse_exposed).await?;
     let Args { moved, peers_have_no_data, grace, .. } = args;
     let (addr, mut site) = (site.addr, Site { moved, peers_have_no_data, may_cut: args.cut, ..site });
     args.security.apply(&mut site)?;

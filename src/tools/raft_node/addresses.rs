@@ -31,7 +31,7 @@ impl Args {
              127.0.0.1, or leave out --cut"
         ))
         };
-        let site = listen.site((self.id(), self.data_dir()), "PEER_IDS", stop, refuse_exposed).await?;
+        let site = listen.site((self.id, self.data_dir()), "PEER_IDS", stop, refuse_exposed).await?;
         let Self { moved, peers_have_no_data, busy_poll, .. } = *self;
         Ok(Site { moved, peers_have_no_data, busy_poll, may_cut: self.cut, ..site })
     }

@@ -41,9 +41,9 @@ use crate::tools::node;
         data directory or the disk"
 )]
 pub struct Args {
-    /// Name of this node; required with --peer or --join. Use the same name at every start [default: default]
+    /// Name of this node; required with peers or beyond loopback. Use the same name at every start [default: default]
     #[arg(long, env = "NODE_ID")]
-    id: Option<NodeId>,
+    pub(super) id: Option<NodeId>,
     /// Address for clients and other nodes; port 0 chooses a free port [default: 127.0.0.1:7001]
     #[arg(long, env = "LISTEN", value_name = "HOST:PORT", value_parser = args::node_address)]
     pub(super) listen: Option<String>,
@@ -161,10 +161,10 @@ impl Args {
     /// Validates the options before the node opens any file or socket.
     pub(super) fn check(&self) -> Result<(), Failure> {
         if self.id.is_none() && self.peers.iter().any(Option::is_some) {
-            return Err(node::missing_id(peers_option_name()));
+            return Err(node::missing_id(&format!("{} is set", peers_option_name())));
         }
         if self.id.is_none() && self.join.is_some() {
-            return Err(node::missing_id(origin::name("--join", "JOIN")));
+            return Err(node::missing_id(&format!("{} is set", origin::name("--join", "JOIN"))));
         }
         self.certificates.check(self.security.keys.paths().next().is_some())?;
         let mut peers = BTreeMap::new();

@@ -41,9 +41,9 @@ pub(super) const NAME: &str = "replica-node";
         6 problem with the port, the data directory or the disk"
 )]
 pub(super) struct Args {
-    /// Name of this node; required with --peer. Use the same name at every start [default: default]
+    /// Name of this node; required with peers or beyond loopback. Use the same name at every start [default: default]
     #[arg(long, env = "NODE_ID")]
-    id: Option<NodeId>,
+    pub(super) id: Option<NodeId>,
     /// Address on which the node serves clients and peers; with port 0, the system chooses a free port [default: 127.0.0.1:4001]
     #[arg(long, env = "LISTEN", value_name = "HOST:PORT", value_parser = args::node_address)]
     pub(super) listen: Option<String>,
@@ -235,7 +235,7 @@ impl Args {
     pub(super) fn check(&self) -> Result<(), Failure> {
         let from = peers_option_name();
         if self.id.is_none() && self.peers.iter().any(Option::is_some) {
-            return Err(node::missing_id(from));
+            return Err(node::missing_id(&format!("{from} is set")));
         }
         let mut names = BTreeMap::new();
         let mut addrs = BTreeSet::new();

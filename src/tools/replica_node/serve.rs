@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use netbelt_node::net::identity::data_dir::Remains;
 use netbelt_node::node::replica::{self, Config, Print};
 use netbelt_node::node::{Error, Site};
 
@@ -17,6 +18,9 @@ use netbelt_node::http::replica::SEMI_SYNC_WITHOUT_VOTE;
 pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let stop = signals::stop_token()?;
     args.check()?;
+    if args.id.is_none() {
+        check_alone(&args)?;
+    }
     if args.replication == Replication::SemiSync && args.rule != Rule::Vote {
         tracing::warn!("{SEMI_SYNC_WITHOUT_VOTE}");
     }
@@ -39,7 +43,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     };
     let id = args.id();
     let Args { moved, peers_have_no_data, busy_poll, change_settings, .. } = args;
-    let site = listen.site((id, args.data_dir()), "PEERS", &stop, refuse_exposed).await?;
+    let site = listen.site((args.id, args.data_dir()), "PEERS", &stop, refuse_exposed).await?;
     let (addr, mut site) = (site.addr, Site { moved, peers_have_no_data, busy_poll, may_cut: args.cut, ..site });
     site.given_addrs.extend(args.advertise.clone());
     args.security.apply(&mut site)?;
@@ -64,6 +68,19 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let result = node.await;
     events.finish().await;
     result.map_err(failure)
+}
+
+/// Fails if the node's directory is that of a cluster's member, which would lead beside the cluster's leader.
+fn check_alone(args: &Args) -> Result<(), Failure> {
+    let dir = args.data_dir();
+    // The start reports a directory that cannot be opened.
+    if Remains::take(&dir, NAME, args.id().as_str()).is_ok_and(|stored| stored.first_members().len() > 1) {
+        return Err(Failure::usage(format!(
+            "{} belongs to a member of a cluster. Pass --id default and the cluster's options",
+            dir.display()
+        )));
+    }
+    Ok(())
 }
 
 fn failure(error: Error) -> Failure {

@@ -153,13 +153,30 @@ fn bare_node_rejects_directory_of_named_node() {
 }
 
 #[test]
-fn node_with_peers_requires_id() {
+fn bare_replica_node_rejects_its_directory_after_it_has_had_a_peer() {
+    let dir = data_dir();
+    Server::start(node_on_free_port("replica-node", dir.path())).stop();
+    let member = "replica-node --id default --peer other=127.0.0.1:1 --heartbeat 20ms --election-timeout 100ms";
+    let mut member = Server::start(node_on_free_port(member, dir.path()));
+    eventually("that the node leads", || {
+        (http::get(member.addr, "/leader").unwrap().status == 200).then_some(()).ok_or("no")
+    });
+    member.stop();
+    let refusal = Server::try_start(node_on_free_port("replica-node", dir.path())).unwrap_err();
+    assert!(refusal.contains("default.replica belongs to a member"), "{refusal}");
+}
+
+#[test]
+fn node_with_peers_or_beyond_loopback_requires_id() {
     let dir = data_dir();
     for (tool, option, variable) in
         [("raft-node", "--peer", "PEER_IDS"), ("raft-node", "--join", "JOIN"), ("replica-node", "--peer", "PEERS")]
     {
         let with_option = node_on_free_port(&format!("{tool} {option} 127.0.0.1:1"), dir.path());
         run(with_option).expect(2).expect_stderr(&[option, "Pass --id"]);
+        run(node_on_free_port(&format!("{tool} --insecure"), dir.path()))
+            .expect(2)
+            .expect_stderr(&["other machines", "Pass --id"]);
         let mut with_variable = node_on_free_port("node", dir.path());
         with_variable.env(variable, "127.0.0.1:1");
         run(with_variable).expect(2).expect_stderr(&[tool, variable, "Pass --id"]);
