@@ -333,7 +333,7 @@ fn worker_count_must_fit_open_file_limit() {
     let mut command = with_file_limit(400);
     command.args(["bench", "127.0.0.1:1", "--conns", "336", "--workers", "16"]);
     let refused = run(command).expect(2).expect_stderr(&["--workers 16", "--conns 336", "ulimit -n"]);
-    let most = refused.stderr.split(['(', ')']).nth(1).unwrap();
+    let most = refused.stderr.split(' ').skip_while(|word| *word != "most").nth(1).unwrap();
     assert_connects_with_400_files(336, &["--workers", most]);
     assert_connects_with_400_files(16, &["--workers", "1000"]);
 }

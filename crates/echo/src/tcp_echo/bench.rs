@@ -216,7 +216,7 @@ impl Options {
         let most = (left.saturating_sub(needed) / FILES_PER_WORKER).max(1);
         match self.workers {
             Some(workers) if workers.min(self.conns) > most => Err(Failure::usage(format!(
-                "--workers {workers} is more than the limit of open files allows beside --conns {} ({most}): raise the limit with ulimit -n",
+                "--workers {workers} and --conns {} exceed the limit of open files: use at most {most} workers, or raise the limit with ulimit -n",
                 self.conns
             ))),
             chosen => Ok(chosen.unwrap_or_else(default_workers).min(most).min(self.conns)),
