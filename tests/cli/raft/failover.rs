@@ -230,12 +230,17 @@ fn concurrent_increments_are_not_lost_during_failover() {
     let mut cluster = Cluster::of_three();
     cluster.node(0).set("counter", "[0,0,0,0]");
     let (addrs, done) = (cluster.addrs(), AtomicUsize::new(0));
+    let kill = &std::sync::RwLock::new(());
     std::thread::scope(|scope| {
+        let before_kill = kill.write().unwrap();
         let threads: Vec<_> = (0..4)
             .map(|thread| {
                 let (mut client, done) = (Client::new(addrs.clone(), thread), &done);
                 scope.spawn(move || {
                     for mine in 1..=EACH {
+                        if mine == EACH {
+                            drop(kill.read()); // a fast machine would finish before the failover
+                        }
                         increment(&mut client, thread, mine);
                         done.fetch_add(1, Ordering::Relaxed);
                     }
@@ -248,6 +253,7 @@ fn concurrent_increments_are_not_lost_during_failover() {
         });
         let leader = cluster.leader();
         cluster.kill(leader);
+        drop(before_kill);
         cluster.leader();
         cluster.restart(leader);
         for thread in threads {
