@@ -114,8 +114,8 @@ async fn malformed_datagrams_are_ignored_and_counted() {
 
 #[tokio::test]
 async fn dual_stack_socket_works_with_ipv4_and_ipv6_peers() {
-    if let Err(error) = std::net::UdpSocket::bind("[::1]:0") {
-        return crate::skip::skip(format!("IPv6 ({error})"));
+    if std::net::UdpSocket::bind("[::1]:0").is_err() {
+        return crate::skip::skip("IPv6");
     }
     let (everywhere, addr) = bind("[::]:0");
     let (four, at_four) = bind("127.0.0.1:0");

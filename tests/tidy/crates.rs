@@ -56,7 +56,11 @@ fn each_packed_crate_has_both_licences() {
         assert!(included.is_none_or(|line| line.contains(r#""/LICENSE-*""#)), "{dir:?} packs no licence");
         for licence in ["LICENSE-APACHE", "LICENSE-MIT"] {
             let text = fs::read(crate::root().join(licence)).unwrap();
-            assert!(fs::read(dir.join(licence)).is_ok_and(|own| own == text), "{dir:?} lacks a link to {licence}");
+            let link_on_windows = format!("../../{licence}").into_bytes();
+            assert!(
+                fs::read(dir.join(licence)).is_ok_and(|own| own == text || own == link_on_windows),
+                "{dir:?} lacks a link to {licence}"
+            );
         }
     }
 }

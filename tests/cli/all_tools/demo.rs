@@ -148,13 +148,16 @@ fn exercise_whose_server_ignores_sigterm_fails_and_leaves_no_process() {
 }
 
 #[test]
-fn exercise_whose_server_never_answers_curl_fails() {
+fn curl_in_an_exercise_ignores_a_proxy_and_times_out() {
     if !has(&["curl"]) {
         return;
     }
     let (machine, server) = (Machine::new(), TcpListener::bind("127.0.0.1:0").unwrap());
-    let lines = format!("show 'curl -s --noproxy 127.0.0.1 {}'", server.local_addr().unwrap());
-    run(machine.exercise(&lines)).expect(1).expect_stderr(&["the exit code is 28"]);
+    let mut exercise = machine.exercise(&format!("explain_pasting; show 'curl -s {}'", server.local_addr().unwrap()));
+    // Through this proxy, the exit code would be 7.
+    exercise.env("http_proxy", "http://127.0.0.1:1").env("NO_PROXY", "own").env_remove("no_proxy");
+    let result = run(exercise).expect(1).expect_stderr(&["the exit code is 28"]);
+    assert!(result.stdout.contains(" no_proxy='127.0.0.1,localhost,own';"), "{}", result.stdout);
     machine.assert_clean();
 }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use regex::bytes::{Regex, RegexBuilder};
 
 /// The scripts, by the start of their names, that are for Linux.
-const LINUX_SCRIPTS: [&str; 13] = [
+const LINUX_SCRIPTS: [&str; 14] = [
     "chaos",
     "check",
     "dht-nat",
@@ -19,6 +19,7 @@ const LINUX_SCRIPTS: [&str; 13] = [
     "play",
     "portable",
     "release",
+    "seeds",
     "static",
 ];
 const PAGES: [&str; 4] =

@@ -25,10 +25,7 @@ fn shell(dir: &Path) -> Command {
     command.current_dir(dir).stdin(Stdio::null());
     command.env("PATH", format!("{}:{path}", tools().display())).env("NETBELT_BIN", tools());
     command.env("RAFT_PORT", free_ports().to_string());
-    for variable in ["RAFT_DIR", "RAFT_FLAGS", "RAFT_NODES"] {
-        command.env_remove(variable);
-    }
-    command
+    crate::common::children::adopt(command)
 }
 
 /// Returns the first of three consecutive reserved ports.

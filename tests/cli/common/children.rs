@@ -6,7 +6,7 @@
 use std::fs;
 use std::io::Write;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::{LazyLock, Mutex, PoisonError};
 use std::thread;
@@ -74,13 +74,16 @@ static PROGRAM: LazyLock<Program> = LazyLock::new(|| {
     Program { mark, guard: Mutex::new(guard), memory }
 });
 
-fn directory_in_memory() -> Option<PathBuf> {
+/// Returns `/dev/shm`, unless it is small or cannot run programs, as in a container.
+pub(crate) fn usable_memory() -> Option<&'static Path> {
     const NOEXEC: StatVfsMountFlags = StatVfsMountFlags::from_bits_retain(8); // rustix names it only on Linux
-    let memory = statvfs("/dev/shm").ok()?;
-    if memory.f_bavail * memory.f_frsize < 2 << 30 || memory.f_flag.contains(NOEXEC) {
-        return None;
-    }
-    TempDir::with_prefix_in("netbelt-test-", "/dev/shm").ok().map(TempDir::keep)
+    let path = Path::new("/dev/shm");
+    let memory = statvfs(path).ok()?;
+    (memory.f_bavail * memory.f_frsize >= 2 << 30 && !memory.f_flag.contains(NOEXEC)).then_some(path)
+}
+
+fn directory_in_memory() -> Option<PathBuf> {
+    TempDir::with_prefix_in("netbelt-test-", usable_memory()?).ok().map(TempDir::keep)
 }
 
 /// Returns a temporary directory for the data of nodes, in memory if there is room. On a busy disk a sync can take a second, and a node

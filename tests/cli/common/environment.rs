@@ -30,6 +30,7 @@ const REMOVED: &[&str] = &[
     "NO_COLOR",
     "PEER",
     "PORT",
+    "PROMPT_COMMAND",
     "RAFT_",
     "REPLICA_",
     "RUST_LOG",

@@ -56,7 +56,7 @@ fn stdout_has_only_data_or_data_events() {
 fn terminal_gets_escaped_data() {
     let server = serving(&["--greet", "a\x1b[2Jb\r\n", "--hangup"]);
     let (mut terminal, other_end) = pty_process::blocking::open().unwrap();
-    let command = pty_process::blocking::Command::new(tcp_echo().get_program());
+    let command = pty_process::blocking::Command::new(tcp_echo().get_program()).env_remove("RUST_LOG");
     let command = command.args(["send", &server.addr.to_string(), "--no-echo", "--timeout", "1h"]);
     let mut child = command.stdin(std::process::Stdio::null()).spawn(other_end).unwrap();
     let mut shown = Vec::new();

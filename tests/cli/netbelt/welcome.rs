@@ -15,8 +15,9 @@ fn has_curl() -> bool {
 /// Runs the examples of `page` in a shell, and returns their output.
 fn paste(page: &str, dir: &Path) -> String {
     let examples: Vec<_> = page.lines().filter(|line| line.starts_with("  curl ")).collect();
+    std::fs::write(dir.join(".curlrc"), "").unwrap(); // otherwise, curl reads the user's file
     let mut shell = Command::new("sh");
-    shell.args(["-ec", &examples.join("\n")]).current_dir(dir).env("no_proxy", "*").env("CURL_HOME", dir);
+    shell.args(["-ec", &examples.join("\n")]).current_dir(dir).env("CURL_HOME", dir);
     run(shell).expect(0).stdout
 }
 

@@ -8,7 +8,7 @@ use pty_process::Size;
 use pty_process::blocking::Pty;
 
 use super::*;
-use crate::common::{children, executable};
+use crate::common::executable;
 
 /// An interactive shell in its own pseudo-terminal. Dropping this value kills the shell, which also ends its commands.
 pub(crate) struct Terminal {
@@ -24,8 +24,11 @@ impl Terminal {
         let shell = pty_process::blocking::Command::new("bash").args(["--norc", "--noprofile", "-i"]).current_dir(dir);
         let path = Path::new(executable("worker-pool")).parent().unwrap().display().to_string();
         let shell = shell.env("PATH", format!("{path}:{}", std::env::var("PATH").unwrap())).env("PS1", "ready> ");
-        let shell = shell.env("TERM", "xterm").env_remove("NO_COLOR");
-        let shell = shell.env(children::MARK, children::mark()).spawn(inside).expect("there is bash");
+        let mut shell = shell.env("TERM", "xterm").env("HISTFILE", "").env("INPUTRC", "/dev/null");
+        for (name, value) in worker_pool().get_envs() {
+            shell = if let Some(value) = value { shell.env(name, value) } else { shell.env_remove(name) };
+        }
+        let shell = shell.spawn(inside).expect("there is bash");
         let (pty, output) = (Arc::new(pty), Arc::new(Mutex::new(String::new())));
         let (from, to) = (Arc::clone(&pty), Arc::clone(&output));
         std::thread::spawn(move || {

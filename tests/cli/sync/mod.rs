@@ -33,6 +33,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
+use crate::common::children::usable_memory;
 use crate::common::net::Net;
 use crate::common::system::{has_ipv6, has_linux};
 use crate::common::{ProcessResult, Server, eventually, run, sync_peer};
@@ -55,11 +56,10 @@ impl Folder {
         Self::in_directory(count, &std::env::temp_dir())
     }
 
-    /// Creates the directories in `/dev/shm` if it exists, because some disks are slow to remove many files.
+    /// Creates the directories in memory if there is room, because some disks are slow to remove many files.
     #[track_caller]
     fn in_memory(count: usize) -> Self {
-        let memory = Path::new("/dev/shm");
-        if memory.is_dir() { Self::in_directory(count, memory) } else { Self::of(count) }
+        usable_memory().map_or_else(|| Self::of(count), |memory| Self::in_directory(count, memory))
     }
 
     #[track_caller]
