@@ -67,7 +67,9 @@ need() {
 need_cargo() {
     command -v cargo >/dev/null || fail "cargo is not installed, and this needs it: install a Rust toolchain (https://rustup.rs)"
     wrapper=$root/scripts/rustc-wrapper.sh
-    if [ -z "${RUSTC_WRAPPER+set}${CARGO_INCREMENTAL:-}" ] && env a-b=1 "$wrapper" printenv a-b >/dev/null 2>&1; then
+    [ -z "${RUSTC_WRAPPER+set}${CARGO_BUILD_RUSTC_WRAPPER:-}${CARGO_INCREMENTAL:-}" ] || return 0
+    ! grep -qs '^[^#]*rustc-wrapper' "${CARGO_HOME:-${HOME:-}/.cargo}"/config* || return 0
+    if env a-b=1 "$wrapper" printenv a-b >/dev/null 2>&1; then
         export RUSTC_WRAPPER="$wrapper"
     fi
 }

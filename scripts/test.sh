@@ -35,7 +35,7 @@ if [ -z "${NETBELT_REPORTED:-}" ]; then
         case $word in --portable | --long | --slow | --all) ;; *) is_verbose=1 ;; esac
     done
     [ -z "$is_verbose" ] || exec scripts/checks/report.sh scripts/test.sh "$@"
-    echo "$name: building and running the tests, which takes a few minutes"
+    echo "$name: this takes a few minutes; cargo's output is in target/test.log"
     exec scripts/checks/report.sh --log "$root/target/test.log" scripts/test.sh "$@"
 fi
 runner='' portable=''

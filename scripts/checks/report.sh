@@ -12,13 +12,17 @@ work=$(mktemp -d)
 # shellcheck disable=SC2317
 clean() {
     [ -z "$pid" ] || kill "$pid" 2>/dev/null || true
-    [ -z "$log" ] || plain_output | LC_ALL=C sed '/^ *Building \[/d' >"$log"
+    [ -z "$pid" ] || [ -z "$log" ] || { echo && print_failures; }
     rm -rf "$work"
 }
 # Prints the output so far, with a line for each state of cargo's progress bar.
 plain_output() { LC_ALL=C tr -d '\000' <"$work/output" | LC_ALL=C tr '\r' '\n' | LC_ALL=C sed "s/$(printf '\033')\\[K//g"; }
 # shellcheck disable=SC2317
 test_state() { plain_output | LC_ALL=C awk -f "$root/scripts/checks/progress.awk"; }
+print_failures() {
+    routine='^ *$|^ +(Building|Compiling|Downloading|Downloaded|Finished|Running|Doc-tests) |^running [0-9]+ tests?$|^SKIPPED |^ok$'
+    plain_output | grep -aEv "$routine|^test (result: ok|.* \.\.\. (ok$|ignored|SKIPPED ))" || true
+}
 pid='' log=''
 end_with clean
 if [ "${1:-}" = --allow ]; then
@@ -36,7 +40,7 @@ fi
 began=$(date +%s)
 exec 3<&0
 mkfifo "$work/pipe"
-if [ -n "$log" ]; then exec 4>/dev/null; else exec 4>&1; fi
+if [ -n "$log" ]; then exec 4>"$log"; else exec 4>&1; fi
 tee "$work/output" <"$work/pipe" >&4 &
 # The variables tell test.sh and check.sh that they need not start this script themselves, and that it needs their whole output.
 NETBELT_REPORTED=1 NETBELT_VERBOSE=1 "$@" <&3 3<&- 4>&- >"$work/pipe" 2>&1 &
@@ -51,9 +55,7 @@ pid=''
 wait
 if [ -n "$log" ]; then
     [ ! -t 1 ] || printf '\r\033[K'
-    routine='^ *$|^ +(Building|Compiling|Downloading|Downloaded|Finished|Running|Doc-tests) |^running [0-9]+ tests?$|^SKIPPED |^ok$'
-    [ "$result" = 0 ] || plain_output | grep -aEv "$routine|^test (result: ok|.* \.\.\. (ok$|ignored|SKIPPED ))" || true
-    echo "The whole output is in $log."
+    [ "$result" = 0 ] || print_failures
 fi
 
 grep -ao 'SKIPPED .*: needs .*' "$work/output" | sed 's/^SKIPPED //' | sort -u >"$work/skips"

@@ -1,5 +1,6 @@
-//! Checks that a clone is small, and builds the same tools everywhere.
+//! Checks that a clone is small, and builds and tests the same everywhere.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
@@ -53,6 +54,20 @@ fn lessons_equal_their_scenarios() {
 }
 
 #[test]
+fn long_tests_exist() {
+    let sources = ["crates", "src", "tests"].into_iter().flat_map(|dir| files(&root().join(dir), "rs"));
+    let code: String = sources.map(|path| fs::read_to_string(path).unwrap()).collect();
+    let lines = code.lines().map(|line| line.trim_start().trim_start_matches("async "));
+    let functions: BTreeSet<_> = lines.filter_map(|line| line.strip_prefix("fn ")?.split('(').next()).collect();
+    for test in include_str!("../long.txt").lines().filter(|line| !line.starts_with('#')) {
+        assert!(
+            functions.contains(test.rsplit(':').next().unwrap()),
+            "tests/long.txt names {test}, which does not exist"
+        );
+    }
+}
+
+#[test]
 fn only_a_rebuild_is_incremental() {
     let dir = tempfile::TempDir::with_prefix("a b").unwrap();
     let compile = || {
@@ -69,4 +84,24 @@ fn only_a_rebuild_is_incremental() {
     assert_eq!(compile(), ",-C,extra-filename=-1,");
     fs::write(dir.path().join("own-1.d"), "").unwrap();
     assert_eq!(compile(), "-C,incremental=i,,-C,extra-filename=-1,");
+}
+
+#[test]
+fn scripts_keep_the_users_wrapper_for_rustc() {
+    let home = tempfile::tempdir().unwrap();
+    let wrapper_after = |setup: &str| {
+        let script = format!(
+            r#"{setup}; root=$0 name=test; . "$root/scripts/lib.sh"; need_cargo; printf "<%s>" "$RUSTC_WRAPPER""#
+        );
+        let mut shell = Command::new("sh");
+        shell
+            .args(["-c", &format!("cargo() {{ :; }}; {script}")])
+            .arg(root())
+            .env_clear()
+            .env("CARGO_HOME", home.path());
+        String::from_utf8(shell.output().unwrap().stdout).unwrap()
+    };
+    assert_eq!(wrapper_after("RUSTC_WRAPPER=sccache"), "<sccache>");
+    assert_eq!(wrapper_after("CARGO_INCREMENTAL=1"), "<>");
+    assert_eq!(wrapper_after(r#"echo 'build.rustc-wrapper = "sccache"' >"$CARGO_HOME/config.toml""#), "<>");
 }

@@ -124,8 +124,7 @@ fn run_logged(output: &str, code: i32) -> String {
 
 #[test]
 fn log_hides_passed_tests_but_no_skip_or_error() {
-    let end =
-        "The whole output is in log.\n\n== Skipped tests, by what they need\njq\n    a\n    c::d\nroot\n    b\n\n";
+    let end = "\n== Skipped tests, by what they need\njq\n    a\n    c::d\nroot\n    b\n\n";
     assert_eq!(run_logged(SKIPS, 0), end);
     let error = "---- e stdout ----\nassertion failed\nerror: could not compile\n";
     assert_eq!(run_logged(&format!("   Compiling x v1\n{SKIPS}{error}"), 101), format!("{error}{end}"));
