@@ -200,8 +200,9 @@ group_load() {
 }
 
 group_elsewhere() {
-    scripts/checks/elsewhere.sh laptop
-    scripts/checks/elsewhere.sh container
+    failed=0
+    for setting in laptop container; do scripts/checks/elsewhere.sh $setting || failed=1; done
+    return $failed
 }
 
 groups=''

@@ -36,7 +36,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        group: [slow, browser, etcd, interop, packages, standalone, macos, crates, bugs, load]
+        group: [slow, browser, etcd, interop, packages, standalone, macos, crates, bugs, load, elsewhere]
     steps:
       - uses: actions/checkout@v5
       - uses: mamba-org/setup-micromamba@v2
@@ -70,3 +70,5 @@ jobs:
       - uses: actions/checkout@v5
       - run: ./scripts/demo.sh
       - run: ./scripts/test.sh
+      - name: the long tests
+        run: ./scripts/test.sh --long

@@ -17,11 +17,11 @@ Runs the demo, the default tests, the long tests and the lessons with curl, or e
   container  64 processors, IPv6 switched off, root with Docker's capabilities, 64 MB in /dev/shm, umask 077,
              and netbelt's default ports in use
 
-COMMIT selects another commit. WORK names a directory that keeps the clone and its build for the next run.
+Tests may skip there. COMMIT selects another commit. WORK names a directory that keeps the clone and its build for the next run.
 END
 }
 
-# Creates the home in $WORK: the toolchain, the clone, and its crates, because the setting has no network.
+# Fills the home: the toolchain, the clone, and its crates, because the setting has no network.
 prepare() {
     mkdir -p "$home/rust"
     toolchain=$(rustc --print sysroot)
@@ -36,6 +36,12 @@ prepare() {
     cc -shared -fPIC -DPROCESSORS=$processors $defines -o "$home/machine.so" "$root/scripts/checks/elsewhere.c"
 }
 
+# shellcheck disable=SC2317
+end_setting() {
+    [ -z "$pid" ] || { kill -KILL "$pid" && wait; }
+    [ -n "${WORK:-}" ] || rm -rf "$work"
+}
+
 # on_laptop COMMAND...
 on_laptop() {
     mkdir -p "$home/locales" "$home/.config/git"
@@ -48,9 +54,9 @@ on_laptop() {
     # ssh needs an account, which exists only in this mount namespace.
     { cat /etc/passwd && echo "elsewhere:*:$user:$user::$home:/bin/sh"; } >"$home/passwd"
     mount --bind "$home/passwd" /etc/passwd
-    chown -R $user:$user "$home"
+    chown -R "$user:$user" "$home"
     proxy=http://127.0.0.1:3128
-    login setpriv --reuid $user --regid $user --clear-groups env LOCPATH="$home/locales" LANG=de_DE.UTF-8 LANGUAGE=de TZ=Asia/Kathmandu \
+    login setpriv --reuid "$user" --regid "$user" --clear-groups env LOCPATH="$home/locales" LANG=de_DE.UTF-8 LANGUAGE=de TZ=Asia/Kathmandu \
         http_proxy=$proxy https_proxy=$proxy ALL_PROXY=$proxy PORT=3000 RAFT_NODES=127.0.0.1:1 RAFT_DIR=/dev/null/own RUST_LOG=debug "$@"
 }
 
@@ -94,27 +100,32 @@ if [ -z "${ELSEWHERE_HOME:-}" ]; then
     if ! unshare $namespaces ip link set lo up 2>/dev/null || [ ! -e /usr/share/i18n/locales/de_DE ]; then
         echo "SKIPPED the setting $setting: needs root, iproute2 and locales" >&2 && exit
     fi
-    need cargo cc curl git jq perl
-    if [ -z "${WORK:-}" ]; then
-        WORK=$(mktemp -d)
-        # shellcheck disable=SC2317
-        remove_work() { rm -rf "$WORK"; }
-        end_with remove_work
-        chmod 755 "$WORK"
+    if grep -qs '^[0-9]' /sys/fs/cgroup/cpu.max; then
+        echo "SKIPPED the processors of $setting: needs a machine without a processor quota" >&2
     fi
-    home=$(realpath -m "$WORK/$setting")
+    need cargo cc curl git jq perl
+    work=${WORK:-$(mktemp -d)} pid=''
+    end_with end_setting
+    mkdir -p "$work"
+    chmod a+x "$work"
+    home=$(realpath "$work/$setting")
     clone=$home/$folder
     prepare
     cd "$clone"
+    # In the background, so that a signal can end it.
     # shellcheck disable=SC2086
-    ELSEWHERE_HOME=$home unshare $namespaces "$root/scripts/checks/elsewhere.sh" "$setting" "$@"
-    exit
+    ELSEWHERE_HOME=$home env --default-signal unshare $namespaces "$root/scripts/checks/elsewhere.sh" "$setting" "$@" &
+    pid=$! result=0
+    wait $pid || result=$?
+    pid=''
+    exit $result
 fi
 
 # From here on, the script is the first process of the namespaces.
 home=$ELSEWHERE_HOME
 ip link set lo up
 step "$setting, with $(login nproc) processors"
+# shellcheck disable=SC2016
 [ $# -gt 0 ] || set -- sh -exc './scripts/demo.sh; ./scripts/test.sh; ./scripts/test.sh --long
     for lesson in bully replica raft; do ./scripts/demo.sh $lesson >/dev/null; done'
 "on_$setting" "$@" </dev/null
