@@ -81,7 +81,7 @@ step "udp-listen, udp-send: numbered datagrams reveal loss and reordering"
 show "udp-listen --listen $udp --count 100 --duration 5m --quiet >udp.log &"
 logged ready udp.log
 show "udp-send $udp --stamp --count 100 --rate 1000"
-show "wait \$! && grep -o '100 of.*duplicates' udp.log" ' 0 lost'
+show "wait \$!; grep -o '100 of.*duplicates' udp.log" ' 0 lost'
 
 step "worker-pool: four jobs at a time, results in order, and one failure"
 show "printf '%s\\n' 7 11 0 13 | worker-pool -j 4 --keep-order -- expr 1001 /" 'job 3 \(0\)' 1
