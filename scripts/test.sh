@@ -71,11 +71,18 @@ run() {
     pid=''
 }
 
+# In gVisor, whose kernel always has this date, prints the tests that it cannot run, and reports their skips.
+unsupported_tests() {
+    [ "$(uname -v)" = '#1 SMP Sun Jan 10 15:06:54 PST 2016' ] || return 0
+    awk '/^#/ { need = substr($0, 3); next } NF { print "SKIPPED " $0 ": needs " need }' tests/gvisor.txt >&2
+    sed '/^#/d' tests/gvisor.txt
+}
+
 long=$(sed '/^#/d' tests/long.txt)
 # shellcheck disable=SC2046,SC2086 # the names are words
 case ${1:-} in
 # cargo cannot exclude a test program, so two patterns divide them into tidy and the others.
-'') run --no-fail-fast --lib --test '[!t]*' -- --exact $(printf -- '--skip %s ' $long) ;;
+'') run --no-fail-fast --lib --test '[!t]*' -- --exact $(printf -- '--skip %s ' $long $(unsupported_tests)) ;;
 --long)
     [ $# = 1 ] || fail "--long takes no NAME: a NAME alone also selects long tests"
     run --no-fail-fast --lib --test '[!t]*' -- --exact $long

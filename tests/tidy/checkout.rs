@@ -54,15 +54,16 @@ fn lessons_equal_their_scenarios() {
 }
 
 #[test]
-fn long_tests_exist() {
+fn listed_tests_exist() {
     let sources = ["crates", "src", "tests"].into_iter().flat_map(|dir| files(&root().join(dir), "rs"));
     let code: String = sources.map(|path| fs::read_to_string(path).unwrap()).collect();
     let lines = code.lines().map(|line| line.trim_start().trim_start_matches("async "));
     let functions: BTreeSet<_> = lines.filter_map(|line| line.strip_prefix("fn ")?.split('(').next()).collect();
-    for test in include_str!("../long.txt").lines().filter(|line| !line.starts_with('#')) {
+    let lists = concat!(include_str!("../long.txt"), include_str!("../gvisor.txt"));
+    for test in lists.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         assert!(
             functions.contains(test.rsplit(':').next().unwrap()),
-            "tests/long.txt names {test}, which does not exist"
+            "a list in tests names {test}, which does not exist"
         );
     }
 }

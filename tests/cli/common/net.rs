@@ -24,9 +24,14 @@ impl Net {
         static MADE: AtomicU32 = AtomicU32::new(0);
         let prefix = format!("nbt{}-{}", std::process::id(), MADE.fetch_add(1, Ordering::Relaxed));
         let net = Self { prefix, machines };
-        let mut add_bridge = Command::new("ip");
-        add_bridge.args(["-n", &net.name(0), "link", "add", "hub", "type", "bridge"]);
-        for mut probe in [add_namespace(&net.name(0)), add_bridge] {
+        let has_ipv6 = UdpSocket::bind("[::1]:0").is_ok();
+        let link = |words: &str| {
+            let mut ip = Command::new("ip");
+            ip.args(["-n", &net.name(0), "link"]).args(words.split(' '));
+            ip
+        };
+        let probes = [add_namespace(&net.name(0)), link("add hub type bridge")];
+        for mut probe in probes.into_iter().chain(has_ipv6.then(|| link("set hub addrgenmode none"))) {
             let why = match probe.output() {
                 Ok(made) if made.status.success() => continue,
                 Ok(made) => text(&made.stderr),
@@ -45,7 +50,7 @@ impl Net {
             net.ip(0, &format!("link add to{number} type veth peer name eth0 netns {}", net.name(number)));
             net.ip(0, &format!("link set to{number} master hub up"));
             net.ip(number, "link set lo up");
-            if UdpSocket::bind("[::1]:0").is_ok() {
+            if has_ipv6 {
                 net.ip(number, "link set eth0 addrgenmode none");
                 net.ip(number, &format!("addr add fe80::{number}/64 dev eth0 nodad"));
                 net.ip(number, &format!("addr add fd00:99::{number}/64 dev eth0 nodad"));

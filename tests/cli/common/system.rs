@@ -81,9 +81,10 @@ pub(crate) fn parent_of(pid: impl Display) -> Option<u32> {
     fact(pid, "PPid:", "ppid")?.parse().ok()
 }
 
-/// Returns the peak resident memory of a process in bytes. `ps` has only the current value.
+/// Returns the peak resident memory of a process in bytes. `ps` and gVisor have only the current value.
 pub(crate) fn peak_memory(pid: impl Display) -> u64 {
-    fact(pid, "VmHWM:", "rss").expect("the process runs").parse::<u64>().unwrap() << 10
+    let peak = fact(&pid, "VmHWM:", "rss").or_else(|| fact(&pid, "VmRSS:", "rss"));
+    peak.expect("the process runs").parse::<u64>().unwrap() << 10
 }
 
 pub(crate) fn processor_time(pid: impl Display) -> Duration {

@@ -29,7 +29,10 @@ impl Fixture {
     /// Opens the root directory twice: once with `openat2`, and once with the fallback for old kernels.
     fn disks(&self) -> [Disk; 2] {
         let disk = Disk::open(&self.root).unwrap();
-        assert_eq!(disk.has_openat2, netbelt_os::has_linux_calls());
+        assert!(!disk.has_openat2 || netbelt_os::has_linux_calls());
+        if !disk.has_openat2 && netbelt_os::has_linux_calls() {
+            skip("openat2, for a part");
+        }
         [disk, Disk::open(&self.root).unwrap().without_openat2()]
     }
 }
