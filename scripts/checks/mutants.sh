@@ -1,7 +1,7 @@
 #!/bin/sh
 # Injects known bugs, one at a time, and shows which kinds of test detect each bug: unit tests, simulation or model checker.
 # Usage: scripts/checks/mutants.sh [NAME...]     (default: all bugs in crates/protocols/src/mutants.rs)
-# One build contains all bugs, and NETBELT_MUTANT activates one of them. Of the simulations, it runs the default tests chosen_seeds_*, and then
+# One build contains all bugs, and NETBELT_MUTANT activates one of them. Of the simulations, it runs the gate's tests chosen_seeds_*, and then
 # the slow tests every_seed_*. For elected_without_majority, it also checks that netsim reports the violation in its exit code and message.
 # Environment: SEEDS=200 simulations for each bug; LIMIT=60 seconds for each kind of test; JOBS bugs at a time (default: one for each
 # processor); FIRST=1 skips the remaining tests once a bug is detected. Exits with status 1 if a bug is not detected, or if a

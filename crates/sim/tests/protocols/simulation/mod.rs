@@ -1,6 +1,6 @@
 //! Simulates clusters with all kinds of faults.
 //!
-//! The tests `chosen_seeds_*` run by default. Their seeds find the known bugs that the slow tests `every_seed_*` find, which
+//! The tests `chosen_seeds_*` run in the gate. Their seeds find the known bugs that the slow tests `every_seed_*` find, which
 //! `scripts/checks/mutants.sh` checks.
 
 #![expect(clippy::print_stdout, reason = "figures for whoever runs it with --nocapture")]
