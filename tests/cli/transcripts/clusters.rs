@@ -24,7 +24,7 @@ fn belt_view_manual_matches_real_output() {
         r"^n([0-9]) 127\.0\.0\.1:700([0-9]) (?:follower|leader) ([0-9]+) n([0-9]) ([0-9]+) ([0-9]+) ([0-9.]+) ms (-|[0-9.]+ ms)",
     ];
     let waits = &[("up 3", Reports("belt-view --once 127.0.0.1:7001", "1 more may fail.*(ms.*){5}"))];
-    runs_as_written(&Page { path: "docs/belt-view.md", varies, waits, ..Page::default() });
+    runs_as_written(&Page { path: "docs/belt-view.md", varies, waits });
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn bully_elect_manual_matches_real_output() {
     ];
     // Election terms vary, because a busy machine causes extra elections.
     let varies = &["(?:follower|leader) ([0-9]+) [0-9] ", r#""leaderId":2,"term":([0-9]+)"#];
-    runs_as_written(&Page { path: "docs/bully-elect.md", varies, waits, ..Page::default() });
+    runs_as_written(&Page { path: "docs/bully-elect.md", varies, waits });
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn raft_ctl_manual_matches_real_output() {
     ];
     // The log and the history grow with the ticks of the leases' clock.
     let varies = &[TABLE, "([0-9]+) bytes, all entries up to ([0-9]+)"];
-    runs_as_written(&Page { path: "docs/raft-ctl.md", varies, waits, ..Page::default() });
+    runs_as_written(&Page { path: "docs/raft-ctl.md", varies, waits });
 }
 
 #[test]

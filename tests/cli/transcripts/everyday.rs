@@ -12,7 +12,7 @@ fn udp_manual_matches_real_output() {
         "([0-9]+) packets, ([0-9]+) bytes, ([0-9]+) dropped, [0-9.]+ s, [0-9.]+/s now",
     ];
     let waits = &[("'ff 00'", JobEnded)];
-    runs_as_written(&Page { path: "docs/udp.md", varies, waits, ..Page::default() });
+    runs_as_written(&Page { path: "docs/udp.md", varies, waits });
 }
 
 #[test]

@@ -14,5 +14,5 @@ fn operator_guide_matches_real_output() {
     ];
     // Each election adds a term and an entry.
     let varies = &["([0-9]+) bytes, all entries of n1 up to ([0-9]+)", r#""lastTerm":([0-9]+),"lastIndex":([0-9]+)"#];
-    runs_as_written(&Page { path: "docs/operation.md", varies, waits, ..Page::default() });
+    runs_as_written(&Page { path: "docs/operation.md", varies, waits });
 }

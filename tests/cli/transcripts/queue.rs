@@ -13,5 +13,5 @@ fn queue_manual_matches_real_output() {
     }
     let varies = &[r"^worker-pool: job [0-9]+ \([a-z.]+\) on ([A-Za-z0-9._-]+):"];
     let waits = &[("queue-data &", Printed("Server is ready"))];
-    runs_as_written(&Page { path: "docs/queue.md", varies, waits, ..Page::default() });
+    runs_as_written(&Page { path: "docs/queue.md", varies, waits });
 }
