@@ -21,6 +21,7 @@
 #   0.2.0/KIND         KIND     e34e3173
 #   0.3.0/KIND         KIND     763a5c1a
 #   0.4.0/KIND         KIND     3c86ff54; for backup, exfat, failing, founded and joined 384a211d, which has the same formats
+#   0.5.0/failing      failing  the first that stores a hash of the command
 set -eu
 name=make.sh
 root=$(cd "$(dirname "$0")/../.." && pwd)

@@ -1,46 +1,81 @@
 //! Counts the failed runs of the command, also across the exits of the node that they cause.
 
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::path::Path;
 use std::time::Duration;
 
 use netbelt_node::http::bully::FailedRuns;
+use sha2::{Digest, Sha256};
 use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::pardon::Evidence;
 
 /// A run of this length clears the count. It is long enough for a service that gives up after a connection timeout.
 pub(super) const HEALTHY_RUN_TIME: Duration = Duration::from_mins(1);
 /// The length of this sparse file is the count. It needs no data block, because a full disk may be the cause of the failures.
 const FILE: &str = "failed-runs";
+/// The name of a second sparse file continues with a hash of the command, and its length is the number of pardons. 0.4.0 writes none.
+const COMMAND_PREFIX: &str = "failed-command-";
+/// A pardon was futile if a run fails within this time, which covers a takeover and one run.
+const PROBATION: Duration = Duration::from_secs(90);
 
 /// The number of failed runs in a row.
 pub(super) struct Failures {
     count: u64,
     limit: u64,
+    /// The number of [pardons](super::pardon) since the last healthy run or passed probation.
+    pardons: u64,
+    pardoned_at: Option<Instant>,
+    command_file: String,
     status: watch::Sender<FailedRuns>,
 }
 
 impl Failures {
-    pub(super) fn new(restarts: bool) -> Self {
-        // Without `--restart`, each further attempt interrupts the command of a healthy node.
-        Self { count: 0, limit: if restarts { 3 } else { 2 }, status: watch::Sender::default() }
+    pub(super) fn new(command: &[OsString], restarts: bool) -> Self {
+        let hash = Sha256::digest(command.join("\0".as_ref()).as_encoded_bytes());
+        let hash = u64::from_be_bytes(*hash.first_chunk().expect("a SHA-256 hash has 32 bytes"));
+        Self {
+            count: 0,
+            // Without `--restart`, each further attempt interrupts the command of a healthy node.
+            limit: if restarts { 3 } else { 2 },
+            pardons: 0,
+            pardoned_at: None,
+            command_file: format!("{COMMAND_PREFIX}{hash:016x}"),
+            status: watch::Sender::default(),
+        }
     }
 
-    /// Removes the count of the previous process from `dir`, and continues it.
+    /// Removes the count of the previous process from `dir`, and continues it unless the command has changed.
     pub(super) fn take_from(&mut self, dir: &Path) {
-        let path = dir.join(FILE);
-        self.count = fs::metadata(&path).and_then(|file| fs::remove_file(&path).map(|()| file.len())).unwrap_or(0);
+        let take = |name: &str| {
+            let path = dir.join(name);
+            fs::metadata(&path).and_then(|file| fs::remove_file(&path).map(|()| file.len())).unwrap_or(0)
+        };
+        (self.count, self.pardons) = (take(FILE), take(&self.command_file));
+        let names =
+            fs::read_dir(dir).into_iter().flatten().filter_map(|file| file.ok()?.file_name().into_string().ok());
+        for other_command in names.filter(|name| name.starts_with(COMMAND_PREFIX)) {
+            take(&other_command);
+            self.count = 0;
+        }
         self.publish();
     }
 
     /// Leaves the count in `dir` for the next process.
     pub(super) fn store_in(&self, dir: &Path) {
-        let path = dir.join(FILE);
+        let store = || {
+            fs::create_dir_all(dir)?;
+            File::create(dir.join(FILE))?.set_len(self.count)?;
+            File::create(dir.join(&self.command_file))?.set_len(self.pardons)
+        };
         if self.count > 0
-            && let Err(error) = fs::create_dir_all(dir).and_then(|()| File::create(&path)?.set_len(self.count))
+            && let Err(error) = store()
         {
             tracing::warn!(
                 "cannot record the failure of the command in {}: {error}. Choose a writable --data-dir, or this node takes over at each start",
-                path.display()
+                dir.display()
             );
         }
     }
@@ -53,13 +88,34 @@ impl Failures {
         self.count >= self.limit
     }
 
-    pub(super) fn add(&mut self) {
+    pub(super) const fn has_failed(&self) -> bool {
+        self.count > 0
+    }
+
+    pub(super) const fn new_evidence(&self) -> Evidence {
+        Evidence::new(self.pardons)
+    }
+
+    pub(super) fn add(&mut self, now: Instant) {
+        if self.pardoned_at.take().is_some_and(|at| now - at > PROBATION) {
+            self.pardons = 0;
+        }
         self.count += 1;
         self.publish();
     }
 
     pub(super) fn clear(&mut self) {
+        (self.count, self.pardons) = (0, 0);
+        self.publish();
+    }
+
+    pub(super) fn pardon(&mut self, now: Instant) {
+        tracing::info!(
+            "cleared the failed runs of this node: the command failed on a peer too, and works on the leader"
+        );
         self.count = 0;
+        self.pardons += 1;
+        self.pardoned_at = Some(now);
         self.publish();
     }
 
@@ -72,5 +128,36 @@ impl Failures {
         });
         let warning = warning.inspect(|warning| tracing::warn!("{warning}"));
         self.status.send_replace(FailedRuns { count: Some(self.count), warning });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the count and the pardons with which `next` starts, after `sh a b` has failed this long after a pardon.
+    fn restarted(fails_after: Duration, next: &[&str]) -> (u64, u64) {
+        let failures_of = |words: &[&str]| Failures::new(&words.iter().map(Into::into).collect::<Vec<_>>(), false);
+        let dir = tempfile::tempdir().unwrap();
+        let now = Instant::now();
+        let mut before = failures_of(&["sh", "a", "b"]);
+        before.pardon(now);
+        before.add(now + fails_after);
+        before.store_in(dir.path());
+        let mut after = failures_of(next);
+        after.take_from(dir.path());
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
+        (after.count, after.pardons)
+    }
+
+    #[test]
+    fn stored_failures_count_only_for_same_command() {
+        assert_eq!(restarted(Duration::ZERO, &["sh", "a", "b"]), (1, 1));
+        assert_eq!(restarted(Duration::ZERO, &["sh", "a b"]), (0, 0));
+    }
+
+    #[test]
+    fn failure_after_probation_does_not_delay_next_pardon() {
+        assert_eq!(restarted(2 * PROBATION, &["sh", "a", "b"]), (1, 0));
     }
 }

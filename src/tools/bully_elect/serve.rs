@@ -49,7 +49,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
 
     let ((to_supervisor, events), (command_state, command)) = (mpsc::unbounded_channel(), watch::channel(None));
     let peers = args.others().map(|(id, addr)| (id, addr.to_owned())).collect();
-    let mut failures = Failures::new(args.restart);
+    let mut failures = Failures::new(&args.command, args.restart);
     if !args.command.is_empty() {
         failures.take_from(&args.data_dir());
     }

@@ -10,6 +10,7 @@ use netbelt_node::net::driver::Handle;
 use netbelt_protocols::bully::{Bully, Config, Id, RoleName};
 
 use super::args::NAME;
+use super::pardon::Evidence;
 use netbelt_client::documents::{BullyStatus, read};
 
 pub(super) struct Standby {
@@ -18,7 +19,7 @@ pub(super) struct Standby {
     peers: BTreeMap<Id, (String, Client)>,
     /// The peers that have led since this node last did.
     successors: BTreeSet<Id>,
-    /// True if the latest status of the leader showed no running command.
+    /// True if the latest status of the leader showed no running command, unless the leader only waits for a run and has no failed one.
     is_leader_idle: bool,
     /// True if the leader has run the command with no failed run on record.
     was_leader_healthy: bool,
@@ -80,11 +81,36 @@ impl Standby {
             let Some((addr, client)) = leader.and_then(|leader| self.peers.get(&leader)) else { continue };
             if let Ok(status) = client.status(addr).await {
                 let status: BullyStatus = read(&status.json);
-                self.is_leader_idle = status.command.is_none();
+                self.is_leader_idle = status.command.is_none() && status.failed_runs != Some(0);
                 self.was_leader_healthy |= !self.is_leader_idle && status.failed_runs.unwrap_or(0) == 0;
             }
             if !self.is_leader_idle {
                 return;
+            }
+        }
+    }
+
+    /// Waits for a [pardon](super::pardon), and returns a last rest. That of the preferred node ends first, so the command moves only once.
+    pub(super) fn until_pardon(
+        &self,
+        machine: Handle<Bully>,
+        mut evidence: Evidence,
+    ) -> impl Future<Output = Duration> + use<> {
+        let Config { id, rule, heartbeat, timeout, .. } = self.config;
+        let peers = self.peers.clone();
+        async move {
+            loop {
+                tokio::time::sleep(heartbeat).await;
+                let live = machine.inspect(live_peers).await.unwrap_or_default();
+                for (peer, (addr, client)) in peers.iter().filter(|(peer, _)| live.contains(peer)) {
+                    let Ok(status) = client.status(addr).await else { continue };
+                    let Some(failed_runs) = read::<BullyStatus>(&status.json).failed_runs else { continue };
+                    let tenure = status.leader_for_ms.filter(|_| status.is_leader()).map(Duration::from_millis);
+                    if evidence.record(*peer, failed_runs, tenure) {
+                        let preferred = evidence.failed_peers().filter(|other| rule.prefers(*other, id));
+                        return timeout * (1 + preferred.count() as u32);
+                    }
+                }
             }
         }
     }
@@ -94,7 +120,7 @@ impl Standby {
     pub(super) async fn until_blocking_command(&self, machine: &Handle<Bully>) -> Duration {
         let blocked_peers = |machine: &Bully| {
             let blocks = machine.config().sticky && machine.role() == RoleName::Leader;
-            blocks.then(|| machine.peers().filter_map(|(id, is_alive)| is_alive.then_some(id)).collect::<Vec<_>>())
+            blocks.then(|| live_peers(machine))
         };
         loop {
             let blocked = machine.until(blocked_peers).await.unwrap_or_default();
@@ -107,4 +133,8 @@ impl Standby {
             tokio::time::sleep(self.config.timeout).await;
         }
     }
+}
+
+fn live_peers(machine: &Bully) -> Vec<Id> {
+    machine.peers().filter_map(|(id, is_alive)| is_alive.then_some(id)).collect()
 }

@@ -5,6 +5,7 @@
 
 use std::io;
 use std::ops::RangeInclusive;
+use std::pin::pin;
 use std::time::Duration;
 
 use netbelt_base::backoff::Backoff;
@@ -24,7 +25,7 @@ use crate::pool::guard::watchdog::ExecError;
 
 /// If the leader's command exits, it is restarted after a delay. The delay grows exponentially within this range.
 const RESTART_PAUSE: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(30);
-/// A run of this length resets the restart backoff. If it ends with the exit code 0, it is no failure.
+/// A run of this length resets the restart backoff.
 const STABLE_RUN_TIME: Duration = Duration::from_secs(10);
 
 /// Runs the command while this node is the leader.
@@ -208,14 +209,14 @@ impl Supervisor {
                     EndReason::Command(End::Exited(CommandExit::Signal(signal))) => (128 + signal) as u8,
                     EndReason::Command(end @ (End::LeaseExpired | End::GuardFailed)) => {
                         if matches!(end, End::GuardFailed) && restarts.start_at.elapsed() < HEALTHY_RUN_TIME {
-                            self.failures.add();
+                            self.failures.add(Instant::now());
                         }
                         self.give_up_leadership().await;
                         continue 'idle;
                     }
                 };
-                if is_failure(code, restarts.start_at.elapsed()) {
-                    self.failures.add();
+                if code != 0 && restarts.start_at.elapsed() < HEALTHY_RUN_TIME {
+                    self.failures.add(Instant::now());
                 } else {
                     self.failures.clear();
                 }
@@ -235,6 +236,7 @@ impl Supervisor {
     async fn next_leadership(&mut self) -> Option<Term> {
         let machine = self.node.handle.clone();
         self.rest_if_failing().await;
+        let mut pardon = pin!(self.standby.until_pardon(machine.clone(), self.failures.new_evidence()));
         loop {
             let next_rest = async {
                 match self.spec {
@@ -246,6 +248,13 @@ impl Supervisor {
             let event = tokio::select! {
                 biased;
                 event = self.node.next_event() => event?,
+                rest = &mut pardon, if self.failures.has_failed() => {
+                    if self.failures.keeps_failing() {
+                        machine.request(Command::Lose { rest }).await.ok()?;
+                    }
+                    self.failures.pardon(Instant::now());
+                    continue;
+                }
                 rest = next_rest => {
                     machine.request(Command::Lose { rest }).await.ok()?;
                     continue;
@@ -373,10 +382,6 @@ fn is_handover_done(machine: &Bully, id: Id) -> bool {
 
 fn has_live_peer(machine: &Bully) -> bool {
     machine.peers().any(|(_, is_alive)| is_alive)
-}
-
-fn is_failure(code: u8, run_time: Duration) -> bool {
-    run_time < if code == 0 { STABLE_RUN_TIME } else { HEALTHY_RUN_TIME }
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use crate::common::{bully_elect, eventually, run};
 const TIMES: [&str; 6] = ["--heartbeat", "100ms", "--timeout", "1500ms", "--grace", "100ms"];
 const LONGEST_REST: Duration = Duration::from_secs(9);
 const SERVICE: [&str; 3] = ["sh", "-c", "echo $NETBELT_ID >>starts; [ -e works$NETBELT_ID ] && exec sleep 1000"];
+const JOB: [&str; 3] = ["sh", "-c", "echo $NETBELT_ID >>starts; [ -e works$NETBELT_ID ]"];
 
 fn electors(flags: &[&str]) -> Electors {
     Electors::of(3, &[&TIMES, flags].concat()).with_command(&SERVICE)
@@ -163,4 +164,46 @@ fn dying_guard_counts_as_failed_run() {
 fn single_node_warns_and_keeps_restarting() {
     let mut electors = Electors::of(1, &["--restart"]).with_command(&SERVICE);
     supervise(&mut electors, "a fourth attempt", |all| starts(all, 1) > 3 && warns(all, 1));
+}
+
+#[test]
+fn short_run_that_succeeds_is_no_failure() {
+    let mut electors = Electors::of(1, &TIMES).with_flag("--restart").with_command(&JOB);
+    repair(&electors, 1);
+    supervise(&mut electors, "a second run", |all| starts(all, 1) > 1);
+    assert_eq!(electors.status(1).unwrap()["failedRuns"], 0);
+}
+
+#[test]
+#[ignore = "slow"]
+fn standby_does_not_take_over_between_successful_runs() {
+    let mut electors = Electors::of(2, &TIMES).with_flag("--restart").with_command(&JOB);
+    repair(&electors, 1);
+    supervise(&mut electors, "a standby", |all| warns(all, 2));
+    let before = [1, 2].map(|id| starts(&electors, id));
+    // The backoff reaches 6.4 s, which is twice the standby's rest.
+    supervise(&mut electors, "eight runs", |all| starts(all, 1) >= before[0] + 8);
+    assert!(warns(&electors, 2));
+    assert_eq!(starts(&electors, 2), before[1]);
+}
+
+fn check_shared_outage(flags: &[&str]) {
+    let mut electors = electors(flags);
+    for id in [3, 2, 1] {
+        supervise(&mut electors, "a warning", |all| warns(all, id));
+    }
+    repair(&electors, 1);
+    supervise(&mut electors, "the command to run on 1", |all| runs(all, 1));
+    repair(&electors, 2);
+    repair(&electors, 3);
+    supervise(&mut electors, "the end of all warnings", |all| runs(all, 3) && !(1..=3).any(|id| warns(all, id)));
+}
+
+#[test]
+#[ignore = "slow"]
+fn standbys_return_after_shared_outage() {
+    std::thread::scope(|scope| {
+        scope.spawn(|| check_shared_outage(&["--restart", "--quorum"]));
+        check_shared_outage(&[]);
+    });
 }

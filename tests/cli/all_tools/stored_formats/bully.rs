@@ -28,3 +28,14 @@ fn bully_elect_stays_standby_after_stored_failures() {
     electors.wait_for(1);
     assert_eq!(electors.status(2).unwrap()["failedRuns"], 2);
 }
+
+#[test]
+fn bully_elect_keeps_stored_failures_only_for_same_command() {
+    for (command, failed_runs) in [("false", 2), ("true", 0)] {
+        // Without its peer, the node has no quorum, and runs nothing.
+        let mut electors = Electors::of(2, &["--quorum"]).with_command(&[command]);
+        unpack("0.5.0/failing", electors.dir());
+        electors.start(2);
+        assert_eq!(electors.status(2).unwrap()["failedRuns"], failed_runs, "{command}");
+    }
+}
