@@ -105,3 +105,16 @@ fn node_compacts_log_in_reserved_space_when_disk_is_full() {
     wait_leader(&node);
     assert!(get(&node, "/key/0").expect(200).text().contains("\"399 xxx"));
 }
+
+#[test]
+fn idle_node_regains_its_reserve_when_space_is_freed() {
+    let dir = data_dir();
+    let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "24m") else { return };
+    let node = Server::start(command_in(&mount.0, &[]));
+    node.process.err.line_with("cannot reserve");
+    mount.grow("128m");
+    eventually("the end of the warning", || {
+        let warnings = json(get(&node, "/status"))["warnings"].take();
+        if warnings == object!([]) { Ok(()) } else { Err(warnings) }
+    });
+}

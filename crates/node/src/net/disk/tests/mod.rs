@@ -416,6 +416,22 @@ fn log_reserves_enough_disk_space_for_snapshot() {
 }
 
 #[test]
+fn empty_reserve_is_refilled_only_with_room_and_after_its_snapshot() {
+    let (_root, mut log) = new_log(4096);
+    let reserve = Reserve::default();
+    log.keep(reserve.clone());
+    let mut keeper = log.reserve_file.take().unwrap();
+    assert!(keeper.release());
+    keeper.refill(1 << 30);
+    keeper.on_compaction();
+    keeper.refill(2 * 4096 - 1);
+    assert!(!keeper.is_resizing() && reserve.bytes() == 0);
+    keeper.refill(2 * 4096);
+    drop(keeper);
+    assert_eq!(reserve.bytes(), 4096);
+}
+
+#[test]
 fn invalid_segment_size_is_rejected() {
     let root = tempfile::tempdir().unwrap();
     for size in [0, 248, 1001, (1 << 30) + 8, u64::MAX] {
