@@ -2,28 +2,21 @@
 
 use std::sync::Arc;
 
-use netbelt_node::net::identity::data_dir::Remains;
 use netbelt_node::node::replica::{self, Config, Print};
 use netbelt_node::node::{Error, Site};
 
 use super::args::{Args, NAME, config_failure, peers_option_name};
-use super::report;
+use super::{alone, report};
 use crate::command::events::Events;
 use crate::command::{Failure, Output, ready, signals};
-use crate::replica::{Replication, Rule, Scaling};
+use crate::replica::Scaling;
 use crate::tools::node::{Listen, node_failure};
-use netbelt_node::http::replica::SEMI_SYNC_WITHOUT_VOTE;
 
 /// Runs a node until it receives a stop signal.
 pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let stop = signals::stop_token()?;
     args.check()?;
-    if args.id.is_none() {
-        check_alone(&args)?;
-    }
-    if args.replication == Replication::SemiSync && args.rule != Rule::Vote {
-        tracing::warn!("{SEMI_SYNC_WITHOUT_VOTE}");
-    }
+    alone::check_bare(&args)?;
     for warning in args.option_warnings() {
         tracing::warn!("{warning}");
     }
@@ -47,6 +40,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let (addr, mut site) = (site.addr, Site { moved, peers_have_no_data, busy_poll, may_cut: args.cut, ..site });
     site.given_addrs.extend(args.advertise.clone());
     args.security.apply(&mut site)?;
+    alone::check_member(&args, site.keyring.clone()).await?;
     let config = Config {
         machine: args.config(),
         scaling: Scaling { hash_every: args.hash_every.is_none(), backlog: args.backlog.is_none() },
@@ -70,19 +64,6 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     result.map_err(failure)
 }
 
-/// Fails if the node's directory is that of a cluster's member, which would lead beside the cluster's leader.
-fn check_alone(args: &Args) -> Result<(), Failure> {
-    let dir = args.data_dir();
-    // The start reports a directory that cannot be opened.
-    if Remains::take(&dir, NAME, args.id().as_str()).is_ok_and(|stored| stored.first_members().len() > 1) {
-        return Err(Failure::usage(format!(
-            "{} belongs to a member of a cluster. Pass --id default and the cluster's options",
-            dir.display()
-        )));
-    }
-    Ok(())
-}
-
 fn failure(error: Error) -> Failure {
     if let Error::Config(cause) = error {
         return cause
@@ -90,9 +71,16 @@ fn failure(error: Error) -> Failure {
             .map_or_else(|other| node_failure(Error::Config(other)), |error| config_failure(*error));
     }
     let Error::OtherMembers { dir, stored, given, .. } = error else { return node_failure(error) };
+    if stored.len() == 1 {
+        return Failure::local(format!(
+            "{} has run alone, so its log could overwrite the acknowledged writes of a cluster with --rule vote. Keep the \
+             directories of the other nodes, and see docs/replica-node.md, 'Change the nodes'",
+            dir.display()
+        ));
+    }
     Failure::local(format!(
         "{} belongs to the nodes {}, but {} and --id name {}. With --rule vote the nodes must stay the same: name the nodes of the \
-         directory, or start every node with a new, empty directory",
+         directory, or see docs/replica-node.md, 'Change the nodes'",
         dir.display(),
         stored.join(", "),
         peers_option_name(),

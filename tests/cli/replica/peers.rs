@@ -138,6 +138,46 @@ fn node_rejects_changed_peer_list_in_voting_mode() {
     run(command).expect(6).expect_stderr(&["belongs to the nodes node-1, node-2, node-3", "stay the same"]);
 }
 
+/// Returns the command of node-1 with `flags` in place of its peers and settings.
+fn first_node_with(replicas: &Replicas, flags: &[&str]) -> Command {
+    let mut command = replica_node();
+    command.args(["--id", "node-1", "--json", "--listen", &replicas.addr(0).to_string()]).args(flags);
+    command.arg("--data-dir").arg(replicas.data_dir(0));
+    command
+}
+
+#[test]
+fn member_with_omitted_peers_is_refused_and_can_rejoin() {
+    let mut replicas = Replicas::of_three(&["--rule", "vote"]);
+    replicas.stop(0);
+    run(first_node_with(&replicas, &[])).expect(2).expect_stderr(&["node-1 has no peers", "second leader"]);
+    run_and_expect_peer_rejection(first_node_with(&replicas, &["--peer", &format!("node-2={}", replicas.addr(1))]));
+    replicas.start(0);
+    replicas.put_at_leader("a", "1");
+    replicas.wait_for(0, "a", Some("1"));
+}
+
+#[test]
+fn member_may_leave_running_cluster_on_request() {
+    for flag in ["--change-settings", "--moved"] {
+        let mut replicas = Replicas::of_three(&[]);
+        replicas.kill(0);
+        super::wait_leader(&Server::start(first_node_with(&replicas, &[flag])));
+    }
+}
+
+#[test]
+fn last_member_runs_alone_and_cannot_vote_with_that_log() {
+    let mut replicas = Replicas::of_three(&["--rule", "vote"]);
+    (0..3).for_each(|number| replicas.kill(number));
+    let mut alone = Server::start(first_node_with(&replicas, &[]));
+    super::wait_leader(&alone);
+    alone.process.err.line_with("node-1 leaves its peers node-2, node-3");
+    run_and_expect_peer_rejection(replicas.command(1)).expect_stderr(&["peers of node-1, which runs alone"]);
+    alone.stop();
+    run(replicas.command(0)).expect(6).expect_stderr(&["has run alone", "Keep the directories of the other nodes"]);
+}
+
 fn run_and_expect_peer_rejection(command: Command) -> ProcessResult {
     let result = run(command);
     assert!(result.stdout.contains(r#""kind":"peer""#), "{}", result.stdout);

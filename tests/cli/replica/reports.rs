@@ -129,3 +129,17 @@ fn status_has_round_trip_of_each_peer() {
         }
     });
 }
+
+#[test]
+fn leader_without_followers_warns_until_one_returns() {
+    let mut replicas = crate::common::replicas::Replicas::not_started(2, &["--replication", "semi-sync"], false);
+    replicas.start(0);
+    replicas.leader();
+    let warnings = replicas.status(0)["warnings"].to_string();
+    assert!(warnings.contains("cannot acknowledge writes: it needs 1 up-to-date follower, and has 0"), "{warnings}");
+    replicas.start(1);
+    eventually("the end of the warning", || {
+        let warnings = replicas.status(replicas.leader())["warnings"].to_string();
+        if warnings.contains("cannot acknowledge") { Err(warnings) } else { Ok(()) }
+    });
+}

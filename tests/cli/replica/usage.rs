@@ -111,14 +111,17 @@ fn node_rejects_unusable_data_directory() {
 }
 
 #[test]
-fn node_warns_if_semi_sync_is_used_without_voting() {
-    let dir = data_dir();
-    let flags = ["--replication", "semi-sync", "--peer", "node-2=127.0.0.1:9"];
-    let node = Server::start(command_in(dir.path(), &flags));
-    node.process.err.line_with("can lose acknowledged writes without --rule vote");
+fn node_warns_if_copies_are_awaited_without_voting() {
+    for mode in ["semi-sync", "sync"] {
+        let dir = data_dir();
+        let node = Server::start(command_in(dir.path(), &["--replication", mode, "--peer", "node-2=127.0.0.1:9"]));
+        let warning = format!("--replication {mode} can lose acknowledged writes without --rule vote");
+        node.process.err.line_with(&warning);
+        assert!(super::get(&node, "/status").text().contains(&warning));
+    }
     let help = replica(&["--help"]).expect(0).stdout;
     let help = help.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(help.contains("Without --rule vote, semi-sync can lose acknowledged writes"), "{help}");
+    assert!(help.contains("Without --rule vote, semi-sync and sync can lose acknowledged writes"), "{help}");
 }
 
 #[test]
