@@ -51,6 +51,9 @@ pub struct Status {
     pub peers: Vec<Member>,
     /// Number of voters that the cluster needs to work.
     pub quorum_size: usize,
+    /// Number of voters that the cluster needs to work after the loss of its leader.
+    #[doc(hidden)]
+    pub failover_size: usize,
     /// Index of the last committed entry.
     pub commit_index: Option<u64>,
     /// Index of the last entry in the node's log.
@@ -101,6 +104,7 @@ impl Status {
         let TimedStatus::<RaftStatus> { status: raft, leader_for_ms, election_reason, last_fsync_us } = read(&json);
         let (replica, bully): (ReplicaStatus, BullyStatus) = (read(&json), read(&json));
         let quorum_size = quorum_size(&raft, &replica, &bully);
+        let failover_size = quorum_size.max(sync_election_size(&replica));
         let peers = match program {
             Some("bully-elect") => bully.peers.into_iter().map(Member::of_bully).collect(),
             _ => replica.peers.iter().map(|peer| Member::of_replica(peer, &replica)).collect(),
@@ -126,6 +130,7 @@ impl Status {
             warnings: raft.warnings,
             peers,
             quorum_size,
+            failover_size,
             members,
             commit_index: raft.commit_index.or(replica.offset),
             last_index: raft.last_index.or(replica.last_offset),
@@ -205,6 +210,12 @@ fn quorum_size(raft: &RaftStatus, replica: &ReplicaStatus, bully: &BullyStatus) 
     let needs_copies = replica.replication != "async" || replica.lag_timeout_ms.is_some();
     let copies = if needs_copies { replica.min_replicas } else { 0 };
     copies.saturating_add(1).max(if needs_majority { majority(voters) } else { 1 })
+}
+
+/// With `sync` and without votes, an election needs so many nodes that they overlap with every possible in-sync set.
+fn sync_election_size(replica: &ReplicaStatus) -> usize {
+    let needs_overlap = replica.replication == "sync" && replica.rule != "vote" && replica.min_replicas > 0;
+    if needs_overlap { (replica.peers.len() + 1).saturating_sub(replica.min_replicas) } else { 1 }
 }
 
 impl Client {

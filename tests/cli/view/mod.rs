@@ -7,6 +7,7 @@ use crate::common::belt_view;
 
 mod events;
 mod fake;
+mod margin;
 mod page;
 mod terminal;
 

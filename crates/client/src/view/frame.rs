@@ -23,7 +23,7 @@ pub struct Frame {
     pub health: Health,
     pub leader: Option<String>,
     pub term: Option<u64>,
-    /// Number of further voters that may fail. `None` if the cluster has no leader or too few healthy voters.
+    /// Number of further voters that may fail, even if the leader is among them. `None` if the cluster has no leader or too few healthy voters.
     pub may_fail: Option<usize>,
     /// A sentence about how long the leader has led, and why it was elected.
     pub tenure: Option<String>,
@@ -90,7 +90,8 @@ impl Frame {
         let rows: Vec<_> =
             nodes.iter().map(|node| Row { lag: lag(node, newest), ..Row::of(node, cluster, agreed, now) }).collect();
         let working_voters = rows.iter().filter(|row| row.is_working_voter).count();
-        let needed = cluster.reference().map_or(1, |report| report.quorum_size);
+        let failover_size = cluster.reference().map_or(1, |report| report.failover_size);
+        let needed = leader_report.and(cluster.reference()).map_or(failover_size, |report| report.quorum_size);
         let partition = partition(&nodes);
         let leaders = || rows.iter().filter(|row| row.state == "leader");
         let mut frame = Self {
@@ -101,7 +102,8 @@ impl Frame {
             health: Health::Down,
             leader,
             term: agreed.map(|role| role.term),
-            may_fail: agreed.and(working_voters.checked_sub(needed)),
+            may_fail: (agreed.is_some() && working_voters >= needed)
+                .then(|| working_voters.saturating_sub(failover_size)),
             tenure: leader_report.filter(|report| report.is_leader()).and_then(tenure),
             notes: notes(&nodes, &rows, &partition),
             partition,

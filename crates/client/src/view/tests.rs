@@ -121,6 +121,25 @@ fn needed_nodes_depend_on_rule_and_replication() {
 }
 
 #[test]
+fn sync_replicas_without_votes_need_more_nodes_to_elect_than_to_write() {
+    let shown = |running: u64, leader: Option<&str>| {
+        let status = |number: u64| {
+            let peers = (1..=5).filter(|peer| *peer != number);
+            let peers: Vec<_> = peers.map(|peer| json!({ "id": format!("n{peer}"), "addr": addr(peer) })).collect();
+            json!({
+                "nodeId": format!("n{number}"), "role": if number == 1 && leader.is_some() { "leader" } else { "follower" },
+                "term": 1, "leaderId": leader, "guarantee": "", "peers": peers, "rule": "lowest", "replication": "sync",
+                "minReplicas": 1,
+            })
+        };
+        frame(&mut cluster_of(&(1..=running).map(status).collect::<Vec<_>>()))
+    };
+    assert_eq!([5, 4, 2, 1].map(|running| shown(running, Some("n1")).may_fail), [Some(1), Some(0), Some(0), None]);
+    assert_eq!(shown(2, Some("n1")).health, Health::Degraded);
+    assert_eq!(shown(3, None).headline, "No leader; 3 of 5 nodes answer (n1, n2, n3), 4 are needed");
+}
+
+#[test]
 fn node_with_two_addresses_is_shown_once() {
     let published = ["127.0.0.1:3001".to_owned(), "127.0.0.1:3002".to_owned()];
     let mut cluster = Cluster::new(&published);
