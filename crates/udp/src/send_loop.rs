@@ -19,6 +19,10 @@ use netbelt_wire::defaults::{UDP_MAX_DATAGRAM, UDP_RCVBUF, UDP_RECEIVE_BATCH};
 
 /// Default wait for an ICMP error from another machine. It covers a local network, and each call in a script pays it.
 const UDP_WAIT_ERROR: Duration = Duration::from_millis(20);
+/// An error from another machine within this time is taken for the answer to the first datagram.
+const FIRST_ROUND_TRIP: Duration = Duration::from_millis(500);
+/// Linux gives up on ARP and neighbour discovery after 3 s.
+const NEIGHBOUR_DISCOVERY: Duration = Duration::from_secs(4);
 /// Bounds the replies that are read after the deadline, so that a flood cannot prolong the wait. The receive buffer holds fewer.
 const UDP_QUEUED_REPLIES: usize = UDP_RCVBUF / 128;
 
@@ -73,6 +77,10 @@ pub struct Totals {
     pub sent: u64,
     /// The part of `sent` that a full queue of this machine has dropped.
     pub dropped: u64,
+    /// The part of `sent` that the kernel has rejected, for example while the link was down.
+    pub rejected: u64,
+    /// The first network error that the stream has outlasted.
+    pub outage: Option<io::Error>,
     pub bytes: u64,
     pub last_sent_at: Option<Instant>,
     pub replies: u64,
@@ -85,7 +93,20 @@ pub enum Step<T> {
     Interrupted(T),
     /// A batch of replies has arrived.
     Replies,
+    /// The first network error of a running stream, which continues.
+    Outage,
     Done,
+}
+
+/// Decides whether a network error ends the stream. It does if the receiver is unreachable from the start.
+#[derive(Clone, Copy)]
+enum Path {
+    Unused,
+    /// Until this time, an error may belong to the first datagram.
+    Unproven(Instant),
+    /// Datagrams are still queued, so until this time, the address may turn out to be unused.
+    Resolving(Instant),
+    Proven,
 }
 
 enum Phase {
@@ -103,6 +124,9 @@ pub struct SendLoop {
     machine: Option<u64>,
     receiver: Receiver,
     phase: Phase,
+    path: Path,
+    /// Whether the last send call failed.
+    is_retry: bool,
     /// The end of the time for sending, and afterwards of the wait for replies.
     end: Pin<Box<dyn Future<Output = ()>>>,
 }
@@ -111,11 +135,31 @@ impl SendLoop {
     pub fn new(plan: Plan) -> Self {
         let machine = plan.run.and_then(|run| Machine::here().mark(run));
         let (started, round_trips) = (Instant::now(), plan.run.map(|_| latency_histogram()));
-        let totals = Totals { started, sent: 0, dropped: 0, bytes: 0, last_sent_at: None, replies: 0, round_trips };
+        let totals = Totals {
+            started,
+            sent: 0,
+            dropped: 0,
+            rejected: 0,
+            outage: None,
+            bytes: 0,
+            last_sent_at: None,
+            replies: 0,
+            round_trips,
+        };
         let kept = if plan.wait_reply.is_some() { UDP_MAX_DATAGRAM } else { 0 };
         let receiver = Receiver::new(UDP_RECEIVE_BATCH, kept, Details::None);
         let end = Box::pin(at(plan.duration.and_then(|duration| started.checked_add(duration))));
-        Self { plan, totals, input_error: None, machine, receiver, phase: Phase::Sending, end }
+        Self {
+            plan,
+            totals,
+            input_error: None,
+            machine,
+            receiver,
+            phase: Phase::Sending,
+            path: Path::Unused,
+            is_retry: false,
+            end,
+        }
     }
 
     /// Sends each datagram at its scheduled time, and then waits for the replies. Call it again until it fails or returns [`Step::Done`].
@@ -134,18 +178,33 @@ impl SendLoop {
                 self.stop_sending()?;
                 break;
             }
+            let trial_end = self.update_path()?;
             let due = pace.map_or(u64::MAX, |pace| pace.due(started.elapsed()));
             let now = limit.min(due).saturating_sub(sent).min(ready) as usize;
             let next = pace.filter(|_| now == 0 && ready > 0).and_then(|pace| started.checked_add(pace.time_of(sent)?));
             let mut lines = Vec::new();
+            let mut error = None;
             tokio::select! {
                 biased;
                 result = &mut interrupt => return Ok(Step::Interrupted(result)),
                 () = &mut self.end => self.stop_sending()?,
                 received = self.receiver.receive(self.plan.sender.socket(), usize::MAX, |reply| {
                     self.totals.record(&reply, run, &mut on_reply);
-                }), if wait_reply.is_some() => return Ok(received.map(|_| Step::Replies)?),
-                ready = self.plan.sender.ready(), if now > 0 => ready.and_then(|()| self.send_now(now))?,
+                }), if wait_reply.is_some() => match received {
+                    Ok(_) => {
+                        self.path = Path::Proven;
+                        return Ok(Step::Replies);
+                    }
+                    Err(failure) => error = Some(failure),
+                },
+                ready = self.plan.sender.ready(), if now > 0 => {
+                    ready?;
+                    error = self.send_now(now).err();
+                    // After an error, tokio always reports the socket as writable.
+                    if self.totals.outage.is_some() && error.is_none() && self.totals.sent == sent {
+                        tokio::time::sleep(Duration::from_millis(1)).await;
+                    }
+                }
                 () = at(next), if next.is_some() => {}
                 count = or_never(self.plan.feeder.as_mut().map(|feeder| feeder.recv_many(&mut lines, UDP_RECEIVE_BATCH))), if ready == 0 => {
                     if count == 0 {
@@ -157,6 +216,18 @@ impl SendLoop {
                             Err(bad) => (self.plan.feeder, self.input_error) = (None, Some(bad)),
                         }
                     }
+                }
+                failure = self.plan.sender.next_error(), if ready == 0 || trial_end.is_some() => error = Some(failure),
+                () = at(trial_end), if trial_end.is_some() => {}
+            }
+            if let Some(error) = error {
+                if self.is_fatal(&error) {
+                    return Err(error.into());
+                }
+                netbelt_os::udp::discard_errors(self.plan.sender.socket());
+                if self.totals.outage.is_none() {
+                    self.totals.outage = Some(error);
+                    return Ok(Step::Outage);
                 }
             }
         }
@@ -226,27 +297,74 @@ impl SendLoop {
         }
     }
 
-    /// Returns the time to wait for an ICMP error. A group sends none, and Linux reports its own closed ports within the send call.
-    fn error_wait(&self) -> Duration {
-        let Plan { sender, to, wait_error, .. } = &self.plan;
+    /// Returns false if no ICMP error can arrive later. A group sends none, and Linux reports its own closed ports within the send call.
+    fn has_late_errors(&self) -> bool {
+        let Plan { sender, to, .. } = &self.plan;
         let is_here = to.ip().is_loopback()
             || to.ip().is_unspecified()
             || sender.socket().local_addr().is_ok_and(|own| own.ip() == to.ip());
-        let is_needless = sender.is_to_many() || is_here && !netbelt_os::is_portable();
-        wait_error.unwrap_or(if is_needless { Duration::ZERO } else { UDP_WAIT_ERROR })
+        !sender.is_to_many() && (!is_here || netbelt_os::is_portable())
+    }
+
+    fn error_wait(&self) -> Duration {
+        self.plan.wait_error.unwrap_or(if self.has_late_errors() { UDP_WAIT_ERROR } else { Duration::ZERO })
+    }
+
+    /// Returns the time of the next change of `path`. Fails if the first datagram has caused an error.
+    fn update_path(&mut self) -> io::Result<Option<Instant>> {
+        loop {
+            self.path = match self.path {
+                Path::Proven => return Ok(None),
+                Path::Unused if self.totals.sent == 0 => return Ok(None),
+                Path::Unused if self.has_late_errors() => {
+                    Path::Unproven(Instant::now() + FIRST_ROUND_TRIP.max(self.error_wait()))
+                }
+                Path::Unused => self.plan.sender.check().map(|()| Path::Proven)?,
+                Path::Unproven(end) | Path::Resolving(end) if Instant::now() < end => return Ok(Some(end)),
+                Path::Unproven(end) => {
+                    self.plan.sender.check()?;
+                    let is_queued = is_unsent(self.plan.sender.socket()) == Some(true);
+                    if is_queued { Path::Resolving(end + NEIGHBOUR_DISCOVERY) } else { Path::Proven }
+                }
+                Path::Resolving(_) => Path::Proven,
+            };
+        }
+    }
+
+    fn is_fatal(&self, error: &io::Error) -> bool {
+        match self.path {
+            Path::Unused => true,
+            // A router has reported a smaller MTU, so the kernel fragments the next datagrams if it may.
+            _ if error.raw_os_error() == Some(nix::libc::EMSGSIZE) => self.plan.sender.forbids_fragments,
+            Path::Unproven(_) => true,
+            Path::Resolving(_) => error.kind() == io::ErrorKind::HostUnreachable,
+            Path::Proven => false,
+        }
     }
 
     /// Sends up to `count` datagrams, as many as the socket accepts without blocking.
     fn send_now(&mut self, count: usize) -> io::Result<()> {
+        // A batch would hide the error of the first datagram.
+        let count = if self.totals.sent == 0 { 1 } else { count };
         let stamp = self.stamp();
-        let sent = self.plan.sender.send(&self.plan.payloads.next(self.totals.sent, count, stamp))?;
+        let (sent, error) =
+            match self.plan.sender.send_and_check(&self.plan.payloads.next(self.totals.sent, count, stamp)) {
+                Ok(result) => result,
+                // One failure may only report an earlier datagram. After two, these datagrams are lost, which keeps the schedule.
+                Err(error) if self.is_retry && error.kind() != io::ErrorKind::ConnectionRefused => {
+                    self.totals.rejected += count as u64;
+                    (count, Some(error))
+                }
+                Err(error) => (0, Some(error)),
+            };
+        self.is_retry = sent == 0 && error.is_some();
         if sent > 0 {
             self.totals.bytes += self.plan.payloads.mark_sent(sent);
             self.totals.sent += sent as u64;
             self.totals.dropped = self.plan.sender.dropped();
             self.totals.last_sent_at = Some(Instant::now());
         }
-        Ok(())
+        error.map_or(Ok(()), Err)
     }
 
     fn stop_sending(&mut self) -> io::Result<()> {
@@ -271,7 +389,7 @@ impl SendLoop {
         for pause in [0, 10, 20, 40, 80, 160] {
             tokio::time::sleep(Duration::from_millis(pause)).await;
             let end = self.stamp().map(|stamp| Stamp { is_end: true, ..stamp }.bytes());
-            if end.is_some_and(|end| self.plan.sender.send(&[&end]).is_err()) {
+            if end.is_some_and(|end| self.plan.sender.send(&[&end]).is_err()) && self.totals.outage.is_none() {
                 return; // the listener is absent or has exited
             }
         }

@@ -12,6 +12,7 @@ mod capture;
 mod listen;
 mod losses;
 mod multicast;
+mod outages;
 mod reply;
 mod requests;
 mod send;

@@ -170,6 +170,15 @@ pub(super) fn prepare_sender(socket: &Socket, addr: SocketAddr) -> io::Result<()
     keep_errors.map_err(io::Error::from)
 }
 
+pub(super) fn discard_errors(socket: &UdpSocket) {
+    const MOST: usize = 4096;
+    for _ in 0..MOST {
+        if nix::sys::socket::recv(socket.as_raw_fd(), &mut [], MsgFlags::MSG_ERRQUEUE).is_err() {
+            break;
+        }
+    }
+}
+
 pub(super) fn path_mtu(socket: &UdpSocket) -> Option<usize> {
     let mtu = match socket.peer_addr().ok()? {
         SocketAddr::V4(_) => ip::ip_mtu(socket),

@@ -49,7 +49,7 @@ const UDP_STAMPED_BYTES: usize = 64;
         iperf3 -u -b 10M -l 1200 -t 10      --stamp --rate 10Mbit --size 1200 -d 10s\n  \
         iperf3 -B ADDR                      --source ADDR:0\n  \
         sockperf under-load --mps 1000      --stamp --rate 1000 --wait-reply 1s\n\n\
-        Exit codes: 0 success, 2 wrong command line, 3 cannot reach the receiver (port closed, no route, address unused on the \
+        Exit codes: 0 success, 2 wrong command line, 3 cannot reach the receiver, even briefly (port closed, no route, address unused on the \
         link, unknown name), 6 problem on this machine, 124 a reply is missing after --wait-reply, 130 or 143 interrupted"
 )]
 pub struct Args {

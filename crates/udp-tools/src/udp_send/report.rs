@@ -71,6 +71,7 @@ pub(super) struct Event {
     event: &'static str,
     sent: u64,
     dropped: u64,
+    rejected: u64,
     bytes: u64,
     seconds: f64,
     pps: f64,
@@ -110,6 +111,7 @@ impl Event {
             event,
             sent: totals.sent,
             dropped: totals.dropped,
+            rejected: totals.rejected,
             bytes: totals.bytes,
             seconds: (seconds * 1e6).round() / 1e6,
             pps: if pps < 100.0 { (pps * 100.0).round() / 100.0 } else { pps.round() },
@@ -134,6 +136,9 @@ impl fmt::Display for Event {
         }
         if self.dropped > 0 {
             write!(f, ", {} dropped by this machine's send queue", self.dropped)?;
+        }
+        if self.rejected > 0 {
+            write!(f, ", {} rejected by this machine during an outage", self.rejected)?;
         }
         match self.replies {
             None => {}
