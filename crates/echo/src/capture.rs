@@ -20,7 +20,8 @@ enum Item {
 }
 
 impl Capture {
-    /// Starts a thread that calls `store` with a connection's number and its data. The channel receives the error that ends the thread.
+    /// Starts a thread that calls `store` with a connection's number and its data, which is empty at the end.
+    /// The channel receives the error that ends the thread.
     pub(crate) fn start<E: Send + 'static>(
         mut store: impl FnMut(u64, &[u8]) -> Result<(), E> + Send + 'static,
     ) -> io::Result<(Self, oneshot::Receiver<E>)> {
@@ -43,6 +44,12 @@ impl Capture {
 
     pub(super) async fn put(&self, connection: u64, bytes: Bytes) -> io::Result<()> {
         self.0.send(Item::Data { connection, bytes }).await.map_err(|_| ended())
+    }
+
+    /// Marks the end of a connection's data, and waits until it is stored.
+    pub(super) async fn finish(&self, connection: u64) -> io::Result<()> {
+        self.put(connection, Bytes::new()).await?;
+        self.flush().await
     }
 
     /// Waits until all earlier data is stored.

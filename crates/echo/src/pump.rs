@@ -159,7 +159,9 @@ impl<'a> Pump<'a> {
                 && let Some(end) = end.take()
             {
                 if let Some(capture) = self.stages.capture {
-                    capture.flush().await.map_err(|error| PumpError::Stage(error.into()))?;
+                    self.store(capture.finish(self.client.number()))
+                        .await
+                        .map_err(|error| PumpError::Stage(error.into()))?;
                 }
                 return end;
             }
@@ -186,6 +188,15 @@ impl<'a> Pump<'a> {
                 },
             }
         }
+    }
+
+    /// Waits for the capture, during which the client is not idle. In a relay, only the pump of the replies may set that state.
+    async fn store(&self, step: impl Future<Output = io::Result<()>>) -> io::Result<()> {
+        if !matches!(self.direction, Direction::ClientToClient) {
+            return step.await;
+        }
+        self.client.set_waiting(false);
+        step.await.inspect(|()| self.client.set_waiting(true))
     }
 
     /// Switches the faults. That releases the data that they hold, and restarts the count of the cutoff.
@@ -281,7 +292,7 @@ impl<'a> Pump<'a> {
                 let read = bytes.len();
                 self.count(read, 0);
                 if let Some(capture) = self.stages.capture.filter(|_| read > 0) {
-                    capture.put(self.client.number(), bytes.clone()).await?;
+                    self.store(capture.put(self.client.number(), bytes.clone())).await?;
                 }
                 match self.stages.filter.as_mut().map(|filter| filter.apply(&bytes, self.is_faulty)).transpose()? {
                     Some((passed, frames)) => self.push(passed.into(), frames),

@@ -37,10 +37,10 @@ struct WorkerThread {
 }
 
 impl Workers {
-    /// Returns how many of the `wanted` connections the limit of open files allows beside `count` workers.
-    pub(crate) fn most_connections(count: usize, wanted: usize) -> usize {
-        let files = count.saturating_mul(FILES_PER_WORKER);
-        netbelt_base::tcp::most_connections(wanted.saturating_add(files)).saturating_sub(files).max(1)
+    /// Returns how many sockets the limit of open files allows beside the workers' `files`: at least a quarter of the rest.
+    pub(crate) fn most_sockets(files: usize) -> usize {
+        let limit = usize::try_from(netbelt_os::files::current_limit()).unwrap_or(usize::MAX);
+        netbelt_base::tcp::most_connections(usize::MAX).saturating_sub(files).max(limit.saturating_sub(files) / 4)
     }
 
     /// Creates `count` workers. The first worker uses the current runtime, and the others get new threads named after `name`.

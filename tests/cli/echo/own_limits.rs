@@ -3,7 +3,7 @@
 use std::net::TcpStream;
 use std::process::Command;
 
-use super::{LIGHT_LOAD, assert_echoes, dial, echo, reset, serving};
+use super::{LIGHT_LOAD, assert_echoes, dial, echo, reset, serving, serving_with_file_limit};
 use crate::common::net::Net;
 use crate::common::{Server, run, run_with, tcp_echo};
 
@@ -64,4 +64,13 @@ fn count_exits_after_last_connection() {
         let summary = server.process.out.event("summary");
         assert!(summary["connections"] == 2 && summary["interrupted"] == false, "{summary}");
     }
+}
+
+#[test]
+fn low_file_limit_leaves_connections_and_is_named_in_rejection() {
+    let server = serving_with_file_limit(64, &["--workers", "8"]);
+    server.process.err.line_with("only 8 connections beside 8 workers");
+    let clients: Vec<_> = (0..9).map(|_| dial(server.addr)).collect();
+    clients[..8].iter().for_each(|client| assert_echoes(client, b"x"));
+    server.process.err.line_with("because of the limit of open files");
 }

@@ -1,12 +1,15 @@
 //! Tests `tcp-echo probe`.
 
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
+
 use serde_json::{Value, json};
 
 use super::{echo, serving, serving_at};
 use crate::common::cluster::reserve_port;
 use crate::common::net::Net;
 use crate::common::system::proc;
-use crate::common::{Process, Server, run, tcp_echo};
+use crate::common::{Process, Server, eventually, run, tcp_echo};
 
 fn start(arguments: &[&str]) -> Process {
     let mut command = tcp_echo();
@@ -120,4 +123,37 @@ fn command_replaces_probe_only_if_every_port_is_open() {
     echo(&["probe", &addr, "--", "/no/such"]).expect(127).expect_stderr(&["cannot run /no/such"]);
     echo(&["probe", "--", "true"]).expect(2);
     assert!(echo(&["probe", "--", &addr]).expect(0).stdout.starts_with("connected to"));
+}
+
+#[test]
+fn wait_for_url_runs_command_only_after_2xx() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let addr = listener.local_addr().unwrap();
+    let url = format!("http://{addr}/readyz?a=1#top");
+    let mut probe = start(&[&url, "--wait", "0", "--timeout", "0", "--", "echo", "ran"]);
+    listener.set_nonblocking(true).unwrap();
+    let ready = "HTTP/1.1 103 Early Hints\r\nLink: a\r\n\r\nHTTP/1.1 204\r\n\r\n";
+    for response in ["", "220 200 mail\r\n", "HTTP/1.1 503 No\r\n\r\n", "HTTP/1.0 302 Found\r\n\r\n", ready] {
+        let (mut server, _) = eventually("an attempt", || listener.accept());
+        server.set_nonblocking(false).unwrap();
+        let head: Vec<_> =
+            BufReader::new(&server).lines().map(Result::unwrap).take_while(|line| !line.is_empty()).collect();
+        assert_eq!(head[..2], ["GET /readyz?a=1 HTTP/1.1", &format!("Host: {addr}")]);
+        server.write_all(response.as_bytes()).unwrap();
+    }
+    assert_eq!((probe.wait_for_exit().code(), &*probe.out.text()), (Some(0), "ran\n"));
+    probe.err.line_with("status 204");
+}
+
+#[test]
+fn url_that_is_not_ready_fails_although_its_port_is_open() {
+    let server = serving(&["--greet", "HTTP/1.1 503 No\r\n\r\n", "--hangup"]);
+    let url = format!("http://{}", server.addr);
+    assert!(echo(&["probe", &url, "--json", "--timeout", "0"]).expect(5).stdout.contains(r#""status":503"#));
+    echo(&["probe", &url, "--wait", "100ms"]).expect(124).expect_stderr(&["did not become ready"]);
+    let silent = serving(&["--discard"]);
+    echo(&["probe", &format!("http://{}/", silent.addr), "--timeout", "100ms"]).expect(124);
+    for url in ["https://127.0.0.1:1/", "http://me@127.0.0.1:1/", "http://127.0.0.1:1/a b", "http:///a"] {
+        echo(&["probe", url]).expect(2);
+    }
 }

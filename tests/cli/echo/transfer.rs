@@ -5,10 +5,13 @@ use std::fs;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::Command;
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, kill_process};
 
 use super::{assert_echoes, dial, echo, random_bytes, read_bytes, read_until_closed, reset, serving};
 use crate::common::system::has_linux_kernel;
-use crate::common::{Process, ProcessResult, Server, eventually, run_with, tcp_echo};
+use crate::common::{Process, ProcessResult, Server, eventually, inside, run, run_with, tcp_echo, throughout};
 
 fn send(addr: impl Display, arguments: &[&str]) -> Command {
     let mut command = tcp_echo();
@@ -157,9 +160,10 @@ fn timeout_prints_unfinished_line_and_is_reported() {
     server.write_all(b"hi\nlogin: ").unwrap();
     client.out.event("reply");
     drop(stdin);
-    assert_eq!(client.wait_for_exit().code(), Some(124));
+    assert_eq!(client.wait_for_exit().code(), Some(0));
     assert_eq!(client.out.events()[1]["text"], "login: ");
-    client.err.line_with("middle of a frame");
+    assert_eq!(client.out.event("summary")["timed_out"], true);
+    client.err.line_with("did not close");
 }
 
 #[test]
@@ -176,5 +180,114 @@ fn half_frame_fails_and_missing_reply_gets_hint() {
         drop(server);
         assert_eq!(client.wait_for_exit().code(), Some(code));
         client.err.line_with(message);
+    }
+}
+
+#[test]
+fn signal_to_sender_fails_receiver_even_if_stdin_ends_with_it() {
+    for signal in [Signal::INT, Signal::TERM, Signal::KILL] {
+        for has_relay in [false, true] {
+            let mut server = serving(&["--discard", "--out", "-", "--count", "1"]);
+            let relay = has_relay.then(|| serving(&["--forward", &server.addr.to_string()]));
+            let (client, mut stdin) = Process::start_with_stdin(send(relay.as_ref().unwrap_or(&server).addr, &[]));
+            stdin.write_all(b"start").unwrap();
+            server.process.out.event("data");
+            kill_process(Pid::from_raw(client.pid().cast_signed()).unwrap(), signal).unwrap();
+            drop(stdin);
+            assert_eq!(server.process.wait_for_exit().code(), Some(5), "{signal:?}, {has_relay}");
+        }
+    }
+}
+
+#[test]
+fn error_in_stdin_fails_receiver_after_earlier_data() {
+    let mut server = serving(&["--discard", "--out", "-", "--count", "2"]);
+    run_with(send(server.addr, &["--frame", "length", "--max-frame", "3"]), "a\ntoo long\n").expect(2);
+    let mut shell = Command::new("sh");
+    shell.args(["-c", r#"exec "$@" </"#, "sh"]);
+    run(inside(shell, &send(server.addr, &[]))).expect(6).expect_stderr(&["cannot read stdin"]);
+    assert_eq!(server.process.wait_for_exit().code(), Some(5));
+    assert_eq!(server.process.out.text().matches(r#""reason":"broken""#).count(), 2);
+    server.process.err.line_with("failed after 5 bytes");
+}
+
+#[test]
+fn timeout_resets_only_upload_that_is_not_written_completely() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    socket2::SockRef::from(&listener).set_recv_buffer_size(4096).unwrap();
+    for (size, wanted) in [(12_000, Ok(12_000)), (64 << 20, Err(ErrorKind::ConnectionReset))] {
+        run_with(send(listener.local_addr().unwrap(), &["--timeout", "200ms"]), vec![0; size]);
+        let received = read_until_closed(&listener.accept().unwrap().0);
+        assert_eq!(received.map(|data| data.len()).map_err(|error| error.kind()), wanted);
+    }
+}
+
+#[test]
+fn default_timeout_ends_wait_for_reply_but_no_blocked_upload() {
+    const SIZE: usize = 32 << 20;
+    let [paused, silent] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    let (mut upload, mut stdin) = Process::start_with_stdin(send(paused.local_addr().unwrap(), &[]));
+    std::thread::spawn(move || stdin.write_all(&vec![0; SIZE]));
+    let silent = silent.local_addr().unwrap();
+    let mut subscription = Process::start(send(silent, &["SUBSCRIBE", "--keep-open", "--timeout", "0"]));
+    run_with(send(silent, &["--keep-open"]), "GET").expect(124).expect_stderr(&["no reply within 5s"]);
+    throughout(Duration::from_millis(1500), || assert!(!upload.has_exited() && !subscription.has_exited()));
+    assert_eq!(read_until_closed(&paused.accept().unwrap().0).unwrap().len(), SIZE);
+    assert_eq!((upload.wait_for_exit().code(), &*upload.err.text()), (Some(0), ""));
+}
+
+#[test]
+#[ignore = "slow"]
+fn stop_of_receiver_with_count_fails_only_during_upload() {
+    let options = ["--discard", "--out", "-", "--count", "1"];
+    assert_eq!(serving(&options).stop().code(), Some(0));
+    let mut server = serving(&options);
+    let mut client = dial(server.addr);
+    client.write_all(b"start").unwrap();
+    server.process.out.event("data");
+    assert_eq!(server.stop().code(), Some(5));
+}
+
+#[test]
+#[ignore = "slow"]
+fn blocked_output_does_not_make_upload_idle() {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", r#"exec 3<&0; "$@" | { read -r _ <&3; wc -c; }"#, "sh"]);
+    let options = "serve --listen 127.0.0.1:0 --discard --out - --count 1 --idle-timeout 2s".split(' ');
+    let (server, gate) = Process::start_with_stdin(inside(shell, tcp_echo().args(options)));
+    let ready = server.err.line_with("ready on ");
+    let (mut client, mut stdin) = Process::start_with_stdin(send(ready.rsplit(' ').next().unwrap(), &[]));
+    std::thread::spawn(move || stdin.write_all(&vec![0; 30_000_000]));
+    throughout(Duration::from_secs(4), || assert!(!client.has_exited()));
+    drop(gate);
+    server.out.line_with("30000000");
+}
+
+#[test]
+fn missing_reply_to_stdin_gets_hint_only_for_http() {
+    let sink = serving(&["--discard"]);
+    upload(&sink, b"GET / HTTP/1.0\r\n\r\n").expect(0).expect_stderr(&["pass --keep-open"]);
+    assert_eq!(upload(&sink, b"a file\n").expect(0).stderr, "");
+}
+
+#[test]
+fn character_that_reads_split_stays_text_and_unfinished_one_is_hex() {
+    let text = "€".repeat(200);
+    for is_cut in [false, true] {
+        let mut server = serving(&["--out", "-", "--count", "1"]);
+        let (mut client, mut stdin) = Process::start_with_stdin(send(server.addr, &["--json", "--timeout", "1h"]));
+        stdin.write_all(&text.as_bytes()[..301]).unwrap();
+        client.out.event("reply");
+        stdin.write_all(&[&text.as_bytes()[301..], b"\xe2"].concat()).unwrap();
+        client.out.line_with(r#""reply":2"#);
+        if is_cut {
+            client.signal("INT");
+        }
+        drop(stdin);
+        for process in [&mut client, &mut server.process] {
+            process.wait_for_exit();
+            let joined = |key| process.out.events().iter().filter_map(|event| event[key].as_str()).collect::<String>();
+            assert_eq!([joined("text"), joined("hex")], [&text, "e2"]);
+        }
     }
 }

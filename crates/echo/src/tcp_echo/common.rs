@@ -10,10 +10,11 @@ use std::time::Duration;
 use clap::ValueEnum;
 use tokio::net::TcpStream;
 
+use crate::probe::failure_within;
 use crate::route::Route;
 use crate::workers::FILES_PER_WORKER;
 use netbelt_base::address::{ResolveError, resolve};
-use netbelt_base::tcp::{self, ConnectError};
+use netbelt_base::tcp::ConnectError;
 use netbelt_base::unix;
 use netbelt_cli::helpers::resolve_kind;
 use netbelt_cli::{Failure, Kind, args, escape};
@@ -63,7 +64,7 @@ impl Remote {
 
     /// Resolves the address and connects. `timeout` covers both steps.
     pub(super) async fn connect(&self, timeout: Duration) -> Result<TcpStream, ConnectError> {
-        let failed = |source| tcp::failed(&self.addr, timeout, source);
+        let failed = failure_within(&self.addr, timeout);
         let attempt = async { self.route().await?.connect().await.map_err(failed) };
         tokio::time::timeout(timeout, attempt).await.map_err(|_| failed(ErrorKind::TimedOut.into()))?
     }
@@ -93,6 +94,11 @@ pub(super) fn unix_path(addr: &str) -> Option<&Path> {
 fn own_address(text: &str) -> Result<SocketAddr, String> {
     let addr = text.parse::<IpAddr>().map(|ip| SocketAddr::new(ip, 0)).or_else(|_| text.parse());
     addr.map_err(|_| "it must be an address such as 192.168.1.7, 192.168.1.7:PORT, ::1 or [::1]:PORT".to_owned())
+}
+
+/// Parses a time limit, where 0 means none.
+pub(super) fn limit(text: &str) -> Result<Duration, String> {
+    args::duration_or_zero(text).map(|limit| if limit.is_zero() { netbelt_base::duration::LONGEST } else { limit })
 }
 
 /// Parses a keepalive time. The kernel accepts only whole seconds, up to 32767.

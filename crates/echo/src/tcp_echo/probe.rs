@@ -14,8 +14,8 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::common::{Remote, connect_kind, place};
-use crate::probe::{self, Opened, may_pass};
+use super::common::{Remote, connect_kind, limit, place};
+use crate::probe::{self, Opened, ProbeError, Target};
 use netbelt_base::tcp::{self, ConnectError};
 use netbelt_cli::helpers::interrupted;
 use netbelt_cli::measure::{self, microseconds, rounded_seconds};
@@ -27,25 +27,26 @@ const MAX_ATTEMPTS: usize = 256;
 /// The pauses between the attempts of `--wait`.
 const PAUSES: std::ops::RangeInclusive<Duration> = Duration::from_millis(20)..=Duration::from_millis(250);
 
-/// Test whether ports accept connections, or wait until they do
+/// Test whether ports or HTTP services are ready, or wait until they are
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
         tcp-echo probe localhost:7000\n  \
         tcp-echo probe --wait 30s localhost:7000 localhost:6379 -- echo ready\n  \
         tcp-echo probe localhost:7000 --count 5\n  \
         tcp-echo probe localhost:{8000..8010} --json | jq -r 'select(.open).addr'\n\n\
-        All addresses are tried at the same time, and no data is sent. The time does not include the look-up of the name.\n\n\
+        All addresses are tried at the same time, and get no data. A URL such as http://localhost:7001/readyz gets a GET, \
+        and is ready at status 2xx. The time is that of the TCP handshake.\n\n\
         Exit codes: 0 every address accepted, 1 only some attempts of --count succeeded, 3 refused, no route or unknown name, \
-        124 no answer within --timeout, or --wait has expired. With COMMAND: its exit code, or 126 or 127 if it cannot start")]
+        5 a URL is not ready, 124 no answer within --timeout, or --wait has expired. With CMD: its exit code, or 126 or 127 if it cannot start")]
 pub(super) struct Options {
-    /// Addresses to connect to: HOST:PORT or unix:PATH
-    #[arg(value_name = "HOST:PORT", required_unless_present = "command", value_parser = place)]
-    addrs: Vec<String>,
+    /// Addresses to connect to: HOST:PORT, unix:PATH or http://HOST:PORT/PATH
+    #[arg(value_name = "HOST:PORT", required_unless_present = "command", value_parser = target)]
+    addrs: Vec<Target>,
     /// Command that replaces tcp-echo if every address has accepted
-    #[arg(last = true)]
+    #[arg(last = true, value_name = "CMD")]
     command: Vec<OsString>,
-    /// Retry for up to this time, until every name exists and every port is open
-    #[arg(long, value_name = "DURATION", value_parser = args::duration, conflicts_with_all = ["count", "interval"])]
+    /// Retry for up to this time, until every address is ready; 0 means no limit
+    #[arg(long, value_name = "DURATION", value_parser = limit, conflicts_with_all = ["count", "interval"])]
     wait: Option<Duration>,
     /// Connect this many times to each address, and print a summary
     #[arg(long, short = 'n', value_name = "N", value_parser = args::at_least_one)]
@@ -53,17 +54,48 @@ pub(super) struct Options {
     /// Time between the attempts of --count
     #[arg(long, short, value_name = "DURATION", default_value = "1s", value_parser = args::duration_or_zero, requires = "count")]
     interval: Duration,
-    /// Time limit for each attempt
-    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = args::duration)]
+    /// Time limit for each attempt; 0 means none
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = limit)]
     timeout: Duration,
 }
 
-type Outcome = Result<Opened, ConnectError>;
+type Outcome = Result<Opened, ProbeError>;
+
+fn target(text: &str) -> Result<Target, String> {
+    let url = match text.trim().split_once("://") {
+        Some((scheme, url)) if scheme.eq_ignore_ascii_case("http") => url,
+        Some(("https", _)) => return Err("TLS is not supported: write http://HOST:PORT/PATH or HOST:PORT".to_owned()),
+        _ => return place(text).map(|addr| Target { name: addr.clone(), addr, request: None }),
+    };
+    let url = url.split('#').next().unwrap_or_default();
+    let (host, path) = url.split_at(url.find(['/', '?']).unwrap_or(url.len()));
+    if host.contains('@') {
+        return Err("a URL with a user is not supported: write http://HOST:PORT/PATH".to_owned());
+    }
+    if !url.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err("the URL has a blank or a special character: percent-encode it".to_owned());
+    }
+    let port = if host.ends_with(']') || !host.contains(':') { ":80" } else { "" };
+    let addr = args::address(&format!("{host}{port}"))?;
+    let path = path.strip_prefix('/').unwrap_or(path);
+    let request = format!(
+        "GET /{path} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: tcp-echo\r\nAccept: */*\r\nConnection: close\r\n\r\n"
+    );
+    Ok(Target { name: text.trim().to_owned(), addr, request: Some(request) })
+}
+
+fn kind(error: &ProbeError) -> Kind {
+    match error {
+        ProbeError::Connect(error) => connect_kind(error),
+        ProbeError::Response { reason, .. } if reason.kind() == ErrorKind::TimedOut => Kind::Deadline,
+        ProbeError::Response { .. } | ProbeError::Status { .. } => Kind::Peer,
+    }
+}
 
 impl Options {
     /// Returns the words after `--` if all are addresses.
-    fn trailing_addrs(&self) -> Option<Vec<String>> {
-        self.command.iter().map(|word| place(word.to_str().filter(|word| word.contains(':'))?).ok()).collect()
+    fn trailing_addrs(&self) -> Option<Vec<Target>> {
+        self.command.iter().map(|word| target(word.to_str().filter(|word| word.contains(':'))?).ok()).collect()
     }
 
     pub(super) fn has_command(&self) -> bool {
@@ -89,7 +121,7 @@ pub(super) async fn run(mut options: Options, output: &Output) -> Result<(), Fai
 async fn probe_all(options: &Options, output: &Output) -> Result<(), Failure> {
     let mut signals = Signals::install()?;
     let started = Instant::now();
-    let mut scores: Vec<_> = options.addrs.iter().map(|addr| Score::new(addr)).collect();
+    let mut scores: Vec<_> = options.addrs.iter().map(|target| Score::new(&target.name)).collect();
     let slots = Semaphore::new(tcp::most_connections(MAX_ATTEMPTS).max(1));
     let (report, mut outcomes) = mpsc::channel(MAX_ATTEMPTS);
     let prober = Arc::new(Prober { options: options.clone(), slots, report });
@@ -142,7 +174,8 @@ fn conclude(options: &Options, scores: &[Score<'_>]) -> Result<(), Failure> {
         count => format!(" and {}", counted(count, "other port")),
     };
     let wait = humantime::format_duration(wait);
-    Err(Failure::new(Kind::Deadline, format!("{}{others} did not open within {wait}", first.addr)))
+    let goal = if options.addrs.iter().any(|target| target.request.is_some()) { "become ready" } else { "open" };
+    Err(Failure::new(Kind::Deadline, format!("{}{others} did not {goal} within {wait}", first.addr)))
 }
 
 struct Prober {
@@ -154,12 +187,12 @@ struct Prober {
 impl Prober {
     /// Probes one address, and reports each outcome that is a result.
     async fn run(self: Arc<Self>, index: usize) {
-        let addr = &self.options.addrs[index];
+        let target = &self.options.addrs[index];
         for left in (0..self.options.count.unwrap_or(1)).rev() {
             let pause = tokio::time::sleep(self.options.interval);
             let outcome = match self.options.wait {
-                Some(wait) => self.wait_for(addr, wait).await,
-                None => self.attempt(addr, &mut false).await,
+                Some(wait) => self.wait_for(target, wait).await,
+                None => self.attempt(target, &mut false).await,
             };
             if self.report.send((index, outcome)).await.is_ok() && left > 0 {
                 pause.await;
@@ -167,21 +200,21 @@ impl Prober {
         }
     }
 
-    async fn attempt(&self, addr: &str, has_tried: &mut bool) -> Outcome {
+    async fn attempt(&self, target: &Target, has_tried: &mut bool) -> Outcome {
         let _slot = self.slots.acquire().await.expect("it is never closed");
         *has_tried = true;
-        probe::attempt(addr, Remote::at(addr).route(), self.options.timeout).await
+        probe::attempt(target, Remote::at(&target.addr).route(), self.options.timeout).await
     }
 
     /// Retries for the time `wait`. After that, returns the last error.
-    async fn wait_for(&self, addr: &str, wait: Duration) -> Outcome {
-        let mut last = ConnectError::TimedOut { addr: addr.to_owned(), after: wait };
+    async fn wait_for(&self, target: &Target, wait: Duration) -> Outcome {
+        let mut last = ProbeError::Connect(ConnectError::TimedOut { addr: target.name.clone(), after: wait });
         let mut backoff = Backoff::new(PAUSES);
         let mut has_tried = false;
         let retry = async {
             loop {
-                match self.attempt(addr, &mut has_tried).await {
-                    Err(error) if may_pass(&error) => last = error,
+                match self.attempt(target, &mut has_tried).await {
+                    Err(error) if error.may_pass() => last = error,
                     outcome => return outcome,
                 }
                 tracing::debug!("{last}; retrying");
@@ -191,7 +224,7 @@ impl Prober {
         let outcome = tokio::time::timeout(wait, retry).await;
         if !has_tried {
             let source = io::Error::other("not tried, because too many other attempts were open (lower --timeout)");
-            last = ConnectError::Local { addr: addr.to_owned(), source };
+            last = ConnectError::Local { addr: target.name.clone(), source }.into();
         }
         outcome.unwrap_or(Err(last))
     }
@@ -199,16 +232,20 @@ impl Prober {
 
 fn print(output: &Output, addr: &str, outcome: &Outcome) -> Result<(), Failure> {
     let mut event = json!({ "event": "probe", "addr": addr, "open": outcome.is_ok() });
+    if let Ok(Opened { status: Some(status), .. }) | Err(ProbeError::Status { status, .. }) = outcome {
+        event["status"] = json!(status);
+    }
     let text = match outcome {
-        Ok(Opened { time, peer }) => {
+        Ok(Opened { time, peer, status }) => {
             event["connect_us"] = json!(microseconds(nanoseconds(*time)));
             event["peer"] = json!(peer);
-            let peer = peer.map(|peer| peer.to_string()).filter(|peer| peer != addr);
+            let peer = peer.map(|peer| peer.to_string()).filter(|peer| !addr.split('/').any(|part| part == peer));
             let via = peer.map(|peer| format!(" ({peer})")).unwrap_or_default();
-            format!("connected to {addr}{via} in {}", measure::time(nanoseconds(*time)))
+            let status = status.map(|status| format!(": status {status}")).unwrap_or_default();
+            format!("connected to {addr}{via} in {}{status}", measure::time(nanoseconds(*time)))
         }
         Err(error) => {
-            event["kind"] = json!(connect_kind(error).as_str());
+            event["kind"] = json!(kind(error).as_str());
             event["message"] = json!(error.to_string());
             error.to_string()
         }
@@ -243,7 +280,7 @@ impl<'a> Score<'a> {
                 self.longest = self.longest.max(*time);
                 self.total += *time;
             }
-            Err(error) => self.failure = Some((connect_kind(error), may_pass(error))),
+            Err(error) => self.failure = Some((kind(error), error.may_pass())),
         }
     }
 

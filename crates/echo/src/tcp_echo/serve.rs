@@ -19,7 +19,7 @@ use super::faults::Faults;
 use crate::relay::{self, Target};
 use crate::route::Listener;
 use crate::server::{self, Answers, End, Event, Extras, Server};
-use crate::workers::Workers;
+use crate::workers::{FILES_PER_WORKER, Workers};
 use netbelt_base::helpers::counted;
 use netbelt_base::tcp::{self, ConnectError};
 use netbelt_base::{address, unix};
@@ -109,6 +109,12 @@ pub(super) struct Options {
     faults: Faults, // must be last, or later options would appear under its help heading
 }
 
+impl Options {
+    const fn stores_uploads(&self) -> bool {
+        self.out.is_some() && self.forward.is_none()
+    }
+}
+
 /// Runs the server until a stop signal arrives, `--count` is reached, or the reader of stdout closes the pipe.
 pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure> {
     let mut signals = Signals::install()?;
@@ -138,7 +144,7 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
     let output = &if has_data { output.beside(false) } else { output.clone() };
 
     let threads = Workers::start("echo", workers).map_err(too_many_threads(workers))?;
-    let trouble = Arc::new(Trouble::new());
+    let trouble = Arc::new(Trouble::new(&options));
     let on_event = {
         let (json, events, trouble) = (output.is_json(), events.clone(), Arc::clone(&trouble));
         move |event: Event| {
@@ -207,7 +213,8 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
         return result.and(Err(Failure::new(Kind::ClosedPipe, "")));
     }
     totals(output, Some(result.is_ok() && !is_complete), &server, &events, started)?;
-    let failure = trouble.first_failure.get().filter(|_| is_complete);
+    let failure =
+        trouble.first_failure.get().filter(|_| is_complete || options.count.is_some() && options.stores_uploads());
     result.and(failure.map_or(Ok(()), |failure| Err(Failure::new(Kind::Closed, failure))))
 }
 
@@ -225,6 +232,9 @@ fn toggle(switch: Option<&watch::Sender<bool>>, output: &Output, events: &Events
 
 /// Reports the connections that fail. To a client, a limit of the server can look like a fault of the network, so each warns once.
 struct Trouble {
+    max_conns: usize,
+    /// Whether each cut upload gets a warning. With `--count 1`, the final error names it.
+    warns_of_cuts: bool,
     first_failure: OnceLock<String>,
     rejected: Once,
     idle: Once,
@@ -232,27 +242,43 @@ struct Trouble {
 }
 
 impl Trouble {
-    const fn new() -> Self {
-        Self { first_failure: OnceLock::new(), rejected: Once::new(), idle: Once::new(), invalid: Once::new() }
+    fn new(options: &Options) -> Self {
+        Self {
+            max_conns: options.max_conns,
+            warns_of_cuts: options.stores_uploads() && options.count != Some(1),
+            first_failure: OnceLock::new(),
+            rejected: Once::new(),
+            idle: Once::new(),
+            invalid: Once::new(),
+        }
     }
 
     fn note(&self, event: &Event) {
         let warn = |once: &Once, text: std::fmt::Arguments<'_>| {
             once.call_once(|| tracing::warn!("{text}; -v logs further cases"));
         };
-        let (connection, why) = match event {
+        let (connection, why, received) = match event {
             Event::Connected { .. } => return,
+            Event::Rejected { peer, max_connections } if *max_connections < self.max_conns => {
+                return warn(
+                    &self.rejected,
+                    format_args!("rejected {peer} because of the limit of open files (ulimit -n)"),
+                );
+            }
             Event::Rejected { peer, max_connections } => {
                 return warn(&self.rejected, format_args!("rejected {peer} because of --max-conns {max_connections}"));
             }
-            Event::Disconnected { connection, why, .. } => (connection, why),
+            Event::Disconnected { connection, why, received, .. } => (connection, why, *received),
         };
         match why {
             End::Idle => warn(&self.idle, format_args!("closed connection {connection} because of --idle-timeout")),
             End::Protocol(_) => warn(&self.invalid, format_args!("closed connection {connection}: {why}")),
             End::Broken(_) if target_error(why).is_some() => tracing::warn!("connection {connection}: {why}"),
-            End::Broken(_) => {}
-            End::Closed | End::HungUp | End::Stopped | End::Reset | End::Cut => return,
+            End::Broken(_) if self.warns_of_cuts && received > 0 => {
+                tracing::warn!("connection {connection} failed after {}: {why}", counted(received, "byte"));
+            }
+            End::Broken(_) | End::Cut => {}
+            End::Closed | End::HungUp | End::Stopped | End::Reset => return,
         }
         self.first_failure.get_or_init(|| format!("connection {connection} failed: {why}"));
     }
@@ -320,17 +346,18 @@ async fn listen(place: &str) -> Result<(Listener, String), Failure> {
 
 fn server_options(options: &Options, workers: usize) -> Result<server::Options, Failure> {
     let framing = options.frame.framing();
-    let max_connections = if options.forward.is_some() {
+    let allowed = if options.forward.is_some() {
         // Each connection has two sockets, and each worker has both ends of a pipe.
-        let files = Workers::most_connections(workers, options.max_conns.saturating_add(workers).saturating_mul(2));
-        (files / 2).saturating_sub(workers).max(1)
+        Workers::most_sockets(workers.saturating_mul(FILES_PER_WORKER + 2)) / 2
     } else {
-        Workers::most_connections(workers, options.max_conns)
+        Workers::most_sockets(workers.saturating_mul(FILES_PER_WORKER))
     };
+    let max_connections = allowed.clamp(1, options.max_conns);
     if max_connections < options.max_conns {
         tracing::warn!(
-            "the limit of open files allows only {max_connections} connections, not {}: raise it with ulimit -n",
-            options.max_conns
+            "the limit of open files allows only {} beside {}: raise it with ulimit -n",
+            counted(max_connections as u64, "connection"),
+            counted(workers as u64, "worker")
         );
     }
     if options.forward.is_some()
