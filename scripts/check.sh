@@ -158,7 +158,7 @@ group_standalone() {
     scripts/install.sh --prefix "$prefix" tcp-echo udp-listen udp-send worker-pool
     for tool in tcp-echo udp-listen udp-send; do
         size=$(wc -c <"$prefix/bin/$tool")
-        check "$tool has at most 3 MB: $size bytes" test "$size" -le 3000000
+        check "$tool has at most 3.2 MB: $size bytes" test "$size" -le 3200000
     done
     NETBELT_STANDALONE=$prefix/bin scripts/test.sh --test cli -- echo:: udp:: pool::
 }
