@@ -14,7 +14,7 @@ use super::message::Refusal;
 use crate::mutant;
 use crate::protocol::Time;
 
-/// A node deletes an item that no client has renewed within this time (BEP 44).
+/// By default, a node deletes an item that no client has renewed within this time (BEP 44).
 pub const LIFETIME: Duration = Duration::from_secs(2 * 60 * 60);
 /// Bytes of memory that an item needs in addition to its value.
 const OVERHEAD: usize = 256;

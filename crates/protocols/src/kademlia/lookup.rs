@@ -55,6 +55,8 @@ struct Candidate {
     /// The number of hops that led to this node.
     depth: u32,
     state: State,
+    /// Number of [`QueryKind::Retry`] queries that the node may still get.
+    retries: u8,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,8 +110,10 @@ pub(super) struct LookupQuery {
 pub(super) enum QueryKind {
     /// The search's main query: `get` for an item, `get_peers` for torrent peers, or `find_node` for nodes.
     Subject,
-    /// A retry after a query has timed out. The retry uses `find_node`, because some DHT implementations ignore `get` queries.
+    /// Follows a main query that has timed out. It uses `find_node`, because some DHT implementations ignore `get` queries.
     Fallback,
+    /// The main query again, for a node that has responded only to the fallback.
+    Retry,
     /// A second copy of the main query, sent to a slow node near the target. The lookup does not count this copy as in flight.
     Repeat,
     /// A follow-up query to a node that has already responded. It requests the nodes near the given id.
@@ -123,6 +127,8 @@ pub(super) struct LookupResponse<'a> {
     /// True if the responding node accepts data, which it shows by returning a write token. Always true if the search needs no token.
     pub(super) stores: bool,
     pub(super) list: NodeListState,
+    /// How often to retry the main query, if this is the response to a fallback. Otherwise 0.
+    pub(super) retries: u8,
 }
 
 impl Lookup {
@@ -168,7 +174,7 @@ impl Lookup {
         if self.by_distance.values().any(|other| other.contact.at == contact.at && other.state != State::NotQueried) {
             return;
         }
-        let candidate = Candidate { contact, depth, state: State::NotQueried };
+        let candidate = Candidate { contact, depth, state: State::NotQueried, retries: 0 };
         self.by_distance.entry(self.key(contact)).or_insert(candidate);
         while self.by_distance.len() > MAX_CANDIDATES
             && let Some(last) = self.by_distance.last_entry()
@@ -222,16 +228,30 @@ impl Lookup {
         self.window(self.width).any(|candidate| matches!(candidate.state, State::NotQueried | State::InFlight))
     }
 
+    /// Returns a bootstrap address to query. After a timeout, it gets a fallback if the lookup has no other node, or if it is a known node
+    /// and too few nodes store data.
+    fn next_bootstrap_addr(&self) -> Option<Endpoint> {
+        let lacks_places = || !matches!(self.probes, Probes::Off) && self.is_short_of(K);
+        let due = self.bootstrap_addrs.iter().find(|(_, (state, id))| match state {
+            State::NotQueried => true,
+            State::TimedOut { is_retry: false } => self.window(K).next().is_none() || id.is_some() && lacks_places(),
+            State::TimedOut { is_retry: true } | State::InFlight | State::Responded { .. } => false,
+        });
+        due.map(|(at, _)| *at)
+    }
+
     /// Returns the next query, and counts it as sent.
     pub(super) fn next(&mut self) -> Option<LookupQuery> {
-        let has_no_candidates = self.window(K).next().is_none();
-        let needs_query =
-            |state| state == State::NotQueried || has_no_candidates && state == State::TimedOut { is_retry: false };
-        let kind = |state| if state == State::NotQueried { QueryKind::Subject } else { QueryKind::Fallback };
-        if let Some((at, (state, _))) = self.bootstrap_addrs.iter_mut().find(|(_, (state, _))| needs_query(*state)) {
-            let kind = kind(std::mem::replace(state, State::InFlight));
+        let kind = |state, retries| match (state, retries) {
+            (State::NotQueried, 0) => QueryKind::Subject,
+            (State::NotQueried, _) => QueryKind::Retry,
+            _ => QueryKind::Fallback,
+        };
+        if let Some(at) = self.next_bootstrap_addr() {
+            let (state, _) = self.bootstrap_addrs.get_mut(&at)?;
+            let kind = kind(std::mem::replace(state, State::InFlight), 0);
             self.in_flight += 1;
-            return Some(LookupQuery { at: *at, id: None, depth: 1, kind });
+            return Some(LookupQuery { at, id: None, depth: 1, kind });
         }
         if let Some((next, probes)) = self.query_for_nodes() {
             (self.waits_for_nodes, self.probes) = (true, probes);
@@ -242,17 +262,17 @@ impl Lookup {
         }
         let known = self.window(self.width).find(|candidate| candidate.state == State::NotQueried);
         let place = self.key(known.or_else(|| self.retry_candidate())?.contact);
-        let Candidate { contact, depth, state } = self.by_distance.get_mut(&place)?;
+        let Candidate { contact, depth, state, retries } = self.by_distance.get_mut(&place)?;
         self.in_flight += 1;
         Some(LookupQuery {
             at: contact.at,
             id: Some(contact.id),
             depth: *depth,
-            kind: kind(std::mem::replace(state, State::InFlight)),
+            kind: kind(std::mem::replace(state, State::InFlight), *retries),
         })
     }
 
-    /// Returns a timed-out node to query again, if no query is in flight and too few nodes have responded. Each node gets one retry.
+    /// Returns a timed-out node to query again, if no query is in flight and too few nodes have responded. Each node gets one fallback.
     fn retry_candidate(&self) -> Option<&Candidate> {
         let timed_out =
             self.by_distance.values().find(|candidate| candidate.state == State::TimedOut { is_retry: false });
@@ -310,11 +330,13 @@ impl Lookup {
             None => drop(self.bootstrap_addrs.insert(query.at, (state, None))),
         }
         let (before, place) = (self.closest_known(), self.key(response.from));
-        // A slow node may respond to both the first query and the retry. The retry is a `find_node` query, whose response has no write
+        // A slow node may respond to both the first query and the fallback. The fallback is a `find_node` query, whose response has no write
         // token. So never overwrite a response that had a token.
         if !self.by_distance.get(&place).is_some_and(|node| matches!(node.state, State::Responded { stores: true, .. }))
         {
-            self.by_distance.insert(place, Candidate { contact: response.from, depth: query.depth, state });
+            let retries = if response.stores { 0 } else { response.retries };
+            let state = if retries > 0 { State::NotQueried } else { state };
+            self.by_distance.insert(place, Candidate { contact: response.from, depth: query.depth, state, retries });
         }
         self.add_candidates(response.nodes, query.depth + 1);
         self.has_converged = self.closest_known() >= before && before.is_some();
@@ -351,19 +373,24 @@ impl Lookup {
         }
         self.in_flight -= 1;
         self.max_in_flight = ALPHA.min(self.max_in_flight + 1);
-        if let Some(state) = self.state_of(query).filter(|state| **state == State::InFlight) {
+        if let (QueryKind::Retry, Some(id)) = (query.kind, query.id) {
+            let key = self.key(Contact { id, at: query.at });
+            if let Some(node) = self.by_distance.get_mut(&key).filter(|node| node.state == State::InFlight) {
+                node.retries = node.retries.saturating_sub(1);
+                node.state = match node.retries {
+                    0 => State::Responded { stores: false, list: NodeListState::Complete },
+                    1.. => State::NotQueried,
+                };
+            }
+        } else if let Some(state) = self.state_of(query).filter(|state| **state == State::InFlight) {
             *state = State::TimedOut { is_retry: query.kind == QueryKind::Fallback };
         }
     }
 
     /// Returns true if the closest nodes have all responded and no query is left to send.
     pub(super) fn is_done(&self) -> bool {
-        let has_no_candidates = self.window(K).next().is_none();
-        let may_respond = |(state, _): &(State, _)| {
-            matches!(state, State::NotQueried | State::InFlight)
-                || has_no_candidates && *state == State::TimedOut { is_retry: false }
-        };
-        !self.bootstrap_addrs.values().any(may_respond)
+        self.bootstrap_addrs.values().all(|(state, _)| *state != State::InFlight)
+            && self.next_bootstrap_addr().is_none()
             && !self.waits_for_nodes
             && !self.has_pending_candidates()
             && self.retry_candidate().is_none()

@@ -28,12 +28,15 @@ pub(super) enum SearchId {
 pub(super) enum Purpose {
     /// One step of a search. If `wants_both` is true, the query requests both IPv4 and IPv6 nodes.
     Search { search: SearchId, next: LookupQuery, wants_both: bool },
-    /// A query of a store request. `place` is the index of the queried node in the request. `is_retry` is true for the second attempt.
-    Store { store: RequestId, place: usize, step: Step, is_retry: bool },
+    /// A query of a store request. `place` is the index of the queried node in the request. `attempt` starts at 1.
+    Store { store: RequestId, place: usize, step: Step, attempt: u8 },
     /// A query that copies a stored item to another node. A `get` checks whether that node lacks the item, and a `put` sends it.
     Offer { target: Id, is_put: bool, is_retry: bool },
     /// Checks whether a node is alive.
     Ping,
+    /// Checks whether a former contact is still at its address. The ping is read-only (BEP 43), so that a node of another network at that
+    /// address does not add this node to its table.
+    Probe,
     /// Refreshes a bucket by requesting the nodes near this id.
     Refresh(Id),
 }

@@ -79,7 +79,7 @@ impl Kademlia {
     fn method(&self, now: Time, pending: &PendingQuery) -> Option<Method> {
         let network = self.networks.get(&pending.to.family())?;
         match pending.purpose {
-            Purpose::Ping => Some(Method::Ping),
+            Purpose::Ping | Purpose::Probe => Some(Method::Ping),
             Purpose::Refresh(target) => Some(Method::FindNode { target }),
             Purpose::Search { search, next, .. } => Some(self.searches.get(&search)?.search.method(next.kind)),
             Purpose::Store { store, place, step, .. } => {
@@ -118,10 +118,11 @@ impl Kademlia {
         let wants_both = match pending.purpose {
             Purpose::Search { wants_both, .. } => wants_both,
             Purpose::Refresh(_) => self.can_reach(pending.to.family().other()),
-            Purpose::Ping | Purpose::Store { .. } | Purpose::Offer { .. } => false,
+            Purpose::Ping | Purpose::Probe | Purpose::Store { .. } | Purpose::Offer { .. } => false,
         };
         let (id, want) = (self.networks[&pending.to.family()].id, Want { v4: wants_both, v6: wants_both });
-        let query = Query { id, read_only: self.config.read_only, want, method };
+        let read_only = self.config.read_only || pending.purpose == Purpose::Probe;
+        let query = Query { id, read_only, want, method };
         out.send(pending.to, Message::new(Bytes::copy_from_slice(&transaction), Body::Query(query)));
         self.queries.insert(transaction, pending);
         self.deadlines.set(now, now + self.query_timeout(&pending), out);
@@ -141,7 +142,7 @@ impl Kademlia {
         let last = pending.id.and_then(|id| table?.round_trip(pending.to, id));
         let timeout = self.round_trips.timeout(last);
         match pending.purpose {
-            Purpose::Ping | Purpose::Refresh(_) | Purpose::Search { .. } => timeout,
+            Purpose::Ping | Purpose::Probe | Purpose::Refresh(_) | Purpose::Search { .. } => timeout,
             Purpose::Store { .. } | Purpose::Offer { .. } => timeout.max(MIN_STORE_TIMEOUT),
         }
     }
@@ -175,29 +176,33 @@ impl Kademlia {
     }
 
     fn on_query_timeout(&mut self, now: Time, pending: &PendingQuery, out: &mut Effects<Self>) {
-        self.unresponsive.on_timeout(now, pending.to);
         self.newcomers.on_end(pending.to);
         let (to, id) = (pending.to, pending.id);
-        let is_watched = self.is_watched(to, id);
-        self.suspect(now, pending, out);
+        let is_watched = self.is_watched(to, id) || pending.purpose == Purpose::Probe && self.may_probe(to);
+        // Of many concurrent queries, a few are lost. That is no sign of failure if the node has responded to others.
+        if self.responded_at.get(&to).is_none_or(|at| *at <= pending.sent_at) {
+            self.unresponsive.on_timeout(now, to);
+            self.suspect(now, pending, out);
+        }
         if let Some(network) = self.networks.get_mut(&to.family())
             && is_watched
             && network.table.id_at(to).is_none()
         {
-            network.probes.add_lost(to);
+            network.probes.add_lost(to, id);
         }
         match pending.purpose {
-            Purpose::Ping | Purpose::Refresh(_) => {}
+            Purpose::Ping | Purpose::Probe | Purpose::Refresh(_) => {}
             Purpose::Search { search, next, .. } => {
                 self.on_search_failure(search, next, Some(pending.sent_at));
                 self.emit_hop(now, pending, None, false, out);
                 self.advance_search(now, search, out);
             }
-            Purpose::Store { store, place, step, is_retry: false } => {
-                self.start_query(now, to, id, Purpose::Store { store, place, step, is_retry: true }, out);
-            }
-            Purpose::Store { store, place, step, is_retry: true } => {
-                self.on_store_response(now, store, (place, step), None, out);
+            Purpose::Store { store, place, step, attempt } => {
+                if self.stores.get(&store).is_some_and(|storing| attempt < storing.attempts()) {
+                    self.start_query(now, to, id, Purpose::Store { store, place, step, attempt: attempt + 1 }, out);
+                } else {
+                    self.on_store_response(now, store, (place, step), None, out);
+                }
             }
             Purpose::Offer { target, is_put, is_retry: false } => {
                 self.start_query(now, to, id, Purpose::Offer { target, is_put, is_retry: true }, out);
@@ -212,7 +217,8 @@ impl Kademlia {
         let Some((id, network)) = pending.id.zip(self.networks.get_mut(&pending.to.family())) else { return };
         let contact = Contact { id, at: pending.to };
         let must_respond = match pending.purpose {
-            Purpose::Ping | Purpose::Refresh(_) => true,
+            Purpose::Ping | Purpose::Probe | Purpose::Refresh(_) => true,
+            Purpose::Search { next, .. } if next.kind == QueryKind::Retry => return, // the node has just responded
             Purpose::Search { search, next, .. } => {
                 matches!(next.kind, QueryKind::Fallback | QueryKind::Nodes(_))
                     || self.searches.get(&search).is_some_and(|one| matches!(one.search, Search::Nodes(_)))
@@ -245,15 +251,23 @@ impl Kademlia {
         let (round_trip, old_timeout) = (now.since(pending.sent_at), self.round_trips.timeout(None));
         self.round_trips.on_response(round_trip);
         self.unresponsive.on_response(from);
+        if self.networks.get(&from.family()).is_some_and(|network| network.table.is_small()) {
+            self.responded_at.insert(from, now);
+        }
         self.newcomers.on_end(from);
         if pending.is_charged && message.is_from_netbelt() {
             self.pace.refund(from);
         }
         if let Ok(reply) = response {
-            self.record_responder(now, Contact { id: reply.id, at: from }, round_trip, message, out);
+            let responder = Contact { id: reply.id, at: from };
+            if pending.purpose == Purpose::Probe {
+                self.on_probe_response(now, pending.id, responder, round_trip, message, out);
+            } else {
+                self.record_responder(now, responder, round_trip, message, out);
+            }
         }
         match pending.purpose {
-            Purpose::Ping => {}
+            Purpose::Ping | Purpose::Probe => {}
             Purpose::Refresh(around) => {
                 if let Ok(reply) = response
                     && self.ping_new_nodes(now, reply, from, out)

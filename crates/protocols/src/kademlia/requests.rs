@@ -2,7 +2,7 @@
 
 use super::api::{Event, Hop, Place, RequestId, Search, Store};
 use super::endpoint::{Endpoint, Family};
-use super::items::{LIFETIME, StoredItem};
+use super::items::StoredItem;
 use super::lookup::{Lookup, LookupQuery, LookupResponse, NodeListState, QueryKind};
 use super::message::{Contact, Message, Refusal, Reply};
 use super::network::Network;
@@ -37,7 +37,7 @@ impl Kademlia {
             if matches!(id, SearchId::Join(only, _) if only != *family) {
                 continue;
             }
-            let known = network.table.closest(target, INITIAL_CANDIDATES);
+            let known = network.table.candidates(target, INITIAL_CANDIDATES);
             let bootstrap_addrs: Vec<_> =
                 self.bootstrap_addrs.iter().filter(|at| at.family() == *family).copied().collect();
             let bootstrap_addrs =
@@ -110,6 +110,7 @@ impl Kademlia {
         out: &mut Effects<Self>,
     ) {
         let Purpose::Search { search, next, .. } = pending.purpose else { return };
+        let is_same_host = self.is_same_host(pending.to);
         let Some(searching) = self.searches.get_mut(&search) else { return };
         let (family, in_time) = (pending.to.family(), pending.state == State::Sent);
         let Some(reply) = reply else {
@@ -119,20 +120,28 @@ impl Kademlia {
             return self.advance_search(now, search, out);
         };
         let is_counted = !matches!(next.kind, QueryKind::Nodes(_));
-        if is_counted && (!in_time || next.kind == QueryKind::Repeat) {
+        if is_counted && (!in_time || matches!(next.kind, QueryKind::Retry | QueryKind::Repeat)) {
             searching.on_late_response();
         }
         let from = Contact { id: reply.id, at: pending.to };
         let has = is_counted && searching.on_reply(from, next.kind, reply);
         let is_own = |node: &Contact| self.networks.get(&node.at.family()).is_some_and(|network| network.id == node.id);
-        let nodes =
-            reply.plausible_nodes(pending.to).filter(|node| !is_own(node) && !self.unresponsive.contains(now, node.at));
+        let nodes = reply
+            .plausible_nodes(pending.to, is_same_host)
+            .filter(|node| !is_own(node) && !self.unresponsive.contains(now, node.at));
         let (same_family, other_family): (Vec<_>, Vec<_>) = nodes.partition(|node| node.at.family() == family);
         let stores = reply.token.is_some()
             || searching.search.required_places().is_none()
             || mutant!("dht_counts_nodes_without_store");
-        let response =
-            LookupResponse { from, nodes: &same_family, stores, list: node_list_state(message, reply, family) };
+        let retries =
+            if next.kind == QueryKind::Fallback { searching.retries(from.at, message.is_from_netbelt()) } else { 0 };
+        let response = LookupResponse {
+            from,
+            nodes: &same_family,
+            stores,
+            list: node_list_state(message, reply, family),
+            retries,
+        };
         for (other, lookup) in &mut searching.lookups {
             if *other == family {
                 lookup.on_response(next, in_time, &response);
@@ -158,7 +167,7 @@ impl Kademlia {
         let searching = self.searches.get(&search).filter(|searching| searching.trace);
         let is_hop = matches!(
             (next.kind, response),
-            (QueryKind::Subject | QueryKind::Fallback, _) | (QueryKind::Repeat, Some(_))
+            (QueryKind::Subject | QueryKind::Fallback, _) | (QueryKind::Retry | QueryKind::Repeat, Some(_))
         );
         let Some(searching) = searching.filter(|_| is_hop) else { return };
         let node_id = response.map(|(_, reply)| reply.id).or(pending.id);
@@ -212,7 +221,7 @@ impl Kademlia {
         self.stores.insert(id, StoreState::new(what, places, deadline, own));
         self.deadlines.set(now, deadline, out);
         for (place, contact) in contacts.into_iter().enumerate() {
-            let purpose = Purpose::Store { store: id, place, step: Step::Write, is_retry: false };
+            let purpose = Purpose::Store { store: id, place, step: Step::Write, attempt: 1 };
             self.start_query(now, contact.at, Some(contact.id), purpose, out);
         }
         self.end_store_if_done(id, out);
@@ -236,13 +245,13 @@ impl Kademlia {
         let own = self.networks.iter().map(|(family, network)| Contact { id: network.id, at: Endpoint::own(*family) });
         let close: Vec<_> = own.filter(is_close).collect();
         let keep = |own: Contact| {
-            let stored = StoredItem { item: item.clone(), from: own.at, expires: now + LIFETIME };
+            let stored = StoredItem { item: item.clone(), from: own.at, expires: now + self.lifetime };
             self.store_item(&stored, *cas, out).map(|()| own)
         };
         close.into_iter().map(keep).collect()
     }
 
-    /// Continues a store request after a node has responded. `response` is `None` if the query and its retry have both timed out.
+    /// Continues a store request after a node has responded. `response` is `None` if the last attempt has timed out.
     pub(super) fn on_store_response(
         &mut self,
         now: Time,
@@ -259,7 +268,7 @@ impl Kademlia {
             None => storing.abandon(place),
             Some(Step::Done) => {}
             Some(step) => {
-                let purpose = Purpose::Store { store, place, step, is_retry: false };
+                let purpose = Purpose::Store { store, place, step, attempt: 1 };
                 self.start_query(now, contact.at, Some(contact.id), purpose, out);
             }
         }

@@ -9,6 +9,7 @@ use super::id::Id;
 use super::item::Item;
 use super::lookup::{Lookup, LookupQuery, QueryKind};
 use super::message::{Contact, Method, Reply};
+use super::storing::ENOUGH_COPIES;
 use super::table::K;
 use crate::mutant;
 use crate::protocol::Time;
@@ -16,6 +17,8 @@ use crate::protocol::Time;
 /// Number of nodes that must respond without the item before a search reports the item as missing. The closest nodes alone are not enough,
 /// because they may have joined the network after the item was stored.
 const WIDE_SEARCH_NODES: usize = 3 * K;
+/// Maximum number of retries of the main query at a node that has responded only to the fallback.
+const MAX_RETRIES: u8 = 5;
 
 #[derive(Clone, Debug)]
 pub(super) struct SearchState {
@@ -29,6 +32,7 @@ pub(super) struct SearchState {
     pub(super) has_sent_query: bool,
     /// True if the search has been extended to farther nodes, because the closest nodes lack the item.
     is_wide: bool,
+    responders: BTreeSet<Endpoint>,
     /// The nodes that have returned a write token.
     places: BTreeMap<Contact, Place>,
     /// The nodes that have returned the newest item.
@@ -68,10 +72,12 @@ impl Search {
         match (self, kind) {
             (_, QueryKind::Nodes(target)) => Method::FindNode { target },
             (Self::Nodes(_), _) | (_, QueryKind::Fallback) => Method::FindNode { target },
-            (Self::Item { .. } | Self::Places { .. }, QueryKind::Subject | QueryKind::Repeat) => {
+            (Self::Item { .. } | Self::Places { .. }, QueryKind::Subject | QueryKind::Retry | QueryKind::Repeat) => {
                 Method::Get { target, seq: None }
             }
-            (Self::Peers(_), QueryKind::Subject | QueryKind::Repeat) => Method::GetPeers { info_hash: target },
+            (Self::Peers(_), QueryKind::Subject | QueryKind::Retry | QueryKind::Repeat) => {
+                Method::GetPeers { info_hash: target }
+            }
         }
     }
 }
@@ -87,6 +93,7 @@ impl SearchState {
             lookups: BTreeMap::new(),
             has_sent_query: false,
             is_wide: false,
+            responders: BTreeSet::new(),
             places: BTreeMap::new(),
             holders: Vec::new(),
             overdue: BTreeMap::new(),
@@ -96,7 +103,7 @@ impl SearchState {
 
     /// Records a reply. Returns true if the reply contains the requested item, or torrent peers that the search has not seen yet.
     pub(super) fn on_reply(&mut self, from: Contact, kind: QueryKind, reply: &Reply) -> bool {
-        self.found.answered += 1;
+        self.responders.insert(from.at);
         if kind != QueryKind::Fallback {
             self.overdue.remove(&from.at);
         }
@@ -113,6 +120,13 @@ impl SearchState {
             self.places.insert(from, Place { contact: from, token, has });
         }
         has
+    }
+
+    /// Returns how often to retry the main query at a node that has responded to the fallback. Another program may have rejected that
+    /// query, or may always ignore it.
+    pub(super) fn retries(&self, at: Endpoint, is_netbelt: bool) -> u8 {
+        let has_timed_out = self.overdue.contains_key(&at);
+        if is_netbelt || has_timed_out && self.places.is_empty() { MAX_RETRIES } else { has_timed_out.into() }
     }
 
     /// Verifies an item and keeps the newest version seen. Returns the item if it is genuine.
@@ -140,8 +154,8 @@ impl SearchState {
 
     /// Records that a query timed out or failed. `sent_at` is set if a late response may still arrive.
     pub(super) fn on_failure(&mut self, query: LookupQuery, sent_at: Option<Time>) {
-        self.found.silent += 1;
-        if let (QueryKind::Subject, Some(sent_at)) = (query.kind, sent_at) {
+        self.found.silent += usize::from(query.kind != QueryKind::Retry);
+        if let (QueryKind::Subject | QueryKind::Retry, Some(sent_at)) = (query.kind, sent_at) {
             self.overdue.insert(query.at, Overdue { query, sent_at, is_repeated: false });
         }
     }
@@ -171,9 +185,15 @@ impl SearchState {
         widens
     }
 
-    /// Returns the close nodes that have not responded, and that may have the item or a newer version of it.
+    /// Returns the close nodes that have not responded, and that may have the item, a newer version of it, or a needed write token.
     fn overdue_holders(&self) -> BTreeSet<Endpoint> {
-        let may_change = matches!(self.search, Search::Item { .. }) && !self.has_immutable_item();
+        let may_change = match self.search {
+            Search::Item { .. } => !self.has_immutable_item(),
+            Search::Places { .. } | Search::Peers(_) => {
+                self.places.len() < ENOUGH_COPIES && !self.responders.is_empty()
+            }
+            Search::Nodes(_) => false,
+        };
         let close = self.lookups.values().filter(|_| may_change).flat_map(Lookup::skipped);
         close.filter(|node| self.overdue.contains_key(node)).collect()
     }
@@ -203,6 +223,7 @@ impl SearchState {
         let width = self.search.required_places().unwrap_or(K);
         let mut closest: Vec<_> = self.lookups.values().flat_map(|lookup| lookup.responders(width)).collect();
         closest.sort_by_key(|(contact, _)| contact.id.distance(self.search.target()));
+        self.found.answered = self.responders.len();
         self.found.silent_closest = self.overdue_holders().len();
         self.found.is_late = timed_out && !self.is_wide && !self.is_done();
         self.found.copies = count_nodes(self.holders);

@@ -7,6 +7,12 @@ use super::message::{Contact, Method, Refusal, Reply};
 use crate::mutant;
 use crate::protocol::Time;
 
+/// Number of attempts of each query.
+const ATTEMPTS: u8 = 2;
+/// Number of attempts while the data has fewer than `ENOUGH_COPIES`. In a small network, no other node makes up for a lost query.
+const MAX_ATTEMPTS: u8 = 6;
+pub(super) const ENOUGH_COPIES: usize = 3;
+
 #[derive(Clone, Debug)]
 pub(super) struct StoreState {
     data: Store,
@@ -47,6 +53,11 @@ impl StoreState {
 
     pub(super) fn step(&self, place: usize) -> Option<Step> {
         self.steps.get(place).copied()
+    }
+
+    /// Returns how often a query is sent before its node counts as silent.
+    pub(super) fn attempts(&self) -> u8 {
+        if count_nodes(self.holders.iter().copied()) < ENOUGH_COPIES { MAX_ATTEMPTS } else { ATTEMPTS }
     }
 
     /// Returns the next query for the node at index `place`. `own_port` is the UDP port of this node, or 0 if unknown.

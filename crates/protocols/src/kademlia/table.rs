@@ -327,6 +327,20 @@ impl Table {
         closest.into_iter().map(|(_, contact)| contact).collect()
     }
 
+    /// Returns true if every node stores every item, so that no node can stand in for another.
+    pub(super) const fn is_small(&self) -> bool {
+        self.len() < K
+    }
+
+    /// Returns the nodes that a search for `target` should query. In a small network, one lost datagram does not exclude a node.
+    pub(super) fn candidates(&self, target: Id, count: usize) -> Vec<Contact> {
+        let mut nodes = self.closest(target, count);
+        if self.is_small() {
+            nodes.extend(self.nodes.iter().filter(|node| node.timeouts > 0).map(|node| node.contact));
+        }
+        nodes
+    }
+
     /// Returns all buckets in groups, ordered by increasing distance from `target`.
     fn buckets_by_distance(&self, target: Id) -> impl Iterator<Item = Range<usize>> {
         let (own, index, end) = (prefix(self.own), self.bucket_index(target), self.buckets.len());

@@ -6,12 +6,11 @@ use ed25519_dalek::SigningKey;
 
 use super::net::{Net, at, config};
 use crate::dht::string;
-use crate::host::Host;
 use crate::kademlia::{
-    Body, Command, Config, Endpoint, Event, Family, Item, Kademlia, LIFETIME, Limits, Method, Query, Search, Store,
-    StoredItem, Want,
+    Body, Command, Config, Contact, Endpoint, Event, Family, Id, Item, Kademlia, LIFETIME, Limits, Method, Query,
+    RequestId, Search, Store, StoredItem, Want,
 };
-use crate::protocol::{Input, Time};
+use crate::protocol::Time;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -258,10 +257,105 @@ fn node_without_ipv6_route_does_not_ask_for_ipv6_nodes() {
     let mut net = Net::with_nodes(3);
     let networks = vec![(Family::V4, None), (Family::V6, None)];
     let node = Kademlia::new(Config { networks, contacts: vec![at(1)], ..config(9) }).with_ipv6_route(false);
-    net.hosts.insert(at(9), Host::new(node, 9));
-    net.step(at(9), Input::Started);
+    net.start_node(at(9), node);
     net.run(MINUTE);
     assert!(net.get(at(9), &item(0)).answered > 0);
     let wants_ipv6 = |body: &Body| matches!(body, Body::Query(query) if query.want.v6);
     assert!(!net.sent.iter().any(|(_, _, message)| wants_ipv6(&message.body)));
+}
+
+#[test]
+fn node_that_misses_the_first_query_gets_it_again() {
+    let target = item(0).target();
+    let get = Search::Item { target, salt: "".into(), first: true };
+    for search in [get, Search::Places { target, count: 8 }, Search::Peers(target)] {
+        for is_foreign in [false, true] {
+            let mut net = Net::with_nodes(1);
+            net.strict.extend(is_foreign.then_some(at(1)));
+            net.loses_next = Some(at(250)); // the join, so that no round trip is measured
+            let asker = client(&mut net, at(1));
+            net.loses_next = Some(asker);
+            let found = net.search(asker, search.clone());
+            assert_eq!(
+                (found.places.len(), found.answered, found.silent, found.silent_closest),
+                (1, 1, 0, 0),
+                "{search:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn long_lifetime_survives_handover_and_binds_no_other_node() {
+    let mut net = Net::with_nodes(0);
+    for (number, lifetime) in [(1, 2 * LIFETIME), (2, 2 * LIFETIME), (3, LIFETIME)] {
+        let node = Kademlia::new(Config { contacts: vec![at(1)], ..config(number) });
+        net.start_node(at(number), node.with_lifetime(lifetime));
+        if number == 1 {
+            let writer = client(&mut net, at(1));
+            net.put(writer, &item(0));
+        }
+    }
+    for (wait, expected) in [(5 * MINUTE, [true; 3]), (LIFETIME, [true, true, false]), (LIFETIME, [false; 3])] {
+        net.run(wait);
+        assert_eq!([1, 2, 3].map(|number| has(&net, at(number), &item(0))), expected);
+    }
+}
+
+#[test]
+fn loopback_contacts_stay_on_their_host() {
+    let mut net = Net::with_nodes(0);
+    let loopback = Endpoint::new([127, 0, 0, 1].into(), 1);
+    let on_host = |config| Kademlia::new(config).with_host_addresses(vec![at(1).ip()]);
+    net.start_node(at(1), on_host(config(1)));
+    net.start(loopback, Config { contacts: vec![at(1)], ..config(2) });
+    net.run(MINUTE);
+    let neighbour = at(1).with_port(2);
+    net.start_node(neighbour, on_host(Config { read_only: true, contacts: vec![at(1)], ..config(3) }));
+    assert_eq!(net.put(neighbour, &item(0)).copies, 2);
+
+    let remote = client(&mut net, at(1));
+    assert_eq!(net.get(remote, &item(0)).answered, 1);
+    let lists_nodes = |body: &Body| matches!(body, Body::Reply(reply) if !reply.nodes.is_empty());
+    assert!(!net.sent.iter().any(|(_, to, message)| *to == remote && lists_nodes(&message.body)));
+    // Other programs and older releases list them.
+    net.tamper = |_, reply| reply.nodes.push(Contact { id: Id([1; 20]), at: Endpoint::new([127, 0, 0, 1].into(), 1) });
+    assert_eq!(net.get(remote, &item(0)).answered, 1);
+}
+
+/// Starts a search by node 1, and cancels it after its first query.
+fn send_one_query(net: &mut Net, is_lost: bool) {
+    let id = RequestId(u64::MAX);
+    net.loses_next = is_lost.then_some(at(1));
+    net.command(at(1), Command::Search { id, search: Search::Nodes(item(0).target()), timeout: MINUTE, trace: false });
+    net.command(at(1), Command::Cancel(id));
+}
+
+#[test]
+fn node_of_small_network_is_listed_after_one_lost_ping() {
+    let mut net = Net::with_nodes(2);
+    net.offline.insert(at(2));
+    send_one_query(&mut net, true);
+    net.run(Duration::from_millis(300));
+    net.offline.clear();
+    let writer = client(&mut net, at(1));
+    assert_eq!(net.put(writer, &item(0)).copies, 2);
+}
+
+#[test]
+fn lost_queries_beside_an_answered_one_evict_no_node() {
+    let mut net = Net::with_nodes(2);
+    [true, true, false].into_iter().for_each(|is_lost| send_one_query(&mut net, is_lost));
+    net.run(Duration::from_millis(50));
+    net.offline.insert(at(2)); // so that no further response restores it
+    net.run(Duration::from_millis(300));
+    assert_eq!(net.node(at(1)).contacts().count(), 1);
+}
+
+#[test]
+fn write_in_small_network_waits_for_stalled_node() {
+    let mut net = Net::with_nodes(3);
+    net.slow.insert(at(3));
+    let writer = client(&mut net, at(1));
+    assert_eq!(net.search(writer, Search::Places { target: item(0).target(), count: 8 }).places.len(), 3);
 }

@@ -23,7 +23,7 @@ fn run(lookup: &mut Lookup, responder: impl Fn(LookupQuery) -> Option<Contact>, 
                 Some(from) => lookup.on_response(
                     next,
                     true,
-                    &LookupResponse { from, nodes, stores: true, list: NodeListState::Complete },
+                    &LookupResponse { from, nodes, stores: true, list: NodeListState::Complete, retries: 0 },
                 ),
                 None => lookup.on_timeout(next),
             }

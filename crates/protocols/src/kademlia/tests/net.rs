@@ -73,8 +73,12 @@ impl Net {
     }
 
     pub(super) fn start(&mut self, at: Endpoint, config: Config) {
-        let seed = config.seed;
-        self.hosts.insert(at, Host::new(Kademlia::new(config), seed));
+        self.start_node(at, Kademlia::new(config));
+    }
+
+    pub(super) fn start_node(&mut self, at: Endpoint, node: Kademlia) {
+        let seed = node.config().seed;
+        self.hosts.insert(at, Host::new(node, seed));
         self.step(at, Input::Started);
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::net::{Net, at, config};
-use crate::kademlia::{Body, Command, Config, Endpoint};
+use crate::kademlia::{Body, Command, Config, Endpoint, Family, Item, Kademlia};
 
 fn queries_in_an_hour(net: &mut Net, from: Endpoint, to: Endpoint) -> usize {
     net.sent.clear();
@@ -55,4 +55,33 @@ fn lost_private_node_gets_few_probes_and_none_from_clients() {
     net.run(Duration::from_hours(1));
     assert!((144..=240).contains(&queries_in_an_hour(&mut net, at(2), at(1))));
     assert_eq!(queries_in_an_hour(&mut net, at(5), at(1)), 0);
+}
+
+#[test]
+fn probes_end_when_another_node_has_the_address() {
+    let mut net = Net::with_nodes(2);
+    net.hosts.remove(&at(2));
+    net.run(Duration::from_mins(30));
+    net.start(at(2), config(9));
+    assert_eq!(queries_in_an_hour(&mut net, at(1), at(2)), 1);
+}
+
+#[test]
+fn restarted_node_rejoins_only_saved_contacts_with_their_ids() {
+    let mut net = Net::with_nodes(3);
+    let saved = [1, 2].map(|number| (at(number), Some(net.contact(number).id)));
+    let networks = vec![(Family::V4, Some(net.contact(3).id))];
+    net.hosts.retain(|node, _| *node == at(1));
+    net.run(Duration::from_mins(30));
+    let item = Item::immutable("i1e".into());
+    net.put(at(1), &item);
+    net.start(at(2), config(9));
+    net.start_node(
+        at(3),
+        Kademlia::new(Config { networks, ..config(3) }).with_saved_contacts(saved.into(), Duration::ZERO),
+    );
+    net.run(Duration::from_secs(1));
+    assert_eq!(net.node(at(3)).item(Family::V4, item.target()), Some(&item));
+    net.run(Duration::from_mins(5));
+    assert_eq!([1, 2, 3].map(|number| net.node(at(number)).contacts().count()), [1, 0, 1]);
 }

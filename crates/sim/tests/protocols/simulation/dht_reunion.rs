@@ -1,6 +1,8 @@
-//! A private DHT is whole again two minutes after a partition, or after its first node has lost its state.
+//! A private DHT is whole again two minutes after a partition, or after its first node has lost its state. Its warnings end,
+//! and it does not merge with another network.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,12 +19,14 @@ struct Dht {
     swarm: Swarm,
     nodes: Vec<Node>,
     items: Vec<Item>,
+    /// The nodes whose last report is that no node answers.
+    alone: BTreeSet<Node>,
 }
 
 impl Dht {
     fn start(seed: u64, nodes: u32) -> Self {
         let mut swarm = Swarm::new(seed, RoundTrips { median: Duration::from_millis(20), spread: 0.3 });
-        let mut dht = Self { nodes: vec![swarm.join(Vec::new())], swarm, items: Vec::new() };
+        let mut dht = Self { nodes: vec![swarm.join(Vec::new())], swarm, items: Vec::new(), alone: BTreeSet::new() };
         (1..nodes).for_each(|_| dht.add_node());
         dht.run(LIMIT);
         dht
@@ -50,8 +54,11 @@ impl Dht {
         let mut results = Vec::new();
         loop {
             for (node, event) in self.swarm.take_told() {
-                if let Event::Found { id, found } = event {
-                    results.push((node, items[id.0 as usize].clone(), *found));
+                match event {
+                    Event::Found { id, found } => results.push((node, items[id.0 as usize].clone(), *found)),
+                    Event::Alone { .. } => drop(self.alone.insert(node)),
+                    Event::Bootstrapped { .. } => drop(self.alone.remove(&node)),
+                    _ => {}
                 }
             }
             if results.len() == nodes.len() * items.len() {
@@ -83,7 +90,14 @@ impl Dht {
             let others = self.nodes.iter().filter(|other| **other != node).map(|other| self.id(*other));
             let closest = others.min_by_key(|id| id.distance(item.target()));
             assert_eq!(found.closest.first().map(|node| node.id), closest, "{case}, search by {node}");
+            assert!(!self.alone.contains(&node), "{case}: node {node} still reports that it is alone");
         }
+    }
+
+    /// Returns the number of nodes whose search warns of a silent close node.
+    fn warnings(&mut self) -> usize {
+        let results = self.search(&self.nodes.clone(), &[item(u32::MAX)]);
+        results.iter().filter(|(.., found)| found.silent_closest > 0).count()
     }
 }
 
@@ -178,4 +192,35 @@ fn networks_of_many_sizes_reunite_after_outages_of_many_lengths() {
 #[ignore = "slow"]
 fn large_network_reunites() {
     partition(1, 70, 35, 35);
+}
+
+#[test]
+fn warnings_end_after_a_node_returns_or_leaves_for_good() {
+    let mut dht = Dht::start(0, 4);
+    dht.put(0, &[item(0)]);
+    dht.swarm.partition(3..4);
+    assert_eq!(dht.warnings(), 4);
+    dht.run(Duration::from_mins(5));
+    dht.warnings();
+    assert_eq!(dht.alone, [3].into());
+    dht.swarm.partition(0..0);
+    dht.expect_reunion("one node apart");
+    assert_eq!(dht.warnings(), 0);
+    dht.swarm.leave(dht.nodes.remove(2));
+    dht.run(Duration::from_mins(30));
+    assert_eq!(dht.warnings(), 0);
+}
+
+#[test]
+fn reused_address_does_not_merge_networks() {
+    for seed in 0..3 {
+        let mut dht = Dht::start(seed, 3);
+        dht.swarm.leave(2);
+        dht.run(Duration::from_mins(30));
+        dht.swarm.restart(2);
+        dht.swarm.join(vec![endpoint(2)]);
+        dht.run(Duration::from_mins(5));
+        let known = |node| dht.swarm.machine(node).unwrap().contacts().map(|contact| contact.at).collect::<Vec<_>>();
+        assert_eq!([0, 1, 2, 3].map(known), [1, 0, 3, 2].map(|node| vec![endpoint(node)]), "seed {seed}");
+    }
 }
