@@ -22,6 +22,8 @@
 #   0.3.0/KIND         KIND     763a5c1a
 #   0.4.0/KIND         KIND     3c86ff54; for backup, exfat, failing, founded and joined 384a211d, which has the same formats
 #   0.5.0/failing      failing  the first that stores a hash of the command
+#   0.5.0/state        state    the first that stores the ids of contacts; only state.json
+#   0.5.0/cache        cache    the same
 set -eu
 name=make.sh
 root=$(cd "$(dirname "$0")/../.." && pwd)

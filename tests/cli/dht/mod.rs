@@ -12,6 +12,7 @@ mod availability;
 mod exit_codes;
 mod fake;
 mod large;
+mod lifetime;
 mod names;
 mod node;
 mod usage;

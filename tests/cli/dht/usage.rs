@@ -87,6 +87,8 @@ fn invalid_arguments_are_rejected_with_reason() {
     for (arguments, words) in [
         (&["--listen", ":6881"][..], &["127.0.0.1:6881"][..]),
         (&["--bootstrap", "x"], &["--bootstrap", "no port"]),
+        (&["--lifetime", "0s"], &["above zero"]),
+        (&["--lifetime", "4000d"], &["at most 10 years"]),
         (&["extra"], &["extra"]),
     ] {
         run_with_args(dht_node(), arguments).expect(2).expect_stderr(words);

@@ -1,12 +1,12 @@
 //! Bootstrapping: joins a network by querying known addresses until a node responds.
 
-use std::net::{Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use tokio::task::JoinSet;
 
-use super::handle::{BootstrapState, NodeHandle, RETRY};
+use super::handle::{BootstrapState, NodeHandle, Notice, Observer, RETRY};
 use crate::net::advertise::local_toward;
 use netbelt_base::address::resolve;
 use netbelt_base::backoff::Backoff;
@@ -29,6 +29,16 @@ pub(super) fn has_ipv6_route() -> bool {
     local_toward((Ipv6Addr::new(0x2000, 0, 0, 0, 0, 0, 0, 1), 9).into()).is_ok()
 }
 
+/// For a node on loopback, reports the first of `names` that has none of the addresses of this host.
+pub(super) async fn check_loopback(names: Vec<String>, host: Vec<IpAddr>, observer: Observer) {
+    let is_here = |addr: &SocketAddr| addr.ip().to_canonical().is_loopback() || host.contains(&addr.ip());
+    for name in names {
+        if resolve(&name).await.is_ok_and(|addrs| !addrs.iter().any(is_here)) {
+            return observer(Notice::BeyondLoopback(&name));
+        }
+    }
+}
+
 /// Bootstraps a node of a private network again when one of `names` gets a new address, as a restarted container does.
 pub(super) async fn follow_names(node: NodeHandle, names: Vec<String>, is_own: impl Fn(SocketAddr) -> bool) {
     loop {
@@ -48,17 +58,14 @@ pub(super) async fn follow_names(node: NodeHandle, names: Vec<String>, is_own: i
 /// Bootstraps the node whenever it has no contacts, or has lost all contacts of an address family. Each attempt resolves `names` again, and
 /// attempts are repeated with exponential backoff.
 ///
-/// The callback `is_own` identifies this node's own addresses. They are skipped, so that all nodes can use the same bootstrap list. If the
-/// first two attempts fail, the cached nodes in `remembered` are queried too.
-pub(super) async fn stay_joined(
-    node: NodeHandle,
-    names: Vec<String>,
-    remembered: Vec<SocketAddr>,
-    is_own: impl Fn(SocketAddr) -> bool,
-) {
+/// The callback `is_own` identifies this node's own addresses. They are skipped, so that all nodes can use the same bootstrap list.
+pub(super) async fn stay_joined(node: NodeHandle, names: Vec<String>, is_own: impl Fn(SocketAddr) -> bool) {
     let mut state = node.shared.bootstrap.subscribe();
     let (mut backoff, mut last_warning) = (Backoff::new(RETRY..=Duration::from_secs(60)), String::new());
     loop {
+        if state.borrow().has_joined() && !std::mem::take(&mut last_warning).is_empty() {
+            tracing::info!("a node of the network answers");
+        }
         if state.wait_for(|state| !state.has_joined()).await.is_err() {
             return;
         }
@@ -67,10 +74,14 @@ pub(super) async fn stay_joined(
             found.spawn(async move { (resolve(&name).await, name) });
         }
         let (mut endpoints, mut problem) = (Vec::new(), Vec::new());
+        let mut has_resolved_all = true;
         // Query each node as soon as its name is resolved, because DNS may be slow for the other names.
         while let Some(Ok((found, name))) = found.join_next().await {
             match found {
-                Err(error) => problem.push(error.to_string()),
+                Err(error) => {
+                    has_resolved_all = false;
+                    problem.push(error.to_string());
+                }
                 Ok(mut addrs) => {
                     // A search would wait for an address without a route, such as the IPv6 address of a name on a host without IPv6.
                     if addrs.iter().any(|addr| local_toward(*addr).is_ok()) {
@@ -97,26 +108,21 @@ pub(super) async fn stay_joined(
             }
             [] => return, // the list has no node other than this one
         };
-        node.shared.bootstrap.send_modify(|state| state.error.clone_from(&problem));
+        node.shared.bootstrap.send_modify(|state| {
+            state.error.clone_from(&problem);
+            // Further attempts cannot restore an address family in which there is no bootstrap node.
+            state.lost.retain(|family| !has_resolved_all || endpoints.iter().any(|at| at.family() == *family));
+        });
         let pause = backoff.next_pause();
         if tokio::time::timeout(pause, state.wait_for(BootstrapState::has_joined)).await.is_ok() {
             backoff.reset();
             continue;
         }
         let knows_none = || node.handle.inspect(|node| node.contacts().next().is_none());
-        if !remembered.is_empty() && pause > RETRY && knows_none().await.unwrap_or(false) {
-            let all = endpoints.iter().copied().chain(remembered.iter().copied().map(Endpoint::from)).collect();
-            if node.handle.request(Command::Bootstrap(all)).await.is_err() {
-                return;
-            }
-            node.shared
-                .bootstrap
-                .send_modify(|state| (state.has_addresses, state.bypassed_nodes) = (true, Some(endpoints)));
-        }
         // Warn only from the third attempt on. The other nodes may still be starting, and a lost query is repeated after a second.
         // On a far link, joining takes longer than that, although a node has responded.
-        let has_never_joined = state.borrow().known.is_empty();
-        if pause > 2 * RETRY && last_warning != problem && has_never_joined && knows_none().await.unwrap_or(false) {
+        let is_alone = state.borrow().known.is_empty();
+        if pause > 2 * RETRY && last_warning != problem && is_alone && knows_none().await.unwrap_or(false) {
             tracing::warn!("{problem}. Retrying until a node answers");
             last_warning = problem;
         }

@@ -10,12 +10,16 @@ use tokio::time::Instant;
 
 use super::bootstrap::{families, has_ipv6_route, stay_joined};
 use super::error::Error;
-use super::handle::{BootstrapState, NodeHandle, Notice, entropy};
+use super::handle::{NodeHandle, Notice, entropy};
 use super::node_cache;
 use crate::net::udp::Udp;
 use netbelt_base::address::resolve;
 use netbelt_base::bind::BindError;
+use netbelt_base::interfaces::own_addresses;
 use netbelt_protocols::kademlia::{self, Kademlia};
+
+/// Time that the bootstrap nodes have before the client also tries its cached nodes.
+const CACHE_DELAY: Duration = Duration::from_millis(500);
 
 /// The settings of a [`Client`].
 #[derive(Clone, Debug, Default)]
@@ -68,7 +72,11 @@ impl Client {
         let networks = families(addr).into_iter().map(|family| (family, None)).collect();
         let defaults = kademlia::Config::new(entropy()?);
         let machine = Kademlia::new(kademlia::Config { read_only: true, networks, port: addr.port(), ..defaults });
-        let machine = machine.with_ipv6_route(has_ipv6_route());
+        let cached = config.node_cache.iter().flat_map(|file| node_cache::nodes(file, &names)).collect();
+        let machine = machine
+            .with_ipv6_route(has_ipv6_route())
+            .with_host_addresses(own_addresses().unwrap_or_default())
+            .with_saved_contacts(cached, CACHE_DELAY);
         let (mut node, mut tasks) = NodeHandle::start(machine, udp.clone(), true, Arc::new(observer)).await?;
         (node.started, node.timeout) = (started, config.timeout);
         let handle = node.handle.clone();
@@ -77,19 +85,18 @@ impl Client {
                 tracing::error!("cannot receive datagrams: {error}");
             }
         });
-        let cached = config.node_cache.iter().flat_map(|file| node_cache::nodes(file, &names)).collect();
-        tasks.spawn(stay_joined(node.clone(), names, cached, |_| false));
+        tasks.spawn(stay_joined(node.clone(), names, |_| false));
         Ok(Self { node, config, _tasks: tasks })
     }
 
     /// Updates [`Config::node_cache`] and ends the client. If only cached nodes responded, returns why the bootstrap nodes failed.
     pub async fn leave(self) -> Option<String> {
-        let contacts = self.node.handle.inspect(|node| node.contacts().map(|contact| contact.at).collect::<Vec<_>>());
-        let contacts = contacts.await.ok().filter(|contacts| !contacts.is_empty())?;
-        let addrs: Vec<_> = contacts.iter().copied().map(Into::into).collect();
-        node_cache::add(self.config.node_cache.as_deref()?, &self.config.bootstrap, &addrs);
-        let BootstrapState { bypassed_nodes, error, .. } = self.node.shared.bootstrap.borrow().clone();
-        bypassed_nodes?.iter().all(|node| !contacts.contains(node)).then_some(error)
+        let known =
+            self.node.handle.inspect(|node| (node.contacts().collect::<Vec<_>>(), node.has_bypassed_bootstrap()));
+        let (contacts, has_bypassed) = known.await.ok().filter(|(contacts, _)| !contacts.is_empty())?;
+        node_cache::add(self.config.node_cache.as_deref()?, &self.config.bootstrap, &contacts);
+        let error = self.node.shared.bootstrap.borrow().error.clone();
+        has_bypassed.then(|| if error.is_empty() { "no bootstrap node answered in time".to_owned() } else { error })
     }
 
     #[doc(hidden)]

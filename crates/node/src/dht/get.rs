@@ -53,9 +53,10 @@ impl Client {
             1.. => Error::Forged(found.forged),
             0 if found.is_late => self.node.timed_out("not found"),
             0 if found.silent_closest > 0 => Error::NotFound(format!(
-                "not found: {answered} answered without this value, and {silent} close to it did not answer"
+                "not found: {answered} answered without this value, and {silent} close to it did not answer. It may be there, or have expired"
             )),
-            0 => Error::NotFound(format!("not found: {answered} answered, but no node has this value")),
+            0 => Error::NotFound(format!("not found: {answered} answered, but no node has this value. It may have another name, owner or network, have been lost with \
+                 its nodes, or have expired")),
         })?;
         if found.silent_closest > 0 {
             tracing::warn!("{silent} close to this value did not answer, so a newer version may exist");
@@ -118,7 +119,8 @@ async fn fetch(node: &NodeHandle, ids: &[Id], progress: impl FnMut(usize, usize)
     match all - items.len() {
         0 => Ok(items),
         missing => Err(Error::NotFound(format!(
-            "cannot find {missing} of the {all} chunks of this value: it must be stored again"
+            "cannot find {missing} of the {all} chunks of this value: it must be stored again. They may have been lost with their \
+             nodes, or have expired"
         ))),
     }
 }

@@ -19,7 +19,7 @@ use crate::net::writer::NoJournal;
 use netbelt_protocols::defaults::DHT_TIMEOUT;
 use netbelt_protocols::dht::record::InvalidRecord;
 use netbelt_protocols::kademlia::{
-    Command, Endpoint, Event, Family, Found, Id, Kademlia, Place, RequestId, Search, Store, Stored,
+    Command, Event, Family, Found, Id, Kademlia, Place, RequestId, Search, Store, Stored,
 };
 
 /// Delay before a client repeats a search or a bootstrap attempt to which no node has responded.
@@ -50,6 +50,8 @@ pub enum Notice<'a> {
     KeptUnsaved(io::Error),
     /// The missing chunks of a kept value cannot be fetched.
     KeptIncomplete(Id, Error),
+    /// The node listens on loopback, so it cannot reach this bootstrap node on another machine.
+    BeyondLoopback(&'a str),
 }
 
 pub(super) type Observer = Arc<dyn Fn(Notice<'_>) + Send + Sync>;
@@ -82,8 +84,6 @@ pub(super) struct BootstrapState {
     pub(super) lost: BTreeSet<Family>,
     /// True once the node has been given at least one bootstrap address.
     pub(super) has_addresses: bool,
-    /// Addresses of the bootstrap nodes, if none of them responded and this node joined through cached nodes instead. Otherwise `None`.
-    pub(super) bypassed_nodes: Option<Vec<Endpoint>>,
     /// Message to show if the latest attempt to bootstrap fails. Empty before the first attempt.
     pub(super) error: String,
 }
@@ -151,7 +151,8 @@ impl NodeHandle {
     pub(super) async fn search(&self, search: Search, trace: bool) -> Result<Found, Error> {
         let deadline = Instant::now() + self.step_timeout()?;
         let mut state = self.shared.bootstrap.subscribe();
-        let _ = timeout_at(deadline, state.wait_for(|state| state.has_addresses || !self.is_client)).await; // the loop reports a timeout
+        let can_start = |state: &BootstrapState| state.has_addresses || !state.known.is_empty() || !self.is_client;
+        let _ = timeout_at(deadline, state.wait_for(can_start)).await; // the loop reports a timeout
         loop {
             let timeout = deadline.saturating_duration_since(Instant::now());
             if timeout.is_zero() {

@@ -11,6 +11,7 @@ fn dht_node_keeps_id_and_contacts() {
     assert_dht_state_opens("dht-node");
     assert_dht_state_opens("0.2.0/state");
     assert_dht_state_opens("0.3.0/state");
+    assert_dht_state_opens("0.5.0/state");
 }
 
 fn assert_dht_state_opens(sample: &str) {
@@ -59,6 +60,7 @@ fn assert_dht_values_open(stored: &str, kept: &str) {
 fn dht_get_asks_cached_node() {
     assert_cache_opens("0.2.0/cache");
     assert_cache_opens("0.3.0/cache");
+    assert_cache_opens("0.5.0/cache");
 }
 
 fn assert_cache_opens(sample: &str) {
@@ -68,10 +70,37 @@ fn assert_cache_opens(sample: &str) {
     let node = Server::start(in_dir(dht_node(), dir.path(), &arguments));
     let silent = UdpSocket::bind("127.0.0.1:0").unwrap();
     let bootstrap = silent.local_addr().unwrap().to_string();
-    let cache = sample_text(sample, "dht-nodes.json").replacen("127.0.0.1:21961", &bootstrap, 1);
+    let mut cache = sample_text(sample, "dht-nodes.json").replacen("127.0.0.1:21961", &bootstrap, 1);
+    let id = json_lines(&cache)[0][0]["ids"]["127.0.0.1:21961"].clone();
     fs::create_dir(dir.path().join("netbelt")).unwrap();
-    fs::write(dir.path().join("netbelt/dht-nodes.json"), cache.replace("127.0.0.1:21961", &node.addr.to_string()))
-        .unwrap();
-    let get = in_dir(dht_get(), dir.path(), &["--bootstrap", &bootstrap, "--timeout", "60s", "--public", "sample"]);
-    assert_eq!(run(get).expect(0).stdout, "signed");
+    let get = |cache: &str, timeout| {
+        fs::write(dir.path().join("netbelt/dht-nodes.json"), cache.replace("127.0.0.1:21961", &node.addr.to_string()))
+            .unwrap();
+        run(in_dir(dht_get(), dir.path(), &["--bootstrap", &bootstrap, "--timeout", timeout, "--public", "sample"]))
+    };
+    if let Some(id) = id.as_str() {
+        get(&cache, "1500ms").expect(3); // another node has the address
+        cache = cache.replace(id, node.ready["id"].as_str().unwrap());
+    }
+    assert_eq!(get(&cache, "60s").expect(0).stdout, "signed");
+}
+
+#[test]
+fn saved_contact_may_have_another_id_only_as_bootstrap_node() {
+    let dir = tempfile::tempdir().unwrap();
+    let start = |more: &[&str]| {
+        Server::start(in_dir(dht_node(), dir.path(), &[&["--json", "--listen", "127.0.0.1:0"], more].concat()))
+    };
+    let [stranger, first] = [start(&[]), start(&[])];
+    let state = sample_text("0.5.0/state", "state.json").replace("127.0.0.1:21951", &stranger.addr.to_string());
+    for name in ["a", "b"] {
+        fs::write(dir.path().join(name), &state).unwrap();
+    }
+    let mut node = start(&["--state", "a", "--bootstrap", &first.addr.to_string()]);
+    stranger.process.out.event("query");
+    node.process.out.event("bootstrapped");
+    node.stop();
+    assert_eq!(node.process.out.event("summary")["nodes"], 1);
+    assert!(!stranger.process.out.text().contains("find_node"));
+    start(&["--state", "b"]).process.out.event("bootstrapped");
 }

@@ -1,22 +1,28 @@
-//! Periodically republishes the values in a file, because nodes delete a value after two hours (BEP 44).
+//! Periodically republishes the values in a file, because nodes delete a value at the end of its lifetime.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
+use std::net::SocketAddr;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep_until};
+use futures_util::future::join_all;
+use tokio::time::{Instant, sleep_until, timeout};
 
+use crate::dht::client::{Client, Config};
 use crate::dht::error::Error;
 use crate::dht::get::large_value;
 use crate::dht::handle::{NodeHandle, Notice, Observer, run_all};
 use crate::dht::put::COPIES;
+use netbelt_base::address::resolve;
+use netbelt_base::helpers::counted;
 use netbelt_protocols::dht::record::{self, Value};
-use netbelt_protocols::kademlia::{Item, Search, Store};
+use netbelt_protocols::kademlia::{Id, Item, LIFETIME, Search, Store};
 
-/// How often a node stores a value again. Values expire after two hours (BEP 44), so one renewal may fail without harm.
-const DHT_RENEWAL: Duration = Duration::from_secs(45 * 60);
+const MIN_RENEWAL: Duration = Duration::from_millis(250);
+/// Time that a node on loopback gets to join, before its client takes over.
+const LOOPBACK_JOIN: Duration = Duration::from_secs(1);
 /// Delay before a node retries a value that it failed to store.
 const DHT_RENEWAL_RETRY: Duration = Duration::from_secs(60);
 
@@ -48,42 +54,118 @@ pub fn append(path: &Path, items: &[Item]) -> io::Result<()> {
     written
 }
 
-/// Republishes the values in the file every [`DHT_RENEWAL`], and never returns. `items` is the initial content of the file.
-pub(super) async fn renew(path: PathBuf, mut items: Vec<Item>, is_first: bool, node: NodeHandle, observer: Observer) {
-    if !is_first {
-        let mut state = node.shared.bootstrap.subscribe();
-        let _ = tokio::time::timeout(DHT_RENEWAL_RETRY, state.wait_for(|state| !state.known.is_empty())).await; // after a timeout, continue without other nodes
-    }
-    // Newer versions from the network are appended to the file. `unsaved` holds the items that could not be appended.
-    let mut unsaved = Vec::new();
-    loop {
-        let next_round = Instant::now() + DHT_RENEWAL;
-        let mut left = record::values(items.iter().chain(&unsaved).cloned());
+pub(super) struct Keeper {
+    pub(super) path: PathBuf,
+    pub(super) node: NodeHandle,
+    pub(super) observer: Observer,
+    /// The address on which `node` listens.
+    pub(super) addr: SocketAddr,
+    pub(super) bootstrap: Vec<String>,
+    pub(super) lifetime: Duration,
+    pub(super) is_first: bool,
+}
+
+impl Keeper {
+    /// Republishes the values in the file, and never returns. `items` is the initial content of the file.
+    pub(super) async fn run(self, mut items: Vec<Item>, is_own: impl Fn(SocketAddr) -> bool) {
+        // One renewal may fail without harm, also at nodes with the default lifetime.
+        let interval = (self.lifetime.min(LIFETIME) * 3 / 8).max(MIN_RENEWAL);
+        if !self.is_first {
+            self.wait_for_join(if self.addr.ip().is_loopback() { LOOPBACK_JOIN } else { DHT_RENEWAL_RETRY }).await;
+        }
+        // Newer versions from the network, until they have been appended to the file.
+        let mut unsaved = Vec::new();
+        let mut has_warned = false;
         loop {
-            let mut failed = Vec::new();
-            for mut value in left {
-                let new = update(&mut value, &node, &observer).await;
-                if !new.is_empty()
-                    && let Err(error) = append(&path, &new)
-                {
-                    observer(Notice::KeptUnsaved(error));
-                    unsaved.extend(new);
+            let next_round = Instant::now() + interval;
+            let addrs = join_all(self.bootstrap.iter().map(|name| resolve(name))).await;
+            let is_entrance = self.bootstrap.is_empty() || addrs.into_iter().flatten().flatten().any(&is_own);
+            let mut left = record::values(items.iter().chain(&unsaved).cloned());
+            self.save(&mut unsaved);
+            loop {
+                let was_alone = self.node.shared.bootstrap.borrow().known.is_empty();
+                left = self.renew(left, &mut unsaved, is_entrance).await;
+                self.report(left.len(), &mut has_warned);
+                if left.is_empty() || Instant::now() + DHT_RENEWAL_RETRY >= next_round {
+                    break;
                 }
-                if !store(&value, &node, &observer).await {
-                    failed.push(value);
+                if was_alone {
+                    self.wait_for_join(DHT_RENEWAL_RETRY).await;
+                } else {
+                    sleep_until(Instant::now() + DHT_RENEWAL_RETRY).await;
                 }
             }
-            left = failed;
-            if left.is_empty() || Instant::now() + DHT_RENEWAL_RETRY >= next_round {
-                break;
+            sleep_until(next_round).await;
+            match read(&self.path, &self.observer) {
+                Ok(read) => items = read,
+                Err(error) => (self.observer)(Notice::KeptUnread(error)),
             }
-            sleep_until(Instant::now() + DHT_RENEWAL_RETRY).await;
         }
-        sleep_until(next_round).await;
-        match read(&path, &observer) {
-            Ok(read) => items = read,
-            Err(error) => observer(Notice::KeptUnread(error)),
+    }
+
+    async fn wait_for_join(&self, limit: Duration) {
+        let mut state = self.node.shared.bootstrap.subscribe();
+        let _ = timeout(limit, state.wait_for(|state| !state.known.is_empty())).await; // after a timeout, continue alone
+    }
+
+    fn report(&self, failed: usize, has_warned: &mut bool) {
+        let path = self.path.display();
+        match (std::mem::replace(has_warned, failed > 0), failed) {
+            (false, 1..) => {
+                let values = counted(failed as u64, "value");
+                tracing::warn!(
+                    "cannot republish {values} of {path}: the other nodes are unreachable or refuse. Retrying"
+                );
+            }
+            (true, 0) => tracing::info!("all values of {path} are republished"),
+            (false, 0) | (true, 1..) => {}
         }
+    }
+
+    fn save(&self, unsaved: &mut Vec<Item>) {
+        if !unsaved.is_empty() {
+            match append(&self.path, unsaved) {
+                Ok(()) => unsaved.clear(),
+                Err(error) => (self.observer)(Notice::KeptUnsaved(error)),
+            }
+        }
+    }
+
+    /// Updates and stores each value. Returns the values that have not reached the network.
+    async fn renew(&self, values: Vec<Value>, unsaved: &mut Vec<Item>, is_entrance: bool) -> Vec<Value> {
+        let client = self.client().await;
+        let node = client.as_ref().map_or(&self.node, |client| &client.node);
+        let mut failed = Vec::new();
+        for mut value in values {
+            let new = update(&mut value, node, &self.observer).await;
+            if !new.is_empty() {
+                unsaved.extend(new);
+                self.save(unsaved);
+            }
+            if !store(&value, node, &self.observer, is_entrance).await {
+                failed.push(value);
+            }
+        }
+        failed
+    }
+
+    /// Returns a client of the network if the node listens on loopback, from where it reaches no other machine. Returns `None` if no node
+    /// responds to the client.
+    async fn client(&self) -> Option<Client> {
+        if !self.addr.ip().is_loopback() {
+            return None;
+        }
+        let known = self
+            .node
+            .handle
+            .inspect(|node| node.contacts().take(COPIES).map(|contact| contact.at.to_string()).collect::<Vec<_>>());
+        let names = [known.await.ok()?, self.bootstrap.clone()].concat();
+        if names.is_empty() {
+            return None;
+        }
+        let client = Client::join(Config::new(names)).await.ok()?;
+        let has_joined = client.node.search(Search::Nodes(Id::default()), false).await.is_ok();
+        has_joined.then_some(client)
     }
 }
 
@@ -113,17 +195,19 @@ async fn update(value: &mut Value, node: &NodeHandle, observer: &Observer) -> Ve
 }
 
 /// Stores the chunks of a value, and then the item that refers to them. Returns true if each of these items is stored on at least one node.
-async fn store(value: &Value, node: &NodeHandle, observer: &Observer) -> bool {
+/// A node without contact to others counts only if clients bootstrap from it (`is_entrance`).
+async fn store(value: &Value, node: &NodeHandle, observer: &Observer, is_entrance: bool) -> bool {
     let put = |node: NodeHandle, item: Item| {
         let observer = observer.clone();
         async move {
             let target = item.target();
             let found = node.search(Search::Places { target, count: COPIES }, false).await?;
+            let is_findable = is_entrance || found.answered > 0;
             let copies = node.store(Store::Item { item, cas: None }, found.places).await?.copies;
-            if copies > 0 {
+            if is_findable && copies > 0 {
                 observer(Notice::Renewed(target, copies));
             }
-            Ok(copies > 0)
+            Ok(is_findable && copies > 0)
         }
     };
     let has_parts =

@@ -4,25 +4,27 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::bootstrap::{families, follow_names, has_ipv6_route, stay_joined};
+use super::bootstrap::{check_loopback, families, follow_names, has_ipv6_route, stay_joined};
 use super::error::Error;
 use super::handle::{NodeHandle, Notice, Observer, entropy};
 use crate::net::driver::Handle;
 use crate::net::udp::{Udp, UdpMetrics};
+use keep::Keeper;
 use netbelt_base::address::resolve;
 use netbelt_base::bind::BindError;
 use netbelt_base::interfaces::own_addresses;
-use netbelt_protocols::kademlia::{Config, Family, Id, Kademlia};
+use netbelt_protocols::kademlia::{Config, Family, Id, Kademlia, LIFETIME};
 use state::{State, StateFile};
-use values::ValuesFile;
+use values::{MAX_LIFETIME, ValuesFile};
 
 pub(super) mod keep;
 mod state;
-mod values;
+pub(super) mod values;
 
 /// The settings of a [`Node`].
 #[derive(Clone, Debug, Default)]
@@ -34,10 +36,12 @@ pub struct NodeConfig {
     pub bootstrap: Vec<String>,
     /// A file that keeps the node's id and contacts across restarts. The values go to the same name with `.values` added.
     pub state: Option<PathBuf>,
-    /// A file of signed values that the node stores in the network again every 45 minutes.
+    /// A file of signed values that the node stores in the network again every 45 minutes, or sooner if the lifetime is short.
     pub keep: Option<PathBuf>,
     /// If true, the node responds to no queries and stores no values (BEP 43).
     pub read_only: bool,
+    /// How long the node keeps a value after it was last stored. The default is two hours, and the maximum is ten years.
+    pub lifetime: Option<Duration>,
 }
 
 impl NodeConfig {
@@ -74,6 +78,7 @@ impl Node {
             Notice::StateDamaged(why, aside) => tracing::warn!("moved the state to {}: {why}", aside.display()),
             Notice::KeptInvalid(line, why) => tracing::warn!("ignoring line {line} of the kept values: {why}"),
             Notice::KeptUnsaved(error) => tracing::warn!("cannot add to the kept values: {error}"),
+            Notice::BeyondLoopback(name) => tracing::warn!("cannot reach {name} from a loopback address"),
             Notice::Event(_) | Notice::Renewed(..) => {}
         })
         .await
@@ -84,7 +89,8 @@ impl Node {
         config: NodeConfig,
         observer: impl Fn(Notice<'_>) + Send + Sync + 'static,
     ) -> Result<Self, Error> {
-        let NodeConfig { listen, bootstrap, state: path, keep, read_only } = config;
+        let NodeConfig { listen, bootstrap, state: path, keep, read_only, lifetime } = config;
+        let lifetime = lifetime.unwrap_or(LIFETIME).min(MAX_LIFETIME);
         let observer: Observer = Arc::new(observer);
         let kept = keep.as_deref().map(|path| keep::read(path, &observer)).transpose()?;
         let udp = Udp::bind(&listen, &resolve(&listen).await.map_err(BindError::from)?)?;
@@ -92,18 +98,23 @@ impl Node {
         let (mut file, saved) = path.as_deref().map(|path| StateFile::open(path, &observer)).transpose()?.unzip();
         let saved = saved.unwrap_or_default();
         let networks = families(addr).into_iter().map(|family| (family, saved.id(family))).collect();
-        let (is_first, contacts) = (bootstrap.is_empty() && saved.contacts.is_empty(), saved.contacts.clone());
+        let is_first = bootstrap.is_empty() && saved.contacts.is_empty();
+        let contacts = if bootstrap.is_empty() { saved.bootstrap.clone() } else { Vec::new() };
+        let own = own_addresses().unwrap_or_default();
         let mut machine =
             Kademlia::new(Config { networks, contacts, read_only, port: addr.port(), ..Config::new(entropy()?) })
-                .with_ipv6_route(has_ipv6_route());
+                .with_ipv6_route(has_ipv6_route())
+                .with_host_addresses(own.clone())
+                .with_lifetime(lifetime)
+                .with_saved_contacts(saved.contacts.clone(), Duration::ZERO);
         let id = machine.id(Family::V4).or(machine.id(Family::V6)).expect("it is in one of them");
         // Write the state file only if the state has changed. A failed write aborts the start-up, and a node must be able to restart on a
         // full disk.
-        let state = State::of(&machine);
+        let state = State::of(&machine).or_contacts_of(&saved);
         if let Some(file) = file.as_mut().filter(|_| state != saved) {
             file.write(&state)?;
         }
-        let values = path.as_deref().map(|path| ValuesFile::open(path, &mut machine)).transpose()?;
+        let values = path.as_deref().map(|path| ValuesFile::open(path, &mut machine, lifetime)).transpose()?;
 
         let (node, mut tasks) = NodeHandle::start(machine, udp.clone(), false, observer.clone()).await?;
         let (handle, metrics) = (node.handle.clone(), udp.metrics().clone());
@@ -122,15 +133,18 @@ impl Node {
             stopped.cancel();
             received.unwrap_or(Ok(()))
         });
-        let own = own_addresses().unwrap_or_default();
+        if addr.ip().is_loopback() {
+            tasks.spawn(check_loopback(bootstrap.clone(), own.clone(), observer.clone()));
+        }
         let is_own = move |other: SocketAddr| {
             let is_here = other.ip() == addr.ip() || addr.ip().is_unspecified() && own.contains(&other.ip());
             other.port() == addr.port() && is_here
         };
         tasks.spawn(follow_names(node.clone(), bootstrap.clone(), is_own.clone()));
-        tasks.spawn(stay_joined(node.clone(), bootstrap, Vec::new(), is_own));
+        tasks.spawn(stay_joined(node.clone(), bootstrap.clone(), is_own.clone()));
         if let Some((path, items)) = keep.zip(kept) {
-            tasks.spawn(keep::renew(path, items, is_first, node, observer));
+            let keeper = Keeper { path, node, observer, addr, bootstrap, lifetime, is_first };
+            tasks.spawn(keeper.run(items, is_own));
         }
         Ok(Self { addr, id, is_first, handle, metrics, stop, stopping, _tasks: tasks })
     }

@@ -30,6 +30,11 @@ struct StateJson {
     /// The node's id in the IPv6 network.
     id6: Option<String>,
     contacts: Vec<SocketAddr>,
+    /// Releases up to 0.4.0 saved neither this field nor the next.
+    #[serde(default)]
+    contact_ids: BTreeMap<SocketAddr, String>,
+    #[serde(default)]
+    bootstrap: Vec<SocketAddr>,
 }
 
 const FORMAT: u32 = 1;
@@ -42,17 +47,23 @@ const SHORT_PAUSE: Duration = Duration::from_millis(250);
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct State {
     ids: BTreeMap<Family, Id>,
-    /// Addresses of the nodes in the routing table.
-    pub(super) contacts: Vec<Endpoint>,
+    /// The nodes in the routing table.
+    pub(super) contacts: BTreeMap<Endpoint, Option<Id>>,
+    /// The contacts that were bootstrap nodes. They keep that role at a start without bootstrap nodes.
+    pub(super) bootstrap: Vec<Endpoint>,
 }
 
 impl State {
     pub(super) fn of(machine: &Kademlia) -> Self {
         let ids =
             [Family::V4, Family::V6].into_iter().filter_map(|family| Some((family, machine.id(family)?))).collect();
-        let known: Vec<_> = machine.contacts().map(|contact| contact.at).collect();
-        // Keep the saved contacts while the routing table is empty.
-        Self { ids, contacts: if known.is_empty() { machine.config().contacts.clone() } else { known } }
+        let contacts = machine.contacts().map(|contact| (contact.at, Some(contact.id))).collect();
+        Self { ids, contacts, bootstrap: machine.bootstrap_contacts().collect() }
+    }
+
+    /// Keeps the contacts of `saved` while the routing table is empty.
+    pub(super) fn or_contacts_of(self, saved: &Self) -> Self {
+        if self.contacts.is_empty() { Self { ids: self.ids, ..saved.clone() } } else { self }
     }
 
     pub(super) fn id(&self, family: Family) -> Option<Id> {
@@ -108,18 +119,25 @@ impl StateFile {
     /// Saves the state periodically, and a last time when `stop` is cancelled. Skips the write if the state is unchanged.
     pub(super) async fn keep(
         mut self,
-        mut written: State,
+        initial: State,
         node: Handle<Kademlia>,
         stop: CancellationToken,
         observer: Observer,
     ) {
         let (mut backoff, mut has_failed) = (Backoff::new(SHORT_PAUSE..=STATE_SAVE_INTERVAL), false);
+        let mut written = initial.clone();
         loop {
             let is_over = tokio::time::timeout(backoff.next_pause(), stop.cancelled()).await.is_ok();
             let Ok(state) = node.inspect(State::of).await else { return };
-            if state != written {
+            let state = state.or_contacts_of(&initial);
+            if state != written || has_failed {
                 match self.write(&state) {
-                    Ok(()) => (written, has_failed) = (state, false),
+                    Ok(()) => {
+                        written = state;
+                        if std::mem::take(&mut has_failed) {
+                            tracing::info!("{} is up to date again", self.path.display());
+                        }
+                    }
                     Err(_) if has_failed => {}
                     Err(error) => {
                         observer(Notice::StateUnsaved(error));
@@ -139,8 +157,14 @@ impl StateFile {
 
 fn text(state: &State) -> String {
     let id = |family| state.id(family).map(|id| id.to_string());
-    let contacts = state.contacts.iter().copied().map(Into::into).collect();
-    let text = StateJson { format: FORMAT, id4: id(Family::V4), id6: id(Family::V6), contacts };
+    let text = StateJson {
+        format: FORMAT,
+        id4: id(Family::V4),
+        id6: id(Family::V6),
+        contacts: state.contacts.keys().copied().map(Into::into).collect(),
+        contact_ids: state.contacts.iter().filter_map(|(&at, &id)| Some((at.into(), id?.to_string()))).collect(),
+        bootstrap: state.bootstrap.iter().copied().map(Into::into).collect(),
+    };
     serde_json::to_string(&text).expect("it is JSON") + "\n"
 }
 
@@ -152,7 +176,11 @@ fn read(text: &[u8]) -> Result<State, Box<dyn std::error::Error>> {
     let ids =
         [(Family::V4, text.id4), (Family::V6, text.id6)].into_iter().filter_map(|(family, id)| Some((family, id?)));
     let ids = ids.map(|(family, id)| id.parse().map(|id| (family, id))).collect::<Result<_, _>>()?;
-    Ok(State { ids, contacts: text.contacts.into_iter().map(Into::into).collect() })
+    let mut contacts = BTreeMap::new();
+    for at in text.contacts {
+        contacts.insert(at.into(), text.contact_ids.get(&at).map(|id| id.parse()).transpose()?);
+    }
+    Ok(State { ids, contacts, bootstrap: text.bootstrap.into_iter().map(Into::into).collect() })
 }
 
 #[cfg(test)]
@@ -164,8 +192,12 @@ mod tests {
     }
 
     fn state() -> State {
-        let contacts = ["127.0.0.1:7", "[::1]:7"].map(|at| at.parse::<SocketAddr>().unwrap().into());
-        State { ids: [(Family::V4, Id([1; 20]))].into(), contacts: contacts.to_vec() }
+        let [v4, v6]: [Endpoint; 2] = ["127.0.0.1:7", "[::1]:7"].map(|at| at.parse::<SocketAddr>().unwrap().into());
+        State {
+            ids: [(Family::V4, Id([1; 20]))].into(),
+            contacts: [(v4, Some(Id([2; 20]))), (v6, None)].into(),
+            bootstrap: vec![v4],
+        }
     }
 
     /// Reads the state file, and retries while it is locked. A child process of another test can hold the lock between fork and exec.

@@ -24,7 +24,7 @@ use netbelt_base::helpers::unix_time;
 use netbelt_base::line_reader::{Line, LineReader};
 use netbelt_base::threads;
 use netbelt_protocols::dht::record;
-use netbelt_protocols::kademlia::{Kademlia, LIFETIME, StoredItem};
+use netbelt_protocols::kademlia::{Kademlia, StoredItem};
 use netbelt_protocols::protocol::Time;
 
 const MAX_LINE_BYTES: usize = 4096;
@@ -32,6 +32,10 @@ const MAX_LINE_BYTES: usize = 4096;
 const SPARE_LINES: usize = 1000;
 /// Delay before a failed write to the file is retried.
 const RETRY: Duration = Duration::from_secs(5);
+/// A correction of the clock by this much causes no warning about lifetimes.
+const CLOCK_SLACK: Duration = Duration::from_secs(60);
+/// The longest lifetime of a value: ten years of 365.25 days.
+pub const MAX_LIFETIME: Duration = Duration::from_hours(87_660);
 
 /// The values file of a node. The lock on the state file also protects this file.
 pub(super) struct ValuesFile {
@@ -56,18 +60,22 @@ struct Origin {
 
 impl ValuesFile {
     /// Opens or creates the values file next to the state file `state`, and loads its items into `node`.
-    pub(super) fn open(state: &Path, node: &mut Kademlia) -> Result<Self, Error> {
+    pub(super) fn open(state: &Path, node: &mut Kademlia, lifetime: Duration) -> Result<Self, Error> {
         let path = state.with_added_extension("values");
         let failed = Error::file("use", &path);
         let file = File::options().read(true).write(true).create(true).truncate(false).mode(0o600).open(&path);
         let file = file.map_err(failed)?;
         let mut reader = LineReader::new(BufReader::new(&file).take(u64::MAX), MAX_LINE_BYTES); // `take` counts the bytes
         let (mut end, mut lines, mut damaged, mut unrestored, now) = (0, 0, 0, 0, unix_time());
+        let mut longest = Duration::ZERO;
         while let Some(line) = reader.next() {
             let stored = match line.map_err(failed)? {
                 Line::Whole(line) => {
                     end = u64::MAX - reader.get_mut().limit();
-                    parse(&line, now)
+                    parse(&line, now).map(|stored| {
+                        longest = longest.max(stored.expires.since_epoch());
+                        StoredItem { expires: stored.expires.min(Time::ZERO + lifetime), ..stored }
+                    })
                 }
                 Line::TooLong(_) => None,
                 Line::Unterminated(_) => break,
@@ -75,6 +83,13 @@ impl ValuesFile {
             lines += 1;
             damaged += usize::from(stored.is_none());
             unrestored += usize::from(stored.is_some_and(|item| item.expires > Time::ZERO && !node.restore(&item)));
+        }
+        if longest > lifetime + CLOCK_SLACK {
+            let lifetime = humantime::format_duration(lifetime);
+            tracing::warn!(
+                "{} has values with a longer lifetime than this node's: they expire in {lifetime}",
+                path.display()
+            );
         }
         if damaged > 0 {
             tracing::warn!("ignoring {damaged} of the {lines} lines of {}, because they are damaged", path.display());
@@ -215,7 +230,7 @@ fn line(stored: &StoredItem, epoch: Duration) -> String {
 /// Parses and verifies a line. The result's `expires` field holds the lifetime that remains at the time `now`, which may be zero.
 fn parse(line: &[u8], now: Duration) -> Option<StoredItem> {
     let Origin { from, expires } = serde_json::from_slice(line).ok()?;
-    let left = Duration::from_secs(expires).saturating_sub(now).min(LIFETIME);
+    let left = Duration::from_secs(expires).saturating_sub(now).min(MAX_LIFETIME);
     Some(StoredItem {
         item: record::item(str::from_utf8(line).ok()?).ok()?,
         from: from.into(),

@@ -1,0 +1,101 @@
+//! Tests of `--lifetime` and `--keep`.
+
+use std::fs;
+
+use serde_json::Value;
+
+use super::{Network, configure, node_command};
+use crate::common::cluster::reserve_port;
+use crate::common::net::Net;
+use crate::common::{Server, dht_get, dht_node, dht_put, eventually, run};
+
+/// Stores `greeting`, and returns the file for `--keep`.
+fn saved_greeting(network: &Network) -> String {
+    let kept = network.home.path().join("kept").to_str().unwrap().to_owned();
+    network.put(&["greeting", "hello", "--save", &kept]).expect(0);
+    kept
+}
+
+#[test]
+fn lifetime_survives_restart_and_a_shorter_one_expires_the_value() {
+    let home = tempfile::tempdir().unwrap();
+    let file = |name: &str| home.path().join(name).to_str().unwrap().to_owned();
+    let start = |state, more: &[&str]| Server::start(node_command(&[&["--state", &file(state)], more].concat()));
+    let mut node = start("first", &["--lifetime", "30d"]);
+    let put = run(configure(dht_put(), node.addr, home.path(), &["x", "1", "--json"])).expect(0).json();
+    node.stop();
+
+    // A handover shows the lifetime that the restarted node has in memory.
+    let mut node = start("first", &["--lifetime", "30d"]);
+    let mut second = start("second", &["--lifetime", "60d", "--bootstrap", &node.addr.to_string()]);
+    second.process.out.event("stored");
+    second.stop();
+    node.stop();
+    assert!(!node.process.err.text().contains("lifetime"), "{}", node.process.err.text());
+    let values = fs::read_to_string(file("second.values")).unwrap();
+    let line: Value = serde_json::from_str(values.lines().next().unwrap()).unwrap();
+    let seconds = line["expires"].as_u64().unwrap() - put["seq"].as_u64().unwrap() / 1000;
+    assert!(seconds.abs_diff(30 * 86_400) < 600, "{seconds}");
+
+    let node = start("first", &["--lifetime", "100ms"]);
+    node.process.err.line_with("a longer lifetime than this node's: they expire in 100ms");
+    node.process.out.event("expired");
+    run(configure(dht_get(), node.addr, home.path(), &["x"])).expect(1).expect_stderr(&[
+        "another name",
+        "expired",
+        "--lifetime",
+    ]);
+}
+
+#[test]
+fn lone_keeper_renews_within_a_short_lifetime() {
+    let network = Network::start(1);
+    let keeper = Server::start(node_command(&["--keep", &saved_greeting(&network), "--lifetime", "1s"]));
+    eventually("a second renewal", || {
+        let count = keeper.process.out.events().iter().filter(|event| event["event"] == "renewed").count();
+        if count >= 2 { Ok(()) } else { Err(count) }
+    });
+    assert!(!keeper.process.err.text().contains("cannot"), "{}", keeper.process.err.text());
+}
+
+#[test]
+fn keeper_on_loopback_republishes_to_another_machine() {
+    let Some(net) = Net::of(2, &[]) else { return };
+    let network = Network::start(1);
+    let kept = saved_greeting(&network);
+    let server = Server::start(net.on(1, dht_node().args(["--json", "--listen", &format!("{}:0", Net::addr(1))])));
+    let keeper = |machine| {
+        let keeper =
+            Server::start(net.on(machine, &node_command(&["--keep", &kept, "--bootstrap", &server.addr.to_string()])));
+        keeper.process.out.event("renewed");
+        keeper
+    };
+    let get = || {
+        run(net.on(2, &configure(dht_get(), server.addr, network.home.path(), &["greeting", "--json"])))
+            .expect(0)
+            .json()
+    };
+    keeper(2).process.err.line_with("--listen");
+    assert_eq!(get()["value"], "hello");
+
+    let beside = keeper(1);
+    server.process.out.event("bootstrapped");
+    assert_eq!(get()["silent"], 0);
+    assert!(!beside.process.err.text().contains("--listen"), "{}", beside.process.err.text());
+}
+
+#[test]
+#[ignore = "slow"]
+fn keeper_without_its_network_warns_until_it_has_republished() {
+    let network = Network::start(1);
+    let later = format!("127.0.0.1:{}", reserve_port());
+    let keeper = Server::start(node_command(&["--keep", &saved_greeting(&network), "--bootstrap", &later]));
+    keeper.process.err.line_with("cannot republish 1 value");
+    assert!(!keeper.process.out.text().contains("renewed"));
+    let mut command = dht_node();
+    command.args(["--json", "--listen", &later]);
+    let _first = Server::start(command);
+    keeper.process.err.line_with("a node of the network answers");
+    keeper.process.err.line_with("are republished");
+    keeper.process.out.event("renewed");
+}
