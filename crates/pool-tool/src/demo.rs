@@ -24,9 +24,9 @@ pub(super) struct Options {
     /// Number of jobs; each job doubles its own number
     #[arg(long, value_name = "N", default_value_t = 5)]
     jobs: u64,
-    /// Duration of each job
-    #[arg(long, value_name = "DURATION", default_value = "0ms", value_parser = netbelt_cli::args::duration_or_zero)]
-    job_time: Duration,
+    /// Duration of each job [default: 500ms divided by --jobs]
+    #[arg(long, value_name = "DURATION", value_parser = netbelt_cli::args::duration_or_zero)]
+    job_time: Option<Duration>,
 }
 
 /// Doubles the numbers, and prints which worker ran each job. After a signal, the workers finish only their current jobs.
@@ -34,7 +34,9 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
     let mut signals = Signals::install()?;
     let started = Instant::now();
     let stop = CancellationToken::new();
-    let (last, job_time) = (options.jobs, options.job_time);
+    let last = options.jobs;
+    // If jobs took no time, the first worker could finish them all.
+    let job_time = options.job_time.unwrap_or(Duration::from_millis(500 / last.max(1)));
     let pool = Pool::new(options.workers).stop_with(stop.clone());
     let (mut jobs, mut results) = pool
         .start(move |_worker, number: u64| async move {

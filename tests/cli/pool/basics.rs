@@ -200,6 +200,8 @@ fn demo_subcommand_runs_each_sample_job_once() {
     assert_eq!(doubled, ["job 1 -> 2", "job 2 -> 4", "job 3 -> 6", "job 4 -> 8", "job 5 -> 10"]);
     assert!(lines[..5].iter().all(|line| ["worker 1", "worker 2", "worker 3"].contains(&&line[..8])));
     assert!(lines[5].starts_with("5 jobs by 3 workers"), "{}", lines[5]);
+    let (jobs, _) = jobs_and_summary(&run(pool(&["demo", "--json"])).expect(0));
+    assert!(jobs.iter().all(|job| job["ms"].as_u64() >= Some(100)), "a job must keep its worker busy: {jobs:?}");
 
     let result = run(pool(&["--json", "demo", "-j2", "--jobs", "100", "--job-time", "1ms"])).expect(0);
     let (jobs, summary) = jobs_and_summary(&result);

@@ -63,7 +63,6 @@ fn no_job_runs_if_input_list_is_empty() {
     }
     ordered(&["echo", ":::+", "b"]).expect(2).expect_stderr(&[":::+", "it comes first"]);
     ordered(&["echo", "::::"]).expect(2).expect_stderr(&["no file follows ::::"]);
-    ordered(&[":::", "a"]).expect(2).expect_stderr(&["there is no command"]);
 }
 
 #[test]
@@ -228,4 +227,14 @@ fn short_last_batch_drops_whole_arguments() {
         assert_eq!(result.expect_stderr(&["job 2 has no value for {2}"]).stdout, "<1><2><3>");
     }
     run_pool("1\n", &["-N2", "--shell", "echo build/{2}"]).expect(6).expect_stderr(&["uses {2}"]);
+}
+
+#[test]
+fn jobs_without_a_command_run_only_from_the_command_line() {
+    let result = run_pool("echo stdin", &["-k", ":::", "echo {a,b} | tr a c", "echo {}", "true"]).expect(0);
+    assert_eq!((&*result.stdout, &*result.stderr), ("c b\n{}\n", ""));
+    for words in ["-k", ":::: -", "::: env :::: /dev/stdin", "::: env ::::+ -", "-a - ::: x"] {
+        run_pool("echo stdin", &words.split(' ').collect::<Vec<_>>()).expect(2).expect_stderr(&["there is no command"]);
+    }
+    assert_eq!(run_pool("a", &["--", ":::", "; echo"]).expect(1).stdout, "");
 }

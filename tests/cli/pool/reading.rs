@@ -174,7 +174,12 @@ fn text_that_gnu_parallel_would_interpret_gets_a_warning() {
         "echo,>out",
         "ls,{}/*.txt",
         "cp,{},~/out",
-        "cp,{},out/$name",
+        "cp,{},out/$name/{}",
+        "cp,{},${out}",
+        "echo,$(date)",
+        "mv,{},\"{}.bak\"",
+        "echo,'a'",
+        "curl,http://h/{}&&ls",
         "echo,`date`",
         "bash,job.sh,$HOME",
         "ls,-d,|,wc",
@@ -188,9 +193,18 @@ fn text_that_gnu_parallel_would_interpret_gets_a_warning() {
     ] {
         assert!(stderr(words).contains("use --shell=bash"), "{words}");
     }
-    for words in
-        ["sh,-c,a {}; b > c", "ssh,h,a | b", "--,tr,|,;", "awk,{print $1}", "grep,(a|b)$", "printf,<%s>", "echo,<{}>"]
-    {
+    for words in [
+        "sh,-c,a {}; b > c",
+        "ssh,h,a | b",
+        "--,tr,|,;",
+        "awk,{print $1}",
+        "grep,(a|b)$",
+        "printf,<%s>",
+        "echo,<{}>",
+        "find,{},-exec,true,;",
+        "grep,a|b.*",
+        "sed,s/a/&&/",
+    ] {
         assert_eq!(stderr(words), "", "{words}");
     }
     assert!(stderr("echo,:::,a\nb").contains("GNU parallel would split"));
@@ -208,7 +222,7 @@ fn other_program_in_the_line_changes_no_placeholder() {
             "chr7.txt a.7 me@7 HEAD@{1}\n",
             "{other}"
         );
-        go(&[], "{} out_{2}").expect(2).expect_stderr(&["uses {2}"]);
+        go(&[], "{1} out_{2}").expect(2).expect_stderr(&["uses {2}"]);
     }
 }
 
@@ -217,7 +231,7 @@ fn regex_tool_decides_only_for_its_own_arguments() {
     for start in [
         "grep x <<<x; echo ",
         "grep x <<E\nit's\nE\necho ",
-        "echo $(grep -c a {}) ",
+        "echo $(grep -c a f) ",
         "echo `grep a` ",
         "cat <(grep a) ",
         "grep . > ",
