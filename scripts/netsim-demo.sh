@@ -16,9 +16,9 @@ warn_of_speed
 show 'netsim raft --seeds 0..4' 'every property held'
 show 'netsim bully --quorum --seeds 0..4' 'every property held'
 
-step "replica-node loses acknowledged writes with its defaults, and none with votes and semi-sync"
+step "replica-node loses acknowledged writes with its defaults, and none with votes and copies on a majority"
 show 'netsim replica --rule lowest --replication async --seeds 0..3 --until 10s' ' [1-9][0-9]* of them lost'
-show 'netsim replica --rule vote --replication semi-sync --seeds 0..3 --until 10s' ' 0 of them lost'
+show 'netsim replica --rule vote --replication semi-sync --min-replicas 2 --seeds 0..3 --until 10s' ' 0 of them lost'
 
 step "The same seed gives the same run, which netsim can draw"
 show "for run in a b; do netsim raft --seed 5 --until 2s --faults crash --trace - >\$run.jsonl; done"

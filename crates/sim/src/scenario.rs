@@ -1,7 +1,8 @@
 //! Defines and runs the simulated test of a protocol.
 //!
 //! The first phase of a simulation injects random faults, which the seed determines. In the second phase, all faults have
-//! ended and the nodes must recover within a time limit. Protocols with a leader have a third phase, in the module `firewall`.
+//! ended and the nodes must recover within a time limit. Protocols with a leader have a third phase, in the module `firewall`. Finally,
+//! the warnings of all nodes must end.
 //!
 //! A protocol needs two parts to be simulated: its state machine implements [`Observable`], and a [`Scenario`] acts as its clients and
 //! checks its properties.
@@ -28,6 +29,8 @@ use netbelt_protocols::protocol::{Protocol, Time};
 const MAX_STEPS_PER_SECOND: u64 = 20_000;
 /// On links, the nodes have this many times as long to recover.
 const RECOVERY_ON_LINKS: u32 = 4;
+/// All warnings must end within this time after the last fault. The longest one is the advice after a lost lease, with ten minutes.
+const WARNINGS_END: Duration = Duration::from_mins(11);
 
 /// The type that identifies a node in scenario `S`.
 pub type PeerOf<S> = <<S as Scenario>::Machine as Protocol>::Peer;
@@ -108,6 +111,18 @@ pub trait Scenario: fmt::Display + Sized + 'static {
     #[doc(hidden)]
     fn serve(&mut self, _world: &mut World<Self::Machine>, _leader: PeerOf<Self>, _healthy: &[PeerOf<Self>]) -> bool {
         false
+    }
+
+    /// Returns a state of `machine` that its server would report as a problem.
+    #[doc(hidden)]
+    fn warning(_machine: &Self::Machine, _now: Time) -> Option<String> {
+        None
+    }
+
+    /// Returns the settings that decide the guarantees, by the names of their options. Each has few possible values.
+    #[doc(hidden)]
+    fn main_settings(&self) -> Vec<(&'static str, String)> {
+        Vec::new()
     }
 
     /// Runs the simulation for one seed. Each scenario should override this method with the same body, a call to [`perform`]. This saves
@@ -262,6 +277,12 @@ pub trait Experiment: 'static {
     /// Describes the random parameters that are derived from `seed`.
     fn draws(seed: u64, plan: &Plan) -> String;
 
+    /// Returns the [`Scenario::main_settings`] of `seed`.
+    #[doc(hidden)]
+    fn drawn_settings(_seed: u64, _plan: &Plan) -> Vec<(&'static str, String)> {
+        Vec::new()
+    }
+
     /// Runs the simulation for one seed, and stops at the first violated property.
     fn run(seed: u64, plan: &Plan) -> Result<Report<Self::Figures>, Violation>;
 }
@@ -280,6 +301,10 @@ impl<S: Scenario> Experiment for S {
     fn draws(seed: u64, plan: &Plan) -> String {
         let scenario = draw::<S>(seed, plan);
         if plan.has_links() { format!("{scenario}; {}", Network::draw(seed)) } else { scenario.to_string() }
+    }
+
+    fn drawn_settings(seed: u64, plan: &Plan) -> Vec<(&'static str, String)> {
+        draw::<S>(seed, plan).main_settings()
     }
 
     fn run(seed: u64, plan: &Plan) -> Result<Report<<S as Scenario>::Figures>, Violation> {
@@ -309,7 +334,12 @@ pub fn perform<S: Scenario>(seed: u64, plan: &Plan) -> Result<Report<S::Figures>
         world.set_network(Network::draw(seed));
     }
     let mut run = Run { scenario, world };
-    catch_panic(|| run.run_to_end(plan)).map_err(|what| Violation { what, trace: run.world.take_moments() })
+    let report =
+        catch_panic(|| run.run_to_end(plan)).map_err(|what| Violation { what, trace: run.world.take_moments() })?;
+    match catch_panic(|| run.check_warnings_end()) {
+        Ok(()) => Ok(report),
+        Err(what) => Err(Violation { what, trace: report.trace.into_iter().chain(run.world.take_moments()).collect() }),
+    }
 }
 
 /// Calls `run` and converts a panic into an error, so that a failed assertion is reported like any other violated property.
@@ -376,6 +406,26 @@ impl<S: Scenario> Run<S> {
         })
     }
 
+    /// Opens the firewall, and waits until no node warns. The report omits this idle time.
+    fn check_warnings_end(&mut self) -> Result<(), String> {
+        self.world.heal();
+        let deadline = self.world.now() + WARNINGS_END;
+        while let Some((node, warning)) = self.first_warning() {
+            if self.world.now() >= deadline {
+                return Err(format!(
+                    "warnings end: {WARNINGS_END:?} after the last fault, {node:?} warns that {warning}"
+                ));
+            }
+            self.run_for(Duration::from_millis(250))?;
+        }
+        Ok(())
+    }
+
+    fn first_warning(&self) -> Option<(PeerOf<S>, String)> {
+        let warning = |node: &PeerOf<S>| Some((*node, S::warning(self.world.machine(*node)?, self.world.now())?));
+        self.world.peers().iter().find_map(warning)
+    }
+
     /// Runs the simulation until the time `end` or until `is_done` holds. Returns true if `is_done` stopped the simulation.
     fn run_until(&mut self, end: Time, is_done: impl Fn(&Self) -> bool) -> Result<bool, String> {
         loop {
@@ -397,5 +447,68 @@ impl<S: Scenario> Run<S> {
                 return Ok(true);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use netbelt_protocols::bully::{Bully, Config, Id};
+
+    use super::*;
+
+    /// One node that warns during its first minutes.
+    struct Warner<const MINUTES: u64>(Draws);
+
+    impl<const MINUTES: u64> fmt::Display for Warner<MINUTES> {
+        fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            write!(f, "warns for {MINUTES} minutes")
+        }
+    }
+
+    impl<const MINUTES: u64> Scenario for Warner<MINUTES> {
+        type Machine = Bully;
+        type Figures = u64;
+
+        const RECOVERY: Duration = Duration::from_secs(10);
+
+        fn draw(rng: &mut ChaCha8Rng, plan: &Plan) -> Self {
+            Self(Draws::new(rng, plan))
+        }
+        fn draws(&self) -> &Draws {
+            &self.0
+        }
+        fn peers(&self) -> Vec<Id> {
+            vec![Id(1)]
+        }
+        fn spawn(&self) -> Spawn<Bully> {
+            Box::new(|id, _, records| Bully::recover(Config::new(id, []), records).unwrap())
+        }
+        fn next_at(&self) -> Option<Time> {
+            None
+        }
+        fn act(&mut self, _: &mut World<Bully>) {}
+        fn on_occurrence(&mut self, _: &mut World<Bully>, _: Occurrence<Bully>) -> Result<(), String> {
+            Ok(())
+        }
+        fn on_healed(&mut self, _: &mut World<Bully>) {}
+        fn has_recovered(&self, _: &World<Bully>) -> bool {
+            true
+        }
+        fn missing(&self, _: &World<Bully>) -> String {
+            String::new()
+        }
+        fn figures(&self) -> u64 {
+            0
+        }
+        fn warning(_: &Bully, now: Time) -> Option<String> {
+            (now.since_epoch() < Duration::from_mins(MINUTES)).then(|| "it has failed".to_owned())
+        }
+    }
+
+    #[test]
+    fn warning_is_a_violation_only_if_it_lasts() {
+        assert!(run::<Warner<10>>(0, &Plan::default()).unwrap().virtual_time < Duration::from_mins(1));
+        let violation = run::<Warner<12>>(0, &Plan::default()).unwrap_err().what;
+        assert!(violation.starts_with("warnings end: ") && violation.ends_with("it has failed"), "{violation}");
     }
 }

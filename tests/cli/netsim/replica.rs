@@ -32,12 +32,31 @@ fn simulation_summary_counts_lost_writes() {
 }
 
 #[test]
-fn semi_sync_replication_loses_no_writes_with_elected_leader() {
-    let arguments =
-        ["replica", "--seeds", "0..3", "--until", "10s", "--rule", "vote", "--replication", "semi-sync", "--json"];
-    let summary = json_lines(&sim(&arguments).expect(0)).pop().unwrap();
-    assert_eq!((&summary["lost"], &summary["seen_and_gone"]), (&json!(0), &json!(0)));
-    assert!(summary["acknowledged"].as_u64().unwrap() > 100, "{summary}");
+fn semi_sync_with_votes_loses_writes_only_without_majority() {
+    let summary = |more: &[&str]| {
+        let line = "replica --seeds 0..3 --until 3s --faults partition --rule vote --replication semi-sync --json";
+        json_lines(&sim(&[&line.split(' ').collect::<Vec<_>>(), more].concat()).expect(0)).pop().unwrap()
+    };
+    let by_default = summary(&[]);
+    assert_eq!(by_default["settings"]["min_replicas"], json!(["1"]));
+    assert!(by_default["lost"].as_u64().unwrap() > 0, "{by_default}");
+    let safe = summary(&["--min-replicas", "2"]);
+    assert_eq!((&safe["lost"], &safe["seen_and_gone"]), (&json!(0), &json!(0)));
+    assert!(safe["acknowledged"].as_u64().unwrap() > 100, "{safe}");
+}
+
+#[test]
+fn summary_names_given_drawn_and_adjusted_settings() {
+    let sweep = |options: &str| {
+        sim(&format!("replica --seeds 0..9 --until 1ms --faults none --nodes 2 {options}")
+            .split(' ')
+            .collect::<Vec<_>>())
+    };
+    let drawn = sweep("--rule vote --min-replicas 0").expect(0);
+    let settings = "settings: rule vote, replication async or sync, min-replicas 0, lag-timeout set or unset";
+    assert_eq!((drawn.stdout.lines().last(), &*drawn.stderr), (Some(settings), ""));
+    sweep("--min-replicas 2").expect(0).expect_stderr(&["lowers it to 1"]);
+    sweep("--replication semi-sync --min-replicas 0").expect(2).expect_stderr(&["raise --min-replicas"]);
 }
 
 #[test]

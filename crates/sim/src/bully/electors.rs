@@ -231,6 +231,17 @@ impl Scenario for Electors {
         self.commands.running().into_iter().filter(|node| healthy.contains(node)).eq([leader])
     }
 
+    fn warning(machine: &Bully, _: Time) -> Option<String> {
+        let down = machine.peers().find(|(_, is_alive)| !is_alive).map(|(peer, _)| format!("{peer} is down"));
+        down.or_else(|| machine.timeout_advice().map(|(_, peer)| format!("the timeout is too short for {peer}")))
+            .or_else(|| machine.leader().is_none().then(|| "it has no leader".to_owned()))
+    }
+
+    fn main_settings(&self) -> Vec<(&'static str, String)> {
+        let Config { rule, quorum, sticky, .. } = self.config;
+        vec![("rule", rule.as_str().into()), ("quorum", on_off(quorum).into()), ("sticky", on_off(sticky).into())]
+    }
+
     fn run_seed(seed: u64, plan: &Plan) -> Result<Report<Figures>, Violation> {
         perform::<Self>(seed, plan)
     }

@@ -17,6 +17,7 @@
 //! | equal states | all | state hashes never differ, and at the end each state matches its history |
 //! | liveness | all | within [`RECOVERY`] after the faults end, one leader accepts a write, and every node serves that write |
 //! | liveness behind a firewall | all that can spare a node | see the module `firewall` |
+//! | warnings end | all | some time after the last fault, no node reports a problem |
 //!
 //! The lossless modes are `sync` with votes, and `semi-sync` with votes if a majority must have each write. In the other modes, the run
 //! only counts the lost writes.
@@ -35,6 +36,7 @@ use super::checker::{Checker, Guarantees, position_before_term};
 use super::clients::{Clients, ask_to_write};
 use super::ledger::{Ledger, Losses};
 use super::operator::{OPERATOR, Operator};
+use super::splits::Splits;
 use crate::faults::{Kind, draw_rate, draw_within, percent};
 use crate::firewall::{FIREWALL, Leadership};
 use crate::scenario::{Draws, Plan, Report, Scenario, Violation, perform};
@@ -109,6 +111,7 @@ pub struct Cluster {
     ledger: Ledger,
     clients: Clients,
     operator: Operator,
+    splits: Option<Splits>,
     applications: Applications,
     up_since: BTreeMap<NodeId, Time>,
     next_request: u64,
@@ -166,8 +169,11 @@ impl Scenario for Cluster {
         let operator_rate = if plan.has(OPERATOR) { rate } else { 0 };
         let forces = rng.next_u64().is_multiple_of(2) && !only_crashes;
         let rest = draw_within(rng, &(Duration::from_millis(10)..=Duration::from_millis(100)));
-        let guarantees = Guarantees::of(&config);
+        let guarantees = Guarantees::of(&Config { unnamed: peers.len() - 1, ..config.clone() });
+        let minority_can_write =
+            guarantees.votes && config.replication == Replication::SemiSync && !guarantees.is_lossless;
         Self {
+            splits: (minority_can_write && plan.has(Kind::Partition)).then(|| Splits::new(&config)),
             guarantees,
             checker: Checker::new(guarantees),
             ledger: Ledger::default(),
@@ -215,13 +221,16 @@ impl Scenario for Cluster {
 
     fn next_at(&self) -> Option<Time> {
         let all = [self.clients.next_at(), self.operator.schedule.next_at, self.applications.next_at(), self.probe_at];
-        all.into_iter().flatten().min()
+        all.into_iter().flatten().chain(self.splits.as_ref().map(Splits::next_at)).min()
     }
 
     fn act(&mut self, world: &mut World<Replica>) {
         self.clients.send_requests(world, &mut self.next_request);
         self.operator.send_request(world, &mut self.next_request);
         self.applications.act(world, &mut self.ledger);
+        if let Some(splits) = &mut self.splits {
+            splits.act(world);
+        }
         if self.probe_at.is_some_and(|at| at <= world.now()) {
             self.probe(world);
         }
@@ -255,6 +264,7 @@ impl Scenario for Cluster {
 
     fn on_healed(&mut self, world: &mut World<Replica>) {
         self.clients.abandon();
+        self.splits = None;
         self.operator.schedule.next_at = None;
         self.probe_at = Some(world.now());
     }
@@ -328,6 +338,24 @@ impl Scenario for Cluster {
         let has_served = self.served.take().is_some();
         self.send_probe(world, leader, Probe::Write, self.test_write());
         has_served
+    }
+
+    fn warning(machine: &Replica, now: Time) -> Option<String> {
+        let down = machine.peers().find(|(_, is_alive)| !is_alive).map(|(peer, _)| format!("{peer} is down"));
+        let behind = machine.followers(now).into_iter().find(|follower| !follower.in_sync || follower.entries > 0);
+        down.or_else(|| behind.map(|follower| format!("{} stays behind", follower.id)))
+            .or_else(|| machine.write_obstacle(now))
+            .or_else(|| machine.leader().is_none().then(|| "it has no leader".to_owned()))
+            .or_else(|| (machine.differs() || machine.is_diverged()).then(|| "its data differs".to_owned()))
+    }
+
+    fn main_settings(&self) -> Vec<(&'static str, String)> {
+        vec![
+            ("rule", self.config.rule.as_str().into()),
+            ("replication", self.config.replication.as_str().into()),
+            ("min-replicas", self.config.min_replicas.to_string()),
+            ("lag-timeout", if self.config.lag_timeout.is_some() { "set" } else { "unset" }.into()),
+        ]
     }
 
     fn run_seed(seed: u64, plan: &Plan) -> Result<Report<Figures>, Violation> {
@@ -563,7 +591,8 @@ fn draw_config(rng: &mut ChaCha8Rng, plan: &Plan, peers: &[NodeId]) -> Config {
     let replication = Replication::ALL[below(3) as usize];
     let rule = Rule::ALL.into_iter().find(|rule| plan.choice("rule") == Some(rule.as_str())).unwrap_or(rule);
     let chosen = Replication::ALL.into_iter().find(|mode| plan.choice("replication") == Some(mode.as_str()));
-    let replication = chosen.unwrap_or(replication);
+    let is_invalid = replication == Replication::SemiSync && plan.choice("min-replicas") == Some("0");
+    let replication = chosen.unwrap_or(if is_invalid { Replication::Sync } else { replication });
     let followers = peers.len() - 1;
     let replication = if followers == 0 { Replication::Async } else { replication };
     // `min_replicas` is random unless the user sets it, and this is its lower bound. In `semi-sync` mode with `Rule::Vote`, each write must

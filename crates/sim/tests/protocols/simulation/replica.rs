@@ -2,7 +2,7 @@
 
 use netbelt_sim::replica::cluster::{Cluster, Figures};
 use netbelt_sim::run;
-use netbelt_sim::scenario::Plan;
+use netbelt_sim::scenario::{Experiment, Plan};
 
 use super::{check_firewall, check_traces, cluster_size, seeds};
 
@@ -12,8 +12,12 @@ fn run_seeds(seeds: impl IntoIterator<Item = u64>, choices: &[(&'static str, &st
     for seed in seeds {
         let nodes = cluster_size(seed);
         let choices = choices.iter().map(|(name, value)| (*name, (*value).to_owned())).collect();
-        let report = run::<Cluster>(seed, &Plan { nodes, choices, ..Plan::default() })
-            .unwrap_or_else(|e| panic!("{e} (netsim replica --seed {seed} --nodes {nodes}{words})"));
+        let plan = Plan { nodes, choices, ..Plan::default() };
+        // With `--replication`, netsim does not draw this setting.
+        let (name, value) =
+            Cluster::drawn_settings(seed, &plan).into_iter().find(|(name, _)| *name == "min-replicas").unwrap();
+        let report = run::<Cluster>(seed, &plan)
+            .unwrap_or_else(|e| panic!("{e} (netsim replica --seed {seed} --nodes {nodes}{words} --{name}={value})"));
         sum += report.figures;
     }
     println!("netsim replica{words}: {sum}");
@@ -61,6 +65,15 @@ fn every_seed_of_quorum_simulation_loses_no_writes() {
 fn async_replication_can_lose_acknowledged_writes() {
     let sum = run_seeds(0..20, &[("rule", "lowest"), ("replication", "async")]);
     assert!(sum.lost > 100 && sum.seen_and_gone > 20 && sum.rejected > 100, "{sum}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn semi_sync_without_majority_loses_writes_and_keeps_other_properties() {
+    let choices = [("rule", "vote"), ("replication", "semi-sync"), ("min-replicas", "1")];
+    let plan = Plan { choices: choices.map(|(name, value)| (name, value.to_owned())).into(), ..Plan::default() };
+    let lost = |seed| run::<Cluster>(seed, &plan).unwrap_or_else(|e| panic!("seed {seed}: {e}")).figures.lost;
+    assert!((0..20).map(lost).sum::<u64>() > 0);
 }
 
 #[test]
