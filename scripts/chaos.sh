@@ -1,8 +1,9 @@
 #!/bin/sh
 # Crashes, pauses and disconnects random nodes of a cluster while clients write to all of them. Then counts the acknowledged writes that are
-# lost, for raft-node and for each rule and replication mode of replica-node. Prints PASS or FAIL at the end.
+# lost, for raft-node and for each rule and replication mode of replica-node. bully-elect gets the same faults, and an outage of its
+# service's database. Afterwards, the warnings of all nodes must end. Prints PASS or FAIL.
 #
-#   scripts/chaos.sh ["raft"] ["vote semi-sync"]..    default: all
+#   scripts/chaos.sh ["raft"] ["bully"] ["vote semi-sync"]..    default: all
 #   ROUNDS=10   faults for each cluster      SEED=1   repeats the same faults (the writes depend on the speed of the machine)
 set -eu
 name=chaos
@@ -10,13 +11,14 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck source=scripts/replica-lib.sh
 . "$root/scripts/replica-lib.sh"
 begin_replicas
-find_tools replica-node raft-node raft-ctl
+find_tools replica-node raft-node raft-ctl bully-elect
 rounds=${ROUNDS:-10} seed=$((${SEED:-$(now_ms)} % 2147483648)) # keeps the multiplication in `random` within 64 bits
-[ $# -gt 0 ] || set -- raft 'vote sync' 'vote semi-sync' 'vote async' 'lowest sync' 'lowest semi-sync' 'lowest async'
+[ $# -gt 0 ] || set -- raft bully 'vote sync' 'vote semi-sync' 'vote async' 'lowest sync' 'lowest semi-sync' 'lowest async'
 end_with end_chaos
 end_chaos() {
     [ ! -d "$work" ] || touch "$work/stop"
     [ -z "${RAFT_DIR:-}" ] || "$root/scripts/raft-cluster.sh" down >/dev/null 2>&1 || true
+    [ ! -d "$work" ] || electors down
     end_replicas
 }
 
@@ -26,17 +28,55 @@ random() {
     drawn=$((seed / 65536 % $1))
 }
 
-# start MODE: starts a cluster of three nodes. MODE is `raft`, or a rule and a replication mode of replica-node.
+# start MODE: starts a cluster of three nodes. MODE is `raft`, `bully`, or a rule and a replication mode of replica-node.
 start() {
     if [ "$1" = raft ]; then
         port=$((port + 3))
         export RAFT_DIR="$work/raft" RAFT_PORT=$port
         "$root/scripts/raft-cluster.sh" up 3
+    elif [ "$1" = bully ]; then
+        port=$((port + 3))
+        rm -rf "$work"/n?.bully
+        touch "$work/database"
+        for node in n1 n2 n3; do electors restart "$node"; done
+        check "the service runs on the highest node" eventually serves n3
     else
         fresh "$(echo "$1" | tr ' ' -)" "${1% *}" "${1#* }" 400ms..500ms
     fi
 }
-nodes() { if [ "$mode" = raft ]; then "$root/scripts/raft-cluster.sh" "$@"; else replicas "$@"; fi; }
+nodes() {
+    case $mode in
+    raft) "$root/scripts/raft-cluster.sh" "$@" ;;
+    bully) electors "$@" ;;
+    *) replicas "$@" ;;
+    esac
+}
+
+# electors VERB [NODE]: the verbs of `netbelt cluster` for bully-elect. The service runs while the file `database` exists.
+electors() {
+    case $1 in
+    restart)
+        # shellcheck disable=SC2016  # the service's shell expands it
+        "$NETBELT_BIN/bully-elect" --id "${2#n}" --listen "127.0.0.1:$((port + ${2#n} - 1))" --data-dir "$work/$2.bully" \
+            --peer "1=127.0.0.1:$port,2=127.0.0.1:$((port + 1)),3=127.0.0.1:$((port + 2))" --quorum --restart --cut \
+            -- sh -c 'while [ -e "$0" ]; do sleep 0.2; done; exit 1' "$work/database" >>"$work/$2.log" 2>&1 &
+        echo $! >"$work/$2.pid"
+        eventually ask_of "$2" /livez || fail "$2 does not start: $(tail -n 1 "$work/$2.log")"
+        ;;
+    kill)
+        { kill -KILL "$(cat "$work/$2.pid")" && wait "$(cat "$work/$2.pid")"; } 2>/dev/null || true
+        rm "$work/$2.pid"
+        ;;
+    pause) kill -STOP "$(cat "$work/$2.pid")" ;;
+    resume) kill -CONT "$(cat "$work/$2.pid")" ;;
+    cut) ask_of "$2" /cut -f -o /dev/null -d "$(jq -n --arg own "${2#n}" '{peers: (["1", "2", "3"] - [$own])}')" ;;
+    heal) for member in n1 n2 n3; do ask_of "$member" /cut -f -o /dev/null -d '{"peers":[]}'; done ;;
+    down) for member in n1 n2 n3; do [ ! -e "$work/$member.pid" ] || electors kill "$member"; done ;;
+    esac
+}
+serves() { ask_of "$1" /status | is '.command != null'; }
+has_failed() { ask_of "$1" /status | is '.failedRuns > 0'; }
+
 key_url() { if [ "$mode" = raft ]; then echo "$(url "$1")/kv/$2"; else echo "$(url "$1")/key/$2"; fi; }
 
 # write_to NODE: writes new keys in batches of 20 until the file `stop` exists. Records the status code and key of each write.
@@ -75,6 +115,37 @@ disturb() {
     random 10 && sleep "0.$drawn"
 }
 
+disturb_repeatedly() {
+    round=0
+    while [ "$round" -lt "$rounds" ]; do
+        round=$((round + 1))
+        disturb
+    done
+}
+
+# Prints the problems of all nodes, except those that need an operator: unsafe settings, and this machine's disk.
+warnings() {
+    for member in n1 n2 n3; do
+        ask_of "$member" /status || echo '{"health":"a node does not answer","warnings":[]}'
+    done | jq -r '(.health | select(. != "ok")), .warnings[] | select(contains("without --rule vote") or contains("nearly full") | not)'
+}
+is_calm() { problems=$(warnings) && [ -z "$problems" ]; }
+# Failed runs and advice on timeouts last for a minute.
+check_warnings_end() {
+    within 1200 is_calm || fail "two minutes after the last fault, nodes still warn: $problems"
+    pass "no node warns after the faults"
+}
+
+disturb_electors() {
+    disturb_repeatedly
+    rm "$work/database"
+    check "an outage of the database reaches the lowest node" eventually has_failed n1
+    touch "$work/database"
+    check_warnings_end
+    check "the service returns to the highest node" eventually serves n3
+    electors down
+}
+
 the_leader() { if [ "$mode" = raft ]; then "$NETBELT_BIN/raft-ctl" --nodes "$(nodes nodes)" leader; else nodes leader; fi; }
 row() { printf '%-18s %13s %8s %8s %10s\n' "$@"; }
 
@@ -82,22 +153,23 @@ row cluster acknowledged kept lost rejected/ >"$work/table"
 for mode in "$@"; do
     step "$mode: $rounds random faults"
     start "$mode"
+    if [ "$mode" = bully ]; then
+        disturb_electors
+        continue
+    fi
     rm -f "$work/stop" "$work"/answers.*
     writers=''
     for node in n1 n2 n3; do
         write_to "$node" &
         writers="$writers $!"
     done
-    round=0
-    while [ "$round" -lt "$rounds" ]; do
-        round=$((round + 1))
-        disturb
-    done
+    disturb_repeatedly
     touch "$work/stop"
     # shellcheck disable=SC2086
     wait $writers
     check "there is a leader after the faults" eventually the_leader
     [ "$mode" = raft ] || check "all nodes have the same data" eventually converged
+    check_warnings_end
     sed -n 's/^200 //p' "$work"/answers.* | sort >"$work/acknowledged"
     node=$(the_leader)
     sed "s|.*|url = \"$(key_url "$node" '&')\"\noutput = /dev/null|" "$work/acknowledged" >"$work/reads"
