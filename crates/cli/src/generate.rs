@@ -31,7 +31,7 @@ fn write_into(dir: &Path, write: impl FnOnce(&Path) -> io::Result<()>) -> Result
 }
 
 /// Returns the completion script for `shell`.
-fn completion(shell: Shell, command: Command) -> Vec<u8> {
+fn completion(shell: Shell, command: Command) -> String {
     let name = command.get_name().to_owned();
     let mut command = with_each_arg(command, with_hint);
     if shell == Shell::Bash {
@@ -41,18 +41,106 @@ fn completion(shell: Shell, command: Command) -> Vec<u8> {
     }
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command, &name, &mut script);
-    if shell == Shell::Bash { fix_bash_script(&name, &script) } else { script }
+    let script = String::from_utf8_lossy(&script);
+    let prefixes = path_prefixes(&command);
+    match shell {
+        Shell::Bash => fix_bash_script(&name, &script),
+        Shell::Zsh => fix_zsh_script(&command, &script, &prefixes),
+        _ => fix_fish_script(&name, &script, &prefixes),
+    }
 }
 
-/// Works around two bugs in the script that clap_complete generates for bash.
-fn fix_bash_script(name: &str, script: &[u8]) -> Vec<u8> {
-    String::from_utf8_lossy(script)
+/// Returns the prefixes of paths that the help of `command` mentions.
+fn path_prefixes(command: &Command) -> Vec<&'static str> {
+    fn mentions(command: &Command, form: &str) -> bool {
+        command.get_arguments().filter_map(Arg::get_help).any(|help| help.to_string().contains(form))
+            || command.get_subcommands().any(|inner| mentions(inner, form))
+    }
+    let forms = ["unix:PATH", "@FILE"].into_iter().filter(|form| mentions(command, form));
+    forms.map(|form| form.trim_end_matches(char::is_uppercase)).collect()
+}
+
+/// Completes paths after `prefixes`, and in a CMD. clap_complete expects a subcommand after the first word of a CMD, and not in its place.
+fn fix_zsh_script(command: &Command, script: &str, prefixes: &[&str]) -> String {
+    let mut fixed = String::new();
+    let mut lines = script.split_inclusive('\n');
+    while let Some(line) = lines.next() {
+        if line.starts_with("'::") && line.contains(":_cmdambivalent'") {
+            for line in lines.by_ref() {
+                fixed += &line
+                    .replace("$line[2]", "$line[1]")
+                    .replace("\":: :_", "\":: :{_command_names -e; _")
+                    .replace("_commands\"", "_commands}\"");
+                if line.contains("case $line") {
+                    break;
+                }
+            }
+            fixed += &format!("(^({})) _files && ret=0 ;;\n", subcommands_beside_cmd(command).join("|"));
+            continue;
+        }
+        // clap_complete omits a CMD that follows a list of addresses.
+        fixed += &line.replace(":_hosts'", r#":{[[ $LBUFFER == *" -- "* ]] && _files || _hosts}'"#);
+        if line.trim() == "local ret=1" {
+            fixed.extend(
+                prefixes.iter().map(|prefix| format!("    compset -P '(--*=|){prefix}' && {{ _files; return }}\n")),
+            );
+        }
+    }
+    fixed
+}
+
+fn subcommands_beside_cmd(command: &Command) -> Vec<&str> {
+    if command.get_positionals().any(|arg| arg.get_value_hint() == ValueHint::CommandWithArguments) {
+        return command.get_subcommands().map(Command::get_name).collect();
+    }
+    command.get_subcommands().flat_map(subcommands_beside_cmd).collect()
+}
+
+const FISH_PATHS: &str = r#"function __netbelt_paths -a prefix
+    set -l path (commandline -ct | string replace -rf -- "^(--[a-z-]+=)?$prefix" '')
+    and string join \n $prefix(__fish_complete_path "$path")
+end
+"#;
+
+/// Completes paths after `prefixes`, and a program such as `./run` in the place of a subcommand.
+fn fix_fish_script(name: &str, script: &str, prefixes: &[&str]) -> String {
+    let paths = prefixes.iter().map(|prefix| format!("(__netbelt_paths {prefix})")).collect::<Vec<_>>().join(" ");
+    let script = script.replace("(__fish_print_hostnames)", &format!("(__fish_print_hostnames) {paths}"));
+    let positional = if paths.is_empty() { paths } else { format!("complete -c {name} -a '{paths}'\n") };
+    format!(
+        "{FISH_PATHS}{script}{positional}complete -c {name} -n 'string match -qr -- \"^[.~]*/\" (commandline -ct)' -F\n"
+    )
+}
+
+/// Offers `@FILE`, or the words in `opts`. bash completes a path only if there are none,
+/// so options require a dash, and files precede programs.
+const BASH_WORDS: &str = r#"_netbelt_words() {
+    if [[ $cur == @* ]]; then
+        local IFS=$'\n' path
+        COMPREPLY=($(compgen -f -- "${cur#@}" | while read -r path; do printf @%q "$path"; [[ -d $path ]] && echo / || echo ' '; done))
+        compopt -o nospace 2>/dev/null
+        return 0
+    fi
+    if [[ $opts == *@CMD* && $cur != -* ]]; then
+        [[ $prev == -- || $prev == "${COMP_WORDS[0]}" || -z $(compgen -f -- "$cur") ]] && [[ $cur != */* ]] || return 0
+        opts+=" ${cur:+$(compgen -c -- "$cur")}"
+    fi
+    local hidden=
+    [[ $cur ]] || hidden='-*'
+    COMPREPLY=($(compgen -W "${opts/@CMD}" -X "$hidden" -- "$cur"))
+}
+"#;
+
+/// Works around the bugs in the script that clap_complete generates for bash.
+fn fix_bash_script(name: &str, script: &str) -> String {
+    let script = script
+        .replace(r#"COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )"#, "_netbelt_words")
         // The generated script uses two spellings for one subcommand, `tcp__echo__subcmd__serve` and `tcp__subcmd__echo__subcmd__serve`.
         // This mismatch breaks completion after a subcommand: https://github.com/clap-rs/clap/issues/6421
         .replace(&name.replace('-', "__subcmd__"), &name.replace('-', "__"))
         // Bash splits `--option=value` into three words, so the word before the value is `=`. Go back one more word to find the option.
-        .replace(PREVIOUS, &format!("{PREVIOUS}    [[ $prev != = ]] || prev=${{COMP_WORDS[COMP_CWORD - 2]}}\n"))
-        .into_bytes()
+        .replace(PREVIOUS, &format!("{PREVIOUS}    [[ $prev != = ]] || prev=${{COMP_WORDS[COMP_CWORD - 2]}}\n"));
+    BASH_WORDS.to_owned() + &script
 }
 
 /// The line of the bash script that stores the previous word in `prev`.
@@ -69,7 +157,7 @@ fn value_name(arg: &Arg) -> &'static str {
     arg.get_value_names().and_then(<[_]>::first).map(ToString::to_string).unwrap_or_default().leak()
 }
 
-/// Adds a shell completion hint based on the argument's placeholder: FILE, DIR, HOST:PORT, CMD, or a list of words such as
+/// Adds a shell completion hint based on the argument's type or placeholder: a path, HOST:PORT, CMD, or a list of words such as
 /// `lowest|highest`. The hint does not affect parsing.
 fn with_hint(arg: Arg) -> Arg {
     let name = value_name(&arg);
@@ -81,9 +169,14 @@ fn with_hint(arg: Arg) -> Arg {
     if !words.is_empty() {
         return arg.value_parser(PossibleValuesParser::new(words));
     }
+    let names_path = |word| matches!(word, "FILE" | "PATH" | "DIR" | "TRACE" | "PROGRAM" | "SHELL" | "JOB");
+    let is_path =
+        arg.get_value_hint() == ValueHint::AnyPath || name.split(|c: char| !c.is_alphabetic()).any(names_path);
+    let is_option = !arg.is_positional();
     arg.value_hint(match name {
-        "FILE" | "N|FILE" | "TRACE" => ValueHint::FilePath,
-        "DIR" | "DATA_DIR" => ValueHint::DirPath,
+        // A positional DIR may be omitted before a file.
+        "DIR" | "DATA_DIR" if is_option => ValueHint::DirPath,
+        _ if is_path => ValueHint::FilePath,
         "HOST:PORT" | "HOST:PORT,..." | "[ID=]HOST:PORT" => ValueHint::Hostname,
         "CMD" => ValueHint::CommandWithArguments,
         _ => ValueHint::Other,
@@ -97,7 +190,7 @@ fn with_bash_words(arg: Arg) -> Arg {
         ValueHint::Hostname if !arg.is_positional() => {
             arg.default_value(None).value_parser(["$(compgen -A hostname -S :)"]).value_hint(ValueHint::Other)
         }
-        ValueHint::CommandWithArguments => arg.value_parser([r#"${cur:+$(compgen -c -- "${cur}")}"#]),
+        ValueHint::CommandWithArguments => arg.value_parser(["@CMD"]),
         _ => arg,
     }
 }

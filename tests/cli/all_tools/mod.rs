@@ -1,5 +1,6 @@
 //! Tests of what several tools share.
 
+mod completion;
 mod conventions;
 mod demo;
 mod disk_space;

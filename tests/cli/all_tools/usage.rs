@@ -111,6 +111,32 @@ fn unknown_option_is_rejected_with_pointer_to_help() {
     node(&["--electon-timeout", "1s..2s"]).expect(2).expect_stderr(&["--election-timeout"]);
 }
 
+#[test]
+fn unknown_subcommand_lists_valid_ones() {
+    let listed = |words: &str| {
+        let mut command = netbelt();
+        command.args(words.split(' '));
+        let stderr = run(command).expect(2).stderr;
+        stderr.lines().find_map(|line| Some(line.split_once("the subcommands are ")?.1.to_owned()))
+    };
+    for (words, valid) in [
+        ("frob", "raft-node"),
+        ("tcp-echo -v frob", "serve, send, probe, bench"),
+        ("raft-ctl members frob", "add"),
+        ("raft-ctl help frob", "members"),
+        ("raft-node --json frob", "keygen"),
+        ("replica-node frob", "keygen"),
+        ("bully-elect frob", "keygen"),
+        ("netsim frob", "raft"),
+        ("sync-peer frob", "init"),
+    ] {
+        assert!(listed(words).is_some_and(|list| list.contains(valid) && !list.contains("agent")), "{words}");
+    }
+    for words in ["tcp-echo --frob", "tcp-echo serve frob", "udp-listen frob"] {
+        assert_eq!(listed(words), None, "{words}");
+    }
+}
+
 /// Returns the command `netbelt WORDS` for a node that runs in `dir`, on a free port.
 fn node_on_free_port(words: &str, dir: &Path) -> Command {
     let mut command = netbelt();
