@@ -10,8 +10,6 @@ use sha2::{Digest, Sha256};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::pardon::Evidence;
-
 /// A run of this length clears the count. It is long enough for a service that gives up after a connection timeout.
 pub(super) const HEALTHY_RUN_TIME: Duration = Duration::from_mins(1);
 /// The length of this sparse file is the count. It needs no data block, because a full disk may be the cause of the failures.
@@ -92,8 +90,8 @@ impl Failures {
         self.count > 0
     }
 
-    pub(super) const fn new_evidence(&self) -> Evidence {
-        Evidence::new(self.pardons)
+    pub(super) const fn pardons(&self) -> u64 {
+        self.pardons
     }
 
     pub(super) fn add(&mut self, now: Instant) {

@@ -94,10 +94,11 @@ impl Standby {
     pub(super) fn until_pardon(
         &self,
         machine: Handle<Bully>,
-        mut evidence: Evidence,
+        futile_pardons: u64,
     ) -> impl Future<Output = Duration> + use<> {
         let Config { id, rule, heartbeat, timeout, .. } = self.config;
         let peers = self.peers.clone();
+        let mut evidence = Evidence::new(futile_pardons);
         async move {
             loop {
                 tokio::time::sleep(heartbeat).await;

@@ -236,7 +236,7 @@ impl Supervisor {
     async fn next_leadership(&mut self) -> Option<Term> {
         let machine = self.node.handle.clone();
         self.rest_if_failing().await;
-        let mut pardon = pin!(self.standby.until_pardon(machine.clone(), self.failures.new_evidence()));
+        let mut pardon = pin!(self.standby.until_pardon(machine.clone(), self.failures.pardons()));
         loop {
             let next_rest = async {
                 match self.spec {
