@@ -16,11 +16,13 @@ use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
 
-use super::client::LINGER;
 use super::registry::Watched;
 use netbelt_os::splice::{self, Lost, Passed};
 use netbelt_wire::defaults::{ECHO_READ, MAX_HELD};
 use netbelt_wire::frame::{FrameError, Framing, Scanner};
+
+/// Maximum time to wait for a connection to end cleanly before it is dropped.
+pub(super) const LINGER: Duration = Duration::from_secs(1);
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ConnectionError {

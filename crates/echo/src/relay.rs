@@ -17,8 +17,7 @@ use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
 
-use super::client::LINGER;
-use super::connection::{BufferedBytes, ConnectionError, Done, Share, reset_on_close};
+use super::connection::{BufferedBytes, ConnectionError, Done, LINGER, Share, reset_on_close};
 use super::delivery;
 use super::pump::{Direction, Pump, PumpError, Stages};
 use super::registry::Watched;
