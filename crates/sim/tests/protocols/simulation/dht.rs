@@ -24,7 +24,7 @@ fn run_seeds(seeds: impl IntoIterator<Item = u64>) -> nodes::Figures {
 
 #[test]
 fn chosen_seeds_of_dht_simulation_return_correct_values() {
-    let sum = run_seeds([0, 1, 2, 3, 5, 8]);
+    let sum = run_seeds([0, 1, 2, 3, 5, 6, 8]);
     assert!(sum.puts > 10 && sum.found > 0, "the runs must do something: {sum}");
 }
 
