@@ -67,7 +67,7 @@ impl ValuesFile {
         let file = file.map_err(failed)?;
         let mut reader = LineReader::new(BufReader::new(&file).take(u64::MAX), MAX_LINE_BYTES); // `take` counts the bytes
         let (mut end, mut lines, mut damaged, mut unrestored, now) = (0, 0, 0, 0, unix_time());
-        let mut longest = Duration::ZERO;
+        let (mut longest, mut live) = (Duration::ZERO, std::collections::BTreeSet::new());
         while let Some(line) = reader.next() {
             let stored = match line.map_err(failed)? {
                 Line::Whole(line) => {
@@ -82,7 +82,11 @@ impl ValuesFile {
             };
             lines += 1;
             damaged += usize::from(stored.is_none());
-            unrestored += usize::from(stored.is_some_and(|item| item.expires > Time::ZERO && !node.restore(&item)));
+            // An expired version still replaces an older one with a longer lifetime.
+            if let Some(one) = stored.filter(|one| one.expires > Time::ZERO || live.contains(&one.item.target())) {
+                live.insert(one.item.target());
+                unrestored += usize::from(!node.restore(&one));
+            }
         }
         if longest > lifetime + CLOCK_SLACK {
             let lifetime = humantime::format_duration(lifetime);
