@@ -48,6 +48,26 @@ fn lifetime_survives_restart_and_a_shorter_one_expires_the_value() {
 }
 
 #[test]
+fn replaced_value_stays_replaced_if_its_successor_expires_first() {
+    let home = tempfile::tempdir().unwrap();
+    let state = home.path().join("state");
+    let start = || Server::start(node_command(&["--state", state.to_str().unwrap()]));
+    for value in ["old", "new"] {
+        let mut node = start();
+        run(configure(dht_put(), node.addr, home.path(), &["x", value])).expect(0);
+        node.stop();
+    }
+    let file = state.with_extension("values");
+    let mut lines: Vec<Value> =
+        fs::read_to_string(&file).unwrap().lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    assert_eq!(lines.len(), 2);
+    lines[1]["expires"] = 1.into();
+    fs::write(&file, format!("{}\n{}\n", lines[0], lines[1])).unwrap();
+    let node = start();
+    assert_eq!(run(configure(dht_get(), node.addr, home.path(), &["x"])).expect(0).stdout.trim(), "new");
+}
+
+#[test]
 fn lone_keeper_renews_within_a_short_lifetime() {
     let network = Network::start(1);
     let keeper = Server::start(node_command(&["--keep", &saved_greeting(&network), "--lifetime", "1s"]));
