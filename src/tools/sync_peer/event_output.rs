@@ -5,7 +5,8 @@ use netbelt_sync::peer::paths::{path_event, put_path};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use crate::command::{Failure, Output};
+use super::first_meeting::warn_always;
+use crate::command::{Failure, Output, escape};
 use crate::sync::Notice;
 use crate::tools::counted;
 
@@ -63,6 +64,10 @@ impl EventPrinter {
     pub(super) fn print(&mut self, event: &Event<'_>) {
         match event {
             Event::Notice(notice) => self.notice(notice),
+            Event::Warning(message) => match &self.output {
+                Some(output) => warn_always(&escape::harmless(message), output),
+                None => tracing::warn!("{}", escape::harmless(message)),
+            },
             Event::Joined(id) | Event::Left(id) => self.print_json(
                 || json!({ "event": "peer", "id": id.to_string(), "connected": matches!(event, Event::Joined(_)) }),
             ),

@@ -16,7 +16,7 @@ use netbelt_sync::peer::home::{Home, is_locked};
 use netbelt_sync::peer::rate::RateLimiter;
 use netbelt_sync::peer::status::{Amount, SyncStatus};
 use netbelt_sync::peer::with::Unchanged;
-use netbelt_sync::peer::worker::{Worker, wait_until_all_blocked};
+use netbelt_sync::peer::worker::{OptionRules, Worker, wait_until_all_blocked};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
@@ -193,6 +193,7 @@ async fn synchronise_one(
     }
     let start = if once.is_some() && partner.is_some() { Worker::start_unwatched } else { Worker::start };
     let mut printer = printer.with_stop(stop.clone());
+    let rules = OptionRules { pinned: rules, mirror: None };
     let mut worker = start(&home, config, &rules, Box::new(move |event| printer.print(event)))?;
     if !has_peers {
         let dir = run.dir.display();

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::ops::Range;
+use std::path::Path;
 
 use crate::merge::{RelPath, WallTime};
 use netbelt_protocols::mutant;
@@ -134,6 +135,12 @@ pub trait FileSystem {
     /// Its upper half is the serial number of the volume, or 0 if that is unknown.
     #[doc(hidden)]
     fn lasting_id(&self) -> Option<u64> {
+        None
+    }
+
+    /// Returns the path of the root, unless the disk is simulated.
+    #[doc(hidden)]
+    fn real_path(&self) -> Option<&Path> {
         None
     }
 

@@ -1,4 +1,4 @@
-//! Stores the rules of options: in `.syncignore` for all peers and later runs, and pinned in `.sync`, where git cannot remove them.
+//! Stores the rules of options: in `.syncignore` for all peers and later runs, and in `.sync`, where git cannot remove them.
 
 use std::fs::{File, OpenOptions};
 use std::io::Write;
@@ -7,7 +7,7 @@ use std::path::Path;
 use netbelt_os::disk::flush;
 
 use super::error::{Error, cannot};
-use super::home;
+use super::home::{self, Home};
 use crate::folder::{Disk, IgnoreRules};
 use crate::merge::RelPath;
 
@@ -15,21 +15,59 @@ pub(super) fn shared_file() -> RelPath {
     IgnoreRules::file_of(&RelPath::root()).expect("the name is valid")
 }
 
-/// Returns true if `.sync/ignore` has all `lines` in force.
+/// Returns true if all `lines` are on standby, or in `.sync/ignore`, where 0.4.0 has put them.
 pub(super) fn are_local(root: &Path, lines: &[String]) -> bool {
-    addition(root, &RelPath::private(IgnoreRules::LOCAL_FILE), lines).is_ok_and(|missing| missing.is_empty())
+    let has_all = |file| addition(root, &RelPath::private(file), lines).is_ok_and(|missing| missing.is_empty());
+    has_all(IgnoreRules::STANDBY_FILE) || has_all(IgnoreRules::LOCAL_FILE)
 }
 
-pub(super) fn pinned(root: &Path) -> Result<Vec<String>, Error> {
-    Disk::open(root).and_then(|disk| IgnoreRules::pinned(&disk)).map_err(cannot("read", root))
+pub(super) fn pinned(home: &Home) -> Result<Vec<String>, Error> {
+    IgnoreRules::stored(&home.disk()?, IgnoreRules::PINNED_FILE).map_err(home.read_error())
 }
 
 /// Replaces the pinned rules. They outlast the command, because `gc` and `restore` also publish changes.
-pub(super) fn pin(root: &Path, lines: &[String]) -> Result<(), Error> {
-    if pinned(root)? == lines {
+pub(super) fn pin(home: &Home, lines: &[String]) -> Result<(), Error> {
+    if pinned(home)? == lines {
         return Ok(());
     }
-    home::write(&root.join(".sync").join(IgnoreRules::PINNED_FILE), lines.join("\n").as_bytes())
+    home::write(&home.file(IgnoreRules::PINNED_FILE), lines.join("\n").as_bytes())
+}
+
+pub(super) fn standby(home: &Home) -> Result<Vec<String>, Error> {
+    IgnoreRules::stored(&home.disk()?, IgnoreRules::STANDBY_FILE).map_err(home.read_error())
+}
+
+pub(super) fn put_on_standby(home: &Home, lines: &[String]) -> Result<(), Error> {
+    let mut all = standby(home)?;
+    if lines.iter().all(|line| all.contains(line)) {
+        return Ok(());
+    }
+    all.retain(|line| !lines.contains(line));
+    home::write(&home.file(IgnoreRules::STANDBY_FILE), [&all, lines].concat().join("\n").as_bytes())
+}
+
+/// Drops the rules on standby that the user has deleted from `.syncignore`, so that they do not return when that file is missing.
+pub(super) fn review_standby(home: &Home, pinned: &[String]) -> Result<(), Error> {
+    let mut lines = standby(home)?;
+    let file = home.root.join(shared_file().to_string());
+    if lines.iter().all(|line| pinned.contains(line)) {
+        return Ok(());
+    }
+    if !file.exists() {
+        let (file, lines) = (file.display(), lines.join(", "));
+        tracing::warn!("{file} is missing, so the rules of earlier options apply: {lines}. An empty file ends them");
+        return Ok(());
+    }
+    let is_deleted = |line: &mut String| {
+        let missing = addition(&home.root, &shared_file(), std::slice::from_ref(line));
+        !pinned.contains(line) && missing.is_ok_and(|missing| !missing.is_empty())
+    };
+    let deleted: Vec<_> = lines.extract_if(.., is_deleted).collect();
+    if deleted.is_empty() {
+        return Ok(());
+    }
+    tracing::warn!("these rules of earlier options end, because {} lacks them: {}", file.display(), deleted.join(", "));
+    home::write(&home.file(IgnoreRules::STANDBY_FILE), lines.join("\n").as_bytes())
 }
 
 /// Appends those `lines` that are not in force yet. A mirror needs `is_local`, because it would revert its `.syncignore`.

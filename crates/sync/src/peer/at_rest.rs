@@ -58,7 +58,7 @@ pub(super) fn check(home: &Home, keep: Keep, copies: Copies, rules: &[String]) -
     let record: Record = serde_json::from_slice(&fs::read(home.root.join(FILE)).ok()?).ok()?;
     let disk = home.disk().ok()?;
     let is_valid = record.terms == terms(keep, copies)
-        && pinned(&home.root).ok()? == rules
+        && pinned(home).ok()? == rules
         && disk.find(&RelPath::private("boot")).ok()?.is_none()
         && record.own_files == own_files(&disk)?
         && is_store_at_rest(&disk, record.started, keep, home.source().ok()?.is_some())?

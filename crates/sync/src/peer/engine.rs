@@ -22,7 +22,7 @@ use super::paths::put_path;
 use super::request::{PendingRequest, RecentNotices, Request, Response};
 use super::rules_channel::RulesSender;
 use super::status::{Amount, SyncStatus};
-use crate::folder::{Change, Disk, is_in_repository};
+use crate::folder::{Change, Disk, IgnoreRules, is_in_repository};
 use crate::merge::{DeviceId, RelPath, WallTime};
 use crate::sync::{BUNDLE_BYTES, Clock, Copies, Engine, Keep, Notice, Packet, Work};
 use netbelt_base::helpers::{counted, unix_time};
@@ -126,6 +126,8 @@ pub(super) fn wall_time() -> WallTime {
 
 pub enum Event<'a> {
     Notice(&'a Notice),
+    /// A message that the user must see, even from a quiet command.
+    Warning(&'a str),
     Joined(DeviceId),
     Left(DeviceId),
     /// A scan of all files in the directory has finished.
@@ -182,6 +184,8 @@ pub(super) fn run(
     let (mut scan_began, mut paused_until) = (Some(epoch), epoch);
     let (rules, mut watched_rules) = engine.ignore_rules();
     to_watcher.send(rules);
+    let mut overriding = Vec::new();
+    warn_of_overriding(rules, &mut overriding, &mut on_event);
     // Until the watcher's first report, only a scan finds changes.
     engine.set_unwatched(BTreeSet::from([RelPath::root()]));
     let (mut has_watcher, mut has_met_peer) = (false, false);
@@ -260,6 +264,7 @@ pub(super) fn run(
             let (rules, version) = engine.ignore_rules();
             if std::mem::replace(&mut watched_rules, version) != version {
                 to_watcher.send(rules);
+                warn_of_overriding(rules, &mut overriding, &mut on_event);
             }
             status_at = Instant::now() + STATUS_INTERVAL;
             on_status(now);
@@ -357,6 +362,15 @@ pub(super) fn run(
                 break;
             }
         }
+    }
+}
+
+/// `reported` has the result of the previous call.
+fn warn_of_overriding(rules: &IgnoreRules, reported: &mut Vec<String>, mut on_event: impl FnMut(&Event<'_>)) {
+    let before = std::mem::replace(reported, rules.overriding());
+    for rule in reported.iter().filter(|rule| !before.contains(rule)) {
+        let text = format!("the rule '{rule}' in .sync/ignore overrides the edited .syncignore: delete it there, too");
+        on_event(&Event::Warning(&text));
     }
 }
 

@@ -181,6 +181,11 @@ impl Home {
         DeviceId(self.key.verifying_key().to_bytes())
     }
 
+    /// Returns the path of `name` in `.sync`.
+    pub(super) fn file(&self, name: &str) -> PathBuf {
+        self.root.join(".sync").join(name)
+    }
+
     pub fn disk(&self) -> Result<Disk, Error> {
         Disk::open(&self.root).map_err(self.read_error())
     }
@@ -273,10 +278,15 @@ impl Home {
         write_folder(&self.root, &Folder { receive_only: source.is_some(), source, ..before })
     }
 
-    /// Raises `keep` to the limits of the last `run` or `once` in this directory.
+    /// Returns the limits of the last `run` or `once` in this directory.
+    pub(super) fn own_limits(&self) -> Result<Option<Keep>, Error> {
+        Ok(read_folder(&self.root)?.limits.map(|(age, bytes)| Keep { age, bytes }))
+    }
+
+    /// Raises `keep` to [`Self::own_limits`].
     pub(super) fn at_least_own(&self, keep: Keep) -> Result<Keep, Error> {
-        let (age, bytes) = read_folder(&self.root)?.limits.unwrap_or_default();
-        Ok(Keep { age: age.max(keep.age), bytes: bytes.max(keep.bytes) })
+        let own = self.own_limits()?.unwrap_or(keep);
+        Ok(Keep { age: own.age.max(keep.age), bytes: own.bytes.max(keep.bytes) })
     }
 
     /// Records that all files have been checked after a power failure. Until this call, the engine repeats that check at every start.

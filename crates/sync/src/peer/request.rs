@@ -27,6 +27,11 @@ pub enum Request {
     Verified,
     /// Reloads the list of trusted peers, and the pinned rules.
     Trust,
+    /// Sets the rules for the next connection of a mirror.
+    Mirror {
+        id: String,
+        rules: Vec<String>,
+    },
     /// Returns the data for `sync-peer top`: the status, the pending downloads, and the notifications with a number above `after`.
     Watch {
         after: u64,
@@ -142,6 +147,10 @@ impl PendingRequest {
     ) -> Self {
         let state = match request {
             Request::Trust => RequestState::Done(Ok(Value::Null)), // the caller has already reloaded the list
+            Request::Mirror { id, rules } => {
+                let set = id.parse().map(|id| engine.expect_mirror(id, rules, false));
+                RequestState::Done(set.map(|()| Value::Null).map_err(|error| error.to_string()))
+            }
             Request::Status => RequestState::Done(Ok(json!(status))),
             Request::Verify => {
                 let asked: Vec<_> =

@@ -12,7 +12,7 @@ use tokio::sync::{Semaphore, SetOnce, oneshot, watch};
 use tokio::time::{Instant, timeout};
 use tracing::Span;
 
-use super::add_rules::pin;
+use super::add_rules::{pin, review_standby};
 use super::at_rest;
 use super::connect::Connections;
 use super::control;
@@ -24,7 +24,7 @@ use super::request::Request;
 use super::rules_channel::{RulesReceiver, rules_channel};
 use super::status::SyncStatus;
 use crate::folder::{Disk, is_full, reserve};
-use crate::merge::RelPath;
+use crate::merge::{DeviceId, RelPath};
 use crate::peer::noise::End;
 use crate::sync::{Engine, LogError, Source};
 use netbelt_base::tcp;
@@ -50,11 +50,19 @@ pub struct Worker {
     connections: Arc<SetOnce<Arc<Connections>>>,
 }
 
+/// The rules of `--ignore` and `--gitignore`.
+#[derive(Clone, Default)]
+pub struct OptionRules {
+    pub pinned: Vec<String>,
+    /// The mirror for which the engine starts, with its rules.
+    pub mirror: Option<(DeviceId, Vec<String>)>,
+}
+
 type OnEvent = Box<dyn FnMut(&Event<'_>) + Send>;
 
 impl Worker {
-    /// Starts the engine, the file watcher and the control socket. `rules` replace the pinned rules.
-    pub fn start(home: &Home, config: Config, rules: &[String], on_event: OnEvent) -> Result<Self, Error> {
+    /// Starts the engine, the file watcher and the control socket.
+    pub fn start(home: &Home, config: Config, rules: &OptionRules, on_event: OnEvent) -> Result<Self, Error> {
         let (worker, new_rules) = Self::start_engine(home, config, Some(rules), on_event)?;
         if netbelt_os::is_portable() {
             tracing::info!("this system does not report all writes, so the directory is also scanned at intervals");
@@ -70,7 +78,7 @@ impl Worker {
 
     /// Like [`Self::start`], but scans at intervals. For a short run, a watcher would cost a second scan, a check of each installed file,
     /// and a wait for the kernel at the exit.
-    pub fn start_unwatched(home: &Home, config: Config, rules: &[String], on_event: OnEvent) -> Result<Self, Error> {
+    pub fn start_unwatched(home: &Home, config: Config, rules: &OptionRules, on_event: OnEvent) -> Result<Self, Error> {
         let (worker, _) = Self::start_engine(home, config, Some(rules), on_event)?;
         let _ = worker.to_engine.send(Input::Unwatched(BTreeSet::from([RelPath::root()]))); // `failed` reports a stopped engine
         Ok(worker.with_control_socket())
@@ -86,13 +94,17 @@ impl Worker {
     fn start_engine(
         home: &Home,
         config: Config,
-        rules: Option<&[String]>,
+        rules: Option<&OptionRules>,
         mut on_event: OnEvent,
     ) -> Result<(Self, RulesReceiver), Error> {
         let (to_watcher, new_rules) = rules_channel().map_err(spawn_error)?;
         let (claim, Start { life, past, receives_only }) = home.lock_for_engine(config.receives_only, config.keep)?;
         at_rest::forget(home);
-        rules.map_or(Ok(()), |rules| pin(&home.root, rules))?;
+        if let Some(rules) = rules {
+            pin(home, &rules.pinned)?;
+            review_standby(home, &rules.pinned)?;
+        }
+        let mirror = rules.and_then(|rules| rules.mirror.clone());
         if !netbelt_os::folder::can_find_writers() {
             tracing::warn!("open files cannot be listed here, so only sync-peer gc --force removes old versions");
         }
@@ -119,6 +131,9 @@ impl Worker {
                 let engine = freed_last.insert(engine);
                 let _ = open_now.send(()); // the receiver may have been dropped
                 engine.allow(trusted);
+                if let Some((id, lines)) = mirror {
+                    engine.expect_mirror(id, lines, true);
+                }
                 if is_backup {
                     engine.receive_backups();
                 } else if receives_only {

@@ -10,7 +10,7 @@ use super::index::{IndexEntry, Stamp};
 use super::rules::Editor;
 use super::shared::Shared;
 use crate::folder::{FileSystem, IgnoreRules, is_in_repository};
-use crate::merge::{Change, Entry, EventId, OnDisk, PRIVATE, Recall, RelPath};
+use crate::merge::{Change, DeviceId, Entry, EventId, OnDisk, PRIVATE, Recall, RelPath};
 
 impl<F: FileSystem> Shared<F> {
     /// Returns true if the path must not be scanned or written, because it is ignored or its rules are unknown.
@@ -18,6 +18,18 @@ impl<F: FileSystem> Shared<F> {
         self.rules.skips(path, is_directory)
             || self.rules.is_paused(path)
             || is_directory && self.is_lost_and_found(path)
+    }
+
+    /// Returns true for a new path that the only peer ignores, and that is in the way of no change.
+    pub(super) fn is_left_for_later(&mut self, path: &RelPath, is_directory: bool) -> bool {
+        self.mirror_rules.of_sole().is_some_and(|rules| {
+            self.index.get(path).is_none()
+                && self.history.tree().at(path).is_none()
+                && rules.ignores(&self.disk, path, is_directory)
+                && !path
+                    .ancestors()
+                    .any(|at| self.todo.wanted.contains(&at) && !self.index.matches(self.history.tree(), &at))
+        })
     }
 
     /// Drops the unpublished changes that the rules exclude. Reads the rules first, because the watcher may not have reported them yet.
@@ -111,6 +123,11 @@ impl<F: FileSystem> Engine<F> {
     /// Notifies the engine that the ignore rules may have changed.
     pub const fn touch_rules(&mut self) {
         self.shared.rules.touch_top();
+    }
+
+    /// Sets the rules for the next connection of `mirror`. `is_sole` is true if the engine was started for that connection.
+    pub(crate) fn expect_mirror(&mut self, mirror: DeviceId, lines: Vec<String>, is_sole: bool) {
+        self.shared.mirror_rules.announce(mirror, lines, is_sole);
     }
 
     /// Returns the rules in force, and a number that grows when they change.

@@ -10,7 +10,7 @@
 //! | `scan`, `missing` | compare the disk with the `index` to find local changes |
 //! | `publish` | appends local changes to the `log` as events, and sends the events |
 //! | `permissions`, `attributes`, `rule_merge` | publish the resolutions of conflicts that need no user |
-//! | `rules`, `ignoring`, `new_files`, `withholding` | keep ignored files out of the log, and their contents away from peers |
+//! | `rules`, `ignoring`, `new_files`, `withholding`, `mirror_rules` | keep ignored files out of the log, and their contents away from peers |
 //! | `agreement` | finds out whether a peer has the same files |
 //! | `barrier`, `catch_up` | find out whether a peer has the earlier changes, while files keep changing |
 //! | `reconcile` | plans the steps that make the disk match the merged tree (the files that result from all events) |
@@ -59,6 +59,7 @@ mod leftovers;
 mod log;
 mod message;
 mod mirror;
+mod mirror_rules;
 mod mirror_state;
 mod missing;
 mod modes;
@@ -124,6 +125,7 @@ use log::Log;
 pub use log::{LogError, log_bytes, read_log};
 pub use message::{MAX_MESSAGE, Message};
 pub(crate) use mirror::reverted_versions;
+use mirror_rules::MirrorRules;
 pub(crate) use mirror_state::Source;
 use modes::Modes;
 use netbelt_protocols::protocol::Time;
@@ -280,6 +282,7 @@ impl<F: FileSystem> Engine<F> {
             index,
             store,
             rules,
+            mirror_rules: MirrorRules::default(),
             new_files: NewFiles::new(clock.now),
             buffer: vec![0; 256 * 1024],
             troubles: Troubles::default(),

@@ -132,7 +132,7 @@ impl<F: FileSystem> Scanner<F> {
     }
 
     pub(super) fn list(&mut self, shared: &mut Shared<F>, directory: &RelPath) -> io::Result<()> {
-        if shared.rules.skips(directory, true) {
+        if shared.rules.skips(directory, true) || shared.is_left_for_later(directory, true) {
             return Ok(());
         }
         let now = shared.clock.now;
@@ -262,7 +262,7 @@ impl<F: FileSystem> Scanner<F> {
         if self.is_held_back(shared, path, check) || self.is_below_unlisted(path) {
             return Ok(());
         }
-        let is_excluded = shared.is_excluded(path, is_directory);
+        let is_excluded = shared.is_excluded(path, is_directory) || shared.is_left_for_later(path, is_directory);
         shared.note_entry(path, stat, is_excluded);
         if is_excluded {
             // A rule can match only directories, or only files. If such an entry has replaced the other kind, that one is deleted.

@@ -232,6 +232,10 @@ impl<F: FileSystem> Engine<F> {
 
     /// Registers a newly connected peer, and sends it a summary of the local events as soon as they include the local ignore rules.
     pub fn join(&mut self, peer: DeviceId) {
+        if self.shared.mirror_rules.on_join(peer) {
+            self.is_idle = false;
+            self.scan_all();
+        }
         let mut joined = Peer::default();
         joined.send(Mark::Busy.message());
         if self.rights.access.get(&peer) == Some(&Access::ReadOnly) {

@@ -14,6 +14,7 @@ use super::guard::Guard;
 use super::index::{Index, IndexEntry, Stamp};
 use super::late::LateWrites;
 use super::log::Log;
+use super::mirror_rules::MirrorRules;
 use super::mirror_state::{Mirror, Source};
 use super::modes::Modes;
 use super::notice::Notice;
@@ -23,7 +24,7 @@ use super::rules::{Editor, Rules};
 use super::space::Space;
 use super::todo::{Todo, Writer};
 use super::troubles::Troubles;
-use crate::folder::{FileHasher, FileSystem, Kind, Manifest, Stat, Store, is_full};
+use crate::folder::{FileHasher, FileSystem, IgnoreRules, Kind, Manifest, Stat, Store, is_full};
 use crate::merge::{Added, Author, Batch, Change, ContentId, DeviceId, Entry, History, Recall, RelPath};
 use netbelt_protocols::mutant;
 use netbelt_protocols::protocol::Time;
@@ -57,6 +58,7 @@ pub(super) struct Shared<F: FileSystem> {
     pub(super) index: Index<F>,
     pub(super) store: Store,
     pub(super) rules: Rules,
+    pub(super) mirror_rules: MirrorRules,
     pub(super) new_files: NewFiles,
     pub(super) buffer: Vec<u8>,
     pub(super) troubles: Troubles,
@@ -343,6 +345,12 @@ impl<F: FileSystem> Shared<F> {
         self.recall(Recall::ChangedHeads(done))?;
         if paths.iter().filter(|path| self.rules.touch(path, Editor::User)).count() > 0 {
             self.refresh_rules();
+        }
+        self.mirror_rules.touch();
+        if self.mirror_rules.of_sole().is_some() {
+            self.todo
+                .listings
+                .extend(paths.iter().filter(|path| IgnoreRules::may_be_at(path)).filter_map(RelPath::parent));
         }
         Ok(added)
     }

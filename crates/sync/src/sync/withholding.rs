@@ -56,6 +56,7 @@ pub(super) fn may_send<F: FileSystem>(
             || shared.index.with_content(content).next().is_none()
                 && !shared.rules.has_pause()
                 && !secrets.contains(shared, content));
+    let is_allowed = is_allowed && !is_ignored_by_mirror(shared, to, content);
     let rules = &shared.rules;
     let has_it = |entry: &Entry| matches!(entry, Entry::File { content: other, .. } if *other == content);
     let is_rule_file = |path: &RelPath| {
@@ -70,4 +71,14 @@ pub(super) fn may_send<F: FileSystem>(
         peer.disclosure.on_refused(shared.rules.version());
     }
     false
+}
+
+/// Returns true if the rules of `mirror` ignore all paths that have had `content`.
+fn is_ignored_by_mirror<F: FileSystem>(shared: &mut Shared<F>, mirror: DeviceId, content: ContentId) -> bool {
+    let Some(rules) = shared.mirror_rules.of(mirror) else { return false };
+    let is_ignored = |path: &RelPath| rules.ignores(&shared.disk, path, false);
+    if shared.index.with_content(content).next().is_some() {
+        return shared.index.with_content(content).all(is_ignored);
+    }
+    shared.history.file_versions().filter(|(_, other)| *other == content).map(|(path, _)| path).all(is_ignored)
 }

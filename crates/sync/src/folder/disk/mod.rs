@@ -355,6 +355,10 @@ impl FileSystem for Disk {
         *self.lasting_id.get_or_init(|| volume::lasting_id(self, &self.path))
     }
 
+    fn real_path(&self) -> Option<&Path> {
+        Some(&self.path)
+    }
+
     fn creates_alike(&self, a: &RelPath, b: &RelPath) -> bool {
         let of = |path| self.open_at(path, OFlags::RDONLY | OFlags::DIRECTORY).map(File::from);
         !self.spelling.ignores_case(self) && matches!((of(a), of(b)), (Ok(a), Ok(b)) if os::create_alike(&a, &b))

@@ -125,6 +125,8 @@ impl IgnoreRules {
     pub(crate) const LOCAL_FILE: &str = "ignore";
     /// The file in `.sync` with the pinned rules.
     pub(crate) const PINNED_FILE: &str = "pinned";
+    /// The file in `.sync` with the rules on standby.
+    pub(crate) const STANDBY_FILE: &str = "standby";
     /// The line that makes the rules of git apply. Earlier releases read it as a comment.
     #[doc(hidden)]
     pub const INCLUDE_GIT: &str = "#include .gitignore";
@@ -201,6 +203,24 @@ impl IgnoreRules {
                 let mut rules = level.files.iter().flat_map(|file| &file.rules);
                 covers_a == covers_b && !(covers_a && rules.any(Rule::spans_directories))
             })
+    }
+
+    /// Returns the local rules that undo an edit of the top `.syncignore`, while the rules that the edit has removed still linger.
+    pub(crate) fn overriding(&self) -> Vec<String> {
+        let files = |level: RelPath| self.levels.get(&level).into_iter().flat_map(|level| &level.files);
+        let versions: Vec<_> = files(RelPath::root()).filter(|file| file.path.as_bytes() == SHARED_FILE).collect();
+        let Some((current, earlier)) = versions.split_first() else { return Vec::new() };
+        let has = |file: &RuleFile, line: &[u8]| text::lines(&file.text).any(|other| other == line);
+        let is_undone = |line: &&[u8]| {
+            let is_rule = *line == Self::INCLUDE_GIT.as_bytes() || line.first().is_some_and(|first| *first != b'#');
+            let negation = [b"!", *line].concat();
+            let removes = |old: &&Arc<RuleFile>| {
+                has(old, line) && !has(current, line) || has(current, &negation) && !has(old, &negation)
+            };
+            is_rule && earlier.iter().any(removes)
+        };
+        let local = files(Self::local_level()).take(1).flat_map(|file| text::lines(&file.text));
+        local.filter(is_undone).map(|line| String::from_utf8_lossy(line).into_owned()).collect()
     }
 
     /// Returns the text of each file, with the directory of its level.

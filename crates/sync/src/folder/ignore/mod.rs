@@ -7,13 +7,16 @@
 //! The line `#include .gitignore` adds each `.gitignore` in and below its directory to the level of that file's directory.
 //!
 //! The rules of `--ignore` and `--gitignore` are *pinned*: the `.syncignore` of the root counts as having them, even if it is missing.
+//! In a repository they also stay on *standby* for later runs, and then apply only while that file is missing.
 
+mod link;
 mod matching;
 mod read;
 #[cfg(test)]
 mod tests;
 mod text;
 
+pub(crate) use link::LinkRules;
 pub use matching::IgnoreRules;
 pub(crate) use matching::{Level, RuleFile, is_in_repository};
 pub(crate) use read::{Unreadable, remember, remembered};

@@ -102,10 +102,21 @@ impl IgnoreRules {
         self.set_level(&Self::local_level(), Level { files, ..Level::default() });
     }
 
-    pub(crate) fn pinned<F: FileSystem>(disk: &F) -> io::Result<Vec<String>> {
-        let path = RelPath::private(Self::PINNED_FILE);
+    /// Returns the lines of the file `name` in `.sync`.
+    pub(crate) fn stored<F: FileSystem>(disk: &F, name: &str) -> io::Result<Vec<String>> {
+        let path = RelPath::private(name);
         let Some(stat) = disk.find(&path)? else { return Ok(Vec::new()) };
         Ok(String::from_utf8_lossy(&read(disk, &path, stat.size)?).lines().map(str::to_owned).collect())
+    }
+
+    /// Returns the lines that the top `.syncignore` counts as having.
+    fn of_options<F: FileSystem>(disk: &F, pinned: Option<&[String]>, has_file: bool) -> io::Result<Vec<String>> {
+        let pinned = pinned.map_or_else(|| Self::stored(disk, Self::PINNED_FILE), |lines| Ok(lines.to_vec()))?;
+        let mut lines =
+            if has_file || disk.real_path().is_none() { Vec::new() } else { Self::stored(disk, Self::STANDBY_FILE)? };
+        lines.retain(|line| !pinned.contains(line));
+        lines.extend(pinned);
+        Ok(lines)
     }
 
     /// Reads the level of `directory`, with those `candidates` that are conflict copies of its files. Also returns the first unreadable
@@ -121,7 +132,7 @@ impl IgnoreRules {
         let Some(main) = Self::file_of(directory) else { return (level, None) };
         let mut unreadable = follow_with_copies(disk, &main, candidates.clone(), &mut level);
         if directory.is_root() {
-            match pinned.map_or_else(|| Self::pinned(disk), |lines| Ok(lines.to_vec())) {
+            match Self::of_options(disk, pinned, level.paths.contains(&main)) {
                 Ok(lines) if lines.is_empty() => {}
                 Ok(lines) => {
                     let old = level.files.extract_if(.., |file| *file.path() == main).next();

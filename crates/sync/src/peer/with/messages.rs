@@ -41,6 +41,9 @@ pub(super) struct Greeting {
     /// False before 0.4.0. Such an agent also ignores the fields of `Start` and `Settings` that have a default.
     #[serde(default)]
     pub(super) answers_queries: bool,
+    /// False before 0.5.0. Such an agent has no rules on standby, no `--include` and no record of runs.
+    #[serde(default)]
+    pub(super) separates_links: bool,
 }
 
 #[derive(Deserialize)]
@@ -95,6 +98,8 @@ pub(super) struct Start {
     /// The rules to add to `.sync/ignore`.
     #[serde(default)]
     pub(super) local_rules: Vec<String>,
+    #[serde(default)]
+    pub(super) standby_rules: Vec<String>,
 }
 
 /// The options that also apply to the other directory.

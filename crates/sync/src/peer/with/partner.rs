@@ -16,7 +16,7 @@ use super::retrieve::{Outcome, Selection, retrieve};
 use super::side::{self, Located, Mismatch, Place, Side};
 use super::target::Target;
 use crate::merge::{DeviceId, RelPath};
-use crate::peer::add_rules::{add_rules, are_local};
+use crate::peer::add_rules::{add_rules, are_local, put_on_standby};
 use crate::peer::compare::{Direction, Role, Where};
 use crate::peer::connect::{Connections, RECONNECT_BACKOFF, SHORT_CONNECTION};
 use crate::peer::error::Error;
@@ -75,6 +75,8 @@ pub struct Partner {
     has_started: bool,
     /// False if the last agent was of a release before 0.4.0.
     answers_queries: bool,
+    /// False if it was of a release before 0.5.0.
+    separates_links: bool,
     /// `None` if the directory is on this machine.
     login: Option<Login>,
     on_stderr: OnStderr,
@@ -147,6 +149,7 @@ impl Partner {
             terms,
             has_started: false,
             answers_queries: true,
+            separates_links: true,
             login,
             on_stderr,
             stderr,
@@ -172,7 +175,7 @@ impl Partner {
         }
     }
 
-    /// Returns the rules to add to `.syncignore`, and to the `.sync/ignore` of both sides. In a repository, git removes an untracked
+    /// Returns the rules to add to `.syncignore`, and to put on standby on both sides. In a repository, git removes an untracked
     /// `.syncignore`, and `git stash pop` fails if it has come back meanwhile. There it is written only once.
     fn rules_to_store(&self, sides: &Sides) -> [Vec<String>; 2] {
         let rules = if self.direction() == Direction::Both && !self.has_started {
@@ -367,7 +370,13 @@ impl Partner {
         let (answer, meeting) = messages::in_thread(move || Ok((decide(&meeting), meeting))).await?;
         let answer = answer.map_err(PartnerError::Refused)?;
         if !meeting.is_mutual && answer.preference.is_some() {
-            self.settings.yes_delete = self.settings.yes_delete.max(Some(meeting.differences(false).count()));
+            let confirmed = Some(meeting.differences(false).count());
+            match self.direction() {
+                Direction::ReceiveOnly => self.confirmed_deletions = confirmed,
+                Direction::Both | Direction::SendOnly => {
+                    self.settings.yes_delete = self.settings.yes_delete.max(confirmed)
+                }
+            }
         }
         let sent = async {
             messages::send(&mut ssh.input, &Query::SetAside).await?;
@@ -389,9 +398,13 @@ impl Partner {
         }
         let (mut ssh, Answer { leaves_out_git, .. }, losers) = self.negotiate(ssh, &sides).await?;
         let home = side::prepare(&self.dir, &sides.here, folder.clone(), sides.there.mode)?;
-        let [shared_rules, mut local_rules] = self.rules_to_store(&sides);
-        local_rules.extend(leaves_out_git.then(|| ".git".to_owned()));
+        let [shared_rules, standby_rules] = self.rules_to_store(&sides);
+        let mut local_rules = Vec::from_iter(leaves_out_git.then(|| ".git".to_owned()));
         meeting::apply(&home, &local_rules, &losers)?;
+        put_on_standby(&home, &standby_rules)?;
+        if !self.separates_links {
+            local_rules.extend_from_slice(&standby_rules);
+        }
         add_rules(&home.root, &shared_rules, false)?;
         let [ours, theirs] = sides.located();
         let place = theirs.seen_from(ours);
@@ -406,9 +419,11 @@ impl Partner {
             place: ours.seen_from(theirs),
             settings: self.settings.clone(),
             local_rules,
+            standby_rules,
         };
         let _ = messages::send(&mut ssh.input, &start).await; // reading the answer then fails too
-        self.confirmed_deletions = self.settings.yes_delete.take(); // it confirms only deletions from before the first start
+        // The option confirms only deletions from before the first start.
+        self.confirmed_deletions = self.confirmed_deletions.max(self.settings.yes_delete.take());
         (self.link, self.has_started) = (Some(Link { ssh, place }), true);
         Ok(home)
     }
@@ -480,6 +495,7 @@ impl Partner {
             return Err(login.other_version(format!("version {}", greeting.version)).into());
         }
         self.answers_queries = greeting.answers_queries;
+        self.separates_links = greeting.separates_links;
         Ok(ssh)
     }
 

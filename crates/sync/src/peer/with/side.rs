@@ -356,18 +356,19 @@ pub(super) fn trust(
     id: &str,
     Place { name, place }: &Place,
     is_backup: Option<bool>,
-) -> Result<(), Error> {
+) -> Result<DeviceId, Error> {
     let id: DeviceId =
         id.parse().map_err(|_| Error::System("read the id of the peer", io::ErrorKind::InvalidData.into()))?;
     if home.peers()?.get(&id).is_some_and(|peer| peer.places.contains(place) && is_backup != Some(!peer.backup)) {
-        return Ok(());
+        return Ok(id);
     }
     home.trust(id, |peer| {
         peer.name.get_or_insert_with(|| name.clone());
         peer.places.retain(|other| other != place);
         peer.places.push(place.clone());
         peer.backup = is_backup.unwrap_or(peer.backup);
-    })
+    })?;
+    Ok(id)
 }
 
 #[cfg(test)]
