@@ -9,7 +9,7 @@
 #   many   100,000 files: time and memory, also after they were renamed and deleted (only sync-peer)
 #   once   `sync-peer once --with` and `rsync -a`, each from the command to its exit, with the login of ssh and the set-up of both sides.
 #          Its parts can be named alone: once-files (10,000 new files, then no change), once-large, once-many (peak memory)
-#   backup 100,000 files to a local directory, beside `rsync -a`: a night without a change, and one with a changed file
+#   backup 100,000 files to a local directory, beside `rsync -a`: a night without a change, one with a changed file, and a restore
 #   dirs   `once --with` for 200 and 2,000 directories, flat and nested, with the portable implementation and with Linux's. The portable
 #          first run calls fsync for each entry, which flushes the disk only on Linux: BENCH_DIR=/dev/shm leaves that out
 #
@@ -338,9 +338,18 @@ back_up() {
     *) cost sync-peer once data --with run/sync-peer --send-only ;;
     esac
 }
+restore() {
+    case $program in
+    rsync) cost rsync -a run/rsync/ run/restored/ ;;
+    *) cost sync-peer restore run/restored . --with run/sync-peer ;;
+    esac
+    [ -z "$(rsync -ainOc --delete --exclude /.sync data/ run/restored/)" ] || fail "$program made a wrong copy"
+    rm -r run/restored
+}
+# night ROW [FUNCTION]
 night() {
     for program in $(in_order "$round" sync-peer rsync); do
-        back_up
+        "${2:-back_up}"
         record "backup of $files files, $1: seconds" "$program" "$wall"
         record "backup of $files files, $1: processor seconds" "$program" "$cpu"
         record "backup of $files files, $1: peak MiB" "$program" "$peak"
@@ -349,6 +358,7 @@ night() {
 backups() {
     has_program rsync || return 0
     mkdir run
+    export XDG_STATE_HOME="$dir/run/state"
     python3 "$helper" make data "$files"
     for program in rsync sync-peer rsync sync-peer; do back_up; done
     for round in $(seq "$rounds"); do
@@ -356,6 +366,7 @@ backups() {
         now_ms >>data/many/0
         sleep 2 # sync-peer reads a new file twice
         night 'one changed'
+        night restore restore
     done
     [ -z "$(rsync -ainO --delete --exclude /.sync data/ run/sync-peer/)" ] || fail "sync-peer made a wrong copy"
     mv data run/

@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::builder::{ArgPredicate, OsStringValueParser, TypedValueParser};
 use clap::{Args as Arguments, Parser, Subcommand, ValueEnum};
 use netbelt_base::ssh::Program;
+use netbelt_sync::peer::backup::limits::{self, Limits};
 use netbelt_sync::peer::compare::{Direction, Where};
 use netbelt_sync::peer::with::{Preference, Target};
 
@@ -139,6 +140,11 @@ pub(super) enum Command {
         /// Synchronised directory
         dir: PathBuf,
     },
+    /// List the runs of a backup, with their times for restore --at
+    Runs {
+        /// Backup, or its source
+        dir: PathBuf,
+    },
     /// List all conflict copies, each with its original file
     Conflicts {
         /// Synchronised directory
@@ -246,7 +252,7 @@ pub(super) enum Command {
         #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = args::duration)]
         timeout: Duration,
     },
-    /// Check the signatures of the log, and compare every file with the log
+    /// Check the signatures of the log, and compare every file with the log. In a backup, also read the old versions
     Verify {
         /// Synchronised directory
         dir: PathBuf,
@@ -284,6 +290,7 @@ impl Command {
             | Self::Wait { dir, .. }
             | Self::Top { dir }
             | Self::Status { dir }
+            | Self::Runs { dir }
             | Self::Conflicts { dir }
             | Self::Log { dir, .. }
             | Self::Blame { dir, .. }
@@ -324,17 +331,23 @@ pub(super) struct Pair {
 /// Limits for the old versions of replaced and deleted files.
 #[derive(Clone, Copy, Debug, Arguments)]
 pub(super) struct History {
-    /// Keep old versions for this time after they were replaced or deleted
-    #[arg(long, value_name = "DURATION", default_value = "30d", value_parser = args::duration_or_zero)]
-    keep: Duration,
-    /// Keep at most this much of old versions; the oldest are removed first
-    #[arg(long, value_name = "SIZE", default_value = "10GiB", value_parser = args::size)]
-    max_size: usize,
+    /// Keep old versions for this time after they were replaced or deleted [default: 30d; for a backup, its last value]
+    #[arg(long, value_name = "DURATION", value_parser = args::duration_or_zero)]
+    keep: Option<Duration>,
+    /// Keep at most this much of old versions; the oldest are removed first [default: 10GiB; for a backup, its last value]
+    #[arg(long, value_name = "SIZE", value_parser = args::size)]
+    max_size: Option<usize>,
+}
+
+impl From<History> for Limits {
+    fn from(History { keep, max_size }: History) -> Self {
+        Self { keep, max_size: max_size.map(|bytes| bytes as u64) }
+    }
 }
 
 impl From<History> for Keep {
-    fn from(History { keep: age, max_size }: History) -> Self {
-        Self { age, bytes: max_size as u64 }
+    fn from(history: History) -> Self {
+        Limits::from(history).or(limits::DEFAULT)
     }
 }
 
@@ -372,7 +385,7 @@ pub(super) struct Run {
     #[arg(long, value_name = "[HOST:]PATH", conflicts_with_all = ["more", "listen", "peer", "interface"])]
     #[arg(value_parser = OsStringValueParser::new().try_map(Target::parse))]
     pub(super) with: Option<Target>,
-    /// Make the directory of --with a backup, and never change DIR
+    /// Make the directory of --with a backup, and only read DIR
     #[arg(long, conflicts_with = "receive_only")]
     pub(super) send_only: bool,
     /// Which version wins if DIR and the directory of --with differ at their first meeting. Two .git that differ are left out

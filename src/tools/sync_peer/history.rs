@@ -46,7 +46,7 @@ pub(super) async fn ls(
         tracing::info!("peer {peer} is offline or not in sync: these are its last known files");
         return list(&tree, path, output);
     }
-    list(&tree_at(&home.read_log(false)?, at)?, path, output)
+    list(&tree_at(home, &home.read_log(false)?, at)?, path, output)
 }
 
 fn list(tree: &Tree, path: &RelPath, output: &Output) -> Result<(), Failure> {
@@ -86,7 +86,7 @@ pub(super) async fn diff(
     output: &Output,
 ) -> Result<(), Failure> {
     let history = home.read_log(false)?;
-    let (old, new, disk) = (tree_at(&history, Some(from))?, tree_at(&history, to)?, home.disk()?);
+    let (old, new, disk) = (tree_at(home, &history, Some(from))?, tree_at(home, &history, to)?, home.disk()?);
     let is_short = |entry: &&Entry| patch && size_of(entry).is_some_and(|size| size <= past::MAX_TEXT_BYTES);
     let all = old.iter().chain(new.iter()).filter(|(path, _)| old.at(path) != new.at(path));
     let versions = Versions::fetch(home, &disk, &history, all.map(|(_, node)| &node.entry).filter(is_short)).await?;
@@ -128,7 +128,7 @@ pub(super) async fn diff(
 /// Writes the files into the directory `out`. `at` selects an earlier state by time or event id. The default is the latest state.
 pub(super) async fn checkout(home: &Home, at: Option<&str>, out: &Path, output: &Output) -> Result<(), Failure> {
     let history = home.read_log(false)?;
-    let tree = tree_at(&history, at)?;
+    let tree = tree_at(home, &history, at)?;
     if tree.iter().next().is_none() {
         return Err(Failure::new(Kind::No, "the directory is empty at this time: sync-peer log lists all changes"));
     }

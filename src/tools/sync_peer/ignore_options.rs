@@ -12,13 +12,17 @@ pub(super) struct IgnoreOptions {
     /// Ignore what the .gitignore files ignore, like --ignore with the line '#include .gitignore'
     #[arg(long)]
     gitignore: bool,
+    /// Back up matching files although a file with rules ignores them; repeatable. --ignore takes precedence
+    #[arg(long, value_name = "RULE", value_parser = rule, requires = "send_only")]
+    include: Vec<String>,
 }
 
 impl IgnoreOptions {
-    /// Returns the lines that `.syncignore` must have.
+    /// Returns the lines to pin.
     pub(super) fn lines(&self) -> Vec<String> {
         let include = self.gitignore.then(|| IgnoreRules::INCLUDE_GIT.to_owned());
-        include.into_iter().chain(self.ignore.iter().cloned()).collect()
+        let forced = self.include.iter().map(|rule| format!("{}{rule}", IgnoreRules::FORCE));
+        include.into_iter().chain(self.ignore.iter().cloned()).chain(forced).collect()
     }
 }
 

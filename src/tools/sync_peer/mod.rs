@@ -4,8 +4,10 @@ use std::ffi::{OsStr, OsString};
 use std::io::IsTerminal;
 use std::time::Duration;
 
+use netbelt_sync::peer::backup::limits::Limits;
+use netbelt_sync::peer::backup::origin::{Origin, links_around};
 use netbelt_sync::peer::home::Home;
-use netbelt_sync::peer::paths::display_path;
+use netbelt_sync::peer::paths::{display_path, path_event};
 use netbelt_sync::peer::request::Request;
 use netbelt_sync::peer::status::SyncStatus;
 use netbelt_sync::peer::with::Selection;
@@ -22,6 +24,7 @@ use crate::tools::counted;
 use crate::wire::hex;
 
 mod args;
+mod backups;
 mod dry_run;
 mod errors;
 mod event_output;
@@ -42,7 +45,7 @@ pub use args::Args;
 use args::Command;
 use errors::{blocked_error, deadline_error, fail_if_skipped, not_running_error};
 use event_output::EventPrinter;
-use path_args::find_peer;
+use path_args::{find_peer, home_of_peer, is_logged};
 use stop::until_signal;
 use synchronise::{KEEP_ALL, Mode, synchronise};
 
@@ -64,14 +67,19 @@ impl Tool for Args {
     async fn run(self, output: &Output) -> Result<(), Failure> {
         mistakes::check(&self.what)?;
         let (dir, below) = (&self.what.dir().clone(), self.below.as_deref());
-        let home = || Home::open(dir);
+        let origin = || Origin::open(dir);
+        let home = || origin().map(|origin| origin.home().clone());
         let path_in = |path: &OsStr| path_args::path_in(dir, below, path);
         let shows_progress = std::io::stderr().is_terminal() && !output.is_json() && !self.common.quiet;
         match self.what {
             Command::Init { folder, new_id, .. } => print_id(&Home::init(dir, folder, new_id)?, output),
-            Command::Id { .. } => print_id(&home()?, output),
+            Command::Id { .. } => print_id(&origin()?.own.map_or_else(home, Ok)?, output),
             Command::Trust { id, read_only, name, .. } => {
-                let home = home()?;
+                let origin = origin()?;
+                let home = match home_of_peer(&origin, &id) {
+                    Some(home) => home.clone(),
+                    None => origin.prepared()?,
+                };
                 let id = find_peer(&home, &id)?;
                 if id == home.id() {
                     let why = format!("{id} is the id of {} itself: pass the id of the peer", dir.display());
@@ -80,40 +88,46 @@ impl Tool for Args {
                 home.trust(id, |peer| (peer.read_only, peer.name) = (read_only, name.or(peer.name.take())))?;
                 reload_trusted(&home).await
             }
-            Command::Pair(options) => interruptible(pair::pair(&home()?, options, output)).await,
-            Command::Untrust { id, .. } => {
-                let home = home()?;
-                let (id, mut peers, dir) = (find_peer(&home, &id)?, home.peers()?, dir.display());
-                if peers.remove(&id).is_none() {
-                    let why = format!("{dir} does not trust {id}: sync-peer status {dir} lists the trusted peers");
-                    return Err(Failure::new(Kind::No, why));
-                }
-                home.set_source(home.source()?.filter(|source| *source != id.to_string()))?;
-                home.set_peers(&peers)?;
-                reload_trusted(&home).await
-            }
+            Command::Pair(options) => interruptible(pair::pair(&origin()?.prepared()?, options, output)).await,
+            Command::Untrust { id, .. } => untrust(&origin()?, &id).await,
             Command::Run(run) => {
-                until_signal(false, |stop| synchronise(run, Mode { once: None, stop, shows_progress }, output)).await
+                until_signal(false, |stop| {
+                    synchronise(run, Mode { once: None, stop, shows_progress, shows_ready: true }, output)
+                })
+                .await
             }
             Command::Once { run, dry_run: true, timeout, .. } => {
                 within(timeout.filter(|_| run.with.is_some()), dry_run::dry_run(&run, output)).await
             }
             // For `sync-peer once`, a signal is an error, because the synchronisation is then incomplete.
             Command::Once { run, timeout, dry_run: false, .. } => {
+                let shows_ready = !self.common.quiet;
                 let once = Some(timeout.unwrap_or(NO_TIME_LIMIT));
-                until_signal(true, |stop| synchronise(run, Mode { once, stop, shows_progress }, output)).await
+                until_signal(true, |stop| synchronise(run, Mode { once, stop, shows_progress, shows_ready }, output))
+                    .await
             }
             Command::Wait { peer, reachable, yes_delete, timeout, .. } => {
-                let home = home()?;
-                let peers = peer.iter().map(|peer| find_peer(&home, peer)).collect::<Result<Vec<_>, _>>()?;
-                interruptible(wait(&home, &peers, reachable, yes_delete, timeout, output)).await
+                let origin = origin()?;
+                let home =
+                    peer.first().and_then(|peer| home_of_peer(&origin, peer)).unwrap_or_else(|| origin.running());
+                for other in origin.homes().filter(|other| !std::ptr::eq(*other, home) && peer.is_empty()) {
+                    if let Some(files) = yes_delete {
+                        control::send_quick::<Value>(other, &Request::Confirm { files }).await?;
+                    }
+                }
+                let peers = peer.iter().map(|peer| find_peer(home, peer)).collect::<Result<Vec<_>, _>>()?;
+                interruptible(wait(home, &peers, reachable, yes_delete, timeout, output)).await
             }
             Command::Top { .. } => {
                 console::set_colors_enabled(self.common.colours(&std::io::stdout()));
                 // A signal is a normal way to end `top`.
-                signals::stop_token()?.run_until_cancelled(top::top(&home()?, output)).await.unwrap_or(Ok(()))
+                signals::stop_token()?
+                    .run_until_cancelled(top::top(origin()?.running(), output))
+                    .await
+                    .unwrap_or(Ok(()))
             }
-            Command::Status { .. } => report::status(&home()?, output).await,
+            Command::Status { .. } => report::status(&origin()?, output).await,
+            Command::Runs { .. } => backups::runs(dir, output),
             Command::Conflicts { .. } => report::conflicts(&home()?, output),
             Command::Log { path, trace: false, .. } => {
                 report::log(&path.map_or(Ok(RelPath::root()), |path| path_in(path.as_ref()))?, &home()?, output)
@@ -126,7 +140,10 @@ impl Tool for Args {
             Command::Why { path, .. } => history::why(&path_in(&path)?, &home()?, output),
             Command::Ls { path, at, remote, .. } => {
                 let path = path.map_or(Ok(RelPath::root()), |path| path_in(&path))?;
-                history::ls(&path, &home()?, at.as_deref(), remote.as_deref(), output).await
+                let origin = origin()?;
+                let home =
+                    remote.as_ref().and_then(|peer| home_of_peer(&origin, peer)).unwrap_or_else(|| origin.home());
+                history::ls(&path, home, at.as_deref(), remote.as_deref(), output).await
             }
             Command::Diff { from, to, patch, .. } => {
                 interruptible(history::diff(&home()?, &from, to.as_deref(), patch, output)).await
@@ -135,20 +152,29 @@ impl Tool for Args {
                 interruptible(history::checkout(&home()?, at.as_deref(), &out, output)).await
             }
             Command::Forget { path, timeout, .. } => {
-                let (home, path) = (home()?, path_args::unambiguous_path_in(dir, below, &path)?);
-                interruptible(forget(&home, &path, timeout, output)).await
+                let (origin, path) = (origin()?, path_args::unambiguous_path_in(dir, below, &path)?);
+                interruptible(forget(&origin, &path, timeout, output)).await
             }
             Command::Restore { path, at, with: Some(target), remote, reverted, timeout, .. } => {
                 let selection = Selection { path: path_in(&path)?, at, reverted };
                 within(timeout, restore_with::restore(dir, selection, (&target, &remote), output)).await
             }
             Command::Restore { path, at, timeout, .. } => {
+                if let Some(link) = origin()?.leading_link() {
+                    let selection = Selection { path: path_in(&path)?, at, reverted: false };
+                    return within(timeout, restore_with::restore_source(link, selection, output)).await;
+                }
                 interruptible(restore(&home()?, &path_in(&path)?, at, timeout.unwrap_or(NO_TIME_LIMIT), output)).await
             }
             Command::Agent { .. } => with::serve(synchronise::config(KEEP_ALL)).await,
             Command::Verify { .. } => report::verify(&home()?, output),
             Command::Gc { keep, dry_run, force, .. } => {
-                interruptible(clean(&home()?, keep.into(), dry_run, force, output)).await
+                let home = origin()?.own.map_or_else(home, Ok)?;
+                let keep = match home.source()? {
+                    Some(_) => Limits::from(keep).or(Limits::default().in_force(&home)?),
+                    None => keep.into(),
+                };
+                interruptible(clean(&home, keep, dry_run, force, output)).await
             }
         }
     }
@@ -163,6 +189,31 @@ async fn within(limit: Option<Duration>, command: impl Future<Output = Result<()
 fn print_id(home: &Home, output: &Output) -> Result<(), Failure> {
     let id = home.id();
     output.result(&json!({ "event": "id", "id": id.to_string(), "folder": home.folder }), || id.to_string())
+}
+
+async fn untrust(origin: &Origin, given: &str) -> Result<(), Failure> {
+    let first = home_of_peer(origin, given);
+    let (id, dir) = (find_peer(first.unwrap_or_else(|| origin.home()), given)?, origin.home().root.display());
+    if first.is_none() {
+        let why = format!("{dir} does not trust {id}: sync-peer status {dir} lists the trusted peers");
+        return Err(Failure::new(Kind::No, why));
+    }
+    if origin.links.iter().any(|link| find_peer(&link.home, given).is_ok_and(|other| other != id)) {
+        return Err(Failure::usage(format!(
+            "several peers have this name: pass one of the ids that sync-peer status {dir} lists"
+        )));
+    }
+    let ended: Vec<_> =
+        origin.links.iter().filter(|link| link.backup() == Some(id) && !link.home.is_running()).collect();
+    for home in origin.homes() {
+        let mut peers = home.peers()?;
+        if peers.remove(&id).is_some() {
+            home.set_source(home.source()?.filter(|source| *source != id.to_string()))?;
+            home.set_peers(&peers)?;
+            reload_trusted(home).await?;
+        }
+    }
+    Ok(ended.iter().try_for_each(|link| link.remove())?)
 }
 
 /// Makes a running process apply the changed list of trusted peers.
@@ -195,7 +246,11 @@ async fn wait(
                 .map(drop)
                 .ok_or_else(|| not_running_error(home));
         }
-        [] => trusted.keys().map(DeviceId::to_string).collect(),
+        // A backup that 0.4.0 has listed here connects only to its link.
+        [] => {
+            let is_source = home.has_only_backups()?;
+            home.peers()?.iter().filter(|(_, peer)| is_source || !peer.backup).map(|(id, _)| id.to_string()).collect()
+        }
         peers => peers.iter().map(DeviceId::to_string).collect(),
     };
     let request = Request::Wait { peers: peers.clone(), yes_delete };
@@ -287,21 +342,35 @@ async fn restore(
     fail_if_skipped(done["not"].as_array().map_or(&[], Vec::as_slice))
 }
 
-async fn forget(home: &Home, path: &RelPath, time: Duration, output: &Output) -> Result<(), Failure> {
+/// Forgets the path in the directory, and in all backups of it that this user makes.
+async fn forget(origin: &Origin, path: &RelPath, time: Duration, output: &Output) -> Result<(), Failure> {
     if path.is_root() {
         let why = "forget does not accept the whole directory, because all peers would lose all files: pass its paths";
         return Err(Failure::usage(why));
     }
-    let request = Request::Forget { path: hex::of(path.as_bytes()) };
     let late = |_| {
         let why = "timed out before everything was deleted: sync-peer run completes the deletion, and sync-peer status \
                    shows what prevents it";
         Failure::new(Kind::Deadline, why)
     };
-    let done = match timeout(time, request_or_run(home, request, KEEP_ALL)).await.map_err(late)? {
-        Err(error @ Error::Rejected(_)) => return Err(Failure::from(error).context(format!("'{path}'"))),
-        done => done?,
-    };
+    let home = origin.home();
+    let deleted = if home.has_only_backups()? { origin.delete(path)? } else { Vec::new() };
+    let own = origin.own.iter().map(|own| (own.clone(), path.clone()));
+    let links = links_around(&home.root, path).into_iter().map(|(link, path)| (link.home, path));
+    let mut done = None;
+    for (home, inside) in own.chain(links) {
+        let request = Request::Forget { path: hex::of(inside.as_bytes()) };
+        match timeout(time, request_or_run(&home, request, KEEP_ALL)).await.map_err(late)? {
+            // Each log has its own paths.
+            Err(Error::Rejected(_)) if !home.is_mirror()? && !is_logged(&home, &inside)? => {}
+            Err(error @ Error::Rejected(_)) => return Err(Failure::from(error).context(format!("'{path}'"))),
+            answer => done = done.or(Some(answer?)),
+        }
+    }
+    let unlogged =
+        || json!({ "forgotten": Vec::from_iter(deleted.iter().map(|it| path_event("forget", it, json!({})))) });
+    let done = done.or_else(|| (!deleted.is_empty()).then(unlogged));
+    let done = done.ok_or_else(|| Failure::new(Kind::No, format!("'{path}': the log has no such path")))?;
     for (key, remark) in [
         ("forgotten", ""),
         ("kept", " stays in this directory, because it is ignored"),

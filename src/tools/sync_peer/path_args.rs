@@ -5,13 +5,14 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use clap::{CommandFactory, Parser};
+use netbelt_sync::peer::backup::origin::{self, Origin};
 use netbelt_sync::peer::home::Home;
 
 use super::args::{Args, Command};
 use crate::command::{Failure, Kind};
 use crate::merge::{DeviceId, RelPath};
 
-/// Adds the DIR argument if the command line has none and the working directory is inside a synchronised directory.
+/// Adds the DIR argument if the command line has none and the working directory is inside a synchronised directory or a source.
 pub(super) fn add_directory(given: Vec<OsString>) -> Vec<OsString> {
     let command = Args::command();
     let Some(name) =
@@ -19,10 +20,21 @@ pub(super) fn add_directory(given: Vec<OsString>) -> Vec<OsString> {
     else {
         return given;
     };
-    let is_prepared = |dir: &Path| dir.join(".sync/folder.json").exists();
-    let names_one = |args: &Args| matches!(args.what, Command::Init { .. }) || is_prepared(args.what.dir());
+    if given[name] == "agent" {
+        return given;
+    }
+    let has_state = |dir: &Path| dir.join(".sync/folder.json").exists();
+    let sources = origin::sources();
+    let is_source = |dir: &Path| dir.canonicalize().is_ok_and(|dir| sources.contains(&dir));
     let here = std::env::current_dir().unwrap_or_default();
-    let Some(root) = here.ancestors().find(|dir| is_prepared(dir)) else { return given };
+    let root = here.ancestors().find(|dir| has_state(dir)).or_else(|| here.ancestors().find(|dir| is_source(dir)));
+    let Some(root) = root else { return given };
+    // A backup of a subdirectory does not change what that name means in a synchronised directory.
+    let is_prepared = |dir: &Path| {
+        has_state(dir)
+            || is_source(dir) && !(has_state(root) && dir.canonicalize().is_ok_and(|it| it.starts_with(root)))
+    };
+    let names_one = |args: &Args| matches!(args.what, Command::Init { .. }) || is_prepared(args.what.dir());
     // Check whether the user gave DIR. Counting the arguments is not enough, because a script may pass DIR and omit the next argument. An
     // argument counts as DIR if it names a synchronised directory. An absolute path outside `root` also counts. For the subcommands `run`
     // and `once`, an absolute path inside `root` counts too.
@@ -68,7 +80,7 @@ pub(super) fn path_in(dir: &Path, below: Option<&OsStr>, path: &OsStr) -> Result
         // The argument `dir/x` is ambiguous: it can mean `x` in the synchronised directory, or `x` in a subdirectory that is also named
         // `dir`. Choose the second meaning if the event log contains that path or a path below it.
         (Ok(whole_path), Ok(rest)) if whole_path != rest => {
-            if is_logged(dir, whole_path)? {
+            if is_logged_in(dir, whole_path)? {
                 whole
             } else {
                 reject_root(rest.clone(), path)
@@ -88,7 +100,7 @@ pub(super) fn unambiguous_path_in(dir: &Path, below: Option<&OsStr>, path: &OsSt
     let other =
         absolute(Path::new(path)).strip_prefix(absolute(dir)).ok().and_then(|other| normalise(other, path).ok());
     let Some(other) = other.filter(|other| *other != found) else { return Ok(found) };
-    if is_logged(dir, &other)? {
+    if is_logged_in(dir, &other)? {
         let (dir, path) = (dir.display(), path.to_string_lossy());
         return Err(Failure::usage(format!(
             "'{path}' can mean {dir}/{found} or {dir}/{other}: pass the absolute path of the file"
@@ -97,9 +109,12 @@ pub(super) fn unambiguous_path_in(dir: &Path, below: Option<&OsStr>, path: &OsSt
     Ok(found)
 }
 
+fn is_logged_in(dir: &Path, path: &RelPath) -> Result<bool, Failure> {
+    Origin::open(dir).map_or(Ok(false), |origin| is_logged(origin.home(), path))
+}
+
 /// Returns true if the event log contains `path` or a path below it.
-fn is_logged(dir: &Path, path: &RelPath) -> Result<bool, Failure> {
-    let Ok(home) = Home::open(dir) else { return Ok(false) };
+pub(super) fn is_logged(home: &Home, path: &RelPath) -> Result<bool, Failure> {
     let paths = home.read_log(false)?.paths();
     Ok(paths.range(path..).next().is_some_and(|at| at == path || at.is_below(path)))
 }
@@ -154,4 +169,11 @@ pub(super) fn find_peer(home: &Home, given: &str) -> Result<DeviceId, Failure> {
             .remedy(format!(". No peer has this name either: {status} lists the peers"))),
         _ => Err(Failure::usage(format!("'{given}' matches {count} peers: pass one of the ids that {status} lists"))),
     }
+}
+
+/// Returns the state that trusts the peer with this name or id. A backup belongs to its link.
+pub(super) fn home_of_peer<'a>(origin: &'a Origin, given: &str) -> Option<&'a Home> {
+    let trusts = |home: &&Home| find_peer(home, given).ok().and_then(|id| home.peers().ok()?.remove(&id));
+    let mut homes = origin.homes().filter(|home| trusts(home).is_some_and(|peer| home.is_link() || !peer.backup));
+    homes.next().or(origin.own.as_ref().filter(|own| trusts(own).is_some()))
 }

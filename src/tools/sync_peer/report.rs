@@ -1,5 +1,8 @@
 //! The commands `status`, `conflicts`, `log` and `verify`.
 
+use std::collections::BTreeMap;
+
+use netbelt_sync::peer::backup::origin::Origin;
 use netbelt_sync::peer::device_names::{DeviceNames, short_id};
 use netbelt_sync::peer::home::Home;
 use netbelt_sync::peer::past::{history_bytes, logged_path, size_of};
@@ -8,6 +11,7 @@ use netbelt_sync::peer::status::Amount;
 use netbelt_sync::peer::{Error, control, verify};
 use serde_json::json;
 
+use super::backups;
 use crate::command::{Failure, Kind, Output};
 use crate::folder::IgnoreRules;
 use crate::merge::{Entry, Event, RelPath};
@@ -17,7 +21,8 @@ use crate::tools::counted;
 /// Maximum number of waiting paths in the text of `status`.
 const MAX_WAITING_LINES: usize = 20;
 
-pub(super) async fn status(home: &Home, output: &Output) -> Result<(), Failure> {
+pub(super) async fn status(origin: &Origin, output: &Output) -> Result<(), Failure> {
+    let home = origin.running();
     let history = home.read_log(false)?;
     let (now, unreachable) = match control::verified_status(home).await {
         Err(error @ Error::Unreachable(..)) => (None, Some(error.to_string())),
@@ -36,9 +41,21 @@ pub(super) async fn status(home: &Home, output: &Output) -> Result<(), Failure> 
         });
         now.left = verify::count_mismatches(&disk, tree, &rules);
     }
-    let kept = history_bytes(&home.root).map_err(home.read_error())?;
+    let kept = history_bytes(home).map_err(home.read_error())?;
     let is_mirror = home.is_mirror()?;
-    let peers: Vec<_> = home.peers()?.into_iter().map(|(id, peer)| (id.to_string(), peer)).collect();
+    let (backups, backup_lines) = backups::status(origin)?;
+    let mut peers = BTreeMap::new();
+    for other in origin.homes() {
+        peers.extend(other.peers()?);
+        if !std::ptr::eq(other, home)
+            && other.is_running()
+            && let Ok(Some(Ok(link))) = control::verified_status(other).await
+        {
+            now.peers.extend(link.peers);
+            now.lacking.extend(link.lacking);
+        }
+    }
+    let peers: Vec<_> = peers.into_iter().map(|(id, peer)| (id.to_string(), peer)).collect();
     let trusts = peers.iter().map(|(id, peer)| {
         json!({
             "id": id, "name": peer.name, "read_only": peer.read_only, "connected": now.peers.contains_key(id), "in_step": now.is_in_step(id),
@@ -51,7 +68,7 @@ pub(super) async fn status(home: &Home, output: &Output) -> Result<(), Failure> 
         "log_bytes": log, "history_bytes": kept, "running": runs || unreachable.is_some(), "settled": has_answered.then_some(now.settled),
         "left": (has_answered || !runs).then_some(now.left), "skipped": (has_answered || !now.skipped.is_empty()).then_some(&now.skipped),
         "trusts": trusts.collect::<Vec<_>>(), "unreachable": unreachable, "unwatched": has_answered.then_some(&now.unwatched),
-        "waiting": has_answered.then_some(&now.waiting), "receive_only": is_mirror,
+        "waiting": has_answered.then_some(&now.waiting), "receive_only": is_mirror, "backups": backups,
     });
     output.result(&json, || {
         let (conflicts, log, left) = (counted(conflicts as u64, "conflict"), counted(log, "byte"), now.left);
@@ -111,7 +128,7 @@ pub(super) async fn status(home: &Home, output: &Output) -> Result<(), Failure> 
             text += "\nwaiting for more files, which --json lists";
         }
         text.extend(now.skipped.iter().map(|one| format!("\ncannot synchronise {}", path_and_reason(one))));
-        text
+        text + &backup_lines
     })
 }
 
@@ -168,6 +185,11 @@ pub(super) fn verify(home: &Home, output: &Output) -> Result<(), Failure> {
     output.result(&json, || format!("{all}: {}", counted(different, "difference")))?;
     let remedy = match (different, is_damaged) {
         (0, _) => return Ok(()),
+        _ if home.source()?.is_some() => {
+            ". Delete the damaged current files there, and run the backup again. A damaged old version is lost"
+        }
+        (_, true) if home.is_link() => ". Get the damaged files back with sync-peer restore DIR PATH --with BACKUP",
+        _ if home.is_link() => ". The next run backs up these changes",
         (_, true) => ". Read docs/sync-peer.md#repair-damaged-files before you start sync-peer run",
         (_, false) => ". Start sync-peer run to fetch missing files and to send changed ones",
     };

@@ -3,6 +3,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use netbelt_sync::peer::backup::limits::Limits;
+use netbelt_sync::peer::backup::link::{Link, Route};
+use netbelt_sync::peer::backup::origin::before_last_change;
 use netbelt_sync::peer::compare::Direction;
 use netbelt_sync::peer::home::Home;
 use netbelt_sync::peer::paths::{path_event, put_path};
@@ -29,12 +32,17 @@ pub(super) async fn restore(
         );
         return Err(Failure::usage(why));
     }
-    let settings = Settings::of(&synchronise::config(KEEP_ALL), true, Direction::ReceiveOnly, Vec::new());
+    let settings =
+        Settings::of(&synchronise::config(KEEP_ALL), true, Direction::ReceiveOnly, Vec::new(), Limits::default());
     let terms = Terms { preference: None, is_interactive: false, decide: Arc::new(|_| Ok(Answer::default())) };
     let (named, mut restored, mut failed) = (selection.path.clone(), 0, 0);
     let report = |path: &RelPath, outcome| {
         // A closed stdout must not leave the restore half done.
         let _ = match outcome {
+            Outcome::Restored { kept: None } if !output.is_json() => {
+                restored += 1;
+                output.line(&path.to_string())
+            }
             Outcome::Restored { kept } => {
                 restored += 1;
                 let mut json = path_event("restore", path, json!({}));
@@ -64,4 +72,15 @@ pub(super) async fn restore(
         tracing::info!("'{named}' already has this version: --at selects an earlier one");
     }
     Ok(())
+}
+
+/// `restore` without `--with` on a source, whose old versions are only in its backup.
+pub(super) async fn restore_source(link: &Link, mut selection: Selection, output: &Output) -> Result<(), Failure> {
+    let Route { with, bring, remote_path } = link.record.route.clone();
+    let target = Target::parse(with).map_err(Failure::local)?;
+    if selection.at.is_none() {
+        selection.at = before_last_change(&link.home, &selection.path)?;
+    }
+    tracing::info!("restoring from {target}");
+    restore(&link.home.root, selection, (&target, &RemoteProgram { bring, remote_path }), output).await
 }

@@ -16,7 +16,7 @@ use netbelt_sync::peer::home::{Home, is_locked};
 use netbelt_sync::peer::rate::RateLimiter;
 use netbelt_sync::peer::status::{Amount, SyncStatus};
 use netbelt_sync::peer::with::Unchanged;
-use netbelt_sync::peer::worker::{OptionRules, Worker, wait_until_all_blocked};
+use netbelt_sync::peer::worker::{Briefing, Worker, wait_until_all_blocked};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
@@ -47,7 +47,6 @@ pub(super) fn config(keep: Keep) -> Config {
         yes_delete: None,
         has_guard: true,
         receives_only: None,
-        sends_only: false,
         compresses: true,
         expects_peer: false,
         verifies_peers: false,
@@ -75,6 +74,8 @@ pub(super) struct Mode {
     pub(super) once: Option<Duration>,
     pub(super) stop: CancellationToken,
     pub(super) shows_progress: bool,
+    /// False for `once --quiet`, because cron mails any output.
+    pub(super) shows_ready: bool,
 }
 
 /// Synchronises one or more directories. If there are several, each gets its own thread, and a failure in one does not stop the others.
@@ -136,9 +137,9 @@ fn nth_port(listen: &str, number: u16) -> Result<String, Failure> {
 /// Synchronises one directory until `stop` is cancelled. `sync-peer once` also ends when a peer is in sync or its time limit expires.
 async fn synchronise_one(
     run: Run,
-    Mode { once, stop, shows_progress }: Mode,
+    Mode { once, stop, shows_progress, shows_ready }: Mode,
     rates: Arc<[RateLimiter; 2]>,
-    printer: EventPrinter,
+    mut printer: EventPrinter,
     output: &Output,
 ) -> Result<(), Failure> {
     ready::forget(run.ready_file.as_deref());
@@ -149,14 +150,13 @@ async fn synchronise_one(
         yes_delete: run.yes_delete,
         has_guard: !run.no_delete_guard,
         receives_only: Some(run.receive_only),
-        sends_only: run.send_only,
         compresses: !run.no_compression,
         verifies_peers: once.is_some(),
         ..config(run.history.into())
     };
     let rules = run.rules.lines();
     check_lines(&run.dir, &rules)?;
-    if is_locked(&run.dir) {
+    if !run.send_only && is_locked(&run.dir) {
         return Err(Error::Locked(run.dir).into());
     }
     let set_up = async |target| {
@@ -172,8 +172,11 @@ async fn synchronise_one(
             both = set_up(target) => both?,
         },
     };
+    let ready_output = &if shows_ready { output.clone() } else { output.beside(true) };
+    let warnings = partner.as_mut().map(|partner| std::mem::take(&mut partner.warnings)).unwrap_or_default();
+    warnings.iter().for_each(|text| printer.print(&Event::Warning(text)));
     if let Some(unchanged) = partner.as_ref().and_then(|partner| partner.unchanged) {
-        return report_unchanged(&run, &home, unchanged, printer, output);
+        return report_unchanged(&run, &home, unchanged, printer, ready_output);
     }
     let can_reach_peers = partner.is_some() || !run.no_discovery || !run.peer.is_empty() || !home.addrs()?.is_empty();
     if once.is_some() && !can_reach_peers {
@@ -193,8 +196,8 @@ async fn synchronise_one(
     }
     let start = if once.is_some() && partner.is_some() { Worker::start_unwatched } else { Worker::start };
     let mut printer = printer.with_stop(stop.clone());
-    let rules = OptionRules { pinned: rules, mirror: None };
-    let mut worker = start(&home, config, &rules, Box::new(move |event| printer.print(event)))?;
+    let briefing = Briefing { pinned: rules, mirror: None, census: partner.as_mut().and_then(|it| it.census.take()) };
+    let mut worker = start(&home, config, &briefing, Box::new(move |event| printer.print(event)))?;
     if !has_peers {
         let dir = run.dir.display();
         tracing::warn!("{dir} has no peers yet: add one with sync-peer pair {dir}");
@@ -226,7 +229,8 @@ async fn synchronise_one(
     }
     let id = Some(home.id().to_string());
     let addr = port.as_ref().map(|(_, addr)| addr.to_string()).or_else(|| run.with.as_ref().map(ToString::to_string));
-    if let Err(failure) = ready::announce(output, "sync-peer", id, addr.unwrap_or_default(), run.ready_file.as_deref())
+    if let Err(failure) =
+        ready::announce(ready_output, "sync-peer", id, addr.unwrap_or_default(), run.ready_file.as_deref())
     {
         worker.stop().await;
         return Err(failure);
@@ -236,6 +240,7 @@ async fn synchronise_one(
 
     let (mut status_receiver, last) = (worker.status.clone(), worker.status.clone());
     let mut progress = None;
+    let mut has_link_failed = false;
     let is_done = |now: &SyncStatus| {
         if shows_progress {
             show_progress(&mut progress, now.left);
@@ -248,12 +253,28 @@ async fn synchronise_one(
         // `wait_for` fails if the engine thread has exited, which must not count as success.
         Ok(now) = status_receiver.wait_for(is_done) => fail_if_skipped(&now.skipped),
         () = wait_until_all_blocked(last.clone()), if once.is_some() => Err(blocked_error(&last.borrow())),
-        failure = &mut link_failure => Err(failure),
+        failure = &mut link_failure => {
+            has_link_failed = true;
+            Err(failure)
+        }
         () = crate::tools::at(deadline) => Err(timeout_error(&last.borrow(), &home, connections.as_deref(), !run.no_discovery)),
         () = home.displaced() => Err(Failure::local(format!(
             "{} was moved, unmounted or replaced, or its .sync was removed: put it back, and start sync-peer again",
             run.dir.display()
         ))),
+    };
+    let has_ended =
+        !stop.is_cancelled() && !has_link_failed && result.as_ref().err().is_none_or(|it| it.kind == Kind::No);
+    let result = if run.send_only && once.is_some() && has_ended {
+        let recorded = tokio::select! {
+            () = stop.cancelled() => Ok(()),
+            recorded = end_run(&worker, result.is_ok()) => recorded,
+            failure = &mut link_failure => Err(failure),
+            () = crate::tools::at(deadline) => Err(Failure::new(Kind::Deadline, LATE)),
+        };
+        result.and(recorded)
+    } else {
+        result
     };
     if stop.is_cancelled() {
         ready::stopping();
@@ -273,6 +294,13 @@ async fn synchronise_one(
     };
     let (closed, ()) = tokio::join!(closed, worker.stop());
     closed.and(result)
+}
+
+async fn end_run(worker: &Worker, is_complete: bool) -> Result<(), Failure> {
+    let lost =
+        || Failure::new(Kind::Unreachable, "the connection was lost before the backup had recorded the run: repeat it");
+    let recorded = worker.end_run(is_complete).await.ok_or_else(lost)?;
+    recorded.map_err(|why| Failure::new(Kind::No, format!("cannot record the run: {why}")))
 }
 
 /// Prints what an engine prints if it finds no change.

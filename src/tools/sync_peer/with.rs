@@ -16,6 +16,7 @@ use super::errors::fail_if_skipped;
 use super::event_output::EventPrinter;
 use super::first_meeting::FirstMeeting;
 use crate::command::{Failure, Kind, OrFail, Output, signals};
+use crate::pool::quote::quote;
 use crate::sync::Notice;
 
 /// How long a command that has failed or was stopped waits for the agent, which also stops on its own.
@@ -28,7 +29,7 @@ pub(super) async fn partner_of(
     is_once: bool,
     output: &Output,
 ) -> Result<Partner, Failure> {
-    let settings = Settings::of(config, is_once, run.direction(), run.rules.lines());
+    let settings = Settings::of(config, is_once, run.direction(), run.rules.lines(), run.history.into());
     run.remote.partner(&run.dir, target, settings, FirstMeeting::of(run, target, output).terms(), output).await
 }
 
@@ -115,6 +116,13 @@ pub(super) fn failure(error: PartnerError, dir: &Path) -> Failure {
             Mismatch::EmptySource { .. } => {
                 (Kind::Local, format!(". Mount its disk, or run sync-peer restore {dir} . --with BACKUP"))
             }
+            Mismatch::PartialSource { lacking, .. } => {
+                (Kind::Local, format!(". If the files were deleted on purpose, add --yes-delete {lacking}"))
+            }
+            Mismatch::GoneBackup { path, .. } => (
+                Kind::Peer,
+                format!(". Mount its disk, or for a new disk, run sync-peer init {} there", quote(path.as_bytes())),
+            ),
             Mismatch::Nested(..) => (Kind::Usage, ": choose a directory outside".to_owned()),
             Mismatch::Untrusted { .. } => (Kind::Peer, ": to renew the trust, run this command again".to_owned()),
         },

@@ -1,14 +1,14 @@
 //! Reads a version of a file from the user's current files, from their copies in `.sync/copies`, or from the store of old versions.
 
 use std::cell::OnceCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use super::chunk::WHOLE;
 use super::copies::{copied, copy_of};
 use super::file_system::{FileSystem, is_absent};
-use super::manifest::content_of;
-use super::store::Store;
+use super::manifest::{Manifest, content_of};
+use super::store::{Store, hash};
 use crate::merge::{ChunkId, ContentId, Entry, RelPath};
 
 /// An index of all file versions whose data is available in a synchronised directory.
@@ -16,6 +16,8 @@ pub struct Contents<'a, F: FileSystem> {
     disk: &'a F,
     store: Store,
     files: BTreeMap<ContentId, RelPath>,
+    /// Those of `files` that have a list of chunks.
+    large: BTreeSet<ContentId>,
     /// The path and offset of each chunk in the current files. Old versions are often rebuilt mostly from these chunks.
     chunks: OnceCell<BTreeMap<ChunkId, (RelPath, u64)>>,
 }
@@ -23,11 +25,20 @@ pub struct Contents<'a, F: FileSystem> {
 impl<'a, F: FileSystem> Contents<'a, F> {
     /// Indexes the files in `tree` and their copies in `.sync/copies`, and opens the store of old versions.
     pub fn new<'e>(disk: &'a F, tree: impl Iterator<Item = (&'e RelPath, &'e Entry)>) -> io::Result<Self> {
-        let mut files: BTreeMap<_, _> =
-            tree.filter_map(|(path, entry)| Some((entry.content()?, path.clone()))).collect();
+        let mut large = BTreeSet::new();
+        let file = |(path, entry): (&RelPath, &Entry)| {
+            let Entry::File { content, size, .. } = *entry else { return None };
+            large.extend((size > WHOLE).then_some(content));
+            Some((content, path.clone()))
+        };
+        let mut files: BTreeMap<_, _> = tree.filter_map(file).collect();
         // Prefer the copy in `.sync/copies`, because the user may have changed the original file.
-        files.extend(copied(disk)?.into_iter().map(|content| (content, copy_of(content))));
-        Ok(Self { disk, store: Store::open(disk)?, files, chunks: OnceCell::new() })
+        for content in copied(disk)? {
+            if files.insert(content, copy_of(content)).is_none() {
+                large.insert(content);
+            }
+        }
+        Ok(Self { disk, store: Store::open(disk)?, files, large, chunks: OnceCell::new() })
     }
 
     /// Returns true if all chunks of a file version exist locally. Does not verify their hashes.
@@ -54,23 +65,50 @@ impl<'a, F: FileSystem> Contents<'a, F> {
         size: u64,
         mut take: impl FnMut(&[u8]) -> io::Result<()>,
     ) -> io::Result<bool> {
-        if size == 0 {
-            return Ok(true);
+        for piece in self.pieces(content, size) {
+            let Some(piece) = piece? else { return Ok(false) };
+            take(&piece)?;
         }
+        Ok(true)
+    }
+
+    /// Returns the verified pieces of a file version. A missing one is `None`.
+    pub(crate) fn pieces(&self, content: ContentId, size: u64) -> impl Iterator<Item = io::Result<Option<Vec<u8>>>> {
+        let (only, chunks) = match size {
+            0 => (None, Vec::new()),
+            1..=WHOLE => (Some(self.small_file(content, size)), Vec::new()),
+            _ => match self.manifest(content) {
+                Ok(Some(manifest)) => (None, manifest.ranges().collect()),
+                missing => (Some(missing.map(|_| None)), Vec::new()),
+            },
+        };
+        only.into_iter().chain(chunks.into_iter().map(move |(chunk, range)| {
+            let len = (range.end - range.start) as usize;
+            let own = self.files.get(&content).map(|path| self.read(path, range.start, len)).transpose()?.flatten();
+            own.filter(|bytes| blake3::hash(bytes) == chunk.0)
+                .map_or_else(|| self.chunk(chunk, len), |bytes| Ok(Some(bytes)))
+        }))
+    }
+
+    fn small_file(&self, content: ContentId, size: u64) -> io::Result<Option<Vec<u8>>> {
+        let from_file = self.files.get(&content).map(|path| self.read(path, 0, size as usize)).transpose()?.flatten();
+        match from_file.filter(|bytes| content_of(ChunkId(blake3::hash(bytes).into())) == content) {
+            Some(bytes) => Ok(Some(bytes)),
+            None => self.store.read_content(self.disk, content),
+        }
+    }
+
+    /// Returns true if [`Self::copy`] would succeed. Reads only the chunks that are not known to be `intact`, and adds them.
+    pub(crate) fn check(&self, content: ContentId, size: u64, intact: &mut BTreeSet<ChunkId>) -> io::Result<bool> {
         if size <= WHOLE {
-            let from_file =
-                self.files.get(&content).map(|path| self.read(path, 0, size as usize)).transpose()?.flatten();
-            let has_expected_hash = |bytes: &Vec<u8>| content_of(ChunkId(blake3::hash(bytes).into())) == content;
-            let bytes = match from_file.filter(has_expected_hash) {
-                Some(bytes) => Some(bytes),
-                None => self.store.read_content(self.disk, content)?,
-            };
-            return bytes.map_or(Ok(false), |bytes| take(&bytes).map(|()| true));
+            return self.copy(content, size, |_| Ok(()));
         }
-        let Some(manifest) = self.store.manifest(self.disk, content)? else { return Ok(false) };
+        let Some(manifest) = self.manifest(content)? else { return Ok(false) };
         for (chunk, len) in manifest.chunks {
-            let Some(bytes) = self.chunk(chunk, len as usize)? else { return Ok(false) };
-            take(&bytes)?;
+            if !intact.contains(&chunk) && self.chunk(chunk, len as usize)?.is_none() {
+                return Ok(false);
+            }
+            intact.insert(chunk);
         }
         Ok(true)
     }
@@ -87,6 +125,15 @@ impl<'a, F: FileSystem> Contents<'a, F> {
         Ok(is_here.then_some(bytes))
     }
 
+    /// A power failure can destroy the list of a current file, which the file itself then provides.
+    fn manifest(&self, content: ContentId) -> io::Result<Option<Manifest>> {
+        let from_file = || {
+            let path = self.files.get(&content)?;
+            hash(self.disk, path, self.disk.stat(path).ok()?.size).ok().filter(|found| found.content() == content)
+        };
+        Ok(self.store.manifest(self.disk, content)?.or_else(from_file))
+    }
+
     fn chunk(&self, chunk: ChunkId, len: usize) -> io::Result<Option<Vec<u8>>> {
         let from_file =
             self.chunk_locations()?.get(&chunk).map(|(path, at)| self.read(path, *at, len)).transpose()?.flatten();
@@ -101,8 +148,8 @@ impl<'a, F: FileSystem> Contents<'a, F> {
             return Ok(places);
         }
         let mut places = BTreeMap::new();
-        for (content, path) in &self.files {
-            let manifest = self.store.manifest(self.disk, *content)?.unwrap_or_default();
+        for (content, path) in self.large.iter().filter_map(|content| self.files.get_key_value(content)) {
+            let manifest = self.manifest(*content)?.unwrap_or_default();
             places.extend(manifest.ranges().map(|(chunk, range)| (chunk, (path.clone(), range.start))));
         }
         Ok(self.chunks.get_or_init(|| places))

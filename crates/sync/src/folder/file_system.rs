@@ -144,6 +144,12 @@ pub trait FileSystem {
         None
     }
 
+    /// Returns true for the source of a backup. It is only read, and its private paths lead to another directory.
+    #[doc(hidden)]
+    fn is_source(&self) -> bool {
+        false
+    }
+
     /// Returns true if a directory that is made in `_a` equals one that is made in `_b`, and keeps the names of its files exactly.
     #[doc(hidden)]
     fn creates_alike(&self, _a: &RelPath, _b: &RelPath) -> bool {

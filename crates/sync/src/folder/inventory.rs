@@ -9,7 +9,7 @@ use super::store::{CHUNKS, FILES, MANIFESTS, Store, contents_in, directories, it
 use crate::merge::{ContentId, RelPath, WallTime};
 
 /// A list of all files in the store of old versions. It is built one directory at a time, so that other work can run in between.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Inventory {
     unlisted: Vec<(&'static str, RelPath)>,
     items: Vec<Item>,
@@ -35,7 +35,29 @@ impl Default for Inventory {
     }
 }
 
+impl Item {
+    pub(crate) fn is_manifest(&self) -> bool {
+        self.kind == MANIFESTS
+    }
+}
+
 impl Inventory {
+    /// Lists the whole store at once.
+    pub(crate) fn of(disk: &impl FileSystem) -> io::Result<Self> {
+        let mut inventory = Self::default();
+        while inventory.work(disk)? {}
+        Ok(inventory)
+    }
+
+    pub(crate) fn paths_since(&self, since: WallTime) -> impl Iterator<Item = RelPath> {
+        self.items.iter().filter(move |item| item.since >= since).map(|item| item_path(item.kind, item.content))
+    }
+
+    pub(crate) fn without(mut self, items: &BTreeSet<Item>) -> Self {
+        self.items.retain(|item| !items.contains(item));
+        self
+    }
+
     /// Lists the next directory. Returns false if no directory is left.
     pub fn work<F: FileSystem>(&mut self, disk: &F) -> io::Result<bool> {
         let Some((kind, directory)) = self.unlisted.last() else { return Ok(false) };

@@ -89,7 +89,8 @@ pub fn add_rules(root: &Path, lines: &[String], is_local: bool) -> Result<(), Er
 
 /// Fails if a line is a path from the working directory, as a shell completes it. As a rule, it would ignore nothing.
 pub fn check_lines(root: &Path, lines: &[String]) -> Result<(), Error> {
-    for line in lines.iter().filter(|line| line.trim_end_matches('/').contains('/')) {
+    let rules = lines.iter().map(|line| line.strip_prefix(IgnoreRules::FORCE).unwrap_or(line));
+    for line in rules.filter(|line| line.trim_end_matches('/').contains('/')) {
         if let (Ok(path), Ok(top)) = (Path::new(line).canonicalize(), root.canonicalize())
             && let Ok(inside) = path.strip_prefix(top)
             && !root.join(line.trim_start_matches('/')).exists()

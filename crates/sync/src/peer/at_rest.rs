@@ -9,15 +9,16 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::add_rules::pinned;
-use super::engine::wall_time;
+use super::backup::omissions::Census;
+use super::backup::runs;
+use super::clock::wall_time;
+use super::error::Error;
 use super::home::{self, Home};
 use crate::folder::{Disk, FileSystem, Inventory, Kind};
 use crate::merge::{RelPath, WallTime};
-use crate::sync::{Copies, Engine, Fingerprint, Keep};
+use crate::sync::{Copies, Engine, Fingerprint, Keep, Walk};
 
 const FILE: &str = ".sync/at-rest";
-/// How far a timestamp can lag behind the clock.
-const GRANULARITY: Duration = Duration::from_secs(2);
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Record {
@@ -28,6 +29,7 @@ pub(super) struct Record {
     own_files: Fingerprint,
     pub(super) indexed: Fingerprint,
     pub(super) files: usize,
+    pub(super) events: usize,
     pub(super) digest: [u8; 32],
 }
 
@@ -36,7 +38,7 @@ pub(super) fn has_record(root: &Path) -> bool {
 }
 
 pub(super) fn forget(home: &Home) {
-    let _ = fs::remove_file(home.root.join(FILE)); // the next write of the index also invalidates it
+    let _ = fs::remove_file(home.base.join(FILE)); // the next write of the index also invalidates it
 }
 
 /// Call this after the shutdown of `engine`, under its lock. Returns `None` if the next run needs an engine.
@@ -47,22 +49,34 @@ pub(super) fn record(home: &Home, engine: &Engine<Disk>, started: WallTime, keep
         indexed: engine.fingerprint()?,
         own_files: own_files(&home.disk().ok()?)?,
         files: engine.files(),
+        events: engine.history().count(),
         digest: engine.history().digest().0,
     };
-    fs::write(home.root.join(FILE), serde_json::to_vec(&record).ok()?).ok()
+    fs::write(home.base.join(FILE), serde_json::to_vec(&record).ok()?).ok()
 }
 
-/// Returns the record if an engine with these options would find nothing to do.
-pub(super) fn check(home: &Home, keep: Keep, copies: Copies, rules: &[String]) -> Option<Record> {
-    let _lock = home::lock(&home.root).ok()?;
-    let record: Record = serde_json::from_slice(&fs::read(home.root.join(FILE)).ok()?).ok()?;
+/// Walks the directory. Also returns the record if an engine with these options would find nothing to do.
+pub(super) fn check(
+    home: &Home,
+    keep: Keep,
+    copies: Copies,
+    rules: &[String],
+) -> Result<(Census, Option<Record>), Error> {
+    let census = Census::of(home, rules)?;
+    let record = valid_record(home, keep, copies, rules, &census.walk);
+    Ok((census, record))
+}
+
+fn valid_record(home: &Home, keep: Keep, copies: Copies, rules: &[String], walk: &Walk) -> Option<Record> {
+    let _lock = home::lock(&home.base).ok()?;
+    let record: Record = serde_json::from_slice(&fs::read(home.base.join(FILE)).ok()?).ok()?;
     let disk = home.disk().ok()?;
     let is_valid = record.terms == terms(keep, copies)
         && pinned(home).ok()? == rules
         && disk.find(&RelPath::private("boot")).ok()?.is_none()
         && record.own_files == own_files(&disk)?
-        && is_store_at_rest(&disk, record.started, keep, home.source().ok()?.is_some())?
-        && record.indexed == Fingerprint::of_disk(&disk)?;
+        && record.indexed == walk.fingerprint()?
+        && (home.is_link() || is_store_at_rest(&disk, record.started, keep)?);
     is_valid.then_some(record)
 }
 
@@ -75,24 +89,21 @@ fn own_files(disk: &Disk) -> Option<Fingerprint> {
     let mut all = Fingerprint::default();
     for (name, stat) in disk.list(&RelPath::private("index").parent()?).ok()? {
         let name = str::from_utf8(&name).ok()?;
-        if stat.kind == Kind::File && !["at-rest", "boot"].contains(&name) {
+        if stat.kind == Kind::File && !["at-rest", "boot", runs::FILE].contains(&name) {
             all.add_stat(&RelPath::private(name), &stat);
         }
     }
     Some(all)
 }
 
-/// Returns false if an old version is due for removal, or if a program may have written to one that a source would publish.
-fn is_store_at_rest(disk: &Disk, started: i64, keep: Keep, is_backup: bool) -> Option<bool> {
-    let mut inventory = Inventory::default();
-    while inventory.work(disk).ok()? {}
+/// Returns false if an old version is due for removal.
+fn is_store_at_rest(disk: &Disk, started: i64, keep: Keep) -> Option<bool> {
+    let inventory = Inventory::of(disk).ok()?;
     let before = |time: i64, age: Duration| time.saturating_sub(age.as_nanos().try_into().unwrap_or(i64::MAX));
     let oldest_kept = before(wall_time().0, keep.age);
-    let needs_engine = |(WallTime(since), is_manifest): (WallTime, bool)| match (is_backup, is_manifest) {
-        // An expired manifest that has survived a clean-up belongs to a current file.
-        (true, true) => (before(started, keep.age)..oldest_kept).contains(&since),
-        (true, false) => since < oldest_kept,
-        (false, _) => !is_manifest && since >= before(started, GRANULARITY),
+    // An expired manifest that has survived a clean-up belongs to a current file.
+    let needs_engine = |(WallTime(since), is_manifest): (WallTime, bool)| {
+        since < oldest_kept && !(is_manifest && since < before(started, keep.age))
     };
     Some(inventory.bytes() <= keep.bytes && !inventory.times().any(needs_engine))
 }

@@ -241,20 +241,22 @@ async fn connect(dir: &Path) -> io::Result<Option<Result<UnixStream, Obstacle>>>
 
 /// Opens a connection on which the running process expects a peer. Returns `None` if the process cannot be reached.
 pub(super) async fn tunnel(home: &Home) -> Option<UnixStream> {
-    let mut stream = connect(&home.root).await.ok()??.ok()?;
+    let mut stream = connect(&home.base).await.ok()??.ok()?;
     stream.write_all(format!("{TUNNEL}\n").as_bytes()).await.ok().map(|()| stream)
 }
 
 /// Sends a request to the process that synchronises the directory. Returns `None` if no process holds the lock of the directory.
 pub async fn send<T: DeserializeOwned>(home: &Home, request: &Request) -> Result<Option<Response<T>>, Error> {
-    let (dir, deadline) = (&home.root, Instant::now() + START_TIMEOUT);
-    let no_answer = |error| Error::NoAnswer(dir.clone(), Some(error));
+    let (dir, deadline) = (&home.base, Instant::now() + START_TIMEOUT);
+    let no_answer = |error| Error::NoAnswer(home.root.clone(), Some(error));
     loop {
         match connect(dir).await.map_err(no_answer)? {
             Some(Ok(stream)) => return exchange(stream, request).await.map(Some).map_err(no_answer),
-            Some(Err(obstacle)) => return Err(Error::Unreachable(dir.clone(), obstacle)),
+            Some(Err(obstacle)) => return Err(Error::Unreachable(home.root.clone(), obstacle)),
             None if !home::is_locked(dir) => return Ok(None),
-            None if Instant::now() >= deadline => return Err(Error::Unreachable(dir.clone(), Obstacle::NoSocket)),
+            None if Instant::now() >= deadline => {
+                return Err(Error::Unreachable(home.root.clone(), Obstacle::NoSocket));
+            }
             None => sleep(RETRY_INTERVAL).await,
         }
     }

@@ -13,6 +13,8 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::backup::recorder::{Recorder, Reply};
+use super::clock::wall_time;
 use super::error::Error;
 use super::heap::Heap;
 use super::home::Home;
@@ -25,7 +27,7 @@ use super::status::{Amount, SyncStatus};
 use crate::folder::{Change, Disk, IgnoreRules, is_in_repository};
 use crate::merge::{DeviceId, RelPath, WallTime};
 use crate::sync::{BUNDLE_BYTES, Clock, Copies, Engine, Keep, Notice, Packet, Work};
-use netbelt_base::helpers::{counted, unix_time};
+use netbelt_base::helpers::counted;
 use netbelt_protocols::protocol::Time;
 
 /// Maximum bytes queued for one peer. The value keeps a fast network busy, but does not delay small messages for long.
@@ -77,6 +79,11 @@ pub(super) enum Input {
         request: Request,
         reply_to: oneshot::Sender<Response>,
     },
+    /// Makes the backup record the run of `once --send-only`.
+    EndRun {
+        is_complete: bool,
+        reply_to: Reply,
+    },
     /// Closes the engine and ends the thread.
     Stop,
 }
@@ -120,10 +127,6 @@ pub(super) fn clock(epoch: Instant) -> Clock {
     Clock { now: Time::after_epoch(epoch.elapsed()), wall: wall_time() }
 }
 
-pub(super) fn wall_time() -> WallTime {
-    WallTime(i64::try_from(unix_time().as_nanos()).unwrap_or(i64::MAX))
-}
-
 pub enum Event<'a> {
     Notice(&'a Notice),
     /// A message that the user must see, even from a quiet command.
@@ -151,7 +154,6 @@ pub struct Config {
     pub has_guard: bool,
     /// `None` keeps the setting of the last start.
     pub receives_only: Option<bool>,
-    pub sends_only: bool,
     /// False if contents are sent as they are, even to a peer that accepts bundles.
     pub compresses: bool,
     /// True if a peer will probably connect soon.
@@ -167,9 +169,9 @@ pub struct Config {
 /// Runs the engine until it receives `Input::Stop`. Fails if the engine cannot write to the disk.
 pub(super) fn run(
     home: &Home,
-    (engine, to_watcher): (&mut Engine<Disk>, RulesSender),
+    (engine, to_watcher, mut recorder): (&mut Engine<Disk>, RulesSender, Option<Recorder>),
     epoch: Instant,
-    config: Config,
+    mut config: Config,
     inbox: &Receiver<Input>,
     mut on_event: impl FnMut(&Event<'_>),
     mut on_status: impl FnMut(SyncStatus),
@@ -190,6 +192,7 @@ pub(super) fn run(
     engine.set_unwatched(BTreeSet::from([RelPath::root()]));
     let (mut has_watcher, mut has_met_peer) = (false, false);
     engine.keep_old_versions(config.keep);
+    recorder.iter().for_each(|recorder| recorder.on_start(engine));
     engine.keep_copies(config.copies);
     engine.allow_deletes(config.yes_delete.unwrap_or(0));
     if !config.has_guard {
@@ -256,6 +259,12 @@ pub(super) fn run(
             last_in_sync
                 .record(outboxes.keys().copied().filter(|peer| engine.is_in_step(*peer)), engine.history().count());
         }
+        if let Some(recorder) = &mut recorder {
+            if now.as_ref().is_some_and(|now| recorder.on_status(engine, now)) {
+                wait = Some(Duration::ZERO);
+            }
+            recorder.warnings.drain(..).for_each(|text| on_event(&Event::Warning(&text)));
+        }
         pending_requests.retain_mut(|request| !request.try_respond(engine, now.as_ref(), is_idle));
         if !config.verifies_peers && !pending_requests.iter().any(PendingRequest::waits_for_peers) {
             engine.end_calls();
@@ -296,6 +305,13 @@ pub(super) fn run(
                         on_event(&Event::Joined(peer));
                     }
                     engine.join(peer);
+                    if let Some(recorder) = &mut recorder {
+                        recorder.on_join(engine, peer);
+                        // An agent has the limits of its run. The backup's own process must follow the stored ones.
+                        config.keep =
+                            config.receives_only.and_then(|_| recorder.stored_limits()).unwrap_or(config.keep);
+                        engine.keep_old_versions(config.keep);
+                    }
                     has_met_peer = true;
                     if config.verifies_peers || pending_requests.iter().any(PendingRequest::waits_for_peers) {
                         engine.ask_to_scan(peer);
@@ -310,8 +326,15 @@ pub(super) fn run(
                     }
                 }
                 Input::Received { peer, connection, packets, permit } => {
+                    let receive = |packet| match (packet, &mut recorder) {
+                        (Packet::Note(note), Some(recorder)) => {
+                            let now = current_status(engine, outboxes.keys(), has_watcher, &mut left, 0);
+                            recorder.on_note(engine, &now, (peer, &note))
+                        }
+                        (packet, _) => engine.receive_packet(peer, packet),
+                    };
                     if outboxes.get(&peer).is_some_and(|outbox| outbox.connection == connection)
-                        && let Err(what) = receive_all(engine, peer, packets)?
+                        && let Err(what) = receive_all(packets, receive)?
                     {
                         let offence = Notice::Offence { peer, what };
                         on_event(&Event::Notice(&offence));
@@ -346,13 +369,24 @@ pub(super) fn run(
                     let now = current_status(engine, outboxes.keys(), has_watcher, &mut left, WAITING_IN_RESPONSE);
                     pending_requests.push(PendingRequest::new(request, reply_to, engine, &now, &recent));
                 }
+                Input::EndRun { is_complete, reply_to } => {
+                    let now = current_status(engine, outboxes.keys(), has_watcher, &mut left, 0);
+                    if let Some(recorder) = &mut recorder {
+                        recorder.end_run(engine, &now, is_complete, Some(reply_to));
+                    }
+                }
                 Input::Stop => {
                     // `once` ends before the first regular clean-up.
                     if has_met_peer && let Err(error) = engine.clean_now() {
                         tracing::warn!("cannot remove old versions: {error}");
                     }
                     // A peer can end the run after the last message, before the engine has reported its status.
-                    on_status(current_status(engine, outboxes.keys(), has_watcher, &mut left, WAITING_IN_UPDATE));
+                    let now = current_status(engine, outboxes.keys(), has_watcher, &mut left, WAITING_IN_UPDATE);
+                    if let Some(recorder) = &mut recorder {
+                        recorder.on_stop(engine, &now);
+                        recorder.warnings.drain(..).for_each(|text| on_event(&Event::Warning(&text)));
+                    }
+                    on_status(now);
                     netbelt_heap::trim(); // the last compaction must not add to the peak of a transfer
                     return engine.shut_down();
                 }
@@ -375,9 +409,11 @@ fn warn_of_overriding(rules: &IgnoreRules, reported: &mut Vec<String>, mut on_ev
 }
 
 /// Stops at the first violation of the protocol, which is the inner error.
-fn receive_all(engine: &mut Engine<Disk>, peer: DeviceId, packets: Vec<Packet>) -> io::Result<Result<(), String>> {
-    let mut results = packets.into_iter().map(|packet| engine.receive_packet(peer, packet));
-    results.find(|result| !matches!(result, Ok(Ok(())))).unwrap_or(Ok(Ok(())))
+fn receive_all(
+    packets: Vec<Packet>,
+    receive: impl FnMut(Packet) -> io::Result<Result<(), String>>,
+) -> io::Result<Result<(), String>> {
+    packets.into_iter().map(receive).find(|result| !matches!(result, Ok(Ok(())))).unwrap_or(Ok(Ok(())))
 }
 
 /// Reloads the list of trusted peers and disconnects untrusted peers. If the list cannot be read, no peer is trusted.
@@ -453,6 +489,7 @@ fn current_status<'a>(
         waiting: engine.delays().take(max_waiting).map(with_reason).collect(),
         peers: peers.map(|peer| (peer.to_string(), has_watcher && engine.is_in_step(*peer))).collect(),
         settled,
+        records_runs: true,
         skipped: engine.troubles().chain(repositories).map(with_reason).chain(doubtful).collect(),
         left: left.count(engine, settled),
         unwatched: engine.unwatched().iter().filter(|_| has_watcher).map(ToString::to_string).collect(),

@@ -10,6 +10,7 @@ use std::time::Duration;
 use ed25519_dalek::SigningKey;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::boot::{boot_mark, boot_time, is_this_boot};
@@ -49,6 +50,8 @@ pub(super) const EDITOR_RULES: &str = "\
 #[derive(Clone)]
 pub struct Home {
     pub root: PathBuf,
+    /// The directory that contains `.sync`. It differs from `root` for the link of a backup.
+    pub(super) base: PathBuf,
     pub(super) key: SigningKey,
     pub folder: String,
 }
@@ -114,6 +117,21 @@ impl Home {
     /// Prepares a directory for synchronisation and creates its key. For a directory that is already prepared, `new_id` replaces the key,
     /// and `folder` without `new_id` changes only the folder name.
     pub fn init(root: &Path, folder: Option<String>, new_id: bool) -> Result<Self, Error> {
+        let home = Self::init_with(root, folder, new_id, None)?;
+        if let Some(outer) = outer(root) {
+            let (root, outer) = (root.display(), outer.display());
+            tracing::warn!("{root} is inside the synchronised directory {outer}, so both synchronise its files");
+        }
+        Ok(home)
+    }
+
+    /// Like [`Self::init`], with the key of `twin`.
+    pub(super) fn init_with(
+        root: &Path,
+        folder: Option<String>,
+        new_id: bool,
+        twin: Option<&Self>,
+    ) -> Result<Self, Error> {
         fs::create_dir_all(root).map_err(cannot("create", root))?;
         let own = root.join(".sync");
         let is_ready = own.join("folder.json").exists();
@@ -138,8 +156,14 @@ impl Home {
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&own).map_err(cannot("create", &own))?;
         let mut secret = [0; 32];
         getrandom::fill(&mut secret).map_err(no_randomness)?;
+        let secret = twin.map_or(secret, |twin| twin.key.to_bytes());
         write(&own.join("key"), format!("{}\n", hex::of(&secret)).as_bytes())?;
-        let home = Self { root: root.to_owned(), key: SigningKey::from_bytes(&secret), folder: folder.clone() };
+        let home = Self {
+            root: root.to_owned(),
+            base: root.to_owned(),
+            key: SigningKey::from_bytes(&secret),
+            folder: folder.clone(),
+        };
         let at = fs::metadata(root).map_err(cannot("access", root))?;
         let (inode, device, key_time) = (at.ino(), at.dev(), modified(&own.join("key")));
         let receive_only = is_ready && read_folder(root).is_ok_and(|before| before.receive_only);
@@ -160,10 +184,6 @@ impl Home {
         if !is_ready {
             write(&own.join("ignore"), EDITOR_RULES.as_bytes())?;
         }
-        if let Some(outer) = outer(root) {
-            let (root, outer) = (root.display(), outer.display());
-            tracing::warn!("{root} is inside the synchronised directory {outer}, so both synchronise its files");
-        }
         Ok(home)
     }
 
@@ -174,7 +194,12 @@ impl Home {
         let text = fs::read_to_string(&path).map_err(cannot("read", &path))?;
         let secret = hex::parse(text.as_bytes()).ok().and_then(|bytes| bytes.try_into().ok());
         let secret = secret.ok_or_else(|| Error::DamagedKey { path, root: root.to_owned() })?;
-        Ok(Self { root: root.to_owned(), key: SigningKey::from_bytes(&secret), folder: folder.folder })
+        Ok(Self {
+            root: root.to_owned(),
+            base: root.to_owned(),
+            key: SigningKey::from_bytes(&secret),
+            folder: folder.folder,
+        })
     }
 
     pub fn id(&self) -> DeviceId {
@@ -183,11 +208,31 @@ impl Home {
 
     /// Returns the path of `name` in `.sync`.
     pub(super) fn file(&self, name: &str) -> PathBuf {
-        self.root.join(".sync").join(name)
+        self.base.join(".sync").join(name)
     }
 
     pub fn disk(&self) -> Result<Disk, Error> {
-        Disk::open(&self.root).map_err(self.read_error())
+        let disk =
+            if self.is_link() { Disk::open_source(&self.root, Some(&self.base)) } else { Disk::open(&self.root) };
+        disk.map_err(self.read_error())
+    }
+
+    pub fn is_link(&self) -> bool {
+        self.base != self.root
+    }
+
+    pub fn is_running(&self) -> bool {
+        is_locked(&self.base)
+    }
+
+    /// Returns true if the directory has peers, and all of them are its backups.
+    pub fn has_only_backups(&self) -> Result<bool, Error> {
+        self.peers().map(|peers| !peers.is_empty() && peers.values().all(|peer| peer.backup))
+    }
+
+    /// Returns false if the directory has been copied since its last run.
+    pub(super) fn is_original(&self) -> bool {
+        read_folder(&self.base).is_ok_and(|folder| fs::metadata(&self.base).is_ok_and(|at| at.ino() == folder.inode))
     }
 
     pub fn read_error(&self) -> impl Fn(io::Error) -> Error {
@@ -196,7 +241,7 @@ impl Home {
 
     /// Reads the event log, even while another process appends to it. Verifies every signature if `is_strict` is true.
     pub fn read_log(&self, is_strict: bool) -> Result<History, Error> {
-        let disk = Disk::open(&self.root).map_err(LogError::Disk);
+        let disk = Disk::open(&self.base).map_err(LogError::Disk);
         disk.and_then(|disk| sync::read_log(&disk, is_strict)).map_err(|error| self.log_error(error))
     }
 
@@ -218,21 +263,21 @@ impl Home {
     /// id (`incarnation`), which distinguishes it from the original.
     /// `receives_only` is `None` unless the command is `run` or `once`, whose options are recorded.
     pub(super) fn lock_for_engine(&self, receives_only: Option<bool>, keep: Keep) -> Result<(DirLock, Start), Error> {
-        let lock = lock(&self.root)?;
-        hide_from_git(&self.root)?;
-        let rules = self.root.join(".sync/ignore");
+        let lock = lock(&self.base)?;
+        hide_from_git(&self.base)?;
+        let rules = self.base.join(".sync/ignore");
         if fs::read_to_string(&rules).is_ok_and(|text| text + ".DS_Store\n" == EDITOR_RULES) {
             write(&rules, EDITOR_RULES.as_bytes())?; // the unedited rules of an earlier release
         }
-        let before = read_folder(&self.root)?;
-        let at = fs::metadata(&self.root).map_err(cannot("access", &self.root))?;
-        let boot = self.root.join(".sync/boot");
+        let before = read_folder(&self.base)?;
+        let at = fs::metadata(&self.base).map_err(cannot("access", &self.base))?;
+        let boot = self.base.join(".sync/boot");
         if before.device != at.dev() && fs::read(&boot).is_ok_and(|id| is_this_boot(&id)) {
             // The last shutdown was not clean and the device number has changed, so the disk may have been unplugged and lost data. Store
             // an invalid boot id, which makes this start look like one after a power failure.
             write(&boot, b"elsewhere\n")?;
         }
-        let key_time = modified(&self.root.join(".sync/key"));
+        let key_time = modified(&self.base.join(".sync/key"));
         let has_lost_dates = before.key_time.zip(key_time).is_some_and(|(before, now)| is_later(now, before));
         let is_other = has_lost_dates || (before.inode, before.device) != (at.ino(), at.dev());
         let folder = Folder {
@@ -245,7 +290,7 @@ impl Home {
             ..before.clone()
         };
         if folder != before {
-            write_folder(&self.root, &folder)?;
+            write_folder(&self.base, &folder)?;
         }
         let lost_power = fs::read(&boot).is_ok_and(|before| !is_this_boot(&before));
         if !lost_power {
@@ -255,32 +300,32 @@ impl Home {
         let life = Life { incarnation: folder.incarnation, next: entropy()?, lost_power };
         let booted_at = Some(boot_time()).filter(|time| modified(&boot).is_some_and(|started| started < time.0));
         let start = Start { life, past: Past { booted_at, has_lost_dates }, receives_only: folder.receive_only };
-        Ok((DirLock { _lock: lock, root: self.root.clone(), boot }, start))
+        Ok((DirLock { _lock: lock, root: self.base.clone(), boot }, start))
     }
 
     /// Returns true if the last `run` or `once` had `--receive-only`.
     pub fn is_mirror(&self) -> Result<bool, Error> {
-        Ok(read_folder(&self.root)?.receive_only)
+        Ok(read_folder(&self.base)?.receive_only)
     }
 
     /// Returns the id of the peer of which this directory is a backup.
     pub fn source(&self) -> Result<Option<String>, Error> {
-        Ok(read_folder(&self.root)?.source)
+        Ok(read_folder(&self.base)?.source)
     }
 
     /// Makes the directory a backup of `source`, or ends that state. A running process would not follow, so this needs the lock.
     pub fn set_source(&self, source: Option<String>) -> Result<(), Error> {
-        let before = read_folder(&self.root)?;
+        let before = read_folder(&self.base)?;
         if before.source == source {
             return Ok(());
         }
-        let _lock = lock(&self.root)?;
-        write_folder(&self.root, &Folder { receive_only: source.is_some(), source, ..before })
+        let _lock = lock(&self.base)?;
+        write_folder(&self.base, &Folder { receive_only: source.is_some(), source, ..before })
     }
 
     /// Returns the limits of the last `run` or `once` in this directory.
     pub(super) fn own_limits(&self) -> Result<Option<Keep>, Error> {
-        Ok(read_folder(&self.root)?.limits.map(|(age, bytes)| Keep { age, bytes }))
+        Ok(read_folder(&self.base)?.limits.map(|(age, bytes)| Keep { age, bytes }))
     }
 
     /// Raises `keep` to [`Self::own_limits`].
@@ -291,14 +336,14 @@ impl Home {
 
     /// Records that all files have been checked after a power failure. Until this call, the engine repeats that check at every start.
     pub(super) fn mark_recovered(&self) -> Result<(), Error> {
-        write(&self.root.join(".sync/boot"), boot_mark())
+        write(&self.base.join(".sync/boot"), boot_mark())
     }
 
     /// Stores the random number that distinguishes this directory from its copies. The number takes effect at the next start.
     pub(super) fn set_incarnation(&self, incarnation: u64) -> Result<(), Error> {
-        let folder = read_folder(&self.root)?;
+        let folder = read_folder(&self.base)?;
         if folder.incarnation != incarnation {
-            write_folder(&self.root, &Folder { incarnation, ..folder })?;
+            write_folder(&self.base, &Folder { incarnation, ..folder })?;
         }
         Ok(())
     }
@@ -314,7 +359,7 @@ impl Home {
     }
 
     pub fn peers(&self) -> Result<BTreeMap<DeviceId, Peer>, Error> {
-        let path = self.root.join(PEERS);
+        let path = self.base.join(PEERS);
         let text = match fs::read_to_string(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
             text => text.map_err(cannot("read", &path))?,
@@ -333,14 +378,14 @@ impl Home {
 
     pub fn set_peers(&self, peers: &BTreeMap<DeviceId, Peer>) -> Result<(), Error> {
         let lines = peers.values().map(|peer| serde_json::to_string(peer).expect("a peer is JSON") + "\n");
-        write(&self.root.join(PEERS), lines.collect::<String>().as_bytes())
+        write(&self.base.join(PEERS), lines.collect::<String>().as_bytes())
     }
 
     /// Waits until the directory is moved, removed or replaced. The engine must then stop, because its open directory is no longer at that path.
     pub async fn displaced(&self) {
         // Include the inode of the lock file, to detect that `.sync` was removed and created again.
         let place = || {
-            let (at, own) = (fs::metadata(&self.root)?, fs::metadata(self.root.join(".sync/lock"))?);
+            let (at, own) = (fs::metadata(&self.root)?, fs::metadata(self.base.join(".sync/lock"))?);
             io::Result::Ok((at.dev(), at.ino(), own.ino()))
         };
         let Ok(before) = place() else { return };
@@ -436,8 +481,19 @@ fn hide_from_git(root: &Path) -> Result<(), Error> {
 }
 
 fn write_folder(root: &Path, folder: &Folder) -> Result<(), Error> {
-    let json = serde_json::to_string(folder).expect("a folder is JSON") + "\n";
-    write(&root.join(".sync/folder.json"), json.as_bytes())
+    write_json(&root.join(".sync/folder.json"), folder)
+}
+
+/// Returns `None` if the file is missing.
+pub(super) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, Error> {
+    match fs::read(path) {
+        Err(error) if is_absent(&error) => Ok(None),
+        text => text.and_then(|text| Ok(Some(serde_json::from_slice(&text)?))).map_err(cannot("read", path)),
+    }
+}
+
+pub(super) fn write_json(path: &Path, value: &impl Serialize) -> Result<(), Error> {
+    write(path, (serde_json::to_string(value).expect("the value is JSON") + "\n").as_bytes())
 }
 
 /// Replaces the file atomically and durably.

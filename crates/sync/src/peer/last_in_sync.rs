@@ -12,7 +12,7 @@ use super::home::Home;
 use crate::merge::DeviceId;
 
 fn path(home: &Home) -> PathBuf {
-    home.root.join(".sync/in-sync")
+    home.file("in-sync")
 }
 
 /// Returns, for each peer, the number of events that the log had when the peer was last in sync. Skips damaged lines.

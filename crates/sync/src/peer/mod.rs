@@ -4,6 +4,7 @@
 //! - `connect`, `discover`, `roaming` and `rate` connect trusted peers, and `pair` establishes the trust.
 //! - `beacon`, `noise` and `pairing` have the announcements, the handshake and the exchange of a code that they use.
 //! - `with` sets up and connects a peer through ssh.
+//! - `backup` has the state of a backup's link, its limits and its runs.
 //! - `at_rest` finds out without an engine that a backup is up to date.
 //! - `control` carries a `request` from another process, and returns the `status`.
 //! - `survey` describes a directory without changing it, and `compare` predicts the synchronisation of two.
@@ -11,8 +12,10 @@
 
 pub mod add_rules;
 mod at_rest;
+pub mod backup;
 pub mod beacon;
 mod boot;
+mod clock;
 pub mod compare;
 pub mod connect;
 pub mod control;

@@ -9,6 +9,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt, symlink};
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use super::backup::runs;
 use super::error::{Error, cannot};
 use super::home::Home;
 use super::request::{Request, parse_moment};
@@ -24,9 +25,9 @@ pub const MAX_TEXT_BYTES: u64 = 4 << 20;
 const FETCH_BATCH: usize = 1000;
 
 /// Returns the directory tree as of `at`, which is a time or an event id. Returns the current tree if `at` is `None`.
-pub fn tree_at(history: &History, at: Option<&str>) -> Result<Tree, Error> {
+pub fn tree_at(home: &Home, history: &History, at: Option<&str>) -> Result<Tree, Error> {
     let Some(at) = at else { return Ok(history.tree().clone()) };
-    let moment = parse_moment(history, at).map_err(Error::Rejected)?;
+    let (moment, _) = runs::select(home, history, parse_moment(history, at).map_err(Error::Rejected)?)?;
     history.past(moment).ok_or_else(|| Error::Rejected(format!("the log has no event '{at}'")))
 }
 
@@ -48,13 +49,11 @@ pub fn logged_path<'a>(history: &'a History, path: &'a RelPath) -> &'a RelPath {
 }
 
 /// Returns the total size of the stored old versions.
-pub fn history_bytes(dir: &Path) -> io::Result<u64> {
-    if !dir.join(".sync/chunks").exists() {
+pub fn history_bytes(home: &Home) -> io::Result<u64> {
+    if !home.file("chunks").exists() {
         return Ok(0); // the directory has never been synchronised
     }
-    let (disk, mut inventory) = (Disk::open(dir)?, Inventory::default());
-    while inventory.work(&disk)? {}
-    Ok(inventory.bytes())
+    Ok(Inventory::of(&Disk::open(&home.base)?)?.bytes())
 }
 
 pub fn size_of(entry: &Entry) -> Option<u64> {

@@ -2,9 +2,35 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
+use netbelt_protocols::wire::hex;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::merge::RelPath;
+
+/// A path in a message or a record.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub(super) struct Name(pub(super) RelPath);
+
+impl TryFrom<String> for Name {
+    type Error = String;
+
+    fn try_from(digits: String) -> Result<Self, String> {
+        path_of(&digits).map(Self)
+    }
+}
+
+impl From<Name> for String {
+    fn from(name: Name) -> Self {
+        hex::of(name.0.as_bytes())
+    }
+}
+
+pub(super) fn path_of(hexadecimal: &str) -> Result<RelPath, String> {
+    let bytes = hex::parse(hexadecimal.as_bytes())?;
+    if bytes.is_empty() { Ok(RelPath::root()) } else { RelPath::new(bytes).map_err(|bad| bad.to_string()) }
+}
 
 /// Builds a JSON object with the fields `event` and `path`, followed by the fields of `rest`.
 pub fn path_event(event: &str, path: &RelPath, rest: Value) -> Value {

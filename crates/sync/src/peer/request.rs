@@ -9,12 +9,11 @@ use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
 use super::error::Error;
-use super::paths::path_event;
+use super::paths::{path_event, path_of};
 use super::status::SyncStatus;
 use crate::folder::{Disk, IgnoreRules};
 use crate::merge::{ContentId, Entry, EventId, History, Moment, RelPath, WallTime};
 use crate::sync::{EarlierChanges, Engine, Keep, Notice};
-use netbelt_protocols::wire::hex;
 
 /// A request that a command sends to the running `sync-peer` over the control socket. That process may be an older release.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -354,11 +353,6 @@ fn watch_response(engine: &Engine<Disk>, status: &SyncStatus, recent: &RecentNot
     now
 }
 
-pub(super) fn path_of(hexadecimal: &str) -> Result<RelPath, String> {
-    let bytes = hex::parse(hexadecimal.as_bytes())?;
-    if bytes.is_empty() { Ok(RelPath::root()) } else { RelPath::new(bytes).map_err(|bad| bad.to_string()) }
-}
-
 /// Returns the state of `path` and of everything below it as of `at`, which is a time or an event id.
 fn versions(
     history: &History,
@@ -367,7 +361,7 @@ fn versions(
     at: Option<&str>,
 ) -> Result<Vec<(RelPath, Entry)>, String> {
     let path = path_of(path)?;
-    let mut versions = past_versions(history, &path, at)?;
+    let mut versions = past_versions(history, &path, at.map(|at| parse_moment(history, at)).transpose()?)?;
     // Older rules would release ignored files, so a current file with rules is restored only if it is named.
     versions.retain(|(at, _)| *at == path || rules.levels_of(at).is_empty() || history.tree().at(at).is_none());
     Ok(versions)
@@ -377,7 +371,7 @@ fn versions(
 pub(super) fn past_versions(
     history: &History,
     path: &RelPath,
-    at: Option<&str>,
+    at: Option<Moment>,
 ) -> Result<Vec<(RelPath, Entry)>, String> {
     let path = path.clone();
     let is_file = !path.is_root() && history.tree().at(&path).is_none_or(|node| !node.entry.is_directory());
@@ -385,7 +379,7 @@ pub(super) fn past_versions(
     let last = history.before_last_change(&path).or_else(last_edit);
     let last = last.ok_or_else(|| Error::UnknownPath(path.clone()).to_string())?;
     let past_at = |moment| history.past(moment).ok_or("the log does not have this event");
-    let mut past = past_at(at.map_or(Ok(last), |at| parse_moment(history, at))?)?;
+    let mut past = past_at(at.unwrap_or(last))?;
     let mut then = path.clone();
     if !path.is_root() && past.at(&path).is_none() && (is_file || at.is_some()) {
         // The path had another name then. The state before a rename has the same content, so the default goes back further.
@@ -435,6 +429,7 @@ pub(super) fn parse_moment(history: &History, at: &str) -> Result<Moment, String
 mod tests {
     use super::*;
     use crate::sim::net::Net;
+    use netbelt_protocols::wire::hex;
 
     #[test]
     fn deleted_directory_comes_back_without_earlier_deletions() {

@@ -31,6 +31,8 @@ pub struct SyncStatus {
     pub caught_up: BTreeSet<String>,
     /// Those of `lacking` that are stuck with the changes from before that call, although this directory may not be `settled`.
     pub stuck: BTreeSet<String>,
+    /// False before 0.5.0.
+    pub records_runs: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 
+use super::backup::kept;
 use super::error::Error;
 use super::home::Home;
 use super::status::Amount;
@@ -29,7 +30,8 @@ pub fn count_mismatches(disk: &Disk, tree: &Tree, rules: &IgnoreRules) -> Amount
     amount
 }
 
-/// Verifies every signature in the event log, and checks that every file has the content that the log records.
+/// Verifies every signature in the event log, and checks that every file has the content that the log records. In a backup, also
+/// reads the old versions.
 /// Calls `differs` for each difference. Returns the amount of files in the log, and true if a file seems to be damaged.
 pub fn verify<E: From<Error>>(
     home: &Home,
@@ -69,6 +71,9 @@ pub fn verify<E: From<Error>>(
                 open.push(path);
             }
         }
+    }
+    if home.source()?.is_some() {
+        kept::faults(home, &history, &rules)?.iter().try_for_each(|(path, what)| differs(path, what))?;
     }
     Ok((amount, is_damaged))
 }

@@ -9,7 +9,8 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use tokio::time::Instant;
 
-use super::engine::{Input, wall_time};
+use super::clock::wall_time;
+use super::engine::Input;
 use super::rules_channel::RulesReceiver;
 use crate::folder::{Change, Disk, IgnoreRules, Store, Watcher};
 use crate::merge::RelPath;

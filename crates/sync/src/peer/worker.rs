@@ -14,19 +14,24 @@ use tracing::Span;
 
 use super::add_rules::{pin, review_standby};
 use super::at_rest;
+use super::backup::limits::{self, Limits};
+use super::backup::link::Link;
+use super::backup::omissions::Census;
+use super::backup::recorder::Recorder;
+use super::clock::wall_time;
 use super::connect::Connections;
 use super::control;
 use super::engine::{self, Config, Event, Input};
-use super::error::{Error, cannot};
+use super::error::Error;
 use super::home::{DirLock, Home, Start};
 use super::rate::RateLimiter;
 use super::request::Request;
 use super::rules_channel::{RulesReceiver, rules_channel};
 use super::status::SyncStatus;
-use crate::folder::{Disk, is_full, reserve};
+use crate::folder::{is_full, reserve};
 use crate::merge::{DeviceId, RelPath};
 use crate::peer::noise::End;
-use crate::sync::{Engine, LogError, Source};
+use crate::sync::{Copies, Engine, LogError};
 use netbelt_base::tcp;
 use netbelt_base::threads;
 
@@ -50,27 +55,30 @@ pub struct Worker {
     connections: Arc<SetOnce<Arc<Connections>>>,
 }
 
-/// The rules of `--ignore` and `--gitignore`.
+/// What `run` and `once` know before the engine starts.
 #[derive(Clone, Default)]
-pub struct OptionRules {
+pub struct Briefing {
+    /// The rules of the options.
     pub pinned: Vec<String>,
     /// The mirror for which the engine starts, with its rules.
     pub mirror: Option<(DeviceId, Vec<String>)>,
+    /// The state of the disk a moment ago.
+    pub census: Option<Census>,
 }
 
 type OnEvent = Box<dyn FnMut(&Event<'_>) + Send>;
 
 impl Worker {
     /// Starts the engine, the file watcher and the control socket.
-    pub fn start(home: &Home, config: Config, rules: &OptionRules, on_event: OnEvent) -> Result<Self, Error> {
-        let (worker, new_rules) = Self::start_engine(home, config, Some(rules), on_event)?;
+    pub fn start(home: &Home, config: Config, briefing: &Briefing, on_event: OnEvent) -> Result<Self, Error> {
+        let (worker, new_rules) = Self::start_engine(home, config, Some(briefing), on_event)?;
         if netbelt_os::is_portable() {
             tracing::info!("this system does not report all writes, so the directory is also scanned at intervals");
         }
         if !netbelt_os::IS_LINUX {
             tracing::info!("a replaced file loses its ACL and resource fork, and only APFS replaces it atomically");
         }
-        let (watched, to_engine, span) = (open(home)?, worker.to_engine.clone(), Span::current());
+        let (watched, to_engine, span) = (home.disk()?, worker.to_engine.clone(), Span::current());
         let watch = move || span.in_scope(|| super::watch::watch(&watched, &new_rules, &to_engine));
         threads::spawn("watcher", watch).map_err(spawn_error)?;
         Ok(worker.with_control_socket())
@@ -78,14 +86,14 @@ impl Worker {
 
     /// Like [`Self::start`], but scans at intervals. For a short run, a watcher would cost a second scan, a check of each installed file,
     /// and a wait for the kernel at the exit.
-    pub fn start_unwatched(home: &Home, config: Config, rules: &OptionRules, on_event: OnEvent) -> Result<Self, Error> {
-        let (worker, _) = Self::start_engine(home, config, Some(rules), on_event)?;
+    pub fn start_unwatched(home: &Home, config: Config, briefing: &Briefing, on_event: OnEvent) -> Result<Self, Error> {
+        let (worker, _) = Self::start_engine(home, config, Some(briefing), on_event)?;
         let _ = worker.to_engine.send(Input::Unwatched(BTreeSet::from([RelPath::root()]))); // `failed` reports a stopped engine
         Ok(worker.with_control_socket())
     }
 
     fn with_control_socket(self) -> Self {
-        if let Err(error) = control::serve(&self.home.root, self.to_engine.clone(), Arc::clone(&self.connections)) {
+        if let Err(error) = control::serve(&self.home.base, self.to_engine.clone(), Arc::clone(&self.connections)) {
             tracing::warn!("other sync-peer commands cannot reach this process: {error}");
         }
         self
@@ -93,33 +101,38 @@ impl Worker {
 
     fn start_engine(
         home: &Home,
-        config: Config,
-        rules: Option<&OptionRules>,
+        mut config: Config,
+        briefing: Option<&Briefing>,
         mut on_event: OnEvent,
     ) -> Result<(Self, RulesReceiver), Error> {
         let (to_watcher, new_rules) = rules_channel().map_err(spawn_error)?;
         let (claim, Start { life, past, receives_only }) = home.lock_for_engine(config.receives_only, config.keep)?;
         at_rest::forget(home);
-        if let Some(rules) = rules {
-            pin(home, &rules.pinned)?;
-            review_standby(home, &rules.pinned)?;
+        if let Some(briefing) = briefing {
+            pin(home, &briefing.pinned)?;
+            review_standby(home, &briefing.pinned)?;
         }
-        let mirror = rules.and_then(|rules| rules.mirror.clone());
-        if !netbelt_os::folder::can_find_writers() {
+        let Briefing { mirror, census, .. } = briefing.cloned().unwrap_or_default();
+        let recorder = Recorder::open(home, !config.verifies_peers, census.as_ref())?;
+        let is_backup = home.source()?.is_some();
+        if home.is_link() {
+            (config.keep, config.copies) = (limits::DEFAULT, Copies::Never); // the backup keeps the old versions
+        } else if is_backup && config.receives_only.is_some() {
+            config.keep = Limits::default().in_force(home)?;
+        }
+        if !netbelt_os::folder::can_find_writers() && !home.is_link() {
             tracing::warn!("open files cannot be listed here, so only sync-peer gc --force removes old versions");
         }
         let (to_engine, inbox) = channel();
         let (status_sender, status) = watch::channel(SyncStatus::default());
         let ((open_now, opened), (ended, end)) = (oneshot::channel(), oneshot::channel());
-        let (own, trusted, disk) = (home.clone(), home.trusted()?, open(home)?);
-        let (peers, is_backup) = (home.peers()?, home.source()?.is_some());
-        let has_only_backups = peers.values().all(|peer| peer.backup);
-        // Commands such as `gc` must not change a source either.
-        let sends_only = config.sends_only || config.receives_only.is_none() && has_only_backups && !peers.is_empty();
+        let (own, trusted, disk) = (home.clone(), home.trusted()?, home.disk()?);
+        // Commands such as `gc` must not change a source whose `.sync` is from 0.4.0.
+        let sends_only = home.is_link() || config.receives_only.is_none() && home.has_only_backups()?;
         let (epoch, span) = (Instant::now(), Span::current());
         let work = move || {
             let _span = span.enter();
-            let started = engine::wall_time();
+            let started = wall_time();
             let mut freed_last = None;
             let open = |disk| Engine::open_with(disk, own.key.clone(), life, past, engine::clock(epoch), true);
             let opened = open(disk).or_else(|error| match (&error, own.disk()) {
@@ -134,22 +147,27 @@ impl Worker {
                 if let Some((id, lines)) = mirror {
                     engine.expect_mirror(id, lines, true);
                 }
+                census.into_iter().for_each(|census| engine.rely_on(&census.walk));
                 if is_backup {
                     engine.receive_backups();
                 } else if receives_only {
                     engine.receive_only();
                 } else if sends_only {
-                    engine.send_only(if has_only_backups { Source::Sole } else { Source::Shared });
+                    engine.send_only();
                 }
                 let status = |now| drop(status_sender.send_replace(now));
-                engine::run(&own, (engine, to_watcher), epoch, config, &inbox, &mut on_event, status)?;
-                if config.sends_only || is_backup && config.expects_peer {
+                engine::run(&own, (engine, to_watcher, recorder), epoch, config, &inbox, &mut on_event, status)?;
+                if (own.is_link() || is_backup) && config.expects_peer {
                     at_rest::record(&own, engine, started, config.keep, config.copies);
                 }
                 Ok(())
             });
             on_event(&Event::Stopped(epoch.elapsed()));
-            let _ = ended.send(result.map_err(|error| own.log_error(error))); // the `Worker` may have been dropped
+            let explain = |error| match error {
+                LogError::Damaged { .. } if own.is_link() => Link::discard(&own),
+                error => own.log_error(error),
+            };
+            let _ = ended.send(result.map_err(explain)); // the `Worker` may have been dropped
         };
         threads::spawn("engine", work).map_err(spawn_error)?;
         let (home, connections) = (home.clone(), Arc::default());
@@ -188,6 +206,13 @@ impl Worker {
         all
     }
 
+    /// Waits until the backup has recorded the run of `once --send-only`. Returns `None` if the connection has ended before.
+    pub async fn end_run(&self, is_complete: bool) -> Option<Result<(), String>> {
+        let (reply_to, answer) = oneshot::channel();
+        self.to_engine.send(Input::EndRun { is_complete, reply_to }).ok()?;
+        answer.await.ok()
+    }
+
     /// Like [`Self::stop`], but without a time limit, and fails unless the files are durable.
     pub(super) async fn close(self) -> Result<(), Error> {
         let _ = self.to_engine.send(Input::Stop); // fails only if the engine has already stopped
@@ -213,10 +238,6 @@ impl Worker {
             Ok(Err(_)) | Err(_) => {} // the next start recovers
         }
     }
-}
-
-fn open(home: &Home) -> Result<Disk, Error> {
-    Disk::open(&home.root).map_err(cannot("open", &home.root))
 }
 
 /// Also call this after a stop, so that no other program takes what the run has left of the reserve.
@@ -256,7 +277,7 @@ pub async fn wait_until_all_blocked(mut status_receiver: watch::Receiver<SyncSta
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sync::{Copies, Keep};
+    use crate::sync::Keep;
 
     #[tokio::test]
     async fn status_after_close_has_the_last_skipped_paths() {
@@ -269,7 +290,6 @@ mod tests {
             yes_delete: None,
             has_guard: true,
             receives_only: None,
-            sends_only: false,
             compresses: true,
             expects_peer: false,
             verifies_peers: false,

@@ -12,7 +12,7 @@ use serde_json::json;
 use super::disk::{Quirks, SimDisk};
 use crate::folder::{FileSystem, Kind};
 use crate::merge::{DeviceId, PRIVATE, RelPath, WallTime};
-use crate::sync::{Clock, Engine, Life, Message, Notice, Packet, Past, Source, Work};
+use crate::sync::{Clock, Engine, Life, Message, Notice, Packet, Past, Work};
 use netbelt_protocols::protocol::Time;
 use netbelt_sim::observe::{Facts, Label, Look, facts};
 use netbelt_sim::trace::{Flight, Keep, Loss, Trace, What};
@@ -178,7 +178,7 @@ impl Net {
             Ok(mut engine) => {
                 engine.pack_log_from(PACK_THRESHOLD);
                 match (self.is_one_way, peer) {
-                    (true, 0) => engine.send_only(Source::Sole),
+                    (true, 0) => engine.send_only(),
                     (true, 1) => engine.receive_backups(),
                     (true, _) => engine.receive_only(),
                     (false, _) => {}
@@ -514,6 +514,7 @@ fn flight_of(id: u64, from: usize, to: usize, packet: &Packet) -> Flight {
     let (kind, facts) = match packet {
         Packet::Plain(message) => describe(message),
         Packet::Offer => ("offer", Facts::new()),
+        Packet::Note(_) => ("note", Facts::new()),
         Packet::GetPatch { chunk, .. } => ("get_patch", facts([("chunk", json!(chunk.to_string()))])),
         Packet::Patch(bytes) => ("patch", facts([("bytes", json!(bytes.len()))])),
     };

@@ -101,6 +101,7 @@ impl<F: FileSystem> Engine<F> {
 
     /// Schedules a scan of the unwatched directories.
     pub(super) fn poll(&mut self) {
+        self.scanner.unchanged.clear();
         let now = self.shared.clock.now;
         let paths = u32::try_from(self.shared.index.len() + self.shared.store.polled_files()).unwrap_or(u32::MAX);
         let is_watched = self.polling.covers_all && self.polling.directories.is_empty();

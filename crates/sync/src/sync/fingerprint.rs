@@ -1,5 +1,8 @@
 //! Condenses all that a scan compares into one value.
 
+use std::collections::BTreeMap;
+use std::path::Path;
+
 use serde::{Deserialize, Serialize};
 
 use super::index::Stamp;
@@ -9,19 +12,74 @@ use crate::folder::{FileSystem, IgnoreRules, Stat};
 use crate::merge::RelPath;
 
 /// A sum of hashes, so the order of the paths does not matter.
-#[derive(Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Fingerprint {
     sum: u128,
     pub(crate) paths: usize,
 }
 
+/// The fingerprints of a directory tree on the disk.
+#[derive(Clone, Default)]
+pub(crate) struct Walk {
+    /// False if a part of the tree cannot be read.
+    is_complete: bool,
+    /// The entries of each directory.
+    directories: BTreeMap<RelPath, Fingerprint>,
+    rules: Fingerprint,
+}
+
+impl Walk {
+    /// Passes each ignored path to `on_ignored`, with its rule and the file of that rule.
+    pub(crate) fn of(
+        disk: &impl FileSystem,
+        pinned: &[String],
+        mut on_ignored: impl FnMut(&RelPath, &str, &Path),
+    ) -> Self {
+        let mut sums = ByDirectory::default();
+        let walked = IgnoreRules::walk(disk, Some(pinned), |path, stat, why| match why {
+            Some((rule, file)) => on_ignored(path, rule, file),
+            None => sums.around(path).add_stat(path, stat),
+        });
+        let (rules, is_complete) = walked.unwrap_or_default();
+        let mut walk = Self { is_complete, directories: sums.finish(), rules: Fingerprint::default() };
+        rules.texts().for_each(|(level, text)| walk.rules.add(level, text));
+        walk
+    }
+
+    /// Returns the value to compare with [`Engine::fingerprint`].
+    pub(crate) fn fingerprint(&self) -> Option<Fingerprint> {
+        self.is_complete.then(|| self.directories.values().copied().fold(self.rules, Fingerprint::plus))
+    }
+
+    pub(crate) const fn hash_of_rules(&self) -> u32 {
+        self.rules.sum as u32
+    }
+}
+
+/// Adds up the entries of each directory, which mostly follow each other.
+#[derive(Default)]
+struct ByDirectory(Vec<(RelPath, Fingerprint)>);
+
+impl ByDirectory {
+    fn around(&mut self, path: &RelPath) -> &mut Fingerprint {
+        if !self.0.last().is_some_and(|(directory, _)| path.is_in(directory)) {
+            self.0.push((path.parent().unwrap_or_default(), Fingerprint::default()));
+        }
+        &mut self.0.last_mut().expect("the directory was just added").1
+    }
+
+    fn finish(self) -> BTreeMap<RelPath, Fingerprint> {
+        let mut all = BTreeMap::new();
+        for (directory, part) in self.0 {
+            all.entry(directory).and_modify(|sum| *sum = part.plus(*sum)).or_insert(part);
+        }
+        all
+    }
+}
+
 impl Fingerprint {
-    /// Returns `None` if a part of the directory cannot be read.
-    pub(crate) fn of_disk(disk: &impl FileSystem) -> Option<Self> {
-        let mut all = Self::default();
-        let (rules, is_complete) = IgnoreRules::walk(disk, None, |path, stat| all.add_stat(path, stat)).ok()?;
-        rules.texts().for_each(|(level, text)| all.add(level, text));
-        is_complete.then_some(all)
+    const fn plus(self, other: Self) -> Self {
+        Self { sum: self.sum.wrapping_add(other.sum), paths: self.paths + other.paths }
     }
 
     pub(crate) fn add_stat(&mut self, path: &RelPath, stat: &Stat) {
@@ -44,6 +102,30 @@ impl Fingerprint {
 }
 
 impl<F: FileSystem> Engine<F> {
+    /// Spares the first scans the directories in which `walk` has found what the index has. The walk must belong to this run.
+    pub(crate) fn rely_on(&mut self, walk: &Walk) {
+        let Shared { index, recovery, .. } = &self.shared;
+        if !walk.is_complete || recovery.is_active() || index.has_transient_inodes() {
+            return;
+        }
+        let mut sums = ByDirectory::default();
+        for (path, known) in index.range(&RelPath::root()) {
+            match known.stamp.filter(|stamp| (stamp.is_directory || !known.is_racy) && !known.is_held) {
+                Some(stamp) => sums.around(path).add_stamp(path, stamp),
+                None => sums.around(path).add(path, b"in doubt"),
+            }
+        }
+        let indexed = sums.finish();
+        self.scanner.unchanged = indexed.keys().cloned().collect();
+        for changed in
+            indexed.keys().chain(walk.directories.keys()).filter(|at| indexed.get(at) != walk.directories.get(at))
+        {
+            for directory in changed.ancestors().chain([changed.clone()]) {
+                self.scanner.unchanged.remove(&directory);
+            }
+        }
+    }
+
     /// Returns the fingerprint of the index, if the next start would have nothing to do on a disk that matches it.
     pub(crate) fn fingerprint(&self) -> Option<Fingerprint> {
         let Shared { index, history, rules, recovery, copies, late, store, has_to_forget, .. } = &self.shared;

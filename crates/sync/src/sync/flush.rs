@@ -12,10 +12,10 @@ use netbelt_protocols::mutant;
 pub(super) const MAX_SINGLE_FLUSHES: usize = 16;
 
 /// The paths that could not be flushed.
-pub(super) type Failures = BTreeMap<RelPath, io::Error>;
+pub(crate) type Failures = BTreeMap<RelPath, io::Error>;
 
 /// Collects paths, and flushes them.
-pub(super) struct Flush<'a, F> {
+pub(crate) struct Flush<'a, F> {
     disk: &'a F,
     /// By device. `None` after the whole file system has been flushed.
     groups: BTreeMap<u64, Option<Group>>,
@@ -29,17 +29,17 @@ struct Group {
 }
 
 impl<'a, F: FileSystem> Flush<'a, F> {
-    pub(super) const fn new(disk: &'a F) -> Self {
+    pub(crate) const fn new(disk: &'a F) -> Self {
         Self { disk, groups: BTreeMap::new() }
     }
 
     /// Adds the content and the attributes of `path`, but not its name.
-    pub(super) fn add_entry(&mut self, device: u64, path: &RelPath) -> io::Result<()> {
+    pub(crate) fn add_entry(&mut self, device: u64, path: &RelPath) -> io::Result<()> {
         self.add(device, path, |group| group.entries.push(path.clone()))
     }
 
     /// Adds the creation or the removal of the name `path`. `device` is that of its directory.
-    pub(super) fn add_name(&mut self, device: u64, path: &RelPath) -> io::Result<()> {
+    pub(crate) fn add_name(&mut self, device: u64, path: &RelPath) -> io::Result<()> {
         self.add(device, path, |group| group.directories.extend(path.parent()))
     }
 
@@ -58,7 +58,7 @@ impl<'a, F: FileSystem> Flush<'a, F> {
 
     /// # Errors
     /// Fails if the disk reports that it has lost a write.
-    pub(super) fn finish(self) -> io::Result<Failures> {
+    pub(crate) fn finish(self) -> io::Result<Failures> {
         let mut all = Failures::new();
         for (device, group) in self.groups.into_iter().filter_map(|(device, group)| Some((device, group?))) {
             let failures = group.flush(self.disk)?;

@@ -138,9 +138,9 @@ impl<F: FileSystem> Engine<F> {
 
     /// Returns the conflict copies inside a synchronised `.git`. In one direction, they are files like any other.
     pub(crate) fn repository_conflicts(&self) -> impl Iterator<Item = &RelPath> {
-        let Shared { history, rules, mirror, source, .. } = &self.shared;
+        let Shared { history, rules, mirror, is_source, .. } = &self.shared;
         history.tree().conflicts().map(|(copy, _)| copy).filter(|copy| {
-            mirror.is_none() && source.is_none() && is_in_repository(copy.as_bytes()) && !rules.is_ignored(copy, false)
+            mirror.is_none() && !*is_source && is_in_repository(copy.as_bytes()) && !rules.is_ignored(copy, false)
         })
     }
 
@@ -157,7 +157,7 @@ impl<F: FileSystem> Engine<F> {
     pub(super) fn follow_rules(&mut self) -> io::Result<()> {
         let (now, is_watched, shared) = (self.shared.clock.now, self.unwatched().is_empty(), &mut self.shared);
         let has_events = shared.peers.values().any(|peer| peer.disclosure.is_caught_up());
-        shared.rules.check_first_peer(now, !shared.peers.is_empty(), has_events);
+        shared.rules.check_first_peer(now, !shared.peers.is_empty() || shared.disk.is_source(), has_events);
         shared.refresh_rules();
         shared.release_new_files(is_watched);
         shared.recall(Recall::Heads(&shared.rules.lingering()))?;

@@ -1,4 +1,4 @@
-//! The state of a directory that only receives, or only sends.
+//! The state of a directory that only receives.
 
 /// What a [mirror](super::mirror) knows about its peers.
 #[derive(Default)]
@@ -18,13 +18,4 @@ pub(super) enum Reach {
     /// Those in the way of an install. A peer may still be scanning the others.
     Tree,
     All,
-}
-
-/// How a [source](super::source) treats an event that differs from its files.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Source {
-    /// All its peers are its backups, so it supersedes the event.
-    Sole,
-    /// It is also synchronised in both directions, and the event may be work that it has yet to receive. It reports the difference.
-    Shared,
 }

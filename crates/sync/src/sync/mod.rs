@@ -22,6 +22,7 @@
 //! | `recovery`, `leftovers` | distinguish local changes from unfinished installs after a crash |
 //! | `flush` | makes changes durable |
 //! | `mirror`, `source` | make a directory only receive, or only send |
+//! | `backup` | describes and flushes a backup at the end of a run |
 //! | `keep_copies` | keeps copies of the current files, which later become old versions |
 //! | `compact`, `checkpoint` | keep old events out of memory |
 //! | `restore`, `forget`, `clean` | restore or remove old versions |
@@ -33,6 +34,7 @@ mod agreement;
 mod assembly;
 mod attributes;
 mod backlog;
+mod backup;
 mod barrier;
 mod catch_up;
 mod changes;
@@ -107,13 +109,16 @@ use backlog::Backlog;
 use barrier::Calls;
 pub(crate) use barrier::EarlierChanges;
 use changes::Polling;
+use clean::retention::Retention;
+pub(crate) use clean::retention::{Pressure, RunState, begin_to_note_expiry, expired_until};
 use clean::{Cleaning, SizeLimit};
 pub use clock::Clock;
 pub use copies::Copies;
 use copies::OwnCopies;
 use fetch::Fetches;
 use fillings::NewFiles;
-pub(crate) use fingerprint::Fingerprint;
+pub(crate) use fingerprint::{Fingerprint, Walk};
+pub(crate) use flush::Flush;
 use guard::Guard;
 use index::Index;
 #[doc(hidden)]
@@ -126,7 +131,6 @@ pub use log::{LogError, log_bytes, read_log};
 pub use message::{MAX_MESSAGE, Message};
 pub(crate) use mirror::reverted_versions;
 use mirror_rules::MirrorRules;
-pub(crate) use mirror_state::Source;
 use modes::Modes;
 use netbelt_protocols::protocol::Time;
 pub use notice::Notice;
@@ -180,6 +184,8 @@ pub struct Engine<F: FileSystem> {
     secrets: Secrets,
     polling: Polling,
     cleaning: Option<Cleaning>,
+    /// Set for a backup.
+    retention: Option<Retention>,
     /// When to flush the changes, unless the engine becomes idle earlier.
     flush_at: Option<Time>,
     size_limit: SizeLimit,
@@ -278,7 +284,7 @@ impl<F: FileSystem> Engine<F> {
             log,
             recovery: Recovery::new(index.was_closed, lost_power, is_copy, past),
             mirror: None,
-            source: None,
+            is_source: false,
             index,
             store,
             rules,
@@ -313,6 +319,7 @@ impl<F: FileSystem> Engine<F> {
             rights: Rights::default(),
             secrets: Secrets::default(),
             cleaning: None,
+            retention: None,
             flush_at: None,
             size_limit: SizeLimit::default(),
             shared_chunks: SharedChunks::default(),

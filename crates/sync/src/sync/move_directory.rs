@@ -37,7 +37,7 @@ pub(super) fn move_all<F: FileSystem>(shared: &mut Shared<F>, hashing: &[&RelPat
     let has_work = !shared.todo.moves.directories.is_empty();
     let waited = shared.todo.moves.since.map_or(Duration::ZERO, |since| shared.clock.now.since(since));
     for (from, to) in std::mem::take(&mut shared.todo.moves).directories {
-        if shared.source.is_none()
+        if !shared.is_source
             && is_undisturbed(shared, &from, &to)
             && !hashing.iter().any(|path| path.is_below(&from))
             && let Some(paths) = new_paths(shared, &from, &to)

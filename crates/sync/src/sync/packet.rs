@@ -13,6 +13,7 @@ const OFFER: EventId = EventId(*b"netbelt sync-peer: patches, zstd");
 const GET_PATCH: u8 = 14;
 const PATCH: u8 = 15;
 const BUNDLE: u8 = 16;
+const NOTE: u8 = 17;
 
 /// A bundle is closed when it has this many bytes, so it has at most one chunk more.
 pub(crate) const BUNDLE_BYTES: usize = 256 << 10;
@@ -36,6 +37,8 @@ pub(crate) enum Packet {
         signature: Bytes,
     },
     Patch(Bytes),
+    /// A message about a run of a backup, for the caller of the engine. Releases before 0.5.0 reject it despite their offer.
+    Note(Bytes),
 }
 
 impl Packet {
@@ -44,7 +47,7 @@ impl Packet {
         match self {
             Self::Plain(message) => message.size(),
             Self::Offer => 128,
-            Self::GetPatch { signature: bytes, .. } | Self::Patch(bytes) => bytes.len() + 128,
+            Self::GetPatch { signature: bytes, .. } | Self::Patch(bytes) | Self::Note(bytes) => bytes.len() + 128,
         }
     }
 
@@ -93,6 +96,10 @@ impl Wire for Packet {
                 put_sized(out, signature);
                 Message::GetChunk { content, offset, chunk, len }.encode(out);
             }
+            Self::Note(bytes) => {
+                out.put_u8(NOTE);
+                out.put_slice(bytes);
+            }
             Self::Patch(bytes) => {
                 out.put_u8(PATCH);
                 out.put_slice(bytes);
@@ -118,6 +125,7 @@ impl Wire for Packet {
                     _ => Err(WireError::Bad("request for a patch")),
                 }
             }
+            Some(&NOTE) => Ok(Self::Note(from.slice(1..))),
             Some(&PATCH) => Ok(Self::Patch(from.slice(1..))),
             _ => Message::decode(from)
                 .map(|it| if it == Message::Settled(OFFER) { Self::Offer } else { Self::Plain(it) }),

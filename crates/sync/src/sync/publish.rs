@@ -54,6 +54,7 @@ fn change<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found: &LocalChange
     assert!(!path.is_private(), "{path} is not the user's");
     let tree = shared.history.tree();
     let replaces = match shared.index.get(path).or(shared.index.dormant(path)) {
+        _ if shared.is_source => tree.heads(path), // its disk always wins
         // The index names the events on which the local file is based. Ignore any that are missing from the event log, which can happen if
         // the index was restored from a backup.
         Some(known) => {

@@ -18,7 +18,10 @@ pub(super) fn detect_rename<F: FileSystem>(
         let is_moved = known.stamp.is_some_and(|before| before.equals_except_ctime(stamp));
         let Entry::File { content, size, .. } = known.on_disk.entry else { return None };
         let entry = Entry::File { content, size, mode: stamp.mode, mtime: stamp.mtime };
-        (is_moved && matches!(shared.disk.find(from), Ok(None))).then(|| (from.clone(), entry, !known.is_racy))
+        // A source on FAT or exFAT has no lasting id, which would show that a mount has reassigned its inodes.
+        let has_lasting_inode = || !shared.disk.is_source() || shared.disk.keeps_modes(&RelPath::root());
+        (is_moved && matches!(shared.disk.find(from), Ok(None)))
+            .then(|| (from.clone(), entry, !known.is_racy && has_lasting_inode()))
     })
 }
 

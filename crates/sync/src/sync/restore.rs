@@ -62,7 +62,7 @@ impl<F: FileSystem> Engine<F> {
         }
         if self.is_held_back(&path) {
             // If the download failed, a source would publish the deletion without its confirmation.
-            if let (Some(_), Entry::File { content, size, .. }) = (self.shared.source, &entry)
+            if let (true, Entry::File { content, size, .. }) = (self.shared.is_source, &entry)
                 && !self.shared.is_local(*content, *size)?
                 && self.shared.disk.find(&copy_of(*content))?.is_none()
             {

@@ -318,6 +318,9 @@ impl Rules {
             self.is_recorded = false;
             self.mark_changed(directory);
         }
+        if self.in_force.level(directory).map_or(&[][..], |old| &old.foreign) != level.foreign {
+            self.mark_changed(directory);
+        }
         self.in_force.set_level(directory, level);
         if !removed.is_empty() {
             self.removed.insert(directory.clone(), removed);

@@ -57,13 +57,23 @@ pub(super) struct Scanner<F: FileSystem> {
     pub(super) missing_since: Option<Time>,
     /// True once all directories have been listed.
     pub(super) has_listed: bool,
+    /// Directories that matched the index with all their descendants at the start. Until the next poll, a scan does not enter them.
+    pub(super) unchanged: BTreeSet<RelPath>,
     forget_names_at: Time,
 }
 
 impl<F: FileSystem> Default for Scanner<F> {
     fn default() -> Self {
-        let (unlisted, hashing, missing) = Default::default();
-        Self { unlisted, hashing, missing, missing_since: None, has_listed: false, forget_names_at: Time::ZERO }
+        let (unlisted, hashing, missing, unchanged) = Default::default();
+        Self {
+            unlisted,
+            hashing,
+            missing,
+            missing_since: None,
+            has_listed: false,
+            unchanged,
+            forget_names_at: Time::ZERO,
+        }
     }
 }
 
@@ -160,7 +170,9 @@ impl<F: FileSystem> Scanner<F> {
                 return Ok(());
             }
         };
-        if directory.is_root() && names.iter().all(|(name, _)| **name != *PRIVATE) {
+        let has_private = names.iter().any(|(name, _)| **name == *PRIVATE);
+        let hides_private = directory.is_root() || shared.disk.is_source();
+        if directory.is_root() && !has_private && !shared.disk.is_source() {
             return Err(missing_sync_dir_error());
         }
         for path in
@@ -170,7 +182,7 @@ impl<F: FileSystem> Scanner<F> {
         }
         if directory.is_root() {
             shared.rules.touch_top();
-        } else if shared.rules.has_level(directory) {
+        } else if shared.rules.has_level(directory) || has_private && hides_private {
             shared.rules.touch_level(directory.clone());
         }
         shared.refresh_rules();
@@ -189,11 +201,14 @@ impl<F: FileSystem> Scanner<F> {
         let is_second = old.is_some();
         shared.todo.checks.extend(old.map(|old| (old, Check { is_second, ..check })));
         let (mut listed, mut bad) = (PathMap::default(), None);
-        for (name, stat) in names.iter().filter(|(name, _)| !directory.is_root() || **name != *PRIVATE) {
+        for (name, stat) in names.iter().filter(|(name, _)| !hides_private || **name != *PRIVATE) {
             match directory.join(name) {
                 Ok(path) => {
                     listed.get_or_insert_with(path.clone(), || ());
-                    if stat.kind == Kind::Directory && !shared.rules.is_ignored(&path, true) {
+                    if stat.kind == Kind::Directory
+                        && !shared.rules.is_ignored(&path, true)
+                        && !self.unchanged.contains(&path)
+                    {
                         shared.todo.listings.insert(path.clone());
                         if shared.index.get(&path).is_none() {
                             continue; // its own listing publishes it, in one batch with its files

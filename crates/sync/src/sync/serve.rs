@@ -190,7 +190,7 @@ impl<F: FileSystem> Engine<F> {
     pub fn next_message(&mut self, to: DeviceId) -> io::Result<Option<Message>> {
         Ok(self.next_packet(to)?.map(|packet| match packet {
             Packet::Plain(message) => message,
-            Packet::Offer | Packet::GetPatch { .. } | Packet::Patch(_) => {
+            Packet::Offer | Packet::GetPatch { .. } | Packet::Patch(_) | Packet::Note(_) => {
                 unreachable!("only `receive_packet` leads to these")
             }
         }))
@@ -201,6 +201,7 @@ impl<F: FileSystem> Engine<F> {
         peer.on_message(self.shared.clock.now);
         match packet {
             Packet::Plain(message) => return self.receive(from, message),
+            Packet::Note(_) => return Ok(Err("a message that belongs to a backup".to_owned())),
             Packet::Offer => peer.sends_patches = true,
             Packet::GetPatch { .. } if peer.chunk_requests.len() >= MAX_CHUNK_REQUESTS => {
                 return Ok(Err(format!("more than {MAX_CHUNK_REQUESTS} open requests for chunks")));

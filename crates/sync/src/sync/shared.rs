@@ -15,7 +15,7 @@ use super::index::{Index, IndexEntry, Stamp};
 use super::late::LateWrites;
 use super::log::Log;
 use super::mirror_rules::MirrorRules;
-use super::mirror_state::{Mirror, Source};
+use super::mirror_state::Mirror;
 use super::modes::Modes;
 use super::notice::Notice;
 use super::peer::{Peer, Push};
@@ -69,8 +69,8 @@ pub(super) struct Shared<F: FileSystem> {
     pub(super) recovery: Recovery,
     /// Set if the directory only receives.
     pub(super) mirror: Option<Mirror>,
-    /// Set if the directory only sends.
-    pub(super) source: Option<Source>,
+    /// True if the directory only sends.
+    pub(super) is_source: bool,
     pub(super) space: Space,
     pub(super) modes: Modes,
     pub(super) late: LateWrites,

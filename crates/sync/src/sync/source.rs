@@ -6,29 +6,26 @@ use std::collections::BTreeSet;
 use std::io;
 
 use super::Engine;
-use super::mirror_state::Source;
 use super::shared::Shared;
 use crate::folder::{FileSystem, Kind};
 use crate::merge::{Change, Entry, Recall, RelPath};
 
-const UNRECEIVED: &str = "the log has another version, which may be the work of a peer: synchronise in both directions with the \
-                          peers of this directory, or untrust them";
 const BLOCKED: &str = "the backup has a directory with ignored files in its place: rename it";
 
 impl<F: FileSystem> Engine<F> {
-    /// Makes the engine change no file, except for `restore` and `forget`.
-    pub(crate) const fn send_only(&mut self, source: Source) {
-        self.shared.source = Some(source);
+    /// Makes the engine change no file, except for `restore`.
+    pub(crate) const fn send_only(&mut self) {
+        self.shared.is_source = true;
     }
 
     /// Takes the paths that must not be installed out of `paths`. Returns true if it has worked on one of them.
     pub(super) fn keep_own_files(&mut self, paths: &mut BTreeSet<RelPath>) -> io::Result<bool> {
         let shared = &mut self.shared;
-        if shared.source.is_none() {
+        if !shared.is_source {
             return Ok(false);
         }
         shared.recall(Recall::Heads(&Vec::from_iter(paths.iter().cloned())))?;
-        let is_own = |path: &RelPath| !self.restorer.restores.contains_key(path) && !shared.is_forgotten_here(path);
+        let is_own = |path: &RelPath| !self.restorer.restores.contains_key(path);
         let own: Vec<_> = paths.extract_if(.., is_own).collect();
         // The rest of a peer's events may end the differences.
         if own.is_empty() || shared.peers.values().any(|peer| !peer.disclosure.is_caught_up()) {
@@ -53,12 +50,6 @@ impl<F: FileSystem> Engine<F> {
 }
 
 impl<F: FileSystem> Shared<F> {
-    fn is_forgotten_here(&self, path: &RelPath) -> bool {
-        let tree = self.history.tree();
-        let mut heads = tree.heads(path).into_iter().filter_map(|id| self.history.get(&id));
-        tree.at(path).is_none() && heads.any(|event| event.change.forgets && event.author == self.author)
-    }
-
     /// Returns the change that gives the tree the local state of `path`. Otherwise takes the path out of the queue, or checks it again.
     fn correction(&mut self, path: &RelPath) -> io::Result<Option<Change>> {
         let tree = self.history.tree();
@@ -91,9 +82,6 @@ impl<F: FileSystem> Shared<F> {
         if !is_scanned {
             self.check_soon(path.clone());
             return Ok(None);
-        }
-        if self.source == Some(Source::Shared) {
-            return Err(io::Error::other(UNRECEIVED));
         }
         Ok(Some(Change::new(path.clone(), own, heads)))
     }

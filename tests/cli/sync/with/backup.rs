@@ -113,8 +113,8 @@ fn source_does_not_undo_the_work_of_its_peer() {
     site.once("docs", "desktop").expect(0);
     site.shell("echo 2 >desktop/a");
     site.run("once desktop --with web:docs --send-only").expect(0);
-    site.run(&format!("{BACKUP} --prefer here")).expect(1).expect_stderr(&["the work of a peer"]);
-    assert_eq!(site.shell("cat docs/a"), "1");
+    site.run(&format!("{BACKUP} --prefer here")).expect(0);
+    assert_eq!(site.shell("cat docs/a host/docs/a"), "1 1");
     site.once("docs", "desktop").expect(0);
     assert_eq!(site.shell("cat docs/a desktop/a"), "2 2");
 }
@@ -142,9 +142,8 @@ fn emptied_or_lost_source_never_empties_its_backup() {
     site.shell("mkdir docs; for n in $(seq 12); do echo $n >docs/$n; done");
     site.run(&format!("{BACKUP} --copies never")).expect(0);
     site.shell("rm docs/*");
-    site.run("restore docs .").expect(1).expect_stderr(&["--with BACKUP"]);
     site.run(BACKUP).expect(1).expect_stderr(&["--yes-delete 12"]);
-    site.shell("rm -r docs/.sync; touch docs/stray");
+    site.shell("rm -r docs; mkdir docs; touch docs/stray");
     site.run(&format!("{BACKUP} --prefer here")).expect(6);
     site.run("restore docs . --with web:docs").expect(0);
     site.shell("echo edited >docs/1");
@@ -211,7 +210,7 @@ impl Site {
 
     /// Runs the backup, and returns true if that has written the index.
     fn starts_engine(&self, options: &str) -> bool {
-        let written = || self.path("a/.sync/index").metadata().unwrap().modified().unwrap();
+        let written = || self.path("b/.sync/index").metadata().unwrap().modified().unwrap();
         let before = written();
         let result = self.run(&format!("once a --with ./b --send-only --json {options}"));
         let result = result.expect(0);

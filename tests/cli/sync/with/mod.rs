@@ -1,9 +1,14 @@
 //! Tests of `--with`.
 
 mod backup;
+mod combined;
 mod git;
+mod limits;
+mod link_rules;
 mod login;
 mod meeting;
+mod runs;
+mod sources;
 
 use super::*;
 use crate::common::{Process, has, signal, skip, write_script};
@@ -14,6 +19,12 @@ shift $(($# - 1))
 echo $$ >>sessions
 echo 'Authorised users only' >&2; printf 'You have mail.\nNo newline'
 cd host && HOME=$PWD PATH=$PWD/bin exec /bin/sh -c "exec $1""#;
+
+/// Returns the present time for `--at`.
+fn now() -> String {
+    let nanos = std::time::UNIX_EPOCH.elapsed().unwrap().as_nanos();
+    netbelt::merge::WallTime(nanos.try_into().unwrap()).to_string()
+}
 
 /// A working directory with a command `ssh`, for which `host` is the home of every host.
 struct Site(TempDir);
@@ -53,7 +64,7 @@ impl Site {
     #[track_caller]
     fn shell(&self, script: &str) -> String {
         let mut command = Command::new("sh");
-        command.args(["-ec", script]).current_dir(&self.0);
+        command.args(["-ec", script]).current_dir(&self.0).env("XDG_STATE_HOME", self.path("state"));
         command.envs(["GIT_AUTHOR_NAME", "GIT_COMMITTER_NAME", "EMAIL"].map(|name| (name, "test")));
         run(command).expect(0).stdout.split_whitespace().collect::<Vec<_>>().join(" ")
     }
@@ -74,7 +85,34 @@ impl Site {
     fn command(&self, arguments: &[&str]) -> Command {
         let mut command = sync_peer();
         command.args(arguments).current_dir(&self.0).env("PATH", format!("{}:/usr/bin:/bin", self.0.path().display()));
+        command.env("XDG_STATE_HOME", self.path("state"));
         command
+    }
+
+    /// Starts `sync-peer` with the words of `line`, and waits until it is ready.
+    fn start(&self, line: &str) -> Process {
+        let process = Process::start(self.command(&Vec::from_iter(line.split_whitespace())));
+        process.out.line_with("ready");
+        process
+    }
+
+    /// Backs up `docs` to `b` as cron would, and returns the warnings. The run must succeed.
+    #[track_caller]
+    fn back_up(&self, options: &str) -> String {
+        let result = self.run(&format!("once docs --with b --send-only --quiet {options}")).expect(0);
+        assert_eq!(result.stdout, "");
+        result.stderr
+    }
+
+    /// Returns one column of `sync-peer runs`.
+    fn runs(&self, dir: &str, column: usize) -> Vec<String> {
+        let lines = self.run(&format!("runs {dir}")).expect(0).stdout;
+        lines.lines().map(|line| line.split_whitespace().nth(column).unwrap().to_owned()).collect()
+    }
+
+    /// Returns the paths of the files in `dir`.
+    fn files(&self, dir: &str) -> String {
+        Vec::from_iter(texts(&tree(&self.path(dir))).into_keys()).join(" ")
     }
 
     fn once(&self, dir: &str, with: &str) -> ProcessResult {

@@ -43,6 +43,8 @@ const MAX_CACHED_DIRECTORIES: usize = 64;
 pub struct Disk {
     root: Arc<OwnedFd>,
     path: PathBuf,
+    /// The directory that contains `.sync`. Only for the source of a backup, it differs from `root` or is missing.
+    base: Option<Arc<OwnedFd>>,
     /// True if the kernel supports `openat2`. macOS, Linux before 5.6 and some containers do not.
     has_openat2: bool,
     /// Open directories in `.sync`, by path. User directories are not among them, because a user can move them out of the root at any time,
@@ -60,11 +62,37 @@ impl Disk {
     /// # Errors
     /// Fails if `root` is missing, unreadable or not a directory.
     pub fn open(root: &Path) -> io::Result<Self> {
-        let path = root.to_owned();
-        let root = fs::open(root, OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
+        Ok(Self::at(open_root(root)?, root.to_owned()))
+    }
+
+    /// Opens the source of a backup, with the `.sync` in `base`.
+    pub(crate) fn open_source(root: &Path, base: Option<&Path>) -> io::Result<Self> {
+        Ok(Self { base: base.map(open_root).transpose()?, ..Self::at(open_root(root)?, root.canonicalize()?) })
+    }
+
+    /// Opens `directory` as a root, so that its entries need no further lookup.
+    pub(crate) fn open_below(&self, directory: &RelPath) -> io::Result<Self> {
+        Ok(Self::at(self.open_directory(directory)?, self.path.join(OsStr::from_bytes(directory.as_bytes()))))
+    }
+
+    fn at(root: Arc<OwnedFd>, path: PathBuf) -> Self {
         let has_openat2 = os::open_below(&root, b".", search_flags() | OFlags::CLOEXEC).is_ok();
         let (directory_cache, trail, spelling, flusher, lasting_id) = Default::default();
-        Ok(Self { root: Arc::new(root), path, has_openat2, directory_cache, trail, spelling, flusher, lasting_id })
+        let base = Some(Arc::clone(&root));
+        Self { root, path, base, has_openat2, directory_cache, trail, spelling, flusher, lasting_id }
+    }
+
+    /// Returns the directory to which `path` is relative.
+    fn top(&self, path: &RelPath) -> io::Result<Arc<OwnedFd>> {
+        if path.is_private() { Ok(self.base.clone().ok_or(Errno::NOENT)?) } else { Ok(Arc::clone(&self.root)) }
+    }
+
+    /// A read-only file system has nothing to flush, and may reject the call.
+    fn flushed<T: Default>(&self, result: io::Result<T>) -> io::Result<T> {
+        match result.as_ref().map_err(Errno::from_io_error) {
+            Err(Some(Errno::INVAL | Errno::ROFS)) if self.is_source() => Ok(T::default()),
+            _ => result,
+        }
     }
 
     /// Returns the path at which the root was opened.
@@ -82,13 +110,14 @@ impl Disk {
     /// Opens a path without following symbolic links. Uses several system calls if the path is long or `openat2` is unavailable.
     pub(super) fn open_at(&self, path: &RelPath, flags: OFlags) -> io::Result<OwnedFd> {
         if !self.has_openat2 {
-            let parent = self.open_directory(&path.parent().unwrap_or_default())?;
+            let parent = path.parent().filter(|parent| !parent.is_root());
+            let parent = parent.map_or_else(|| self.top(path), |parent| self.open_directory(&parent))?;
             let name = if path.is_root() { b"." } else { path.name() };
             return fs::openat(parent, name, flags | OFlags::CLOEXEC | OFlags::NOFOLLOW, Mode::empty())
                 .map_err(open_error);
         }
         let mut rest = if path.is_root() { b"." } else { path.as_bytes() };
-        let mut directory = Arc::clone(&self.root);
+        let mut directory = self.top(path)?;
         loop {
             let (step, after) = first_step(rest);
             let flags = OFlags::CLOEXEC | OFlags::NOFOLLOW | if after.is_empty() { flags } else { search_flags() };
@@ -106,16 +135,14 @@ impl Disk {
             return self.open_at(path, search_flags()).map(Arc::new);
         }
         let mut names = path.as_bytes().split(|byte| *byte == b'/').filter(|name| !name.is_empty()).enumerate();
-        names
-            .try_fold(Arc::clone(&self.root), |at, (depth, name)| self.trail.open(&at, depth, name))
-            .map_err(open_error)
+        names.try_fold(self.top(path)?, |at, (depth, name)| self.trail.open(&at, depth, name)).map_err(open_error)
     }
 
     /// Returns the open parent directory of `path`, and the last component of `path`.
     fn open_parent<'a>(&self, path: &'a RelPath) -> io::Result<(Arc<OwnedFd>, &'a [u8])> {
         let Some(parent) = path.parent() else { return Ok((Arc::clone(&self.root), b".")) };
         if parent.is_root() {
-            return Ok((Arc::clone(&self.root), path.name()));
+            return Ok((self.top(path)?, path.name()));
         }
         let is_own = parent.as_bytes().split(|byte| *byte == b'/').next() == Some(PRIVATE);
         if is_own && let Some(directory) = self.lock_cache().get(&parent) {
@@ -352,11 +379,15 @@ impl FileSystem for Disk {
     }
 
     fn lasting_id(&self) -> Option<u64> {
-        *self.lasting_id.get_or_init(|| volume::lasting_id(self, &self.path))
+        *self.lasting_id.get_or_init(|| if self.is_source() { None } else { volume::lasting_id(self, &self.path) })
     }
 
     fn real_path(&self) -> Option<&Path> {
         Some(&self.path)
+    }
+
+    fn is_source(&self) -> bool {
+        !self.base.as_ref().is_some_and(|base| Arc::ptr_eq(base, &self.root))
     }
 
     fn creates_alike(&self, a: &RelPath, b: &RelPath) -> bool {
@@ -384,11 +415,11 @@ impl FileSystem for Disk {
     }
 
     fn sync(&self, file: &File) -> io::Result<()> {
-        netbelt_os::disk::flush(file)
+        self.flushed(netbelt_os::disk::flush(file))
     }
 
     fn send_to_device(&self, file: &File) -> io::Result<bool> {
-        os::send_to_device(file)
+        self.flushed(os::send_to_device(file))
     }
 
     fn send_directory_to_device(&self, directory: &RelPath) -> io::Result<Option<u64>> {
@@ -406,7 +437,7 @@ impl FileSystem for Disk {
         match netbelt_os::disk::flush(self.open_at(directory, OFlags::RDONLY | OFlags::DIRECTORY)?) {
             // Some file systems do not support fsync on directories.
             Err(error) if Errno::from_io_error(&error) == Some(Errno::INVAL) => Ok(()),
-            flushed => flushed,
+            flushed => self.flushed(flushed),
         }
     }
 
@@ -473,9 +504,13 @@ impl FileSystem for Disk {
     }
 
     fn space(&self) -> io::Result<u64> {
-        let stat = fs::fstatvfs(&self.root)?;
+        let stat = fs::fstatvfs(self.base.as_ref().unwrap_or(&self.root))?;
         Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
     }
+}
+
+fn open_root(path: &Path) -> io::Result<Arc<OwnedFd>> {
+    Ok(Arc::new(fs::open(path, OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?))
 }
 
 /// Splits `path` into the part that one call of `openat2` can open, and the rest.

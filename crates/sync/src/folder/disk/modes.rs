@@ -12,11 +12,12 @@ use crate::merge::RelPath;
 pub(super) fn are_kept(disk: &impl FileSystem, directory: &RelPath, opened: OwnedFd) -> io::Result<bool> {
     let (own, stat) = (RelPath::private("tmp"), disk.stat(directory)?);
     let holds = |mode| disk.set_mode(&own, mode).and_then(|()| Ok(disk.stat(&own)?.mode & 0o777 == mode));
-    if stat.device == disk.stat(&RelPath::root())?.device
+    if !disk.is_source()
+        && stat.device == disk.stat(&RelPath::root())?.device
         && let (Ok(first), Ok(second)) = (holds(0o710), holds(0o700))
     {
         return Ok(first && second);
     }
-    // A file system that is mounted inside has no place for a trial.
+    // A source, or a file system that is mounted inside, has no place for a trial.
     Ok(!lacks_modes(opened, stat.mode)?)
 }

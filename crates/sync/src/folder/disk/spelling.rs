@@ -145,6 +145,9 @@ impl Spelling {
             return true; // even the case-sensitive APFS ignores the Unicode form, and the probe fails on a full disk
         }
         let find = || {
+            if disk.is_source() {
+                return Some(!distinguishes_case(disk));
+            }
             disk.stat(&RelPath::private("tmp")).ok()?;
             let ignores_case = disk.stat(&RelPath::private("TMP")).is_ok();
             Some(ignores_case || ignores_normalisation(disk).unwrap_or_default())
@@ -154,6 +157,14 @@ impl Spelling {
             None => find().is_some_and(|ignores_case| *self.ignores_case.get_or_init(|| ignores_case)),
         }
     }
+}
+
+/// Returns true if a name in the root shows that case matters. Writes nothing.
+fn distinguishes_case(disk: &impl FileSystem) -> bool {
+    disk.names(&RelPath::root()).unwrap_or_default().iter().any(|name| {
+        let mut others = [name.to_ascii_uppercase(), name.to_ascii_lowercase()].into_iter().flat_map(RelPath::new);
+        others.any(|other| disk.stat(&other).is_err_and(|error| is_absent(&error)))
+    })
 }
 
 /// Returns true if the file system finds `é` under both of its Unicode forms, as ZFS can.

@@ -28,6 +28,27 @@ pub(crate) struct Level {
     pub(crate) files: Vec<Arc<RuleFile>>,
     /// The files with rules and the links to them, including those that are missing or unreadable.
     pub(crate) paths: BTreeSet<RelPath>,
+    /// In order of precedence.
+    pub(crate) foreign: Vec<Foreign>,
+}
+
+/// Rules of a backup that are in none of its files.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Foreign {
+    pub(super) file: Arc<RuleFile>,
+    pub(super) rank: Rank,
+    /// The path from the directory for which the rules were written to that of the level. Each name ends with a slash.
+    pub(super) prefix: Vec<u8>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Rank {
+    /// The rules name the paths that no other rule ignores.
+    Forced,
+    /// They take precedence over the files of the level.
+    Local,
+    /// They decide only if those files do not.
+    Outer,
 }
 
 /// One version of a file with rules.
@@ -90,14 +111,25 @@ impl<'a> Verdict<'a> {
 
 impl Level {
     pub(super) fn includes_git(&self) -> bool {
-        self.files.iter().any(|file| file.includes_git)
+        self.all_files().any(|file| file.includes_git)
+    }
+
+    fn all_files(&self) -> impl Iterator<Item = &Arc<RuleFile>> {
+        self.files.iter().chain(self.foreign.iter().map(|foreign| &foreign.file))
     }
 
     /// Judges a path that is relative to the directory of this level. An included `.gitignore` decides only if the other files do not.
     fn judge(&self, path: &[u8], is_directory: bool, is_git_included: bool) -> Option<Verdict<'_>> {
         let files =
             |are_included| self.files.iter().filter(move |it| (is_git_included && it.is_from_git) == are_included);
-        Self::judge_by(files(false), path, is_directory).or_else(|| Self::judge_by(files(true), path, is_directory))
+        let foreign = |rank| {
+            let mut all = self.foreign.iter().filter(|foreign| foreign.rank == rank);
+            all.find_map(|it| Self::judge_by([&it.file].into_iter(), &[&it.prefix, path].concat(), is_directory))
+        };
+        foreign(Rank::Local)
+            .or_else(|| Self::judge_by(files(false), path, is_directory))
+            .or_else(|| Self::judge_by(files(true), path, is_directory))
+            .or_else(|| foreign(Rank::Outer))
     }
 
     /// A negation counts only if all files agree.
@@ -130,6 +162,9 @@ impl IgnoreRules {
     /// The line that makes the rules of git apply. Earlier releases read it as a comment.
     #[doc(hidden)]
     pub const INCLUDE_GIT: &str = "#include .gitignore";
+    /// The start of a pinned line with a rule of `--include`.
+    #[doc(hidden)]
+    pub const FORCE: &str = "#force ";
 
     /// Returns true if `path` is a `.syncignore` or a conflict copy of one. These files are synchronised like any other.
     pub fn are_at(path: &RelPath) -> bool {
@@ -153,7 +188,7 @@ impl IgnoreRules {
         if path.as_bytes().ends_with(b".lock") && !is_directory && is_in_repository(path.as_bytes()) {
             return Some(("*.lock", Path::new(".git")));
         }
-        if !self.may_match(path) || path.is_root() || path.is_private() {
+        if !self.may_match(path) || path.is_root() || path.is_private() || self.is_forced(path, is_directory) {
             return None;
         }
         // The levels in order of precedence, each with the offset at which a path is relative to its directory.
@@ -188,10 +223,27 @@ impl IgnoreRules {
         others.iter().find_map(|name| verdict(count, &[parent, name].concat(), false).and_then(reason))
     }
 
+    /// Returns true if `--include` names the path, a directory above it or a path below it, and `--ignore` does not cover it.
+    fn is_forced(&self, path: &RelPath, is_directory: bool) -> bool {
+        let mut foreign = self.levels.get(&RelPath::root()).into_iter().flat_map(|level| &level.foreign);
+        let Some(Foreign { file, .. }) = foreign.find(|foreign| foreign.rank == Rank::Forced) else { return false };
+        let path = path.as_bytes();
+        let covers = |rule: &Rule| {
+            rule.matches(path, is_directory)
+                || memchr::memchr_iter(b'/', path).any(|end| rule.matches(&path[..end], true))
+        };
+        let decides = |rule: &&Rule| covers(rule) || is_directory && !rule.is_negation() && rule.leads_through(path);
+        file.rules.iter().rfind(decides).is_some_and(|rule| !rule.is_negation())
+    }
+
     /// Returns false if no rule matches any part of `path`. With many levels, it is cheaper to look up those that apply.
     fn may_match(&self, path: &RelPath) -> bool {
-        let (mut files, bytes) = (self.levels.values().flat_map(|level| &level.files), ByteSet::of(path.as_bytes()));
-        self.levels.len() > 4 || files.any(|file| file.rules.iter().any(|rule| rule.may_match(bytes)))
+        let bytes = ByteSet::of(path.as_bytes());
+        let may_match = |level: &Level| {
+            !level.foreign.is_empty()
+                || level.files.iter().flat_map(|file| &file.rules).any(|rule| rule.may_match(bytes))
+        };
+        self.levels.len() > 4 || self.levels.values().any(may_match)
     }
 
     /// Returns true if the rules from above certainly treat the entries of both directories alike.
@@ -201,7 +253,7 @@ impl IgnoreRules {
             && self.levels.iter().all(|(at, level)| {
                 let [covers_a, covers_b] = [a, b].map(|path| at.is_root() || at.is_private() || path.is_below(at));
                 let mut rules = level.files.iter().flat_map(|file| &file.rules);
-                covers_a == covers_b && !(covers_a && rules.any(Rule::spans_directories))
+                level.foreign.is_empty() && covers_a == covers_b && !(covers_a && rules.any(Rule::spans_directories))
             })
     }
 
@@ -225,7 +277,7 @@ impl IgnoreRules {
 
     /// Returns the text of each file, with the directory of its level.
     pub(crate) fn texts(&self) -> impl Iterator<Item = (&RelPath, &[u8])> {
-        self.levels.iter().flat_map(|(at, level)| level.files.iter().map(move |file| (at, file.text())))
+        self.levels.iter().flat_map(|(at, level)| level.all_files().map(move |file| (at, file.text())))
     }
 
     pub(crate) fn local_level() -> RelPath {

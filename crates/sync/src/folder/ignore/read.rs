@@ -1,18 +1,21 @@
 //! Reads ignore files from a disk, and keeps a record of the rules in force in `.sync`.
 
 use std::collections::BTreeSet;
+use std::ffi::OsStr;
 use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
+use super::foreign;
 use super::matching::{IgnoreRules, Level, RuleFile};
-use super::text;
-use crate::folder::{FileSystem, Kind, Stat};
+use super::text::{self, MAX_FILE_BYTES};
+use crate::folder::{FileSystem, Kind, Stat, is_absent};
 use crate::merge::{PRIVATE, RelPath, original_of};
 use netbelt_protocols::wire::{put_sized, take_sized};
 
-const MAX_FILE_BYTES: u64 = 256 * 1024;
 const MAX_LINKS: usize = 8;
 /// The file in `.sync` with the rules that were last in force.
 const RECORD: &str = "rules";
@@ -36,14 +39,15 @@ impl IgnoreRules {
 
     /// Like [`Self::read`], as if these lines were `pinned`.
     pub(crate) fn read_with<F: FileSystem>(disk: &F, pinned: Option<&[String]>) -> io::Result<Self> {
-        Ok(Self::walk(disk, pinned, |_, _| {})?.0)
+        Ok(Self::walk(disk, pinned, |_, _, _| {})?.0)
     }
 
-    /// Like [`Self::read_with`], and visits each path that is not ignored. Also returns false if a directory or a name was unusable.
+    /// Like [`Self::read_with`], and visits each path outside the ignored directories, with the result of [`Self::why`]. Also returns
+    /// false if a directory or a name was unusable.
     pub(crate) fn walk<F: FileSystem>(
         disk: &F,
         pinned: Option<&[String]>,
-        mut visit: impl FnMut(&RelPath, &Stat),
+        mut visit: impl FnMut(&RelPath, &Stat, Option<(&str, &Path)>),
     ) -> io::Result<(Self, bool)> {
         let mut is_complete = true;
         let (mut rules, remembered) = (Self::default(), remembered(disk)?);
@@ -51,7 +55,13 @@ impl IgnoreRules {
         while let Some(directory) = open.pop() {
             let names = if directory.is_private() { Ok(Vec::new()) } else { disk.list(&directory) };
             let mut names = names.inspect_err(|_| is_complete = false).unwrap_or_default();
-            names.retain(|(name, _)| !directory.is_root() || **name != *PRIVATE);
+            let hides_private = directory.is_root() || disk.is_source();
+            for (_, stat) in names.extract_if(.., |(name, _)| hides_private && **name == *PRIVATE) {
+                let path = directory.with_suffix(if directory.is_root() { b".sync" } else { b"/.sync" });
+                if disk.is_source() && is_of_other_program(disk, &path) {
+                    visit(&path, &stat, Some((".sync", Path::new("sync-peer itself"))));
+                }
+            }
             let paths = names.iter().filter_map(|(name, stat)| Some((directory.join(name).ok()?, stat)));
             let paths: Vec<_> = paths.collect();
             is_complete &= paths.len() == names.len();
@@ -67,10 +77,9 @@ impl IgnoreRules {
             }
             for (path, stat) in paths {
                 let is_directory = stat.kind == Kind::Directory;
-                if !rules.is_ignored(&path, is_directory) {
-                    visit(&path, stat);
-                    open.extend(is_directory.then_some(path));
-                }
+                let why = rules.why(&path, is_directory);
+                visit(&path, stat, why);
+                open.extend((is_directory && why.is_none()).then_some(path));
             }
         }
         Ok((rules, is_complete))
@@ -135,6 +144,7 @@ impl IgnoreRules {
             match Self::of_options(disk, pinned, level.paths.contains(&main)) {
                 Ok(lines) if lines.is_empty() => {}
                 Ok(lines) => {
+                    level.foreign.extend(foreign::forced(&lines));
                     let old = level.files.extract_if(.., |file| *file.path() == main).next();
                     let text = old.as_ref().map_or(&[][..], |old| old.text());
                     level.files.insert(0, RuleFile::new(main, [text, &missing_lines(text, &lines)].concat()));
@@ -144,6 +154,11 @@ impl IgnoreRules {
                 }
             }
         }
+        if let Some(root) = disk.real_path().filter(|_| disk.is_source())
+            && let Err(error) = foreign::add(root, directory, &mut level)
+        {
+            unreadable = Some(Unreadable { path: directory.clone(), why: error.to_string() });
+        }
         if (level.includes_git() || self.includes_git(directory))
             && let Some(git) = Self::git_file_of(directory).filter(|git| !level.paths.contains(git))
         {
@@ -151,6 +166,12 @@ impl IgnoreRules {
         }
         (level, unreadable)
     }
+}
+
+/// Returns true if the `.sync` at `path` is not that of a synchronised directory.
+fn is_of_other_program(disk: &impl FileSystem, path: &RelPath) -> bool {
+    let marker = disk.real_path().map(|root| root.join(OsStr::from_bytes(path.as_bytes())).join("folder.json"));
+    marker.is_some_and(|marker| marker.metadata().is_err_and(|error| is_absent(&error)))
 }
 
 /// Returns the bytes with which `text` must continue to have all `lines` in force.

@@ -4,6 +4,7 @@ use gix_glob::Pattern;
 use gix_glob::pattern::Case;
 use gix_glob::wildmatch::Mode;
 
+pub(super) const MAX_FILE_BYTES: u64 = 256 * 1024;
 /// Maximum number of patterns to which the braces of one line expand.
 const MAX_EXPANSIONS: usize = 256;
 
@@ -65,6 +66,15 @@ impl Rule {
     /// Returns true if the rule spells out a path in a repository, such as `.git/hooks`.
     pub(super) fn names_repository(&self) -> bool {
         self.text.trim_start_matches('!').split('/').any(|name| name == ".git")
+    }
+
+    /// Returns true if the rule spells out a path below `directory`.
+    pub(super) fn leads_through(&self, directory: &[u8]) -> bool {
+        let mut patterns = self.text.trim_matches('/').split('/');
+        let is_next = |name: &[u8]| {
+            patterns.next().is_some_and(|it| it != "**" && gix_glob::wildmatch(it.into(), name.into(), Mode::empty()))
+        };
+        directory.split(|byte| *byte == b'/').all(is_next) && patterns.next().is_some()
     }
 
     pub(super) fn is_negation(&self) -> bool {

@@ -16,26 +16,39 @@ use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf, pipe};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::messages::{self, Greeting, LONG_TIMEOUT, Name, Order, PROTOCOL, Query, QueryError, Settings, Start};
+use super::messages::{self, Greeting, LONG_TIMEOUT, Order, PROTOCOL, Query, QueryError, Settings, Start};
+use super::retrieve::Selection;
 use super::side::{self, Side};
 use super::{AGENT, meeting, queries, target};
 use crate::merge::DeviceId;
 use crate::peer::add_rules::{pin, pinned, put_on_standby, standby};
+use crate::peer::backup::limits::Limits;
+use crate::peer::backup::omissions::Census;
+use crate::peer::backup::runs::Ledger;
 use crate::peer::compare::Direction;
 use crate::peer::control::{self, START_TIMEOUT};
 use crate::peer::engine::{Config, Event};
 use crate::peer::error::{Error, cannot};
 use crate::peer::home::{self, Home};
 use crate::peer::noise::End;
+use crate::peer::paths::Name;
 use crate::peer::rate::RateLimiter;
 use crate::peer::request::Request;
-use crate::peer::worker::{OptionRules, Worker};
+use crate::peer::worker::{Briefing, Worker};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 const BUFFER_BYTES: usize = 64 << 10;
 
 /// A connection to the process that synchronises the directory.
 type Running = (BufReader<OwnedReadHalf>, OwnedWriteHalf);
+
+/// The result of the set-up.
+struct Call {
+    home: Home,
+    caller: DeviceId,
+    settings: Settings,
+    census: Option<Census>,
+}
 
 struct Stdio {
     input: BufReader<pipe::Receiver>,
@@ -59,22 +72,24 @@ impl Stdio {
 /// synchronised. The caller's options override `config`.
 pub async fn serve(config: Config, on_event: fn(&Event<'_>), stop: &CancellationToken) -> Result<Vec<Value>, Error> {
     let mut stdio = Stdio::open().map_err(broken)?;
-    let Some((home, caller, settings)) = stop.run_until_cancelled(set_up(&mut stdio)).await.transpose()? else {
+    let Some(Call { home, caller, settings, census }) =
+        stop.run_until_cancelled(set_up(&mut stdio)).await.transpose()?
+    else {
         return Ok(Vec::new());
     };
     let deadline = Instant::now() + START_TIMEOUT;
     let start = if settings.is_once { Worker::start_unwatched } else { Worker::start };
     let config = config_for(&home, caller, &settings, config)?;
-    let rules = rules_for(&home, caller, &settings)?;
+    let briefing = Briefing { census, ..rules_for(&home, caller, &settings)? };
     let mut worker = loop {
         let is_last_attempt = Instant::now() >= deadline;
-        let locked = match start(&home, config, &rules, Box::new(on_event)) {
+        let locked = match start(&home, config, &briefing, Box::new(on_event)) {
             Err(locked @ Error::Locked(_)) => locked,
             started => break started?,
         };
         // The process that has the lock may be starting or stopping.
         if let Some(running) = attach(&home).await {
-            let joined = pass_on_options(&home, &settings, rules).await?;
+            let joined = pass_on_options(&home, &settings, briefing).await?;
             stop.run_until_cancelled(relay(stdio, running)).await;
             let mut lines = pinned(&home)?;
             for rule in joined.iter().filter(|_| home::is_locked(&home.root)) {
@@ -107,6 +122,11 @@ pub async fn serve(config: Config, on_event: fn(&Event<'_>), stop: &Cancellation
 /// Applies the caller's options to `base`. Those of a mirror do not govern a directory that has other peers.
 fn config_for(home: &Home, caller: DeviceId, settings: &Settings, base: Config) -> Result<Config, Error> {
     let config = settings.apply(base);
+    if home.source()?.is_some() {
+        let named =
+            if settings.direction == Some(Direction::SendOnly) { settings.named_limits() } else { Limits::default() };
+        return Ok(Config { keep: named.in_force(home)?, ..config });
+    }
     if settings.direction == Some(Direction::ReceiveOnly) && home.peers()?.keys().any(|peer| *peer != caller) {
         let keep = home.own_limits()?.unwrap_or(base.keep);
         return Ok(Config { keep, copies: base.copies, has_guard: base.has_guard, ..config });
@@ -114,23 +134,23 @@ fn config_for(home: &Home, caller: DeviceId, settings: &Settings, base: Config) 
     Ok(Config { keep: home.at_least_own(config.keep)?, ..config })
 }
 
-fn rules_for(home: &Home, caller: DeviceId, settings: &Settings) -> Result<OptionRules, Error> {
+fn rules_for(home: &Home, caller: DeviceId, settings: &Settings) -> Result<Briefing, Error> {
     let lines = settings.rules.clone();
     if settings.direction != Some(Direction::ReceiveOnly) {
-        return Ok(OptionRules { pinned: lines, mirror: None });
+        return Ok(Briefing { pinned: lines, ..Briefing::default() });
     }
-    // These come from a two-way link. Other pinned rules may come from a mirror of 0.4.0.
-    let standby = standby(home)?;
-    let pinned = pinned(home)?.into_iter().filter(|line| standby.contains(line)).collect();
-    Ok(OptionRules { pinned, mirror: (!lines.is_empty()).then_some((caller, lines)) })
+    // The rules of a two-way link or of a backup stay. Others may come from a mirror of 0.4.0.
+    let (standby, is_backup) = (standby(home)?, home.source()?.is_some());
+    let pinned = pinned(home)?.into_iter().filter(|line| is_backup || standby.contains(line)).collect();
+    Ok(Briefing { pinned, mirror: (!lines.is_empty()).then_some((caller, lines)), census: None })
 }
 
 /// Gives the caller's options to the running process. Returns the rules that have joined the pinned ones, for this connection.
-async fn pass_on_options<'a>(home: &Home, settings: &'a Settings, rules: OptionRules) -> Result<&'a [String], Error> {
+async fn pass_on_options<'a>(home: &Home, settings: &'a Settings, briefing: Briefing) -> Result<&'a [String], Error> {
     if let Some(files) = settings.yes_delete {
         control::send_quick::<Value>(home, &Request::Confirm { files }).await?;
     }
-    if let Some((id, rules)) = rules.mirror {
+    if let Some((id, rules)) = briefing.mirror {
         match control::send_quick::<Value>(home, &Request::Mirror { id: id.to_string(), rules }).await {
             Err(Error::NoAnswer(_, Some(_))) => {} // a process of 0.4.0 closes the socket, and needs pinned rules
             answer => return answer.map(|_| &[][..]),
@@ -141,7 +161,7 @@ async fn pass_on_options<'a>(home: &Home, settings: &'a Settings, rules: OptionR
     Ok(&settings.rules)
 }
 
-async fn set_up(Stdio { input, output }: &mut Stdio) -> Result<(Home, DeviceId, Settings), Error> {
+async fn set_up(Stdio { input, output }: &mut Stdio) -> Result<Call, Error> {
     messages::send(
         output,
         &Greeting {
@@ -155,21 +175,34 @@ async fn set_up(Stdio { input, output }: &mut Stdio) -> Result<(Home, DeviceId, 
     .map_err(broken)?;
     let path = PathBuf::from(OsString::from_vec(messages::receive(input).await.map_err(broken)?));
     let root = target::resolve(&path).map_err(|error| Error::System("resolve the path", error))?;
-    let side = Side::of(&root)?;
+    let mut side = Side::of(&root)?;
+    if side.is_backup() && home::is_locked(&root) {
+        side.has_old_process = control::status(&Home::open(&root)?).await.is_some_and(|now| !now.records_runs);
+    }
     messages::send(output, &side).await.map_err(broken)?;
     let mut losers = Vec::new();
+    let (mut census, mut at_rest) = (None, None);
     let Start { folder, mode, id, place, settings, local_rules, standby_rules } = loop {
-        let answered = match messages::receive_within(LONG_TIMEOUT, input).await.map_err(broken)? {
+        let query = match messages::receive_within(LONG_TIMEOUT, input).await.map_err(broken)? {
             Order::Start(start) => break *start,
-            Order::Query(Query::Compare { rules }) => queries::compare(&root, &rules, input, output).await,
-            Order::Query(Query::Retrieve { path, at, reverted }) => {
-                queries::retrieve(&root, (&path.0, at.as_deref(), reverted), input, output).await
+            Order::Query(query) => *query,
+        };
+        let answered = match query {
+            Query::Compare { rules } => queries::compare(&root, &rules, input, output).await,
+            Query::Retrieve { path: Name(path), at, reverted, with_parents } => {
+                queries::retrieve(&root, &Selection { path, at, reverted }, with_parents, input, output).await
             }
-            Order::Query(Query::AtRest { settings }) => {
-                let record = settings.check_at_rest(Home::open(&root)?).await?;
-                messages::send(output, &record.map(|record| record.digest)).await.map_err(QueryError::Link)
+            Query::AtRest { settings } => {
+                let (found, record) = queries::at_rest(Home::open(&root)?, settings).await?;
+                (census, at_rest) = (Some(found), record);
+                messages::send(output, &at_rest.as_ref().map(|record| record.digest)).await.map_err(QueryError::Link)
             }
-            Order::Query(Query::SetAside) => {
+            Query::Record { run } => {
+                let record = at_rest.take().ok_or_else(|| broken(io::ErrorKind::InvalidData.into()))?;
+                let warnings = queries::record_unchanged(&Home::open(&root)?, &run, &record)?;
+                messages::send(output, &warnings).await.map_err(QueryError::Link)
+            }
+            Query::SetAside => {
                 losers.extend(messages::receive_list(input).await.map_err(broken)?.into_iter().map(|Name(path)| path));
                 Ok(())
             }
@@ -179,16 +212,24 @@ async fn set_up(Stdio { input, output }: &mut Stdio) -> Result<(Home, DeviceId, 
             QueryError::Local(error) => error,
         })?;
     };
+    let is_for_backup = settings.direction == Some(Direction::SendOnly);
+    if is_for_backup {
+        side::create_exactly(&root, mode)?;
+    }
     let home = side::prepare(&root, &side, folder, mode)?;
-    if settings.direction == Some(Direction::SendOnly) {
+    if is_for_backup {
+        settings.named_limits().store(&home)?;
         home.set_source(Some(id.clone()))?;
+        if settings.limits.is_none() || side.has_old_process {
+            Ledger::read(&home)?.suspend(&home)?;
+        }
     }
     meeting::apply(&home, &local_rules, &losers)?;
     put_on_standby(&home, &standby_rules)?;
     let is_backup = settings.direction.filter(|direction| *direction != Direction::ReceiveOnly).map(|_| false);
     let caller = side::trust(&home, &id, &place, is_backup)?;
     messages::send(output, &home.id().to_string()).await.map_err(broken)?;
-    Ok((home, caller, settings))
+    Ok(Call { home, caller, settings, census })
 }
 
 /// Returns a connection on which the running process has begun its handshake.

@@ -1,19 +1,21 @@
 //! Compares two directories before their first synchronisation. Without a common history, only dates would decide between two versions,
 //! and a fresh copy of old content has the newer date.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::messages::{Name, Query, QueryError, in_thread, receive_list, send, send_list};
+use super::messages::{Query, QueryError, in_thread, receive_list, send, send_list};
 use crate::folder::{Disk, FileSystem, IgnoreRules};
 use crate::merge::{ContentId, Entry, RelPath};
 use crate::peer::add_rules::add_rules;
+use crate::peer::clock::wall_time;
 use crate::peer::compare::{Action, Role, Where, compare, undecided};
 use crate::peer::device_names::format_time;
-use crate::peer::engine::wall_time;
 use crate::peer::error::{Error, cannot};
 use crate::peer::home::{Home, entropy};
+use crate::peer::paths::Name;
 use crate::peer::survey::{Survey, Surveyor, Version};
 use netbelt_base::ssh::Ssh;
 
@@ -54,6 +56,10 @@ pub struct Meeting {
     /// The directories that have a `.git` on both sides, unless the logs have events in common.
     repositories: Vec<RelPath>,
     changed_rules: Option<RelPath>,
+    /// The number of files in the other directory's log.
+    pub(super) files_there: usize,
+    /// The number of those that this directory lacks, and has not merely renamed.
+    pub(super) lacking: usize,
 }
 
 impl Meeting {
@@ -126,18 +132,21 @@ fn is_git(path: &RelPath) -> bool {
     path.as_bytes().split(|byte| *byte == b'/').any(|name| name == b".git")
 }
 
-/// Compares `root` with the agent's directory. Both sides read their disks at the same time.
+/// Compares `root` with the agent's directory. Both sides read their disks at the same time. `state` is that of a source.
 pub(super) async fn meet(
     ssh: &mut Ssh,
     root: &Path,
-    rules: Vec<String>,
+    (rules, state): (Vec<String>, Option<Home>),
     [own_role, other_role]: [Role; 2],
     preferred: Option<Where>,
 ) -> Result<Meeting, QueryError> {
     let (to, from, root) = (&mut ssh.input, &mut ssh.output.0, root.to_owned());
     send(to, &Query::Compare { rules: rules.clone() }).await?;
     let (mut here, surveyor) = in_thread(move || {
-        let surveyor = Surveyor::open(&root, &rules)?;
+        let surveyor = match own_role {
+            Role::Source => Surveyor::of_source(&root, state.as_ref(), &rules)?,
+            Role::Peer | Role::Mirror => Surveyor::open(&root, &rules)?,
+        };
         Ok((surveyor.survey().map_err(cannot("read", &root))?, surveyor))
     })
     .await?;
@@ -170,7 +179,26 @@ pub(super) async fn meet(
         .filter(|_| are_strangers)
         .filter_map(RelPath::parent)
         .collect();
-    Ok(Meeting { actions, is_mutual: [own_role, other_role] == [Role::Peer; 2], repositories, changed_rules })
+    let (files_there, lacking) = count_lacking(&here, &there, &own_rules);
+    let is_mutual = [own_role, other_role] == [Role::Peer; 2];
+    Ok(Meeting { actions, is_mutual, repositories, changed_rules, files_there, lacking })
+}
+
+/// Returns [`Meeting::files_there`] and [`Meeting::lacking`].
+fn count_lacking(here: &Survey, there: &Survey, rules: &IgnoreRules) -> (usize, usize) {
+    let stamp = |entry: &Entry| if let Entry::File { size, mtime, .. } = *entry { Some((size, mtime)) } else { None };
+    let ours = |path: &RelPath| stamp(here.paths.get(path)?.on_disk()?);
+    let theirs = |path: &RelPath| stamp(there.paths.get(path)?.logged()?);
+    let files: Vec<_> =
+        there.paths.keys().filter(|path| theirs(path).is_some() && !rules.is_ignored(path, false)).collect();
+    let mut missing = BTreeMap::<_, usize>::new();
+    for path in files.iter().filter(|path| ours(path).is_none()) {
+        *missing.entry(theirs(path)).or_default() += 1;
+    }
+    for path in here.paths.keys().filter(|path| theirs(path).is_none()) {
+        missing.entry(ours(path)).and_modify(|count| *count = count.saturating_sub(1));
+    }
+    (files.len(), missing.values().sum())
 }
 
 fn set_contents(survey: &mut Survey, files: &[RelPath], contents: impl IntoIterator<Item = ContentId>) {

@@ -11,16 +11,15 @@ use tokio::io::{AsyncBufRead, AsyncWrite, AsyncWriteExt, BufWriter};
 use tokio::time::timeout;
 
 use super::side::Place;
-use crate::merge::RelPath;
-use crate::peer::at_rest::{self, Record};
+use crate::peer::backup::limits::{self, Limits};
+use crate::peer::backup::runs::Run;
 use crate::peer::compare::Direction;
 use crate::peer::engine::Config;
 use crate::peer::error::Error;
-use crate::peer::home::Home;
+use crate::peer::paths::Name;
 use crate::sync::{Copies, Keep};
 use netbelt_base::line_reader::{Line, LineReader};
 use netbelt_base::threads;
-use netbelt_protocols::wire::hex;
 
 /// Increase this number if earlier releases cannot ignore a change of the messages.
 pub(super) const PROTOCOL: u32 = 1;
@@ -50,7 +49,7 @@ pub(super) struct Greeting {
 #[serde(untagged)]
 pub(super) enum Order {
     Start(Box<Start>),
-    Query(Query),
+    Query(Box<Query>),
 }
 
 /// A request to the agent before its start. Lists follow it, and make up the answer.
@@ -60,30 +59,20 @@ pub(super) enum Query {
     /// The survey comes back. Then the agent reads a list of files, and applies its rules to a list of paths.
     Compare { rules: Vec<String> },
     /// The entries and the missing paths come back. Then the agent looks up a list of contents, and sends another.
-    Retrieve { path: Name, at: Option<String>, reverted: bool },
+    Retrieve {
+        path: Name,
+        at: Option<String>,
+        reverted: bool,
+        /// Also asks for the directories above the path.
+        #[serde(default)]
+        with_parents: bool,
+    },
     /// The agent sets a list of paths aside at its start.
     SetAside,
     /// The digest of the events comes back, or `null` if the directory needs an engine.
     AtRest { settings: Settings },
-}
-
-/// A path in a message.
-#[derive(Clone, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
-pub(super) struct Name(pub(super) RelPath);
-
-impl TryFrom<String> for Name {
-    type Error = String;
-
-    fn try_from(digits: String) -> Result<Self, String> {
-        crate::peer::request::path_of(&digits).map(Self)
-    }
-}
-
-impl From<Name> for String {
-    fn from(name: Name) -> Self {
-        hex::of(name.0.as_bytes())
-    }
+    /// Follows an `AtRest` whose digest has matched. The agent records the run, and its warnings come back.
+    Record { run: Run },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -111,7 +100,7 @@ pub struct Settings {
     /// `None` leaves the decision to the file system.
     keeps_copies: Option<bool>,
     pub(super) yes_delete: Option<usize>,
-    has_guard: bool,
+    pub(super) has_guard: bool,
     compresses: bool,
     pub(super) is_once: bool,
     /// The caller's direction.
@@ -120,10 +109,13 @@ pub struct Settings {
     /// The ignore rules to pin.
     #[serde(default)]
     pub(super) rules: Vec<String>,
+    /// The limits that the user has named. `None` before 0.5.0.
+    #[serde(default)]
+    pub(super) limits: Option<Limits>,
 }
 
 impl Settings {
-    pub const fn of(config: &Config, is_once: bool, direction: Direction, rules: Vec<String>) -> Self {
+    pub const fn of(config: &Config, is_once: bool, direction: Direction, rules: Vec<String>, limits: Limits) -> Self {
         let keeps_copies = match config.copies {
             Copies::Always => Some(true),
             Copies::Never => Some(false),
@@ -131,7 +123,19 @@ impl Settings {
         };
         let Config { rate, keep, yes_delete, has_guard, compresses, .. } = *config;
         let (Keep { age: keep, bytes: max_size }, direction) = (keep, Some(direction));
-        Self { rate, keep, max_size, keeps_copies, yes_delete, has_guard, compresses, is_once, direction, rules }
+        Self {
+            rate,
+            keep,
+            max_size,
+            keeps_copies,
+            yes_delete,
+            has_guard,
+            compresses,
+            is_once,
+            direction,
+            rules,
+            limits: Some(limits),
+        }
     }
 
     pub(super) fn apply(&self, config: Config) -> Config {
@@ -144,14 +148,16 @@ impl Settings {
         Keep { age: self.keep, bytes: self.max_size }
     }
 
-    fn copies(&self) -> Copies {
+    pub(super) fn copies(&self) -> Copies {
         self.keeps_copies.map_or(Copies::Shared, |keeps| if keeps { Copies::Always } else { Copies::Never })
     }
 
-    /// Runs [`at_rest::check`] with the options that the engine would get.
-    pub(super) async fn check_at_rest(self, home: Home) -> Result<Option<Record>, Error> {
-        let keep = if home.source()?.is_some() { home.at_least_own(self.keep())? } else { self.keep() };
-        in_thread(move || Ok(at_rest::check(&home, keep, self.copies(), &self.rules))).await
+    /// An earlier release sends the defaults like named limits.
+    pub(super) fn named_limits(&self) -> Limits {
+        self.limits.unwrap_or(Limits {
+            keep: (self.keep != limits::DEFAULT.age).then_some(self.keep),
+            max_size: (self.max_size != limits::DEFAULT.bytes).then_some(self.max_size),
+        })
     }
 }
 

@@ -10,6 +10,7 @@
 //! The agent logs to stderr. At the end of its input, it closes its engine, and its exit code is the result.
 
 pub mod agent;
+mod error;
 mod meeting;
 mod messages;
 mod partner;
@@ -18,9 +19,10 @@ mod retrieve;
 mod side;
 mod target;
 
+pub use error::PartnerError;
 pub use meeting::{Answer, Meeting, Preference, Terms};
 pub use messages::Settings;
-pub use partner::{AGENT, Partner, PartnerError, Unchanged};
+pub use partner::{AGENT, Partner, Unchanged};
 pub use retrieve::{Outcome, Selection};
 pub use side::Mismatch;
 pub use target::Target;

@@ -1,20 +1,28 @@
-//! The agent's answers to [queries](super::messages::Query). They need no lock and no free space.
+//! The agent's answers to [queries](super::messages::Query). A restore needs no lock and no free space.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
 use tokio::io::{AsyncBufRead, AsyncWrite, AsyncWriteExt, BufWriter};
-use tokio::sync::mpsc;
 
-use super::messages::{Name, QueryError, in_thread, receive_list, send_list};
+use super::messages::{QueryError, Settings, in_thread, receive_list, send_list};
+use super::retrieve::Selection;
 use crate::folder::{Contents, Disk, FileSystem, IgnoreRules};
 use crate::merge::{ContentId, Entry, History, Moment, RelPath, WallTime};
+use crate::peer::at_rest::{self, Record};
+use crate::peer::backup::kept::Present;
+use crate::peer::backup::omissions::Census;
+use crate::peer::backup::recorder;
+use crate::peer::backup::runs::{self, Ledger, Run, State};
+use crate::peer::device_names::format_time;
 use crate::peer::error::{Error, cannot};
-use crate::peer::home::Home;
+use crate::peer::home::{self, Home};
+use crate::peer::paths::Name;
 use crate::peer::request::{parse_moment, past_versions};
 use crate::peer::survey::{Surveyor, Version};
-use crate::sync::{read_index, reverted_versions};
+use crate::sync::reverted_versions;
 
 pub(super) async fn compare(
     root: &Path,
@@ -34,54 +42,114 @@ pub(super) async fn compare(
         .await?)
 }
 
+pub(super) async fn at_rest(home: Home, settings: Settings) -> Result<(Census, Option<Record>), Error> {
+    let limits = settings.named_limits();
+    limits.store(&home)?;
+    in_thread(move || at_rest::check(&home, limits.in_force(&home)?, settings.copies(), &settings.rules)).await
+}
+
+/// Records a run that has found the backup as `record` describes it. Returns the warnings for the user.
+pub(super) fn record_unchanged(home: &Home, run: &Run, record: &Record) -> Result<Vec<String>, Error> {
+    let _lock = home::lock(&home.root)?;
+    recorder::store(home, &mut Ledger::read(home)?, run, record.events, Vec::new())
+}
+
 pub(super) async fn retrieve(
     root: &Path,
-    (path, at, reverted): (&RelPath, Option<&str>, bool),
+    selection: &Selection,
+    with_parents: bool,
     input: &mut (impl AsyncBufRead + Unpin),
     output: &mut (impl AsyncWrite + Unpin),
 ) -> Result<(), QueryError> {
     let home = Home::open(root)?;
-    let (history, disk) = (home.read_log(false)?, home.disk()?);
-    let (tree, held) = (history.tree(), held_files(&disk, &history).map_err(home.read_error())?);
-    let mut versions = if reverted {
-        reverted_files(&home, &history, path, at)?
-    } else if at.is_none() && (tree.below(path).next().is_some() || !path.is_root() && tree.at(path).is_some()) {
-        let nodes =
-            tree.at(path).filter(|_| !path.is_root()).map(|node| (path, node)).into_iter().chain(tree.below(path));
-        nodes.map(|(path, node)| (path.clone(), node.entry.clone())).collect()
-    } else {
-        past_versions(&history, path, at).map_err(Error::Rejected)?
-    };
-    let contents = Contents::new(&disk, held.iter().map(|(path, entry)| (path, entry))).map_err(home.read_error())?;
+    let disk = home.disk()?;
+    let present = Present::read(&disk).map_err(home.read_error())?;
+    let history = home.read_log(false)?;
+    let mut versions = select(&home, &history, selection, with_parents)?;
+    let unindexed = present.unindexed(&history);
+    drop(history);
+    let contents = present.contents(&disk, &unindexed).map_err(home.read_error())?;
     let has = |content, size| contents.has(content, size).unwrap_or(false);
     let is_there = |entry: &Entry| !matches!(*entry, Entry::File { content, size, .. } if !has(content, size));
-    let (rules, mut outdated) = (IgnoreRules::read(&disk).unwrap_or_default().0, Vec::new());
-    let by_path: BTreeMap<_, _> = held.iter().map(|(path, entry)| (path, entry)).collect();
-    versions.retain(|(path, entry)| is_there(entry) || !rules.is_ignored(path, false));
-    // After an incomplete run, the log is ahead of the files.
-    for (path, entry) in versions.iter_mut().filter(|(_, entry)| at.is_none() && !reverted && !is_there(entry)) {
-        if let Some(older) = by_path.get(path).filter(|older| older.content().is_some() && is_there(older)) {
+    let rules = LazyCell::new(|| IgnoreRules::read(&disk).unwrap_or_default().0);
+    let mut outdated = Vec::new();
+    versions.retain_mut(|(path, entry)| {
+        if is_there(entry) {
+            return true;
+        }
+        if rules.is_ignored(path, false) {
+            return false;
+        }
+        // After an incomplete run, the log is ahead of the files.
+        if let Some(older) =
+            present.at(path).filter(|older| selection.at.is_none() && !selection.reverted && is_there(older))
+        {
             entry.clone_from(older);
             outdated.push(Name(path.clone()));
         }
-    }
+        true
+    });
+    drop(present);
     send_list(output, versions.into_iter().map(|(path, entry)| (Name(path), Version(entry)))).await?;
     send_list(output, outdated).await?;
     let replaced: Vec<(ContentId, u64)> = receive_list(input).await?;
     let is_intact = |(content, size)| contents.copy(content, size, |_| Ok(())).unwrap_or(false);
     send_list(output, replaced.into_iter().map(is_intact)).await?;
-    send_contents(home, held, receive_list(input).await?, output).await
+    Ok(send_contents(&contents, receive_list(input).await?, output).await?)
 }
 
-/// Returns the versions that the files may have. Those that they probably have come last, and take precedence.
-fn held_files(disk: &Disk, history: &History) -> io::Result<Vec<(RelPath, Entry)>> {
-    let index = read_index(disk)?;
-    let logged = history.tree().iter().filter(|(path, _)| !index.contains_key(path));
-    let mut held: Vec<_> = logged.map(|(path, node)| (path.clone(), node.entry.clone())).collect();
-    let mut indexed = Vec::from_iter(index);
-    indexed.sort_by_cached_key(|(path, indexed)| disk.stat(path).is_ok_and(|stat| indexed.has_attributes(&stat)));
-    held.extend(indexed.into_iter().map(|(path, indexed)| (path, indexed.on_disk().entry.clone())));
-    Ok(held)
+/// Returns the selected versions, each directory before its entries.
+fn select(
+    home: &Home,
+    history: &History,
+    Selection { path, at, reverted }: &Selection,
+    with_parents: bool,
+) -> Result<Vec<(RelPath, Entry)>, Error> {
+    let (tree, at) = (history.tree(), at.as_deref());
+    let mut moment = None;
+    let mut versions = match at {
+        _ if *reverted => reverted_files(home, history, path, at)?,
+        None if tree.below(path).next().is_some() || !path.is_root() && tree.at(path).is_some() => {
+            let top = tree.at(path).filter(|_| !path.is_root()).map(|node| (path, node));
+            top.into_iter().chain(tree.below(path)).map(|(path, node)| (path.clone(), node.entry.clone())).collect()
+        }
+        None => past_versions(history, path, None).map_err(Error::Rejected)?,
+        Some(at) => {
+            let (end, run) = runs::select(home, history, parse_moment(history, at).map_err(Error::Rejected)?)?;
+            moment = Some(end);
+            let mut versions = past_versions(history, path, moment).map_err(Error::Rejected)?;
+            run.into_iter().for_each(|run| keep_received(&mut versions, run));
+            if versions.is_empty() {
+                return Err(Error::Rejected(format!(
+                    "the backup had not received '{path}' at this time: try another --at"
+                )));
+            }
+            versions
+        }
+    };
+    let past = LazyCell::new(|| moment.and_then(|moment| history.past(moment)));
+    let mut parents: Vec<_> = path.ancestors().filter(|at| with_parents && !at.is_root()).collect();
+    parents.reverse();
+    let with_entry = |parent: RelPath| {
+        let then = past.as_ref().and_then(|past| past.at(&parent)).map(|node| node.entry.clone());
+        let entries = history.events_of(&parent).filter_map(|event| event.change.entry).chain(then);
+        let entry = entries.filter(Entry::is_directory).last()?;
+        Some((parent, entry))
+    };
+    versions.splice(..0, parents.into_iter().filter_map(with_entry));
+    Ok(versions)
+}
+
+/// Replaces the versions that had not arrived at the end of `run` by those that the backup had.
+fn keep_received(versions: &mut Vec<(RelPath, Entry)>, run: Run) {
+    if !run.is_complete {
+        tracing::warn!("the run of {} has skipped files, which sync-peer runs lists", format_time(run.time));
+    }
+    let State::Stored { held, .. } = run.state else { return };
+    let mut held: BTreeMap<_, _> = held.into_iter().map(|(Name(path), older)| (path, older)).collect();
+    versions.retain_mut(|(path, entry)| {
+        held.remove(path).is_none_or(|older| older.map(|older| *entry = older.0).is_some())
+    });
 }
 
 /// Returns the last version that a mirror has reverted at each path in `top`.
@@ -117,34 +185,20 @@ fn reverted_files(
 
 /// Sends each content in pieces with their lengths, and then an empty piece. A missing or damaged content ends early.
 async fn send_contents(
-    home: Home,
-    held: Vec<(RelPath, Entry)>,
+    contents: &Contents<'_, Disk>,
     wanted: Vec<(ContentId, u64)>,
     output: &mut (impl AsyncWrite + Unpin),
-) -> Result<(), QueryError> {
-    let (sender, mut pieces) = mpsc::channel(8);
-    let read = in_thread(move || {
-        let disk = home.disk()?;
-        let contents =
-            Contents::new(&disk, held.iter().map(|(path, entry)| (path, entry))).map_err(home.read_error())?;
-        let send = |piece: &[u8]| sender.blocking_send(piece.to_vec()).map_err(io::Error::other);
-        for (content, size) in wanted {
-            if let Err(error) = contents.copy(content, size, send) {
-                tracing::warn!("cannot read a file: {error}");
-            }
-            send(b"").map_err(home.read_error())?;
-        }
-        Ok(())
-    });
-    let write = async move {
-        let mut output = BufWriter::new(output);
-        while let Some(piece) = pieces.recv().await {
+) -> io::Result<()> {
+    let mut output = BufWriter::with_capacity(256 << 10, output);
+    for (content, size) in wanted {
+        for piece in contents.pieces(content, size) {
+            let Ok(Some(piece)) = piece.inspect_err(|error| tracing::warn!("cannot read a file: {error}")) else {
+                break;
+            };
             output.write_u32(piece.len() as u32).await?;
             output.write_all(&piece).await?;
         }
-        output.flush().await
-    };
-    let (read, written) = tokio::join!(read, write);
-    written?;
-    Ok(read?)
+        output.write_u32(0).await?;
+    }
+    output.flush().await
 }

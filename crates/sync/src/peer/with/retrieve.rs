@@ -2,19 +2,24 @@
 //! this one need not be prepared.
 
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::io;
 use std::path::Path;
 
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::timeout;
 
-use super::messages::{LONG_TIMEOUT, Name, Query, QueryError, in_thread, receive_list, send, send_list};
+use super::messages::{LONG_TIMEOUT, Query, QueryError, in_thread, receive_list, send, send_list};
 use super::side;
-use crate::folder::{Disk, FileSystem, Hasher, IgnoreRules, Kind, MAX_CHUNK, Stat};
+use crate::folder::{Disk, FileSystem, Hasher, IgnoreRules, Kind, MAX_CHUNK, Stat, is_absent};
 use crate::merge::{ContentId, Entry, MAX_NAME, RelPath};
+use crate::peer::add_rules::pinned;
+use crate::peer::backup::link::Link;
 use crate::peer::error::cannot;
 use crate::peer::past::size_of;
+use crate::peer::paths::Name;
 use crate::peer::survey::{Version, content};
+use crate::sync::Flush;
 use netbelt_base::ssh::Ssh;
 
 /// The default rules ignore this name.
@@ -64,15 +69,21 @@ pub(super) async fn retrieve(
     mut report: impl FnMut(&RelPath, Outcome),
 ) -> Result<(), QueryError> {
     let (to, from) = (&mut ssh.input, &mut ssh.output.0);
-    send(to, &Query::Retrieve { path: Name(path.clone()), at, reverted }).await?;
+    send(to, &Query::Retrieve { path: Name(path.clone()), at, reverted, with_parents: true }).await?;
     let versions: Vec<(Name, Version)> = receive_list(from).await?;
     let outdated: Vec<Name> = receive_list(from).await?;
-    if versions.iter().any(|(Name(at), _)| at.is_root() || *at != path && !at.is_below(&path)) {
+    let is_selected = |(Name(at), Version(entry)): &(Name, Version)| {
+        !at.is_root() && (*at == path || at.is_below(&path) || path.is_below(at) && entry.is_directory())
+    };
+    if !versions.iter().all(is_selected) {
         return Err(io::Error::from(io::ErrorKind::InvalidData).into());
     }
-    side::create(root, mode)?;
+    side::create_exactly(root, mode)?;
     let disk = Disk::open(root).map_err(cannot("open", root))?;
-    let (jobs, disk) = in_thread(move || Ok((plan(&disk, &path, versions), disk))).await?;
+    let uses_git =
+        |link: &Link| pinned(&link.home).is_ok_and(|lines| lines.iter().any(|it| it == IgnoreRules::INCLUDE_GIT));
+    let uses_git = Link::of(root).iter().any(uses_git);
+    let (jobs, disk) = in_thread(move || Ok((plan(&disk, &path, versions, uses_git), disk))).await?;
     send_list(to, jobs.iter().filter_map(Job::replaced)).await?;
     let are_kept: Vec<bool> = receive_list(from).await?;
     let kept: BTreeSet<_> =
@@ -80,32 +91,53 @@ pub(super) async fn retrieve(
     let needed = jobs.iter().filter(|job| job.needs_content());
     send_list(to, needed.map(|job| (job.entry.content(), size_of(&job.entry)))).await?;
 
-    let mut directories = BTreeSet::new();
-    for job in &jobs {
-        disk.forget_names();
-        let temp = Temporary::beside(&disk, &job.path);
-        let temp = if job.needs_content() { download(from, temp, &job.entry).await? } else { temp };
-        let is_dispensable = job.replaced().is_some_and(|replaced| kept.contains(&replaced));
-        match temp.and_then(|temp| temp.place(job, is_dispensable)) {
-            Ok(kept) => {
-                directories.extend(job.path.ancestors());
-                report(&job.path, Outcome::Restored { kept });
+    let mut restored = Vec::new();
+    for jobs in jobs.chunk_by(|a, b| b.path.is_in(&a.path.parent().unwrap_or_default())) {
+        let directory = Directory::around(&disk, &jobs[0].path);
+        for job in jobs {
+            let directory = directory.as_ref().map_err(|error| io::Error::other(error.to_string()));
+            let temp = directory.map(|directory| Temporary { directory, exists: false });
+            let temp = if job.needs_content() { download(from, temp, job).await? } else { temp };
+            let is_dispensable = job.replaced().is_some_and(|replaced| kept.contains(&replaced));
+            match temp.and_then(|mut temp| Ok((temp.place(job, is_dispensable)?, temp.directory.device))) {
+                Ok((kept, device)) => {
+                    restored.push((&job.path, device));
+                    report(&job.path, Outcome::Restored { kept });
+                }
+                Err(error) => report(&job.path, Outcome::Failed(error.to_string())),
             }
-            Err(error) => report(&job.path, Outcome::Failed(error.to_string())),
         }
     }
     outdated.iter().for_each(|path| report(&path.0, Outcome::Failed(OUTDATED.to_owned())));
-    Ok(directories.iter().try_for_each(|directory| disk.sync_directory(directory)).map_err(cannot("flush", root))?)
+    Ok(flush(&disk, &restored).map_err(cannot("flush", root))?)
 }
 
-/// Returns the versions from which the disk differs.
-fn plan(disk: &Disk, named: &RelPath, versions: Vec<(Name, Version)>) -> Vec<Job> {
+/// Makes the paths durable. Each comes with the device of its directory.
+fn flush(disk: &Disk, restored: &[(&RelPath, u64)]) -> io::Result<()> {
+    let mut flush = Flush::new(disk);
+    for (path, device) in restored {
+        flush.add_entry(*device, path)?;
+        flush.add_name(*device, path)?;
+    }
+    let is_fatal = |error: &io::Error| !is_absent(error) && error.kind() != io::ErrorKind::PermissionDenied;
+    flush.finish()?.into_values().find(is_fatal).map_or(Ok(()), Err)
+}
+
+/// Returns the versions from which the disk differs. `uses_git` is true if a backup of the directory has `--gitignore`.
+fn plan(disk: &Disk, named: &RelPath, versions: Vec<(Name, Version)>, uses_git: bool) -> Vec<Job> {
     let (rules, _) = IgnoreRules::read(disk).unwrap_or_default();
+    let has_rules = |path: &RelPath| !rules.levels_of(path).is_empty() || uses_git && IgnoreRules::may_be_at(path);
+    let mut missing = None;
     let job = |(Name(path), Version(entry))| {
+        if missing.as_ref().is_some_and(|directory| path.is_below(directory)) {
+            return Some(Job { path, entry, found: None });
+        }
         let found = disk.stat(&path).ok().map(|stat| (stat, (stat.kind == Kind::File).then(|| content(disk, &path))));
+        missing = found.is_none().then(|| path.clone());
         let is_done = found.is_some_and(|(stat, found)| match &entry {
+            _ if named.is_below(&path) => true,
             // Older rules would release ignored files.
-            _ if path != *named && !rules.levels_of(&path).is_empty() => true,
+            _ if path != *named && has_rules(&path) => true,
             Entry::File { content, mode, mtime, .. } => {
                 (found, stat.mode & 0o777, stat.mtime) == (Some(*content), *mode, *mtime)
             }
@@ -121,10 +153,10 @@ fn plan(disk: &Disk, named: &RelPath, versions: Vec<(Name, Version)>) -> Vec<Job
 async fn download<'a>(
     from: &mut (impl AsyncRead + Unpin),
     temp: io::Result<Temporary<'a>>,
-    entry: &Entry,
+    job: &Job,
 ) -> io::Result<io::Result<Temporary<'a>>> {
-    let Entry::File { content, size, mode, mtime } = *entry else { return Ok(temp) };
-    let mut open = temp.and_then(|temp| Ok((temp.change(|| temp.disk.create(&temp.path))?, temp)));
+    let Entry::File { content, size, mode, mtime } = job.entry else { return Ok(temp) };
+    let mut open = temp.and_then(|mut temp| Ok((temp.create()?, temp)));
     let (mut hasher, mut piece, mut offset) = (Hasher::new(size), Vec::new(), 0);
     while let length @ 1.. = timeout(LONG_TIMEOUT, from.read_u32()).await?? {
         if length > MAX_CHUNK || u64::from(length) > size - offset {
@@ -134,88 +166,124 @@ async fn download<'a>(
         timeout(LONG_TIMEOUT, from.read_exact(&mut piece)).await??;
         hasher.update(&piece);
         if piece.iter().any(|byte| *byte != 0) {
-            open = open.and_then(|(file, temp)| temp.disk.write_at(&file, &piece, offset).map(|()| (file, temp)));
+            open = open
+                .and_then(|(file, temp)| temp.directory.disk.write_at(&file, &piece, offset).map(|()| (file, temp)));
         }
         offset += u64::from(length);
     }
     Ok(open.and_then(|(file, temp)| {
         hasher.finish().filter(|manifest| manifest.content() == content).ok_or_else(|| io::Error::other(LACKING))?;
-        temp.disk.set_len(&file, size)?;
-        temp.disk.set_attributes(&file, mode, mtime)?;
-        if !temp.disk.send_to_device(&file)? {
-            temp.disk.sync(&file)?;
+        let disk = &temp.directory.disk;
+        if piece.iter().all(|byte| *byte == 0) {
+            disk.set_len(&file, size)?;
+        }
+        disk.set_attributes(&file, mode, mtime)?;
+        // A power failure must not leave an empty file in place of the user's. New files are flushed together at the end.
+        if job.found.is_some() && !disk.send_to_device(&file)? {
+            disk.sync(&file)?;
         }
         Ok(temp)
     }))
 }
 
-/// A name beside the path to restore. Its file is removed when the value is dropped.
-struct Temporary<'a> {
-    disk: &'a Disk,
-    parent: RelPath,
+/// The open directory of some paths to restore.
+struct Directory<'a> {
+    top: &'a Disk,
     path: RelPath,
+    /// Has this directory as its root.
+    disk: Disk,
+    device: u64,
+    temp: RelPath,
 }
 
-impl<'a> Temporary<'a> {
-    /// Creates the missing directories above `path`.
-    fn beside(disk: &'a Disk, path: &RelPath) -> io::Result<Self> {
-        side::create_parents(disk, path)?;
-        let parent = path.parent().unwrap_or_default();
-        let temp = Self { disk, path: parent.join(TEMPORARY).map_err(io::Error::other)?, parent };
-        temp.remove(); // a killed restore may have left it
-        Ok(temp)
+impl<'a> Directory<'a> {
+    /// Creates the missing directories above `entry`.
+    fn around(top: &'a Disk, entry: &RelPath) -> io::Result<Self> {
+        side::create_parents(top, entry)?;
+        let path = entry.parent().unwrap_or_default();
+        let directory =
+            Self { top, disk: top.open_below(&path)?, device: top.stat(&path)?.device, temp: name(TEMPORARY)?, path };
+        directory.remove_temp(); // a killed restore may have left it
+        Ok(directory)
     }
 
-    fn change<T>(&self, act: impl Fn() -> io::Result<T>) -> io::Result<T> {
-        self.disk.write_into(&self.parent, act)
+    fn change<T>(&self, act: impl Fn(&Disk) -> io::Result<T>) -> io::Result<T> {
+        self.top.write_into(&self.path, || act(&self.disk))
     }
 
-    fn remove(&self) {
-        let _ = self.change(|| self.disk.remove_file(&self.path)); // it is usually missing
+    fn remove_temp(&self) {
+        let _ = self.change(|disk| disk.remove_file(&self.temp)); // it is usually missing
     }
 
-    /// Gives the path its entry. Returns the new name of the previous one, unless that `is_dispensable` and has not changed since.
-    fn place(&self, job: &Job, is_dispensable: bool) -> io::Result<Option<RelPath>> {
-        let (disk, path) = (self.disk, &job.path);
-        let now = disk.stat(path).ok();
-        match job.entry {
-            Entry::Directory { mode } if now.is_some_and(|stat| stat.kind == Kind::Directory) => {
-                return disk.set_mode(path, mode).map(|()| None);
-            }
-            Entry::File { mode, mtime, .. } if !job.needs_content() => {
-                return disk.set_mode(path, mode).and_then(|()| disk.set_mtime(path, mtime)).map(|()| None);
-            }
-            Entry::File { .. } if is_dispensable && now == job.found.map(|(stat, _)| stat) => {
-                disk.copy_unsynchronised(path, &self.path);
-                return self.change(|| disk.rename_over(&self.path, path)).map(|()| None);
-            }
-            _ => {}
-        }
-        let kept = now.map(|_| self.move_away(path)).transpose()?;
-        self.change(|| match &job.entry {
-            Entry::File { .. } => disk.rename_new(&self.path, path),
-            Entry::Directory { mode } => disk.make_directory(path, *mode),
-            Entry::Symlink { target } => disk.make_symlink(path, target),
-        })?;
-        Ok(kept)
-    }
-
-    /// The rules for a file also cover `NAME.orig`, and the default rules cover the numbered names.
-    fn move_away(&self, path: &RelPath) -> io::Result<RelPath> {
+    /// Returns the new path. The rules for a file also cover `NAME.orig`, and the default rules cover the numbered names.
+    fn move_away(&self, entry: &RelPath) -> io::Result<RelPath> {
         for suffix in [".orig".to_owned()].into_iter().chain((1..1000).map(|number| format!(".~{number}~"))) {
-            let stem = &path.name()[..path.name().len().min(MAX_NAME - suffix.len())];
-            let kept = self.parent.join(&[stem, suffix.as_bytes()].concat()).map_err(io::Error::other)?;
-            match self.change(|| self.disk.rename_new(path, &kept)) {
+            let stem = &entry.name()[..entry.name().len().min(MAX_NAME - suffix.len())];
+            let kept = name(&[stem, suffix.as_bytes()].concat())?;
+            match self.change(|disk| disk.rename_new(entry, &kept)) {
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
-                moved => return moved.map(|()| kept),
+                moved => return moved.and_then(|()| self.path.join(kept.name()).map_err(io::Error::other)),
             }
         }
         Err(io::ErrorKind::AlreadyExists.into())
     }
 }
 
+fn name(bytes: &[u8]) -> io::Result<RelPath> {
+    RelPath::from_slice(bytes).map_err(io::Error::other)
+}
+
+/// The temporary file of a directory. It is removed when the value is dropped.
+struct Temporary<'a> {
+    directory: &'a Directory<'a>,
+    exists: bool,
+}
+
+impl Temporary<'_> {
+    fn create(&mut self) -> io::Result<File> {
+        self.exists = true;
+        self.directory.change(|disk| disk.create(&self.directory.temp))
+    }
+
+    /// Gives the path its entry. Returns the new path of the previous one, unless that `is_dispensable` and has not changed since.
+    fn place(&mut self, job: &Job, is_dispensable: bool) -> io::Result<Option<RelPath>> {
+        let directory @ Directory { disk, temp, .. } = self.directory;
+        let path = &name(job.path.name())?;
+        let create = |disk: &Disk| match &job.entry {
+            Entry::File { .. } => disk.rename_new(temp, path),
+            Entry::Directory { mode } => disk.make_directory(path, *mode),
+            Entry::Symlink { target } => disk.make_symlink(path, target),
+        };
+        let mut kept = None;
+        if job.found.is_some() || directory.change(create).is_err() {
+            let now = disk.stat(path).ok();
+            match job.entry {
+                Entry::Directory { mode } if now.is_some_and(|stat| stat.kind == Kind::Directory) => {
+                    disk.set_mode(path, mode)?
+                }
+                Entry::File { mode, mtime, .. } if !job.needs_content() => {
+                    disk.set_mode(path, mode)?;
+                    disk.set_mtime(path, mtime)?;
+                }
+                Entry::File { .. } if is_dispensable && now == job.found.map(|(stat, _)| stat) => {
+                    disk.copy_unsynchronised(path, temp);
+                    directory.change(|disk| disk.rename_over(temp, path))?;
+                }
+                _ => {
+                    kept = now.map(|_| directory.move_away(path)).transpose()?;
+                    directory.change(create)?;
+                }
+            }
+        }
+        self.exists = false;
+        Ok(kept)
+    }
+}
+
 impl Drop for Temporary<'_> {
     fn drop(&mut self) {
-        self.remove();
+        if self.exists {
+            self.directory.remove_temp();
+        }
     }
 }

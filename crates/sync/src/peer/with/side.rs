@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::folder::{Disk, FileSystem};
 use crate::merge::{DeviceId, RelPath};
 use crate::peer::at_rest;
+use crate::peer::backup::runs;
 use crate::peer::compare::Direction;
 use crate::peer::error::{Error, cannot};
 use crate::peer::home::{self, Home};
@@ -32,10 +33,16 @@ pub(super) struct Side {
     pub(super) is_repository: bool,
     /// The id of the directory of which this is a backup.
     #[serde(default)]
-    source: Option<String>,
-    /// True if the directory has a record for `Query::AtRest`.
+    pub(super) source: Option<String>,
+    /// True if the directory has a record for `Query::AtRest`. A caller of 0.4.0 asks only then.
     #[serde(default)]
     was_at_rest: bool,
+    /// True if the directory has recorded a run.
+    #[serde(default)]
+    pub(super) has_runs: bool,
+    /// True if a process of 0.4.0 runs in this backup, and will take the connection.
+    #[serde(default)]
+    pub(super) has_old_process: bool,
 }
 
 /// Shows whether two directories contain each other. Their paths cannot, because ssh may lead to this machine.
@@ -81,11 +88,35 @@ enum State {
     },
 }
 
+impl State {
+    fn unprepared(root: &Path, obstacle: Option<String>) -> Self {
+        let is_empty = fs::read_dir(root)
+            .map_or(true, |mut names| names.all(|name| name.is_ok_and(|name| name.file_name() == "lost+found")));
+        Self::Unprepared { exists: root.exists(), is_empty, obstacle }
+    }
+}
+
 /// A side, and the name by which the other side knows its machine.
 #[derive(Clone, Copy)]
 pub(super) struct Located<'a> {
     pub(super) side: &'a Side,
     pub(super) machine: &'a str,
+}
+
+pub(super) struct Sides {
+    pub(super) here: Side,
+    pub(super) there: Side,
+    pub(super) own_machine: String,
+    pub(super) machine: String,
+}
+
+impl Sides {
+    pub(super) fn located(&self) -> [Located<'_>; 2] {
+        [
+            Located { side: &self.here, machine: &self.own_machine },
+            Located { side: &self.there, machine: &self.machine },
+        ]
+    }
 }
 
 /// What a side records about the other.
@@ -121,6 +152,10 @@ pub enum Mismatch {
     Backup { place: String },
     #[error("{place} is missing or empty, so its backup would lose all files")]
     EmptySource { place: String },
+    #[error("{place} lacks {lacking} of the {files} files in its backup, and may be unmounted or half copied")]
+    PartialSource { place: String, lacking: usize, files: usize },
+    #[error("{place} was a backup before, but now it has no .sync")]
+    GoneBackup { place: String, path: String },
 }
 
 impl Side {
@@ -134,25 +169,37 @@ impl Side {
                 State::Prepared { id: home.id().to_string(), folder: home.folder, peers }
             }
             Err(error) if root.is_dir() && !matches!(error, Error::Unprepared { .. }) => return Err(error),
-            Err(_) => State::Unprepared {
-                exists: root.exists(),
-                is_empty: fs::read_dir(root).map_or(true, |mut names| {
-                    names.all(|name| name.is_ok_and(|name| name.file_name() == "lost+found"))
-                }),
-                obstacle: check_new(root).err().map(|error| error.to_string()),
-            },
+            Err(_) => State::unprepared(root, check_new(root).err().map(|error| error.to_string())),
         };
-        let mode = fs::metadata(root).ok().map(|found| found.mode() & 0o777);
-        Ok(Self {
+        Ok(Self { is_mirror, source, ..Self::with(root, state) })
+    }
+
+    /// Like [`Self::of`], for the source of a backup, which need not be prepared.
+    pub(super) fn of_source(root: &Path) -> Self {
+        let prepared = Self::of(root).ok().filter(|side| side.id().is_some());
+        let obstacle = match fs::read_dir(root) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Some(error.to_string()),
+            _ if root.canonicalize().is_ok_and(|real| real.parent().is_none()) => {
+                Some("it is the root directory".to_owned())
+            }
+            _ => None,
+        };
+        prepared.unwrap_or_else(|| Self::with(root, State::unprepared(root, obstacle)))
+    }
+
+    fn with(root: &Path, state: State) -> Self {
+        Self {
             path: root.to_string_lossy().into_owned(),
-            mode,
+            mode: fs::metadata(root).ok().map(|found| found.mode() & 0o777),
             position: Position::of(root),
             is_repository: root.join(".git").exists(),
             state,
-            is_mirror,
-            source,
+            is_mirror: false,
+            source: None,
             was_at_rest: at_rest::has_record(root),
-        })
+            has_runs: root.join(".sync").join(runs::FILE).exists(),
+            has_old_process: false,
+        }
     }
 
     pub(super) fn id(&self) -> Option<&String> {
@@ -167,19 +214,11 @@ impl Side {
         self.source.is_some()
     }
 
-    fn is_backup_of(&self, other: &Self) -> bool {
-        self.is_backup() && self.source.as_ref() == other.id()
-    }
-
     /// Returns true if `--with` has synchronised the two directories before, and `direction` changes the role of neither.
     pub(super) fn has_met(&self, there: &Self, direction: Direction) -> bool {
         let State::Prepared { peers, .. } = &self.state else { return false };
         let is_known = there.id().and_then(|id| peers.get(id)).is_some_and(|places| !places.is_empty());
-        match direction {
-            Direction::Both => is_known,
-            Direction::SendOnly => there.is_backup_of(self),
-            Direction::ReceiveOnly => is_known && self.is_mirror,
-        }
+        is_known && (self.is_mirror || direction != Direction::ReceiveOnly)
     }
 
     fn name(&self) -> &str {
@@ -218,7 +257,7 @@ fn check_new(root: &Path) -> io::Result<()> {
 }
 
 impl Located<'_> {
-    fn place(self) -> String {
+    pub(super) fn place(self) -> String {
         format!("{}:{}", self.machine, self.side.path)
     }
 
@@ -228,6 +267,12 @@ impl Located<'_> {
         Place { name: name.to_owned(), place: self.place() }
     }
 
+    /// Returns true if this side is a backup, and `other` has the id or the last place of its source.
+    pub(super) fn is_backup_of(self, other: Self) -> bool {
+        let (State::Prepared { peers, .. }, Some(source)) = (&self.side.state, &self.side.source) else { return false };
+        other.side.id() == Some(source) || peers.get(source).and_then(|places| places.last()) == Some(&other.place())
+    }
+
     /// Returns the id of the peer that this side has met at the place of `other`.
     fn peer_at(self, other: Self) -> Option<String> {
         let State::Prepared { peers, .. } = &self.side.state else { return None };
@@ -235,9 +280,8 @@ impl Located<'_> {
     }
 }
 
-/// Returns the name of the folder to which both directories belong or may be added. If `may_be_restored` is true, DIR may have lost its
-/// `.sync`, because the caller compares the files before anything changes.
-pub(super) fn common_folder(here: Located<'_>, there: Located<'_>, may_be_restored: bool) -> Result<String, Mismatch> {
+/// Returns the name of the folder to which both directories belong or may be added.
+pub(super) fn common_folder(here: Located<'_>, there: Located<'_>) -> Result<String, Mismatch> {
     use State::{Prepared, Unprepared};
     let place = there.place();
     check_apart(here, there)?;
@@ -245,7 +289,7 @@ pub(super) fn common_folder(here: Located<'_>, there: Located<'_>, may_be_restor
         (Prepared { .. }, Unprepared { .. }) if let Some(id) = here.peer_at(there) => {
             Err(Mismatch::GoneThere { place, id })
         }
-        (Unprepared { .. }, Prepared { folder, .. }) if there.peer_at(here).is_some() && !may_be_restored => {
+        (Unprepared { .. }, Prepared { folder, .. }) if there.peer_at(here).is_some() => {
             Err(Mismatch::GoneHere { place: here.side.path.clone(), folder: folder.clone() })
         }
         (Unprepared { obstacle: Some(why), .. }, _) => {
@@ -262,7 +306,7 @@ pub(super) fn common_folder(here: Located<'_>, there: Located<'_>, may_be_restor
         (Prepared { folder, .. }, Unprepared { .. }) => Ok(folder.clone()),
         // Files join an existing folder only if a name shows that they belong to it.
         (Unprepared { is_empty, .. }, Prepared { folder, .. }) => {
-            if *is_empty || may_be_restored || [folder.as_str(), there.side.name()].contains(&here.side.name()) {
+            if *is_empty || [folder.as_str(), there.side.name()].contains(&here.side.name()) {
                 return Ok(folder.clone());
             }
             Err(Mismatch::OtherFolder { place, ours: here.side.name().to_owned(), theirs: folder.clone() })
@@ -282,6 +326,28 @@ pub(super) fn common_folder(here: Located<'_>, there: Located<'_>, may_be_restor
     }
 }
 
+/// Like [`common_folder`], for a backup. Its link takes the folder of the target, unless that is synchronised with other peers.
+pub(super) fn folder_of_backup(here: Located<'_>, there: Located<'_>) -> Result<String, Mismatch> {
+    check_apart(here, there)?;
+    match (&here.side.state, &there.side.state) {
+        (State::Unprepared { obstacle: Some(why), .. }, _) => {
+            Err(Mismatch::Unusable { place: here.side.path.clone(), why: why.clone(), is_here: true })
+        }
+        (_, State::Prepared { id, folder, peers })
+            if (there.side.is_backup() || peers.is_empty()) && here.side.id() != Some(id) =>
+        {
+            Ok(folder.clone())
+        }
+        _ => common_folder(here, there),
+    }
+}
+
+/// Returns true if a name shows that `here` belongs to `folder`, which is that of `there`.
+pub(super) fn is_namesake(here: &Side, there: &Side, folder: &str) -> bool {
+    [folder, there.name()].contains(&here.name())
+        || matches!(&here.state, State::Prepared { folder: own, .. } if own == folder)
+}
+
 pub(super) fn check_apart(here: Located<'_>, there: Located<'_>) -> Result<(), Mismatch> {
     if here.side.position.contains(&there.side.position) || there.side.position.contains(&here.side.position) {
         return Err(Mismatch::Nested(here.side.path.clone(), there.place()));
@@ -294,10 +360,7 @@ pub(super) fn check_direction(here: Located<'_>, there: Located<'_>, direction: 
     let place = there.place();
     match direction {
         Direction::Both if there.side.is_backup() => Err(Mismatch::Backup { place }),
-        Direction::SendOnly if here.side.is_empty() && !there.side.is_empty() => {
-            Err(Mismatch::EmptySource { place: here.side.path.clone() })
-        }
-        Direction::ReceiveOnly if there.side.is_backup_of(here.side) => Err(Mismatch::Backup { place }),
+        Direction::ReceiveOnly if there.is_backup_of(here) => Err(Mismatch::Backup { place }),
         Direction::ReceiveOnly if there.side.is_empty() => {
             let why = "it is missing or empty, so --receive-only would remove all files here".to_owned();
             Err(Mismatch::Unusable { place, why, is_here: false })
@@ -318,15 +381,6 @@ pub(super) fn check_trust(here: Located<'_>, there: Located<'_>) -> Result<(), M
     }
 }
 
-/// Returns true if a source and its backup were left at rest, and know each other at their places.
-pub(super) fn may_be_at_rest(here: Located<'_>, there: Located<'_>) -> bool {
-    let is_ready = |a: Located<'_>, b: Located<'_>| {
-        let State::Prepared { peers, .. } = &a.side.state else { return false };
-        a.side.was_at_rest && b.side.id().and_then(|id| peers.get(id)).is_some_and(|places| places.contains(&b.place()))
-    };
-    there.side.is_backup_of(here.side) && !here.side.is_mirror && is_ready(here, there) && is_ready(there, here)
-}
-
 /// Opens the directory, and prepares it if `side` has found it unprepared.
 pub(super) fn prepare(root: &Path, side: &Side, folder: String, mode: Option<u32>) -> Result<Home, Error> {
     match side.state {
@@ -341,6 +395,16 @@ pub(super) fn create(root: &Path, mode: Option<u32>) -> Result<(), Error> {
         return Ok(());
     }
     fs::DirBuilder::new().mode(mode.unwrap_or(0o777) | 0o700).create(root).map_err(cannot("create", root))
+}
+
+/// Like [`create`], but the umask does not apply.
+pub(super) fn create_exactly(root: &Path, mode: Option<u32>) -> Result<(), Error> {
+    let mode = mode.filter(|_| !root.exists());
+    create(root, mode)?;
+    if let Some((mode, disk)) = mode.zip(Disk::open(root).ok()) {
+        let _ = disk.set_mode(&RelPath::root(), mode | 0o700); // the disk may have no modes
+    }
+    Ok(())
 }
 
 /// Creates the missing directories above `path`, as private ones.
@@ -359,7 +423,7 @@ pub(super) fn trust(
 ) -> Result<DeviceId, Error> {
     let id: DeviceId =
         id.parse().map_err(|_| Error::System("read the id of the peer", io::ErrorKind::InvalidData.into()))?;
-    if home.peers()?.get(&id).is_some_and(|peer| peer.places.contains(place) && is_backup != Some(!peer.backup)) {
+    if home.peers()?.get(&id).is_some_and(|peer| peer.places.last() == Some(place) && is_backup != Some(!peer.backup)) {
         return Ok(id);
     }
     home.trust(id, |peer| {
@@ -375,32 +439,17 @@ pub(super) fn trust(
 mod tests {
     use super::*;
 
+    fn side(path: &str, state: State) -> Side {
+        Side { position: Position::default(), ..Side::with(Path::new(path), state) }
+    }
+
     fn prepared(path: &str, id: &str, folder: &str, peers: &[(&str, &str)]) -> Side {
         let peers = peers.iter().map(|(id, place)| ((*id).to_owned(), vec![(*place).to_owned()])).collect();
-        Side {
-            path: path.to_owned(),
-            mode: None,
-            position: Position::default(),
-            state: State::Prepared { id: id.to_owned(), folder: folder.to_owned(), peers },
-            is_mirror: false,
-            is_repository: false,
-            source: None,
-            was_at_rest: false,
-        }
+        side(path, State::Prepared { id: id.to_owned(), folder: folder.to_owned(), peers })
     }
 
     fn plain(path: &str, is_empty: bool) -> Side {
-        let state = State::Unprepared { exists: true, is_empty, obstacle: None };
-        Side {
-            path: path.to_owned(),
-            mode: None,
-            position: Position::default(),
-            state,
-            is_mirror: false,
-            is_repository: false,
-            source: None,
-            was_at_rest: false,
-        }
+        side(path, State::Unprepared { exists: true, is_empty, obstacle: None })
     }
 
     #[test]
@@ -424,11 +473,8 @@ mod tests {
             (prepared("/c", "c", "src", &[("d", "")]), server(), "Unrelated"),
             (laptop(), laptop(), "SameId"),
         ] {
-            let found = common_folder(
-                Located { side: &here, machine: "here" },
-                Located { side: &there, machine: "there" },
-                false,
-            );
+            let found =
+                common_folder(Located { side: &here, machine: "here" }, Located { side: &there, machine: "there" });
             let found = found.unwrap_or_else(|mismatch| format!("{mismatch:?}"));
             assert_eq!(found.split(' ').next(), Some(expected), "{} with {}", here.path, there.path);
         }

@@ -44,6 +44,11 @@ impl Target {
         }
     }
 
+    /// Returns an argument that names this directory from any working directory.
+    pub(super) fn absolute(&self) -> OsString {
+        resolve(&self.path).ok().filter(|_| self.host.is_none()).map_or_else(|| self.given.clone(), Into::into)
+    }
+
     /// Returns the host without the user.
     pub fn machine(&self) -> Option<&str> {
         self.host.as_deref()?.rsplit('@').next()

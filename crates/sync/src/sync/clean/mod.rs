@@ -1,5 +1,6 @@
 //! Removes expired file versions from the version store. The event log is never shortened.
 
+pub(super) mod retention;
 mod room;
 
 use std::collections::BTreeSet;
@@ -11,8 +12,9 @@ use super::shared::Keep;
 use super::space::Shortage;
 use super::{Engine, Notice};
 use crate::folder::{FileSystem, Inventory, Item};
-use crate::merge::{ContentId, RelPath, WallTime};
+use crate::merge::{ContentId, Recall, RelPath, WallTime};
 use netbelt_protocols::protocol::Time;
+use retention::{Pressure, RunState, note_expiry};
 
 /// Maximum number of old versions that are removed before other work can run.
 const REMOVALS_PER_STEP: usize = 100;
@@ -20,6 +22,7 @@ const REMOVALS_PER_STEP: usize = 100;
 const LIMIT_INTERVAL: Duration = Duration::from_secs(5);
 /// Time for which a command can rely on the old versions that it has fetched or counted.
 const COMMAND_TIME: Duration = Duration::from_secs(300);
+const KEEP_NO_BYTES: Keep = Keep { age: Duration::MAX, bytes: 0 };
 
 /// Decides when new old versions may have made the store too large.
 #[derive(Clone, Copy, Default)]
@@ -97,7 +100,7 @@ impl<F: FileSystem> Engine<F> {
             // Only `once` ever runs on a backup. Elsewhere, its default must not undercut the age that `run` keeps.
             let is_backup = self.shared.mirror.as_ref().is_some_and(|mirror| mirror.is_backup);
             self.clean_quietly(Keep {
-                age: if is_backup { self.shared.keep.age } else { Duration::MAX },
+                age: if is_backup || self.shared.disk.is_source() { self.shared.keep.age } else { Duration::MAX },
                 ..self.shared.keep
             });
             while self.continue_cleaning()? {}
@@ -106,7 +109,7 @@ impl<F: FileSystem> Engine<F> {
     }
 
     fn clean_for(&mut self, shortage: Shortage) {
-        self.clean_quietly(Keep { age: Duration::MAX, bytes: 0 });
+        self.clean_quietly(KEEP_NO_BYTES);
         if let Some(cleaning) = &mut self.cleaning {
             cleaning.shortage = Some(shortage);
         }
@@ -154,10 +157,10 @@ impl<F: FileSystem> Engine<F> {
                     let spared = self.shared.spared_versions(self.oldest_kept(cleaning.keep))?;
                     inventory.leave_out(&spared);
                     cleaning.total_bytes = inventory.bytes();
-                    let mut garbage = self.garbage(std::mem::take(inventory), cleaning.keep, spared)?;
-                    if let Some(shortage) = &cleaning.shortage {
-                        let Some(selected) = shortage.select(garbage) else { return Ok(true) };
-                        garbage = selected;
+                    let inventory = std::mem::take(inventory);
+                    let Some(garbage) = self.select(inventory, &cleaning, &spared)? else { return Ok(true) };
+                    if self.retention.is_some() && !cleaning.is_dry {
+                        note_expiry(&self.shared.disk, &garbage)?;
                     }
                     cleaning.phase = Phase::Removing(garbage);
                 }
@@ -176,6 +179,12 @@ impl<F: FileSystem> Engine<F> {
                     }
                     if !cleaning.is_dry {
                         self.shared.store.remove(&self.shared.disk, &item)?;
+                        let is_early = self.is_early(&item, cleaning.keep) && !item.is_manifest();
+                        match (self.retention.as_mut().filter(|_| is_early), &cleaning.shortage) {
+                            (Some(retention), Some(_)) => retention.pressure.removed_for_room += item.bytes,
+                            (Some(retention), None) => retention.pressure.removed_for_size += item.bytes,
+                            (None, _) => {}
+                        }
                     }
                     cleaning.removed += 1;
                     cleaning.bytes += item.bytes;
@@ -202,12 +211,68 @@ impl<F: FileSystem> Engine<F> {
         Ok(true)
     }
 
+    /// Keeps the size limit and a full disk from removing the versions of these runs of a backup.
+    pub(crate) fn spare_runs(&mut self, runs: Vec<RunState>) {
+        self.retention.get_or_insert_default().runs = runs;
+    }
+
+    pub(crate) fn take_pressure(&mut self) -> Pressure {
+        self.retention.as_mut().map(|retention| std::mem::take(&mut retention.pressure)).unwrap_or_default()
+    }
+
+    /// Returns the items to remove, or `None` if they would not end the shortage.
+    fn select(
+        &mut self,
+        inventory: Inventory,
+        Cleaning { keep, shortage, .. }: &Cleaning,
+        reverted: &BTreeSet<ContentId>,
+    ) -> io::Result<Option<Vec<Item>>> {
+        let limit = if shortage.is_some() { self.shared.keep.bytes } else { keep.bytes };
+        let may_be_early = limit > 0 && inventory.bytes() > keep.bytes;
+        let spared = if may_be_early { self.items_of_runs(&inventory, *keep, reverted)? } else { BTreeSet::new() };
+        let spared_bytes: u64 = spared.iter().map(|item| item.bytes).sum();
+        // If the spared items alone exceed the limit, removing the others would not restore it.
+        let bytes = keep.bytes.checked_sub(spared_bytes).unwrap_or(keep.bytes);
+        let garbage = self.garbage(inventory.without(&spared), Keep { bytes, ..*keep }, reverted)?;
+        let pressure = self.retention.as_mut().map(|retention| &mut retention.pressure);
+        let Some(shortage) = shortage else {
+            pressure.into_iter().for_each(|it| it.beyond_size = if spared_bytes > limit { spared_bytes } else { 0 });
+            return Ok(Some(garbage));
+        };
+        if let Some(pressure) = pressure {
+            let needed = shortage.select(garbage.iter().chain(&spared).cloned().collect()).unwrap_or_default();
+            pressure.in_the_way = if needed.iter().any(|item| spared.contains(item)) { spared_bytes } else { 0 };
+        }
+        Ok(shortage.select(garbage))
+    }
+
+    /// Returns the items that the spared runs need, and that have not reached their age.
+    fn items_of_runs(
+        &mut self,
+        inventory: &Inventory,
+        keep: Keep,
+        reverted: &BTreeSet<ContentId>,
+    ) -> io::Result<BTreeSet<Item>> {
+        let Some(retention) = &self.retention else { return Ok(BTreeSet::new()) };
+        self.shared.recall(Recall::All)?;
+        let mut contents = retention.contents(&self.shared.history);
+        contents.retain(|content| self.shared.index.with_content(*content).next().is_none());
+        contents.extend(reverted);
+        let others = BTreeSet::from_iter(self.garbage(inventory.clone(), KEEP_NO_BYTES, &contents)?);
+        let removable = self.garbage(inventory.clone(), KEEP_NO_BYTES, reverted)?;
+        Ok(removable.into_iter().filter(|item| !others.contains(item) && self.is_early(item, keep)).collect())
+    }
+
+    fn is_early(&self, item: &Item, keep: Keep) -> bool {
+        item.since >= self.oldest_kept(keep).max(self.oldest_kept(self.shared.keep))
+    }
+
     fn oldest_kept(&self, keep: Keep) -> WallTime {
         let age = i64::try_from(keep.age.as_nanos()).unwrap_or(i64::MAX);
         WallTime(self.shared.clock.wall.0.saturating_sub(age))
     }
 
-    fn garbage(&self, inventory: Inventory, keep: Keep, spared: BTreeSet<ContentId>) -> io::Result<Vec<Item>> {
+    fn garbage(&self, inventory: Inventory, keep: Keep, spared: &BTreeSet<ContentId>) -> io::Result<Vec<Item>> {
         let since = self.oldest_kept(keep);
         if !inventory.exceeds(since, keep.bytes) {
             return Ok(Vec::new());
@@ -223,7 +288,7 @@ impl<F: FileSystem> Engine<F> {
         let late = self.shared.late.changes.iter().filter_map(|change| change.entry.as_ref()?.content());
         let written = self.shared.late.suspects.iter().copied().chain(late);
         let tree = tree.filter_map(|(_, node)| node.entry.content());
-        let needed: BTreeSet<_> = tree.chain(restores).chain(written).chain(spared).collect();
+        let needed: BTreeSet<_> = tree.chain(restores).chain(written).chain(spared.iter().copied()).collect();
         let is_in_tree =
             |content| needed.contains(&content) || self.shared.index.with_content(content).next().is_some();
         inventory.garbage(&self.shared.disk, &self.shared.store, since, keep.bytes, &needed, is_in_tree)

@@ -1,5 +1,7 @@
 //! Starts the agent for the other directory, and keeps the connection to it.
 
+mod source;
+
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -10,22 +12,28 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
+use super::error::PartnerError;
 use super::meeting::{self, Answer, Meeting, Preference, Terms};
-use super::messages::{self, GREETING, Greeting, Name, PROTOCOL, Query, QueryError, Settings, Start};
+use super::messages::{self, GREETING, Greeting, PROTOCOL, Query, QueryError, Settings, Start};
 use super::retrieve::{Outcome, Selection, retrieve};
-use super::side::{self, Located, Mismatch, Place, Side};
+use super::side::{self, Mismatch, Place, Side, Sides};
 use super::target::Target;
-use crate::merge::{DeviceId, RelPath};
+use crate::merge::RelPath;
 use crate::peer::add_rules::{add_rules, are_local, put_on_standby};
+use crate::peer::backup::link::{Route, Source};
+use crate::peer::backup::omissions::Census;
+use crate::peer::backup::origin::Origin;
 use crate::peer::compare::{Direction, Role, Where};
 use crate::peer::connect::{Connections, RECONNECT_BACKOFF, SHORT_CONNECTION};
 use crate::peer::error::Error;
 use crate::peer::home::{Home, Peer};
 use crate::peer::noise::{End, HandshakeError};
+use crate::peer::paths::Name;
 use crate::peer::preview::add_rule_file;
 use netbelt_base::backoff::Backoff;
 use netbelt_base::escape::harmless;
 use netbelt_base::ssh::{self, Agent, Exit, Login, OnStderr, Program, Ssh};
+pub use source::Unchanged;
 
 pub const AGENT: Agent =
     Agent { name: "sync-peer", argument: "agent", feature: "--with", version: env!("CARGO_PKG_VERSION") };
@@ -38,32 +46,6 @@ const SLOW_LOGIN: Duration = Duration::from_secs(1);
 /// Number of attempts to reconnect after which `once` gives up.
 const MAX_ATTEMPTS: u32 = 10;
 const MAX_STDERR_LINES: usize = 1000;
-
-#[derive(Debug, thiserror::Error)]
-pub enum PartnerError {
-    #[error(transparent)]
-    Local(#[from] Error),
-    #[error(transparent)]
-    Ssh(#[from] ssh::Error),
-    #[error(transparent)]
-    Mismatch(#[from] Mismatch),
-    /// The reason comes from [`Terms::decide`].
-    #[error("{0}")]
-    Refused(String),
-    #[error("sync-peer for {target} is older than 0.4.0, and cannot {task}")]
-    OldAgent { target: Target, task: &'static str, is_optional: bool },
-    #[error("lost the connection to {target}: {why}")]
-    Lost { target: Target, why: String },
-    /// The agent has exited with `code`, or has rejected the handshake.
-    #[error("{target}: {why}")]
-    Failed { target: Target, why: String, code: Option<i32> },
-}
-
-impl PartnerError {
-    const fn may_pass(&self) -> bool {
-        matches!(self, Self::Lost { .. } | Self::Ssh(ssh::Error::Unreachable { is_refused: false, .. }))
-    }
-}
 
 /// The other directory of `--with`.
 pub struct Partner {
@@ -88,30 +70,13 @@ pub struct Partner {
     pub confirmed_deletions: Option<usize>,
     /// Set if [`Self::set_up`] has found the backup up to date. The agent has then ended, and no engine must start.
     pub unchanged: Option<Unchanged>,
-}
-
-#[derive(Clone, Copy)]
-pub struct Unchanged {
-    pub peer: DeviceId,
-    pub files: usize,
-    pub paths: usize,
-    pub took: Duration,
-}
-
-struct Sides {
-    here: Side,
-    there: Side,
-    own_machine: String,
-    machine: String,
-}
-
-impl Sides {
-    fn located(&self) -> [Located<'_>; 2] {
-        [
-            Located { side: &self.here, machine: &self.own_machine },
-            Located { side: &self.there, machine: &self.machine },
-        ]
-    }
+    /// What the set-up of a backup has found in the source.
+    pub census: Option<Census>,
+    /// The warnings of the set-up that even a quiet command must print.
+    pub warnings: Vec<String>,
+    route: Route,
+    /// The state of a backup's link, once its engine may run.
+    state: Option<Home>,
 }
 
 /// An agent that has been told to start.
@@ -137,6 +102,11 @@ impl Partner {
             Some(_) => {}
             None => drop(others.try_send(line.to_owned())),
         });
+        let route = Route {
+            with: target.absolute(),
+            bring: matches!(program, Program::Brought(_)),
+            remote_path: if let Program::At(path) = &program { Some(path.clone()) } else { None },
+        };
         let mut login = None;
         if let Some(host) = &target.host {
             let login = login.insert(Login::new(host, AGENT, program).await?);
@@ -157,6 +127,10 @@ impl Partner {
             link: None,
             confirmed_deletions: None,
             unchanged: None,
+            census: None,
+            warnings: Vec::new(),
+            route,
+            state: None,
         })
     }
 
@@ -165,11 +139,12 @@ impl Partner {
     pub async fn set_up(&mut self) -> Result<Home, PartnerError> {
         match self.open().await {
             Err(error) if error.may_pass() && !self.settings.is_once && self.knows_machine() => {
-                if !self.is_routine() {
+                let Some(home) = self.routine() else {
                     return self.reopen(error, &mut Backoff::new(RECONNECT_BACKOFF), &mut 0).await;
-                }
+                };
                 tracing::warn!("{}; recording changes, and trying again", harmless(&error.to_string()));
-                Ok(Home::open(&self.dir)?)
+                self.state = Some(home.clone()).filter(Home::is_link);
+                Ok(home)
             }
             opened => opened,
         }
@@ -193,11 +168,14 @@ impl Partner {
     /// Returns what a synchronisation would do, and true if that would be a first meeting. Changes nothing.
     pub async fn preview(&mut self) -> Result<(Meeting, bool), PartnerError> {
         let (ssh, sides) = self.greet().await?;
+        if self.direction() == Direction::SendOnly {
+            return self.preview_backup(ssh, &sides).await;
+        }
         self.check(&sides)?;
         self.require_queries("compare the directories")?;
         let is_first = !sides.here.has_met(&sides.there, self.direction());
         let preference = self.terms.preference.filter(|_| is_first);
-        let (ssh, mut meeting) = self.meet(ssh, &sides, preference.and_then(Preference::side)).await?;
+        let (ssh, mut meeting) = self.meet(ssh, &sides, None, preference.and_then(Preference::side)).await?;
         ssh.close().await;
         preference.into_iter().for_each(|preference| meeting.foresee(preference));
         add_rule_file(&self.dir, &self.rules_to_store(&sides)[0], &mut meeting.actions)?;
@@ -218,35 +196,26 @@ impl Partner {
             return Err(Mismatch::Unusable { place: self.target.to_string(), why, is_here: false }.into());
         }
         self.require_queries("restore files")?;
-        let is_whole = selection.path.is_root() && !selection.reverted;
         let done = retrieve(&mut ssh, (&self.dir, sides.there.mode), selection, report).await;
         self.answered(ssh, done).await?.0.close().await;
-        // The restored source must not pass for an unmounted disk.
-        if is_whole
-            && sides.there.is_backup()
-            && let Err(Mismatch::GoneHere { folder, .. }) = side::common_folder(ours, theirs, false)
-        {
-            Home::init(&self.dir, Some(folder), false)?;
-        }
         Ok(())
     }
 
-    /// Returns true if this directory has met the other one in the same direction.
-    fn is_routine(&self) -> bool {
-        let Ok(home) = Home::open(&self.dir) else { return false };
-        let is_it = |peer: &Peer| {
-            peer.backup == (self.direction() == Direction::SendOnly)
-                && peer.places.iter().any(|place| self.target.may_be(place))
-        };
-        home.is_mirror().is_ok_and(|is_mirror| is_mirror == (self.direction() == Direction::ReceiveOnly))
-            && home.peers().is_ok_and(|peers| peers.values().any(is_it))
+    /// Returns the state in which this directory has met the other one in the same direction.
+    fn routine(&self) -> Option<Home> {
+        if self.direction() == Direction::SendOnly {
+            return self.routine_link();
+        }
+        let home = Home::open(&self.dir).ok()?;
+        let is_it = |peer: &Peer| !peer.backup && peer.places.iter().any(|place| self.target.may_be(place));
+        let has_role = home.is_mirror().ok()? == (self.direction() == Direction::ReceiveOnly);
+        (has_role && home.peers().ok()?.values().any(is_it)).then_some(home)
     }
 
     fn knows_machine(&self) -> bool {
-        let peers = Home::open(&self.dir).and_then(|home| home.peers()).unwrap_or_default();
-        let prefix = self.target.machine().map(|machine| format!("{machine}:/"));
-        prefix
-            .is_some_and(|prefix| peers.values().flat_map(|peer| &peer.places).any(|place| place.starts_with(&prefix)))
+        let (Some(machine), Ok(origin)) = (self.target.machine(), Origin::open(&self.dir)) else { return false };
+        let mut peers = origin.homes().flat_map(|home| home.peers().unwrap_or_default());
+        peers.any(|(_, peer)| peer.places.iter().any(|place| place.starts_with(&format!("{machine}:/"))))
     }
 
     /// Carries the messages of the engine, and reconnects. Returns only after an error that another attempt would not mend.
@@ -305,7 +274,11 @@ impl Partner {
     async fn greet(&mut self) -> Result<(Ssh, Sides), PartnerError> {
         let unresolved = |error| Error::System("resolve the path", error);
         let root: PathBuf = std::path::absolute(&self.dir).map_err(unresolved)?.components().collect();
-        let here = Side::of(&root)?;
+        let here = if self.direction() == Direction::SendOnly {
+            Side::of_source(Source::at(&root).path())
+        } else {
+            Side::of(&root)?
+        };
         let mut ssh = self.start_agent().await?;
         messages::widen(&ssh.input);
         messages::widen(ssh.output.0.get_ref());
@@ -318,14 +291,12 @@ impl Partner {
     /// Returns the name of the folder, if the directories may be synchronised.
     fn check(&self, sides: &Sides) -> Result<String, PartnerError> {
         let ([ours, theirs], direction) = (sides.located(), self.direction());
-        // With a preference, no refusal would keep an unmounted disk from emptying its backup.
-        let may_be_restored =
-            direction == Direction::SendOnly && sides.there.is_backup() && self.terms.preference.is_none();
-        let folder = side::common_folder(ours, theirs, may_be_restored)?;
-        side::check_direction(ours, theirs, direction)?;
-        if direction == Direction::SendOnly {
-            self.require_queries("be the target of --send-only")?;
+        // The source of a backup has no `.sync`, which must not be reported in place of the wrong direction.
+        if sides.there.is_backup() {
+            side::check_direction(ours, theirs, direction)?;
         }
+        let folder = side::common_folder(ours, theirs)?;
+        side::check_direction(ours, theirs, direction)?;
         if self.has_started {
             side::check_trust(ours, theirs)?;
         }
@@ -336,6 +307,7 @@ impl Partner {
         &mut self,
         mut ssh: Ssh,
         sides: &Sides,
+        state: Option<Home>,
         preferred: Option<Where>,
     ) -> Result<(Ssh, Meeting), PartnerError> {
         let other = if sides.there.is_mirror { Role::Mirror } else { Role::Peer };
@@ -344,7 +316,7 @@ impl Partner {
             Direction::SendOnly => [Role::Source, Role::Mirror],
             Direction::ReceiveOnly => [Role::Mirror, other],
         };
-        let meeting = meeting::meet(&mut ssh, &self.dir, self.settings.rules.clone(), roles, preferred).await;
+        let meeting = meeting::meet(&mut ssh, &self.dir, (self.settings.rules.clone(), state), roles, preferred).await;
         self.answered(ssh, meeting).await
     }
 
@@ -365,7 +337,17 @@ impl Partner {
             tracing::error!("{error}");
             return Ok((ssh, Answer::default(), Vec::new()));
         }
-        let (mut ssh, meeting) = self.meet(ssh, sides, None).await?;
+        let (mut ssh, meeting) = self.meet(ssh, sides, None, None).await?;
+        let (answer, meeting) = self.decide(meeting).await?;
+        let sent = async {
+            messages::send(&mut ssh.input, &Query::SetAside).await?;
+            Ok(messages::send_list(&mut ssh.input, meeting.losers(answer, Where::There).into_iter().map(Name)).await?)
+        };
+        let sent = sent.await;
+        Ok((self.answered(ssh, sent).await?.0, answer, meeting.losers(answer, Where::Here)))
+    }
+
+    async fn decide(&mut self, meeting: Meeting) -> Result<(Answer, Meeting), PartnerError> {
         let decide = Arc::clone(&self.terms.decide);
         let (answer, meeting) = messages::in_thread(move || Ok((decide(&meeting), meeting))).await?;
         let answer = answer.map_err(PartnerError::Refused)?;
@@ -378,26 +360,18 @@ impl Partner {
                 }
             }
         }
-        let sent = async {
-            messages::send(&mut ssh.input, &Query::SetAside).await?;
-            Ok(messages::send_list(&mut ssh.input, meeting.losers(answer, Where::There).into_iter().map(Name)).await?)
-        };
-        let sent = sent.await;
-        Ok((self.answered(ssh, sent).await?.0, answer, meeting.losers(answer, Where::Here)))
+        Ok((answer, meeting))
     }
 
     /// Starts an agent, compares both sides, and tells the agent to start. Does not wait for its answer, so both engines start at once.
     async fn open(&mut self) -> Result<Home, PartnerError> {
-        let (mut ssh, sides) = self.greet().await?;
-        let folder = self.check(&sides)?;
-        let unchanged = self.compare_at_rest(&mut ssh, &sides).await;
-        (ssh, self.unchanged) = self.answered(ssh, unchanged).await?;
-        if self.unchanged.is_some() {
-            ssh.close().await;
-            return Ok(Home::open(&self.dir)?);
+        let (ssh, sides) = self.greet().await?;
+        if self.direction() == Direction::SendOnly {
+            return self.open_backup(ssh, &sides).await;
         }
-        let (mut ssh, Answer { leaves_out_git, .. }, losers) = self.negotiate(ssh, &sides).await?;
-        let home = side::prepare(&self.dir, &sides.here, folder.clone(), sides.there.mode)?;
+        let folder = self.check(&sides)?;
+        let (ssh, Answer { leaves_out_git, .. }, losers) = self.negotiate(ssh, &sides).await?;
+        let home = side::prepare(&self.dir, &sides.here, folder, sides.there.mode)?;
         let [shared_rules, standby_rules] = self.rules_to_store(&sides);
         let mut local_rules = Vec::from_iter(leaves_out_git.then(|| ".git".to_owned()));
         meeting::apply(&home, &local_rules, &losers)?;
@@ -406,14 +380,21 @@ impl Partner {
             local_rules.extend_from_slice(&standby_rules);
         }
         add_rules(&home.root, &shared_rules, false)?;
+        self.start(ssh, &sides, &home, [local_rules, standby_rules]).await;
+        Ok(home)
+    }
+
+    async fn start(
+        &mut self,
+        mut ssh: Ssh,
+        sides: &Sides,
+        home: &Home,
+        [local_rules, standby_rules]: [Vec<String>; 2],
+    ) {
         let [ours, theirs] = sides.located();
         let place = theirs.seen_from(ours);
-        // The engine needs the role of a known peer at its start.
-        if let Some(id) = sides.there.id().filter(|_| self.direction() == Direction::SendOnly) {
-            side::trust(&home, id, &place, Some(true))?;
-        }
         let start = Start {
-            folder,
+            folder: home.folder.clone(),
             mode: sides.here.mode,
             id: home.id().to_string(),
             place: ours.seen_from(theirs),
@@ -425,22 +406,6 @@ impl Partner {
         // The option confirms only deletions from before the first start.
         self.confirmed_deletions = self.confirmed_deletions.max(self.settings.yes_delete.take());
         (self.link, self.has_started) = (Some(Link { ssh, place }), true);
-        Ok(home)
-    }
-
-    /// Lets both sides compare their files with the record of their last run, at the same time.
-    async fn compare_at_rest(&self, ssh: &mut Ssh, sides: &Sides) -> Result<Option<Unchanged>, QueryError> {
-        let ([ours, theirs], began) = (sides.located(), Instant::now());
-        let is_backup = self.settings.is_once && self.direction() == Direction::SendOnly;
-        if !is_backup || self.has_started || !side::may_be_at_rest(ours, theirs) {
-            return Ok(None);
-        }
-        messages::send(&mut ssh.input, &Query::AtRest { settings: self.settings.clone() }).await?;
-        let record = self.settings.clone().check_at_rest(Home::open(&self.dir)?).await?;
-        let digest: Option<[u8; 32]> = messages::receive_within(messages::LONG_TIMEOUT, &mut ssh.output.0).await?;
-        let Some(record) = record.filter(|record| Some(record.digest) == digest) else { return Ok(None) };
-        let peer = sides.there.id().and_then(|id| id.parse().ok());
-        Ok(peer.map(|peer| Unchanged { peer, files: record.files, paths: record.indexed.paths, took: began.elapsed() }))
     }
 
     fn direction(&self) -> Direction {

@@ -1,0 +1,199 @@
+//! The state of the link to one backup, in the user's state directory.
+//!
+//! It is a `.sync` like any other, so a backup of the home directory leaves it out. If it is lost, the next run fetches the log from the
+//! backup, and reads all files of the source.
+
+use std::ffi::OsString;
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::path::{Component, Path, PathBuf};
+
+use rustix::fs::{Access, access};
+use serde::{Deserialize, Serialize};
+
+use super::runs;
+use crate::folder::{Disk, FileSystem, is_absent};
+use crate::merge::{DeviceId, RelPath};
+use crate::peer::error::{Error, cannot};
+use crate::peer::home::{self, Home, read_json, write_json};
+
+const FILE: &str = "link.json";
+/// This empty file exists once the index has all files of the source, so that the guard against mass deletion covers them.
+const SCANNED: &str = "scanned";
+
+/// Tells a directory from others.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::peer) struct Source {
+    path: OsString,
+    /// `None` if the directory is missing. A snapshot can have the same inode on another device.
+    pub(in crate::peer) inode: Option<u64>,
+    device: Option<u64>,
+}
+
+impl Source {
+    pub(in crate::peer) fn at(dir: &Path) -> Self {
+        // Links stay, because one name often leads to the latest snapshot.
+        let is_indirect = dir.components().any(|name| name == Component::ParentDir);
+        let path = if is_indirect { dir.canonicalize() } else { std::path::absolute(dir) };
+        let path: PathBuf = path.as_deref().unwrap_or(dir).components().collect();
+        let stat = Disk::open(dir).and_then(|disk| disk.stat(&RelPath::root())).ok();
+        Self { path: path.into(), inode: stat.map(|stat| stat.inode), device: stat.map(|stat| stat.device) }
+    }
+
+    pub(in crate::peer) fn path(&self) -> &Path {
+        self.path.as_ref()
+    }
+
+    /// Returns true for the same path, and for the same directory under another name.
+    pub(in crate::peer) fn is(&self, other: &Self) -> bool {
+        self.path == other.path || self.inode.is_some() && (self.inode, self.device) == (other.inode, other.device)
+    }
+}
+
+/// The options that lead to the backup from any working directory.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Route {
+    pub with: OsString,
+    pub bring: bool,
+    pub remote_path: Option<String>,
+}
+
+/// The content of `link.json`, as of the last connection.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Record {
+    pub(in crate::peer) source: Source,
+    pub route: Route,
+    /// False if the process for the backup is of 0.4.0.
+    pub(in crate::peer) records_runs: bool,
+}
+
+#[derive(Clone)]
+pub struct Link {
+    pub home: Home,
+    pub record: Record,
+}
+
+impl Link {
+    /// Returns the links of this user that have met their backup, the last used one first.
+    pub(in crate::peer) fn all() -> Vec<Self> {
+        let entries = directory().and_then(fs::read_dir).into_iter().flatten().flatten();
+        let mut links: Vec<_> = entries.filter_map(|entry| Self::open(&entry.path())).collect();
+        links.retain(|link| link.backup().is_some());
+        links.sort_by_cached_key(|link| link.home.file(runs::FILE).metadata().and_then(|it| it.modified()).ok());
+        links.reverse();
+        links
+    }
+
+    /// Like [`Self::all`], for the source `dir`.
+    pub fn of(dir: &Path) -> Vec<Self> {
+        let source = Source::at(dir);
+        let links = Self::all().into_iter().filter(|link| link.record.source.is(&source));
+        links.map(|link| Self { home: Home { root: dir.to_owned(), ..link.home }, ..link }).collect()
+    }
+
+    pub(super) fn open(base: &Path) -> Option<Self> {
+        let home = Home::open(base).ok()?;
+        let record: Record = read_json(&home.file(FILE)).ok()??;
+        Some(Self { home: Home { root: record.source.path().to_owned(), ..home }, record })
+    }
+
+    /// Creates an empty state with the key of `twin`. `name` must differ between links, and be the same at each attempt.
+    pub(in crate::peer) fn create(name: &str, folder: String, twin: Option<&Home>) -> Result<Home, Error> {
+        let parent = directory().map_err(|error| Error::System("find a place for the state of the backup", error))?;
+        let base = parent.join(&blake3::hash(name.as_bytes()).to_hex()[..16]);
+        if home::is_locked(&base) {
+            return Err(Error::Locked(base));
+        }
+        remove_all(&base)?;
+        DirBuilder::new().recursive(true).mode(0o700).create(&base).map_err(cannot("create", &base))?;
+        Home::init_with(&base, Some(folder), false, twin)
+    }
+
+    /// Makes `state` that of the source `dir`.
+    pub(in crate::peer) fn bind(state: Home, dir: &Path, record: Record) -> Result<Self, Error> {
+        if read_json(&state.file(FILE))?.as_ref() != Some(&record) {
+            write_json(&state.file(FILE), &record)?;
+        }
+        Ok(Self { home: Home { root: dir.to_owned(), ..state }, record })
+    }
+
+    pub fn backup(&self) -> Option<DeviceId> {
+        self.home.peers().ok()?.into_keys().next()
+    }
+
+    /// Returns each `MACHINE:PATH` at which the backup has been.
+    pub(in crate::peer) fn places(&self) -> Vec<String> {
+        self.home.peers().unwrap_or_default().into_values().flat_map(|peer| peer.places).collect()
+    }
+
+    pub(in crate::peer) fn has_scanned(&self, source: &Source) -> bool {
+        self.record.source.inode == source.inode && [SCANNED, "index"].iter().all(|name| self.home.file(name).exists())
+    }
+
+    pub(super) fn mark_scanned(home: &Home) -> Result<(), Error> {
+        if home.file(SCANNED).exists() { Ok(()) } else { home::write(&home.file(SCANNED), b"") }
+    }
+
+    /// Removes the state. Its list of runs goes to `heir`.
+    pub(in crate::peer) fn replace_by(&self, heir: &Home) -> Result<(), Error> {
+        if heir.base == self.home.base {
+            return Ok(());
+        }
+        let _ = fs::rename(self.home.file(runs::FILE), heir.file(runs::FILE)); // the backup has the original
+        self.remove()
+    }
+
+    pub fn remove(&self) -> Result<(), Error> {
+        remove_all(&self.home.base)
+    }
+
+    /// Returns the error to report instead of the damage to a link's log, after which the next run starts afresh.
+    pub(in crate::peer) fn discard(home: &Home) -> Error {
+        let why = io::Error::other("its log was damaged, and is removed. Run the backup again");
+        remove_all(&home.base).err().unwrap_or_else(|| cannot("use the state in", &home.base)(why))
+    }
+}
+
+/// Copies the log and the index that 0.4.0 has kept in the source, so that no file is read again, and no `forget` is lost.
+pub(in crate::peer) fn adopt(own: &Home, state: &Home) -> Result<(), Error> {
+    let from = own.file("");
+    for entry in fs::read_dir(&from).map_err(cannot("read", &from))? {
+        let name = entry.map_err(cannot("read", &from))?.file_name();
+        if name.as_bytes().starts_with(b"events") || name == "index" || name == "rules" {
+            let bytes = fs::read(from.join(&name)).map_err(cannot("read", &from))?;
+            home::write(&state.file("").join(name), &bytes)?;
+        }
+    }
+    Ok(())
+}
+
+fn remove_all(base: &Path) -> Result<(), Error> {
+    let _ = fs::remove_file(base.join(".sync").join(FILE)); // without it, the rest is no link
+    fs::remove_dir_all(base)
+        .or_else(|error| if is_absent(&error) { Ok(()) } else { Err(cannot("remove", base)(error)) })
+}
+
+/// Returns the directory of all links. A user without a home gets a temporary one, and so does root in the home of another user.
+fn directory() -> io::Result<PathBuf> {
+    let user = rustix::process::geteuid().as_raw();
+    let named = std::env::var_os("XDG_STATE_HOME").map(PathBuf::from).filter(|dir| dir.is_absolute());
+    let is_usable = |dir: &PathBuf| {
+        let existing = dir.ancestors().find_map(|at| Some((at, at.metadata().ok()?.uid())));
+        existing
+            .is_some_and(|(at, owner)| at.is_dir() && access(at, Access::WRITE_OK).is_ok() && (user != 0 || owner == 0))
+    };
+    let state = named.or_else(|| Some(std::env::home_dir().filter(|dir| dir.is_absolute())?.join(".local/state")));
+    if let Some(dir) = state.map(|state| state.join("netbelt/sync-peer")).filter(is_usable) {
+        return Ok(dir);
+    }
+    let dir = std::env::temp_dir().join(format!("netbelt-sync-peer-{user}"));
+    let _ = DirBuilder::new().mode(0o700).create(&dir); // it usually exists
+    match dir.symlink_metadata() {
+        Ok(found) if found.is_dir() && found.uid() == user && found.mode() & 0o077 == 0 => Ok(dir),
+        Ok(_) | Err(_) => {
+            Err(io::Error::other(format!("neither the home nor {} is usable. Set XDG_STATE_HOME", dir.display())))
+        }
+    }
+}

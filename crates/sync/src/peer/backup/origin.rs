@@ -1,0 +1,118 @@
+//! A directory that a command names. It can have a `.sync` of its own, links to backups, or both.
+
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use super::link::Link;
+use crate::folder::{Disk, FileSystem, IgnoreRules, Kind};
+use crate::merge::{Entry, Moment, RelPath};
+use crate::peer::error::{Error, cannot};
+use crate::peer::home::Home;
+
+pub struct Origin {
+    pub own: Option<Home>,
+    /// The running links come first, and then the last used one. Not empty without `own`.
+    pub links: Vec<Link>,
+}
+
+impl Origin {
+    pub fn open(dir: &Path) -> Result<Self, Error> {
+        let mut links = Link::of(dir);
+        links.sort_by_cached_key(|link| !link.home.is_running());
+        match Home::open(dir) {
+            Err(Error::Unprepared { .. }) if !links.is_empty() => Ok(Self { own: None, links }),
+            own => Ok(Self { own: Some(own?), links }),
+        }
+    }
+
+    /// Returns the link whose log describes the directory, unless the directory is also synchronised.
+    pub fn leading_link(&self) -> Option<&Link> {
+        let is_in_use =
+            |own: &Home| own.is_running() || !own.peers().is_ok_and(|peers| peers.values().all(|peer| peer.backup));
+        self.links.first().filter(|_| !self.own.as_ref().is_some_and(is_in_use))
+    }
+
+    /// Returns the state for the commands that read the log.
+    pub fn home(&self) -> &Home {
+        self.leading_link().map(|link| &link.home).or(self.own.as_ref()).expect("there is a link without `own`")
+    }
+
+    /// Returns all states, the directory's own first.
+    pub fn homes(&self) -> impl Iterator<Item = &Home> {
+        self.own.iter().chain(self.links.iter().map(|link| &link.home))
+    }
+
+    pub fn running(&self) -> &Home {
+        self.homes().find(|home| home.is_running()).unwrap_or_else(|| self.home())
+    }
+
+    /// Returns the directory's own state. A source gets one, with the id that it has as a source.
+    pub fn prepared(self) -> Result<Home, Error> {
+        let twin = self.home().clone();
+        self.own.map_or_else(|| Home::init_with(&twin.root, Some(twin.folder.clone()), false, Some(&twin)), Ok)
+    }
+
+    /// Deletes `top` and the paths below it for `forget`, because the engine of a source deletes nothing. Ignored paths stay, even if a
+    /// link includes them. Returns the deleted paths.
+    pub fn delete(&self, top: &RelPath) -> Result<Vec<RelPath>, Error> {
+        let (home, mut paths) = (self.home(), Vec::new());
+        let mut lines = Vec::new();
+        for home in self.homes() {
+            lines.extend(IgnoreRules::stored(&home.disk()?, IgnoreRules::PINNED_FILE).map_err(home.read_error())?);
+        }
+        lines.retain(|line| !line.starts_with(IgnoreRules::FORCE) && !line.starts_with('!'));
+        let disk = home.disk()?;
+        let walked = IgnoreRules::walk(&disk, Some(&lines), |path, stat, why| {
+            paths.extend((why.is_none() && (path == top || path.is_below(top))).then(|| (path.clone(), stat.kind)));
+        });
+        walked.map_err(home.read_error())?;
+        for (path, kind) in paths.iter().rev() {
+            let remove = || if *kind == Kind::Directory { disk.remove_directory(path) } else { disk.remove_file(path) };
+            match disk.write_into(&path.parent().unwrap_or_default(), remove) {
+                Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => {} // it has ignored files
+                removed => removed.map_err(cannot("remove", &home.root.join(path.to_string())))?,
+            }
+        }
+        Ok(paths.into_iter().map(|(path, _)| path).collect())
+    }
+}
+
+/// Returns the sources of all links of this user.
+pub fn sources() -> BTreeSet<PathBuf> {
+    Link::all().iter().filter_map(|link| link.home.root.canonicalize().ok()).collect()
+}
+
+/// Returns the links whose source contains `path` of `dir`, each with the name of that path there.
+pub fn links_around(dir: &Path, path: &RelPath) -> Vec<(Link, RelPath)> {
+    let whole = dir.canonicalize().unwrap_or_default().join(OsStr::from_bytes(path.as_bytes()));
+    let mut links: Vec<_> = Link::of(dir).into_iter().map(|link| (link, path.clone())).collect();
+    for link in Link::all() {
+        let Ok(source) = link.home.root.canonicalize() else { continue };
+        let inside =
+            whole.strip_prefix(&source).ok().and_then(|rest| RelPath::from_slice(rest.as_os_str().as_bytes()).ok());
+        if let Some(inside) = inside.filter(|_| links.iter().all(|(known, _)| known.home.base != link.home.base)) {
+            links.push((link, inside));
+        }
+    }
+    links
+}
+
+/// Returns the event up to which a restore undoes the last change of `path`. `None` if the backup has not got that change.
+pub fn before_last_change(home: &Home, path: &RelPath) -> Result<Option<String>, Error> {
+    let (history, disk) = (home.read_log(false)?, home.disk()?);
+    let tree = history.tree();
+    let mut nodes = tree.at(path).map(|node| (path, node)).into_iter().chain(tree.below(path));
+    let is_current = nodes.all(|(path, node)| is_on_disk(&disk, path, &node.entry));
+    let Some(Moment::Before(change)) = history.before_last_change(path).filter(|_| is_current) else { return Ok(None) };
+    Ok(history.events().map(|event| event.id).take_while(|id| *id != change).last().map(|id| id.to_string()))
+}
+
+fn is_on_disk(disk: &Disk, path: &RelPath, entry: &Entry) -> bool {
+    disk.stat(path).is_ok_and(|stat| match *entry {
+        Entry::File { size, mtime, .. } => (stat.size, stat.mtime) == (size, mtime),
+        Entry::Directory { .. } | Entry::Symlink { .. } => true,
+    })
+}

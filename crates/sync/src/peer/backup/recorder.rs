@@ -1,0 +1,337 @@
+//! Turns the end of a run into its record.
+//!
+//! Only the source knows that it has sent everything, and only the backup knows what it has stored. So the source reports the end, and
+//! the backup flushes, records the run, removes old versions, and answers.
+
+use std::io;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::limits::{Limits, warning_of_defaults};
+use super::link::Link;
+use super::omissions::{Census, Omissions, shortened};
+use super::runs::{Ledger, Run, State};
+use crate::folder::{Disk, FileSystem};
+use crate::merge::{DeviceId, RelPath, WallTime};
+use crate::peer::add_rules::pinned;
+use crate::peer::clock::wall_time;
+use crate::peer::error::{Error, cannot};
+use crate::peer::home::Home;
+use crate::peer::paths::{Name, path_and_reason};
+use crate::peer::status::SyncStatus;
+use crate::peer::survey::Version;
+use crate::sync::{Engine, Keep, Pressure, RunState, begin_to_note_expiry};
+use netbelt_base::helpers::counted;
+
+/// While files keep changing, the two sides are never in sync, and `sync-peer run` ends a run at this interval.
+const BUSY_INTERVAL: Duration = Duration::from_secs(60);
+/// Minimum interval between two warnings of `sync-peer run` about the same limit.
+const WARNING_INTERVAL: Duration = Duration::from_secs(3600);
+const MAX_SKIPPED: usize = 10;
+const MAX_HELD: usize = 1000;
+
+pub(in crate::peer) type Reply = oneshot::Sender<Result<(), String>>;
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(in crate::peer) enum Note {
+    End(Run),
+    Recorded { run: Run, warnings: Vec<String> },
+    Failed(String),
+    Warnings(Vec<String>),
+}
+
+impl Note {
+    fn send(&self, engine: &mut Engine<Disk>, to: DeviceId) {
+        engine.send_note(to, serde_json::to_vec(self).expect("a note is JSON").into());
+    }
+}
+
+/// The state beside the engine of a source or of a backup.
+pub(in crate::peer) struct Recorder {
+    home: Home,
+    ledger: Ledger,
+    /// The other side, while it is connected.
+    peer: Option<DeviceId>,
+    /// True if the other side accepts notes.
+    takes_notes: bool,
+    /// The warnings for the user of this side.
+    pub(in crate::peer) warnings: Vec<String>,
+    role: Role,
+}
+
+enum Role {
+    Source(Sender),
+    /// Has the last time of each warning about [`Pressure`].
+    Backup([Option<Instant>; 4]),
+}
+
+struct Sender {
+    is_continuous: bool,
+    place: String,
+    began: WallTime,
+    /// The version of the rules for which `omissions` were counted. `None` if that was before the start.
+    rules_version: Option<u64>,
+    omissions: Option<Omissions>,
+    /// The number of events and the result of the last run on this connection.
+    reported: Option<(usize, bool)>,
+    reported_at: Instant,
+    reply: Option<Reply>,
+}
+
+impl Recorder {
+    /// Returns `None` for a directory that is no part of a backup.
+    pub(in crate::peer) fn open(
+        home: &Home,
+        is_continuous: bool,
+        census: Option<&Census>,
+    ) -> Result<Option<Self>, Error> {
+        let role = match home.source()? {
+            Some(_) => Role::Backup(Default::default()),
+            None if !home.is_link() => return Ok(None),
+            None => Role::Source(Sender {
+                is_continuous,
+                place: String::new(),
+                began: wall_time(),
+                rules_version: None,
+                omissions: census.map(|census| census.omissions.clone()),
+                reported: None,
+                reported_at: Instant::now(),
+                reply: None,
+            }),
+        };
+        let ledger = Ledger::read(home)?;
+        Ok(Some(Self { home: home.clone(), ledger, peer: None, takes_notes: false, warnings: Vec::new(), role }))
+    }
+
+    /// Until the next run begins, the runs stay that the last one has spared.
+    pub(in crate::peer) fn on_start(&self, engine: &mut Engine<Disk>) {
+        if let Role::Backup(_) = self.role {
+            engine.spare_runs([self.ledger.spared_by_last.clone(), self.ledger.spared_by_next()].concat());
+        }
+    }
+
+    /// Returns the limits of a backup, which a run may have changed.
+    pub(in crate::peer) fn stored_limits(&self) -> Option<Keep> {
+        matches!(self.role, Role::Backup(_)).then(|| Limits::default().in_force(&self.home).ok())?
+    }
+
+    pub(in crate::peer) fn on_join(&mut self, engine: &mut Engine<Disk>, peer: DeviceId) {
+        match &mut self.role {
+            Role::Source(sender) => {
+                let Some(Link { record, .. }) = Link::open(&self.home.base) else { return };
+                self.takes_notes = record.records_runs;
+                sender.place = format!("{}:{}", netbelt_os::machine::host_name(), record.source.path().display());
+                (sender.reported, sender.reply) = (None, None);
+                if sender.is_continuous {
+                    sender.began = wall_time();
+                }
+            }
+            Role::Backup(_) if self.home.source().ok().flatten() != Some(peer.to_string()) => return,
+            Role::Backup(warned_at) => {
+                (*warned_at, self.takes_notes) = Default::default();
+                let spared = self.ledger.spared_by_next();
+                let present = RunState { events: engine.history().count(), older: Vec::new() };
+                engine.spare_runs(if spared.is_empty() { vec![present] } else { spared });
+            }
+        }
+        self.peer = Some(peer);
+    }
+
+    /// Ends a run of `sync-peer run` if one is due, and passes on warnings. Returns true if the engine has a note to send.
+    pub(in crate::peer) fn on_status(&mut self, engine: &mut Engine<Disk>, status: &SyncStatus) -> bool {
+        self.peer.take_if(|peer| !status.peers.contains_key(&peer.to_string()));
+        match (&mut self.role, self.peer) {
+            (Role::Source(sender), None) => sender.reply = None,
+            (Role::Source(sender), Some(peer)) if sender.is_continuous => {
+                let is_lacking = engine.is_lacking(peer);
+                let has_ended = status.settled && (is_lacking || status.is_in_step(&peer.to_string()));
+                let result = Some((engine.history().count(), has_ended && !is_lacking));
+                let is_new = sender.reported != result || sender.rules_version != Some(engine.ignore_rules().1);
+                let is_overdue = sender.reported_at.elapsed() >= BUSY_INTERVAL
+                    && sender.reported.map(|(events, _)| events) != Some(engine.history().count());
+                if has_ended && is_new || is_overdue {
+                    // Before the two sides have agreed once, the first scan may still be running.
+                    let is_complete = !is_lacking && (has_ended || sender.reported.is_some());
+                    (sender.reported, sender.reported_at) = (result, Instant::now());
+                    self.end_run(engine, status, is_complete, None);
+                    return true;
+                }
+            }
+            (Role::Backup(_), Some(peer)) if self.takes_notes => {
+                let warnings = self.warnings_of_limits(engine, status);
+                if !warnings.is_empty() {
+                    Note::Warnings(warnings).send(engine, peer);
+                    return true;
+                }
+            }
+            (Role::Backup(_), None) if self.ledger.last.is_none() || self.takes_notes => self.on_stop(engine, status),
+            (Role::Source(_) | Role::Backup(_), _) => {}
+        }
+        false
+    }
+
+    /// Keeps the warnings that no source will get.
+    pub(in crate::peer) fn on_stop(&mut self, engine: &mut Engine<Disk>, status: &SyncStatus) {
+        let warnings = self.warnings_of_limits(engine, status);
+        self.warnings.extend(warnings);
+    }
+
+    /// On the source, reports the end of a run. `reply` is dropped if the connection ends before the answer.
+    pub(in crate::peer) fn end_run(
+        &mut self,
+        engine: &mut Engine<Disk>,
+        status: &SyncStatus,
+        is_complete: bool,
+        reply: Option<Reply>,
+    ) {
+        let (Role::Source(sender), Some(peer)) = (&mut self.role, self.peer) else { return };
+        let version = engine.ignore_rules().1;
+        if sender.rules_version.replace(version).is_some_and(|before| before != version) || sender.omissions.is_none() {
+            let census = pinned(&self.home).and_then(|pinned| Census::of(&self.home, &pinned));
+            sender.omissions = census.ok().map(|census| census.omissions);
+        }
+        let mut run = Run::new(sender.began, sender.place.clone(), engine.files(), sender.omissions.clone());
+        (run.is_complete, run.is_continuous, sender.reply) = (is_complete, sender.is_continuous, reply);
+        if run.is_continuous {
+            let last = engine.history().events_from(engine.history().count().saturating_sub(1)).next();
+            run.time = last.map_or(wall_time(), |event| event.time.max(run.time));
+        }
+        add_skipped(&mut run, status);
+        if self.takes_notes {
+            return Note::End(run).send(engine, peer);
+        }
+        self.on_answer(Ok(run));
+    }
+
+    /// The error is a violation of the protocol.
+    pub(in crate::peer) fn on_note(
+        &mut self,
+        engine: &mut Engine<Disk>,
+        status: &SyncStatus,
+        (from, note): (DeviceId, &[u8]),
+    ) -> io::Result<Result<(), String>> {
+        match (&self.role, serde_json::from_slice(note).ok().filter(|_| self.peer == Some(from))) {
+            (Role::Backup(_), Some(Note::End(run))) => {
+                self.takes_notes = true;
+                engine.flush()?;
+                self.record(engine, status, run)
+                    .unwrap_or_else(|error| Note::Failed(error.to_string()))
+                    .send(engine, from);
+            }
+            (Role::Source(_), Some(Note::Recorded { run, warnings })) => {
+                self.warnings.extend(warnings);
+                self.on_answer(Ok(run));
+            }
+            (Role::Source(_), Some(Note::Failed(why))) => self.on_answer(Err(why)),
+            (Role::Source(_), Some(Note::Warnings(warnings))) => self.warnings.extend(warnings),
+            _ => return Ok(Err("an unexpected message about a backup".to_owned())),
+        }
+        Ok(Ok(()))
+    }
+
+    fn on_answer(&mut self, answer: Result<Run, String>) {
+        let copied =
+            answer.and_then(|run| copy_to_link(&self.home, &mut self.ledger, run).map_err(|it| it.to_string()));
+        let result = copied.map(|warnings| self.warnings.extend(warnings.into_iter().filter(|_| !self.takes_notes)));
+        let reply = if let Role::Source(sender) = &mut self.role { sender.reply.take() } else { None };
+        match reply {
+            Some(reply) => drop(reply.send(result)),
+            None => self.warnings.extend(result.err()),
+        }
+    }
+
+    fn record(&mut self, engine: &mut Engine<Disk>, status: &SyncStatus, mut run: Run) -> Result<Note, Error> {
+        let mut held = Vec::new();
+        for (path, older) in engine.unreceived() {
+            match engine.ignore_rules().0.why(&path, false) {
+                Some((rule, file)) if file.starts_with(".sync") => {
+                    run.omissions.get_or_insert_default().add(&path, rule, "the backup's .sync/ignore");
+                }
+                Some(_) => {}
+                None => held.push((Name(path), older.map(Version))),
+            }
+        }
+        add_skipped(&mut run, status);
+        let is_continuous = run.is_continuous;
+        run.is_complete &= !is_continuous || held.is_empty();
+        if !is_continuous {
+            let flushed = match self.ledger.last.as_ref().filter(|last| !last.is_continuous).map(|last| &last.state) {
+                Some(State::Stored { current_at, .. }) => *current_at,
+                Some(_) | None => WallTime(i64::MIN),
+            };
+            engine.flush_store(flushed).map_err(cannot("flush", &self.home.root))?;
+        }
+        let mut warnings = store(&self.home, &mut self.ledger, &run, engine.history().count(), held)?;
+        if is_continuous {
+            self.on_start(engine);
+        } else if let Err(error) = engine.clean_now() {
+            warnings.push(format!("cannot remove old versions: {error}"));
+        }
+        warnings.extend(self.warnings_of_limits(engine, status));
+        Ok(Note::Recorded { run, warnings })
+    }
+
+    fn warnings_of_limits(&mut self, engine: &mut Engine<Disk>, status: &SyncStatus) -> Vec<String> {
+        let Role::Backup(warned_at) = &mut self.role else { return Vec::new() };
+        let Pressure { removed_for_size, removed_for_room, beyond_size, in_the_way } = engine.take_pressure();
+        let command = format!(
+            "of the previous run's versions keep files from fitting onto the disk. To remove all old versions, run \
+             sync-peer gc '{}' --keep 0s there, or add --keep 0s to one run",
+            self.home.root.display().to_string().replace('\'', r"'\''")
+        );
+        let all = [
+            (removed_for_size, "of old versions were removed before the end of --keep: raise --max-size"),
+            (removed_for_room, "of old versions were removed before the end of --keep, because the disk is full"),
+            (beyond_size, "of the previous run's versions exceed --max-size: raise it, or the next run removes them"),
+            (if status.skipped.is_empty() { 0 } else { in_the_way }, &command),
+        ];
+        let mut warnings = Vec::new();
+        for ((bytes, text), last) in all.into_iter().zip(warned_at) {
+            if bytes > 0 && last.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+                *last = Some(Instant::now());
+                warnings.push(format!("in the backup, {} {text}", counted(bytes, "byte")));
+            }
+        }
+        warnings
+    }
+}
+
+fn add_skipped(run: &mut Run, status: &SyncStatus) {
+    let skipped = status.skipped.iter().filter(|one| one["harmless"] != true).take(MAX_SKIPPED);
+    run.skipped.extend(skipped.map(|one| shortened(&path_and_reason(one)).to_owned()));
+    run.is_complete &= run.skipped.is_empty();
+}
+
+/// Records `run` in the backup, whose files must be durable. Returns the warnings for the user.
+pub(in crate::peer) fn store(
+    home: &Home,
+    ledger: &mut Ledger,
+    run: &Run,
+    events: usize,
+    held: Vec<(Name, Option<Version>)>,
+) -> Result<Vec<String>, Error> {
+    let disk = home.disk()?;
+    if ledger.last.is_none() {
+        let _ = begin_to_note_expiry(&disk); // without it, `verify` takes each missing version for expired
+    }
+    let current_at = disk.stat(&RelPath::private("index")).map_err(home.read_error())?.ctime;
+    let state = if run.is_complete || held.len() <= MAX_HELD {
+        State::Stored { events, held, current_at }
+    } else {
+        State::Partial
+    };
+    let is_first = !run.is_continuous || !ledger.last.as_ref().is_some_and(|last| last.is_continuous);
+    let mut warnings = ledger.append(home, Run { state, ..run.clone() })?;
+    warnings.extend(is_first.then(|| warning_of_defaults(home)).flatten());
+    Ok(warnings)
+}
+
+/// Records `run` in its link. Returns the warnings that a backup of 0.4.0 has not given.
+pub(in crate::peer) fn copy_to_link(home: &Home, ledger: &mut Ledger, run: Run) -> Result<Vec<String>, Error> {
+    Link::mark_scanned(home)?;
+    ledger.append(home, run)
+}

@@ -1,0 +1,218 @@
+//! The record of a backup's runs, in its `.sync/runs.jsonl`. The link keeps a copy for the commands on the source.
+//!
+//! The log says what the source has had, and a run says what the backup has stored.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::fs::{File, OpenOptions};
+use std::io::{self, BufRead, BufReader, Write};
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::time::Duration;
+
+use netbelt_os::disk::flush;
+use serde::{Deserialize, Serialize};
+
+use super::omissions::Omissions;
+use crate::folder::{is_absent, is_full, reserve};
+use crate::merge::{History, Moment, WallTime};
+use crate::peer::clock::{ago, wall_time};
+use crate::peer::error::{Error, cannot};
+use crate::peer::home::Home;
+use crate::peer::paths::Name;
+use crate::peer::survey::Version;
+use crate::sync::RunState;
+
+pub(in crate::peer) const FILE: &str = "runs.jsonl";
+/// `sync-peer run` ends a run after each change, so the state of this long ago stands in for its previous run.
+const NIGHT: Duration = Duration::from_secs(24 * 3600);
+const MAX_NAMED_RULES: usize = 20;
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Run {
+    /// The start, by the clock of the source.
+    pub time: WallTime,
+    /// `MACHINE:PATH`.
+    pub source: String,
+    pub files: usize,
+    pub is_complete: bool,
+    /// The first paths that were skipped, each with the reason.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub skipped: Vec<String>,
+    /// True for a state of `sync-peer run`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(in crate::peer) is_continuous: bool,
+    /// In the file, `None` stands for those of the previous run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(in crate::peer) omissions: Option<Omissions>,
+    pub(in crate::peer) state: State,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(in crate::peer) enum State {
+    Stored {
+        /// The number of events in the log of the backup.
+        events: usize,
+        /// The files whose last version had not arrived, each with the version that the backup had.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        held: Vec<(Name, Option<Version>)>,
+        /// By the clock of the disk, the files of this run have become old versions only after this time.
+        current_at: WallTime,
+    },
+    /// The backup lacked too many files to list them.
+    Partial,
+    /// On the source: the run had the events up to this time.
+    Sent(WallTime),
+    /// No run, but the start of a time in which a source of 0.4.0 reports none.
+    Unreported,
+}
+
+impl Run {
+    pub(in crate::peer) fn new(time: WallTime, source: String, files: usize, omissions: Option<Omissions>) -> Self {
+        let state = State::Sent(wall_time());
+        Self { time, source, files, is_complete: true, skipped: Vec::new(), is_continuous: false, omissions, state }
+    }
+
+    fn stored(&self) -> Option<RunState> {
+        let State::Stored { events, held, .. } = &self.state else { return None };
+        Some(RunState { events: *events, older: held.iter().filter_map(|(_, it)| it.as_ref()?.0.content()).collect() })
+    }
+}
+
+/// Visits the records, the oldest first. Skips a line that a power failure or a full disk has cut.
+fn for_each(home: &Home, mut visit: impl FnMut(Run)) -> Result<(), Error> {
+    let path = home.file(FILE);
+    let file = match File::open(&path) {
+        Err(error) if is_absent(&error) => return Ok(()),
+        file => file.map_err(cannot("read", &path))?,
+    };
+    for line in BufReader::new(file).split(b'\n') {
+        serde_json::from_slice(&line.map_err(cannot("read", &path))?).into_iter().for_each(&mut visit);
+    }
+    Ok(())
+}
+
+pub fn all(home: &Home) -> Result<Vec<Run>, Error> {
+    let mut runs = Vec::new();
+    for_each(home, |run| runs.extend(Some(run).filter(|run| !matches!(run.state, State::Unreported))))?;
+    Ok(runs)
+}
+
+/// Replaces a time by the end of the last run that had begun by then, and returns that run. Without one, the log decides.
+pub(in crate::peer) fn select(home: &Home, history: &History, moment: Moment) -> Result<(Moment, Option<Run>), Error> {
+    let mut last = None;
+    if let Moment::At(time) = moment
+        && (home.is_link() || home.source()?.is_some())
+    {
+        for_each(home, |run| {
+            if run.time <= time && !matches!(run.state, State::Partial) {
+                last = Some(run);
+            }
+        })?;
+    }
+    Ok(match last.as_ref().map(|run| &run.state) {
+        Some(State::Stored { events, .. }) => {
+            let next = history.events_from(*events).next();
+            (next.map_or(Moment::At(WallTime(i64::MAX)), |event| Moment::Before(event.id)), last)
+        }
+        Some(State::Sent(end)) => (Moment::At(*end), last),
+        Some(State::Partial | State::Unreported) | None => (moment, None),
+    })
+}
+
+/// What the next run, and `status`, need to know of the earlier ones.
+#[derive(Default)]
+pub struct Ledger {
+    pub last: Option<Run>,
+    pub last_success: Option<Run>,
+    pub omissions: Omissions,
+    /// The rules that a warning has named since the rules last changed, each with its file.
+    named: BTreeSet<(String, String)>,
+    /// The last stored run. If it is continuous, those of the last [`NIGHT`] and one more come before it.
+    recent: VecDeque<(WallTime, RunState)>,
+    /// The result of [`Self::spared_by_next`] before the last run.
+    pub(super) spared_by_last: Vec<RunState>,
+}
+
+impl Ledger {
+    pub fn read(home: &Home) -> Result<Self, Error> {
+        let mut ledger = Self::default();
+        for_each(home, |run| drop(ledger.add(run)))?;
+        Ok(ledger)
+    }
+
+    /// Returns the runs whose versions the next run must not remove early.
+    pub(super) fn spared_by_next(&self) -> Vec<RunState> {
+        let recent = self.recent.front().into_iter().chain(self.recent.back()).map(|(_, state)| state.clone());
+        let mut states: Vec<_> = recent.chain(self.last_success.as_ref().and_then(Run::stored)).collect();
+        states.dedup_by(|a, b| (a.events, &a.older) == (b.events, &b.older));
+        states
+    }
+
+    /// Records a run durably. Returns the warnings of the omissions that none has named.
+    pub(super) fn append(&mut self, home: &Home, mut run: Run) -> Result<Vec<String>, Error> {
+        run.omissions.take_if(|omissions| *omissions == self.omissions);
+        let line = serde_json::to_string(&run).expect("a run is JSON");
+        let appended = match append_line(home, &line) {
+            Err(error) if is_full(&error) && reserve::release(&home.disk()?) => append_line(home, &line),
+            appended => appended,
+        };
+        appended.map_err(cannot("write", &home.file(FILE)))?;
+        Ok(self.add(run))
+    }
+
+    /// Notes that the log must decide about the coming time.
+    pub(in crate::peer) fn suspend(mut self, home: &Home) -> Result<(), Error> {
+        let mark = Run { state: State::Unreported, ..Run::new(wall_time(), String::new(), 0, None) };
+        if self.last.is_some() { self.append(home, mark).map(drop) } else { Ok(()) }
+    }
+
+    fn add(&mut self, mut run: Run) -> Vec<String> {
+        if matches!(run.state, State::Unreported) {
+            *self = Self::default();
+            return Vec::new();
+        }
+        self.spared_by_last = self.spared_by_next();
+        self.recent.extend(run.stored().map(|state| (run.time, state)));
+        while self.recent.get(1).is_some_and(|(time, _)| !run.is_continuous || *time < ago(NIGHT)) {
+            self.recent.pop_front();
+        }
+        let warnings = run.omissions.take().map(|omissions| self.name(omissions)).unwrap_or_default();
+        if run.is_complete {
+            self.last_success = Some(run.clone());
+        }
+        self.last = Some(run);
+        warnings
+    }
+
+    fn name(&mut self, omissions: Omissions) -> Vec<String> {
+        if omissions.hash_of_rules != self.omissions.hash_of_rules {
+            self.named.clear();
+        }
+        self.omissions = omissions;
+        let mut new = self.omissions.by_rule.iter().filter(|it| self.named.insert((it.rule.clone(), it.file.clone())));
+        let mut warnings: Vec<_> =
+            new.by_ref().take(MAX_NAMED_RULES).map(|it| format!("not backed up: {it}")).collect();
+        match (new.count(), warnings.last_mut()) {
+            (0, Some(last)) if !last.ends_with("--ignore") => *last += ". To back up such files, add --include RULE",
+            (0, _) => {}
+            (more, _) => {
+                warnings.push(format!("not backed up: the files of {more} more rules, which sync-peer status lists"))
+            }
+        }
+        warnings
+    }
+}
+
+fn append_line(home: &Home, line: &str) -> io::Result<()> {
+    let mut file = OpenOptions::new().read(true).append(true).create(true).mode(0o600).open(home.file(FILE))?;
+    let length = file.metadata()?.len();
+    let mut last = *b"\n";
+    file.read_at(&mut last, length.saturating_sub(1))?;
+    file.write_all(format!("{}{line}\n", if last == *b"\n" { "" } else { "\n" }).as_bytes())?;
+    flush(file)?;
+    // The first run may also have created the directories. Not all file systems can flush one.
+    for directory in home.file(FILE).ancestors().skip(1).take(3).filter(|_| length == 0) {
+        let _ = File::open(directory).and_then(flush);
+    }
+    Ok(())
+}

@@ -1,0 +1,32 @@
+//! The errors of `--with`.
+
+use super::side::Mismatch;
+use super::target::Target;
+use crate::peer::error::Error;
+use netbelt_base::ssh;
+
+#[derive(Debug, thiserror::Error)]
+pub enum PartnerError {
+    #[error(transparent)]
+    Local(#[from] Error),
+    #[error(transparent)]
+    Ssh(#[from] ssh::Error),
+    #[error(transparent)]
+    Mismatch(#[from] Mismatch),
+    /// The reason comes from [`Terms::decide`].
+    #[error("{0}")]
+    Refused(String),
+    #[error("sync-peer for {target} is too old to {task}")]
+    OldAgent { target: Target, task: &'static str, is_optional: bool },
+    #[error("lost the connection to {target}: {why}")]
+    Lost { target: Target, why: String },
+    /// The agent has exited with `code`, or has rejected the handshake.
+    #[error("{target}: {why}")]
+    Failed { target: Target, why: String, code: Option<i32> },
+}
+
+impl PartnerError {
+    pub(super) const fn may_pass(&self) -> bool {
+        matches!(self, Self::Lost { .. } | Self::Ssh(ssh::Error::Unreachable { is_refused: false, .. }))
+    }
+}

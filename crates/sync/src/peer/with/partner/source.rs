@@ -1,0 +1,244 @@
+//! The set-up of `--send-only`: finds or creates the state of the link, and checks that the source is the right one.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::Partner;
+use crate::folder::IgnoreRules;
+use crate::merge::DeviceId;
+use crate::peer::at_rest;
+use crate::peer::backup::limits;
+use crate::peer::backup::link::{self, Link, Record, Source};
+use crate::peer::backup::recorder::copy_to_link;
+use crate::peer::backup::runs::{Ledger, Run};
+use crate::peer::clock::wall_time;
+use crate::peer::error::Error;
+use crate::peer::home::Home;
+use crate::peer::with::error::PartnerError;
+use crate::peer::with::meeting::Meeting;
+use crate::peer::with::messages::{self, LONG_TIMEOUT, Query, QueryError};
+use crate::peer::with::side::{self, Mismatch, Sides};
+use crate::sync::Copies;
+use netbelt_base::ssh::Ssh;
+
+/// From this number of missing files, a third of all is suspicious. Below it, only more than half is.
+const MANY_FILES: usize = 10;
+
+#[derive(Clone, Copy)]
+pub struct Unchanged {
+    pub peer: DeviceId,
+    pub files: usize,
+    pub paths: usize,
+    pub took: Duration,
+}
+
+/// What is known about the source.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Standing {
+    /// The link has its index, so the engine notices a mass deletion.
+    Indexed,
+    /// 0.4.0 has left that index in the source.
+    IndexedInside,
+    /// The backup belongs to its place. But the state is lost, or another directory is at that place, such as a snapshot or a bare
+    /// mount point.
+    Expected,
+    New,
+}
+
+struct Plan {
+    source: Source,
+    standing: Standing,
+    folder: String,
+    /// The link to the backup, which may be that of another source.
+    link: Option<Link>,
+    /// The links of this source to other backups.
+    others: Vec<Link>,
+    /// The source's own `.sync`.
+    own: Option<Home>,
+}
+
+impl Plan {
+    /// Returns the state that knows most about the source.
+    fn state(&self) -> Option<Home> {
+        let link = self.link.as_ref().filter(|link| link.record.source.is(&self.source));
+        link.map(|link| &link.home).or(self.own.as_ref()).cloned()
+    }
+}
+
+impl Partner {
+    /// Returns the link with which `run` can start while the host is down.
+    pub(super) fn routine_link(&self) -> Option<Home> {
+        let is_it = |link: &Link| link.record.route.with == self.route.with && link.has_scanned(&Source::at(&self.dir));
+        Link::of(&self.dir).into_iter().find(is_it).map(|link| link.home)
+    }
+
+    pub(super) async fn preview_backup(&mut self, ssh: Ssh, sides: &Sides) -> Result<(Meeting, bool), PartnerError> {
+        let plan = self.plan(sides)?;
+        let (ssh, meeting) = self.meet(ssh, sides, plan.state(), None).await?;
+        ssh.close().await;
+        Ok((meeting, plan.standing == Standing::New))
+    }
+
+    /// Like [`Self::open`]. Returns the state of the link.
+    pub(super) async fn open_backup(&mut self, mut ssh: Ssh, sides: &Sides) -> Result<Home, PartnerError> {
+        let plan = self.plan(sides)?;
+        let is_this_link = |state: &Home| {
+            plan.link
+                .as_ref()
+                .is_some_and(|link| link.home.base == state.base && link.record.source.inode == plan.source.inode)
+        };
+        match &self.state {
+            Some(state) if plan.standing == Standing::New || !is_this_link(state) => {
+                return Err(Mismatch::Untrusted { place: sides.located()[1].place() }.into());
+            }
+            Some(_) => {}
+            None if plan.link.as_ref().is_some_and(|link| link.home.is_running()) => {
+                return Err(Error::Locked(self.target.to_string().into()).into());
+            }
+            None => ssh = self.check_source(ssh, sides, &plan).await?,
+        }
+        let link = self.prepare_link(sides, &plan)?;
+        if self.state.is_none() && self.settings.is_once && plan.standing == Standing::Indexed {
+            let unchanged = self.compare_at_rest(&mut ssh, sides, &link).await;
+            (ssh, self.unchanged) = self.answered(ssh, unchanged).await?;
+        }
+        match self.unchanged {
+            Some(_) => drop(ssh.close().await),
+            None => self.start(ssh, sides, &link.home, Default::default()).await,
+        }
+        Ok(self.state.insert(link.home).clone())
+    }
+
+    /// Changes nothing.
+    fn plan(&self, sides: &Sides) -> Result<Plan, PartnerError> {
+        self.require_queries("be the target of --send-only")?;
+        if !self.records_runs(sides) && self.settings.rules.iter().any(|line| line.starts_with(IgnoreRules::FORCE)) {
+            return Err(PartnerError::OldAgent {
+                target: self.target.clone(),
+                task: "apply --include",
+                is_optional: false,
+            });
+        }
+        let [ours, theirs] = sides.located();
+        let (source, place) = (Source::at(&self.dir), theirs.place());
+        let backup: Option<DeviceId> = sides.there.id().and_then(|id| id.parse().ok());
+        let (mut others, foreign): (Vec<_>, Vec<_>) =
+            Link::all().into_iter().partition(|it| it.record.source.is(&source));
+        let was_there = |link: &Link| link.places().contains(&place);
+        if backup.is_none() && others.iter().any(|link| was_there(link) && link.record.source.inode == source.inode) {
+            return Err(Mismatch::GoneBackup { place, path: sides.there.path.clone() }.into());
+        }
+        let folder = side::folder_of_backup(ours, theirs)?;
+        let link = others.extract_if(.., |link| link.backup() == backup).next();
+        let own = Home::open(&self.dir).ok();
+        let is_its_source = |home: &Home| sides.there.source == Some(home.id().to_string());
+        let has_index = |own: &Home| {
+            let knows_backup =
+                own.peers().is_ok_and(|all| all.iter().any(|(id, peer)| peer.backup && Some(*id) == backup));
+            knows_backup && is_its_source(own) && own.is_original() && !own.is_running() && own.file("index").exists()
+        };
+        let standing = match &link {
+            Some(link) if is_its_source(&link.home) && link.has_scanned(&source) && link.home.folder == folder => {
+                Standing::Indexed
+            }
+            Some(link) if is_its_source(&link.home) => Standing::Expected,
+            None if !sides.there.has_runs && own.as_ref().is_some_and(has_index) => Standing::IndexedInside,
+            _ if theirs.is_backup_of(ours) => Standing::Expected,
+            _ => Standing::New,
+        };
+        let may_be_empty =
+            standing == Standing::Indexed || sides.there.is_empty() || self.settings.yes_delete.is_some();
+        if source.inode.is_none() || sides.here.is_empty() && !may_be_empty {
+            return Err(Mismatch::EmptySource { place: sides.here.path.clone() }.into());
+        }
+        let link = link.or_else(|| foreign.into_iter().find(|link| link.backup() == backup && was_there(link)));
+        Ok(Plan { source, standing, folder, link, others, own })
+    }
+
+    const fn records_runs(&self, sides: &Sides) -> bool {
+        self.separates_links && !sides.there.has_old_process
+    }
+
+    /// Without an index, compares the source with the backup before anything changes.
+    async fn check_source(&mut self, ssh: Ssh, sides: &Sides, plan: &Plan) -> Result<Ssh, PartnerError> {
+        if matches!(plan.standing, Standing::Indexed | Standing::IndexedInside) || sides.there.is_empty() {
+            return Ok(ssh);
+        }
+        let (ssh, meeting) = self.meet(ssh, sides, plan.state(), None).await?;
+        let (files, lacking) = (meeting.files_there, meeting.lacking);
+        let is_confirmed = !self.settings.has_guard || self.settings.yes_delete >= Some(lacking);
+        let lacks_many = lacking >= MANY_FILES && 3 * lacking > files;
+        let is_partial = if plan.standing == Standing::New {
+            self.decide(meeting).await?;
+            // A script for snapshots with changing names always has `--prefer here`.
+            lacks_many && self.terms.preference.is_some() && !side::is_namesake(&sides.here, &sides.there, &plan.folder)
+        } else {
+            lacks_many || 2 * lacking > files
+        };
+        if is_partial && !is_confirmed {
+            return Err(Mismatch::PartialSource { place: sides.here.path.clone(), lacking, files }.into());
+        }
+        Ok(ssh)
+    }
+
+    fn prepare_link(&mut self, sides: &Sides, plan: &Plan) -> Result<Link, Error> {
+        let [ours, theirs] = sides.located();
+        let Plan { source, folder, link, others, own, .. } = plan;
+        let state = match link {
+            Some(link) if link.record.source.inode == source.inode && link.home.folder == *folder => link.home.clone(),
+            _ => {
+                // A source has one id towards all its peers and backups.
+                let twin = plan.state().or_else(|| Some(others.first()?.home.clone()));
+                let name = format!("{} {:?} {} {:?}", sides.here.path, source.inode, theirs.place(), sides.there.id());
+                let state = Link::create(&name, folder.clone(), twin.as_ref())?;
+                if let Some(own) = own.as_ref().filter(|_| plan.standing == Standing::IndexedInside) {
+                    link::adopt(own, &state)?;
+                }
+                link.iter().try_for_each(|old| old.replace_by(&state))?;
+                state
+            }
+        };
+        if let Some(id) = sides.there.id() {
+            side::trust(&state, id, &theirs.seen_from(ours), Some(true))?;
+        }
+        for old in others.iter().filter(|old| sides.there.id().is_none() && old.places().contains(&theirs.place())) {
+            self.warnings.push(format!(
+                "the earlier backup in {} is gone, so a new one begins: check that its disk is mounted",
+                self.target
+            ));
+            old.remove()?;
+        }
+        let record =
+            Record { source: source.clone(), route: self.route.clone(), records_runs: self.records_runs(sides) };
+        Link::bind(state, &self.dir, record)
+    }
+
+    /// Lets both sides compare their files with the record of their last run, at the same time. If both match, records this run.
+    async fn compare_at_rest(
+        &mut self,
+        ssh: &mut Ssh,
+        sides: &Sides,
+        link: &Link,
+    ) -> Result<Option<Unchanged>, QueryError> {
+        let ([ours, theirs], began, time) = (sides.located(), Instant::now(), wall_time());
+        messages::send(&mut ssh.input, &Query::AtRest { settings: self.settings.clone() }).await?;
+        let (home, rules) = (link.home.clone(), self.settings.rules.clone());
+        let (census, record) =
+            messages::in_thread(move || at_rest::check(&home, limits::DEFAULT, Copies::Never, &rules)).await?;
+        let digest: Option<[u8; 32]> = messages::receive_within(LONG_TIMEOUT, &mut ssh.output.0).await?;
+        let record = record.filter(|record| Some(record.digest) == digest && theirs.is_backup_of(ours));
+        let (Some(record), Some(peer)) = (record, link.backup()) else {
+            self.census = Some(census);
+            return Ok(None);
+        };
+        let run = Run::new(time, ours.place(), record.files, Some(census.omissions));
+        if link.record.records_runs {
+            messages::send(&mut ssh.input, &Query::Record { run: run.clone() }).await?;
+            self.warnings = messages::receive_within(LONG_TIMEOUT, &mut ssh.output.0).await?;
+        }
+        copy_to_link(&link.home, &mut Ledger::read(&link.home)?, run)
+            .map(|warnings| self.warnings.extend(warnings.into_iter().filter(|_| !link.record.records_runs)))?;
+        Ok(Some(Unchanged { peer, files: record.files, paths: record.indexed.paths, took: began.elapsed() }))
+    }
+}

@@ -1,0 +1,97 @@
+//! The limits of a backup.
+
+use super::*;
+use crate::common::mount::Mount;
+
+impl Site {
+    /// Runs `sync-peer` some days later. The dates of files stay, so the old versions are that much older.
+    fn run_later(&self, days: u32, line: &str) -> Option<ProcessResult> {
+        let library = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
+        if !Path::new(&library).exists() {
+            skip("faketime");
+            return None;
+        }
+        let mut command = self.command(&Vec::from_iter(line.split(' ')));
+        command.env("LD_PRELOAD", library).env("FAKETIME", format!("+{days}d"));
+        command.env("NO_FAKE_STAT", "1").env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
+        Some(run(command).expect(0))
+    }
+
+    fn with_deleted_thesis(options: &str) -> Self {
+        let site = Self::new();
+        site.shell("mkdir docs; echo 1 >docs/a; echo 2 >docs/thesis");
+        site.back_up(options);
+        site.shell("rm docs/thesis");
+        site.back_up("");
+        site
+    }
+}
+
+const BY_HAND: &str = "once docs --with b --send-only -q";
+
+#[test]
+fn stored_age_holds_for_commands_without_the_option() {
+    let site = Site::with_deleted_thesis("--keep 90d");
+    for (days, line, first_run) in [(40, BY_HAND, "complete"), (40, "gc b", "complete"), (91, BY_HAND, "expired")] {
+        let Some(result) = site.run_later(days, line).filter(|_| can_remove_old_versions()) else { return };
+        assert_eq!((&*result.stderr, &*site.runs("b", 1)[0]), ("", first_run), "{days}: {line}");
+    }
+    site.run("verify b").expect(0);
+}
+
+#[test]
+fn backup_without_stored_limits_warns_for_thirty_days() {
+    let site = Site::with_deleted_thesis("");
+    site.shell("rm b/.sync/limits.json");
+    for (days, warns, first_run) in [(20, false, "complete"), (40, true, "complete"), (51, false, "expired")] {
+        let Some(result) = site.run_later(days, BY_HAND).filter(|_| can_remove_old_versions()) else { return };
+        assert_eq!((result.stderr.contains("pass --keep once"), &*site.runs("b", 1)[0]), (warns, first_run), "{days}");
+    }
+}
+
+#[test]
+fn keep_of_zero_removes_all_versions_once() {
+    if !can_remove_old_versions() {
+        return;
+    }
+    let site = Site::with_deleted_thesis("--keep 90d");
+    assert_eq!(site.back_up("--keep 0s"), "");
+    let status = site.run("status b --json").json();
+    assert_eq!([&status["history_bytes"], &status["backups"][0]["keep_seconds"]], [0, 90 * 86_400]);
+}
+
+#[test]
+fn previous_run_may_exceed_the_size_limit_until_the_next() {
+    if !can_remove_old_versions() {
+        return;
+    }
+    let site = Site::with_deleted_thesis("--max-size 100KB");
+    site.shell("mkdir docs/photos; for n in 1 2 3; do head -c 70000 /dev/urandom >docs/photos/$n; done");
+    assert_eq!(site.back_up(""), "");
+    site.shell("mv docs/photos .");
+    assert!(site.back_up("").contains("exceed --max-size"));
+    site.run("gc b").expect(0);
+    site.run("restore out photos --with b").expect(0);
+    assert_eq!(tree(&site.path("out/photos")), tree(&site.path("photos")));
+    assert_eq!(site.runs("b", 1), ["complete"; 4]);
+    assert!(site.back_up("").contains("removed before the end of --keep: raise --max-size"));
+    assert_eq!(site.runs("b", 1), ["expired", "complete", "expired", "complete", "complete"]);
+    assert_eq!(site.back_up(""), "");
+}
+
+#[test]
+fn full_disk_fails_the_run_instead_of_removing_the_previous_one() {
+    let site = Site::new();
+    let Some(_disk) = Mount::tmpfs(&site.path("b"), "10m").filter(|_| can_remove_old_versions()) else { return };
+    site.shell("mkdir docs; head -c 5000000 /dev/urandom >docs/video");
+    site.back_up("");
+    site.shell("mv docs/video first; head -c 5000000 /dev/urandom >docs/next; echo 1 >docs/note");
+    site.run(BY_HAND).expect(1).expect_stderr(&["sync-peer gc '", "/b' --keep 0s"]);
+    assert_eq!(site.runs("b", 1), ["complete", "skipped"]);
+    for (time, dir) in site.runs("b", 0).iter().zip(["one", "two"]) {
+        site.run(&format!("restore {dir} . --with b --at {time}")).expect(0);
+    }
+    assert_eq!(site.shell("cmp first one/video; ls two"), "note");
+    site.run("gc b --keep 0s").expect(0);
+    assert_eq!(site.back_up(""), "");
+}
