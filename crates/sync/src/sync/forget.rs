@@ -1,7 +1,8 @@
 //! Permanently erases files and their old versions on all peers.
 //!
 //! The command `forget` publishes a special delete event, so it also reaches peers that are currently offline. Each peer deletes the files
-//! and then removes their old versions. The event log keeps the file names and hashes.
+//! and then removes their old versions, unless another path has the content. It repeats that whenever a file becomes an old version. The
+//! event log keeps the file names and hashes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
