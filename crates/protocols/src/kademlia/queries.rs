@@ -225,13 +225,13 @@ impl Kademlia {
             }
             Purpose::Store { .. } | Purpose::Offer { .. } => false,
         };
-        let ping = if must_respond {
-            network.table.on_timeout(contact)
-        } else {
-            network.table.contains(contact).then_some(contact)
-        };
-        if let Some(node) = ping {
-            self.start_query(now, node.at, Some(node.id), Purpose::Ping, out);
+        if must_respond {
+            if let Some(spare) = network.table.on_timeout(contact) {
+                let purpose = if spare.is_stale(now) { Purpose::Probe } else { Purpose::Ping };
+                self.start_query(now, spare.contact.at, Some(spare.contact.id), purpose, out);
+            }
+        } else if network.table.contains(contact) {
+            self.start_query(now, contact.at, Some(id), Purpose::Ping, out);
         }
     }
 

@@ -61,7 +61,7 @@ pub(super) struct Table {
     nodes: Vec<RoutingEntry>,
     buckets: Vec<Bucket>,
     /// The replacement cache: for each full bucket, the most recent node that did not fit.
-    replacements: Vec<Contact>,
+    replacements: Vec<Replacement>,
     /// A lower bound for `last_contact` of all entries. Avoids scanning the table when no entry can be stale.
     oldest_contact: Seconds,
     /// The changes since the last call of [`Self::take_changes`].
@@ -85,6 +85,20 @@ struct RoutingEntry {
     round_trip: u8,
     /// Number of consecutive queries that timed out.
     timeouts: u8,
+}
+
+/// A node that waits for a place in a full bucket. It gets no pings while it waits.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Replacement {
+    pub(super) contact: Contact,
+    last_contact: Seconds,
+}
+
+impl Replacement {
+    /// Returns true if an entry of the table would be due for a ping at this age. The address may then belong to another network.
+    pub(super) fn is_stale(&self, now: Time) -> bool {
+        seconds(now).saturating_sub(self.last_contact) >= REFRESH_INTERVAL.as_secs() as Seconds
+    }
 }
 
 impl Table {
@@ -171,7 +185,7 @@ impl Table {
 
     /// Returns the position in `replacements` of the node that waits for a free place in bucket `index`.
     fn find_replacement(&self, index: usize) -> Option<usize> {
-        self.replacements.iter().position(|spare| self.bucket_index(spare.id) == index)
+        self.replacements.iter().position(|spare| self.bucket_index(spare.contact.id) == index)
     }
 
     /// Returns true if the table already has the id of `contact`, or has too many other nodes at the public address of `contact`.
@@ -228,7 +242,7 @@ impl Table {
         if self.replacements.len() == self.replacements.capacity() {
             self.replacements.reserve_exact(if self.replacements.is_empty() { 1 << PREFIX_BITS } else { 4 });
         }
-        self.replacements.push(contact);
+        self.replacements.push(Replacement { contact, last_contact });
     }
 
     /// Records a query from `contact`. Returns true if `contact` is in the table and has not timed out, in which case it needs no ping.
@@ -293,7 +307,7 @@ impl Table {
 
     /// Records a timeout. The node is removed at once if a replacement node is waiting for its bucket. Otherwise the node is removed after
     /// `MAX_TIMEOUTS` timeouts. Returns the replacement node, which the caller must ping.
-    pub(super) fn on_timeout(&mut self, contact: Contact) -> Option<Contact> {
+    pub(super) fn on_timeout(&mut self, contact: Contact) -> Option<Replacement> {
         let at = self.find(contact)?;
         let node = &mut self.nodes[at];
         node.timeouts = node.timeouts.saturating_add(1);

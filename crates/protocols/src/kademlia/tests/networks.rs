@@ -163,3 +163,46 @@ fn routing_entry_is_replaced_if_node_restarts_with_new_id() {
     let known: Vec<_> = net.node(at(1)).contacts().filter(|contact| contact.at == at(2)).collect();
     assert_eq!(known, [net.contact(2)]);
 }
+
+/// Returns a network in which nodes 2 to 9 fill one bucket of node 1, and node 10 is the replacement for that bucket.
+fn network_with_replacement() -> Net {
+    let mut net = Net::with_nodes(0);
+    for number in 1..=10 {
+        let mut id = Id([number; 20]);
+        id.0[0] = if number == 1 { 0 } else { 0x80 };
+        let contacts = if number == 1 { Vec::new() } else { vec![at(1)] };
+        net.start(at(number), Config { networks: vec![(Family::V4, Some(id))], contacts, ..config(number) });
+        net.run(Duration::from_secs(1));
+    }
+    assert!(net.node(at(1)).contacts().map(|node| node.at).eq((2..=9).map(at)));
+    net
+}
+
+/// Stops node 2, and lets a query of node 1 to it time out.
+fn vacate_place(net: &mut Net) {
+    net.offline.insert(at(2));
+    net.search(at(1), Search::Nodes(net.contact(2).id));
+    net.run(Duration::from_secs(2));
+}
+
+#[test]
+fn reused_address_of_replacement_does_not_merge_networks() {
+    let mut net = network_with_replacement();
+    net.hosts.remove(&at(10));
+    net.run(Duration::from_mins(30));
+    net.start(at(10), config(99));
+    vacate_place(&mut net);
+    net.run(Duration::from_mins(5));
+    assert_eq!([1, 10].map(|number| net.node(at(number)).contacts().count()), [7, 0]);
+}
+
+#[test]
+fn replacement_of_any_age_takes_free_place() {
+    for minutes in [1, 30] {
+        let mut net = network_with_replacement();
+        net.tamper = |_, reply| reply.nodes.clear(); // leaves the cache as the only source of node 10
+        net.run(Duration::from_mins(minutes));
+        vacate_place(&mut net);
+        assert!(net.node(at(1)).contacts().any(|node| node == net.contact(10)), "after {minutes} minutes");
+    }
+}
