@@ -118,9 +118,10 @@ impl Failures {
     }
 
     fn publish(&self) {
+        // The first healthy run of a leader shows whether the cause was shared. An earlier restart may interrupt that run for nothing.
         let warning = self.keeps_failing().then(|| {
             format!(
-                "the command has failed in its last {} runs here, so this node leads only if no other node runs it. Once the cause is gone, restart this node while it is running",
+                "the command has failed in its last {} runs here, so this node leads only if no other node runs it. Fix the cause, and restart this running node only if it still warns after the command has worked on the leader for over a minute",
                 self.count
             )
         });
