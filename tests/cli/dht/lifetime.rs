@@ -79,6 +79,28 @@ fn lone_keeper_renews_within_a_short_lifetime() {
 }
 
 #[test]
+fn keeper_saves_newer_version_once_its_file_is_writable_again() {
+    let network = Network::start(1);
+    let [dir, moved] = ["dir", "moved"].map(|name| network.home.path().join(name));
+    let kept = dir.join("kept");
+    fs::create_dir(&dir).unwrap();
+    fs::rename(saved_greeting(&network), &kept).unwrap();
+    let mut command = node_command(&["--bootstrap", &network.addr().to_string(), "--lifetime", "500ms"]);
+    command.arg("--keep").arg(&kept);
+    let keeper = Server::start(command);
+
+    fs::rename(&dir, &moved).unwrap(); // permissions would not stop root
+    let put = network.put(&["greeting", "newer", "--min-copies", "1", "--json"]).expect(0).json();
+    keeper.process.err.line_with("cannot add a newer value");
+    fs::rename(&moved, &dir).unwrap();
+    eventually("the newer version in the file", || {
+        let text = fs::read_to_string(&kept).unwrap();
+        let added: Vec<Value> = text.lines().skip(1).flat_map(serde_json::from_str).collect();
+        if matches!(&added[..], [line] if line["seq"] == put["seq"]) { Ok(()) } else { Err(text) }
+    });
+}
+
+#[test]
 fn keeper_on_loopback_republishes_to_another_machine() {
     let Some(net) = Net::of(2, &[]) else { return };
     let network = Network::start(1);

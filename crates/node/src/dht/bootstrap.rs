@@ -128,3 +128,42 @@ pub(super) async fn stay_joined(node: NodeHandle, names: Vec<String>, is_own: im
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::net::UdpSocket;
+    use std::sync::Arc;
+
+    use netbelt_protocols::kademlia::{Config, Kademlia};
+
+    use super::*;
+    use crate::net::udp::Udp;
+
+    /// Returns the families that a node still tries to restore after one attempt. It has lost both, and its bootstrap nodes are a silent
+    /// IPv4 address and `other_name`.
+    async fn families_to_restore(other_name: Option<&str>) -> Vec<Family> {
+        let listen = "127.0.0.1:0";
+        let silent = UdpSocket::bind(listen).unwrap();
+        let mut names = vec![silent.local_addr().unwrap().to_string()];
+        names.extend(other_name.map(str::to_owned));
+        let udp = Udp::bind(listen, &[listen.parse().unwrap()]).unwrap();
+        let observer = Arc::new(|_: Notice<'_>| {});
+        let (node, mut tasks) = NodeHandle::start(Kademlia::new(Config::new(1)), udp, false, observer).await.unwrap();
+        node.shared.bootstrap.send_modify(|state| state.lost = [Family::V4, Family::V6].into());
+        let mut state = node.shared.bootstrap.subscribe();
+        tasks.spawn(stay_joined(node, names, |_| false));
+        let attempt = tokio::time::timeout(Duration::from_mins(1), state.wait_for(|state| !state.error.is_empty()));
+        attempt.await.unwrap().unwrap().lost.iter().copied().collect()
+    }
+
+    #[tokio::test]
+    async fn lost_family_without_bootstrap_node_is_not_retried() {
+        assert_eq!(families_to_restore(None).await, [Family::V4]);
+    }
+
+    #[tokio::test]
+    async fn lost_family_is_retried_while_a_name_is_unresolved() {
+        // Without a port, the resolution fails before any DNS query.
+        assert_eq!(families_to_restore(Some("no-port")).await, [Family::V4, Family::V6]);
+    }
+}
