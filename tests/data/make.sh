@@ -24,6 +24,7 @@
 #   0.5.0/failing      failing  the first that stores a hash of the command
 #   0.5.0/state        state    the first that stores the ids of contacts; only state.json
 #   0.5.0/cache        cache    the same
+#   0.5.0/runs         runs     the first whose backups store limits and runs
 set -eu
 name=make.sh
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -403,6 +404,21 @@ mirror() {
 # zero_reserve DIRECTORY: only the size of .sync/reserve matters, and its 2 MiB would not compress.
 zero_reserve() {
     for piece in "$1"/.sync/reserve/*; do dd if=/dev/zero of="$piece" bs="$(wc -c <"$piece")" count=1 conv=notrunc status=none; done
+}
+
+# A backup with stored limits and two runs, and a repository with a rule on standby. The state of the link is only a cache.
+runs() {
+    mkdir -p source/.git
+    echo first >source/note
+    echo private >source/notes.own
+    sync-peer once source --with server --ignore '*.own'
+    rm source/.syncignore
+    sync-peer once source --with backup --send-only --keep 36500d
+    echo second >source/note
+    sync-peer once source --with backup --send-only
+    sed -i "s|\"[^\"]*:$work|\"PLACE|" source/.sync/peers.jsonl backup/.sync/peers.jsonl backup/.sync/runs.jsonl
+    for peer in source backup; do zero_reserve $peer; done
+    pack source backup
 }
 
 # A source and its backup, at rest and with a pinned ignore rule. The backup has a deleted file and a reverted edit.

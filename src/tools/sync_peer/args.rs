@@ -115,7 +115,7 @@ pub(super) enum Command {
     Wait {
         /// Synchronised directory, for which sync-peer run must be running
         dir: PathBuf,
-        /// Wait for the peer with this name or id only; repeatable
+        /// Wait for the peer with this name or id only; repeatable. Beside a two-way link, a running backup needs this option
         #[arg(long, value_name = "ID")]
         peer: Vec<String>,
         /// Wait only for peers that are connected

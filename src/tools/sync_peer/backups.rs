@@ -42,7 +42,12 @@ pub(super) fn runs(dir: &Path, output: &Output) -> Result<(), Failure> {
     for link in &links {
         rows.extend(runs::all(&link.home)?.into_iter().map(|run| Row { run, with: Some(with(link)), is_kept: None }));
     }
-    rows.sort_by_key(|row| row.run.time);
+    if links.len() > 1 {
+        rows.sort_by_key(|row| row.run.time);
+    }
+    if rows.is_empty() {
+        tracing::info!("no run is recorded, which needs 0.5.0 on both sides: sync-peer log lists the changes");
+    }
     let json = |Row { run, with, is_kept }: &Row| {
         json!({
             "event": "run", "time": run.time, "source": run.source, "with": with, "files": run.files, "complete": run.is_complete,
@@ -75,7 +80,8 @@ pub(super) fn status(origin: &Origin) -> Result<(Vec<Value>, String), Failure> {
     if let Some(own) = &origin.own
         && own.source()?.is_some()
     {
-        let Limits { keep, max_size } = Limits::stored(own)?;
+        let (stored, in_force) = (Limits::stored(own)?, Limits::default().in_force(own)?);
+        let (keep, max_size) = (stored.keep.map(|_| in_force.age), stored.max_size.map(|_| in_force.bytes));
         let unknown = || "not stored yet".to_owned();
         let age = keep.map_or_else(unknown, |age| match age.as_secs() {
             seconds @ 1.. if seconds % 86_400 == 0 => format!("{}d", seconds / 86_400),

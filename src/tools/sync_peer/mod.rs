@@ -1,5 +1,6 @@
 //! `sync-peer`: keeps directories on several machines synchronised.
 
+use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::io::IsTerminal;
 use std::time::Duration;
@@ -367,10 +368,17 @@ async fn forget(origin: &Origin, path: &RelPath, time: Duration, output: &Output
             answer => done = done.or(Some(answer?)),
         }
     }
-    let unlogged =
-        || json!({ "forgotten": Vec::from_iter(deleted.iter().map(|it| path_event("forget", it, json!({})))) });
-    let done = done.or_else(|| (!deleted.is_empty()).then(unlogged));
-    let done = done.ok_or_else(|| Failure::new(Kind::No, format!("'{path}': the log has no such path")))?;
+    if done.is_none() && deleted.is_empty() {
+        return Err(Failure::new(Kind::No, format!("'{path}': the log has no such path")));
+    }
+    let mut done = done.unwrap_or_default();
+    let logged = done["forgotten"].as_array().cloned().unwrap_or_default();
+    let all = logged.into_iter().chain(deleted.iter().map(|path| path_event("forget", path, json!({}))));
+    let mut seen = BTreeSet::new();
+    done["forgotten"] = all.filter(|one| seen.insert(one.to_string())).collect();
+    if !origin.links.is_empty() {
+        tracing::info!("each backup keeps these files until its next run by this user");
+    }
     for (key, remark) in [
         ("forgotten", ""),
         ("kept", " stays in this directory, because it is ignored"),

@@ -185,9 +185,8 @@ pub(super) fn verify(home: &Home, output: &Output) -> Result<(), Failure> {
     output.result(&json, || format!("{all}: {}", counted(different, "difference")))?;
     let remedy = match (different, is_damaged) {
         (0, _) => return Ok(()),
-        _ if home.source()?.is_some() => {
-            ". Delete the damaged current files there, and run the backup again. A damaged old version is lost"
-        }
+        (_, true) if home.source()?.is_some() => ". Move the damaged files away, and run the backup again",
+        _ if home.source()?.is_some() => ". A complete run of the backup repairs current files, but no old versions",
         (_, true) if home.is_link() => ". Get the damaged files back with sync-peer restore DIR PATH --with BACKUP",
         _ if home.is_link() => ". The next run backs up these changes",
         (_, true) => ". Read docs/sync-peer.md#repair-damaged-files before you start sync-peer run",

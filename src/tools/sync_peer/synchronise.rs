@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use netbelt_sync::peer::Error;
-use netbelt_sync::peer::add_rules::{add_rules, check_lines};
+use netbelt_sync::peer::add_rules::{add_rules, check_lines, is_in_work_tree, put_on_standby};
 use netbelt_sync::peer::connect::{Connections, Miss};
 use netbelt_sync::peer::discover::discover;
 use netbelt_sync::peer::engine::{Config, Event};
@@ -193,6 +193,9 @@ async fn synchronise_one(
     }
     if partner.is_none() || run.receive_only {
         add_rules(&home.root, &rules, run.receive_only)?;
+        if !run.receive_only && is_in_work_tree(&home.root) {
+            put_on_standby(&home, &rules)?;
+        }
     }
     let start = if once.is_some() && partner.is_some() { Worker::start_unwatched } else { Worker::start };
     let mut printer = printer.with_stop(stop.clone());

@@ -37,7 +37,12 @@ pub(super) fn standby(home: &Home) -> Result<Vec<String>, Error> {
     IgnoreRules::stored(&home.disk()?, IgnoreRules::STANDBY_FILE).map_err(home.read_error())
 }
 
-pub(super) fn put_on_standby(home: &Home, lines: &[String]) -> Result<(), Error> {
+/// Returns true if git can remove the `.syncignore` of `root`.
+pub fn is_in_work_tree(root: &Path) -> bool {
+    root.canonicalize().is_ok_and(|root| root.ancestors().any(|at| at.join(".git").exists()))
+}
+
+pub fn put_on_standby(home: &Home, lines: &[String]) -> Result<(), Error> {
     let mut all = standby(home)?;
     if lines.iter().all(|line| all.contains(line)) {
         return Ok(());

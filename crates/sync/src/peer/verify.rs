@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use super::backup::kept;
+use super::backup::kept::{self, Present};
 use super::error::Error;
 use super::home::Home;
 use super::status::Amount;
@@ -39,13 +39,20 @@ pub fn verify<E: From<Error>>(
 ) -> Result<(Amount, bool), E> {
     let (history, disk) = (home.read_log(true)?, home.disk()?);
     let (rules, _) = IgnoreRules::read(&disk).map_err(home.read_error())?;
+    let present = home.source()?.map(|_| Present::read(&disk)).transpose().map_err(home.read_error())?;
     let (mut amount, mut is_damaged) = (Amount::default(), false);
     for (path, node) in history.tree().iter().filter(|(path, node)| !rules.is_ignored(path, node.entry.is_directory()))
     {
         if let Entry::File { size, .. } = node.entry {
             amount.add_file(size);
         }
-        match difference(&disk, path, &node.entry) {
+        // After an incomplete run, a backup has the only copy of the previous version.
+        let older = present.as_ref().and_then(|present| present.at(path)).filter(|older| !older.is_alike(&node.entry));
+        let found = difference(&disk, path, &node.entry).and_then(|found| match found.and(older) {
+            Some(older) => Ok(difference(&disk, path, older)?.or(Some("its last version has not arrived"))),
+            None => Ok(found),
+        });
+        match found {
             Ok(None) => {}
             Ok(Some(what)) => {
                 is_damaged |= what == DAMAGED;
@@ -72,7 +79,7 @@ pub fn verify<E: From<Error>>(
             }
         }
     }
-    if home.source()?.is_some() {
+    if present.is_some() {
         kept::faults(home, &history, &rules)?.iter().try_for_each(|(path, what)| differs(path, what))?;
     }
     Ok((amount, is_damaged))

@@ -32,6 +32,8 @@ pub(super) struct Guard {
     allowance: usize,
     /// Total size of the files that peers have deleted without a pause of `WINDOW`, and the time of the last such deletion.
     deleted_bytes: (u64, Time),
+    /// The inodes of the files of a source that have replaced one of equal size, since the engine was idle.
+    copied: BTreeSet<u64>,
 }
 
 impl Guard {
@@ -82,6 +84,20 @@ impl Guard {
     /// Notes that the engine has removed a file of `bytes` for a peer.
     pub(super) fn on_removed(&mut self, now: Time, bytes: u64) {
         self.deleted_bytes = (self.recently_deleted(now).saturating_add(bytes), now);
+    }
+
+    pub(super) fn on_copied(&mut self, inode: u64) {
+        self.copied.insert(inode);
+    }
+
+    pub(super) fn on_idle(&mut self) {
+        self.allowance = 0;
+        self.copied.clear();
+    }
+
+    /// Returns true if over a third of all `files` are `lost`, and most others are new copies, as after an interrupted `cp -r`.
+    pub(super) fn is_half_copied(&self, lost: usize, files: usize) -> bool {
+        lost >= MIN_MASS_DELETION && 3 * lost > files && 2 * self.copied.len() > files.saturating_sub(lost)
     }
 
     pub(super) fn recently_deleted(&self, now: Time) -> u64 {

@@ -515,7 +515,7 @@ impl<F: FileSystem> Engine<F> {
             self.shared.todo.twins.clear();
             self.shared.todo.fresh = Fresh::default();
             self.shared.copies.complete_at_version = None; // files that kept changing were left out
-            self.shared.guard.allow(0);
+            self.shared.guard.on_idle();
             self.send_settled();
             self.schedule_compaction();
             let state = (self.shared.index.version(), self.shared.log.batches());
@@ -555,7 +555,7 @@ impl<F: FileSystem> Engine<F> {
             && self.scanner.missing.is_empty()
             && !self.shared.recovery.is_active();
         if is_resting && !self.allowance_ends_with_scan {
-            self.shared.guard.allow(0);
+            self.shared.guard.on_idle();
         }
         if is_resting && self.compact_at.is_none() {
             self.schedule_compaction();

@@ -7,6 +7,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use rustix::io::Errno;
@@ -59,12 +60,14 @@ pub(super) struct Scanner<F: FileSystem> {
     pub(super) has_listed: bool,
     /// Directories that matched the index with all their descendants at the start. Until the next poll, a scan does not enter them.
     pub(super) unchanged: BTreeSet<RelPath>,
+    /// The rules that have matched a path of a source, each with its file.
+    pub(super) applied_rules: BTreeSet<(String, PathBuf)>,
     forget_names_at: Time,
 }
 
 impl<F: FileSystem> Default for Scanner<F> {
     fn default() -> Self {
-        let (unlisted, hashing, missing, unchanged) = Default::default();
+        let (unlisted, hashing, missing, unchanged, applied_rules) = Default::default();
         Self {
             unlisted,
             hashing,
@@ -72,6 +75,7 @@ impl<F: FileSystem> Default for Scanner<F> {
             missing_since: None,
             has_listed: false,
             unchanged,
+            applied_rules,
             forget_names_at: Time::ZERO,
         }
     }
@@ -280,6 +284,11 @@ impl<F: FileSystem> Scanner<F> {
         let is_excluded = shared.is_excluded(path, is_directory) || shared.is_left_for_later(path, is_directory);
         shared.note_entry(path, stat, is_excluded);
         if is_excluded {
+            if shared.is_source
+                && let Some((rule, file)) = shared.rules.in_force().why(path, is_directory)
+            {
+                self.applied_rules.insert((rule.to_owned(), file.to_owned()));
+            }
             // A rule can match only directories, or only files. If such an entry has replaced the other kind, that one is deleted.
             let is_replaced =
                 shared.index.get(path).is_some_and(|known| known.on_disk.entry.is_directory() != is_directory);
@@ -345,7 +354,11 @@ impl<F: FileSystem> Scanner<F> {
                 if !known.is_some_and(|known| known.on_disk.entry.is_directory()) {
                     shared.todo.listings.insert(path.clone());
                 }
-                self.classify(shared, path, Entry::Directory { mode: stamp.mode }, stamp, None);
+                // With the mode of an unreadable directory, the backup could not read the files that it has there.
+                let is_closed =
+                    shared.disk.is_source() && stamp.mode & 0o500 != 0o500 && shared.disk.list(path).is_err();
+                let mode = if is_closed { stamp.mode | 0o500 } else { stamp.mode };
+                self.classify(shared, path, Entry::Directory { mode }, stamp, None);
             }
             Kind::File => self.check_file(shared, path, stamp, check)?,
         }
@@ -359,6 +372,10 @@ impl<F: FileSystem> Scanner<F> {
             || self.hashing.iter().any(|hashing| hashing.path == *path && hashing.stamp == stamp);
         if is_read && check.writer == Writer::Unknown {
             return Ok(());
+        }
+        let is_copy = |before: Stamp| before.inode != stamp.inode && before.size == stamp.size;
+        if shared.disk.is_source() && shared.index.get(path).and_then(|known| known.stamp).is_some_and(is_copy) {
+            shared.guard.on_copied(stamp.inode);
         }
         let rename = detect_rename(shared, path, &stamp);
         let is_renamed = rename.is_some();

@@ -145,6 +145,21 @@ fn sync_peer_keeps_backup_roles_pinned_rules_and_old_versions() {
     assert_eq!(["backup/new", "old/gone", "old/note"].map(text), ["new\n", "deleted\n", "local edit\n"]);
 }
 
+#[test]
+fn sync_peer_keeps_limits_runs_and_rules_on_standby() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = &dir.path().canonicalize().unwrap();
+    unpack_pair("0.5.0/runs", "backup", dir);
+    let sync = |words: &str| run(in_dir(sync_peer(), dir, &words.split(' ').collect::<Vec<_>>())).expect(0);
+    let runs = json_lines(&sync("runs backup --json").stdout);
+    assert_eq!(runs.len(), 2);
+    sync(&format!("restore old . --with backup --at {}", runs[0]["time"].as_str().unwrap()));
+    assert_eq!(fs::read_to_string(dir.join("old/note")).unwrap(), "first\n");
+    sync("once source --with backup --send-only");
+    assert_eq!(sync("status backup --json").json()["backups"][0]["keep_seconds"], 36_500 * 86_400_u64);
+    assert!(!dir.join("backup/notes.own").exists());
+}
+
 /// A directory that counted as a copy would not publish the deletion.
 #[test]
 fn sync_peer_recognises_stored_exfat_volume() {

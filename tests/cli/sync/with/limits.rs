@@ -55,7 +55,9 @@ fn keep_of_zero_removes_all_versions_once() {
         return;
     }
     let site = Site::with_deleted_thesis("--keep 90d");
-    assert_eq!(site.back_up("--keep 0s"), "");
+    assert_eq!(site.back_up("--keep 0s --ignore thesis"), "");
+    assert_eq!(site.runs("b", 1)[0], "expired", "a later rule excuses no missing version");
+    site.run(&format!("restore out . --with b --at {}", site.runs("b", 0)[0])).expect(1);
     let status = site.run("status b --json").json();
     assert_eq!([&status["history_bytes"], &status["backups"][0]["keep_seconds"]], [0, 90 * 86_400]);
 }
@@ -94,4 +96,7 @@ fn full_disk_fails_the_run_instead_of_removing_the_previous_one() {
     assert_eq!(site.shell("cmp first one/video; ls two"), "note");
     site.run("gc b --keep 0s").expect(0);
     assert_eq!(site.back_up(""), "");
+    site.shell("cp first docs/next");
+    site.run(BY_HAND).expect(1);
+    assert!(site.run("verify b").expect(1).stdout.starts_with("next: its last version has not arrived"));
 }

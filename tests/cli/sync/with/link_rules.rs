@@ -99,7 +99,8 @@ fn include_adds_ignored_files_to_one_backup() {
     site.run(two_way).expect(0);
     assert_eq!(site.files("new"), ".git/HEAD .gitignore .syncignore out/kept");
     assert_eq!(site.files("server"), ".gitignore .syncignore");
-    assert!(site.back_up("").contains("by the rule '.git'"));
+    let warnings = site.back_up("");
+    assert!(["by the rule '.git'", "had --ignore '.git/logs'"].iter().all(|it| warnings.contains(it)), "{warnings}");
 }
 
 #[test]
@@ -121,4 +122,25 @@ fn backup_above_or_below_a_synchronised_directory_obeys_its_rules_and_copies_no_
     }
     assert_eq!(site.shell("find docs above/app -name .sync"), "docs/app/.sync");
     site.run("wait docs/app").expect(0);
+}
+
+#[test]
+fn rule_of_an_option_outlasts_its_file_for_a_mirror_of_a_subdirectory_in_git() {
+    let site = Site::new();
+    site.shell("mkdir .git; host/bin/sync-peer init docs; echo 1 | tee docs/a docs/.env");
+    site.start("run docs --no-discovery --listen 127.0.0.1:0 --ignore .env").kill();
+    site.shell("rm docs/.syncignore");
+    site.run("once stick --with docs --receive-only").expect(0);
+    site.back_up("");
+    assert_eq!(["stick", "b"].map(|dir| site.files(dir)), ["a"; 2]);
+}
+
+#[test]
+fn running_backup_names_a_rule_that_begins_to_match() {
+    let site = Site::new();
+    site.shell("mkdir docs; echo .env >docs/.syncignore");
+    let source = site.start("run docs --with b --send-only -q");
+    site.wait_for("b/.sync/runs.jsonl");
+    site.shell("echo 1 >docs/.env");
+    source.err.line_with("not backed up: .env");
 }

@@ -61,7 +61,9 @@ fn verify_finds_damaged_and_missing_old_versions() {
 #[test]
 fn restored_directories_get_their_modes() {
     let site = Site::new();
-    site.shell("mkdir -p docs/d/e; echo 1 >docs/d/e/a; chmod 777 docs; chmod 775 docs/d; chmod 750 docs/d/e");
+    site.shell("mkdir -p docs/d/e; echo 1 >docs/d/e/a; chmod 775 docs/d; chmod 750 docs/d/e");
+    site.back_up("");
+    site.shell("chmod 777 docs");
     site.back_up("");
     let modes = |dir: &str| ["", "d", "d/e"].map(|at| site.path(dir).join(at).metadata().unwrap().mode() & 0o777);
     site.run("restore new d/e/a --with b").expect(0);

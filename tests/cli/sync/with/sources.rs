@@ -59,7 +59,9 @@ fn half_copied_source_needs_a_confirmation_but_a_whole_copy_does_not() {
     site.back_up("");
     site.shell("mv docs first; cp -a first docs; mv docs/d docs/renamed");
     assert_eq!(site.back_up(""), "");
-    site.shell("mv docs second; mkdir docs; cp -a second/renamed docs");
+    site.shell("cp -a docs second; rm -r docs/*; cp -a second/renamed docs");
+    site.run("once docs --with b --send-only").expect(1).expect_stderr(&["--yes-delete 10"]);
+    site.shell("mv docs third; mkdir docs; cp -a second/renamed docs");
     site.run("once docs --with b --send-only --prefer here").expect(6).expect_stderr(&["--yes-delete 10"]);
     assert_eq!(tree(&site.path("b")), tree(&site.path("second")));
     site.back_up("--yes-delete 10");
@@ -93,7 +95,83 @@ fn forget_reaches_each_backup_with_its_next_run() {
         site.run(&format!("forget {path}")).expect(0);
     }
     site.run("forget docs typo").expect(1);
+    site.shell("echo 2 >docs/unsaved");
+    assert_eq!(site.run("forget docs unsaved").expect(0).stdout, "unsaved\n");
+    site.shell("mv docs original; cp -a original docs");
     site.back_up("--include kept");
     assert_eq!(site.shell("grep -rl secret docs b state || :; cat docs/kept b/kept"), "1 1");
     site.run("verify b").expect(0);
+}
+
+#[test]
+fn stale_state_does_not_hide_a_mass_deletion() {
+    let site = Site::new();
+    site.shell("mkdir docs; echo 0 >docs/a");
+    site.back_up("");
+    site.shell("cp -a state stale; for n in $(seq 10); do echo $n >docs/$n; done");
+    site.back_up("");
+    site.shell("rm -r state docs/[1-9]*; mv stale state");
+    site.run("once docs --with b --send-only").expect(6).expect_stderr(&["lacks 10 of the 11"]);
+}
+
+#[test]
+fn snapshots_with_changing_paths_are_guarded_despite_prefer() {
+    let site = Site::new();
+    site.shell(
+        "mkdir -p 1/docs/mount 3/docs; for n in $(seq 30); do echo $n >1/docs/$n; done; mv 1/docs/1? 1/docs/mount
+        cp -a 1 2; rm 2/docs/mount/*; cp -a 1/docs/1 3/docs",
+    );
+    let night = |number| site.run(&format!("once {number}/docs --with b --send-only --prefer here -q"));
+    night(1).expect(0);
+    night(2).expect(0).expect_stderr(&["mount is empty, so its 10 files"]);
+    night(3).expect(6).expect_stderr(&["--yes-delete 19"]);
+}
+
+#[test]
+fn replaced_source_starts_a_deleted_backup_anew_but_not_an_unmounted_one() {
+    let site = Site::new();
+    let Some(disk) = Mount::tmpfs(&site.path("b"), "5m") else { return };
+    site.shell("mkdir docs; echo 1 >docs/a");
+    site.back_up("");
+    site.shell("mv docs first; cp -a first docs; rm -r b/a b/.sync");
+    assert!(site.back_up("").contains("a new one begins"));
+    drop(disk);
+    site.shell("mv docs second; cp -a first docs");
+    site.run("once docs --with b --send-only").expect(5).expect_stderr(&["Mount its disk"]);
+}
+
+#[test]
+fn backup_does_not_hide_the_log_of_a_directory_without_peers() {
+    let site = Site::new();
+    site.shell("host/bin/sync-peer init docs; echo 1 >docs/old; host/bin/sync-peer gc docs; mv docs/old docs/new");
+    site.back_up("");
+    site.run("log docs old").expect(0);
+}
+
+#[test]
+fn deleted_directory_with_most_files_needs_no_confirmation() {
+    let site = Site::new();
+    site.shell("mkdir -p docs/target; echo 0 >docs/a; for n in $(seq 12); do echo $n >docs/target/$n; done");
+    site.back_up("");
+    site.shell("rm -r docs/target");
+    assert_eq!([site.back_up(""), site.files("b")], ["", "a"]);
+}
+
+#[test]
+fn unreadable_directory_leaves_its_earlier_files_restorable() {
+    let site = Site::new();
+    let is_root = rustix::process::geteuid().is_root();
+    if is_root && !has(&["setpriv"]) {
+        return;
+    }
+    let user = if is_root { "setpriv --bounding-set -dac_override,-dac_read_search" } else { "" };
+    site.shell("mkdir -p docs/d; echo 1 >docs/d/a");
+    site.back_up("");
+    let script = format!("chmod 0 docs/d; {user} host/bin/sync-peer once docs --with b --send-only -q || echo $?");
+    assert_eq!(site.shell(&script), "1");
+    assert_eq!(site.runs("b", 1), ["complete", "skipped"]);
+    assert_eq!(
+        site.shell(&format!("{user} host/bin/sync-peer restore out . --with b; chmod 700 docs/d b/d out/d")),
+        "d d/a"
+    );
 }

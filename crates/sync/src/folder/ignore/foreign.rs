@@ -83,15 +83,20 @@ impl Place<'_> {
         Ok(self.read(name)?.map(|text| self.foreign(name, text, rank)))
     }
 
-    /// Returns the rules on standby that are in force.
+    /// Returns the rules of options that apply although `.syncignore` may lack them.
     fn standby(&self) -> io::Result<Option<Foreign>> {
-        let Some(mut text) = self.read(".sync/standby")? else { return Ok(None) };
-        if self.path(".syncignore").exists() {
-            let pinned = self.read(".sync/pinned")?.unwrap_or_default();
-            let lines = text::lines(&text).filter(|line| text::lines(&pinned).any(|other| other == *line));
-            text = Vec::from_iter(lines).join(&b'\n');
+        let standby = self.read(".sync/standby")?.unwrap_or_default();
+        let pinned = self.read(".sync/pinned")?.unwrap_or_default();
+        let has = |text: &[u8], line: &[u8]| text::lines(text).any(|other| other == line);
+        let mut lines: Vec<_> = text::lines(&standby).collect();
+        match self.read(".syncignore")? {
+            Some(shared) => lines.retain(|line| has(&pinned, line) && !has(&shared, line)),
+            // Once the engine has stopped, its pinned rules may be those of a backup by 0.4.0.
+            None if self.path(".sync/boot").exists() => lines.extend(text::lines(&pinned)),
+            None => {}
         }
-        Ok(Some(self.foreign(".sync/standby", text, Rank::Outer)))
+        lines.retain(|line| !line.is_empty() && !line.starts_with(IgnoreRules::FORCE.as_bytes()));
+        Ok((!lines.is_empty()).then(|| self.foreign(".sync/standby", lines.join(&b'\n'), Rank::Outer)))
     }
 
     fn foreign(&self, name: &str, text: Vec<u8>, rank: Rank) -> Foreign {

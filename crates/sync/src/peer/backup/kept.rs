@@ -73,7 +73,7 @@ struct Old {
     runs: Vec<usize>,
 }
 
-/// Leaves out the versions that `forget` has removed, and those of ignored files, which may never have been sent.
+/// Leaves out the versions that `forget` has removed.
 fn old_versions<'a>(history: &'a History, runs: &'a [Run], rules: &'a IgnoreRules) -> impl Iterator<Item = Old> + 'a {
     let mut replaced_at = BTreeMap::new();
     for (number, event) in history.events().enumerate() {
@@ -98,9 +98,10 @@ fn old_versions<'a>(history: &'a History, runs: &'a [Run], rules: &'a IgnoreRule
         let logged = ends.range((number + 1, 0)..=(end, usize::MAX)).map(|(_, position)| *position);
         let arrived = logged.filter(|position| behind.is_none_or(|runs| !runs.contains_key(position)));
         let held = behind.into_iter().flatten().filter(|(_, older)| **older == Some(content));
-        let runs = arrived.chain(held.map(|(position, _)| *position)).collect();
-        let is_expected = !forgotten.contains(&content) && !rules.is_ignored(&path, false);
-        is_expected.then_some(Old { path, time: event.time, content, size, runs })
+        let is_ignored = rules.is_ignored(&path, false);
+        let all = arrived.chain(held.map(|(position, _)| *position));
+        let runs = all.filter(|position| !(is_ignored && runs[*position].lacks_ignored)).collect();
+        (!forgotten.contains(&content)).then_some(Old { path, time: event.time, content, size, runs })
     })
 }
 

@@ -65,6 +65,8 @@ pub struct Route {
 pub struct Record {
     pub(in crate::peer) source: Source,
     pub route: Route,
+    /// The device of the backup, which tells a deleted one from an unmounted one.
+    pub(in crate::peer) device: Option<u64>,
     /// False if the process for the backup is of 0.4.0.
     pub(in crate::peer) records_runs: bool,
 }
@@ -136,12 +138,15 @@ impl Link {
         if home.file(SCANNED).exists() { Ok(()) } else { home::write(&home.file(SCANNED), b"") }
     }
 
-    /// Removes the state. Its list of runs goes to `heir`.
+    /// Removes the state. Its runs go to `heir`, and so does its log, which may have a `forget` that the backup lacks.
     pub(in crate::peer) fn replace_by(&self, heir: &Home) -> Result<(), Error> {
         if heir.base == self.home.base {
             return Ok(());
         }
         let _ = fs::rename(self.home.file(runs::FILE), heir.file(runs::FILE)); // the backup has the original
+        if !heir.file("index").exists() {
+            copy_log(&self.home, heir, &[])?;
+        }
         self.remove()
     }
 
@@ -158,12 +163,16 @@ impl Link {
 
 /// Copies the log and the index that 0.4.0 has kept in the source, so that no file is read again, and no `forget` is lost.
 pub(in crate::peer) fn adopt(own: &Home, state: &Home) -> Result<(), Error> {
-    let from = own.file("");
+    copy_log(own, state, &["index", "rules"])
+}
+
+fn copy_log(from: &Home, to: &Home, further_files: &[&str]) -> Result<(), Error> {
+    let from = from.file("");
     for entry in fs::read_dir(&from).map_err(cannot("read", &from))? {
         let name = entry.map_err(cannot("read", &from))?.file_name();
-        if name.as_bytes().starts_with(b"events") || name == "index" || name == "rules" {
+        if name.as_bytes().starts_with(b"events") || further_files.iter().any(|file| name == *file) {
             let bytes = fs::read(from.join(&name)).map_err(cannot("read", &from))?;
-            home::write(&state.file("").join(name), &bytes)?;
+            home::write(&to.file("").join(name), &bytes)?;
         }
     }
     Ok(())

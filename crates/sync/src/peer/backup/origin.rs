@@ -30,8 +30,8 @@ impl Origin {
 
     /// Returns the link whose log describes the directory, unless the directory is also synchronised.
     pub fn leading_link(&self) -> Option<&Link> {
-        let is_in_use =
-            |own: &Home| own.is_running() || !own.peers().is_ok_and(|peers| peers.values().all(|peer| peer.backup));
+        let is_new = |own: &Home| !own.file("index").exists() && own.peers().is_ok_and(|peers| peers.is_empty());
+        let is_in_use = |own: &Home| own.is_running() || !is_new(own) && !own.has_only_backups().unwrap_or(false);
         self.links.first().filter(|_| !self.own.as_ref().is_some_and(is_in_use))
     }
 

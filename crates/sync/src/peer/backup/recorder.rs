@@ -73,8 +73,8 @@ struct Sender {
     is_continuous: bool,
     place: String,
     began: WallTime,
-    /// The version of the rules for which `omissions` were counted. `None` if that was before the start.
-    rules_version: Option<u64>,
+    /// The version for which `omissions` were counted. `None` if that was before the start.
+    omissions_version: Option<u64>,
     omissions: Option<Omissions>,
     /// The number of events and the result of the last run on this connection.
     reported: Option<(usize, bool)>,
@@ -96,7 +96,7 @@ impl Recorder {
                 is_continuous,
                 place: String::new(),
                 began: wall_time(),
-                rules_version: None,
+                omissions_version: None,
                 omissions: census.map(|census| census.omissions.clone()),
                 reported: None,
                 reported_at: Instant::now(),
@@ -150,7 +150,7 @@ impl Recorder {
                 let is_lacking = engine.is_lacking(peer);
                 let has_ended = status.settled && (is_lacking || status.is_in_step(&peer.to_string()));
                 let result = Some((engine.history().count(), has_ended && !is_lacking));
-                let is_new = sender.reported != result || sender.rules_version != Some(engine.ignore_rules().1);
+                let is_new = sender.reported != result || sender.omissions_version != Some(engine.omissions_version());
                 let is_overdue = sender.reported_at.elapsed() >= BUSY_INTERVAL
                     && sender.reported.map(|(events, _)| events) != Some(engine.history().count());
                 if has_ended && is_new || is_overdue {
@@ -189,12 +189,15 @@ impl Recorder {
         reply: Option<Reply>,
     ) {
         let (Role::Source(sender), Some(peer)) = (&mut self.role, self.peer) else { return };
-        let version = engine.ignore_rules().1;
-        if sender.rules_version.replace(version).is_some_and(|before| before != version) || sender.omissions.is_none() {
+        let version = engine.omissions_version();
+        if sender.omissions_version.replace(version).is_some_and(|before| before != version)
+            || sender.omissions.is_none()
+        {
             let census = pinned(&self.home).and_then(|pinned| Census::of(&self.home, &pinned));
             sender.omissions = census.ok().map(|census| census.omissions);
         }
-        let mut run = Run::new(sender.began, sender.place.clone(), engine.files(), sender.omissions.clone());
+        let mut run =
+            Run::new(&self.home, sender.began, sender.place.clone(), engine.files(), sender.omissions.clone());
         (run.is_complete, run.is_continuous, sender.reply) = (is_complete, sender.is_continuous, reply);
         if run.is_continuous {
             let last = engine.history().events_from(engine.history().count().saturating_sub(1)).next();
@@ -247,7 +250,9 @@ impl Recorder {
     fn record(&mut self, engine: &mut Engine<Disk>, status: &SyncStatus, mut run: Run) -> Result<Note, Error> {
         let mut held = Vec::new();
         for (path, older) in engine.unreceived() {
-            match engine.ignore_rules().0.why(&path, false) {
+            let why = engine.ignore_rules().0.why(&path, false);
+            run.lacks_ignored |= why.is_some();
+            match why {
                 Some((rule, file)) if file.starts_with(".sync") => {
                     run.omissions.get_or_insert_default().add(&path, rule, "the backup's .sync/ignore");
                 }
@@ -303,6 +308,8 @@ impl Recorder {
 fn add_skipped(run: &mut Run, status: &SyncStatus) {
     let skipped = status.skipped.iter().filter(|one| one["harmless"] != true).take(MAX_SKIPPED);
     run.skipped.extend(skipped.map(|one| shortened(&path_and_reason(one)).to_owned()));
+    run.skipped.sort();
+    run.skipped.dedup();
     run.is_complete &= run.skipped.is_empty();
 }
 

@@ -5,7 +5,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Write};
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::time::Duration;
 
 use netbelt_os::disk::flush;
@@ -15,6 +15,7 @@ use super::omissions::Omissions;
 use crate::folder::{is_absent, is_full, reserve};
 use crate::merge::{History, Moment, WallTime};
 use crate::peer::clock::{ago, wall_time};
+use crate::peer::device_names::format_time;
 use crate::peer::error::{Error, cannot};
 use crate::peer::home::Home;
 use crate::peer::paths::Name;
@@ -37,6 +38,11 @@ pub struct Run {
     /// The first paths that were skipped, each with the reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub skipped: Vec<String>,
+    /// The permissions of the source itself, which has no event.
+    pub(in crate::peer) mode: Option<u32>,
+    /// True if the log had ignored files that never arrived.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(in crate::peer) lacks_ignored: bool,
     /// True for a state of `sync-peer run`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(in crate::peer) is_continuous: bool,
@@ -67,9 +73,27 @@ pub(in crate::peer) enum State {
 }
 
 impl Run {
-    pub(in crate::peer) fn new(time: WallTime, source: String, files: usize, omissions: Option<Omissions>) -> Self {
+    pub(in crate::peer) fn new(
+        home: &Home,
+        time: WallTime,
+        source: String,
+        files: usize,
+        omissions: Option<Omissions>,
+    ) -> Self {
         let state = State::Sent(wall_time());
-        Self { time, source, files, is_complete: true, skipped: Vec::new(), is_continuous: false, omissions, state }
+        let mode = home.root.metadata().ok().map(|found| found.mode() & 0o777);
+        Self {
+            time,
+            source,
+            files,
+            is_complete: true,
+            skipped: Vec::new(),
+            mode,
+            lacks_ignored: false,
+            is_continuous: false,
+            omissions,
+            state,
+        }
     }
 
     fn stored(&self) -> Option<RunState> {
@@ -108,6 +132,9 @@ pub(in crate::peer) fn select(home: &Home, history: &History, moment: Moment) ->
                 last = Some(run);
             }
         })?;
+    }
+    if let Some(run) = last.as_ref().filter(|run| !run.is_complete) {
+        tracing::warn!("the run of {} has skipped files, which sync-peer runs lists", format_time(run.time));
     }
     Ok(match last.as_ref().map(|run| &run.state) {
         Some(State::Stored { events, .. }) => {
@@ -162,7 +189,7 @@ impl Ledger {
 
     /// Notes that the log must decide about the coming time.
     pub(in crate::peer) fn suspend(mut self, home: &Home) -> Result<(), Error> {
-        let mark = Run { state: State::Unreported, ..Run::new(wall_time(), String::new(), 0, None) };
+        let mark = Run { state: State::Unreported, ..Run::new(home, wall_time(), String::new(), 0, None) };
         if self.last.is_some() { self.append(home, mark).map(drop) } else { Ok(()) }
     }
 
@@ -193,7 +220,9 @@ impl Ledger {
         let mut warnings: Vec<_> =
             new.by_ref().take(MAX_NAMED_RULES).map(|it| format!("not backed up: {it}")).collect();
         match (new.count(), warnings.last_mut()) {
-            (0, Some(last)) if !last.ends_with("--ignore") => *last += ". To back up such files, add --include RULE",
+            (0, Some(last)) if self.omissions.by_rule.iter().any(|it| it.file != "--ignore" && it.rule != ".sync") => {
+                *last += ". To back up such files, add --include RULE"
+            }
             (0, _) => {}
             (more, _) => {
                 warnings.push(format!("not backed up: the files of {more} more rules, which sync-peer status lists"))

@@ -22,7 +22,6 @@ use super::side::{self, Side};
 use super::{AGENT, meeting, queries, target};
 use crate::merge::DeviceId;
 use crate::peer::add_rules::{pin, pinned, put_on_standby, standby};
-use crate::peer::backup::limits::Limits;
 use crate::peer::backup::omissions::Census;
 use crate::peer::backup::runs::Ledger;
 use crate::peer::compare::Direction;
@@ -123,9 +122,7 @@ pub async fn serve(config: Config, on_event: fn(&Event<'_>), stop: &Cancellation
 fn config_for(home: &Home, caller: DeviceId, settings: &Settings, base: Config) -> Result<Config, Error> {
     let config = settings.apply(base);
     if home.source()?.is_some() {
-        let named =
-            if settings.direction == Some(Direction::SendOnly) { settings.named_limits() } else { Limits::default() };
-        return Ok(Config { keep: named.in_force(home)?, ..config });
+        return Ok(Config { keep: settings.keep_of_backup(home)?, ..config });
     }
     if settings.direction == Some(Direction::ReceiveOnly) && home.peers()?.keys().any(|peer| *peer != caller) {
         let keep = home.own_limits()?.unwrap_or(base.keep);
@@ -176,8 +173,12 @@ async fn set_up(Stdio { input, output }: &mut Stdio) -> Result<Call, Error> {
     let path = PathBuf::from(OsString::from_vec(messages::receive(input).await.map_err(broken)?));
     let root = target::resolve(&path).map_err(|error| Error::System("resolve the path", error))?;
     let mut side = Side::of(&root)?;
-    if side.is_backup() && home::is_locked(&root) {
-        side.has_old_process = control::status(&Home::open(&root)?).await.is_some_and(|now| !now.records_runs);
+    if side.is_backup() {
+        let home = Home::open(&root)?;
+        side.has_old_process = home.is_running() && control::status(&home).await.is_some_and(|now| !now.records_runs);
+        // A restore must not depend on this file.
+        let last = Ledger::read(&home).unwrap_or_default().last;
+        (side.last_run, side.source_mode) = last.map_or((None, None), |run| (Some(run.time), run.mode));
     }
     messages::send(output, &side).await.map_err(broken)?;
     let mut losers = Vec::new();
@@ -212,12 +213,8 @@ async fn set_up(Stdio { input, output }: &mut Stdio) -> Result<Call, Error> {
             QueryError::Local(error) => error,
         })?;
     };
-    let is_for_backup = settings.direction == Some(Direction::SendOnly);
-    if is_for_backup {
-        side::create_exactly(&root, mode)?;
-    }
     let home = side::prepare(&root, &side, folder, mode)?;
-    if is_for_backup {
+    if settings.direction == Some(Direction::SendOnly) {
         settings.named_limits().store(&home)?;
         home.set_source(Some(id.clone()))?;
         if settings.limits.is_none() || side.has_old_process {

@@ -1,11 +1,11 @@
 //! Compares two directories before their first synchronisation. Without a common history, only dates would decide between two versions,
 //! and a fresh copy of old content has the newer date.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use super::coverage::Coverage;
 use super::messages::{Query, QueryError, in_thread, receive_list, send, send_list};
 use crate::folder::{Disk, FileSystem, IgnoreRules};
 use crate::merge::{ContentId, Entry, RelPath};
@@ -56,10 +56,7 @@ pub struct Meeting {
     /// The directories that have a `.git` on both sides, unless the logs have events in common.
     repositories: Vec<RelPath>,
     changed_rules: Option<RelPath>,
-    /// The number of files in the other directory's log.
-    pub(super) files_there: usize,
-    /// The number of those that this directory lacks, and has not merely renamed.
-    pub(super) lacking: usize,
+    pub(super) coverage: Coverage,
 }
 
 impl Meeting {
@@ -179,26 +176,9 @@ pub(super) async fn meet(
         .filter(|_| are_strangers)
         .filter_map(RelPath::parent)
         .collect();
-    let (files_there, lacking) = count_lacking(&here, &there, &own_rules);
+    let coverage = Coverage::of(&here, &there, &own_rules);
     let is_mutual = [own_role, other_role] == [Role::Peer; 2];
-    Ok(Meeting { actions, is_mutual, repositories, changed_rules, files_there, lacking })
-}
-
-/// Returns [`Meeting::files_there`] and [`Meeting::lacking`].
-fn count_lacking(here: &Survey, there: &Survey, rules: &IgnoreRules) -> (usize, usize) {
-    let stamp = |entry: &Entry| if let Entry::File { size, mtime, .. } = *entry { Some((size, mtime)) } else { None };
-    let ours = |path: &RelPath| stamp(here.paths.get(path)?.on_disk()?);
-    let theirs = |path: &RelPath| stamp(there.paths.get(path)?.logged()?);
-    let files: Vec<_> =
-        there.paths.keys().filter(|path| theirs(path).is_some() && !rules.is_ignored(path, false)).collect();
-    let mut missing = BTreeMap::<_, usize>::new();
-    for path in files.iter().filter(|path| ours(path).is_none()) {
-        *missing.entry(theirs(path)).or_default() += 1;
-    }
-    for path in here.paths.keys().filter(|path| theirs(path).is_none()) {
-        missing.entry(ours(path)).and_modify(|count| *count = count.saturating_sub(1));
-    }
-    (files.len(), missing.values().sum())
+    Ok(Meeting { actions, is_mutual, repositories, changed_rules, coverage })
 }
 
 fn set_contents(survey: &mut Survey, files: &[RelPath], contents: impl IntoIterator<Item = ContentId>) {

@@ -16,6 +16,7 @@ use crate::peer::backup::runs::Run;
 use crate::peer::compare::Direction;
 use crate::peer::engine::Config;
 use crate::peer::error::Error;
+use crate::peer::home::Home;
 use crate::peer::paths::Name;
 use crate::sync::{Copies, Keep};
 use netbelt_base::line_reader::{Line, LineReader};
@@ -150,6 +151,16 @@ impl Settings {
 
     pub(super) fn copies(&self) -> Copies {
         self.keeps_copies.map_or(Copies::Shared, |keeps| if keeps { Copies::Always } else { Copies::Never })
+    }
+
+    /// Returns the limits of the backup `home` for this caller.
+    pub(super) fn keep_of_backup(&self, home: &Home) -> Result<Keep, Error> {
+        if self.direction != Some(Direction::SendOnly) {
+            return Limits::default().in_force(home);
+        }
+        let keep = self.named_limits().in_force(home)?;
+        let least = if self.limits.is_some() { keep } else { self.keep() };
+        Ok(Keep { age: keep.age.max(least.age), bytes: keep.bytes.max(least.bytes) })
     }
 
     /// An earlier release sends the defaults like named limits.

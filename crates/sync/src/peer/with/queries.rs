@@ -16,7 +16,6 @@ use crate::peer::backup::kept::Present;
 use crate::peer::backup::omissions::Census;
 use crate::peer::backup::recorder;
 use crate::peer::backup::runs::{self, Ledger, Run, State};
-use crate::peer::device_names::format_time;
 use crate::peer::error::{Error, cannot};
 use crate::peer::home::{self, Home};
 use crate::peer::paths::Name;
@@ -43,9 +42,8 @@ pub(super) async fn compare(
 }
 
 pub(super) async fn at_rest(home: Home, settings: Settings) -> Result<(Census, Option<Record>), Error> {
-    let limits = settings.named_limits();
-    limits.store(&home)?;
-    in_thread(move || at_rest::check(&home, limits.in_force(&home)?, settings.copies(), &settings.rules)).await
+    settings.named_limits().store(&home)?;
+    in_thread(move || at_rest::check(&home, settings.keep_of_backup(&home)?, settings.copies(), &settings.rules)).await
 }
 
 /// Records a run that has found the backup as `record` describes it. Returns the warnings for the user.
@@ -65,7 +63,7 @@ pub(super) async fn retrieve(
     let disk = home.disk()?;
     let present = Present::read(&disk).map_err(home.read_error())?;
     let history = home.read_log(false)?;
-    let mut versions = select(&home, &history, selection, with_parents)?;
+    let (mut versions, may_lack_ignored) = select(&home, &history, selection, with_parents)?;
     let unindexed = present.unindexed(&history);
     drop(history);
     let contents = present.contents(&disk, &unindexed).map_err(home.read_error())?;
@@ -77,7 +75,7 @@ pub(super) async fn retrieve(
         if is_there(entry) {
             return true;
         }
-        if rules.is_ignored(path, false) {
+        if may_lack_ignored && rules.is_ignored(path, false) {
             return false;
         }
         // After an incomplete run, the log is ahead of the files.
@@ -98,15 +96,15 @@ pub(super) async fn retrieve(
     Ok(send_contents(&contents, receive_list(input).await?, output).await?)
 }
 
-/// Returns the selected versions, each directory before its entries.
+/// Returns the selected versions, each directory before its entries. Also returns true if ignored ones may never have arrived.
 fn select(
     home: &Home,
     history: &History,
     Selection { path, at, reverted }: &Selection,
     with_parents: bool,
-) -> Result<Vec<(RelPath, Entry)>, Error> {
+) -> Result<(Vec<(RelPath, Entry)>, bool), Error> {
     let (tree, at) = (history.tree(), at.as_deref());
-    let mut moment = None;
+    let (mut moment, mut may_lack_ignored) = (None, true);
     let mut versions = match at {
         _ if *reverted => reverted_files(home, history, path, at)?,
         None if tree.below(path).next().is_some() || !path.is_root() && tree.at(path).is_some() => {
@@ -117,6 +115,7 @@ fn select(
         Some(at) => {
             let (end, run) = runs::select(home, history, parse_moment(history, at).map_err(Error::Rejected)?)?;
             moment = Some(end);
+            may_lack_ignored = run.as_ref().is_none_or(|run| run.lacks_ignored);
             let mut versions = past_versions(history, path, moment).map_err(Error::Rejected)?;
             run.into_iter().for_each(|run| keep_received(&mut versions, run));
             if versions.is_empty() {
@@ -137,14 +136,11 @@ fn select(
         Some((parent, entry))
     };
     versions.splice(..0, parents.into_iter().filter_map(with_entry));
-    Ok(versions)
+    Ok((versions, may_lack_ignored))
 }
 
 /// Replaces the versions that had not arrived at the end of `run` by those that the backup had.
 fn keep_received(versions: &mut Vec<(RelPath, Entry)>, run: Run) {
-    if !run.is_complete {
-        tracing::warn!("the run of {} has skipped files, which sync-peer runs lists", format_time(run.time));
-    }
     let State::Stored { held, .. } = run.state else { return };
     let mut held: BTreeMap<_, _> = held.into_iter().map(|(Name(path), older)| (path, older)).collect();
     versions.retain_mut(|(path, entry)| {

@@ -78,8 +78,12 @@ pub(super) async fn retrieve(
     if !versions.iter().all(is_selected) {
         return Err(io::Error::from(io::ErrorKind::InvalidData).into());
     }
-    side::create_exactly(root, mode)?;
+    let mode = mode.filter(|_| !root.exists());
+    side::create(root, mode)?;
     let disk = Disk::open(root).map_err(cannot("open", root))?;
+    if let Some(mode) = mode {
+        let _ = disk.set_mode(&RelPath::root(), mode | 0o700); // undoes the umask, unless the disk has no modes
+    }
     let uses_git =
         |link: &Link| pinned(&link.home).is_ok_and(|lines| lines.iter().any(|it| it == IgnoreRules::INCLUDE_GIT));
     let uses_git = Link::of(root).iter().any(uses_git);

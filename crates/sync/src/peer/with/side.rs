@@ -11,9 +11,8 @@ use rustix::fs::{Access, access};
 use serde::{Deserialize, Serialize};
 
 use crate::folder::{Disk, FileSystem};
-use crate::merge::{DeviceId, RelPath};
+use crate::merge::{DeviceId, RelPath, WallTime};
 use crate::peer::at_rest;
-use crate::peer::backup::runs;
 use crate::peer::compare::Direction;
 use crate::peer::error::{Error, cannot};
 use crate::peer::home::{self, Home};
@@ -37,9 +36,12 @@ pub(super) struct Side {
     /// True if the directory has a record for `Query::AtRest`. A caller of 0.4.0 asks only then.
     #[serde(default)]
     was_at_rest: bool,
-    /// True if the directory has recorded a run.
+    /// The time of a backup's last run.
     #[serde(default)]
-    pub(super) has_runs: bool,
+    pub(super) last_run: Option<WallTime>,
+    /// The permissions of the source in that run.
+    #[serde(default)]
+    pub(super) source_mode: Option<u32>,
     /// True if a process of 0.4.0 runs in this backup, and will take the connection.
     #[serde(default)]
     pub(super) has_old_process: bool,
@@ -197,13 +199,19 @@ impl Side {
             is_mirror: false,
             source: None,
             was_at_rest: at_rest::has_record(root),
-            has_runs: root.join(".sync").join(runs::FILE).exists(),
+            last_run: None,
+            source_mode: None,
             has_old_process: false,
         }
     }
 
     pub(super) fn id(&self) -> Option<&String> {
         if let State::Prepared { id, .. } = &self.state { Some(id) } else { None }
+    }
+
+    /// Returns the device of the directory, or of the nearest one above it.
+    pub(super) fn device(&self) -> Option<u64> {
+        self.position.above.first().map(|(device, _)| *device)
     }
 
     pub(super) const fn is_empty(&self) -> bool {
@@ -395,16 +403,6 @@ pub(super) fn create(root: &Path, mode: Option<u32>) -> Result<(), Error> {
         return Ok(());
     }
     fs::DirBuilder::new().mode(mode.unwrap_or(0o777) | 0o700).create(root).map_err(cannot("create", root))
-}
-
-/// Like [`create`], but the umask does not apply.
-pub(super) fn create_exactly(root: &Path, mode: Option<u32>) -> Result<(), Error> {
-    let mode = mode.filter(|_| !root.exists());
-    create(root, mode)?;
-    if let Some((mode, disk)) = mode.zip(Disk::open(root).ok()) {
-        let _ = disk.set_mode(&RelPath::root(), mode | 0o700); // the disk may have no modes
-    }
-    Ok(())
 }
 
 /// Creates the missing directories above `path`, as private ones.

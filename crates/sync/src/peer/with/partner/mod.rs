@@ -19,7 +19,7 @@ use super::retrieve::{Outcome, Selection, retrieve};
 use super::side::{self, Mismatch, Place, Side, Sides};
 use super::target::Target;
 use crate::merge::RelPath;
-use crate::peer::add_rules::{add_rules, are_local, put_on_standby};
+use crate::peer::add_rules::{add_rules, are_local, is_in_work_tree, put_on_standby};
 use crate::peer::backup::link::{Route, Source};
 use crate::peer::backup::omissions::Census;
 use crate::peer::backup::origin::Origin;
@@ -158,7 +158,7 @@ impl Partner {
         } else {
             Vec::new()
         };
-        match self.answers_queries && (sides.here.is_repository || sides.there.is_repository) {
+        match self.answers_queries && (is_in_work_tree(&self.dir) || sides.there.is_repository) {
             true if are_local(&self.dir, &rules) => [Vec::new(), rules],
             true => [rules.clone(), rules],
             false => [rules, Vec::new()],
@@ -196,7 +196,8 @@ impl Partner {
             return Err(Mismatch::Unusable { place: self.target.to_string(), why, is_here: false }.into());
         }
         self.require_queries("restore files")?;
-        let done = retrieve(&mut ssh, (&self.dir, sides.there.mode), selection, report).await;
+        let done =
+            retrieve(&mut ssh, (&self.dir, sides.there.source_mode.or(sides.there.mode)), selection, report).await;
         self.answered(ssh, done).await?.0.close().await;
         Ok(())
     }

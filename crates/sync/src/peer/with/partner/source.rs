@@ -7,6 +7,7 @@ use tokio::time::Instant;
 use super::Partner;
 use crate::folder::IgnoreRules;
 use crate::merge::DeviceId;
+use crate::peer::add_rules::pinned;
 use crate::peer::at_rest;
 use crate::peer::backup::limits;
 use crate::peer::backup::link::{self, Link, Record, Source};
@@ -15,6 +16,7 @@ use crate::peer::backup::runs::{Ledger, Run};
 use crate::peer::clock::wall_time;
 use crate::peer::error::Error;
 use crate::peer::home::Home;
+use crate::peer::with::coverage::Coverage;
 use crate::peer::with::error::PartnerError;
 use crate::peer::with::meeting::Meeting;
 use crate::peer::with::messages::{self, LONG_TIMEOUT, Query, QueryError};
@@ -126,7 +128,8 @@ impl Partner {
         let (mut others, foreign): (Vec<_>, Vec<_>) =
             Link::all().into_iter().partition(|it| it.record.source.is(&source));
         let was_there = |link: &Link| link.places().contains(&place);
-        if backup.is_none() && others.iter().any(|link| was_there(link) && link.record.source.inode == source.inode) {
+        let are_both_deleted = |old: &Record| old.source.inode != source.inode && old.device == sides.there.device();
+        if backup.is_none() && others.iter().any(|link| was_there(link) && !are_both_deleted(&link.record)) {
             return Err(Mismatch::GoneBackup { place, path: sides.there.path.clone() }.into());
         }
         let folder = side::folder_of_backup(ours, theirs)?;
@@ -138,12 +141,17 @@ impl Partner {
                 own.peers().is_ok_and(|all| all.iter().any(|(id, peer)| peer.backup && Some(*id) == backup));
             knows_backup && is_its_source(own) && own.is_original() && !own.is_running() && own.file("index").exists()
         };
+        // The index lacks the files that a run with another state has added.
+        let is_current = |link: &Link| {
+            let last_run = Ledger::read(&link.home).unwrap_or_default().last.map(|run| run.time);
+            link.has_scanned(&source)
+                && link.home.folder == folder
+                && (last_run == sides.there.last_run || !self.records_runs(sides))
+        };
         let standing = match &link {
-            Some(link) if is_its_source(&link.home) && link.has_scanned(&source) && link.home.folder == folder => {
-                Standing::Indexed
-            }
+            Some(link) if is_its_source(&link.home) && is_current(link) => Standing::Indexed,
             Some(link) if is_its_source(&link.home) => Standing::Expected,
-            None if !sides.there.has_runs && own.as_ref().is_some_and(has_index) => Standing::IndexedInside,
+            None if sides.there.last_run.is_none() && own.as_ref().is_some_and(has_index) => Standing::IndexedInside,
             _ if theirs.is_backup_of(ours) => Standing::Expected,
             _ => Standing::New,
         };
@@ -166,18 +174,25 @@ impl Partner {
             return Ok(ssh);
         }
         let (ssh, meeting) = self.meet(ssh, sides, plan.state(), None).await?;
-        let (files, lacking) = (meeting.files_there, meeting.lacking);
+        let Coverage { files, lacking, added, emptied } = meeting.coverage.clone();
         let is_confirmed = !self.settings.has_guard || self.settings.yes_delete >= Some(lacking);
         let lacks_many = lacking >= MANY_FILES && 3 * lacking > files;
         let is_partial = if plan.standing == Standing::New {
             self.decide(meeting).await?;
-            // A script for snapshots with changing names always has `--prefer here`.
-            lacks_many && self.terms.preference.is_some() && !side::is_namesake(&sides.here, &sides.there, &plan.folder)
+            // A script for snapshots with changing names always has `--prefer here`. A half-copied one adds hardly any files.
+            let is_doubtful =
+                MANY_FILES * added <= lacking || !side::is_namesake(&sides.here, &sides.there, &plan.folder);
+            lacks_many && is_doubtful && sides.there.is_backup() && self.terms.preference.is_some()
         } else {
             lacks_many || 2 * lacking > files
         };
         if is_partial && !is_confirmed {
             return Err(Mismatch::PartialSource { place: sides.here.path.clone(), lacking, files }.into());
+        }
+        if let Some((count, path)) = emptied.filter(|(count, _)| *count >= MANY_FILES && !is_confirmed) {
+            self.warnings.push(format!(
+                "{path} is empty, so its {count} files become old versions: check that no disk is missing there"
+            ));
         }
         Ok(ssh)
     }
@@ -185,6 +200,15 @@ impl Partner {
     fn prepare_link(&mut self, sides: &Sides, plan: &Plan) -> Result<Link, Error> {
         let [ours, theirs] = sides.located();
         let Plan { source, folder, link, others, own, .. } = plan;
+        let before = link.as_ref().map(|link| pinned(&link.home)).and_then(Result::ok).unwrap_or_default();
+        let has_ended = |line: &&String| !self.settings.rules.contains(line) && !line.starts_with(IgnoreRules::FORCE);
+        for line in before.iter().filter(has_ended) {
+            let option =
+                if line == IgnoreRules::INCLUDE_GIT { "--gitignore".to_owned() } else { format!("--ignore '{line}'") };
+            self.warnings.push(format!(
+                "the previous run had {option}, which a backup does not store: repeat it if it should apply"
+            ));
+        }
         let state = match link {
             Some(link) if link.record.source.inode == source.inode && link.home.folder == *folder => link.home.clone(),
             _ => {
@@ -203,14 +227,15 @@ impl Partner {
             side::trust(&state, id, &theirs.seen_from(ours), Some(true))?;
         }
         for old in others.iter().filter(|old| sides.there.id().is_none() && old.places().contains(&theirs.place())) {
-            self.warnings.push(format!(
-                "the earlier backup in {} is gone, so a new one begins: check that its disk is mounted",
-                self.target
-            ));
+            self.warnings.push(format!("the earlier backup in {} is gone, so a new one begins", self.target));
             old.remove()?;
         }
-        let record =
-            Record { source: source.clone(), route: self.route.clone(), records_runs: self.records_runs(sides) };
+        let record = Record {
+            source: source.clone(),
+            route: self.route.clone(),
+            device: sides.there.device(),
+            records_runs: self.records_runs(sides),
+        };
         Link::bind(state, &self.dir, record)
     }
 
@@ -232,7 +257,7 @@ impl Partner {
             self.census = Some(census);
             return Ok(None);
         };
-        let run = Run::new(time, ours.place(), record.files, Some(census.omissions));
+        let run = Run::new(&link.home, time, ours.place(), record.files, Some(census.omissions));
         if link.record.records_runs {
             messages::send(&mut ssh.input, &Query::Record { run: run.clone() }).await?;
             self.warnings = messages::receive_within(LONG_TIMEOUT, &mut ssh.output.0).await?;
