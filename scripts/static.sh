@@ -48,9 +48,10 @@ if [ -n "$etcd" ]; then
     mkdir -p "$dir/usr/local/bin" "$dir/opt/bitnami/etcd/bin" "$dir/bin" "$dir/tmp" "$dir/bitnami/etcd/data"
     chmod 1777 "$dir/tmp" "$dir/bitnami/etcd" "$dir/bitnami/etcd/data" # a new volume inherits the mode
     cp "$dash" "$dir/bin/sh"
-    ln -sf /usr/local/bin/etcd /usr/local/bin/etcdctl "$dir/opt/bitnami/etcd/bin"
+    ln -sf /usr/local/bin/etcd /usr/local/bin/etcdctl /usr/local/bin/etcdutl "$dir/opt/bitnami/etcd/bin"
     cp "$etcdctl" "$dir/usr/local/bin"
     ln -sf ../../../netbelt "$dir/usr/local/bin/etcd"
+    ln -sf ../../../netbelt "$dir/usr/local/bin/etcdutl"
     copy_notices /usr/share/doc/etcd-client/copyright /usr/share/doc/dash/copyright /usr/share/common-licenses/Apache-2.0
     exit
 fi

@@ -52,7 +52,7 @@ pub fn netbelt() -> ExitCode {
     let called = words.next().unwrap_or_default();
     let called = Path::new(&called).file_name().unwrap_or_default().to_string_lossy();
     // Compare only the prefix, because `worker-pool --bring` appends a version to the name.
-    if called == tools::raft_node::etcd::NAME {
+    if tools::raft_node::ALIASES.contains(&&*called) {
         return raft_node();
     } else if let Some((_, run)) = ALL.iter().find(|(name, _)| called.starts_with(name)) {
         return run();
@@ -61,7 +61,7 @@ pub fn netbelt() -> ExitCode {
     let node = if std::env::var_os("PEERS").is_some() { "replica-node" } else { "raft-node" };
     let skipped = Common::count_in(words.as_slice());
     let first = words.nth(skipped).unwrap_or_default();
-    let mut all = ALL.into_iter().chain([(tools::raft_node::etcd::NAME, raft_node as Program)]);
+    let mut all = ALL.into_iter().chain(tools::raft_node::ALIASES.map(|name| (name, raft_node as Program)));
     match all.find(|(name, _)| first == *name || (first == "node" && node == *name)) {
         Some((name, run)) => {
             command::shift_arguments(name, 1 + skipped);

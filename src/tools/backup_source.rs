@@ -43,8 +43,8 @@ fn unless_from_etcd(name: String, file: File) -> Result<Backup, Failure> {
     let mut start = [0; 20];
     if file.read_exact_at(&mut start, 0).is_ok() && matches!(start, [0, .., 0xed, 0xda, 0x0c, 0xed]) {
         let why = format!(
-            "{name} is a snapshot of etcd, which netbelt cannot read. Restore it with etcdutl, start etcd on it, and copy that with \
-             raft-ctl import"
+            "{name} is a snapshot of etcd, which netbelt cannot read. Restore it with etcd's own etcdutl, start etcd on it, and copy \
+             that with raft-ctl import"
         );
         return Err(Failure::new(Kind::No, why));
     }

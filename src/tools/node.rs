@@ -121,6 +121,7 @@ pub(super) fn new_site(
         given_addrs: Vec::new(),
         data_dir,
         moved: false,
+        is_etcd: false,
         peers_have_no_data: false,
         may_cut: false,
         busy_poll: Duration::ZERO,

@@ -191,6 +191,7 @@ impl<S: JsonMachine> Service<S> {
             given_addrs,
             data_dir: config.data_dir,
             moved: false,
+            is_etcd: false,
             peers_have_no_data: false,
             may_cut: false,
             busy_poll: Duration::ZERO,

@@ -49,6 +49,7 @@ impl Invocation {
                 tools::raft_node::CommandLine::command(),
                 tools::raft_ctl::Args::command(),
                 tools::raft_node::etcd::definition(),
+                tools::raft_node::etcd::utl::Args::command(),
                 tools::dht_node::Args::command(),
                 tools::dht_put::Args::command(),
                 tools::dht_get::Args::command(),

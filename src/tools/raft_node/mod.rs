@@ -31,11 +31,15 @@ pub use args::Args;
 pub(crate) use invocation::CommandLine;
 pub use invocation::Invocation;
 
-/// Runs raft-node, with etcd's command line if it has that name.
+/// The other names of raft-node, each of which has its own command line.
+pub(crate) const ALIASES: [&str; 2] = [etcd::NAME, etcd::utl::NAME];
+
 pub(crate) fn main() -> ExitCode {
     let called = arguments().next().unwrap_or_default();
     if Path::new(&called).ends_with(etcd::NAME) {
         main_as_task::<etcd::Invocation>()
+    } else if Path::new(&called).ends_with(etcd::utl::NAME) {
+        main_as_task::<etcd::utl::Args>()
     } else {
         main_as_task::<CommandLine>()
     }

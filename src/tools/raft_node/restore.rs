@@ -1,5 +1,6 @@
 //! `raft-node restore`: creates the data directory of a new cluster from a backup.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::thread;
@@ -7,7 +8,7 @@ use std::thread;
 use netbelt_base::helpers::unix_time;
 use netbelt_base::threads;
 use netbelt_node::net::disk;
-use netbelt_node::net::identity::data_dir::{Fresh, Origin};
+use netbelt_node::net::identity::data_dir::{Fresh, Named, Origin};
 use netbelt_node::net::identity::random_id::{MemberAddr, RandomId};
 use netbelt_node::node::Error;
 use netbelt_node::node::raft::{self, restored};
@@ -54,23 +55,72 @@ pub(crate) struct Options {
     ignore_memory: bool,
 }
 
-pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure> {
-    signals::interruptible(restore(options, output)).await
+/// A restore, as `raft-node` or `etcdutl` describes it.
+pub(super) struct Plan {
+    pub(super) file: PathBuf,
+    pub(super) id: NodeId,
+    pub(super) dir: PathBuf,
+    /// Empty if unknown.
+    pub(super) addr: String,
+    pub(super) others: BTreeMap<NodeId, String>,
+    pub(super) named: Named,
+    pub(super) is_etcd: bool,
+    /// The least number of versions to skip.
+    pub(super) bump: u64,
+    pub(super) renumber: bool,
+    pub(super) ignore_memory: bool,
+    /// The text that follows the result.
+    pub(super) advice: String,
 }
 
-async fn restore(options: Options, output: &Output) -> Result<(), Failure> {
+pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure> {
     let Options { file, id, data_dir, advertise, renumber, ignore_memory } = options;
     let dir = data_dir.unwrap_or_else(|| format!("{id}.raft").into());
+    let advice = format!(
+        "Next: start {id} with --peer. It forms a new cluster with peers that have the same backup, or are empty and have --join\n\
+         A member of a working cluster needs no backup: see docs/operation.md, 'Replace a member of raft-node'"
+    );
+    let plan = Plan {
+        file,
+        id,
+        dir,
+        addr: advertise.unwrap_or_default(),
+        others: BTreeMap::new(),
+        named: Named::Node,
+        is_etcd: false,
+        bump: 0,
+        renumber,
+        ignore_memory,
+        advice,
+    };
+    signals::interruptible(restore(plan, output)).await
+}
+
+/// Warns if `netbelt etcd` would start in another directory than `dir`, which exists.
+fn warn_of_other_directory(dir: &Path) {
+    let of_server = PathBuf::from(std::env::var_os("ETCD_DATA_DIR").unwrap_or_default());
+    if !of_server.as_os_str().is_empty() && of_server.canonicalize().ok() != dir.canonicalize().ok() {
+        let (dir, of_server) = (dir.display(), of_server.display());
+        tracing::warn!(
+            "restoring into {dir}, but ETCD_DATA_DIR is {of_server}. Move the data there before you start etcd"
+        );
+    }
+}
+
+pub(super) async fn restore(plan: Plan, output: &Output) -> Result<(), Failure> {
+    let Plan { file, id, dir, addr, others, named, is_etcd, bump, renumber, ignore_memory, advice } = plan;
     let mut backup = backup_source::open(&file).await?;
-    let fresh = Fresh::take(&dir).map_err(data_dir_failure)?.ok_or_else(|| {
+    let fresh = Fresh::take(&dir, is_etcd).map_err(data_dir_failure)?.ok_or_else(|| {
         let why = format!(
             "{} is not empty, so nothing was restored. Move it away, or choose another --data-dir",
             dir.display()
         );
         Failure::new(Kind::No, why)
     })?;
+    warn_of_other_directory(&dir);
+    let founders = others.into_iter().chain([(id, addr.clone())]).map(|(id, addr)| (id.to_string(), addr)).collect();
     let (cluster, incarnation) = (RandomId(entropy()?), RandomId(entropy()?));
-    let own = MemberAddr { addr: advertise.unwrap_or_default(), incarnation: Some(incarnation) };
+    let own = MemberAddr { addr, incarnation: Some(incarnation) };
     let members: Configuration = [(id, Member { voter: true, addr: own.to_string() })].into_iter().collect();
     // Work on other threads, so that the runtime's thread can still handle signals.
     let verify = move || Ok(backup.verify().map(|contents| (backup, contents)));
@@ -79,8 +129,8 @@ async fn restore(options: Options, output: &Output) -> Result<(), Failure> {
     if !ignore_memory {
         check_memory(&file, memory)?;
     }
-    let known = Some(contents.header.version).filter(|version| !renumber || *version < LONG);
-    let skip_to = skip_target(known.unwrap_or(0), unix_time());
+    let known = Some(contents.header.version).filter(|version| !renumber || *version < LONG).unwrap_or(0);
+    let skip_to = skip_target(known, unix_time()).max(known.saturating_add(bump));
     let (sender, records) = mpsc::sync_channel(CHUNKS_AHEAD);
     let first = restored::first_record(members.clone());
     let read = move || {
@@ -98,8 +148,8 @@ async fn restore(options: Options, output: &Output) -> Result<(), Failure> {
             .map_err(|error| abandon(&fresh.log(), error))?;
         let (seed, fingerprint) =
             reader.join().expect("the reader does not panic")?.expect("the log has taken each chunk");
-        let origin = Origin { fingerprint: RandomId(fingerprint), memory };
-        fresh.finish(id.as_str(), incarnation, PROTOCOL, origin).map_err(data_dir_failure)?;
+        let origin = Origin { fingerprint: RandomId(fingerprint), memory, named };
+        fresh.finish(id.as_str(), founders, incarnation, PROTOCOL, origin).map_err(data_dir_failure)?;
         Ok::<_, Failure>(seed.version(skip_to))
     };
     let version = threads::blocking("restore", move || Ok(write())).await.or_fail(Kind::Local)??;
@@ -107,13 +157,7 @@ async fn restore(options: Options, output: &Output) -> Result<(), Failure> {
     let summary = json!({
         "event": "summary", "id": id.as_str(), "dataDir": dir, "cluster": cluster, "keys": keys, "leases": leases, "version": version,
     });
-    output.result(&summary, || {
-        format!(
-            "{dir}: {keys} keys and {leases} leases restored\n\
-             Next: start {id} with --peer. It forms a new cluster with peers that have the same backup, or are empty and have --join\n\
-             A member of a working cluster needs no backup: see docs/operation.md, 'Replace a member of raft-node'"
-        )
-    })
+    output.result(&summary, || format!("{dir}: {keys} keys and {leases} leases restored\n{advice}"))
 }
 
 fn check_memory(file: &Path, memory: u64) -> Result<(), Failure> {

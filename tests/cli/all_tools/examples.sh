@@ -180,7 +180,7 @@ stand_ins() {
     sync-peer*) sync_directories ;;
     *f8.jsonl*) cp "$root/crates/sim/tests/protocols/simulation/scripts/figure-8.netsim" . && replay figure-8 ;;
     'raft-node dump'*) serve raft-node --id n1 && raft-ctl set a 1 && kill $! && wait $! ;;
-    *--join\ 127* | *'raft-node restore'*) raft_cluster ;;
+    *--join\ 127* | *'raft-node restore'* | *etcdutl*) raft_cluster ;;
     *--id* | NODE_ID=*) raft-node keygen --out belt.key && program "$bin/my-service" 'exec sleep 600' ;;
     *:4001* | *:4002* | *.replica*) replica_cluster ;;
     *:7101*) bully_cluster ;;
@@ -205,7 +205,7 @@ shell=$! stopped=0
 if has '^(tcp-echo serve|udp-listen)'; then
     await is_up -lntuxp
     has_ended || kill "$pid"
-elif has '(node|elect) --id|^NODE_ID|netbelt etcd|dht-node|netsim play|--web|sync-peer run|worker-pool work'; then
+elif has '(node|elect) --id|^NODE_ID|netbelt etcd( |$)|dht-node|netsim play|--web|sync-peer run|worker-pool work'; then
     await is_up -antuxp
     sleep 1
     has_ended || kill "$pid"

@@ -10,12 +10,16 @@ use serde_json::json;
 use crate::common::cluster::reserve_port;
 use crate::common::{TestNode, data_dir, eventually, http, netbelt, raft_ctl, run};
 
-const ANY: &str = "http://127.0.0.1:0";
+pub(super) const ANY: &str = "http://127.0.0.1:0";
+
+pub(super) fn etcd(dir: &Path, line: &str) -> Command {
+    tool("etcd", dir, line)
+}
 
 /// A word of `line` that starts with a capital sets a variable.
-fn etcd(dir: &Path, line: &str) -> Command {
+pub(super) fn tool(name: &str, dir: &Path, line: &str) -> Command {
     let mut command = netbelt();
-    command.args(["etcd", "--json"]).current_dir(dir);
+    command.args([name, "--json"]).current_dir(dir);
     for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"ETCD_")) {
         command.env_remove(name);
     }
@@ -28,7 +32,7 @@ fn etcd(dir: &Path, line: &str) -> Command {
     command
 }
 
-fn reserved() -> SocketAddr {
+pub(super) fn reserved() -> SocketAddr {
     ([127, 0, 0, 1], reserve_port()).into()
 }
 
@@ -125,9 +129,16 @@ fn cluster_grows_and_keeps_clients_and_peers_apart() {
     status.args(["--nodes", &nodes[0].addr.to_string(), "--timeout=30s", "status", "--json"]);
     assert_eq!(run(status).expect(0).stdout.lines().count(), 3);
     assert!(nodes[0].get("/peer").expect(403).error().contains("only clients"));
+    for (addr, path) in [(peers[0], "/raft"), (peers[0], "/raft/stream/message/1"), (nodes[0].addr, "/raft/snapshot")] {
+        assert!(http::send_request(addr, "POST", path, "").unwrap().expect(421).error().contains("raft-ctl import"));
+    }
+    nodes[0].process.err.line_with("cannot be mixed");
+    let mut get = raft_ctl();
+    get.args(["--nodes", &peers[0].to_string(), "get", "a"]);
+    run(get).expect(5).expect_stderr(&["client URL"]);
     for path in ["/kv", "/kv/a", "/snapshot", "/debug", "/watch", "/txn", "/restore", "/members/n1", "/v3/kv/range"] {
         for method in ["GET", "POST", "DELETE"] {
-            assert!(http::send_request(peers[0], method, path, "").unwrap().expect(403).error().contains("only peers"));
+            assert!(http::send_request(peers[0], method, path, "").unwrap().expect(421).error().contains("only peers"));
         }
     }
 }

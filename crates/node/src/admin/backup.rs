@@ -130,6 +130,11 @@ impl Backup {
         Self { name, file, frames, header: None, content, ready: VecDeque::new() }
     }
 
+    #[doc(hidden)]
+    pub fn file_bytes(&self) -> Result<u64, RestoreError> {
+        self.file.metadata().map(|file| file.len()).map_err(|error| RestoreError::Read(self.name.clone(), error))
+    }
+
     /// Reads the whole backup.
     pub fn verify(&mut self) -> Result<Contents, RestoreError> {
         self.rewind()?;

@@ -54,6 +54,8 @@ pub struct Site {
     pub data_dir: PathBuf,
     /// Accept a data directory that was moved.
     pub moved: bool,
+    /// Follow etcd's rules: stored members override the configured ones, and a node that never had a peer accepts a copied directory.
+    pub is_etcd: bool,
     /// Found the cluster without the peers that do not answer.
     pub peers_have_no_data: bool,
     /// Serve `POST /cut`.
@@ -110,7 +112,8 @@ impl Site {
 
     pub(super) fn open_data_dir(&self, protocol: u32, members: &BTreeMap<String, String>) -> Result<DataDir, Error> {
         let (tool, id, incarnation) = (self.program, self.id.as_str(), RandomId(entropy()?));
-        Ok(DataDir::open(&self.data_dir, &Claim { tool, protocol, id, incarnation, members, moved: self.moved })?)
+        let claim = Claim { tool, protocol, id, incarnation, members, moved: self.moved };
+        Ok(DataDir::open_with(&self.data_dir, &claim, self.is_etcd)?)
     }
 
     /// Records this start, and loads the identities of the peers.

@@ -10,13 +10,21 @@ use crate::command::Failure;
 /// The working directory of the image. etcd's older images run in `/`.
 const IMAGE_DIR: &str = "/var/lib/etcd";
 
-pub(super) fn choose(settings: &Settings, members: &Members) -> Result<PathBuf, Failure> {
-    let dir = match settings.text("data-dir") {
-        "" => PathBuf::from(format!("{}.etcd", members.id)),
+pub(super) fn path(settings: &Settings) -> PathBuf {
+    match settings.text("data-dir") {
+        "" => format!("{}.etcd", settings.text("name")).into(),
         dir => dir.into(),
-    };
+    }
+}
+
+pub(super) fn has_data(dir: &Path) -> bool {
+    dir.join("netbelt.json").exists()
+}
+
+pub(super) fn choose(settings: &Settings, members: &Members) -> Result<PathBuf, Failure> {
+    let dir = path(settings);
     check_volume(settings, &dir)?;
-    let (shown, has_data) = (dir.display(), dir.join("netbelt.json").exists());
+    let (shown, has_data) = (dir.display(), has_data(&dir));
     if dir.join("member").exists() {
         return Err(Failure::local(if has_data {
             format!(
@@ -25,8 +33,9 @@ pub(super) fn choose(settings: &Settings, members: &Members) -> Result<PathBuf, 
             )
         } else {
             format!(
-                "{shown} has etcd's data, which raft-node cannot read and has not changed. Start on an empty --data-dir, and \
-                 copy the running etcd with raft-ctl import OLD_HOST:2379 --nodes NEW_HOST:2379"
+                "{shown} has etcd's data, which raft-node cannot read and has not changed. The two cannot be mixed in one cluster: \
+                 start a separate one on empty directories, and copy the running etcd with \
+                 raft-ctl import OLD_HOST:2379 --nodes NEW_HOST:2379"
             )
         }));
     }

@@ -63,7 +63,7 @@ pub(super) const TABLE: &[Row] = &[
     value("data-dir", ["DIR", "", "Directory for the data [default: NAME.etcd]"], ""),
     value("listen-client-urls", ["URLS", "http://localhost:2379", "Ports for clients"], ONE_PORT),
     value("listen-peer-urls", ["URLS", "http://localhost:2380", "Ports for peers"], ONE_PORT),
-    value("initial-cluster", ["LIST", "", "All members, as NAME=PEER_URL,..."], MEMBERS),
+    value("initial-cluster", ["LIST", "", "All members, as NAME=PEER_URL,...; with data, only a hint"], MEMBERS),
     value("initial-cluster-state", ["STATE", "new", "With 'existing', an empty node joins the others"], MEMBERS),
     value(
         "advertise-client-urls",
@@ -72,7 +72,7 @@ pub(super) const TABLE: &[Row] = &[
     ),
     value(
         "initial-advertise-peer-urls",
-        ["URLS", "", "This member's URL for peers, without --initial-cluster; the first one counts"],
+        ["URLS", "", "This member's URL for peers; the first one counts"],
         "instead of this flag of etcd, use --advertise HOST:PORT",
     ),
     value("listen-client-http-urls", ["URLS", "", "Further ports for clients"], ONE_PORT),
@@ -161,7 +161,7 @@ pub(super) const TABLE: &[Row] = &[
     refused(
         "start-from-snapshot disaster-recovery",
         "false",
-        "raft-node does not run Bitnami's scripts. Use raft-node restore",
+        "raft-node does not run Bitnami's scripts. Use etcdutl snapshot restore",
         "",
     ),
     ignored("initial-cluster-token discovery-*", MEMBERS),

@@ -12,7 +12,7 @@ use crate::defaults::CONNECT_TIMEOUT;
 use crate::node_id::{InvalidNodeId, NodeId};
 
 /// etcd takes this list as unset, whatever the node's name is.
-const DEFAULT_LIST: &str = "default=http://localhost:2380";
+pub(super) const DEFAULT_LIST: &str = "default=http://localhost:2380";
 
 pub(super) struct Members {
     pub(super) id: NodeId,
@@ -25,7 +25,8 @@ pub(super) struct Members {
 }
 
 impl Members {
-    pub(super) fn read(settings: &Settings) -> Result<Self, Failure> {
+    /// The list of a node that `has_data` may be stale.
+    pub(super) fn read(settings: &Settings, has_data: bool) -> Result<Self, Failure> {
         let id: NodeId = settings.text("name").parse().map_err(|why| settings.invalid("name", why))?;
         let joins = match settings.text("initial-cluster-state") {
             "new" => false,
@@ -36,12 +37,14 @@ impl Members {
             DEFAULT_LIST => Vec::new(),
             _ => settings.list("initial-cluster", member)?,
         };
-        if !listed.is_empty() && listed.iter().all(|(name, _)| *name != id) {
+        if !has_data && !listed.is_empty() && listed.iter().all(|(name, _)| *name != id) {
             return Err(
                 settings.invalid("initial-cluster", format!("it lacks this node, {id}. Add it, or change --name"))
             );
         }
-        listed.extend(settings.list("initial-advertise-peer-urls", Url::parse)?.into_iter().map(|url| (id, url)));
+        let own = settings.list("initial-advertise-peer-urls", Url::parse)?.into_iter().map(|url| (id, url));
+        let at = if has_data { 0 } else { listed.len() };
+        listed.splice(at..at, own);
         let has_https = listed.iter().any(|(_, url)| url.is_https);
         listed.retain(|(name, url)| *name != id || !url.is_wildcard());
         let mut others = BTreeMap::new();
@@ -64,7 +67,7 @@ impl Members {
     }
 }
 
-fn member(text: &str) -> Result<(NodeId, Url), String> {
+pub(super) fn member(text: &str) -> Result<(NodeId, Url), String> {
     let (name, url) = text.split_once('=').ok_or_else(|| format!("{text:?} must have the form NAME=URL"))?;
     Ok((name.parse().map_err(|why: InvalidNodeId| why.to_string())?, Url::parse(url)?))
 }

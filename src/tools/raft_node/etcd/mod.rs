@@ -1,6 +1,5 @@
 //! raft-node under the name `etcd`: translates etcd's flags, variables and defaults into the configuration of a node.
 
-use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,8 +8,8 @@ use clap::error::ErrorKind;
 use clap::{ArgMatches, Command, FromArgMatches};
 use netbelt_node::http::server::Purpose;
 use netbelt_node::net::advertise::ServerAddress;
+use netbelt_node::node::Site;
 use netbelt_node::node::raft::{self, Config, Notice};
-use netbelt_node::node::{Error, Site};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
@@ -26,6 +25,7 @@ mod members;
 mod ports;
 mod settings;
 mod url;
+pub(crate) mod utl;
 
 pub(super) use flags::tip;
 use members::Members;
@@ -86,20 +86,20 @@ impl Tool for Invocation {
                 wakes.notify_one();
             }
         };
-        let node = raft::start_store(site, config, Arc::new(on_notice)).await.map_err(failure)?;
+        let node = raft::start_store(site, config, Arc::new(on_notice)).await.map_err(node_failure)?;
         ready::announce_with(output, PROGRAM, Some(id.as_str()), addr, metrics_addr, None)?;
         tokio::spawn(async move {
             has_leader.notified().await;
             tracing::info!("ready to serve client requests"); // scripts wait for etcd's words
         });
-        node.await.map_err(failure)
+        node.await.map_err(node_failure)
     }
 }
 
 /// Checks all settings, and only then binds the ports.
 async fn translate(settings: &Settings, stop: &CancellationToken) -> Result<(Site, Config), Failure> {
     settings.screen()?;
-    let members = Members::read(settings)?;
+    let members = Members::read(settings, data_dir::has_data(&data_dir::path(settings)))?;
     let mut plan = Plan::read(settings, &members)?;
     let mut client_urls = settings.list("advertise-client-urls", Url::parse)?;
     let fixed_timing = fixed_timing(settings, members.id)?;
@@ -117,6 +117,7 @@ async fn translate(settings: &Settings, stop: &CancellationToken) -> Result<(Sit
         ports: ports.into_iter().map(|(_, port)| port).collect(),
         given_addrs: site_addrs,
         moved,
+        is_etcd: true,
         peers_have_no_data,
         busy_poll: BUSY_POLL,
         ..new_site(PROGRAM, (members.id, data_dir), (own.listener, addr), stop)
@@ -130,7 +131,7 @@ async fn translate(settings: &Settings, stop: &CancellationToken) -> Result<(Sit
     let config = Config {
         has_fixed_timeout: fixed_timing.is_some(),
         raft: fixed_timing.unwrap_or_else(|| raft::timing(members.id, HEARTBEAT, ELECTION_TIMEOUT)),
-        peers: if members.joins { BTreeMap::new() } else { members.others },
+        peers: members.others,
         join,
         place: members.advertised.map_or(ServerAddress::Listening(addr), ServerAddress::Said),
         client_addr: client_urls.first().map(|url| url.addr.clone()),
@@ -166,15 +167,4 @@ fn quota(settings: &Settings) -> Result<Option<u64>, Failure> {
         tracing::warn!("lowering {} to {most}, because all data is in memory", settings.source(FLAG));
     }
     Ok((1..=most).contains(&bytes).then_some(bytes))
-}
-
-fn failure(error: Error) -> Failure {
-    let Error::OtherMembers { dir, stored, given, .. } = error else { return node_failure(error) };
-    Failure::local(format!(
-        "{} belongs to a cluster of {}, and --initial-cluster also names {}. To add members, start all nodes with \
-         --initial-cluster-state=existing",
-        dir.display(),
-        stored.join(", "),
-        given.join(", "),
-    ))
 }

@@ -17,7 +17,7 @@ use crate::kv::txn::MAX_OPERATIONS;
 pub(crate) const NAME: &str = "etcd";
 
 /// Bitnami's image does not start without this variable or a root password.
-const BITNAMI: &str = "ALLOW_NONE_AUTHENTICATION";
+pub(super) const BITNAMI: &str = "ALLOW_NONE_AUTHENTICATION";
 pub(super) const BITNAMI_DATA: &str = "/bitnami/etcd/data";
 const BITNAMI_DEFAULTS: [(&str, &str); 3] = [
     ("data-dir", BITNAMI_DATA),

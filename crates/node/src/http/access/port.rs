@@ -3,12 +3,14 @@
 //! The peer protocol carries the whole log and forwarded writes. So a client port never opens a peer's link, and a node that demands
 //! certificates of its clients must have a key for its peers.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use hyper::{Method, Request, StatusCode};
 use tokio::net::TcpListener;
 
 use super::gate::closing_error;
+use super::refusal_log;
 use crate::http::monitoring::probe;
 use crate::http::reply::{Refusal, Reply};
 use crate::http::upgrade;
@@ -50,12 +52,25 @@ impl Purpose {
                 (probe::is_check_or_metrics(path), "this port serves only /health, /livez, /readyz and /metrics")
             }
         };
-        // raft-ctl would take 404 for a missing key.
-        let status = if self == Self::Probes { StatusCode::NOT_FOUND } else { StatusCode::FORBIDDEN };
+        let status = match self {
+            Self::Probes => StatusCode::NOT_FOUND,
+            // raft-ctl would take 404 for a missing key, and etcd takes 403 and 410 for its own removal.
+            Self::Peers => StatusCode::MISDIRECTED_REQUEST,
+            Self::All | Self::Clients => StatusCode::FORBIDDEN,
+        };
         (!is_served).then(|| Box::new(Refusal::new(status, why).into_reply()))
     }
 }
 
 pub(crate) fn refuse_plain() -> Box<Reply> {
     closing_error(StatusCode::BAD_REQUEST, "this port speaks only https")
+}
+
+/// Returns the error response if the request belongs to etcd's peer protocol.
+pub(crate) fn refuse_etcd_peer<B>(request: &Request<B>, ip: IpAddr) -> Option<Box<Reply>> {
+    const WHY: &str = "members of etcd and of netbelt cannot be mixed in one cluster. Start a separate cluster, and copy etcd into it \
+        with raft-ctl import";
+    request.uri().path().strip_prefix("/raft").filter(|rest| rest.is_empty() || rest.starts_with('/'))?;
+    refusal_log::log(None, ip, WHY);
+    Some(closing_error(StatusCode::MISDIRECTED_REQUEST, WHY))
 }

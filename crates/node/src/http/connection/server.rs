@@ -29,9 +29,9 @@ use super::accept::{Accepted, TLS_HANDSHAKE, accept};
 use super::hangup::{EventStream, HangupAware, StreamSlot};
 use super::http2;
 use crate::http::access::gate::{self, Caller};
-use crate::http::access::port::refuse_plain;
 #[doc(hidden)]
 pub use crate::http::access::port::{Port, Purpose};
+use crate::http::access::port::{refuse_etcd_peer, refuse_plain};
 use crate::http::access::tether::Tether;
 use crate::http::exchange::request::MAX_HEADER_BYTES;
 use crate::http::limits::share::{Pools, Share};
@@ -135,6 +135,9 @@ impl Policy {
     fn apply(&self, request: &mut Request<Incoming>, caller: &Caller, tether: &Tether) -> Option<Box<Reply>> {
         if self.has_probes {
             probe::options_to_get(request);
+            if let Some(refusal) = refuse_etcd_peer(request, caller.ip) {
+                return Some(refusal);
+            }
         }
         if !self.allows_plain && !caller.is_encrypted {
             return Some(refuse_plain());

@@ -16,8 +16,7 @@ pub(super) async fn list(context: &Context, request: MemberListRequest) -> Resul
     let (node, info) = (&context.etcd.node, context.etcd.node.info.clone());
     let scheme = if info.members.keyring.is_some() { "https" } else { "http" };
     let rows = node.machine.inspect(move |machine| member_rows(machine, &info.members, &info.addr)).await?;
-    let stated_urls =
-        |id: &str| Some(node.info.members.client_addrs(id.parse().ok()?).urls).filter(|urls| !urls.is_empty());
+    let stated_urls = |id: &str| node.info.members.client_urls(id.parse().ok()?);
     let members = rows.into_iter().map(|row| Member {
         id: member_id(&row.id),
         peer_urls: vec![format!("{scheme}://{}", row.addr)],

@@ -172,7 +172,10 @@ impl Members {
         let (id, claims) = (self.id, self.claims_while_alone()?);
         let hello = hello_in(headers).filter(|_| upgrade::is_call_for(id, headers))?;
         let cluster = hello.cluster?;
-        hello.knows.filter(|known| known.incarnation != self.known_peers.incarnation())?;
+        // A copy from before the cluster grew has the right incarnation.
+        let own = &self.known_peers;
+        let is_old_copy = self.has_client_ports && own.cluster() == Some(cluster) && !own.has_had_peer();
+        hello.knows.filter(|known| is_old_copy || known.incarnation != own.incarnation())?;
         let why = format!(
             "{id} serves no clients, because {peer} knows it by another data directory, in cluster {cluster}. Keep the data directory \
              of {peer}, and see docs/operation.md, 'A lost data directory'"
@@ -256,6 +259,21 @@ impl Members {
         self.view.send_if_modified(|view| view.addrs.called(from, addr));
     }
 
+    /// Uses the operator's addresses only for peers that do not answer elsewhere.
+    pub(crate) fn demote_given_addrs(&self) {
+        self.view.send_modify(|view| view.addrs.demote_given());
+    }
+
+    pub(super) fn alternative_addrs(&self, id: NodeId) -> BTreeSet<String> {
+        let stored = self.member_addr(id).map(|stored| stored.addr);
+        self.view.borrow().addrs.alternatives(id, stored)
+    }
+
+    /// Moves the link to `addr`, at which `id` has proved its identity.
+    pub(super) fn record_found(&self, id: NodeId, addr: String) {
+        self.view.send_modify(|view| view.addrs.set_found(id, addr));
+    }
+
     /// Records this node's own address, as it was sent to a peer.
     pub fn reached_at(&self, addr: String) {
         *self.advertised_addr.lock().unwrap_or_else(PoisonError::into_inner) = Some(addr);
@@ -291,6 +309,15 @@ impl Members {
 
     pub(in crate::http) fn client_addrs(&self, id: NodeId) -> ClientAddrs {
         self.view.borrow().client_addrs.get(&id).cloned().unwrap_or_default()
+    }
+
+    /// Returns `None` if `id` serves its clients at its peer port, and no URL if they are unknown.
+    pub(in crate::http) fn client_urls(&self, id: NodeId) -> Option<Vec<String>> {
+        let stated = self.view.borrow().client_addrs.get(&id).map(|addrs| addrs.urls.clone());
+        match stated {
+            Some(urls) => Some(urls).filter(|urls| !urls.is_empty()),
+            None => self.has_client_ports.then(|| self.known_peers.client_urls(id.as_str())),
+        }
     }
 
     pub(super) fn record_format(&self, id: NodeId, format: u32) {

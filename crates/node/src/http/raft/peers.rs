@@ -2,6 +2,7 @@
 //!
 //! Each side verifies the identity of the other before any message is exchanged. See [`handshake`].
 
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -22,6 +23,7 @@ use crate::net::lane::LaneKind;
 use crate::net::link::{Connection, Outbox};
 use crate::net::links::Links;
 use crate::net::session::Session;
+use netbelt_protocols::defaults::RECONNECT;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::replicated::PROTOCOL;
 
@@ -47,15 +49,35 @@ pub async fn dial(addr: &str, from: &Dialler, to: NodeId) -> Result<Option<(TcpS
 /// Keeps the link to the peer `to` at `addr` up.
 pub(crate) async fn keep_up(addr: &str, from: &Dialler, to: NodeId, outbox: &Outbox) {
     let name = format!("{to} at {addr}");
-    peers::keep_up(&*from.members, to, &name, outbox, |lane| dial_lane(addr, from, to, lane)).await;
+    tokio::select! {
+        () = peers::keep_up(&*from.members, to, &name, outbox, |lane| dial_lane(addr, from, to, lane)) => {}
+        never = search(addr, from, to, outbox) => match never {},
+    }
+}
+
+/// Tries the peer's other addresses while the link to `addr` is down. Their refusals do not count, because they may be another node's.
+async fn search(addr: &str, from: &Dialler, to: NodeId, outbox: &Outbox) -> Infallible {
+    loop {
+        tokio::time::sleep(*RECONNECT.end()).await;
+        for other in from.members.alternative_addrs(to) {
+            if other != addr && !outbox.is_up() && matches!(call(&other, from, to, LaneKind::Main).await, Ok(Some(_))) {
+                tracing::info!("{to} answers at {other} instead of {addr}");
+                from.members.record_found(to, other);
+                break;
+            }
+        }
+    }
 }
 
 async fn dial_lane(addr: &str, from: &Dialler, to: NodeId, lane: LaneKind) -> Result<Option<Connection>, DialError> {
-    let known = from.members.known_peers();
-    let call = RaftCall { from, handshake: Handshake::new(known, to), to };
+    let dialled = call(addr, from, to, lane).await;
+    if handshake::record_dial(from.members.known_peers(), to, &dialled) { Ok(None) } else { dialled }
+}
+
+async fn call(addr: &str, from: &Dialler, to: NodeId, lane: LaneKind) -> Result<Option<Connection>, DialError> {
+    let call = RaftCall { from, handshake: Handshake::new(from.members.known_peers(), to), to };
     let dialling = (from.id, &from.place, from.members.keyring.as_deref());
-    let dialled = peers::dial(addr, from.members.protocol(), dialling, to, lane, call).await;
-    if handshake::record_dial(known, to, &dialled) { Ok(None) } else { dialled }
+    peers::dial(addr, from.members.protocol(), dialling, to, lane, call).await
 }
 
 /// One attempt to dial a Raft peer, including the identity handshake.

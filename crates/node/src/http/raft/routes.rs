@@ -187,6 +187,7 @@ pub(super) async fn route(node: &RaftApi<impl Served>, request: Request<Incoming
                 from.filter(|_| !reply.status().is_client_error() && reply.headers().contains_key(APPLIES))
             {
                 node.info.members.record_format(from, format);
+                members.known_peers().set_client_urls(from.as_str(), &client_addrs.urls);
                 node.info.members.record_client_addrs(from, client_addrs);
             }
             Ok(reply)

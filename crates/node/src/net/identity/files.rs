@@ -16,7 +16,7 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// File that records the tool and the node to which the data directory belongs. The other files are unusable without it.
 pub(crate) const IDENTITY: &str = "netbelt.json";
 /// A directory with only these entries counts as empty.
-pub(super) const HARMLESS: [&str; 4] = ["lost+found", ".gitkeep", ".gitignore", ".DS_Store"];
+const HARMLESS: [&str; 4] = ["lost+found", ".gitkeep", ".gitignore", ".DS_Store"];
 /// File with the node's boot history.
 pub(super) const STARTS: &str = "starts.json";
 /// File with the names of the peers, keyed by address.
@@ -90,6 +90,16 @@ impl DataDirError {
     pub(super) fn is_full(&self) -> bool {
         matches!(self, Self::Io { source, .. } if matches!(source.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded))
     }
+}
+
+/// Returns true if a directory counts as empty in spite of `entry`. Volumes for etcd also come with `.keep` and empty folders.
+pub(super) fn is_harmless(entry: &fs::DirEntry, is_etcd: bool) -> bool {
+    let is_empty_folder = || {
+        let is_empty = |mut inside: fs::ReadDir| inside.all(|inner| inner.is_ok_and(|inner| is_harmless(&inner, true)));
+        entry.file_type().is_ok_and(|kind| kind.is_dir()) && fs::read_dir(entry.path()).is_ok_and(is_empty)
+    };
+    let name = entry.file_name();
+    HARMLESS.iter().any(|harmless| name == *harmless) || is_etcd && (name == ".keep" || is_empty_folder())
 }
 
 /// Reads a JSON file, or returns `None` if it is missing. Fails if the file's format is newer than `known`.

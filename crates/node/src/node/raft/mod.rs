@@ -94,7 +94,8 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     let path = quota.as_ref().map(|_| dir.path().to_owned());
     let is_lone_founder = service.is_none() && dir.first_members().len() == 1;
     let may_be_known = !site.given_addrs.iter().any(|addr| addr.ends_with(":0"));
-    let listens_until = (is_lone_founder && may_be_known && recovery::is_untouched(&dir, machine.raft()))
+    let is_unproven = dir.is_lone_copy() || recovery::is_untouched(&dir, machine.raft());
+    let listens_until = (is_lone_founder && may_be_known && is_unproven)
         .then(|| membership::end_of_listening(site.addr, started, was_dialled.load(Ordering::Relaxed)));
     let beginning = Beginning::of(&dir);
     let (writer, disk) = start_writer(log, Some(&known), RECORDS, (dir, released))?;
@@ -110,6 +111,9 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     members.certificates =
         site.certificates.clone().or_else(|| site.ports.iter().find_map(|port| port.certificates.clone()));
     members.has_client_ports = site.ports.iter().any(|port| port.purpose == Purpose::Clients);
+    if site.is_etcd {
+        members.demote_given_addrs();
+    }
     members.restored_from = beginning;
     members.claims = is_lone_founder.then(|| Claims::new(listens_until.is_some()));
     members.record_client_addrs(site.id, ClientAddrs::new(config.client_addr.take(), &config.client_urls.join(",")));

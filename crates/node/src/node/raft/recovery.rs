@@ -13,7 +13,7 @@ use netbelt_protocols::wire::Wire;
 use super::config::Config;
 use super::restored;
 use crate::net::disk::{self, Batch, Log};
-use crate::net::identity::data_dir::{DataDir, Remains};
+use crate::net::identity::data_dir::{DataDir, Named, Remains};
 use crate::net::identity::known_peers::KnownPeers;
 use crate::net::identity::random_id::MemberAddr;
 use crate::node::error::{Error, entropy};
@@ -54,7 +54,7 @@ pub(super) fn recover<A: Application>(
     } else if site.peers_have_no_data {
         tracing::info!("{} has no effect, because {} has been started before", site.names.peers_have_no_data, site.id);
     }
-    check_members(&config.peers, site.names.peers, dir, machine.raft().configuration())?;
+    check_members(&config.peers, site, dir, machine.raft().configuration())?;
     Ok((log, machine, known))
 }
 
@@ -77,7 +77,9 @@ fn set_restored_members(
 ) -> Result<bool, Error> {
     let place = dir.path().display().to_string();
     let is_other = |at: &String| *at != site.addr.to_string() && Some(at) != config.advertised().as_ref();
-    if !config.peers.is_empty() {
+    if site.is_etcd && dir.backup().is_some_and(|backup| backup.named == Named::Members) {
+        tracing::info!("the members are those that the restore of {place} has named");
+    } else if !config.peers.is_empty() {
         dir.begin_with(&config.listed_members())?;
     } else if !dir.is_founding() && config.join.as_ref().is_some_and(is_other) {
         // The node would serve alone, beside the cluster that it was meant to join.
@@ -88,7 +90,7 @@ fn set_restored_members(
         )));
     }
     let members = voters(dir.first_members(), &place, |_| None)?;
-    if !dir.is_founding() || members == *raft.configuration() {
+    if !dir.is_founding() && raft.configuration().contains(site.id) || members == *raft.configuration() {
         return Ok(false);
     }
     let mut batch = Batch::new();
@@ -99,17 +101,18 @@ fn set_restored_members(
     Ok(true)
 }
 
-/// Checks that each of the `peers`, which the setting `name` lists, is a member. If one is not, and the membership has never changed, the
-/// check fails: the node was probably left out when the cluster was created. If the membership has changed, the check only logs a warning.
+/// Warns if one of the `peers` is no member. Fails instead if the membership has never changed, because that node was probably left out
+/// when the cluster was created. For etcd, the list is only a hint.
 fn check_members(
     peers: &BTreeMap<NodeId, String>,
-    name: &str,
+    site: &Site,
     dir: &DataDir,
     configuration: &Configuration,
 ) -> Result<(), Error> {
+    let name = site.names.peers;
     for (id, given) in peers {
         let stored = configuration.members().get(id).map(|member| MemberAddr::of(&member.addr).addr);
-        if let Some(stored) = stored.filter(|stored| !stored.is_empty() && stored != given) {
+        if let Some(stored) = stored.filter(|stored| !site.is_etcd && !stored.is_empty() && stored != given) {
             tracing::warn!(
                 "{name} gives {given} as the address of {id}, and the cluster gives {stored}. Using {given}"
             );
@@ -121,11 +124,14 @@ fn check_members(
         return Ok(());
     }
     let awaits_joiners = dir.backup().is_some() && !dir.is_founding();
-    if !awaits_joiners && stored.iter().eq(dir.first_members().keys()) {
+    if !site.is_etcd && !awaits_joiners && stored.iter().eq(dir.first_members().keys()) {
         return Err(Error::OtherMembers { dir: dir.path().to_owned(), stored, given, term: 0 });
     }
     let (unknown, members) = (given.join(", "), stored.join(", "));
-    tracing::warn!("{name} names {unknown}, but the members of this cluster are {members}. Ignoring {unknown}");
+    let join = site.names.join;
+    tracing::warn!(
+        "{name} names {unknown}, but the members of this cluster are {members}. Ignoring {unknown}; a new member needs {join}"
+    );
     Ok(())
 }
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use super::identity::{FileId, Identity, LOCK, Origin, STORE_FORMAT, lock};
 use super::replacement::LOG;
-use crate::net::identity::files::{DataDirError, HARMLESS, VERSION, create_durably, io_error, sync};
+use crate::net::identity::files::{DataDirError, VERSION, create_durably, io_error, is_harmless, sync};
 use crate::net::identity::random_id::RandomId;
 use netbelt_base::file_lock::LockedFile;
 
@@ -23,13 +23,13 @@ pub struct Fresh {
 
 impl Fresh {
     /// Creates the directory if it is missing, and removes the log of an interrupted attempt. Returns `None` if it has any other file.
-    pub fn take(path: &Path) -> Result<Option<Self>, DataDirError> {
+    pub fn take(path: &Path, is_etcd: bool) -> Result<Option<Self>, DataDirError> {
         let is_free = || {
             let leftovers = if Self::is_unfinished(path) { &[UNFINISHED, LOG, "netbelt.json.tmp"][..] } else { &[] };
-            let is_ours =
-                |name: std::ffi::OsString| [LOCK].iter().chain(&HARMLESS).chain(leftovers).any(|ours| name == *ours);
-            fs::read_dir(path)?
-                .try_fold(true, |is_free, entry| entry.map(|entry| is_free && is_ours(entry.file_name())))
+            let is_ours = |entry: fs::DirEntry| {
+                [LOCK].iter().chain(leftovers).any(|ours| entry.file_name() == *ours) || is_harmless(&entry, is_etcd)
+            };
+            fs::read_dir(path)?.try_fold(true, |is_free, entry| entry.map(|entry| is_free && is_ours(entry)))
         };
         create_durably(path)?;
         if !is_free().map_err(io_error("list", path))? {
@@ -57,8 +57,15 @@ impl Fresh {
         self.path.join(LOG)
     }
 
-    /// Makes the directory that of the raft-node `id`, as the only member.
-    pub fn finish(self, id: &str, incarnation: RandomId, protocol: u32, backup: Origin) -> Result<(), DataDirError> {
+    /// Makes the directory that of the raft-node `id`, which is one of the first `members`.
+    pub fn finish(
+        self,
+        id: &str,
+        members: BTreeMap<String, String>,
+        incarnation: RandomId,
+        protocol: u32,
+        backup: Origin,
+    ) -> Result<(), DataDirError> {
         sync(&self.path)?;
         let mut identity = Identity {
             format: STORE_FORMAT,
@@ -68,8 +75,8 @@ impl Fresh {
             id: id.to_owned(),
             incarnation,
             file: FileId { inode: 0, born: None },
-            members: BTreeMap::from([(id.to_owned(), String::new())]),
-            founding: false,
+            founding: members.len() > 1,
+            members,
             backup: Some(backup),
         };
         identity.write(&self.path)?;

@@ -47,6 +47,18 @@ pub struct Origin {
     pub fingerprint: RandomId,
     /// The bytes that its keys and leases take in memory.
     pub memory: u64,
+    #[serde(default)]
+    pub named: Named,
+}
+
+/// What the operator has named in a restore. The first start supplies the rest.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Named {
+    Nothing,
+    #[default]
+    Node,
+    Members,
 }
 
 /// Identifies a file in the file system. A copy of the file has a different inode or a different creation time.
@@ -96,6 +108,15 @@ impl Identity {
     /// Sets the format, protocol and netbelt version to the current values.
     pub(super) fn stamp(&mut self, protocol: u32) {
         (self.format, self.protocol, self.netbelt) = (self.format.max(FORMAT), protocol, VERSION.to_owned());
+    }
+
+    /// Gives a restore without a name to the node `id`. Returns true if that has changed the identity.
+    pub(super) fn name_restore(&mut self, id: &str) -> bool {
+        let Some(backup) = self.backup.as_mut().filter(|backup| backup.named == Named::Nothing) else { return false };
+        backup.named = Named::Node;
+        id.clone_into(&mut self.id);
+        self.members = BTreeMap::from([(id.to_owned(), String::new())]);
+        true
     }
 
     /// Checks that the directory belongs to the program `tool` and to the node named `id`.

@@ -25,7 +25,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::files::{self, HARMLESS, IDENTITY, create_durably, io_error};
+use super::files::{self, IDENTITY, create_durably, io_error, is_harmless};
+use super::known_peers;
 use super::random_id::RandomId;
 use crate::net::private;
 use netbelt_base::file_lock::LockedFile;
@@ -39,9 +40,9 @@ pub use files::{DataDirError, VERSION};
 #[doc(hidden)]
 pub use fresh::Fresh;
 pub use identity::FORMAT;
-#[doc(hidden)]
-pub use identity::Origin;
 pub(crate) use identity::STORE_FORMAT;
+#[doc(hidden)]
+pub use identity::{Named, Origin};
 pub use remains::Remains;
 
 use identity::{FileId, Identity, LOCK, lock};
@@ -52,6 +53,7 @@ pub struct DataDir {
     path: PathBuf,
     identity: Identity,
     is_new: bool,
+    is_lone_copy: bool,
     _lock: LockedFile,
 }
 
@@ -76,6 +78,11 @@ impl DataDir {
     /// # Errors
     /// If the directory has another owner, is in use or is a copy, or if an I/O operation fails.
     pub fn open(path: &Path, claim: &Claim<'_>) -> Result<Self, DataDirError> {
+        Self::open_with(path, claim, false)
+    }
+
+    /// With `is_etcd`, a copy opens if no peer can rely on the original.
+    pub(crate) fn open_with(path: &Path, claim: &Claim<'_>, is_etcd: bool) -> Result<Self, DataDirError> {
         create_durably(path)?;
         let identity_file = path.join(IDENTITY);
         if replacement::is_interrupted(path)? {
@@ -84,14 +91,16 @@ impl DataDir {
         if !identity_file.try_exists().map_err(io_error("examine", &identity_file))? {
             // Without an identity file, the directory must be empty except for the leftovers of an interrupted first start.
             for entry in fs::read_dir(path).map_err(io_error("list", path))? {
-                let name = entry.map_err(io_error("list", path))?.file_name();
-                if ![LOCK, "netbelt.json.tmp", IDENTITY].iter().chain(&HARMLESS).any(|ours| name == *ours) {
+                let entry = entry.map_err(io_error("list", path))?;
+                let is_ours = [LOCK, "netbelt.json.tmp", IDENTITY].iter().any(|ours| entry.file_name() == *ours);
+                if !is_ours && !is_harmless(&entry, is_etcd) {
                     return Err(DataDirError::Foreign(path.to_owned()));
                 }
             }
         }
         let lock = lock(path, false)?;
-        let found = Identity::read(path)?;
+        let mut found = Identity::read(path)?;
+        let is_renamed = found.as_mut().is_some_and(|found| found.name_restore(claim.id));
         if let Some(found) = &found {
             found.check(path, claim.tool, claim.id)?;
         }
@@ -112,10 +121,19 @@ impl DataDir {
             backup: None,
         });
         let file = || fs::metadata(&identity_file).map(|file| FileId::of(&file));
-        if is_new || !identity.file.may_be_same_file(file().map_err(io_error("examine", &identity_file))?) {
-            if !is_new && !claim.moved {
+        let is_copy = !is_new && !identity.file.may_be_same_file(file().map_err(io_error("examine", &identity_file))?);
+        let is_lone_copy = is_copy && !claim.moved;
+        if is_lone_copy {
+            let began_alone = identity.members.len() == 1 || identity.backup.is_some();
+            if !is_etcd || !began_alone || known_peers::has_had_peer(path)? {
                 return Err(DataDirError::Copied { path: path.to_owned(), id: identity.id });
             }
+            tracing::warn!(
+                "{} is a copy. An old copy repeats revisions, so restart the clients if the original had later writes",
+                path.display()
+            );
+        }
+        if is_new || is_copy || is_renamed {
             identity.write(path)?;
         }
         if identity.is_of_another_version(claim.protocol) {
@@ -128,7 +146,7 @@ impl DataDir {
                 Err(error) => return Err(error),
             }
         }
-        Ok(Self { path: path.to_owned(), identity, is_new, _lock: lock })
+        Ok(Self { path: path.to_owned(), identity, is_new, is_lone_copy, _lock: lock })
     }
 
     pub fn path(&self) -> &Path {
@@ -165,6 +183,11 @@ impl DataDir {
     /// Returns true if this process initialised the directory.
     pub const fn is_new(&self) -> bool {
         self.is_new
+    }
+
+    /// Returns true if this process has accepted a copy without the operator's confirmation.
+    pub(crate) const fn is_lone_copy(&self) -> bool {
+        self.is_lone_copy
     }
 
     pub fn log(&self) -> PathBuf {

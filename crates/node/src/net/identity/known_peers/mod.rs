@@ -361,6 +361,25 @@ impl KnownPeers {
         }
     }
 
+    /// Returns false if this node has never accepted a peer.
+    pub(crate) fn has_had_peer(&self) -> bool {
+        self.file().has_had_peer()
+    }
+
+    pub(crate) fn client_urls(&self, peer: &str) -> Vec<String> {
+        self.file().urls.get(peer).cloned().unwrap_or_default()
+    }
+
+    /// Stores the client URLs of an accepted `peer`, for the time when it is down.
+    pub(crate) fn set_client_urls(&self, peer: &str, urls: &[String]) {
+        let set = |file: &mut PeersFile| drop(file.urls.insert(peer.to_owned(), urls.to_vec()));
+        if self.client_urls(peer) != urls
+            && let Err(why) = self.persist(&mut self.file(), peer, set)
+        {
+            tracing::debug!("the client URLs stay in memory: {why}");
+        }
+    }
+
     pub(crate) fn backup(&self) -> Option<RandomId> {
         self.file().backup
     }
@@ -537,6 +556,8 @@ impl KnownPeers {
         }
         let mut changed = file.clone();
         change(&mut changed);
+        changed.emptied |= changed.peers.is_empty() && !file.peers.is_empty();
+        changed.urls.retain(|name, _| changed.peers.get(name).is_some_and(|peer| !peer.removed));
         changed.write(&self.dir).map_err(|error| forgetful(error.to_string()))?;
         *file = changed;
         Ok(())
@@ -545,6 +566,11 @@ impl KnownPeers {
     fn file(&self) -> MutexGuard<'_, PeersFile> {
         lock(&self.file)
     }
+}
+
+/// Like [`KnownPeers::has_had_peer`], for the directory `dir`.
+pub(super) fn has_had_peer(dir: &Path) -> Result<bool, DataDirError> {
+    Ok(PeersFile::read(dir)?.has_had_peer())
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

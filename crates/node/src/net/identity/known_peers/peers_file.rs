@@ -37,6 +37,12 @@ pub(super) struct PeersFile {
     /// Peers that are still allowed to connect with an empty data directory, because the operator confirmed that they have no data.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) awaited: BTreeSet<String>,
+    /// True if `peers` has lost its last entry at some time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) emptied: bool,
+    /// The client URLs that each member has stated last.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) urls: BTreeMap<String, Vec<String>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,6 +63,10 @@ impl PeersFile {
     /// Reads the file in `dir`. Returns an empty list of peers if the file is missing.
     pub(super) fn read(dir: &Path) -> Result<Self, DataDirError> {
         Ok(Self { format: FORMAT, ..read_json(&dir.join(PEERS), FORMAT)?.unwrap_or_default() })
+    }
+
+    pub(super) fn has_had_peer(&self) -> bool {
+        self.begun || self.emptied || !self.peers.is_empty()
     }
 
     pub(super) fn write(&self, dir: &Path) -> Result<(), DataDirError> {

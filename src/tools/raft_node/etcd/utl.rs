@@ -1,0 +1,193 @@
+//! raft-node under the name `etcdutl`: restores and checks netbelt's backups with etcd's flags.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use clap::{Parser, Subcommand, ValueEnum};
+use netbelt_base::threads;
+use netbelt_node::net::identity::data_dir::Named;
+use serde_json::json;
+
+use super::members::{DEFAULT_LIST, member};
+use super::settings::{BITNAMI, BITNAMI_DATA, variable};
+use super::url::Url;
+use crate::command::{Common, Failure, Kind, OrFail, Output, Tool, signals};
+use crate::node_id::NodeId;
+use crate::tools::backup_source;
+use crate::tools::node::default_id;
+use crate::tools::raft_node::restore::{Plan, restore};
+
+pub(crate) const NAME: &str = "etcdutl";
+/// Keeps the revisions short enough for Lua.
+const MAX_BUMP: u64 = 10_000_000_000_000;
+
+/// Restore or check a snapshot of netbelt, with etcd's flags
+#[derive(Debug, Parser)]
+#[command(
+    name = NAME,
+    version,
+    propagate_version = true,
+    after_help = "Examples:\n  \
+        netbelt etcdutl snapshot restore today.backup --data-dir data\n\n\
+        Exit codes: 0 done, 1 the snapshot is damaged or the directory has data, 2 wrong command line,\n\
+        6 trouble on this machine"
+)]
+pub(crate) struct Args {
+    /// Format of the status
+    #[arg(long, short, global = true, value_name = "FORMAT", default_value = "simple")]
+    write_out: Format,
+    #[command(subcommand)]
+    command: Command,
+    #[command(flatten)]
+    common: Common,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Format {
+    Simple,
+    Json,
+    Table,
+    Fields,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Use a file from etcdctl snapshot save or raft-ctl snapshot
+    #[command(subcommand)]
+    Snapshot(Action),
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Create a member of a new cluster
+    Restore(Box<Restore>),
+    /// Verify the file, and print its hash, revision, number of keys and size
+    Status {
+        /// Snapshot file
+        file: PathBuf,
+    },
+}
+
+#[derive(Debug, clap::Args)]
+#[command(args_override_self = true)]
+struct Restore {
+    /// Snapshot file
+    file: PathBuf,
+    /// New or empty directory [default: ETCD_DATA_DIR, or that of netbelt etcd]
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// Name of this member [default: that of its first start]
+    #[arg(long)]
+    name: Option<NodeId>,
+    /// All members, as NAME=PEER_URL,... [default: those of the first start]
+    #[arg(long, value_name = "LIST")]
+    initial_cluster: Option<String>,
+    /// This member's URL for peers, without --initial-cluster
+    #[arg(long, value_name = "URLS", value_delimiter = ',', value_parser = Url::parse)]
+    initial_advertise_peer_urls: Vec<Url>,
+    /// Skip at least this many revisions
+    #[arg(long, value_name = "COUNT", default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=MAX_BUMP))]
+    bump_revision: u64,
+    /// Accept a snapshot that exceeds the memory of this command, because the node will have more
+    #[arg(long)]
+    ignore_memory: bool,
+    /// No effect: each cluster has a random id, and keeps its log in --data-dir
+    #[arg(long = "initial-cluster-token", visible_aliases = ["wal-dir", "initial-memory-map-size"], value_name = "VALUE")]
+    _ignored_value: Option<String>,
+    /// No effect: a restore always compacts the old revisions, and verifies the checksums
+    #[arg(long = "mark-compacted", visible_alias = "skip-hash-check", value_name = "BOOL", num_args = 0..=1, require_equals = true)]
+    _ignored_switch: Option<String>,
+}
+
+impl Tool for Args {
+    const NAME: &'static str = NAME;
+
+    fn common(&self) -> &Common {
+        &self.common
+    }
+
+    async fn run(self, output: &Output) -> Result<(), Failure> {
+        let Command::Snapshot(action) = self.command;
+        match action {
+            Action::Restore(options) => signals::interruptible(restore(options.into_plan()?, output)).await,
+            Action::Status { file } => signals::interruptible(status(&file, self.write_out, output)).await,
+        }
+    }
+}
+
+impl Restore {
+    fn into_plan(self) -> Result<Plan, Failure> {
+        let id = self.name.unwrap_or_else(default_id);
+        let invalid = |why| Failure::usage(format!("--initial-cluster: {why}"));
+        let mut others = BTreeMap::new();
+        for item in self.initial_cluster.filter(|list| list != DEFAULT_LIST).unwrap_or_default().split_terminator(',') {
+            let (name, url) = member(item.trim()).map_err(invalid)?;
+            others.entry(name).or_insert(url);
+        }
+        let listed = others.remove(&id);
+        let named = match (&listed, self.name) {
+            (Some(_), _) => Named::Members,
+            (None, _) if !others.is_empty() => {
+                return Err(invalid(format!("it lacks this member, {id}. Add it, or change --name")));
+            }
+            (None, Some(_)) => Named::Node,
+            (None, None) => Named::Nothing,
+        };
+        let own = listed.into_iter().chain(self.initial_advertise_peer_urls).find(|url| !url.is_wildcard());
+        let advice = if others.is_empty() {
+            "Next: start etcd on this directory"
+        } else {
+            "Next: restore the same file on the other members, and start etcd on all of them"
+        };
+        Ok(Plan {
+            file: self.file,
+            id,
+            dir: self.data_dir.unwrap_or_else(|| server_directory(self.name).into()),
+            addr: own.map(|url| url.addr).unwrap_or_default(),
+            others: others.into_iter().map(|(name, url)| (name, url.addr)).collect(),
+            named,
+            is_etcd: true,
+            bump: self.bump_revision,
+            renumber: false,
+            ignore_memory: self.ignore_memory,
+            advice: advice.to_owned(),
+        })
+    }
+}
+
+/// Returns the directory that `netbelt etcd` uses in this environment.
+fn server_directory(name: Option<NodeId>) -> String {
+    let name = name.map(|name| name.to_string()).or_else(|| variable("ETCD_NAME"));
+    let set = variable("ETCD_DATA_DIR").or_else(|| variable(BITNAMI).map(|_| BITNAMI_DATA.to_owned()));
+    set.unwrap_or_else(|| format!("{}.etcd", name.as_deref().unwrap_or("default")))
+}
+
+async fn status(file: &Path, format: Format, output: &Output) -> Result<(), Failure> {
+    let mut backup = backup_source::open(file).await?;
+    let mut read = move || {
+        let contents = backup.verify()?;
+        let (revision, keys) = (contents.header.version.saturating_add(1), contents.keys());
+        let (_, fingerprint) = backup.seed(contents, |_| true)?.expect("each chunk is taken");
+        Ok::<_, Failure>([fingerprint >> 32, revision, keys, backup.file_bytes()?])
+    };
+    let [hash, revision, keys, size] = threads::blocking("status", move || Ok(read())).await.or_fail(Kind::Local)??;
+    let json = json!({ "hash": hash, "revision": revision, "totalKey": keys, "totalSize": size });
+    let cells = [format!("{hash:x}"), revision.to_string(), keys.to_string(), format!("{size} B")];
+    output.result(&json, || match format {
+        Format::Simple => cells.join(", "),
+        Format::Json => json.to_string(),
+        Format::Table => table(&cells),
+        Format::Fields => format!("\"Hash\" : {hash}\n\"Revision\" : {revision}\n\"Keys\" : {keys}\n\"Size\" : {size}"),
+    })
+}
+
+fn table(cells: &[String; 4]) -> String {
+    let [mut rule, mut head, mut row] = ["+", "|", "|"].map(str::to_owned);
+    for (title, cell) in ["HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE"].into_iter().zip(cells) {
+        let width = title.len().max(cell.len());
+        rule += &format!("-{}-+", "-".repeat(width));
+        head += &format!(" {title:^width$} |");
+        row += &format!(" {cell:>width$} |");
+    }
+    format!("{rule}\n{head}\n{rule}\n{row}\n{rule}")
+}

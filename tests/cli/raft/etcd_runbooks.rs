@@ -1,0 +1,179 @@
+//! What an operator of etcd does after the first start: copies, restarts with stale flags, restores and changes of the members.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use super::etcd_command::{ANY, etcd, reserved, tool};
+use crate::common::{TestNode, data_dir, eventually, http, run};
+
+const EXISTING: &str = "--initial-cluster-state=existing";
+
+/// A name and a peer port.
+type Member = (&'static str, SocketAddr);
+
+fn named<const N: usize>(names: [&'static str; N]) -> [Member; N] {
+    names.map(|name| (name, reserved()))
+}
+
+fn listing(members: &[Member]) -> String {
+    let items: Vec<_> = members.iter().map(|(name, addr)| format!("{name}=http://{addr}")).collect();
+    format!("--initial-cluster={}", items.join(","))
+}
+
+fn command(dir: &Path, (name, addr): Member, listed: &[Member], more: &str) -> Command {
+    etcd(
+        dir,
+        &format!(
+            "--name {name} --listen-client-urls {ANY} --listen-peer-urls http://{addr} {} {more}",
+            listing(listed)
+        ),
+    )
+}
+
+fn start(dir: &Path, member: Member, listed: &[Member], more: &str) -> TestNode {
+    TestNode::start(command(dir, member, listed, more))
+}
+
+fn call(node: &TestNode, verb: &str, body: &Value) -> http::Response {
+    node.request("POST", &format!("/v3/cluster/member/{verb}"), &body.to_string())
+}
+
+/// Waits for the end of an election or of another change.
+fn succeed(node: &TestNode, method: &str, path: &str, body: &str) -> Value {
+    eventually(path, || {
+        let response = node.request(method, path, body);
+        if response.status == 200 { Ok(response.json()) } else { Err(response.text()) }
+    })
+}
+
+fn write(node: &TestNode, value: &str) {
+    succeed(node, "POST", "/kv", &http::set_body("k", value));
+}
+
+fn read(node: &TestNode) -> Value {
+    succeed(node, "GET", "/kv/k", "")["value"].clone()
+}
+
+fn members(node: &TestNode) -> Vec<Value> {
+    call(node, "list", &json!({})).json()["members"].as_array().cloned().unwrap_or_default()
+}
+
+fn wait_for_voters(node: &TestNode, count: usize) {
+    eventually("the voters", || {
+        let all = members(node);
+        let is_ready = |member: &Value| member["isLearner"] != true && member["clientURLs"].is_array();
+        (all.len() == count && all.iter().all(is_ready)).then_some(()).ok_or(json!(all))
+    });
+}
+
+fn copy(dir: &Path, from: &str, to: &str) {
+    let mut command = Command::new("cp");
+    command.args(["-R", from, to]).current_dir(dir);
+    run(command).expect(0);
+}
+
+/// Writes the file `backup`, in which the key has the value `saved`.
+fn back_up(dir: &Path) {
+    let home = data_dir();
+    let node = TestNode::alone(home.path());
+    write(&node, "saved");
+    run(tool("raft-ctl", dir, &format!("--nodes {} --timeout=60s snapshot --out backup", node.addr))).expect(0);
+}
+
+fn restore(dir: &Path, flags: &str) -> Command {
+    tool("etcdutl", dir, &format!("snapshot restore backup {flags}"))
+}
+
+#[test]
+fn copy_starts_only_if_its_node_never_had_a_peer() {
+    let (home, [a, b]) = (data_dir(), named(["a", "b"]));
+    let dir = home.path();
+    fs::create_dir_all(dir.join("a.etcd/empty/inner")).unwrap();
+    fs::write(dir.join("a.etcd/empty/inner/thesis"), "").unwrap();
+    run(command(dir, a, &[], "")).expect(6).expect_stderr(&["other files"]);
+    fs::rename(dir.join("a.etcd/empty/inner/thesis"), dir.join("a.etcd/.keep")).unwrap();
+    write(&start(dir, a, &[], ""), "1");
+    copy(dir, "a.etcd", "copy");
+    copy(dir, "a.etcd", "old");
+    run(tool("raft-node", dir, "--id a --listen 127.0.0.1:0 --data-dir copy")).expect(6).expect_stderr(&["--moved"]);
+    run(command(dir, b, &[], "--data-dir copy")).expect(6).expect_stderr(&["belongs to"]);
+
+    let first = start(dir, a, &[a, b], "--data-dir copy");
+    first.process.err.line_with("repeats revisions");
+    let second = start(dir, b, &[a, b], EXISTING);
+    assert_eq!(read(&second), "1");
+    drop(first);
+    copy(dir, "copy", "grown");
+    run(command(dir, a, &[], "--data-dir grown")).expect(6).expect_stderr(&["--moved"]);
+    let old = start(dir, a, &[], "--data-dir old");
+    old.process.err.line_with("serves no clients");
+    old.get("/readyz").expect(503);
+}
+
+#[test]
+fn stale_list_cuts_no_member_off() {
+    let (home, [a, b, old, c, future]) = (data_dir(), named(["a", "b", "c", "c", "d"]));
+    let dir = home.path();
+    let [first, second, third] = [a, b, old].map(|member| start(dir, member, &[a, b, old], ""));
+    write(&first, "1");
+    wait_for_voters(&first, 3);
+    drop(third);
+    write(&first, "2");
+    succeed(&first, "DELETE", "/members/c", "");
+    let third = start(dir, c, &[a, b, c], &format!("--data-dir new {EXISTING}"));
+    wait_for_voters(&third, 3);
+    wait_for_voters(&first, 3);
+    let url = format!("http://{}", second.addr);
+    drop((first, second));
+    let first = start(dir, a, &[b, old, future], "");
+    write(&first, "3");
+    assert_eq!(members(&first)[1]["clientURLs"], json!([url]), "b is down");
+
+    drop((first, third));
+    let moved @ [a, _, c] = named(["a", "b", "c"]);
+    let nodes = [start(dir, a, &moved, EXISTING), start(dir, c, &moved, "--data-dir new")];
+    assert_eq!(read(&nodes[1]), "3", "all addresses have changed");
+}
+
+#[test]
+fn members_of_the_restore_or_else_of_the_start_become_one_cluster() {
+    for is_named in [true, false] {
+        let (home, all) = (data_dir(), named(["a", "b", "c"]));
+        let dir = home.path();
+        back_up(dir);
+        let nodes = [0, 1, 2].map(|number| {
+            let (name, _) = all[number];
+            let flags = if is_named { format!("--name {name} {}", listing(&all)) } else { format!("ETCD_NAME={name}") };
+            run(restore(dir, &flags)).expect(0);
+            // kubeadm lists the members that existed when it added this one.
+            start(dir, all[number], if is_named { &all[..=number] } else { &all }, EXISTING)
+        });
+        assert_eq!(read(&nodes[2]), "saved");
+        write(&nodes[0], "new");
+        assert_eq!(nodes.each_ref().map(read), ["new"; 3]);
+    }
+}
+
+#[test]
+fn single_restored_member_serves_and_grows() {
+    let (home, [a, b, c]) = (data_dir(), named(["a", "b", "c"]));
+    let dir = home.path();
+    back_up(dir);
+    assert_eq!(run(tool("etcdutl", dir, "snapshot status backup")).expect(0).json()["totalKey"], 1);
+    run(restore(dir, &listing(&[a]))).expect(2).expect_stderr(&["lacks this member"]);
+    run(tool("raft-node", dir, "restore backup --id a ETCD_DATA_DIR=data")).expect(0).expect_stderr(&["ETCD_DATA_DIR"]);
+    let flags = "ETCD_DATA_DIR=data --skip-hash-check=true --mark-compacted --bump-revision 9 --initial-cluster-token t --wal-dir w";
+    assert!(!run(restore(dir, flags)).expect(0).stderr.contains("ETCD_DATA_DIR"));
+    run(restore(dir, flags)).expect(1).expect_stderr(&["not empty"]);
+    let first = start(dir, a, &[a], "ETCD_DATA_DIR=data");
+    assert_eq!(read(&start(dir, b, &[a, b], EXISTING)), "saved");
+    drop(first);
+    run(command(dir, c, &[], "--data-dir data")).expect(6).expect_stderr(&["belongs to"]);
+
+    run(restore(dir, &format!("--name c {}", listing(&[c])))).expect(0);
+    assert_eq!(read(&start(dir, c, &[a, b, c], EXISTING)), "saved");
+}
