@@ -37,7 +37,8 @@ RUN scripts/static.sh /image
 
 # Debian 12 has only etcdctl 3.4. The classic builder runs this stage for the default target too.
 FROM debian:13-slim AS etcdctl
-RUN apt-get update && apt-get install -y --no-install-recommends etcd-client
+RUN apt-get update && apt-get install -y --no-install-recommends busybox-static etcd-client
+COPY docker/etcd/*.sh /netbelt/docker/etcd/
 COPY scripts/lib.sh scripts/static.sh /netbelt/scripts/
 RUN /netbelt/scripts/static.sh --etcd /image
 # This shell matches the image's glibc.

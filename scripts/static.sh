@@ -15,8 +15,7 @@ libraries, the licences, and an empty directory 'data'. For other hosts, use the
 
 If NETBELT_BIN names a directory, 'netbelt' comes from there, and nothing is built.
 
-With --etcd, DIR gets only what the target 'etcd' adds: that name, Bitnami's paths, and the etcdctl and dash on the PATH, which share
-netbelt's libraries.
+With --etcd, DIR gets only what the target 'etcd' adds: etcd's names, Bitnami's paths, and the etcdctl, dash and busybox on the PATH.
 END
 }
 
@@ -42,17 +41,33 @@ copy_notices() {
     done
 }
 
+# copy_libraries PROGRAM
+copy_libraries() {
+    for library in $(ldd "$1" 2>/dev/null | grep -o '/[^ ]*'); do
+        mkdir -p "$dir$(dirname "$library")"
+        cp -L "$library" "$dir$library"
+    done
+}
+
 if [ -n "$etcd" ]; then
     etcdctl=$(command -v etcdctl) || fail "etcdctl is not installed (Debian: apt-get install etcd-client)"
     dash=$(command -v dash) || fail "dash is not installed"
+    busybox=$(command -v busybox) || fail "busybox is not installed"
     mkdir -p "$dir/usr/local/bin" "$dir/opt/bitnami/etcd/bin" "$dir/bin" "$dir/tmp" "$dir/bitnami/etcd/data"
     chmod 1777 "$dir/tmp" "$dir/bitnami/etcd" "$dir/bitnami/etcd/data" # a new volume inherits the mode
     cp "$dash" "$dir/bin/sh"
+    cp "$busybox" "$dir/bin"
+    copy_libraries "$busybox"
+    for program in cat env grep sleep test timeout true wget; do ln -sf busybox "$dir/bin/$program"; done
+    cp "$root/docker/etcd/nc.sh" "$dir/bin/nc"
+    mkdir -p "$dir/opt/bitnami/scripts/etcd"
+    cp "$root/docker/etcd/healthcheck.sh" "$dir/opt/bitnami/scripts/etcd"
     ln -sf /usr/local/bin/etcd /usr/local/bin/etcdctl /usr/local/bin/etcdutl "$dir/opt/bitnami/etcd/bin"
     cp "$etcdctl" "$dir/usr/local/bin"
     ln -sf ../../../netbelt "$dir/usr/local/bin/etcd"
     ln -sf ../../../netbelt "$dir/usr/local/bin/etcdutl"
-    copy_notices /usr/share/doc/etcd-client/copyright /usr/share/doc/dash/copyright /usr/share/common-licenses/Apache-2.0
+    copy_notices /usr/share/doc/etcd-client/copyright /usr/share/doc/dash/copyright /usr/share/common-licenses/Apache-2.0 \
+        /usr/share/doc/busybox*/copyright /usr/share/common-licenses/GPL-2
     exit
 fi
 
@@ -67,10 +82,7 @@ cp "$NETBELT_BIN/netbelt" "$dir/netbelt"
 ! command -v strip >/dev/null || strip "$dir/netbelt"
 link_tools "$dir"
 # glibc is not linked statically, because a static glibc crashes in the name service modules of a host, such as systemd's myhostname.
-for library in $(ldd "$dir/netbelt" | grep -o '/[^ ]*'); do
-    mkdir -p "$dir$(dirname "$library")"
-    cp -L "$library" "$dir$library"
-done
+copy_libraries "$dir/netbelt"
 
 doc=$dir/usr/share/doc/netbelt
 mkdir -p "$doc"

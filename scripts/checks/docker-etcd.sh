@@ -8,6 +8,7 @@ root=$(cd "$(dirname "$0")/../.." && pwd)
 PATH=${ETCD_TOOLS:-$root/target/ci-tools/etcd}/bin:$PATH
 command -v etcdctl >/dev/null || skip "the etcdctl of tests/etcd/install.sh"
 need openssl
+need busybox
 begin_containers
 (
     flock 9
@@ -53,6 +54,10 @@ check "the second port serves too" within_node etcd etcdctl --endpoints etcd:400
 check "and so does raft-ctl" within_node etcd raft-ctl get colour
 
 survives tests/etcd/compose/variables.yml replace
+check "Bitnami's health check passes" within_node etcd /opt/bitnami/scripts/etcd/healthcheck.sh
+check "and so do others" within_node etcd sh -c 'nc -z localhost 2379 && wget -qO- http://localhost:2379/health | grep -q true'
+check "but not at a closed port" not within_node etcd nc -z localhost 1
+check "etcdutl reads a snapshot" within_node etcd sh -c 'etcdctl snapshot save /tmp/backup && etcdutl snapshot status /tmp/backup'
 survives tests/etcd/compose/volume.yml replace
 
 survives tests/etcd/compose/health.yml restart

@@ -39,17 +39,20 @@ pub(super) fn reserved() -> SocketAddr {
 #[test]
 fn flags_and_variables_start_a_node_that_keeps_its_data() {
     let dir = data_dir();
+    let ciphers = ["AES_128_GCM_SHA256", "AES_256_GCM_SHA384", "CHACHA20_POLY1305"]
+        .map(|cipher| format!("TLS_ECDHE_RSA_WITH_{cipher},TLS_ECDHE_ECDSA_WITH_{cipher}"))
+        .join(",");
     let line = format!(
         "-name first -name=one ETCD_NAME= ETCD_LISTEN_CLIENT_URLS={ANY} --listen-peer-urls {ANY} -enable-v2 --max-wals -1 \
-         ETCD_SNAPSHOT_COUNT=5 ETCD_COLOUR=green --peer-cert-file= ETCD_AUTO_TLS=no --auth-token simple --client-cert-auth=false \
+         ETCD_SNAPSHOT_COUNT=5 ETCD_COLOUR=green --peer-cert-file= ETCD_AUTO_TLS=no --auth-token jwt --client-cert-auth=false \
          --quota-backend-bytes 1000000 --election-timeout 5000 NODE_ID=other DATA_DIR=other --max-txn-ops 128 \
-         --max-request-bytes 1572865"
+         --max-request-bytes 1572865 --cipher-suites TLS_RSA_WITH_AES_128_CBC_SHA,{ciphers}"
     );
     fs::create_dir(dir.path().join("one.etcd")).unwrap();
     fs::write(dir.path().join("one.etcd/.gitkeep"), "").unwrap();
     let mut node = TestNode::start(etcd(dir.path(), &line));
     node.process.err.line_with("ready to serve client requests");
-    node.process.err.line_with("no effect on raft-node: --max-txn-ops, --max-wals, ETCD_SNAPSHOT_COUNT");
+    node.process.err.line_with("no effect on raft-node: --auth-token, --max-txn-ops, --max-wals, ETCD_SNAPSHOT_COUNT");
     node.process.err.line_with("no v2 API");
     node.process.err.line_with("a request has at most 1572864 bytes");
     node.process.err.line_with("unknown variables: ETCD_COLOUR");
@@ -71,7 +74,7 @@ fn wrong_or_refused_setting_ends_before_a_port_is_bound() {
     let refused = "ETCD_ROOT_PASSWORD=secret ETCD_ROOT_PASSWORD_FILE=f ALLOW_NONE_AUTHENTICATION=no --config-file=f ETCD_CONFIG_FILE=f \
         --peer-cert-file=f ETCD_PEER_TRUSTED_CA_FILE=f --peer-auto-tls --peer-client-cert-auth=maybe --peer-crl-file=f --auto-tls \
         ETCD_CLIENT_CRL_FILE=false --client-cert-allowed-hostname=h --cipher-suites=c --tls-min-version=TLS1.3 --host-whitelist=h \
-        --auth-token=jwt ETCD_CA_FILE=f NETBELT_TRUSTED_CA_FILE=f --force-new-cluster --proxy=on --discovery-srv=d \
+        ETCD_CA_FILE=f NETBELT_TRUSTED_CA_FILE=f --force-new-cluster --proxy=on --discovery-srv=d \
         --client-cert-auth --client-cert-auth= ETCD_CLIENT_CERT_AUTH='true' --trusted-ca-file=f --cert-file=f --trusted-file=f \
         --election-timeout=1s --heartbeat-interval=2000 --quota-backend-bytes=1GB --initial-cluster-state=existing \
         --listen-client-urls=unix://s:0 --listen-client-urls=, --initial-cluster=a=http://127.0.0.1:1";

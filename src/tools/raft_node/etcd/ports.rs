@@ -47,6 +47,7 @@ pub(super) struct Plan {
 
 impl Plan {
     pub(super) fn read(settings: &Settings, members: &Members) -> Result<Self, Failure> {
+        check_ciphers(settings)?;
         let mut listed = Vec::new();
         for (flag, purpose) in FLAGS {
             let urls = settings.list(flag, Url::parse)?;
@@ -140,6 +141,22 @@ fn certificates(settings: &Settings, has_https: bool) -> Result<Option<Arc<Certi
     let (chain, key) = chain.zip(key).ok_or_else(|| Failure::usage("an https URL needs --cert-file and --key-file"))?;
     let paths = Paths { chain: chain.into(), key: key.into(), authorities: authorities.map(Into::into) };
     Certificates::open(paths, None).map(Some).or_fail(Kind::Local)
+}
+
+/// Fails if the node offers a cipher that the operator excludes. As in Go, the list does not apply to TLS 1.3.
+fn check_ciphers(settings: &Settings) -> Result<(), Failure> {
+    // Go also names ChaCha20 without its hash.
+    let full_name =
+        |name: &str| Ok(if name.ends_with("POLY1305") { format!("{name}_SHA256") } else { name.to_owned() });
+    let allowed = settings.list("cipher-suites", full_name)?;
+    let offered = tls::ciphers::provider().cipher_suites.into_iter().filter(|suite| suite.tls13().is_none());
+    let missing: Vec<_> =
+        offered.map(|suite| format!("{:?}", suite.suite())).filter(|name| !allowed.contains(name)).collect();
+    if allowed.is_empty() || missing.is_empty() {
+        return Ok(());
+    }
+    Err(settings
+        .invalid("cipher-suites", format!("raft-node always offers {} too. Add them to the list", missing.join(","))))
 }
 
 fn overlap(one: SocketAddr, other: SocketAddr) -> bool {

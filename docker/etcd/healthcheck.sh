@@ -1,0 +1,12 @@
+#!/bin/sh
+# Succeeds if this member is healthy. Compose files for Bitnami's image call it as /opt/bitnami/scripts/etcd/healthcheck.sh.
+set -eu
+urls=${ETCD_ADVERTISE_CLIENT_URLS:-http://127.0.0.1:2379}
+export ETCDCTL_ENDPOINTS="${urls%%,*}"
+case $ETCDCTL_ENDPOINTS in
+https://*)
+    export ETCDCTL_CACERT="${ETCDCTL_CACERT:-${ETCD_TRUSTED_CA_FILE:-${ETCD_CERT_FILE:-}}}"
+    export ETCDCTL_CERT="${ETCDCTL_CERT:-${ETCD_CERT_FILE:-}}" ETCDCTL_KEY="${ETCDCTL_KEY:-${ETCD_KEY_FILE:-}}"
+    ;;
+esac
+exec etcdctl endpoint health
