@@ -133,7 +133,7 @@ group_browser() {
 
 group_etcd() {
     build
-    tests/etcd/run.sh kubernetes differential services etcdctl keys import certificates command operation alerts
+    tests/etcd/run.sh kubernetes differential services etcdctl keys import certificates command peers operation alerts
 }
 
 group_interop() {

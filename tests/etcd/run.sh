@@ -7,6 +7,7 @@
 #   keys          certificates and tokens
 #   certificates  an operator's own certificates
 #   command       etcd's command line with certificates, beside etcd
+#   peers         peer certificates
 #   alerts        probes, and etcd's alerts in Prometheus
 #   operation     kubeadm, members, and ordinary gRPC clients
 #   import        raft-ctl import, and the way back
@@ -37,7 +38,7 @@ end_with clean
 apart='unshare --net --pid --fork --kill-child --mount-proc'
 
 failed=''
-for part in ${parts:-differential services etcdctl keys certificates command alerts operation import kubernetes patroni suites integration e2e}; do
+for part in ${parts:-differential services etcdctl keys certificates command peers alerts operation import kubernetes patroni suites integration e2e}; do
     case $part in
     kubernetes | certificates) needed=kubernetes/bin/kube-apiserver option='' ;;
     patroni) needed=python/bin/patroni option=' --all' ;;

@@ -8,9 +8,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::restore::progress_bar;
 use crate::command::signals::Signals;
-use crate::command::{Failure, Kind, Output};
+use crate::command::{Failure, Kind, OrFail, Output};
 use netbelt_client::Client;
 use netbelt_node::admin::import::{self, Access, Endpoint, ImportError, Progress};
+use netbelt_node::net::x509;
 
 const PERMISSION_DENIED: u8 = 7;
 const ADD_AUTHORITY: &str =
@@ -49,10 +50,38 @@ pub(super) struct Options {
     /// Password of that user; the variable hides it from other local users
     #[arg(long, env = "ETCDCTL_PASSWORD", hide_env_values = true, requires = "user")]
     password: Option<String>,
+    #[command(flatten)]
+    target: TargetFiles,
+}
+
+#[derive(Clone, Debug, clap::Args)]
+#[command(about = None, long_about = None)]
+struct TargetFiles {
+    /// Use TLS for --nodes instead of a key file, and verify them with these CA certificates
+    #[arg(long, value_name = "FILE")]
+    dest_cacert: Option<PathBuf>,
+    /// Client certificate for --nodes
+    #[arg(long, value_name = "FILE", requires_all = ["dest_cacert", "dest_key"])]
+    dest_cert: Option<PathBuf>,
+    /// Private key of that certificate
+    #[arg(long, value_name = "FILE", requires = "dest_cert")]
+    dest_key: Option<PathBuf>,
+}
+
+impl TargetFiles {
+    fn apply(self, mut client: Client) -> Result<Client, Failure> {
+        if let Some(authority) = self.dest_cacert {
+            let keyring = x509::keyring(&authority, self.dest_cert.zip(self.dest_key).as_ref());
+            client.keyring = Some(keyring.or_fail(Kind::Local)?.into());
+        }
+        Ok(client)
+    }
 }
 
 pub(super) async fn run(client: &Client, options: Options, output: &Output) -> Result<(), Failure> {
-    let Options { endpoints, follow, force, cacert, insecure_skip_tls_verify, cert, key, user, password } = options;
+    let Options { endpoints, follow, force, cacert, insecure_skip_tls_verify, cert, key, user, password, target } =
+        options;
+    let client = &target.apply(client.clone())?;
     if cert.is_some() && cacert.is_none() && !insecure_skip_tls_verify {
         return Err(Failure::usage(format!("--cert needs TLS, and no CA certificate is given{ADD_AUTHORITY}")));
     }

@@ -8,7 +8,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use super::etcd_command::{ANY, etcd, reserved, tool};
-use crate::common::{TestNode, data_dir, eventually, http, run};
+use crate::common::{TestNode, data_dir, eventually, has, http, run};
 
 const EXISTING: &str = "--initial-cluster-state=existing";
 
@@ -176,4 +176,37 @@ fn single_restored_member_serves_and_grows() {
 
     run(restore(dir, &format!("--name c {}", listing(&[c])))).expect(0);
     assert_eq!(read(&start(dir, c, &[a, b, c], EXISTING)), "saved");
+}
+
+/// `tests/etcd/test_peers.py` has the other cases.
+#[test]
+fn peer_certificate_admits_a_member_and_client_certificate_does_not() {
+    if !has(&["openssl"]) {
+        return;
+    }
+    let (home, [a, b]) = (data_dir(), named(["a", "b"]));
+    let dir = home.path();
+    let mut issue = Command::new("sh");
+    issue.current_dir(dir).arg("-ec").arg(
+        "openssl ecparam -name prime256v1 -genkey -noout -out key
+        echo basicConstraints=CA:TRUE >ext
+        openssl req -new -key key -subj /CN=ca | openssl x509 -req -sha256 -signkey key -extfile ext -out ca
+        for usage in clientAuth clientAuth,serverAuth; do
+            printf '%s\\n' subjectAltName=IP:127.0.0.1 extendedKeyUsage=$usage >ext
+            openssl req -new -key key -subj /CN=any | openssl x509 -req -sha256 -CA ca -CAkey key -set_serial 1 -extfile ext -out ${usage#*,}
+        done",
+    );
+    run(issue).expect(0);
+    let flags = "--peer-key-file key --peer-trusted-ca-file ca --peer-cert-file";
+    let first = start(dir, a, &[a], &format!("{flags} serverAuth"));
+    write(&first, "1");
+    http::get(a.1, "/status").unwrap().expect(400);
+    let second = start(dir, b, &[a, b], &format!("{flags} clientAuth {EXISTING}"));
+    for node in [&first, &second] {
+        node.process.err.line_with("wrong extended key usage");
+    }
+    assert_eq!(members(&first).len(), 1);
+    copy(dir, "serverAuth", "clientAuth");
+    assert_eq!(read(&second), "1");
+    assert!(!first.process.err.text().contains("same CAs reject"));
 }

@@ -13,7 +13,7 @@ use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 
 use super::socket::{host_header, prepare};
-use crate::tls::{self, ForeignCertificate, Keyring, TrustedKey, key_list};
+use crate::tls::{self, Certified, ForeignCertificate, Keyring, TrustedKey, key_list};
 use netbelt_base::tcp;
 use netbelt_wire::defaults::{CLIENT_STALL, CONNECT_TIMEOUT};
 use netbelt_wire::node_id::NodeId;
@@ -77,6 +77,9 @@ pub async fn dial(addr: &str, stall: Duration, keys: Option<&Keyring>) -> io::Re
 
 async fn secure(plain: Dialled, addr: &str, stall: Duration, keys: Option<&Keyring>) -> io::Result<Dialled> {
     let Some(keyring) = keys else { return Ok(plain) };
+    if let Some(certified) = keyring.certified() {
+        return Box::pin(encrypt_for_host(plain, addr, certified)).await;
+    }
     match Box::pin(encrypt(plain, keyring)).await {
         Err(error) if keyring.allows_plain && is_not_tls(&error) => open(addr, stall).await,
         result => result.map_err(|error| explain(error, keyring)),
@@ -100,6 +103,18 @@ async fn encrypt(plain: Dialled, keyring: &Keyring) -> io::Result<Dialled> {
         .ok_or_else(|| io::Error::other(KeyMismatch("its certificate names no node. Check the address".to_owned())))?;
     let (authorization, key) = (Some(format!("Bearer {token}")), leaf.and_then(|leaf| keyring.signer_of(leaf)));
     Ok(Dialled { stream: Either::Right(Box::new(stream)), authorization, node: Some(node), key, ..plain })
+}
+
+async fn encrypt_for_host(plain: Dialled, addr: &str, certified: &dyn Certified) -> io::Result<Dialled> {
+    let Either::Left(stream) = plain.stream else { return Ok(plain) };
+    let host = addr.rsplit_once(':').and_then(|(host, _)| host.trim_matches(['[', ']']).split('%').next());
+    let name = ServerName::try_from(host.unwrap_or_default().to_owned()).map_err(io::Error::other)?;
+    let stream = TlsConnector::from(certified.config()).connect(name, stream).await.map_err(|error| {
+        let no_tls =
+            || is_not_tls(&error).then(|| "it does not speak https. Use certificates on both sides".to_owned());
+        certified.explain(&error).or_else(no_tls).map_or(error, |why| io::Error::other(KeyMismatch(why)))
+    })?;
+    Ok(Dialled { stream: Either::Right(Box::new(stream)), ..plain })
 }
 
 /// Returns true if the server has answered the start of a TLS handshake with something else, such as an HTTP error.

@@ -10,6 +10,7 @@ use rustls::server::{NoServerSessionStorage, ResolvesServerCert};
 use rustls::version::TLS13;
 use rustls::{ClientConfig, ServerConfig};
 
+use super::certified::Certified;
 use super::ciphers::provider;
 use super::key::{Key, KeyError};
 use super::leaves::Leaves;
@@ -27,6 +28,7 @@ pub struct Keyring {
     verifier: Arc<Verifier>,
     pub(crate) client: Arc<ClientConfig>,
     server: Option<(ServerConfigs, Arc<Leaves>)>,
+    certified: Option<Arc<dyn Certified>>,
     /// Why the latest reload has failed.
     pub(super) reload_failure: Mutex<Option<String>>,
     /// True while a cluster moves to keys. The node then also accepts and opens connections without TLS.
@@ -66,7 +68,29 @@ impl Keyring {
             }
         };
         client.resumption = Resumption::disabled();
-        Ok(Self { trusted, verifier, client: Arc::new(client), server, reload_failure: Mutex::default(), allows_plain })
+        Ok(Self {
+            trusted,
+            verifier,
+            client: Arc::new(client),
+            server,
+            certified: None,
+            reload_failure: Mutex::default(),
+            allows_plain,
+        })
+    }
+
+    /// Creates a keyring without keys, which dials with an operator's certificates.
+    #[doc(hidden)]
+    pub fn of_certificates(certified: Arc<dyn Certified>) -> Self {
+        Self {
+            certified: Some(certified),
+            ..Self::new(Vec::new(), None).expect("only the keys of a node can be invalid")
+        }
+    }
+
+    #[doc(hidden)]
+    pub fn certified(&self) -> Option<&dyn Certified> {
+        self.certified.as_deref()
     }
 
     /// Trusts only `keys` from here on, and ends the connections of the other keys. Changes nothing if it fails.

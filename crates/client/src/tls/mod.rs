@@ -4,9 +4,11 @@
 //! - `leaves`: the certificates that a node creates in memory at each start, and those for clients.
 //! - `verify`: the check of the other side's certificate. `names` reads the names in a certificate.
 //! - `trusted`: the current keys and their tokens.
+//! - `certified`: an operator's certificates in place of the file.
 //! - `ciphers`: the algorithms.
 //! - [`keyring`]: the keys of a process, and the TLS settings that result from them.
 
+mod certified;
 #[doc(hidden)]
 pub mod ciphers;
 mod files;
@@ -17,6 +19,8 @@ mod names;
 mod trusted;
 mod verify;
 
+#[doc(hidden)]
+pub use certified::Certified;
 pub use files::KeyFileError;
 #[doc(hidden)]
 pub use files::server_addr;

@@ -13,7 +13,7 @@ use rustls::ClientConnection;
 use snow::StatelessTransportState;
 use tokio_util::sync::CancellationToken;
 
-use netbelt_client::tls::Keyring;
+use netbelt_client::tls::{Certified, Keyring};
 use netbelt_protocols::defaults::{CHUNK_BYTES, MAX_APPEND_BYTES, MAX_STORED_VALUE_BYTES, MAX_VALUE_BYTES};
 use netbelt_protocols::wire::{Wire, envelope};
 
@@ -68,11 +68,12 @@ impl Session {
         })
     }
 
-    /// Ties a TLS session to the key of the peer's certificate.
+    /// Ties a TLS session to the key or the CA of the peer's certificate.
     pub(crate) fn tied_to(mut self, keys: Option<&Keyring>) -> Self {
         if let (Self::Tls(tls), Some(keys)) = (&mut self, keys) {
-            match tls.connection.peer_certificates().and_then(|chain| keys.signer_of(chain.first()?)) {
-                Some(key) => tls.key_removed = key.removed.clone(),
+            let signer = tls.connection.peer_certificates().and_then(|chain| keys.signer_of(chain.first()?));
+            match signer.map(|key| key.removed.clone()).or_else(|| keys.certified().map(Certified::distrusted)) {
+                Some(removed) => tls.key_removed = removed,
                 None => tls.key_removed.cancel(),
             }
         }

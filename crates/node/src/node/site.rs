@@ -62,7 +62,7 @@ pub struct Site {
     pub may_cut: bool,
     pub busy_poll: Duration,
     pub keyring: Option<Arc<Keyring>>,
-    /// The operator's certificates for clients, beside the keyring.
+    /// The operator's certificates at `listener`: for clients beside the keys, or for peers instead of keys.
     pub certificates: Option<Arc<Certificates>>,
     pub names: SettingNames,
     /// Starts the shutdown. A node that fails cancels it too.

@@ -52,8 +52,6 @@ pub(super) const NO_USERS: &str =
     "raft-node has no users and passwords. Demand client certificates with --trusted-ca-file instead";
 pub(super) const NO_FILE: &str =
     "raft-node reads no configuration file. Give each setting as a flag or an ETCD_ variable";
-const NO_PEER_CERTIFICATES: &str = "raft-node has no peer certificates. Replace these settings with NETBELT_KEY_FILE, \
-    the same file from raft-node keygen on all members";
 const FIXED_TLS: &str =
     "raft-node always offers TLS 1.3, and TLS 1.2 with ECDHE and AEAD ciphers. Remove the setting if that is enough";
 
@@ -89,6 +87,10 @@ pub(super) const TABLE: &[Row] = &[
         "Do not start without --trusted-ca-file",
         "omit this flag of etcd: with --key-file, each client needs a token or a certificate from --trusted-ca-file",
     ),
+    value("peer-cert-file", ["FILE", "", "Certificate of the peer ports, and for dialling the peers"], KEY),
+    value("peer-key-file", ["FILE", "", "Private key of that certificate"], KEY),
+    value("peer-trusted-ca-file", ["FILE", "", "CAs whose certificates admit a member"], KEY),
+    switch("peer-client-cert-auth", "Do not start without --peer-trusted-ca-file", KEY),
     value(
         "quota-backend-bytes",
         ["BYTES", "", "Limit of the data [default and maximum: about a quarter of the memory]"],
@@ -114,8 +116,24 @@ pub(super) const TABLE: &[Row] = &[
     switch("peers-have-no-data", "Start a new cluster without unreachable members, as raft-node does", ""),
     value("server-name", ["HOSTS", "", "Further names of this node for the header Host, as in raft-node"], ""),
     refused("root-password*", "", NO_USERS, ""),
-    refused("peer-auto-tls peer-client-cert-auth", "false", NO_PEER_CERTIFICATES, KEY),
-    refused("peer-cert* peer-key* peer-client* peer-trusted* peer-ca* peer-crl*", "", NO_PEER_CERTIFICATES, KEY),
+    refused(
+        "peer-auto-tls",
+        "false",
+        "raft-node makes no certificate for peers. Set --peer-cert-file, or NETBELT_KEY_FILE",
+        KEY,
+    ),
+    refused(
+        "peer-crl* peer-cert-allowed-*",
+        "",
+        "raft-node admits every valid certificate from --peer-trusted-ca-file. Use a CA that has signed only the members",
+        KEY,
+    ),
+    refused(
+        "peer-cert* peer-key* peer-client* peer-trusted* peer-ca*",
+        "",
+        "a member has one certificate for both directions. Set only --peer-cert-file, --peer-key-file and --peer-trusted-ca-file",
+        KEY,
+    ),
     refused("auto-tls", "false", "raft-node makes no certificate for clients. Set --cert-file and --key-file", KEY),
     refused(
         "client-crl* client-cert-allowed-*",

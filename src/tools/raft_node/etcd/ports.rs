@@ -22,7 +22,7 @@ const FLAGS: [(&str, Purpose); 4] = [
     ("listen-client-http-urls", Purpose::Clients),
     ("listen-metrics-urls", Purpose::Probes),
 ];
-const SET_KEY: &str = "Set NETBELT_KEY_FILE to the same file from raft-node keygen on all members";
+const SET_KEY: &str = "Set --peer-cert-file, or NETBELT_KEY_FILE to the same file from raft-node keygen on all members";
 
 struct Listed {
     source: String,
@@ -30,10 +30,10 @@ struct Listed {
     url: Url,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
 enum PeerKey {
     None,
     File,
+    Certificates(Arc<Certificates>),
     /// A node without peers locks its peer ports with a key that only its process has.
     Random,
 }
@@ -57,7 +57,10 @@ impl Plan {
         let key_files: Vec<_> =
             variable("NETBELT_KEY_FILE").unwrap_or_default().split(',').map(str::to_owned).collect();
         let security = Security::new(&key_files, settings.list("server-name", server_name)?);
-        let peer_key = if security.keys.keyring()?.is_some() {
+        let has_key_file = security.keys.keyring()?.is_some();
+        let peer_key = if let Some(certificates) = peer_certificates(settings, has_key_file)? {
+            PeerKey::Certificates(certificates)
+        } else if has_key_file {
             PeerKey::File
         } else if members.has_https || has_https(Purpose::Peers) {
             return Err(Failure::usage(format!("a peer URL has https, but this node has no key. {SET_KEY}")));
@@ -99,7 +102,7 @@ impl Plan {
             *url = url.with_port(addr.port());
             if url.is_https {
                 port.certificates.clone_from(&self.certificates);
-            } else if *purpose != Purpose::Peers || self.peer_key == PeerKey::None {
+            } else if *purpose != Purpose::Peers || matches!(self.peer_key, PeerKey::None) {
                 port.allows_plain = true;
                 exposed.extend((!addr.ip().is_loopback()).then(|| url.to_string()));
             }
@@ -114,17 +117,35 @@ impl Plan {
         self.listed.iter().filter(move |port| port.purpose == purpose).map(|port| &port.url)
     }
 
-    /// Gives the node the key of its peer ports.
+    /// Gives the node the key or the certificates of its peer ports.
     pub(super) fn protect(&self, site: &mut Site) -> Result<(), Failure> {
         self.security.apply(site)?;
-        if self.peer_key == PeerKey::Random {
-            tracing::info!("no peer can join, because clients need certificates and NETBELT_KEY_FILE is not set");
+        if let PeerKey::Certificates(certificates) = &self.peer_key {
+            site.keyring = Some(Arc::new(Keyring::of_certificates(certificates.clone())));
+            site.certificates = Some(Arc::clone(certificates));
+        } else if matches!(self.peer_key, PeerKey::Random) {
+            tracing::info!("no peer can join, because clients need certificates and peers have none");
             let node = tls::Node { id: site.id, hosts: ["localhost".to_owned()].into(), allows_plain: false };
             let keyring = Key::generate().and_then(|key| Keyring::new(vec![key], Some(node)));
             site.keyring = Some(Arc::new(keyring.or_fail(Kind::Local)?));
         }
         Ok(())
     }
+}
+
+/// Returns `None` if no flag asks for them.
+fn peer_certificates(settings: &Settings, has_key_file: bool) -> Result<Option<Arc<Certificates>>, Failure> {
+    const FILES: [&str; 3] = ["peer-cert-file", "peer-key-file", "peer-trusted-ca-file"];
+    const DEMAND: &str = "peer-client-cert-auth";
+    let demand = settings.switch(DEMAND)?.then_some(DEMAND);
+    let Some(first) = FILES.into_iter().find(|flag| settings.given(flag).is_some()).or(demand) else { return Ok(None) };
+    if has_key_file {
+        return Err(settings.invalid(first, "peers use either certificates or NETBELT_KEY_FILE. Remove one of them"));
+    }
+    let missing =
+        |flag| settings.invalid(first, format!("peers need a certificate, its key and their CA. Set --{flag}"));
+    let [chain, key, authorities] = FILES.map(|flag| settings.given(flag).ok_or_else(|| missing(flag)));
+    Certificates::open_for_peers(chain?.into(), key?.into(), authorities?.into()).map(Some).or_fail(Kind::Local)
 }
 
 /// As in etcd, CAs alone make client certificates mandatory.

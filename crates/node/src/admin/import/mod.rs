@@ -31,6 +31,7 @@ pub use error::ImportError;
 pub use grpc::Endpoint;
 use leases::Leases;
 use netbelt_client::Client;
+use netbelt_client::tls::Certified;
 pub use source::Access;
 use source::Source;
 use spool::{Spool, Spooled};
@@ -70,7 +71,9 @@ pub async fn run(
     } else if has_keys && !force {
         return Err(ImportError::NotEmpty);
     }
-    warn_of_lost_protection(source.has_users().await?, has_certificate, client.keyring.is_some());
+    let presents_certificate = |certified: &dyn Certified| certified.config().client_auth_cert_resolver.has_certs();
+    let is_protected = client.keyring.as_ref().is_some_and(|keys| keys.certified().is_none_or(presents_certificate));
+    warn_of_lost_protection(source.has_users().await?, has_certificate, is_protected);
     let Checked { census, lease_ids, spooled } = check(&source, start.revision).await?;
     let own_leases = target.leases().await?;
     // An upload into an empty cluster would not replace such a lease, and would omit its locks.

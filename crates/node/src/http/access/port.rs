@@ -1,7 +1,7 @@
 //! Ports for one purpose each, as etcd has them.
 //!
 //! The peer protocol carries the whole log and forwarded writes. So a client port never opens a peer's link, and a node that demands
-//! certificates of its clients must have a key for its peers.
+//! certificates of its clients must have a key or certificates for its peers.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -62,7 +62,10 @@ impl Purpose {
     }
 }
 
-pub(crate) fn refuse_plain() -> Box<Reply> {
+pub(crate) fn refuse_plain<B>(request: &Request<B>, ip: IpAddr) -> Box<Reply> {
+    if let Some(peer) = upgrade::dialler(request) {
+        refusal_log::log(Some(peer), ip, "it does not speak https. Use certificates on both sides");
+    }
     closing_error(StatusCode::BAD_REQUEST, "this port speaks only https")
 }
 
@@ -71,6 +74,6 @@ pub(crate) fn refuse_etcd_peer<B>(request: &Request<B>, ip: IpAddr) -> Option<Bo
     const WHY: &str = "members of etcd and of netbelt cannot be mixed in one cluster. Start a separate cluster, and copy etcd into it \
         with raft-ctl import";
     request.uri().path().strip_prefix("/raft").filter(|rest| rest.is_empty() || rest.starts_with('/'))?;
-    refusal_log::log(None, ip, WHY);
+    refusal_log::log_as("a member of etcd", ip, WHY);
     Some(closing_error(StatusCode::MISDIRECTED_REQUEST, WHY))
 }

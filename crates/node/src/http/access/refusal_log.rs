@@ -21,7 +21,11 @@ static RECENT: Mutex<BTreeMap<String, (IpAddr, Instant)>> = Mutex::new(BTreeMap:
 
 /// Logs the refusal of the caller at `ip`. `node` is the id under which the caller has introduced itself.
 pub(crate) fn log(node: Option<NodeId>, ip: IpAddr, why: &str) {
-    let message = format!("refused {} at {ip}: {why}", node.as_ref().map_or("a client", NodeId::as_str));
+    log_as(node.as_ref().map_or("a client", NodeId::as_str), ip, why);
+}
+
+pub(crate) fn log_as(caller: &str, ip: IpAddr, why: &str) {
+    let message = format!("refused {caller} at {ip}: {why}");
     let mut recent = RECENT.lock().unwrap_or_else(PoisonError::into_inner);
     recent.retain(|_, (_, logged)| logged.elapsed() < QUIET_TIME);
     let about_ip = recent.values().filter(|(other, _)| *other == ip).count();

@@ -77,7 +77,8 @@ async fn handshake(stream: HangupAware, ip: IpAddr, credentials: &Credentials, a
         let _ = start.io.write_all(b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-length: 0\r\n\r\n").await;
         return None;
     };
-    let log = |error: &io::Error| match operator {
+    let log = |error: &io::Error| match &operator {
+        Some(operator) if operator.is_for_peers() => log_peer_failure(ip, error),
         Some(_) if ForeignCertificate::in_error(error).is_none() => log_client_failure(ip, error),
         Some(_) | None => log_failure(ip, keys, Some(&greeting), error),
     };
@@ -106,6 +107,13 @@ fn log_client_failure(ip: IpAddr, error: &io::Error) {
         refusal_log::log(None, ip, &x509::problem_in(error).unwrap_or_else(general));
     } else {
         tracing::debug!("a handshake with {ip} ended: {error}");
+    }
+}
+
+fn log_peer_failure(ip: IpAddr, error: &io::Error) {
+    match x509::problem_in(error).or_else(|| x509::rejection_in(error)) {
+        Some(why) => refusal_log::log_as("a caller of the peer port", ip, &why),
+        None => tracing::debug!("a handshake with {ip} ended: {error}"),
     }
 }
 

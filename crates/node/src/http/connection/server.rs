@@ -128,7 +128,9 @@ struct Policy {
 impl Policy {
     fn new(mut credentials: Credentials, has_probes: bool, pools: Option<Arc<Pools>>) -> Self {
         credentials.keys.take_if(|keys| !keys.is_node());
-        Self { credentials, has_probes, purpose: Purpose::All, allows_plain: true, pools }
+        // Without keys there is no gate, and only the handshake protects the port.
+        let allows_plain = credentials.keys.is_some() || credentials.certificates.is_none();
+        Self { credentials, has_probes, purpose: Purpose::All, allows_plain, pools }
     }
 
     /// Returns the error response if the handler must not get the request.
@@ -140,7 +142,7 @@ impl Policy {
             }
         }
         if !self.allows_plain && !caller.is_encrypted {
-            return Some(refuse_plain());
+            return Some(refuse_plain(request, caller.ip));
         }
         if let Some(refusal) = self.purpose.refusal(request) {
             return Some(refusal);

@@ -44,6 +44,7 @@ use crate::net::advertise::ServerAddress;
 use crate::net::identity::data_dir::{FORMAT, VERSION};
 use crate::net::links::Links;
 use crate::net::session::Session;
+use crate::net::x509;
 use netbelt_base::address::without_zone;
 use netbelt_client::http::NEEDS_KEY;
 use netbelt_client::http::dial::{self, ClientStream, Dialled, KeyMismatch};
@@ -268,7 +269,11 @@ pub(crate) async fn send_request(
     introduce: impl FnOnce(&mut HeaderMap),
 ) -> Result<Answered, DialError> {
     let (from, own_addr, keys) = from;
-    let http = |source| DialError::Http { addr: addr.to_owned(), source };
+    let has_certificates = keys.is_some_and(|keys| keys.certified().is_some());
+    let http = |source: hyper::Error| match x509::rejection_in(&source).filter(|_| has_certificates) {
+        Some(why) => key_refusal(addr, why),
+        None => DialError::Http { addr: addr.to_owned(), source },
+    };
     let began = Instant::now();
     let Dialled { stream, ends, node, .. } = in_time(addr, dial::dial(addr, CONNECT_TIMEOUT, keys)).await?.map_err(
         |source| match KeyMismatch::in_error(&source) {

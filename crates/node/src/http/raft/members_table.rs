@@ -46,7 +46,7 @@ pub struct Members {
     /// The name of a user's service, or `None` for the key-value store.
     pub(crate) service: Option<&'static str>,
     pub(crate) keyring: Option<Arc<Keyring>>,
-    pub(crate) certificates: Option<Arc<Certificates>>,
+    pub(crate) certificates: Vec<Arc<Certificates>>,
     /// True if clients have ports of their own, where they need no token.
     pub(crate) has_client_ports: bool,
     /// `None` for a user's service.
@@ -108,7 +108,7 @@ impl Members {
             join_failure: watch::Sender::default(),
             service,
             keyring,
-            certificates: None,
+            certificates: Vec::new(),
             has_client_ports: false,
             quota: None,
             restored_from: Beginning(None),

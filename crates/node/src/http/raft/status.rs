@@ -86,9 +86,9 @@ impl<A: Served> Monitored<Replicated<A>> for NodeInfo {
         let mut numbers = collect_metrics(self, machine, is_halted);
         numbers.gauges.extend(self.usage(machine).into_iter().flat_map(Usage::gauges));
         numbers.gauges.extend(self.history(machine).into_iter().flat_map(History::gauges));
-        if let Some(certificates) = &self.members.certificates {
-            let help = "Unix time at which the first certificate of --cert-file or --trusted-ca-file expires";
-            numbers.gauges.push(("certificate_expiry_timestamp_seconds", help, gauge(certificates.expiry())));
+        if let Some(expiry) = self.members.certificates.iter().map(|certificates| certificates.expiry()).min() {
+            let help = "Unix time at which the first of the operator's certificates or CAs expires";
+            numbers.gauges.push(("certificate_expiry_timestamp_seconds", help, gauge(expiry)));
         }
         metrics::text(registry, numbers)
     }

@@ -5,6 +5,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use der::{AnyRef, Decode, Encode, Length, Reader, SliceReader};
 use rustls::CertificateError;
 use rustls::pki_types::{
     AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm, UnixTime,
@@ -98,37 +99,21 @@ impl SignatureVerificationAlgorithm for OnOriginal<'_> {
     }
 }
 
-/// Returns the content of the first value in `der`, and the bytes after it. Like webpki, it takes at most 64 KiB.
-fn split(der: &[u8]) -> Option<(&[u8], &[u8])> {
-    match der {
-        [_, length @ ..=0x7f, rest @ ..] | [_, 0x81, length, rest @ ..] => rest.split_at_checked(usize::from(*length)),
-        [_, 0x82, high, low, rest @ ..] => rest.split_at_checked(u16::from_be_bytes([*high, *low]).into()),
-        _ => None,
-    }
-}
-
 fn content(value: &[u8]) -> Option<&[u8]> {
-    split(value).filter(|(_, rest)| rest.is_empty()).map(|(content, _)| content)
+    AnyRef::from_der(value).ok().map(AnyRef::value)
 }
 
 /// Returns the values in a sequence, each with its tag.
 fn items(sequence: &[u8]) -> Option<Vec<&[u8]>> {
-    let (mut rest, mut items) = (content(sequence).filter(|_| sequence[0] == SEQUENCE)?, Vec::new());
-    while !rest.is_empty() {
-        let length = rest.len() - split(rest)?.1.len();
-        items.push(rest.split_off(..length)?);
-    }
-    Some(items)
+    let mut reader = SliceReader::new(content(sequence).filter(|_| sequence[0] == SEQUENCE)?).ok()?;
+    std::iter::from_fn(|| (!reader.is_finished()).then(|| reader.tlv_bytes().ok())).collect()
 }
 
+/// Like webpki, it takes at most 64 KiB.
 fn encode(tag: u8, parts: &[&[u8]]) -> Option<Vec<u8>> {
-    let content = parts.concat();
-    let head = match u16::try_from(content.len()).ok()?.to_be_bytes() {
-        [0, length @ ..0x80] => vec![tag, length],
-        [0, length] => vec![tag, 0x81, length],
-        [high, low] => vec![tag, 0x82, high, low],
-    };
-    Some([head, content].concat())
+    let (content, mut buffer) = (parts.concat(), [0; 3]);
+    let length = Length::from(u16::try_from(content.len()).ok()?).encode_to_slice(&mut buffer).ok()?;
+    Some([&[tag], length, &content].concat())
 }
 
 /// A time before 1970 counts as the start of 1970.

@@ -1,19 +1,21 @@
-//! The settings for a connection to etcd.
+//! The settings for a connection to etcd, or to a node with an operator's certificates.
 
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use netbelt_client::tls::ciphers::provider;
+use netbelt_client::tls::{Certified, Keyring};
 use rustls::ClientConfig;
 use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
-use rustls::client::verify_server_name;
+use rustls::client::{Resumption, verify_server_name};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::sign::SingleCertAndKey;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use webpki::KeyUsage;
 
 use super::certificate::Certificate;
 use super::files::{FileError, PemFile};
-use super::trust::{Authorities, signature_methods};
+use super::trust::{Authorities, problem_in, signature_methods};
 
 /// `identity` is the client's certificate and key. Without `authority`, any server is accepted.
 pub(crate) fn config(
@@ -21,25 +23,58 @@ pub(crate) fn config(
     identity: Option<&(PathBuf, PathBuf)>,
 ) -> Result<ClientConfig, FileError> {
     let authorities = authority.map(|path| Authorities::parse(&PemFile::read(path)?)).transpose()?;
-    let config = ClientConfig::builder_with_provider(Arc::new(provider())).with_safe_default_protocol_versions();
-    let config = config.expect("ring supports both versions").dangerous();
-    let config = config.with_custom_certificate_verifier(Arc::new(Verifier(authorities)));
-    let mut config = match identity {
-        Some((chain, key)) => {
-            let (identity, leaf) = PemFile::read(chain)?.with_key(&PemFile::read(key)?)?;
-            if leaf.check_dates(UnixTime::now()).is_err() {
-                tracing::warn!("{} has expired or is not valid yet. Renew it", chain.display());
-            }
-            config.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity)))
+    let read = |(chain, key): &(PathBuf, PathBuf)| {
+        let (identity, leaf) = PemFile::read(chain)?.with_key(&PemFile::read(key)?)?;
+        if leaf.check_dates(UnixTime::now()).is_err() {
+            tracing::warn!("{} has expired or is not valid yet. Renew it", chain.display());
         }
-        None => config.with_no_client_auth(),
+        Ok(Arc::new(identity))
     };
+    let mut config = build(Verifier(authorities.map(Arc::new)), identity.map(read).transpose()?);
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(config)
 }
 
+/// Returns the keyring for a client of nodes whose certificates come from `authority`.
+#[doc(hidden)]
+pub fn keyring(authority: &Path, identity: Option<&(PathBuf, PathBuf)>) -> Result<Keyring, FileError> {
+    let mut config = config(Some(authority), identity)?;
+    config.alpn_protocols.clear();
+    Ok(Keyring::of_certificates(Arc::new(Fixed(Arc::new(config)))))
+}
+
+/// Returns the settings with which a member dials its peers.
+pub(super) fn for_peers(authorities: Arc<Authorities>, identity: Arc<CertifiedKey>) -> ClientConfig {
+    build(Verifier(Some(authorities)), Some(identity))
+}
+
+fn build(verifier: Verifier, identity: Option<Arc<CertifiedKey>>) -> ClientConfig {
+    let config = ClientConfig::builder_with_provider(Arc::new(provider())).with_safe_default_protocol_versions();
+    let config = config.expect("ring supports both versions").dangerous();
+    let config = config.with_custom_certificate_verifier(Arc::new(verifier));
+    let mut config = match identity {
+        Some(identity) => config.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity))),
+        None => config.with_no_client_auth(),
+    };
+    config.resumption = Resumption::disabled();
+    config
+}
+
 #[derive(Debug)]
-struct Verifier(Option<Authorities>);
+struct Fixed(Arc<ClientConfig>);
+
+impl Certified for Fixed {
+    fn config(&self) -> Arc<ClientConfig> {
+        Arc::clone(&self.0)
+    }
+
+    fn explain(&self, error: &io::Error) -> Option<String> {
+        problem_in(error)
+    }
+}
+
+#[derive(Debug)]
+struct Verifier(Option<Arc<Authorities>>);
 
 impl ServerCertVerifier for Verifier {
     fn verify_server_cert(

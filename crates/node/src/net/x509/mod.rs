@@ -4,8 +4,8 @@
 //! - `certificate`: makes a certificate that etcd accepts acceptable to webpki.
 //! - `files`: reads PEM files.
 //! - `trust`: verifies a chain.
-//! - `client`: the settings for a connection to etcd.
-//! - `server`: the settings for the clients of a node, which follow their files.
+//! - `client`: the settings for a connection to etcd or to a node.
+//! - `server`: the settings for the clients or the peers of a node, which follow their files.
 
 mod certificate;
 pub(crate) mod client;
@@ -15,6 +15,8 @@ mod trust;
 mod validity;
 
 pub(crate) use certificate::fuzz;
+#[doc(hidden)]
+pub use client::keyring;
 pub use files::FileError;
 pub use server::{Certificates, Paths};
-pub(crate) use trust::problem_in;
+pub(crate) use trust::{problem_in, rejection_in};

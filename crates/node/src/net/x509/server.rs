@@ -1,22 +1,24 @@
-//! The operator's certificate and CAs for the clients of a node. The settings follow their files.
+//! The operator's certificate and CAs for the clients or the peers of a node. The settings follow their files.
 
+use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, UNIX_EPOCH};
 
 use netbelt_base::threads;
-use netbelt_client::tls::{self, Keyring, ServerConfigs};
-use rustls::DistinguishedName;
+use netbelt_client::tls::{self, Certified, Keyring, ServerConfigs};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
+use rustls::{ClientConfig, DistinguishedName};
 use tokio_util::sync::CancellationToken;
 use webpki::{EndEntityCert, KeyUsage};
 
 use super::certificate::Certificate;
+use super::client;
 use super::files::{FileError, PemFile};
-use super::trust::{Authorities, signature_methods};
+use super::trust::{Authorities, problem_in, signature_methods};
 use super::validity::Validity;
 
 /// Reading the files works with every way to replace them, such as the symbolic links of a Kubernetes Secret.
@@ -29,7 +31,7 @@ pub struct Paths {
     /// The node's certificate, followed by its intermediates.
     pub chain: PathBuf,
     pub key: PathBuf,
-    /// The CAs of the clients.
+    /// The CAs of the other side.
     pub authorities: Option<PathBuf>,
 }
 
@@ -64,13 +66,24 @@ impl Certificates {
     /// Loads the files, and loads them again whenever they change. `keys` are those of the node, if they apply to the same port.
     /// Otherwise the handshake alone admits a client: it demands a certificate if there are CAs.
     pub fn open(paths: Paths, keys: Option<&Arc<Keyring>>) -> Result<Arc<Self>, FileError> {
+        let chain = paths.chain.clone();
+        let certificates = Self::start(paths, keys, false)?;
+        tracing::info!("clients other than netbelt's get the certificate {}, and must trust its CA", chain.display());
+        Ok(certificates)
+    }
+
+    /// Like [`Self::open`], for the peer ports and for dialling them.
+    pub fn open_for_peers(chain: PathBuf, key: PathBuf, authorities: PathBuf) -> Result<Arc<Self>, FileError> {
+        Self::start(Paths { chain, key, authorities: Some(authorities) }, None, true)
+    }
+
+    fn start(paths: Paths, keys: Option<&Arc<Keyring>>, is_for_peers: bool) -> Result<Arc<Self>, FileError> {
         let (contents, chain) = (paths.read()?, paths.chain.clone());
-        let certificates = Arc::new(Self(Mutex::new(Current::new(&contents, keys)?)));
+        let certificates = Arc::new(Self(Mutex::new(Current::new(&contents, keys, is_for_peers)?)));
         let followed = Arc::downgrade(&certificates);
         // A read can block on a network disk.
         threads::spawn("certificates", move || follow(&followed, &paths, contents))
             .map_err(|error| FileError::new(&chain, error))?;
-        tracing::info!("clients other than netbelt's get the certificate {}, and must trust its CA", chain.display());
         Ok(certificates)
     }
 
@@ -93,7 +106,7 @@ impl Certificates {
 
     fn replace(&self, contents: &Contents) -> Result<(), FileError> {
         let old = self.current();
-        let mut new = Current::new(contents, old.loaded.keys.as_ref())?;
+        let mut new = Current::new(contents, old.loaded.keys.as_ref(), old.is_for_peers())?;
         let keeps_all = new.loaded.authorities.include(&old.loaded.authorities);
         if keeps_all {
             new.distrusted = old.distrusted.clone();
@@ -103,6 +116,21 @@ impl Certificates {
             old.distrusted.cancel();
         }
         Ok(())
+    }
+}
+
+impl Certified for Certificates {
+    fn config(&self) -> Arc<ClientConfig> {
+        let loaded = self.current().loaded;
+        Arc::new(client::for_peers(Arc::clone(&loaded.authorities), Arc::clone(&loaded.identity)))
+    }
+
+    fn explain(&self, error: &io::Error) -> Option<String> {
+        problem_in(error)
+    }
+
+    fn distrusted(&self) -> CancellationToken {
+        self.current().distrusted
     }
 }
 
@@ -133,7 +161,11 @@ fn follow(certificates: &Weak<Certificates>, paths: &Paths, first: Contents) {
 }
 
 impl Current {
-    fn new(contents: &Contents, keys: Option<&Arc<Keyring>>) -> Result<Self, FileError> {
+    pub(crate) fn is_for_peers(&self) -> bool {
+        self.loaded.is_for_peers
+    }
+
+    fn new(contents: &Contents, keys: Option<&Arc<Keyring>>, is_for_peers: bool) -> Result<Self, FileError> {
         let (identity, leaf) = contents.chain.with_key(&contents.key)?;
         let authorities = contents.authorities.as_ref().map(Authorities::parse).transpose()?.unwrap_or_default();
         let name = |file: &PemFile, index: usize| format!("certificate {} in {}", index + 1, file.path.display());
@@ -146,11 +178,17 @@ impl Current {
         let loaded = Arc::new(Loaded {
             identity: Arc::new(identity),
             leaf,
-            authorities,
+            authorities: Arc::new(authorities),
+            is_for_peers,
             dates,
             keys: keys.cloned(),
             has_authorities: contents.authorities.is_some(),
         });
+        // Open links hide a wrong renewal until the next dial.
+        let check = || loaded.verify_client_cert(&loaded.identity.cert[0], &loaded.identity.cert[1..], UnixTime::now());
+        if is_for_peers && let Some(why) = check().err().and_then(|error| problem_in(&io::Error::other(error))) {
+            tracing::error!("peers with the same CAs reject {}: {why}", contents.chain.path.display());
+        }
         let configs = ServerConfigs::new(loaded.clone(), loaded.clone());
         Ok(Self { configs, distrusted: CancellationToken::new(), loaded, reload_failure: None })
     }
@@ -160,7 +198,8 @@ impl Current {
 struct Loaded {
     identity: Arc<CertifiedKey>,
     leaf: Certificate,
-    authorities: Authorities,
+    authorities: Arc<Authorities>,
+    is_for_peers: bool,
     /// The names and dates of the chain and the CAs, in this order.
     dates: Vec<(String, Validity)>,
     keys: Option<Arc<Keyring>>,
@@ -202,7 +241,12 @@ impl ClientCertVerifier for Loaded {
         if let Some(keys) = self.keys.as_ref().filter(|_| tls::issuer_name(leaf).is_some()) {
             return keys.verifier().verify_client_cert(leaf, intermediates, now);
         }
-        self.authorities.verify(&Certificate::parse(leaf)?, intermediates, KeyUsage::client_auth(), now)?;
+        let leaf = Certificate::parse(leaf)?;
+        self.authorities.verify(&leaf, intermediates, KeyUsage::client_auth(), now)?;
+        // kubeadm has one CA for clients and peers.
+        if self.is_for_peers {
+            self.authorities.verify(&leaf, intermediates, KeyUsage::server_auth(), now)?;
+        }
         Ok(ClientCertVerified::assertion())
     }
 

@@ -1,5 +1,6 @@
 //! Verifies a chain against trusted CAs, and explains a failure.
 
+use std::error::Error;
 use std::io;
 use std::sync::{Arc, LazyLock};
 
@@ -7,7 +8,7 @@ use netbelt_base::escape::escaped;
 use netbelt_client::tls::ciphers::provider;
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, TrustAnchor, UnixTime};
-use rustls::{CertificateError, OtherError};
+use rustls::{AlertDescription, CertificateError, OtherError};
 use webpki::{EndEntityCert, KeyUsage};
 
 use super::certificate::{Certificate, OnOriginal};
@@ -96,7 +97,7 @@ pub(crate) fn problem_in(error: &io::Error) -> Option<String> {
             "does not come from a trusted CA. Check the file of the CAs, and that the intermediates follow the certificate"
         }
         CertificateError::InvalidPurpose => {
-            "has the wrong extended key usage. A client needs clientAuth, and a server serverAuth"
+            "has the wrong extended key usage. A client needs clientAuth, a server serverAuth, and a peer both"
         }
         CertificateError::BadSignature => {
             "has a wrong or unsupported signature. Sign it with SHA-256, by RSA from 2048 bits, P-256 or P-384"
@@ -110,6 +111,23 @@ pub(crate) fn problem_in(error: &io::Error) -> Option<String> {
         other => &format!("is invalid: {other}"),
     };
     Some(format!("its certificate {text}"))
+}
+
+/// Returns the cause if the other side has rejected this side's certificate. In TLS 1.3, a client learns that only after its handshake.
+pub(crate) fn rejection_in(error: &(dyn Error + 'static)) -> Option<String> {
+    let mut causes = std::iter::successors(Some(error), |&error| error.source());
+    let found = causes.find_map(|cause| cause.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref());
+    let rustls::Error::AlertReceived(alert) = found? else { return None };
+    let why = match *alert {
+        AlertDescription::UnknownCA => "does not come from a trusted CA",
+        AlertDescription::CertificateExpired => "has expired or is not valid yet",
+        AlertDescription::UnsupportedCertificate => "has the wrong extended key usage",
+        AlertDescription::BadCertificate | AlertDescription::CertificateUnknown => {
+            "lacks the dialled host, or is invalid"
+        }
+        _ => return None,
+    };
+    Some(format!("it rejects this node's certificate, which {why}"))
 }
 
 /// Implements the methods that the verifiers of servers and of clients have in common.

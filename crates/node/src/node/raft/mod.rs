@@ -108,8 +108,8 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
         links.clone(),
     )?;
     (members.service, members.keyring, members.quota) = (service, site.keyring.clone(), quota.clone());
-    members.certificates =
-        site.certificates.clone().or_else(|| site.ports.iter().find_map(|port| port.certificates.clone()));
+    members.certificates.extend(site.certificates.clone());
+    members.certificates.extend(site.ports.iter().find_map(|port| port.certificates.clone()));
     members.has_client_ports = site.ports.iter().any(|port| port.purpose == Purpose::Clients);
     if site.is_etcd {
         members.demote_given_addrs();

@@ -1,0 +1,102 @@
+"""Peer certificates under the name etcd. Needs openssl and faketime."""
+
+import contextlib
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from servers import Etcd, Process, run, until
+from test_certificates import CA, SERVER, authority, issue, join  # noqa: F401 (a fixture)
+from test_command import CLIENT, JOIN, LINK, MUTUAL, OURS, RANGE, addrs, etcdctl, start, status, wait
+
+CLIENT_ONLY = "extendedKeyUsage=clientAuth"
+
+
+class Members(contextlib.ExitStack):
+    """Three members, each with its own copy of one certificate."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.urls, self.peers = ([f"https://{addr}" for addr in addrs(3)] for _ in range(2))
+        self.running: dict[int, Process] = {}
+
+    def restart(self, n: int) -> None:
+        if n in self.running:
+            self.running[n].end()
+        flags = [f"--peer-cert-file=n{n}.crt", f"--peer-key-file=n{n}.key", "--peer-trusted-ca-file=peers.crt"]
+        flags.append("--initial-cluster=" + ",".join(f"n{other}={peer}" for other, peer in enumerate(self.peers)))
+        self.running[n] = self.enter_context(start(OURS, self.urls[n], self.peers[n], *MUTUAL, *flags, name=f"n{n}"))
+
+    def serves(self, n: int) -> bool:
+        return bool(status(self.urls[n], "/readyz", *CLIENT) == 200)
+
+
+@pytest.fixture
+def members(authority: None) -> Iterator[Members]:  # noqa: F811
+    issue("client", "ca", CLIENT_ONLY)
+    issue("other", None, CA)
+    join("peers.crt", "ca.crt")
+    with Members() as cluster:
+        for n in range(3):
+            for kind in ("crt", "key"):
+                shutil.copy(f"server.{kind}", f"n{n}.{kind}")
+            cluster.restart(n)
+        until(lambda: all(map(cluster.serves, range(3))))
+        yield cluster
+
+
+def test_peer_port_demands_a_certificate_for_peers(members: Members) -> None:
+    peer, own = members.peers[0], ["--cert", "n1.crt", "--key", "n1.key"]
+    for route in (RANGE, LINK, JOIN, ["/status"]):
+        assert status(peer.replace("https", "http"), *route) == 400
+        for options in ([], CLIENT, ["--tls-max", "1.2"], [*CLIENT, "--tls-max", "1.2"]):
+            assert status(peer, *route, *options) == 0
+    assert [status(peer, path, *own) for path in ("/status", "/kv", "/raft")] == [200, 421, 421]
+    assert peer in etcdctl(members.urls[1], "member", "list")
+    run("raft-node", "keygen", "--out", "belt.key")
+    run("raft-ctl", "--nodes", peer.removeprefix("https://"), "--key-file=belt.key", "members", status=5)
+    assert "either certificates or" in run("env", "NETBELT_KEY_FILE=belt.key", OURS, "--peer-cert-file=n0.crt", status=2)
+
+
+@pytest.mark.parametrize(
+    ("issuer", "extensions", "clock", "why"),
+    [
+        ("other", [SERVER], "-1h", "does not come from a trusted CA"),
+        ("ca", [SERVER], "-2d", "has expired"),
+        ("ca", [SERVER, CLIENT_ONLY], "-1h", "wrong extended key usage"),
+        ("ca", ["subjectAltName=IP:127.0.0.9"], "-1h", "is not valid for 127.0.0.1"),
+    ],
+)
+def test_wrong_certificate_stays_outside_until_it_is_renewed(members: Members, issuer: str, extensions: list[str], clock: str, why: str) -> None:
+    issue("n2", issuer, *extensions, clock=clock)
+    members.restart(2)
+    wait("n0", why)
+    wait("n2", "rejects this node's certificate")
+    until(lambda: members.serves(0))
+    assert not members.serves(2)
+    issue("n2", "ca", SERVER)
+    until(lambda: members.serves(2))
+
+
+def test_authority_is_replaced_without_a_restart(members: Members) -> None:
+    join("peers.crt", "ca.crt", "other.crt")
+    for n in range(2):
+        wait(f"n{n}", "reloaded")
+        issue(f"n{n}", "other", SERVER)
+    join("peers.crt", "other.crt")
+    until(lambda: not members.serves(2) and members.serves(0))
+    issue("n2", "other", SERVER, clock="-23h")
+    until(lambda: members.serves(2))
+    assert "n2.crt expires at" in run("curl", "-sk", *CLIENT, members.urls[2] + "/status")
+    assert "expires at" not in Path("n0.log").read_text()
+
+
+def test_import_uses_a_client_certificate(members: Members) -> None:
+    with Etcd() as etcd:
+        run("etcdctl", "--endpoints", etcd.addr, "put", "k", "v")
+        command = ["raft-ctl", "--nodes", members.urls[0].removeprefix("https://"), "import", etcd.addr]
+        command += ["--dest-cert=client.crt", "--dest-key=client.key"]
+        assert "trusted CA" in run(*command, "--dest-cacert=other.crt", status=5)
+        run(*command, "--dest-cacert=ca.crt")
+    assert etcdctl(members.urls[1], "get", "k") == "k\nv\n"
