@@ -143,7 +143,7 @@ def test_advice_names_flags_that_work():
         shutil.rmtree("n2.etcd")
         with member(2, "--initial-cluster-state=existing"):
             until(lambda: status(urls[2], *RANGE) == 200)
-        assert "--initial-cluster-state=existing" in run(*ctl, "member", "add", "n3", "--peer-urls", peers[2], status=1)
+        assert "Peer URLs already exists" in run(*ctl, "member", "add", "n3", "--peer-urls", peers[2], status=1)
         assert "--trusted-ca-file" in run(*ctl, "user", "add", "root:x", status=1)
 
 

@@ -86,10 +86,9 @@ def test_endpoints_agree_and_the_leader_moves(cluster):
     assert cluster.leader() == cluster.follower
 
 
-def test_users_roles_and_other_member_changes_are_unimplemented(cluster):
+def test_users_and_roles_are_unimplemented(cluster):
     commands = """auth enable; auth disable; user add u:p; user delete u; user get u; user list; user passwd u --interactive=false;
         user grant-role u r; user revoke-role u r; role add r; role delete r; role get r; role list;
-        role grant-permission r read k; role revoke-permission r k; member add m --peer-urls=http://127.0.0.1:1;
-        member promote 1; member update 1 --peer-urls=http://127.0.0.1:1"""
+        role grant-permission r read k; role revoke-permission r k"""
     for command in commands.split(";"):
         assert "code = Unimplemented" in run(*etcdctl(cluster), *command.split(), stdin="p\n", status=1)

@@ -210,3 +210,57 @@ fn peer_certificate_admits_a_member_and_client_certificate_does_not() {
     assert_eq!(read(&second), "1");
     assert!(!first.process.err.text().contains("same CAs reject"));
 }
+
+#[test]
+fn added_member_keeps_its_id_and_learner_waits_for_its_promotion() {
+    let (home, [a, b, c, moved, absent]) = (data_dir(), named(["a", "b", "c", "b", "d"]));
+    let dir = home.path();
+    let urls = |(_, addr): Member| json!([format!("http://{addr}")]);
+    let change = |node: &TestNode, verb: &str, body: Value| {
+        succeed(node, "POST", &format!("/v3/cluster/member/{verb}"), &body.to_string())
+    };
+    let first = start(dir, a, &[a], "");
+    write(&first, "1");
+    let mut ids = vec![members(&first)[0]["ID"].clone()];
+    for member in [b, c, absent] {
+        ids.push(
+            change(&first, "add", json!({ "peerURLs": urls(member), "isLearner": member == b }))["member"]["ID"]
+                .clone(),
+        );
+    }
+    for (wrong, why) in [
+        (urls(a), "exists"),
+        (urls(b), "exists"),
+        (json!([]), "invalid"),
+        (json!(["http://b#id=1:1"]), "invalid"),
+        (json!(["https://b:1"]), "no TLS"),
+    ] {
+        assert!(call(&first, "add", &json!({ "peerURLs": wrong })).expect(400).error().contains(why));
+    }
+    assert!(call(&first, "promote", &json!({ "ID": ids[1] })).expect(400).error().contains("in sync"));
+    call(&first, "promote", &json!({ "ID": 1 })).expect(404);
+
+    let second = start(dir, b, &[a, b], EXISTING);
+    assert_eq!(read(&second), "1");
+    let third = start(dir, c, &[a, b, c], EXISTING);
+    eventually("the vote of c", || {
+        let member = members(&first).remove(2);
+        (member["name"] == "c" && member["isLearner"] != true).then_some(()).ok_or(member)
+    });
+    assert_eq!(members(&first)[1]["isLearner"], true);
+    for _ in 0..2 {
+        assert_ne!(change(&third, "promote", json!({ "ID": ids[1] }))["members"][1]["isLearner"], true);
+    }
+    change(&first, "remove", json!({ "ID": ids.remove(2) }));
+
+    // The commit needs b at its old address.
+    change(&first, "update", json!({ "ID": ids[1], "peerURLs": urls(moved) }));
+    assert_eq!(members(&first)[1]["peerURLs"], urls(moved));
+    succeed(&second, "POST", "/snapshot", "");
+    drop((second, third));
+    let second = start(dir, moved, &[a, b], EXISTING);
+    write(&second, "2");
+    assert!(members(&second).iter().map(|member| &member["ID"]).eq(&ids));
+    assert_eq!(call(&second, "list", &json!({})).json()["header"]["member_id"], ids[1]);
+    change(&second, "remove", json!({ "ID": ids[2] }));
+}

@@ -34,7 +34,7 @@ impl<P: Copy + Ord> PeerAddrs<P> {
 
     /// Returns the addresses to try while `peer` does not answer. `stored` is the one in the cluster configuration.
     pub(crate) fn alternatives(&self, peer: P, stored: Option<String>) -> BTreeSet<String> {
-        if self.hints.is_none() {
+        if self.given.contains_key(&peer) || self.hints.is_none() && !self.found.contains_key(&peer) {
             return BTreeSet::new();
         }
         let others = self.hints.iter().chain([&self.reported]).filter_map(|addrs| addrs.get(&peer).cloned());

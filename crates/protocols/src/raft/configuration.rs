@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use thiserror::Error;
 
+use super::seat::Seat;
 use crate::mutant;
 use crate::node_id::NodeId;
 use crate::quorum::{majority, reached_by_majority};
@@ -21,7 +22,7 @@ pub struct Configuration {
 pub struct Member {
     /// False for a learner. A learner receives the log but does not count towards majorities until it has caught up (thesis §4.2.1).
     pub voter: bool,
-    /// Network address of the member, or empty if unknown. Raft stores the address but does not interpret it.
+    /// Network address of the member, or empty if unknown. Raft interprets only a part that starts with `#id=`.
     pub addr: String,
 }
 
@@ -98,6 +99,11 @@ impl Configuration {
 
     pub(super) fn with_change(&self, change: Change) -> Result<Self, Refusal> {
         let mut changed = self.clone();
+        if let Change::Add { node, addr } = &change
+            && let Some(replaced) = self.replaced_by(*node, addr)?
+        {
+            changed.members.remove(&replaced);
+        }
         match change {
             Change::Add { node, addr } => match changed.members.get_mut(&node) {
                 Some(member) if member.addr == addr => return Err(Refusal::AlreadyAMember),
@@ -112,6 +118,31 @@ impl Configuration {
             }
         }
         Ok(changed)
+    }
+
+    /// Returns the learner that has reserved the [`Seat`] in `addr` for `node`. Fails if another change has overtaken this one.
+    fn replaced_by(&self, node: NodeId, addr: &str) -> Result<Option<NodeId>, Refusal> {
+        let Some(seat) = Seat::of(addr) else { return Ok(None) };
+        let others = || self.members.iter().filter(|(id, _)| **id != node);
+        if seat.is_vacant && others().any(|(_, other)| Seat::strip(&other.addr) == Seat::strip(addr)) {
+            return Err(Refusal::AlreadyAMember);
+        }
+        let holder = others().find(|(_, other)| Seat::of(&other.addr).is_some_and(|its| its.id == seat.id));
+        match (self.members.get(&node), holder) {
+            (Some(own), None) if Seat::of(&own.addr).is_none_or(|its| its.id == seat.id) => Ok(None),
+            (None, None) if seat.is_vacant => Ok(None),
+            (_, None) => Err(Refusal::NotAMember),
+            (None, Some((id, other))) if !other.voter && Seat::vacant(&other.addr).is_some() => Ok(Some(*id)),
+            (_, Some(_)) => Err(Refusal::AlreadyAMember),
+        }
+    }
+
+    /// Returns true if `node` must not become a voter yet.
+    pub(super) fn is_held(&self, node: NodeId) -> bool {
+        self.members
+            .get(&node)
+            .and_then(|member| Seat::of(&member.addr))
+            .is_some_and(|seat| seat.is_held || seat.is_vacant)
     }
 
     /// Returns a copy in which `node` is a voter.
@@ -146,6 +177,23 @@ mod tests {
         assert_eq!(with_learner.reached_by_majority(match_index), Some(0));
         assert_eq!(with_learner.with_voter(n(4)).reached_by_majority(match_index), Some(0));
         assert_eq!(with_learner.with_voter(n(4)).voters().count(), 4);
+    }
+
+    #[test]
+    fn seat_is_taken_once_and_never_after_its_removal() {
+        let add =
+            |to: &Configuration, node, addr: &str| to.with_change(Change::Add { node: n(node), addr: addr.to_owned() });
+        let one = Configuration::of_voters([n(1)]);
+        let reserved = add(&one, 9, "b#id=7;vacant").unwrap();
+        assert_eq!(add(&reserved, 8, "b#id=8;vacant"), Err(Refusal::AlreadyAMember));
+        assert_eq!(add(&reserved, 1, "b#id=7"), Err(Refusal::AlreadyAMember));
+        assert_eq!(add(&reserved.with_voter(n(9)), 2, "b#id=7"), Err(Refusal::AlreadyAMember));
+        let taken = add(&reserved, 2, "b#id=7").unwrap();
+        assert!(taken.members().keys().eq(&[n(1), n(2)]) && taken.voters().eq([n(1)]));
+        assert_eq!(add(&taken, 3, "b#id=7"), Err(Refusal::AlreadyAMember));
+        assert_eq!(add(&taken, 9, "c#id=7;vacant"), Err(Refusal::AlreadyAMember));
+        assert_eq!(add(&taken, 2, "b#id=8"), Err(Refusal::NotAMember));
+        assert_eq!(add(&one, 2, "b#id=7"), Err(Refusal::NotAMember));
     }
 
     #[test]

@@ -87,7 +87,7 @@ impl Raft {
         }
         let last = self.log.last().index;
         let quick = self.response_time(learner);
-        let may_change = self.may_change().is_ok();
+        let may_change = self.may_change().is_ok() && !self.configuration().is_held(learner);
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(&learner) else { return };
         let CatchingUp { target, since } = progress.catching_up;

@@ -52,6 +52,7 @@ pub mod record;
 mod replication;
 mod resignation;
 mod role;
+mod seat;
 mod snapshot;
 mod state;
 #[cfg(test)]
@@ -69,6 +70,8 @@ pub use message::{
 };
 pub use reason::Reason;
 pub use record::{Checkpoint, HardState, Record, Recovered, Recovery};
+#[doc(hidden)]
+pub use seat::Seat;
 pub use state::{Counters, Raft};
 pub use types::{Entry, Index, Payload, Position, Term};
 

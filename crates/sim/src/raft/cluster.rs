@@ -141,7 +141,11 @@ impl<L: Load> Scenario for Replicas<L> {
             session_limit: rng.next_u64().is_multiple_of(4).then_some(2),
             checker: Checker::default(),
             clients: L::default(),
-            operator: Operator::new(plan.nodes, operator_rate),
+            operator: Operator::new(
+                plan.nodes,
+                operator_rate,
+                plan.choices.get("joins").is_some_and(|way| way == "etcd"),
+            ),
             next_request: 0,
             probes: BTreeMap::new(),
             cleanup_at: None,
@@ -278,7 +282,9 @@ impl<L: Load> Replicas<L> {
                 }
                 Some(_) | None => Ok(()),
             },
-            Event::MembersChanged(_) => Ok(()),
+            Event::MembersChanged(members) => {
+                self.operator.seats.as_ref().map_or(Ok(()), |seats| seats.check(&members))
+            }
             Event::SnapshotRefused { from, why } => Err(format!("{node} rejects the snapshot of {from}: {why}")),
             Event::RoleChanged { role, term, .. } => {
                 if role == RoleName::Leader {

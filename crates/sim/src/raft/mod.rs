@@ -19,6 +19,7 @@ mod operator;
 #[doc(hidden)]
 pub mod progress;
 pub mod script;
+mod seats;
 #[warn(missing_docs)]
 pub mod service;
 pub mod wipes;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use rand_chacha::rand_core::Rng;
 
 use super::load::{Load, Node};
+use super::seats::Seats;
 use crate::faults::{Kind, Schedule, pick};
 use crate::world::World;
 use netbelt_protocols::node_id::NodeId;
@@ -25,12 +26,20 @@ pub(super) struct Operator {
     pending: BTreeMap<RequestId, Option<NodeId>>,
     nodes: usize,
     initial_nodes: usize,
+    /// Present if members are added as in etcd.
+    pub(super) seats: Option<Seats>,
 }
 
 impl Operator {
     /// Creates an operator. `rate` is the probability of a request per tick, in millionths.
-    pub(super) fn new(nodes: usize, rate: u32) -> Self {
-        Self { schedule: Schedule::new(rate), pending: BTreeMap::new(), nodes, initial_nodes: nodes }
+    pub(super) fn new(nodes: usize, rate: u32, has_seats: bool) -> Self {
+        Self {
+            schedule: Schedule::new(rate),
+            pending: BTreeMap::new(),
+            nodes,
+            initial_nodes: nodes,
+            seats: has_seats.then(Seats::default),
+        }
     }
 
     /// Sends a random request if one is due.
@@ -47,10 +56,17 @@ impl Operator {
                 (Some(Administration::Change(Change::Remove { node: member })), Some(member))
             }
             0..=2 if self.nodes < MAX_NODES => {
-                self.nodes += 1;
-                let node = NodeId::numbered(self.nodes);
-                world.add(node);
-                (Some(Administration::Change(Change::Add { node, addr: String::new() })), None)
+                let mut start = |world: &mut World<Node<L>>| {
+                    self.nodes += 1;
+                    let node = NodeId::numbered(self.nodes);
+                    world.add(node);
+                    node
+                };
+                let change = match &mut self.seats {
+                    Some(seats) => seats.next_change::<L>(world, at, start),
+                    None => Change::Add { node: start(world), addr: String::new() },
+                };
+                (Some(Administration::Change(change)), None)
             }
             3 => (Some(Administration::Transfer(Some(member))), None),
             _ => (None, None),

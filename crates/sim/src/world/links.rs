@@ -393,7 +393,7 @@ impl<P: Observable> World<P> {
                 self.observe(from, Observation::Refused(to));
             }
         }
-        if !self.nodes[&to].retired {
+        if self.nodes.get(&to).is_some_and(|node| !node.retired) {
             let backoff = draw_within(&mut self.rng, &RECONNECT);
             self.dial(from, to, backoff + 2 * round_trip);
         }

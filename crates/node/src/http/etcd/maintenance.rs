@@ -19,7 +19,7 @@ use super::messages::{
 };
 use super::operations;
 use super::scan::{Visitor, scan};
-use super::shared::member_id;
+use super::shared::{member_id, member_with};
 use super::status::{Code, Status};
 use super::wire::Message;
 use crate::http::monitoring::monitor::Monitored;
@@ -42,7 +42,10 @@ pub(super) async fn status(context: &Context, _: Empty) -> Result<StatusResponse
             header: None,
             version: ETCD_VERSION.to_owned(),
             db_size: size.cast_signed(),
-            leader: raft.leader().filter(|_| halted.is_none()).map_or(0, |leader| member_id(leader.as_str())),
+            leader: raft
+                .leader()
+                .filter(|_| halted.is_none())
+                .map_or(0, |leader| member_id(raft.configuration(), leader)),
             raft_index: raft.commit_index().0,
             raft_term: raft.hard_state().current_term.0,
             raft_applied_index: raft.last_applied().0,
@@ -60,7 +63,7 @@ pub(super) async fn alarm(context: &Context, request: AlarmRequest) -> Result<Al
     let (node, member) = (&context.etcd.node, request.member_id);
     let version = node.latest_version(context.wait_for_leader().await?).await?;
     let read = move |machine: &StoreNode| {
-        let is_member = machine.raft().configuration().members().keys().any(|id| member_id(id.as_str()) == member);
+        let is_member = member_with(machine.raft().configuration(), member).is_some();
         (machine.store().alarms().clone(), is_member)
     };
     let (active, is_member) = node.machine.inspect(read).await?;
@@ -123,7 +126,8 @@ pub(super) async fn move_leader(context: &Context, request: MoveLeaderRequest) -
     context.require_writer()?;
     let node = &context.etcd.node;
     let find = move |machine: &StoreNode| {
-        let target = machine.raft().configuration().voters().find(|id| member_id(id.as_str()) == request.target_id);
+        let members = machine.raft().configuration();
+        let target = member_with(members, request.target_id).filter(|id| members.is_voter(*id));
         target.map(|target| (target, machine.raft().leader() == Some(target)))
     };
     match node.machine.inspect(find).await? {

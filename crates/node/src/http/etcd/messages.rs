@@ -90,6 +90,9 @@ messages! {
 
     MemberListRequest { 1 linearizable: bool }
     MemberRemoveRequest { 1 id: u64 = "ID" }
+    MemberAddRequest { 1 peer_urls: Vec<String> = "peerURLs", 2 is_learner: bool = "isLearner" }
+    MemberUpdateRequest { 1 id: u64 = "ID", 2 peer_urls: Vec<String> = "peerURLs" }
+    MemberPromoteRequest { 1 id: u64 = "ID" }
     AlarmRequest { 1 action: AlarmAction, 2 member_id: u64 = "memberID", 3 alarm: AlarmType }
     HealthRequest { 1 service: String }
     HashKvRequest { 1 revision: i64 }
@@ -147,7 +150,8 @@ messages! {
     CampaignResponse { 1 header: Option<ResponseHeader>, 2 leader: Option<LeaderKey> }
     LeaderResponse { 1 header: Option<ResponseHeader>, 2 kv: Option<KeyValue> }
 
-    // The response of MemberList and MemberRemove.
+    MemberAddResponse { 1 header: Option<ResponseHeader>, 2 member: Option<Member>, 3 members: Vec<Member> }
+    // The response of the other methods of Cluster.
     MemberListResponse { 1 header: Option<ResponseHeader>, 2 members: Vec<Member> }
     Member {
         1 id: u64 = "ID",

@@ -24,26 +24,29 @@ use crate::net::system_memory;
 
 pub(in crate::http) async fn scrape(node: &StoreApi) -> Result<Reply, Refusal> {
     let (info, is_halted) = (node.info.clone(), node.machine.halted.get().is_some());
-    let read = move |machine: &StoreNode| (info.metrics_of(machine, is_halted), of_machine(&info, machine, is_halted));
-    let (mut all, mut registry) = node.machine.inspect(read).await?;
+    let read = move |machine: &StoreNode| {
+        (
+            info.metrics_of(machine, is_halted),
+            of_machine(&info, machine, is_halted),
+            machine.raft().configuration().clone(),
+        )
+    };
+    let (mut all, mut registry, members) = node.machine.inspect(read).await?;
+    let hex_id = |name| format!("{:x}", member_id(&members, name));
     node.tally.register(&mut registry);
     register_process(&mut registry);
     let fsyncs = node.info.disk.wal_seconds.clone();
     registry.register("etcd_disk_wal_fsync_duration_seconds", "Time to make a batch durable", fsyncs);
     let links = node.info.members.links();
     let peers = links.states().into_iter().map(|(id, link)| Peer {
-        label: [("To", hex_id(id.as_str()))],
+        label: [("To", hex_id(id))],
         dropped: link.dropped,
         round_trips: links.round_trips(id),
     });
-    registry.register_collector(Box::new(Labelled { id: hex_id(node.info.id.as_str()), peers: peers.collect() }));
+    registry.register_collector(Box::new(Labelled { id: hex_id(node.info.id), peers: peers.collect() }));
     all.truncate(all.trim_end_matches("# EOF\n").len());
     text::encode(&mut all, &registry).expect("a string takes everything");
     Ok(of_type(OPEN_METRICS, Bytes::from(all).into()))
-}
-
-fn hex_id(name: &str) -> String {
-    format!("{:x}", member_id(name))
 }
 
 fn register_gauge(registry: &mut Registry, name: &str, help: &str, value: Option<u64>) {

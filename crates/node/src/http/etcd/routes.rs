@@ -61,6 +61,9 @@ const METHODS: &[(&str, &[&str], Handler)] = &[
     ("/v3electionpb.Election/Observe", &["election/observe"], streaming!(lock::observe)),
     ("/v3electionpb.Election/Resign", &["election/resign"], unary!(lock::resign)),
     ("/etcdserverpb.Cluster/MemberList", &["cluster/member/list"], unary!(cluster::list)),
+    ("/etcdserverpb.Cluster/MemberAdd", &["cluster/member/add"], unary!(cluster::add)),
+    ("/etcdserverpb.Cluster/MemberPromote", &["cluster/member/promote"], unary!(cluster::promote)),
+    ("/etcdserverpb.Cluster/MemberUpdate", &["cluster/member/update"], unary!(cluster::update)),
     ("/etcdserverpb.Cluster/MemberRemove", &["cluster/member/remove"], unary!(cluster::remove)),
     ("/etcdserverpb.Maintenance/Status", &["maintenance/status"], unary!(maintenance::status)),
     ("/etcdserverpb.Maintenance/Alarm", &["maintenance/alarm"], unary!(maintenance::alarm)),
@@ -118,10 +121,6 @@ fn find(method: &Method, path: &str) -> Result<usize, String> {
     match found {
         Some(index) if method == Method::POST => Ok(index),
         Some(_) => Err(format!("method not allowed: use POST {path}")),
-        None if path.contains("Cluster/Member") || path.contains("cluster/member") => Err(format!(
-            "raft-node does not implement {path}. Start a new member with --initial-cluster-state=existing \
-                 (as raft-node: --join), or use raft-ctl members"
-        )),
         None if path.contains(".Auth/") || path.contains("/auth/") => {
             Err("raft-node has no users and roles. Demand client certificates with --trusted-ca-file; see docs/etcd.md"
                 .to_owned())

@@ -5,6 +5,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use netbelt_protocols::kv::StoreNode;
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::raft::{Configuration, Seat};
 use tokio::sync::Semaphore;
 
 use super::counts::Counts;
@@ -22,7 +24,6 @@ pub(in crate::http) struct Etcd {
     pub(super) watches: Arc<Dispatcher>,
     pub(super) observers: Semaphore,
     pub(super) counts: Counts,
-    member_id: u64,
     raft: Arc<RaftState>,
 }
 
@@ -30,6 +31,7 @@ pub(in crate::http) struct Etcd {
 #[derive(Default)]
 struct RaftState {
     cluster_id: AtomicU64,
+    member_id: AtomicU64,
     term: AtomicU64,
     has_leader: AtomicBool,
 }
@@ -38,7 +40,13 @@ impl Etcd {
     pub(in crate::http) fn new(node: Arc<StoreApi>) -> Arc<Self> {
         let raft = Arc::new(RaftState::default());
         let (handle, copy) = (node.machine.handle.clone(), Arc::clone(&raft));
+        let (own, mut seen) = (node.info.id, None);
+        raft.member_id.store(member_id(&Configuration::default(), own), Relaxed);
         let update = move |machine: &StoreNode| {
+            let (members, position) = (machine.raft().configuration(), machine.raft().log().configuration_position());
+            if seen.replace(position) != Some(position) && members.contains(own) {
+                copy.member_id.store(member_id(members, own), Relaxed);
+            }
             copy.cluster_id.store(machine.state().cluster().unwrap_or(0), Relaxed);
             copy.term.store(machine.raft().hard_state().current_term.0, Relaxed);
             copy.has_leader.store(machine.raft().leader().is_some(), Relaxed);
@@ -49,7 +57,6 @@ impl Etcd {
             watches: Dispatcher::start(Arc::clone(&node)),
             observers: Semaphore::new(MAX_OBSERVERS),
             counts: Counts::default(),
-            member_id: member_id(node.info.id.as_str()),
             node,
             raft,
         })
@@ -59,7 +66,7 @@ impl Etcd {
     pub(super) fn header(&self, version: u64) -> ResponseHeader {
         ResponseHeader {
             cluster_id: self.raft.cluster_id.load(Relaxed),
-            member_id: self.member_id,
+            member_id: self.raft.member_id.load(Relaxed),
             revision: version as i64 + 1,
             raft_term: self.raft.term.load(Relaxed),
         }
@@ -85,8 +92,15 @@ impl Etcd {
     }
 }
 
-/// Returns a hash of the name. It is never 0, which means "no member".
-pub(super) fn member_id(name: &str) -> u64 {
-    let hash = blake3::hash(name.as_bytes());
+/// Returns the id of the member's seat, or else a hash of its name. It is never 0, which means "no member".
+pub(super) fn member_id(members: &Configuration, name: NodeId) -> u64 {
+    if let Some(seat) = members.members().get(&name).and_then(|member| Seat::of(&member.addr)) {
+        return seat.id;
+    }
+    let hash = blake3::hash(name.as_str().as_bytes());
     u64::from_be_bytes(*hash.as_bytes().first_chunk().expect("a hash has 32 bytes")).max(1)
+}
+
+pub(super) fn member_with(members: &Configuration, id: u64) -> Option<NodeId> {
+    members.members().keys().copied().find(|name| member_id(members, *name) == id)
 }

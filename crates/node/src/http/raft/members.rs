@@ -33,7 +33,7 @@ use crate::net::identity::random_id::{MemberAddr, RandomId};
 use crate::net::peer_addrs::is_addr;
 use netbelt_client::documents::RaftMember;
 use netbelt_protocols::node_id::NodeId;
-use netbelt_protocols::raft::{Change, Configuration};
+use netbelt_protocols::raft::{Change, Configuration, Seat};
 use netbelt_protocols::replicated::{Administration, Ask, RequestError};
 
 pub(super) fn handles_path(path: &str) -> bool {
@@ -144,14 +144,20 @@ async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> 
             MemberAddr { addr, incarnation: incarnation.or(has.incarnation) }
         }
     };
-    if let Some(why) = address_conflict(&configuration, &rows, id, &wanted.addr) {
+    let mut at_addr = configuration.members().values().filter(|other| Seat::strip(&other.addr) == wanted.addr);
+    let reserved = at_addr.find_map(|other| Seat::vacant(&other.addr)).filter(|_| member.is_none());
+    if reserved.is_none()
+        && let Some(why) = address_conflict(&configuration, &rows, id, &wanted.addr)
+    {
         return Err(Refusal::new(StatusCode::CONFLICT, &why));
     }
     let added = Added { id: id.as_str(), addr: &wanted.addr, voter, cluster, backup };
     if has.as_ref() == Some(&wanted) {
         return Ok(json(StatusCode::OK, &added));
     }
-    let change = Change::Add { node: id, addr: wanted.to_string() };
+    let seat = reserved.map(|seat| Seat { is_vacant: false, ..seat }).or_else(|| Seat::of(&member?.addr));
+    let addr = wanted.to_string();
+    let change = Change::Add { node: id, addr: seat.map(|seat| seat.attach(&addr)).unwrap_or(addr) };
     administer(node, Administration::Change(change), timeout).await?;
     Ok(json(if has.is_none() { StatusCode::CREATED } else { StatusCode::OK }, &added))
 }

@@ -23,7 +23,7 @@ use crate::net::peer_addrs::PeerAddrs;
 use crate::net::x509::Certificates;
 use netbelt_client::tls::Keyring;
 use netbelt_protocols::node_id::NodeId;
-use netbelt_protocols::raft::Configuration;
+use netbelt_protocols::raft::{Configuration, Member, Seat};
 
 /// How long the members stay connected to a node that is being removed. This leaves time to commit the removal and, if that node is the
 /// leader, to transfer the leadership.
@@ -74,6 +74,13 @@ struct View {
     client_addrs: BTreeMap<NodeId, ClientAddrs>,
     /// The newest format to which the log has held a switch, or 0.
     required_format: u32,
+}
+
+impl View {
+    /// Returns the members, without the vacant seats.
+    fn nodes(&self) -> impl Iterator<Item = (&NodeId, &Member)> {
+        self.configuration.members().iter().filter(|(_, member)| Seat::vacant(&member.addr).is_none())
+    }
 }
 
 impl Members {
@@ -131,9 +138,11 @@ impl Members {
             let voters: BTreeMap<_, _> = members.iter().map(|(id, member)| (id.as_str(), member.voter)).collect();
             self.known_peers.set_members(&voters)?;
         }
+        let links = self.links.states();
         self.view.send_modify(|view| {
             let is_removed = |id: &NodeId| view.configuration.contains(*id) && !configuration.contains(*id);
-            let addr = |of: &Configuration, id: &NodeId| of.members().get(id).map(|member| member.addr.clone());
+            let addr =
+                |of: &Configuration, id: &NodeId| of.members().get(id).map(|member| MemberAddr::of(&member.addr));
             let before = self.addresses(view);
             view.leaving.extend(before.into_iter().filter(|(id, _)| is_removed(id)));
             view.leaving.retain(|id, _| !configuration.contains(*id));
@@ -144,6 +153,12 @@ impl Members {
                 addr(&view.configuration, id).is_some_and(|before| addr(&configuration, id) != Some(before))
             };
             view.addrs.forget(|id| is_removed(&id), |id| has_moved(&id));
+            // etcd's operators update an address before they move the member, and the commit may need that member.
+            for (id, link) in links.into_iter().filter(|(id, link)| link.is_up && has_moved(id)) {
+                if configuration.members().get(&id).is_some_and(|member| Seat::of(&member.addr).is_some()) {
+                    view.addrs.set_found(id, link.addr);
+                }
+            }
             view.configuration = configuration;
         });
         Ok(())
@@ -159,7 +174,7 @@ impl Members {
     }
 
     fn claims_while_alone(&self) -> Option<&Claims> {
-        self.claims.as_ref().filter(|_| self.view.borrow().configuration.members().len() == 1)
+        self.claims.as_ref().filter(|_| self.view.borrow().nodes().count() == 1)
     }
 
     /// Returns the reason why this node must not serve, if another cluster has it as a member.
@@ -330,7 +345,7 @@ impl Members {
     /// Returns for each other member the newest data format that it can apply, or `None` if that is unknown.
     pub(super) fn formats(&self) -> Vec<(NodeId, Option<u32>)> {
         let view = self.view.borrow();
-        let others = view.configuration.members().keys().filter(|id| **id != self.id);
+        let others = view.nodes().map(|(id, _)| id).filter(|id| **id != self.id);
         others.map(|id| (*id, view.formats.get(id).copied())).collect()
     }
 
@@ -382,7 +397,7 @@ impl Members {
     }
 
     fn addresses(&self, view: &View) -> BTreeMap<NodeId, String> {
-        let members = view.configuration.members().iter();
+        let members = view.nodes();
         let mut known: BTreeMap<_, _> = members.map(|(id, member)| (*id, MemberAddr::of(&member.addr).addr)).collect();
         known.extend(view.leaving.clone());
         known.remove(&self.id);

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use netbelt_protocols::raft::Seat;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -59,8 +60,10 @@ impl MemberAddr {
     /// Parses `HOST:PORT` or `HOST:PORT#INCARNATION`.
     pub fn of(text: &str) -> Self {
         match text.rsplit_once('#').map(|(addr, id)| (addr, id.parse())) {
-            Some((addr, Ok(incarnation))) => Self { addr: addr.to_owned(), incarnation: Some(incarnation) },
-            Some((_, Err(InvalidRandomId))) | None => Self { addr: text.to_owned(), incarnation: None },
+            Some((addr, Ok(incarnation))) => {
+                Self { addr: Seat::strip(addr).to_owned(), incarnation: Some(incarnation) }
+            }
+            Some((_, Err(InvalidRandomId))) | None => Self { addr: Seat::strip(text).to_owned(), incarnation: None },
         }
     }
 }

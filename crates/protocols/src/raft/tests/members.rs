@@ -154,3 +154,14 @@ fn invalid_membership_changes_are_rejected() {
     assert_eq!(node.add(4).refusals(), [Refusal::AlreadyAMember]);
     assert_eq!(TestNode::with(3, vec![]).add(4).refusals(), [Refusal::NotLeader]);
 }
+
+#[test]
+fn held_learner_is_promoted_only_after_its_release() {
+    let mut node = TestNode::established_leader();
+    for (index, member, addr) in [(2, 9, "d#id=7;vacant"), (3, 4, "d#id=7;held"), (4, 4, "d#id=7")] {
+        assert!(node.change(Change::Add { node: n(member), addr: addr.to_owned() }).refusals().is_empty());
+        node.matched(2, 1, index);
+        node.matched(member, 1, index);
+        assert_eq!(members(&node.machine)[3..], [(n(member), index == 4)]);
+    }
+}
