@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Upgrades three raft-nodes one by one under load: upgrade.py OLD NEW, where each is a directory with raft-node and raft-ctl."""
+"""Upgrades three raft-nodes one by one under load: upgrade.py OLD NEW, where each is a directory with the tools."""
 
 import base64
 import http.client
@@ -22,7 +22,7 @@ OLD_VERSION = subprocess.check_output([f"{OLD}/raft-node", "--version"], text=Tr
 NEEDS_SWITCH = OLD_VERSION == "0.1.0"
 LACKS_FORMAT_4 = OLD_VERSION in ("0.1.0", "0.2.0")
 HOME = tempfile.TemporaryDirectory()
-SOCKETS = [socket.create_server(("127.0.0.1", 0)) for _ in range(4)]
+SOCKETS = [socket.create_server(("127.0.0.1", 0)) for _ in range(8)]
 PORTS = [listener.getsockname()[1] for listener in SOCKETS]
 for listener in SOCKETS:
     listener.close()
@@ -131,7 +131,52 @@ def compare_hashes():
         shutil.rmtree(f"{HOME.name}/{number}")
 
 
+def upgrade_etcd() -> None:
+    """Members of `netbelt etcd` keep their ids. `member add` waits for the last upgrade, and its member survives a rollback."""
+    urls = [f"http://127.0.0.1:{port}" for port in PORTS]
+
+    def run(build: str, number: int) -> None:
+        if number in processes:
+            processes[number].terminate()
+            processes[number].wait()
+        flags = [f"--name=e{number}", f"--listen-client-urls={urls[number]}", f"--listen-peer-urls={urls[4 + number]}"]
+        flags += ["--initial-cluster=" + ",".join(f"e{other}={urls[4 + other]}" for other in {0, 1, 2, number})]
+        flags += ["--election-timeout=1000", f"--initial-cluster-state={'existing' if number == 3 else 'new'}"]
+        processes[number] = subprocess.Popen([f"{build}/netbelt", "etcd", "-q", *flags], cwd=HOME.name, stdout=subprocess.DEVNULL)
+
+    def put(number: int, key: str) -> None:
+        until(lambda: call(number, "POST", "/kv", {"key": key, "value": "v"})[0] == 200)
+
+    def ids() -> list[str]:
+        return [member["ID"] for member in call(1, "POST", "/v3/cluster/member/list", {"linearizable": True})[1]["members"]]
+
+    add = (0, "POST", "/v3/cluster/member/add", {"peerURLs": [urls[7]]})
+    for number in range(3):
+        run(OLD, number)
+    put(1, "founded")
+    before = ids()
+    for number in range(3):
+        if number:
+            until(lambda: "too old" in call(*add)[1]["error"])
+        run(NEW, number)
+        put(number, f"upgraded {number}")
+    until(lambda: call(*add)[0] == 200)
+    added = ids()[3]
+    run(NEW, 3)
+    put(3, "added")
+    run(OLD, 0)
+    until(lambda: call(0, "POST", "/leader", {"to": "e0"})[0] == 200)
+    put(3, "rolled back")
+    assert ids() == [*before, added] and len(ctl(NEW, "list").splitlines()) == 6
+    print("netbelt etcd is upgraded with its ids, and an added member follows a leader that was rolled back")
+    for number in range(4):
+        processes[number].kill()
+        processes[number].wait()
+
+
 def main():
+    if OLD_VERSION == "0.4.0":
+        upgrade_etcd()
     if not NEEDS_SWITCH:
         compare_hashes()
     for number in range(3):

@@ -30,9 +30,9 @@ unpack() {
 }
 
 # Debian 12 has only etcd 3.4, and Debian 13 has 3.5.16.
-if [ ! -x bin/etcdctl ]; then
+if [ ! -x bin/etcdutl ]; then
     unpack download etcd-server etcd-client
-    mv apt/usr/bin/etcd apt/usr/bin/etcdctl bin
+    mv apt/usr/bin/etcd apt/usr/bin/etcdctl apt/usr/bin/etcdutl bin
     rm -r apt
 fi
 

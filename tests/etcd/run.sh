@@ -8,6 +8,7 @@
 #   certificates  an operator's own certificates
 #   command       etcd's command line with certificates, beside etcd
 #   peers         peer certificates
+#   life          a cluster's life with kubeadm's certificates, on both stores
 #   alerts        probes, and etcd's alerts in Prometheus
 #   operation     kubeadm, members, and ordinary gRPC clients
 #   import        raft-ctl import, and the way back
@@ -38,9 +39,9 @@ end_with clean
 apart='unshare --net --pid --fork --kill-child --mount-proc'
 
 failed=''
-for part in ${parts:-differential services etcdctl keys certificates command peers alerts operation import kubernetes patroni suites integration e2e}; do
+for part in ${parts:-differential services etcdctl keys certificates command peers life alerts operation import kubernetes patroni suites integration e2e}; do
     case $part in
-    kubernetes | certificates) needed=kubernetes/bin/kube-apiserver option='' ;;
+    kubernetes | certificates | life) needed=kubernetes/bin/kube-apiserver option='' ;;
     patroni) needed=python/bin/patroni option=' --all' ;;
     suites) needed=suites/target option=' --all' ;;
     integration | e2e) needed=integration/go option=' --all' ;;

@@ -21,9 +21,10 @@ PORTS = itertools.count(22000)
 
 @functools.cache
 def as_etcd():
-    """Returns a directory in which etcd is raft-node, beside etcdctl."""
+    """Returns a directory in which etcd and etcdutl are raft-node, beside etcdctl."""
     links = Path(tempfile.mkdtemp())
     (links / "etcd").symlink_to(shutil.which("raft-node"))
+    (links / "etcdutl").symlink_to(shutil.which("raft-node"))
     (links / "etcdctl").symlink_to(shutil.which("etcdctl"))
     return links
 

@@ -21,21 +21,19 @@ CHANGES = {
     r"(cfg(: +\*| := )e2e\.NewConfig)AutoTLS": r"\1NoTLS",
     r"IsClientAutoTLS: true, ": "",
     r'cfg\.BasePeerScheme = "unix"': "",
-    r'("Secure": +\{cfg: \*e2e\.NewConfig)TLS': r"\1ClientTLS",
     r't\.Run\("(client)?v2", func.*': r"\g<0> t.SkipNow()",
 }
-WITH_KEY = ("TestCtlV3MemberRemoveClientTLS", "TestCtlV3MoveLeaderScenarios")
+WITH_KEY = ("TestCtlV3MemberRemoveClientTLS",)
 PROGRAM = PACKAGE / f"{zlib.crc32(repr(CHANGES).encode()):x}.test"
-MIN_TESTS = 107
+MIN_TESTS = 140
 # The subjects that do not apply, with a pattern for their tests. The first match counts.
 LEFT_OUT = {
     "the v2 API": "V2",
-    "refused: peer certificates, --auto-tls, revocation lists, ciphers, files and sockets": (
-        "PeerTLS|AutoTLS|AllTLS|EtcdPeer|TLSVersion|MissingClientTLS|_TLS_|CRL|CurlCipher|ExampleConfig|UnixPeers"
+    "refused: --auto-tls, allowed names, revocation lists, ciphers, files and sockets": (
+        "AutoTLS|EtcdPeer|TLSVersion|MissingClientTLS|CRL|CurlCipher|ExampleConfig|UnixPeers"
     ),
     "users and roles": "Auth(?!ority)|CtlV3Role|CtlV3User",
-    "MemberAdd and MemberUpdate": "Member(Add|Update|Replace)",
-    "etcd's files and log lines": "Corrupt|Offline|[Ee]tcdutl|RevBump|BootstrapDefrag|JsonLogging|RejectMessage|Authority",
+    "etcd's files and log lines": "Corrupt|Offline|RevBump|BootstrapDefrag|JsonLogging|RejectMessage|Authority",
     "etcd's proxies": "Grpc[Pp]roxy|TestGateway",
     "an older etcd, or one with failpoints": "Upgrade|MixVersions|FailoverOnDefrag|Reproduce17780|TestLeaseRevoke_",
 }
@@ -50,7 +48,8 @@ FAILURES = {
         "the interval of progress reports is fixed": "WatchDelayForPeriodic",
         "the history does not count towards the quota, and a full store raises no alarm": "CtlV3Alarm|HTTPHealth|HTTPLivez",
         "it expects 2 as the first term": "MaintenanceHash$",
-        "etcdctl cannot read the backup that it has saved": "CtlV3Snapshot|Issue6361",
+        "etcdctl cannot read the backup that it has saved": "(CtlV3Snapshot|BeforeRestore|Issue6361)$",
+        "it counts the history among the keys of a backup": "SnapshotEtcdutl",
         "it expects etcd_mvcc_put_total, and the version 3.5.16": "V3Metrics",
         "--max-concurrent-streams is ignored": "ReachLimit",
     },

@@ -139,6 +139,8 @@ impl Restore {
         } else {
             "Next: restore the same file on the other members, and start etcd on all of them"
         };
+        // Scripts wait for etcd's words.
+        let added: Vec<_> = [&id].into_iter().chain(others.keys()).map(|name| format!("added member {name}")).collect();
         Ok(Plan {
             file: self.file,
             id,
@@ -150,7 +152,7 @@ impl Restore {
             bump: self.bump_revision,
             renumber: false,
             ignore_memory: self.ignore_memory,
-            advice: advice.to_owned(),
+            advice: format!("{}\n{advice}", added.join("\n")),
         })
     }
 }
