@@ -29,7 +29,7 @@ for round in $(seq "$rounds"); do
                 --initial-cluster "n1=$(peer_url 1),n2=$(peer_url 2),n3=$(peer_url 3)"
         done
         await ctl transfer n1
-        ctl bench --clients 64 --reads 0 --duration "${SECONDS_EACH:-2}s" --json >"$dir/load"
+        ctl bench --target all --clients 64 --reads 0 --duration "${SECONDS_EACH:-2}s" --json >"$dir/load"
         record 'writes/s, 64 at once' "$kind" "$(tail -n 1 "$dir/load" | jq -e .writes_per_s)"
         stop_with KILL
         rm -r "$dir/data"
