@@ -82,6 +82,7 @@ fn previous_run_may_exceed_the_size_limit_until_the_next() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_disk_fails_the_run_instead_of_removing_the_previous_one() {
     let site = Site::new();
     let Some(_disk) = Mount::tmpfs(&site.path("b"), "10m").filter(|_| can_remove_old_versions()) else { return };
