@@ -103,7 +103,7 @@ use std::time::Duration;
 use ed25519_dalek::SigningKey;
 
 use crate::folder::{FileSystem, Store};
-use crate::merge::{Author, DeviceId, History, Recall, RelPath};
+use crate::merge::{Author, DeviceId, Recall, RelPath};
 pub use access::Access;
 use backlog::Backlog;
 use barrier::Calls;
@@ -137,7 +137,7 @@ pub use notice::Notice;
 pub(crate) use packet::{BUNDLE_BYTES, Bundle, Packet};
 use reconcile::Plan;
 pub(crate) use recovery_state::Past;
-use recovery_state::Recovery;
+use recovery_state::{Recovery, has_only_other_incarnations};
 use restore::Restorer;
 use rules::Rules;
 use scan::Scanner;
@@ -692,10 +692,4 @@ impl<F: FileSystem> Engine<F> {
     pub fn next_notice(&mut self) -> Option<Notice> {
         self.shared.notices.pop_front()
     }
-}
-
-/// Returns true if this device has written events, but none under its current directory id (`author.incarnation`). This happens if the
-/// directory was copied or restored, or if it switched ids because another copy used the same id.
-fn has_only_other_incarnations(history: &History, author: Author) -> bool {
-    history.tip(author).is_none() && history.events().any(|event| event.author.device == author.device)
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::merge::{EventId, RelPath, WallTime};
+use crate::merge::{Author, EventId, History, RelPath, WallTime};
 
 /// What the caller of the engine knows about the time before its start, in addition to [`super::Life`].
 #[derive(Clone, Copy, Debug, Default)]
@@ -120,4 +120,10 @@ impl Recovery {
     pub(super) fn is_base_unknown(&self, path: &RelPath) -> bool {
         self.unknown_base.contains(path)
     }
+}
+
+/// Returns true if this device has written events, but none under its current directory id (`author.incarnation`). This happens if the
+/// directory was copied or restored, or if it switched ids because another copy used the same id.
+pub(super) fn has_only_other_incarnations(history: &History, author: Author) -> bool {
+    history.tip(author).is_none() && history.events().any(|event| event.author.device == author.device)
 }

@@ -143,7 +143,7 @@ fn emptied_or_lost_source_never_empties_its_backup() {
     site.run(&format!("{BACKUP} --copies never")).expect(0);
     site.shell("rm docs/*");
     site.run(BACKUP).expect(1).expect_stderr(&["--yes-delete 12"]);
-    site.shell("rm -r docs; mkdir docs; touch docs/stray");
+    site.shell("mv docs unmounted; mkdir docs; touch docs/stray");
     site.run(&format!("{BACKUP} --prefer here")).expect(6);
     site.run("restore docs . --with web:docs").expect(0);
     site.shell("echo edited >docs/1");

@@ -221,11 +221,11 @@ impl Ledger {
             new.by_ref().take(MAX_NAMED_RULES).map(|it| format!("not backed up: {it}")).collect();
         match (new.count(), warnings.last_mut()) {
             (0, Some(last)) if self.omissions.by_rule.iter().any(|it| it.file != "--ignore" && it.rule != ".sync") => {
-                *last += ". To back up such files, add --include RULE"
+                *last += ". To back up such files, add --include RULE";
             }
             (0, _) => {}
             (more, _) => {
-                warnings.push(format!("not backed up: the files of {more} more rules, which sync-peer status lists"))
+                warnings.push(format!("not backed up: the files of {more} more rules, which sync-peer status lists"));
             }
         }
         warnings

@@ -263,7 +263,7 @@ impl Temporary<'_> {
             let now = disk.stat(path).ok();
             match job.entry {
                 Entry::Directory { mode } if now.is_some_and(|stat| stat.kind == Kind::Directory) => {
-                    disk.set_mode(path, mode)?
+                    disk.set_mode(path, mode)?;
                 }
                 Entry::File { mode, mtime, .. } if !job.needs_content() => {
                     disk.set_mode(path, mode)?;

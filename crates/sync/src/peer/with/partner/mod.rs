@@ -357,7 +357,7 @@ impl Partner {
             match self.direction() {
                 Direction::ReceiveOnly => self.confirmed_deletions = confirmed,
                 Direction::Both | Direction::SendOnly => {
-                    self.settings.yes_delete = self.settings.yes_delete.max(confirmed)
+                    self.settings.yes_delete = self.settings.yes_delete.max(confirmed);
                 }
             }
         }
