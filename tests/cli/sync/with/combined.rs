@@ -139,7 +139,7 @@ fn combine(seed: u64, count: usize) {
             .expect(0);
         days.check_two_way();
 
-        let is_full = day % 4 == 1;
+        let is_full = [3, 5].contains(&day);
         days.site.shell(if is_full { "cat /dev/zero >host/usb/filler || :" } else { "rm -f host/usb/filler" });
         for backup in &mut backups {
             if day > 0 && days.below(2) == 0 {
