@@ -1,6 +1,7 @@
 """Peer certificates under the name etcd. Needs openssl and faketime."""
 
 import contextlib
+import re
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
@@ -77,6 +78,14 @@ def test_wrong_certificate_stays_outside_until_it_is_renewed(members: Members, i
     assert not members.serves(2)
     issue("n2", "ca", SERVER)
     until(lambda: members.serves(2))
+
+
+def test_member_opens_no_link_to_a_certificate_for_servers_only(members: Members) -> None:
+    issue("n2", "ca", SERVER, "extendedKeyUsage=serverAuth")
+    members.restart(2)
+    dialled = re.escape(members.peers[2].removeprefix("https://"))
+    until(lambda: re.search(dialled + ".*wrong extended key usage", Path("n0.log").read_text()))
+    assert not members.serves(2)
 
 
 def test_authority_is_replaced_without_a_restart(members: Members) -> None:

@@ -101,6 +101,7 @@ fn wrong_or_refused_setting_ends_before_a_port_is_bound() {
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
 
     fs::create_dir_all(dir.path().join("default.etcd/member/wal")).unwrap();
+    fs::write(dir.path().join("default.etcd/member/wal/0.wal"), "").unwrap();
     run(etcd(dir.path(), &ports)).expect(6).expect_stderr(&["raft-ctl import", "--nodes"]);
     assert_eq!(fs::read_dir(dir.path().join("default.etcd")).unwrap().count(), 1);
     fs::write(dir.path().join("default.etcd/netbelt.json"), "").unwrap();

@@ -1,7 +1,7 @@
 //! What an operator of etcd does after the first start: copies, restarts with stale flags, restores and changes of the members.
 
 use std::fs;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 use std::process::Command;
 
@@ -76,6 +76,10 @@ fn copy(dir: &Path, from: &str, to: &str) {
     run(command).expect(0);
 }
 
+fn assert_refused_as_copy(dir: &Path, member: Member, copy: &str) {
+    run(command(dir, member, &[], &format!("--data-dir {copy}"))).expect(6).expect_stderr(&["--moved"]);
+}
+
 /// Writes the file `backup`, in which the key has the value `saved`.
 fn back_up(dir: &Path) {
     let home = data_dir();
@@ -104,14 +108,63 @@ fn copy_starts_only_if_its_node_never_had_a_peer() {
 
     let first = start(dir, a, &[a, b], "--data-dir copy");
     first.process.err.line_with("repeats revisions");
+    assert_eq!(read(&first), "1");
+    assert!(!fs::read_to_string(dir.join("copy/peers.json")).unwrap().contains("unproven"));
     let second = start(dir, b, &[a, b], EXISTING);
     assert_eq!(read(&second), "1");
+    wait_for_voters(&second, 2);
+    write(&first, "2");
     drop(first);
     copy(dir, "copy", "grown");
-    run(command(dir, a, &[], "--data-dir grown")).expect(6).expect_stderr(&["--moved"]);
+    assert_refused_as_copy(dir, a, "grown");
+    fs::remove_file(dir.join("grown/peers.json")).unwrap();
+    for _ in 0..2 {
+        assert_refused_as_copy(dir, a, "grown");
+    }
     let old = start(dir, a, &[], "--data-dir old");
     old.process.err.line_with("serves no clients");
     old.get("/readyz").expect(503);
+    drop((old, second));
+    assert_refused_as_copy(dir, a, "old");
+    for flags in ["--data-dir old --moved", "--data-dir old"] {
+        assert_eq!(read(&start(dir, a, &[], flags)), "1");
+    }
+}
+
+#[test]
+fn old_copy_is_stopped_by_member_that_never_met_the_original() {
+    let (home, [a, b, c, late]) = (data_dir(), named(["a", "b", "c", "d"]));
+    let dir = home.path();
+    write(&start(dir, a, &[a], ""), "1");
+    copy(dir, "a.etcd", "old");
+    let first = start(dir, a, &[a], "");
+    let others = [b, c].map(|member| start(dir, member, &[a, member], EXISTING));
+    for other in &others {
+        wait_for_voters(other, 3);
+    }
+    drop(first);
+    write(&others[0], "2");
+    let fourth = start(dir, late, &[b, late], EXISTING);
+    assert_eq!(read(&fourth), "2");
+    drop(others);
+    let old = start(dir, a, &[a], "--data-dir old");
+    old.process.err.line_with("serves no clients, because d");
+    old.get("/readyz").expect(503);
+}
+
+#[test]
+fn moved_members_do_not_dial_their_stored_addresses() {
+    let (home, [a, b], moved) = (data_dir(), named(["a", "b"]), named(["a", "b"]));
+    let dir = home.path();
+    let nodes = [start(dir, a, &[a], ""), start(dir, b, &[a, b], EXISTING)];
+    wait_for_voters(&nodes[1], 2);
+    write(&nodes[0], "1");
+    drop(nodes);
+    let original = TcpListener::bind(b.1).unwrap();
+    original.set_nonblocking(true).unwrap();
+    let nodes = moved.map(|member| start(dir, member, &moved, "--moved"));
+    assert_eq!(read(&nodes[1]), "1");
+    assert!(original.accept().is_err());
 }
 
 #[test]
@@ -167,12 +220,14 @@ fn single_restored_member_serves_and_grows() {
     run(restore(dir, &listing(&[a]))).expect(2).expect_stderr(&["lacks this member"]);
     run(tool("raft-node", dir, "restore backup --id a ETCD_DATA_DIR=data")).expect(0).expect_stderr(&["ETCD_DATA_DIR"]);
     let flags = "ETCD_DATA_DIR=data --skip-hash-check=true --mark-compacted --bump-revision 9 --initial-cluster-token t --wal-dir w";
+    fs::create_dir_all(dir.join("data/member/snap")).unwrap();
     assert!(!run(restore(dir, flags)).expect(0).stderr.contains("ETCD_DATA_DIR"));
     run(restore(dir, flags)).expect(1).expect_stderr(&["not empty"]);
+    run(command(dir, c, &[a, b], "--data-dir data")).expect(2).expect_stderr(&["lacks this node"]);
     let first = start(dir, a, &[a], "ETCD_DATA_DIR=data");
     assert_eq!(read(&start(dir, b, &[a, b], EXISTING)), "saved");
     drop(first);
-    run(command(dir, c, &[], "--data-dir data")).expect(6).expect_stderr(&["belongs to"]);
+    run(command(dir, c, &[a, b], "--data-dir data")).expect(6).expect_stderr(&["belongs to"]);
 
     run(restore(dir, &format!("--name c {}", listing(&[c])))).expect(0);
     assert_eq!(read(&start(dir, c, &[a, b, c], EXISTING)), "saved");
@@ -202,9 +257,8 @@ fn peer_certificate_admits_a_member_and_client_certificate_does_not() {
     write(&first, "1");
     http::get(a.1, "/status").unwrap().expect(400);
     let second = start(dir, b, &[a, b], &format!("{flags} clientAuth {EXISTING}"));
-    for node in [&first, &second] {
-        node.process.err.line_with("wrong extended key usage");
-    }
+    first.process.err.line_with("wrong extended key usage");
+    second.process.err.line_with("rejects this node's certificate, which has the wrong extended key usage");
     assert_eq!(members(&first).len(), 1);
     copy(dir, "serverAuth", "clientAuth");
     assert_eq!(read(&second), "1");
@@ -240,7 +294,9 @@ fn added_member_keeps_its_id_and_learner_waits_for_its_promotion() {
     assert!(call(&first, "promote", &json!({ "ID": ids[1] })).expect(400).error().contains("in sync"));
     call(&first, "promote", &json!({ "ID": 1 })).expect(404);
 
-    let second = start(dir, b, &[a, b], EXISTING);
+    let printed = [a, b, ("", c.1), ("", absent.1)];
+    run(command(dir, b, &printed, "")).expect(2).expect_stderr(&["--initial-cluster"]);
+    let second = start(dir, b, &printed, EXISTING);
     assert_eq!(read(&second), "1");
     let third = start(dir, c, &[a, b, c], EXISTING);
     eventually("the vote of c", || {

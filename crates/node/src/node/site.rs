@@ -99,6 +99,11 @@ impl Site {
         Tasks { stop: self.stop.clone(), ended: CancellationToken::new(), error: Arc::default() }
     }
 
+    /// The stored addresses of a moved directory may be those of the cluster from which it was cloned.
+    pub(super) const fn prefers_stored_addrs(&self) -> bool {
+        self.is_etcd && !self.moved
+    }
+
     pub(super) fn credentials(&self) -> Credentials {
         Credentials { keys: self.keyring.clone(), certificates: self.certificates.clone() }
     }

@@ -1,7 +1,10 @@
 //! Chooses the data directory, and refuses one that would leave data behind.
 
-use std::fs::File;
+use std::fs::{self, DirEntry, File};
+use std::io;
 use std::path::{Path, PathBuf};
+
+use netbelt_node::net::identity::data_dir::awaits_members;
 
 use super::members::Members;
 use super::settings::{BITNAMI_DATA, Settings};
@@ -17,7 +20,18 @@ pub(super) fn path(settings: &Settings) -> PathBuf {
     }
 }
 
-pub(super) fn has_data(dir: &Path) -> bool {
+pub(super) fn has_members(dir: &Path) -> bool {
+    has_data(dir) && !awaits_members(dir)
+}
+
+fn has_only_folders(dir: &Path) -> bool {
+    let is_empty_folder = |entry: io::Result<DirEntry>| {
+        entry.is_ok_and(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()) && has_only_folders(&entry.path()))
+    };
+    fs::read_dir(dir).is_ok_and(|mut entries| entries.all(is_empty_folder))
+}
+
+fn has_data(dir: &Path) -> bool {
     dir.join("netbelt.json").exists()
 }
 
@@ -25,7 +39,8 @@ pub(super) fn choose(settings: &Settings, members: &Members) -> Result<PathBuf, 
     let dir = path(settings);
     check_volume(settings, &dir)?;
     let (shown, has_data) = (dir.display(), has_data(&dir));
-    if dir.join("member").exists() {
+    let of_etcd = dir.join("member");
+    if of_etcd.exists() && !has_only_folders(&of_etcd) {
         return Err(Failure::local(if has_data {
             format!(
                 "{shown} has both raft-node's data and etcd's. To continue with raft-node's, which lacks the writes to etcd, \

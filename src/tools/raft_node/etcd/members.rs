@@ -25,25 +25,29 @@ pub(super) struct Members {
 }
 
 impl Members {
-    /// The list of a node that `has_data` may be stale.
-    pub(super) fn read(settings: &Settings, has_data: bool) -> Result<Self, Failure> {
+    /// The list of a node that `has_members` in its directory may be stale.
+    pub(super) fn read(settings: &Settings, has_members: bool) -> Result<Self, Failure> {
         let id: NodeId = settings.text("name").parse().map_err(|why| settings.invalid("name", why))?;
         let joins = match settings.text("initial-cluster-state") {
             "new" => false,
             "existing" => true,
             _ => return Err(settings.invalid("initial-cluster-state", "must be new or existing")),
         };
+        // `etcdctl member add` prints the other unstarted members without a name. A founder must not skip one.
+        let named = |item: &str| {
+            if item.starts_with('=') && (joins || has_members) { Ok(None) } else { member(item).map(Some) }
+        };
         let mut listed = match settings.text("initial-cluster") {
             DEFAULT_LIST => Vec::new(),
-            _ => settings.list("initial-cluster", member)?,
+            _ => settings.list("initial-cluster", named)?.into_iter().flatten().collect(),
         };
-        if !has_data && !listed.is_empty() && listed.iter().all(|(name, _)| *name != id) {
+        if !has_members && !listed.is_empty() && listed.iter().all(|(name, _)| *name != id) {
             return Err(
                 settings.invalid("initial-cluster", format!("it lacks this node, {id}. Add it, or change --name"))
             );
         }
         let own = settings.list("initial-advertise-peer-urls", Url::parse)?.into_iter().map(|url| (id, url));
-        let at = if has_data { 0 } else { listed.len() };
+        let at = if has_members { 0 } else { listed.len() };
         listed.splice(at..at, own);
         let has_https = listed.iter().any(|(_, url)| url.is_https);
         listed.retain(|(name, url)| *name != id || !url.is_wildcard());

@@ -99,7 +99,7 @@ impl Tool for Invocation {
 /// Checks all settings, and only then binds the ports.
 async fn translate(settings: &Settings, stop: &CancellationToken) -> Result<(Site, Config), Failure> {
     settings.screen()?;
-    let members = Members::read(settings, data_dir::has_data(&data_dir::path(settings)))?;
+    let members = Members::read(settings, data_dir::has_members(&data_dir::path(settings)))?;
     let mut plan = Plan::read(settings, &members)?;
     let mut client_urls = settings.list("advertise-client-urls", Url::parse)?;
     let fixed_timing = fixed_timing(settings, members.id)?;

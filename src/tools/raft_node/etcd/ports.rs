@@ -124,7 +124,7 @@ impl Plan {
             site.keyring = Some(Arc::new(Keyring::of_certificates(certificates.clone())));
             site.certificates = Some(Arc::clone(certificates));
         } else if matches!(self.peer_key, PeerKey::Random) {
-            tracing::info!("no peer can join, because clients need certificates and peers have none");
+            tracing::info!("no peer can join, because clients need certificates and peers have none. {SET_KEY}");
             let node = tls::Node { id: site.id, hosts: ["localhost".to_owned()].into(), allows_plain: false };
             let keyring = Key::generate().and_then(|key| Keyring::new(vec![key], Some(node)));
             site.keyring = Some(Arc::new(keyring.or_fail(Kind::Local)?));

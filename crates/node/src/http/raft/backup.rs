@@ -113,7 +113,7 @@ fn answer_while_halted(machine: &mut StoreNode, ask: &Ask<KeyValue>) -> Option<A
     machine.finish_applying();
     let raft = machine.raft();
     let (through, last) = (raft.last_applied(), raft.log().last().index);
-    let is_alone = raft.configuration().members().keys().eq([&raft.config().id]);
+    let is_alone = raft.configuration().voters().eq([raft.config().id]);
     let is_current = is_alone
         && raft.leader().is_some()
         && raft.log().position(through).is_some_and(|at| at.term == raft.hard_state().current_term);

@@ -13,8 +13,8 @@ const MAX_CLAIMS: usize = 16;
 
 #[derive(Debug)]
 pub(crate) struct Claims {
-    /// The peers that know this node by another directory, each with the time and the message of its latest call.
-    calls: watch::Sender<BTreeMap<NodeId, (Instant, String)>>,
+    /// The peers that know this node by another directory, each with the expiry and the message of its latest call.
+    calls: watch::Sender<BTreeMap<NodeId, (Option<Instant>, String)>>,
     /// Claims on a new directory never expire, because the calls also end when the operator removes the member.
     is_new: bool,
 }
@@ -24,14 +24,16 @@ impl Claims {
         Self { calls: watch::Sender::default(), is_new }
     }
 
-    pub(super) fn record(&self, peer: NodeId, why: &str) {
+    /// A claim on an old copy never expires either.
+    pub(super) fn record(&self, peer: NodeId, why: &str, is_old_copy: bool) {
+        let expiry = (!self.is_new && !is_old_copy).then(|| Instant::now() + EXPIRY);
         self.calls.send_modify(|claims| {
             if claims.len() == MAX_CLAIMS {
                 claims.pop_first();
             } else if !claims.contains_key(&peer) {
                 tracing::warn!("{why}");
             }
-            claims.insert(peer, (Instant::now(), why.to_owned()));
+            claims.insert(peer, (expiry, why.to_owned()));
         });
     }
 
@@ -42,7 +44,11 @@ impl Claims {
 
     /// Returns the reason why this node must not serve.
     pub(super) fn reason(&self) -> Option<String> {
-        self.calls.borrow().values().find(|(at, _)| self.is_new || at.elapsed() < EXPIRY).map(|(_, why)| why.clone())
+        self.calls
+            .borrow()
+            .values()
+            .find(|(expiry, _)| expiry.is_none_or(|at| Instant::now() < at))
+            .map(|(_, why)| why.clone())
     }
 
     pub(crate) async fn wait_until_none(&self) {

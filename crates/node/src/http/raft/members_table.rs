@@ -187,15 +187,21 @@ impl Members {
         let (id, claims) = (self.id, self.claims_while_alone()?);
         let hello = hello_in(headers).filter(|_| upgrade::is_call_for(id, headers))?;
         let cluster = hello.cluster?;
-        // A copy from before the cluster grew has the right incarnation.
+        // A copy from before the cluster grew has the right incarnation, and a late member may never have met the original.
         let own = &self.known_peers;
-        let is_old_copy = self.has_client_ports && own.cluster() == Some(cluster) && !own.has_had_peer();
-        hello.knows.filter(|known| is_old_copy || known.incarnation != own.incarnation())?;
+        let is_same_directory = hello.knows.map(|known| known.incarnation == own.incarnation());
+        let is_related = own.cluster() == Some(cluster) || own.is_lone_copy() && is_same_directory == Some(true);
+        let is_old_copy = self.has_client_ports && is_related && !own.has_had_peer();
+        if is_old_copy {
+            own.reject_copy();
+        } else if is_same_directory != Some(false) {
+            return None;
+        }
         let why = format!(
             "{id} serves no clients, because {peer} knows it by another data directory, in cluster {cluster}. Keep the data directory \
              of {peer}, and see docs/operation.md, 'A lost data directory'"
         );
-        claims.record(peer, &why);
+        claims.record(peer, &why, is_old_copy);
         Some(why)
     }
 

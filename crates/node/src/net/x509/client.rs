@@ -30,7 +30,10 @@ pub(crate) fn config(
         }
         Ok(Arc::new(identity))
     };
-    let mut config = build(Verifier(authorities.map(Arc::new)), identity.map(read).transpose()?);
+    let mut config = build(
+        Verifier { authorities: authorities.map(Arc::new), is_for_peers: false },
+        identity.map(read).transpose()?,
+    );
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(config)
 }
@@ -45,7 +48,7 @@ pub fn keyring(authority: &Path, identity: Option<&(PathBuf, PathBuf)>) -> Resul
 
 /// Returns the settings with which a member dials its peers.
 pub(super) fn for_peers(authorities: Arc<Authorities>, identity: Arc<CertifiedKey>) -> ClientConfig {
-    build(Verifier(Some(authorities)), Some(identity))
+    build(Verifier { authorities: Some(authorities), is_for_peers: true }, Some(identity))
 }
 
 fn build(verifier: Verifier, identity: Option<Arc<CertifiedKey>>) -> ClientConfig {
@@ -74,7 +77,10 @@ impl Certified for Fixed {
 }
 
 #[derive(Debug)]
-struct Verifier(Option<Arc<Authorities>>);
+struct Verifier {
+    authorities: Option<Arc<Authorities>>,
+    is_for_peers: bool,
+}
 
 impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
@@ -85,12 +91,15 @@ impl ServerCertVerifier for Verifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        if let Some(authorities) = &self.0 {
+        if let Some(authorities) = &self.authorities {
             let leaf = Certificate::parse(leaf)?;
             leaf.check_dates(now)?;
             // etcdctl also takes the server's own certificate in place of its CA.
             if !authorities.contain(&leaf) {
                 authorities.verify(&leaf, intermediates, KeyUsage::server_auth(), now)?;
+            }
+            if self.is_for_peers {
+                authorities.verify(&leaf, intermediates, KeyUsage::client_auth(), now)?;
             }
             verify_server_name(&(&leaf.as_leaf).try_into()?, host)?;
         }

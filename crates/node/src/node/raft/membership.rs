@@ -21,6 +21,7 @@ use crate::net::driver::{Handle, Stopped};
 use crate::net::identity::data_dir::{self, STORE_FORMAT};
 use crate::net::identity::random_id::RandomId;
 use crate::net::link::Outbox;
+use crate::net::x509;
 use crate::node::site::{SettingNames, Tasks};
 use crate::node::waiting::{ProgressLog, wait_for_founding};
 use netbelt_client::http::connection::Client;
@@ -73,6 +74,7 @@ pub(super) async fn begin(
         tokio::time::sleep_until(end).await;
         claims.wait_until_none().await;
     }
+    members.known_peers().accept_copy();
     let for_etcd = [
         ("'The first start'", ". If they never had data, start the other nodes once with --peers-have-no-data"),
         (
@@ -121,6 +123,8 @@ pub(super) async fn record_switch(node: Handle<Replicated<impl Served>>, dir: Pa
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct Refused(String);
+
+type JoinError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The response to a join request.
 struct Accepted {
@@ -199,7 +203,7 @@ impl Joiner {
             return progress.report(message, true);
         }
         let _joining = self.dialler.members.joining.lock().await;
-        let outcome = self.request().await;
+        let outcome = self.request().await.map_err(|error| self.explain(error));
         let refusal = outcome.as_ref().err().and_then(|error| error.downcast_ref::<Refused>());
         known.refused_by(at, refusal.map(|refusal| refusal.0.as_str()));
         let failure = outcome.as_ref().err().map(|why| format!("cannot join the cluster of {at}: {why}"));
@@ -220,7 +224,13 @@ impl Joiner {
         }
     }
 
-    async fn request(&self) -> Result<Accepted, Box<dyn std::error::Error + Send + Sync>> {
+    /// Replaces a TLS alert about an operator's certificate with its cause.
+    fn explain(&self, error: JoinError) -> JoinError {
+        let has_certificates = self.dialler.members.keyring.as_ref().is_some_and(|keys| keys.certified().is_some());
+        x509::rejection_in(&*error).filter(|_| has_certificates).map_or(error, Into::into)
+    }
+
+    async fn request(&self) -> Result<Accepted, JoinError> {
         let Dialler { id, place, members } = &self.dialler;
         let mut client = Client::connect_with(&self.at, self.program, members.keyring.as_deref()).await?;
         let (local, remote) = client.ends().ok_or("the connection was closed at once")?;

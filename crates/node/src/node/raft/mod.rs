@@ -94,7 +94,7 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     let path = quota.as_ref().map(|_| dir.path().to_owned());
     let is_lone_founder = service.is_none() && dir.first_members().len() == 1;
     let may_be_known = !site.given_addrs.iter().any(|addr| addr.ends_with(":0"));
-    let is_unproven = dir.is_lone_copy() || recovery::is_untouched(&dir, machine.raft());
+    let is_unproven = known.is_lone_copy() || recovery::is_untouched(&dir, machine.raft());
     let listens_until = (is_lone_founder && may_be_known && is_unproven)
         .then(|| membership::end_of_listening(site.addr, started, was_dialled.load(Ordering::Relaxed)));
     let beginning = Beginning::of(&dir);
@@ -111,7 +111,7 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     members.certificates.extend(site.certificates.clone());
     members.certificates.extend(site.ports.iter().find_map(|port| port.certificates.clone()));
     members.has_client_ports = site.ports.iter().any(|port| port.purpose == Purpose::Clients);
-    if site.is_etcd {
+    if site.prefers_stored_addrs() {
         members.demote_given_addrs();
     }
     members.restored_from = beginning;

@@ -13,7 +13,7 @@ use netbelt_protocols::wire::Wire;
 use super::config::Config;
 use super::restored;
 use crate::net::disk::{self, Batch, Log};
-use crate::net::identity::data_dir::{DataDir, Named, Remains};
+use crate::net::identity::data_dir::{DataDir, DataDirError, Named, Remains};
 use crate::net::identity::known_peers::KnownPeers;
 use crate::net::identity::random_id::MemberAddr;
 use crate::node::error::{Error, entropy};
@@ -32,6 +32,11 @@ pub(super) fn recover<A: Application>(
         restored::check_memory(dir.path(), backup.memory)?;
     }
     let (mut log, mut machine) = load::<A>(config, dir)?;
+    // A partial copy can lack peers.json.
+    let has_other_voter = machine.raft().configuration().voters().any(|voter| voter != site.id);
+    if known.is_lone_copy() && has_other_voter && !is_untouched(dir, machine.raft()) {
+        return Err(DataDirError::Copied { path: dir.path().to_owned(), id: site.id.to_string() }.into());
+    }
     if is_untouched(dir, machine.raft()) && !known.has_waited() {
         let members = config.first_members();
         if dir.backup().is_some() {
@@ -112,7 +117,9 @@ fn check_members(
     let name = site.names.peers;
     for (id, given) in peers {
         let stored = configuration.members().get(id).map(|member| MemberAddr::of(&member.addr).addr);
-        if let Some(stored) = stored.filter(|stored| !site.is_etcd && !stored.is_empty() && stored != given) {
+        if let Some(stored) =
+            stored.filter(|stored| !site.prefers_stored_addrs() && !stored.is_empty() && stored != given)
+        {
             tracing::warn!(
                 "{name} gives {given} as the address of {id}, and the cluster gives {stored}. Using {given}"
             );

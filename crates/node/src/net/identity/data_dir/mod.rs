@@ -26,7 +26,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::files::{self, IDENTITY, create_durably, io_error, is_harmless};
-use super::known_peers;
+use super::known_peers::{self, lone_copy};
 use super::random_id::RandomId;
 use crate::net::private;
 use netbelt_base::file_lock::LockedFile;
@@ -53,7 +53,6 @@ pub struct DataDir {
     path: PathBuf,
     identity: Identity,
     is_new: bool,
-    is_lone_copy: bool,
     _lock: LockedFile,
 }
 
@@ -122,16 +121,18 @@ impl DataDir {
         });
         let file = || fs::metadata(&identity_file).map(|file| FileId::of(&file));
         let is_copy = !is_new && !identity.file.may_be_same_file(file().map_err(io_error("examine", &identity_file))?);
-        let is_lone_copy = is_copy && !claim.moved;
-        if is_lone_copy {
+        let is_marked = lone_copy::is_marked(path)?;
+        if (is_copy || is_marked) && !claim.moved {
             let began_alone = identity.members.len() == 1 || identity.backup.is_some();
-            if !is_etcd || !began_alone || known_peers::has_had_peer(path)? {
+            if !is_etcd || !began_alone || !lone_copy::try_mark(path)? {
                 return Err(DataDirError::Copied { path: path.to_owned(), id: identity.id });
             }
             tracing::warn!(
                 "{} is a copy. An old copy repeats revisions, so restart the clients if the original had later writes",
                 path.display()
             );
+        } else if is_marked {
+            lone_copy::unmark(path)?;
         }
         if is_new || is_copy || is_renamed {
             identity.write(path)?;
@@ -146,7 +147,7 @@ impl DataDir {
                 Err(error) => return Err(error),
             }
         }
-        Ok(Self { path: path.to_owned(), identity, is_new, is_lone_copy, _lock: lock })
+        Ok(Self { path: path.to_owned(), identity, is_new, _lock: lock })
     }
 
     pub fn path(&self) -> &Path {
@@ -185,11 +186,6 @@ impl DataDir {
         self.is_new
     }
 
-    /// Returns true if this process has accepted a copy without the operator's confirmation.
-    pub(crate) const fn is_lone_copy(&self) -> bool {
-        self.is_lone_copy
-    }
-
     pub fn log(&self) -> PathBuf {
         self.path.join(replacement::LOG)
     }
@@ -199,6 +195,13 @@ impl DataDir {
 pub(crate) fn raise_format(path: &Path, format: u32) -> Result<(), DataDirError> {
     let older = Identity::read(path)?.filter(|identity| identity.format < format);
     older.map_or(Ok(()), |identity| Identity { format, ..identity }.write(path))
+}
+
+/// Returns true if `path` is a restore that takes its members from the next start.
+#[doc(hidden)]
+pub fn awaits_members(path: &Path) -> bool {
+    let backup = Identity::read(path).ok().flatten().and_then(|identity| identity.backup);
+    backup.is_some_and(|backup| backup.named != Named::Members) && known_peers::is_unstarted(path)
 }
 
 /// Returns the name of the node that owns the data directory `path`. Works even while that node is running.

@@ -25,6 +25,7 @@ use netbelt_protocols::founding;
 
 mod bootstrap;
 mod hello;
+pub(super) mod lone_copy;
 mod peer_rejected;
 mod peers_file;
 mod refusals;
@@ -557,6 +558,7 @@ impl KnownPeers {
         let mut changed = file.clone();
         change(&mut changed);
         changed.emptied |= changed.peers.is_empty() && !file.peers.is_empty();
+        changed.copy = changed.copy.filter(|_| changed.peers.is_empty());
         changed.urls.retain(|name, _| changed.peers.get(name).is_some_and(|peer| !peer.removed));
         changed.write(&self.dir).map_err(|error| forgetful(error.to_string()))?;
         *file = changed;
@@ -568,9 +570,9 @@ impl KnownPeers {
     }
 }
 
-/// Like [`KnownPeers::has_had_peer`], for the directory `dir`.
-pub(super) fn has_had_peer(dir: &Path) -> Result<bool, DataDirError> {
-    Ok(PeersFile::read(dir)?.has_had_peer())
+/// Returns true if the node in `dir` has not been part of a running cluster yet.
+pub(super) fn is_unstarted(dir: &Path) -> bool {
+    PeersFile::read(dir).is_ok_and(|file| !file.begun && file.cluster.is_none())
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -43,6 +43,18 @@ pub(super) struct PeersFile {
     /// The client URLs that each member has stated last.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) urls: BTreeMap<String, Vec<String>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) copy: Option<LoneCopy>,
+}
+
+/// The state of a copied directory that never had a peer. `--moved` and the first peer clear it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum LoneCopy {
+    /// The node has not finished listening for members that have joined the original.
+    Unproven,
+    /// Such a member has called.
+    Outgrown,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
