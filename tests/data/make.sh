@@ -21,6 +21,7 @@
 #   0.2.0/KIND         KIND     e34e3173
 #   0.3.0/KIND         KIND     763a5c1a
 #   0.4.0/KIND         KIND     3c86ff54; for backup, exfat, failing, founded and joined 384a211d, which has the same formats
+#   0.5.0/added        added    the first with etcd's `member add`
 #   0.5.0/failing      failing  the first that stores a hash of the command
 #   0.5.0/state        state    the first that stores the ids of contacts; only state.json
 #   0.5.0/cache        cache    the same
@@ -198,6 +199,29 @@ etcd() {
     for n in 1 2; do raft-ctl --nodes 127.0.0.1:2191$n snapshot; done
     fill log 2
     ranges | jq -c . >"$sample/ranges.jsonl"
+    for id in one two; do stop $id KILL; done
+    pack one.etcd two.etcd
+}
+
+# A `netbelt etcd` with three added members: a learner that has started and an unstarted voter in a snapshot, and an unstarted learner in
+# the log after it.
+added() {
+    member() {
+        netbelt etcd --name "$1" --listen-client-urls "http://127.0.0.1:2191$2" --listen-peer-urls "http://127.0.0.1:2192$2" \
+            --initial-cluster "one=http://127.0.0.1:21921,$1=http://127.0.0.1:2192$2" --initial-cluster-state "$3" \
+            --log-level error >/dev/null &
+        echo "{\"pid\":$!}" >"$1.ready"
+        within 600 http "http://127.0.0.1:2191$2/v3/kv/put" -d '{"key":"aw=="}'
+    }
+    call() { http "http://127.0.0.1:21911/v3/cluster/member/$1" -d "$2"; }
+    add() { call add '{"peerURLs":["http://127.0.0.1:2192'"$1"'"],"isLearner":'"$2}"; }
+    member one 1 new
+    add 2 true
+    member two 2 existing
+    add 3 false
+    raft-ctl --nodes 127.0.0.1:21911 snapshot
+    add 4 true
+    call list {} | jq -c '.members[]' >"$sample/members.jsonl"
     for id in one two; do stop $id KILL; done
     pack one.etcd two.etcd
 }

@@ -1,29 +1,37 @@
 //! Data directories of `netbelt etcd`.
 
+use std::path::Path;
+
 use serde_json::{Value, json};
 
 use super::{in_dir, json_lines, sample_text, unpack};
 use crate::common::cluster::reserve_port;
 use crate::common::{TestNode, netbelt};
 
-#[test]
-fn etcd_members_keep_ids_revisions_and_leases() {
-    let sample = "0.4.0/etcd";
-    let dir = tempfile::tempdir().unwrap();
-    unpack(sample, dir.path());
+/// Returns a function that starts member 0 or 1 at a new address.
+fn starter(dir: &Path) -> impl Fn(usize) -> TestNode {
     let [one, two] = [reserve_port(), reserve_port()].map(|port| format!("http://127.0.0.1:{port}"));
-    let nodes = [("one", &one), ("two", &two)].map(|(name, url)| {
+    move |number| {
+        let (name, url) = [("one", &one), ("two", &two)][number];
         // Without --data-dir, a member must find its directory by its name.
         let line = format!(
             "etcd --json --moved --name {name} --listen-client-urls http://127.0.0.1:0 --listen-peer-urls {url} \
              --initial-cluster one={one},two={two}"
         );
-        let mut command = in_dir(netbelt(), dir.path(), &line.split(' ').collect::<Vec<_>>());
+        let mut command = in_dir(netbelt(), dir, &line.split(' ').collect::<Vec<_>>());
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"ETCD_")) {
             command.env_remove(name);
         }
         TestNode::start(command)
-    });
+    }
+}
+
+#[test]
+fn etcd_members_keep_ids_revisions_and_leases() {
+    let sample = "0.4.0/etcd";
+    let dir = tempfile::tempdir().unwrap();
+    unpack(sample, dir.path());
+    let nodes = [0, 1].map(starter(dir.path()));
 
     let ranges = json_lines(&sample_text(sample, "ranges.jsonl"));
     for (number, node) in nodes.iter().enumerate() {
@@ -44,4 +52,27 @@ fn etcd_members_keep_ids_revisions_and_leases() {
     }
     nodes[0].set("new", "1");
     assert_eq!(nodes[1].value("new").as_deref(), Some("1"));
+}
+
+#[test]
+fn added_etcd_members_keep_ids_roles_and_urls() {
+    let sample = "0.5.0/added";
+    let dir = tempfile::tempdir().unwrap();
+    unpack(sample, dir.path());
+    let stored = json_lines(&sample_text(sample, "members.jsonl"));
+    let list = |node: &TestNode| {
+        let response = node.request("POST", "/v3/cluster/member/list", "{}").expect(200).json();
+        response["members"].as_array().unwrap().clone()
+    };
+    let start = starter(dir.path());
+    let one = start(0);
+    one.wait_healthy();
+    assert_eq!(list(&one)[1..], stored[1..]);
+
+    let two = start(1);
+    two.wait_healthy();
+    two.set("new", "1");
+    assert_eq!(two.value("new").as_deref(), Some("1"));
+    let role = |member: &Value| ["ID", "name", "isLearner"].map(|field| member[field].clone());
+    assert!(list(&two).iter().map(role).eq(stored.iter().map(role)));
 }
