@@ -27,6 +27,11 @@ def kubeadm(*arguments: str) -> None:
     run(Path(__file__).with_name("kubeadm.sh"), "pki", *arguments)
 
 
+def sort_members(line: str) -> str:
+    """etcd orders the list that `member add` prints by random ids."""
+    return re.sub(r'(?<=ETCD_INITIAL_CLUSTER=")[^"]*', lambda listed: ",".join(sorted(listed[0].split(","))), line)
+
+
 class Life(contextlib.ExitStack):
     def __init__(self, programs: Path) -> None:
         super().__init__()
@@ -55,7 +60,10 @@ class Life(contextlib.ExitStack):
 
     def ctl(self, *words: str) -> str:
         self.say("    etcdctl", *words)
-        return self.ask(*words)
+        output = self.ask(*words)
+        for line in output.splitlines():
+            self.say("        >", *sort_members(line).split())
+        return output
 
     def members(self) -> dict[str, Any]:
         return {member.get("name", ""): member for member in json.loads(self.ask("member", "list", "-wjson"))["members"]}
@@ -108,6 +116,8 @@ class Life(contextlib.ExitStack):
         until(lambda: {name: (member["peerURLs"], member.get("isLearner")) for name, member in self.members().items()} == wanted)
         for name in self.running:
             assert set(self.acknowledged) <= set(self.ask("get", "--prefix", "--keys-only", "key/", at=name).encode().split())
+        for row in sorted(line.split(", ", 1)[1] for line in self.ask("member", "list").splitlines()):
+            self.say("        >", row)
         self.say(f"{step}: the voters are {', '.join(self.ports)}, and no write is lost")
 
     def peer_serials(self) -> set[str]:
