@@ -58,13 +58,13 @@ pub(super) struct Options {
 #[command(about = None, long_about = None)]
 struct TargetFiles {
     /// Use TLS for --nodes instead of a key file, and verify them with these CA certificates
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", hide_short_help = true)]
     dest_cacert: Option<PathBuf>,
     /// Client certificate for --nodes
-    #[arg(long, value_name = "FILE", requires_all = ["dest_cacert", "dest_key"])]
+    #[arg(long, value_name = "FILE", hide_short_help = true, requires_all = ["dest_cacert", "dest_key"])]
     dest_cert: Option<PathBuf>,
     /// Private key of that certificate
-    #[arg(long, value_name = "FILE", requires = "dest_cert")]
+    #[arg(long, value_name = "FILE", hide_short_help = true, requires = "dest_cert")]
     dest_key: Option<PathBuf>,
 }
 
