@@ -192,7 +192,7 @@ pub(super) fn data_dir_failure(error: DataDirError) -> Failure {
     let remedy = match &error {
         DataDirError::InUse(_) => ". Stop that process, or choose another --data-dir".to_owned(),
         DataDirError::Foreign(dir) if Fresh::is_unfinished(dir) => {
-            ". Its restore has not finished: run raft-node restore again".to_owned()
+            ". Its restore has not finished: restore again".to_owned()
         }
         DataDirError::Foreign(dir) if dir.join("member/snap/db").exists() => {
             ". They are etcd's: start on an empty --data-dir, and copy the running etcd with raft-ctl import".to_owned()

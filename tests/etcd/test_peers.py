@@ -66,7 +66,7 @@ def test_peer_port_demands_a_certificate_for_peers(members: Members) -> None:
         ("other", [SERVER], "-1h", "does not come from a trusted CA"),
         ("ca", [SERVER], "-2d", "has expired"),
         ("ca", [SERVER, CLIENT_ONLY], "-1h", "wrong extended key usage"),
-        ("ca", ["subjectAltName=IP:127.0.0.9"], "-1h", "is not valid for 127.0.0.1"),
+        ("ca", ["subjectAltName=IP:127.0.0.9"], "-1h", "alternative names: [127.0.0.9]"),
     ],
 )
 def test_wrong_certificate_stays_outside_until_it_is_renewed(members: Members, issuer: str, extensions: list[str], clock: str, why: str) -> None:

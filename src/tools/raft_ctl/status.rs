@@ -70,7 +70,25 @@ async fn distinct(client: &Client) -> Statuses {
     });
     let repeated: Vec<_> = repeated.collect();
     nodes.retain(|addr, _| !repeated.contains(addr));
+    retry_at_client_ports(client, &mut nodes).await;
     nodes
+}
+
+/// A peer port with an operator's certificates refuses this program, although its node works.
+async fn retry_at_client_ports(client: &Client, nodes: &mut Statuses) {
+    let members = nodes.values().flatten().flat_map(|status| status.raft().members);
+    let ports: BTreeMap<_, _> =
+        members.filter_map(|member| Some((member.addr, (member.id, member.client_addr?)))).collect();
+    for (peer_addr, (id, client_addr)) in ports {
+        if let Some(Err(error)) = nodes.get(&peer_addr)
+            && (matches!(error, Error::NoStatus(..)) || error.is_key_mismatch())
+            && let Ok(status) = client.status(&client_addr).await
+            && status.id == id
+        {
+            nodes.remove(&peer_addr);
+            nodes.insert(client_addr, Ok(status));
+        }
+    }
 }
 
 /// Returns a message if the nodes belong to more than one cluster.

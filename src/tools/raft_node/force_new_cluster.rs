@@ -8,6 +8,7 @@ use std::time::Duration;
 use netbelt_base::helpers::unix_time;
 use netbelt_node::node::raft::{self, LogContents};
 use netbelt_protocols::kv::versions::skip_target;
+use netbelt_protocols::raft::Seat;
 use serde_json::json;
 
 use super::args::Args;
@@ -33,7 +34,8 @@ pub(super) async fn run(args: &Args, output: &Output) -> Result<(), Failure> {
     let LogContents { machine, committed } = raft::read(&remains).map_err(node_failure)?;
     let raft = machine.raft();
     let (last, hard_state) = (raft.log().last(), raft.hard_state());
-    let members = raft.configuration().members().clone();
+    let mut members = raft.configuration().members().clone();
+    members.retain(|_, member| Seat::vacant(&member.addr).is_none());
     let state = machine.into_state(last.index).or_fail(Kind::Local)?;
     let Some(cluster) = state.cluster().map(RandomId) else {
         return Err(rejection(format!(

@@ -176,7 +176,9 @@ fn stale_list_cuts_no_member_off() {
     wait_for_voters(&first, 3);
     drop(third);
     write(&first, "2");
+    start(dir, c, &[a, b, c], &format!("--data-dir wiped {EXISTING}")).process.err.line_with("etcdctl member remove");
     succeed(&first, "DELETE", "/members/c", "");
+    start(dir, old, &[a, b, old], "").process.err.line_with(&format!("start it with {EXISTING} and"));
     let third = start(dir, c, &[a, b, c], &format!("--data-dir new {EXISTING}"));
     wait_for_voters(&third, 3);
     wait_for_voters(&first, 3);
@@ -260,9 +262,18 @@ fn peer_certificate_admits_a_member_and_client_certificate_does_not() {
     first.process.err.line_with("wrong extended key usage");
     second.process.err.line_with("rejects this node's certificate, which has the wrong extended key usage");
     assert_eq!(members(&first).len(), 1);
+    copy(dir, "clientAuth", "wrong");
     copy(dir, "serverAuth", "clientAuth");
     assert_eq!(read(&second), "1");
     assert!(!first.process.err.text().contains("same CAs reject"));
+    wait_for_voters(&first, 2);
+    let status = run(tool("raft-ctl", dir, &format!("--nodes {} --timeout=60s status", first.addr))).expect(0).stdout;
+    assert!(status.lines().count() == 2 && !status.contains("https"), "{status}");
+
+    copy(dir, "wrong", "serverAuth");
+    first.process.err.line_with("keeps the old certificates");
+    drop(second);
+    write(&start(dir, b, &[a, b], &format!("{flags} clientAuth")), "2");
 }
 
 #[test]
@@ -296,6 +307,9 @@ fn added_member_keeps_its_id_and_learner_waits_for_its_promotion() {
 
     let printed = [a, b, ("", c.1), ("", absent.1)];
     run(command(dir, b, &printed, "")).expect(2).expect_stderr(&["--initial-cluster"]);
+    let misspelt = start(dir, moved, &[a, moved], EXISTING);
+    assert!(misspelt.process.err.line_with("expects an added member").contains(&b.1.to_string()));
+    drop(misspelt);
     let second = start(dir, b, &printed, EXISTING);
     assert_eq!(read(&second), "1");
     let third = start(dir, c, &[a, b, c], EXISTING);

@@ -193,6 +193,7 @@ fn node_without_its_directory_acknowledges_no_write_but_gives_a_backup() {
     let dir = data_dir();
     let mut node = TestNode::alone(dir.path());
     node.set("k", "old");
+    node.request("POST", "/v3/cluster/member/add", r#"{"peerURLs":["http://unstarted:1"]}"#).expect(200);
     let mut watch = open_watch(&node);
     fs::remove_dir_all(dir.path().join("n1")).unwrap();
     let first = node.request("POST", "/kv?timeout=60s", &set_body("k", "new"));

@@ -275,7 +275,7 @@ fn offline_restore_replaces_no_data_and_leaves_no_part_that_starts() {
     restore_offline(&file, dir.path()).expect(1).expect_stderr(&["is not empty"]);
 
     restore_offline(&cut, new.path()).expect(1).expect_stderr(&["it ends after"]);
-    run(node_in(new.path(), "n1")).expect(6).expect_stderr(&["raft-node restore"]);
+    run(node_in(new.path(), "n1")).expect(6).expect_stderr(&["restore again"]);
     fs::create_dir(new.path().join("n1/log")).unwrap();
     fs::write(new.path().join("n1/log/00000000000000000001.log"), "a part").unwrap();
     restore_offline(&file, new.path()).expect(0);

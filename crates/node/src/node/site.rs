@@ -124,7 +124,7 @@ impl Site {
     /// Records this start, and loads the identities of the peers.
     pub(super) fn known_peers(&self, dir: &DataDir) -> Result<KnownPeers, Error> {
         let starts = BootHistory::begin(dir.path(), RandomId(entropy()?))?;
-        Ok(KnownPeers::open(dir.path(), self.id.as_str(), dir.incarnation(), starts)?)
+        Ok(KnownPeers::open(dir.path(), self.id.as_str(), dir.incarnation(), starts)?.with_etcd_flags(self.is_etcd))
     }
 
     pub(super) fn log_needless_founding(&self) {

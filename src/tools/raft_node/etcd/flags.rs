@@ -176,7 +176,8 @@ pub(super) const TABLE: &[Row] = &[
     refused(
         "force-new-cluster",
         "false",
-        "it is a separate step here. Run raft-node --id NAME --data-dir DIR --force-new-cluster once instead",
+        "it is a separate step here. Run raft-node --id NAME --data-dir DIR --force-new-cluster once instead, and let the \
+         others join with empty directories and --initial-cluster-state=existing",
         "",
     ),
     refused(

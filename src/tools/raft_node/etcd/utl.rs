@@ -91,12 +91,18 @@ struct Restore {
     /// Accept a snapshot that exceeds the memory of this command, because the node will have more
     #[arg(long)]
     ignore_memory: bool,
-    /// No effect: each cluster has a random id, and keeps its log in --data-dir
-    #[arg(long = "initial-cluster-token", visible_aliases = ["wal-dir", "initial-memory-map-size"], value_name = "VALUE")]
-    _ignored_value: Option<String>,
-    /// No effect: a restore always compacts the old revisions, and verifies the checksums
-    #[arg(long = "mark-compacted", visible_alias = "skip-hash-check", value_name = "BOOL", num_args = 0..=1, require_equals = true)]
-    _ignored_switch: Option<String>,
+    /// No effect: each cluster has a random id
+    #[arg(long = "initial-cluster-token", value_name = "TOKEN")]
+    _token: Option<String>,
+    /// No effect: the log is in --data-dir
+    #[arg(long = "wal-dir", alias = "initial-memory-map-size", value_name = "DIR")]
+    _wal_dir: Option<String>,
+    /// No effect: a restore always compacts the old revisions
+    #[arg(long = "mark-compacted", value_name = "BOOL", num_args = 0..=1, require_equals = true)]
+    _mark_compacted: Option<String>,
+    /// No effect: a restore always verifies the checksums
+    #[arg(long = "skip-hash-check", value_name = "BOOL", num_args = 0..=1, require_equals = true)]
+    _skip_hash_check: Option<String>,
 }
 
 impl Tool for Args {

@@ -124,6 +124,7 @@ pub(super) async fn update(context: &Context, request: MemberUpdateRequest) -> R
         supported?;
         (known.stored.addr, known.row.addr) = (addr.clone(), addr);
         commit(context, known.name, known.seat, &known.stored).await?;
+        tracing::info!("the peer address of {} is {}", known.name, known.stored.addr);
     }
     Ok(response(context, &all))
 }
@@ -154,6 +155,9 @@ fn free_addr(context: &Context, urls: &[String], all: &[Known], id: u64) -> Resu
         return Err(invalid("the peer URL has https, but the peers of this cluster have no TLS. Write http"));
     } else if all.iter().any(|known| known.seat.id != id && (known.stored.addr == addr || known.row.addr == addr)) {
         return Err(Status::new(Code::FailedPrecondition, "etcdserver: Peer URLs already exists"));
+    }
+    if urls.len() > 1 {
+        tracing::warn!("a member has only one peer URL, so those after {addr} are ignored");
     }
     Ok(addr.to_owned())
 }

@@ -138,7 +138,7 @@ async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> 
                 (_, None) => false,
             };
             if is_other {
-                let why = known.other_incarnation(id.as_str()).to_string();
+                let why = known.with_replacement_advice(known.other_incarnation(id.as_str()).to_string());
                 return Err(Refusal::new(StatusCode::CONFLICT, &why));
             }
             MemberAddr { addr, incarnation: incarnation.or(has.incarnation) }
@@ -151,6 +151,14 @@ async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> 
     {
         return Err(Refusal::new(StatusCode::CONFLICT, &why));
     }
+    // Otherwise a learner with a misspelt address would vote without its promotion.
+    if reserved.is_none()
+        && member.is_none()
+        && incarnation.is_some()
+        && let Some(why) = seat_mismatch(&configuration, id, &wanted.addr)
+    {
+        return Err(Refusal::new(StatusCode::CONFLICT, &why));
+    }
     let added = Added { id: id.as_str(), addr: &wanted.addr, voter, cluster, backup };
     if has.as_ref() == Some(&wanted) {
         return Ok(json(StatusCode::OK, &added));
@@ -160,6 +168,19 @@ async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> 
     let change = Change::Add { node: id, addr: seat.map(|seat| seat.attach(&addr)).unwrap_or(addr) };
     administer(node, Administration::Change(change), timeout).await?;
     Ok(json(if has.is_none() { StatusCode::CREATED } else { StatusCode::OK }, &added))
+}
+
+/// Returns the reason to refuse a joiner without a seat, if an added member has not started.
+fn seat_mismatch(configuration: &Configuration, id: NodeId, addr: &str) -> Option<String> {
+    let vacant = configuration.members().values().filter(|member| Seat::vacant(&member.addr).is_some());
+    let added: Vec<_> = vacant.map(|member| Seat::strip(&member.addr)).collect();
+    (!added.is_empty()).then(|| {
+        format!(
+            "{id} has the peer address {addr}, but the cluster expects an added member at {}. Use the same spelling, or run \
+             etcdctl member update, add or remove",
+            added.join(" or ")
+        )
+    })
 }
 
 async fn remove_member(node: &RaftApi<impl Served>, request: &Request<Incoming>, id: &str) -> Result<Reply, Refusal> {

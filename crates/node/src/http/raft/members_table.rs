@@ -201,6 +201,7 @@ impl Members {
             "{id} serves no clients, because {peer} knows it by another data directory, in cluster {cluster}. Keep the data directory \
              of {peer}, and see docs/operation.md, 'A lost data directory'"
         );
+        let why = own.with_replacement_advice(why);
         claims.record(peer, &why, is_old_copy);
         Some(why)
     }
@@ -241,7 +242,7 @@ impl Members {
             }
             self.is_undecided.store(hello.has_begun == Some(false), Ordering::Relaxed);
         }
-        conflict
+        conflict.map(|why| known.with_own_flags(why))
     }
 
     /// Returns the members with their addresses, if this node was restored and needs the vote of `joiner` for its first election.

@@ -11,7 +11,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
-use rustls::{ClientConfig, DistinguishedName};
+use rustls::{CertificateError, ClientConfig, DistinguishedName};
 use tokio_util::sync::CancellationToken;
 use webpki::{EndEntityCert, KeyUsage};
 
@@ -109,6 +109,14 @@ impl Certificates {
         let mut new = Current::new(contents, old.loaded.keys.as_ref(), old.is_for_peers())?;
         let keeps_all = new.loaded.authorities.include(&old.loaded.authorities);
         if keeps_all {
+            // The removal of a CA always applies. A certificate that is not valid yet would not be read again.
+            let is_lasting = |error: &rustls::Error| {
+                !matches!(error, rustls::Error::InvalidCertificate(CertificateError::NotValidYet))
+            };
+            let rejection = new.loaded.own_rejection().filter(is_lasting).and_then(explain);
+            if let Some(why) = rejection.filter(|_| old.loaded.own_rejection().is_none()) {
+                return Err(contents.chain.error(why));
+            }
             new.distrusted = old.distrusted.clone();
         }
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = new;
@@ -132,6 +140,10 @@ impl Certified for Certificates {
     fn distrusted(&self) -> CancellationToken {
         self.current().distrusted
     }
+}
+
+fn explain(error: rustls::Error) -> Option<String> {
+    problem_in(&io::Error::other(error))
 }
 
 /// A change applies when two reads in a row agree, because a renewal writes several files.
@@ -185,8 +197,7 @@ impl Current {
             has_authorities: contents.authorities.is_some(),
         });
         // Open links hide a wrong renewal until the next dial.
-        let check = || loaded.verify_client_cert(&loaded.identity.cert[0], &loaded.identity.cert[1..], UnixTime::now());
-        if is_for_peers && let Some(why) = check().err().and_then(|error| problem_in(&io::Error::other(error))) {
+        if let Some(why) = loaded.own_rejection().and_then(explain) {
             tracing::error!("peers with the same CAs reject {}: {why}", contents.chain.path.display());
         }
         let configs = ServerConfigs::new(loaded.clone(), loaded.clone());
@@ -207,6 +218,12 @@ struct Loaded {
 }
 
 impl Loaded {
+    /// Returns the error with which a peer with the same CAs would reject this node.
+    fn own_rejection(&self) -> Option<rustls::Error> {
+        let (leaf, intermediates) = self.identity.cert.split_first().filter(|_| self.is_for_peers)?;
+        self.verify_client_cert(leaf, intermediates, UnixTime::now()).err()
+    }
+
     fn date_warnings(&self) -> Vec<String> {
         let now = UNIX_EPOCH + Duration::from_secs(UnixTime::now().as_secs());
         let warnings =

@@ -103,14 +103,19 @@ pub(crate) fn problem_in(error: &io::Error) -> Option<String> {
             "has a wrong or unsupported signature. Sign it with SHA-256, by RSA from 2048 bits, P-256 or P-384"
         }
         CertificateError::NotValidForNameContext { expected, presented } => &format!(
-            "is not valid for {}. Connect to one of its alternative names: [{}]",
+            "is not valid for {}. Issue one for that host, or connect to one of its alternative names: [{}]",
             expected.to_str(),
-            escaped(&presented.join(", "))
+            escaped(&presented.iter().map(|name| bare_name(name)).collect::<Vec<_>>().join(", "))
         ),
         CertificateError::Other(other) => &format!("is invalid: {other}"),
         other => &format!("is invalid: {other}"),
     };
     Some(format!("its certificate {text}"))
+}
+
+/// webpki writes `DnsName("a")` and `IpAddress(::1)`.
+fn bare_name(name: &str) -> &str {
+    name.split_once('(').map_or(name, |(_, inner)| inner.trim_matches([')', '"']))
 }
 
 /// Returns the cause if the other side has rejected this side's certificate. In TLS 1.3, a client learns that only after its handshake.

@@ -23,6 +23,7 @@ use crate::net::writer::DiskMetrics;
 use bootstrap::MAX_KNOWN_PEERS;
 use netbelt_protocols::founding;
 
+mod advice;
 mod bootstrap;
 mod hello;
 pub(super) mod lone_copy;
@@ -53,6 +54,7 @@ pub struct KnownPeers {
     known_boots: Mutex<BTreeMap<String, Option<u64>>>,
     rejections: Mutex<Rejections>,
     membership: Membership,
+    has_etcd_flags: bool,
     /// The highest term that this node has seen, see [`KnownPeers::has_seen_term`].
     term: AtomicU64,
     disk: OnceLock<DiskMetrics>,
@@ -74,6 +76,7 @@ impl KnownPeers {
             known_boots: Mutex::default(),
             rejections: Mutex::default(),
             membership: Membership::default(),
+            has_etcd_flags: false,
             term: AtomicU64::new(0),
             disk: OnceLock::new(),
         })
@@ -98,7 +101,7 @@ impl KnownPeers {
 
     /// Returns the message to send to a rejected peer.
     pub fn rejection_message(&self, why: &PeerRejected) -> String {
-        let message = self.membership.rejection_message(why);
+        let message = self.with_own_flags(self.membership.rejection_message(why));
         let begins_anew = matches!(why, PeerRejected::OtherIncarnation { .. } | PeerRejected::Emptied { .. });
         match self.term.load(Ordering::Relaxed) {
             term @ 1.. if self.membership == Membership::Fixed && begins_anew => {
