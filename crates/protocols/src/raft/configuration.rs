@@ -120,7 +120,8 @@ impl Configuration {
         Ok(changed)
     }
 
-    /// Returns the learner that has reserved the [`Seat`] in `addr` for `node`. Fails if another change has overtaken this one.
+    /// Returns the learner that has reserved the [`Seat`] in `addr` for `node`. Fails if another change has overtaken this one, except
+    /// that a late update of a removed vacant seat reserves it again.
     fn replaced_by(&self, node: NodeId, addr: &str) -> Result<Option<NodeId>, Refusal> {
         let Some(seat) = Seat::of(addr) else { return Ok(None) };
         let others = || self.members.iter().filter(|(id, _)| **id != node);
