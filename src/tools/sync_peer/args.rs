@@ -25,9 +25,8 @@ use crate::sync::{Copies, Keep};
     version,
     propagate_version = true,
     after_help = "Examples:\n  \
-        # Keep code the same here and on a server, through ssh\n  \
+        # Through ssh: keep code the same on a server, make a backup, and bring a file back\n  \
         sync-peer run app --with server:app --gitignore --ignore .git\n  \
-        # Make a backup, and bring a file back\n  \
         sync-peer once docs --with nas:docs --send-only\n  \
         sync-peer restore docs thesis.tex --with nas:docs\n  \
         # Without ssh, on both machines: prepare a directory, compare a code, synchronise\n  \
