@@ -121,7 +121,10 @@ impl DataDir {
         });
         let file = || fs::metadata(&identity_file).map(|file| FileId::of(&file));
         let is_copy = !is_new && !identity.file.may_be_same_file(file().map_err(io_error("examine", &identity_file))?);
-        let is_marked = lone_copy::is_marked(path)?;
+        let is_marked = match lone_copy::is_marked(path) {
+            Err(DataDirError::Damaged { .. }) => false, // the node reports that when it reads its peers
+            is_marked => is_marked?,
+        };
         if (is_copy || is_marked) && !claim.moved {
             let began_alone = identity.members.len() == 1 || identity.backup.is_some();
             if !is_etcd || !began_alone || !lone_copy::try_mark(path)? {
