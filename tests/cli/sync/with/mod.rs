@@ -104,6 +104,11 @@ impl Site {
         result.stderr
     }
 
+    /// Logs the changes in `docs` without a peer. `forget` finishes a scan before it looks for its path.
+    fn log_changes(&self) {
+        self.run("forget docs none").expect(1);
+    }
+
     /// Returns one column of `sync-peer runs`.
     fn runs(&self, dir: &str, column: usize) -> Vec<String> {
         let lines = self.run(&format!("runs {dir}")).expect(0).stdout;

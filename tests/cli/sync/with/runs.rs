@@ -8,11 +8,12 @@ fn time_selects_only_a_state_that_the_backup_received() {
     site.shell("mkdir docs; echo 1 >docs/a");
     site.back_up("");
     site.shell("echo 2 >docs/a");
-    site.run("gc docs").expect(0); // logs the change
+    site.log_changes();
     let between = now();
     site.shell("echo 3 >docs/a");
     site.back_up("");
     let log = site.run("log docs a").stdout;
+    assert_eq!(log.lines().count(), 3);
     let first = log.split_whitespace().nth(1).unwrap();
     for (at, text) in [(&*between, "1"), (&site.runs("b", 0)[1], "3"), (first, "1")] {
         site.run(&format!("restore out . --with b --at {at}")).expect(0);

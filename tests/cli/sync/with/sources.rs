@@ -143,7 +143,9 @@ fn replaced_source_starts_a_deleted_backup_anew_but_not_an_unmounted_one() {
 #[test]
 fn backup_does_not_hide_the_log_of_a_directory_without_peers() {
     let site = Site::new();
-    site.shell("host/bin/sync-peer init docs; echo 1 >docs/old; host/bin/sync-peer gc docs; mv docs/old docs/new");
+    site.shell("host/bin/sync-peer init docs; echo 1 >docs/old");
+    site.log_changes();
+    site.shell("mv docs/old docs/new");
     site.back_up("");
     site.run("log docs old").expect(0);
 }
