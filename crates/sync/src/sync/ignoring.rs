@@ -174,18 +174,13 @@ impl<F: FileSystem> Engine<F> {
             self.wake_dormant(&directory);
             self.retire_finder_files()?;
             let Shared { history, index, todo, rules, .. } = &mut self.shared;
-            // At most starts, both have the same paths. One pass is much faster than a lookup for each.
-            let (logged, indexed) = (history.tree().below(&directory), index.range(&directory));
-            if logged.map(|(path, _)| path).ne(indexed.map(|(path, _)| path)) {
-                for (path, _) in history.tree().below(&directory).filter(|(path, _)| index.get(path).is_none()) {
-                    rules.touch(path, Editor::User);
-                    todo.wanted.wake(path);
-                    todo.wanted.insert(path.clone());
-                }
-                let left =
-                    index.range(&directory).map(|(path, _)| path).filter(|path| history.tree().at(path).is_none());
-                todo.wanted.extend(left.cloned());
+            for (path, _) in history.tree().below(&directory).filter(|(path, _)| index.get(path).is_none()) {
+                rules.touch(path, Editor::User);
+                todo.wanted.wake(path);
+                todo.wanted.insert(path.clone());
             }
+            let left = index.range(&directory).map(|(path, _)| path).filter(|path| history.tree().at(path).is_none());
+            todo.wanted.extend(left.cloned());
             self.shared.refresh_rules();
             self.scan(directory);
         }
