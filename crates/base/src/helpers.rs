@@ -35,3 +35,10 @@ pub fn unix_time() -> Duration {
 pub fn counted(count: u64, what: &str) -> String {
     format!("{count} {what}{}", if count == 1 { "" } else { "s" })
 }
+
+/// Returns the current time as the `ts` of a JSON line: RFC 3339 in UTC, to the millisecond.
+pub fn timestamp() -> String {
+    #[expect(clippy::disallowed_methods, reason = "the time is only printed")]
+    let now = std::time::SystemTime::now();
+    humantime::format_rfc3339_millis(now.max(std::time::UNIX_EPOCH)).to_string()
+}

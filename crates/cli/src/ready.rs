@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use netbelt_base::atomic_file::AtomicFile;
+use netbelt_base::helpers::timestamp;
 use rustix::fs::OFlags;
 use serde::Serialize;
 
@@ -38,6 +39,17 @@ struct Ready<'a, I, A> {
     #[serde(skip_serializing_if = "Option::is_none")]
     metrics_addr: Option<SocketAddr>,
     pid: u32,
+    #[serde(rename = "nodeId", skip_serializing_if = "Option::is_none")]
+    node_id: Option<I>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ts: Option<String>,
+}
+
+impl<'a, I, A> Ready<'a, I, A> {
+    fn new(tool: &'a str, id: Option<I>, addr: A) -> Self {
+        let pid = std::process::id();
+        Self { event: "ready", tool, id, addr, metrics_addr: None, pid, node_id: None, ts: None }
+    }
 }
 
 /// Removes the `--ready-file`, unless the process that wrote it is another one and still runs. Errors are ignored here, because they recur
@@ -73,25 +85,34 @@ pub fn announce(
     addr: impl Serialize + Display,
     ready_file: Option<&Path>,
 ) -> Result<(), Failure> {
-    announce_with(output, tool, id, addr, None, ready_file)
+    report(output, &Ready::new(tool, id, addr), ready_file)
 }
 
-/// Like [`announce`], with the address of a listener for metrics.
-pub fn announce_with(
+/// Like [`announce`], for a cluster node, which may have a listener for metrics.
+pub fn announce_node(
     output: &Output,
     tool: &str,
-    id: Option<impl Serialize + Display>,
+    id: impl Serialize + Display + Copy,
     addr: impl Serialize + Display,
     metrics_addr: Option<SocketAddr>,
     ready_file: Option<&Path>,
 ) -> Result<(), Failure> {
-    let ready = Ready { event: "ready", tool, id, addr, metrics_addr, pid: std::process::id() };
+    let ready = Ready { metrics_addr, node_id: Some(id), ts: Some(timestamp()), ..Ready::new(tool, Some(id), addr) };
+    report(output, &ready, ready_file)
+}
+
+fn report(
+    output: &Output,
+    ready: &Ready<impl Serialize + Display, impl Serialize + Display>,
+    ready_file: Option<&Path>,
+) -> Result<(), Failure> {
+    let Ready { tool, metrics_addr, .. } = ready;
     if let Some(file) = ready_file {
-        let json = serde_json::to_string(&ready).expect("a ready line is JSON");
+        let json = serde_json::to_string(ready).expect("a ready line is JSON");
         write_locked(file, &json).or_local(|| format!("cannot write --ready-file {}", file.display()))?;
     }
     let metrics = metrics_addr.map(|addr| format!(" with metrics on {addr}")).unwrap_or_default();
-    output.result(&ready, || match &ready.id {
+    output.result(ready, || match &ready.id {
         Some(id) => format!("{tool} {id} ready on {}{metrics}", ready.addr),
         None => format!("{tool} ready on {}{metrics}", ready.addr),
     })?;

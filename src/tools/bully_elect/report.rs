@@ -1,5 +1,6 @@
 //! Prints the events of the election and of the command, as text or as JSON.
 
+use netbelt_client::documents::stamped;
 use serde_json::{Value, json};
 
 use super::supervisor::{EndedBy, Report};
@@ -28,25 +29,30 @@ impl Reporter {
         match *event {
             Event::Election { reason } => {
                 let reason = reason.name(rule);
-                self.print(&json!({ "event": "election", "id": id.0, "reason": reason }), || {
-                    format!("node {id} starts an election ({reason})")
-                });
+                let json =
+                    json!({ "event": "election", "id": id.0, "reason": reason, "role": "candidate", "leaderId": null });
+                self.print(json, || format!("node {id} starts an election ({reason})"));
             }
             Event::Leader { leader, term, reason } => {
                 let reason = reason.name(rule);
-                let json = json!({ "event": "leader", "leader": leader.0, "term": term.0, "reason": reason });
-                self.print(&json, || format!("node {leader} leads, term {} ({reason})", term.0));
+                let role = if leader == id { "leader" } else { "follower" };
+                let json = json!({
+                    "event": "leader", "leader": leader.0, "term": term.0, "reason": reason, "role": role, "leaderId": leader.0,
+                });
+                self.print(json, || format!("node {leader} leads, term {} ({reason})", term.0));
             }
             Event::StepDown { term, reason } => {
                 let reason = reason.name(rule);
-                let json = json!({ "event": "step_down", "id": id.0, "term": term.0, "reason": reason });
-                self.print(&json, || format!("node {id} steps down, term {} ({reason})", term.0));
+                let json = json!({
+                    "event": "step_down", "id": id.0, "term": term.0, "reason": reason, "role": "follower", "leaderId": null,
+                });
+                self.print(json, || format!("node {id} steps down, term {} ({reason})", term.0));
             }
             Event::PeerDown { peer } => {
-                self.print(&json!({ "event": "peer_down", "peer": peer.0 }), || format!("node {peer} is down"));
+                self.print(json!({ "event": "peer_down", "peer": peer.0 }), || format!("node {peer} is down"));
             }
             Event::PeerUp { peer } => {
-                self.print(&json!({ "event": "peer_up", "peer": peer.0 }), || format!("node {peer} is up"));
+                self.print(json!({ "event": "peer_up", "peer": peer.0 }), || format!("node {peer} is up"));
             }
         }
     }
@@ -55,7 +61,7 @@ impl Reporter {
         match report {
             Report::Started { pid } => {
                 let json = json!({ "event": "command_started", "term": term, "pid": pid });
-                self.print(&json, || format!("command started, term {term}, process {pid}"));
+                self.print(json, || format!("command started, term {term}, process {pid}"));
             }
             Report::Ended { exit, by } => self.command_ended(term, exit, by),
         }
@@ -73,10 +79,10 @@ impl Reporter {
             None => (None, None, "unknown exit code".to_owned()),
         };
         let json = json!({ "event": "command_ended", "term": term, "exit": code, "signal": signal, "by": cause });
-        self.print(&json, || format!("command ended by {who}, term {term}: {how}"));
+        self.print(json, || format!("command ended by {who}, term {term}: {how}"));
     }
 
-    fn print(&self, json: &Value, text: impl FnOnce() -> String) {
-        self.events.put(if self.json { json.to_string() } else { text() });
+    fn print(&self, json: Value, text: impl FnOnce() -> String) {
+        self.events.put(if self.json { stamped(self.id.0, json).to_string() } else { text() });
     }
 }

@@ -75,7 +75,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         }
     };
     let (node, handle, epoch) = bully::start(site, config, on_event, on_stop).map_err(failure)?;
-    ready::announce(output, NAME, Some(&args.id.0), addr, args.ready_file.as_deref())?;
+    ready::announce_node(output, NAME, args.id.0, addr, None, args.ready_file.as_deref())?;
 
     let printer = reporter.clone();
     let report = Box::new(move |term, report| printer.command(term, report));

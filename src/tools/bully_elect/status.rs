@@ -69,7 +69,7 @@ pub(super) async fn wait(options: &WaitOptions, output: &Output) -> Result<(), F
             match answer {
                 Ok(status) => match status.leader.and_then(|leader| leader.parse().ok()).map(Id) {
                     Some(leader) if options.leader.is_none_or(|wanted| wanted == leader) => {
-                        let json = json!({ "leader": leader.0, "term": status.term });
+                        let json = json!({ "leader": leader.0, "term": status.term, "leaderId": leader.0 });
                         return output.result(&json, || leader.to_string());
                     }
                     Some(leader) => last = format!("its leader is node {leader}"),

@@ -120,7 +120,7 @@ pub(super) async fn members(mut client: Client, options: Options, output: &Outpu
 
 pub(super) async fn transfer(client: &Client, to: NodeId, output: &Output) -> Result<(), Failure> {
     let leader = client.transfer_leadership(to.as_str()).await.map_err(of_members)?;
-    output.result(&json!({ "leader": leader }), || format!("{to} leads"))
+    output.result(&json!({ "leader": leader, "leaderId": leader }), || format!("{to} leads"))
 }
 
 /// Disconnects a node from `peers`, to simulate a network partition.

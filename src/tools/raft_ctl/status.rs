@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use console::Alignment::{Left, Right};
 use serde_json::{Value, json};
@@ -12,14 +12,15 @@ use crate::command::escape::escaped;
 use crate::command::signals::{self, Signals};
 use crate::command::{Failure, Kind, Output, args};
 use crate::defaults::STATUS_TIMEOUT;
-use crate::tools::status_table::{Table, cell};
+use crate::tools::status_table::{Table, UNREACHABLE, cell};
+use netbelt_base::helpers::timestamp;
 use netbelt_client::{Client, Error, Status, Statuses};
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
     raft-ctl status\n  \
     raft-ctl status --watch --interval 200ms\n  \
-    raft-ctl status --watch --json | jq -r '[.ts, .nodeId, .state, .term] | @tsv'")]
+    raft-ctl status --watch --json | jq -r '[.ts, .nodeId, .role, .term] | @tsv'")]
 pub(super) struct Options {
     /// Update the table until interrupted
     #[arg(long)]
@@ -125,7 +126,7 @@ async fn watch(client: &Client, interval: Duration, output: &Output) -> Result<(
         let round = async {
             let next = Instant::now() + interval;
             let nodes = distinct(client).await;
-            let ts = now();
+            let ts = timestamp();
             let mut table = table(&nodes);
             table.notes.extend(different_clusters(&nodes));
             if output.is_json() {
@@ -165,16 +166,14 @@ fn interval(text: &str) -> Result<Duration, String> {
     if interval < Duration::from_millis(10) { Err("at least 10ms".to_owned()) } else { Ok(interval) }
 }
 
-fn now() -> String {
-    #[expect(clippy::disallowed_methods, reason = "a person wants to know when it was so")]
-    let now = SystemTime::now();
-    humantime::format_rfc3339_millis(now).to_string()
-}
-
 fn json_of(addr: &str, status: &Result<Status, Error>) -> Value {
-    let down =
-        |error: &Error| json!({ "nodeId": null, "addr": addr, "state": "unreachable", "health": error.to_string() });
-    let mut json = status.as_ref().map_or_else(down, |status| status.json.clone());
+    let mut json = match status {
+        Ok(status) => status.json.clone(),
+        Err(error) => json!({
+            "nodeId": null, "addr": addr, "state": UNREACHABLE, "health": error.to_string(), "term": null, "leaderId": null,
+        }),
+    };
+    json["role"] = json!(status.as_ref().map_or(UNREACHABLE, |status| &status.role)); // older nodes lack it
     json["addr"] = json!(addr);
     json
 }
@@ -250,7 +249,7 @@ fn survivor_hint(nodes: &Statuses) -> Option<String> {
 
 pub(super) async fn print_leader(client: &Client, output: &Output) -> Result<(), Failure> {
     let (id, addr) = leader(client).await?;
-    output.result(&json!({ "leader": id, "addr": addr }), || escaped(&id).into_owned())
+    output.result(&json!({ "leader": id, "addr": addr, "leaderId": id }), || escaped(&id).into_owned())
 }
 
 /// Returns the name and the address of the leader with the highest term.

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use netbelt_base::tcp;
+use netbelt_client::documents::stamped;
 use netbelt_node::http::server::{Port, Purpose};
 use netbelt_node::node::Error;
 use netbelt_node::node::raft::{self, Config, Notice};
@@ -88,7 +89,7 @@ impl Tool for Args {
         let node = raft::start_store(site, config, Arc::new(move |notice| report(&printer, id, notice)))
             .await
             .map_err(failure)?;
-        ready::announce_with(output, Self::NAME, Some(id.as_str()), addr, metrics_addr, self.ready_file.as_deref())?;
+        ready::announce_node(output, Self::NAME, id.as_str(), addr, metrics_addr, self.ready_file.as_deref())?;
         node.await.map_err(failure)
     }
 }
@@ -122,13 +123,15 @@ fn report(output: &Output, id: NodeId, notice: Notice) {
         Notice::Role { .. } if !output.is_json() => {}
         Notice::Role { role, term, leader } => {
             let leader = leader.as_ref().map(NodeId::as_str);
-            drop(output.line(
-                &json!({ "event": "role", "state": role.as_str(), "term": term.0, "leader": leader }).to_string(),
-            ));
+            let role = role.as_str();
+            let event = json!({
+                "event": "role", "state": role, "term": term.0, "leader": leader, "role": role, "leaderId": leader,
+            });
+            drop(output.line(&stamped(id.as_str(), event).to_string()));
         }
         Notice::Joined { cluster } => {
             let name = cluster.map_or("a cluster".to_owned(), |cluster| format!("cluster {cluster}"));
-            let joined = json!({ "event": "joined", "id": id.as_str(), "cluster": cluster });
+            let joined = stamped(id.as_str(), json!({ "event": "joined", "id": id.as_str(), "cluster": cluster }));
             drop(output.result(&joined, || format!("raft-node {id} is a member of {name}")));
         }
     }

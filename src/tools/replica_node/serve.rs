@@ -58,7 +58,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let print: Print =
         Arc::new(move |report, json| lines.put(if is_json { json.to_string() } else { report::text(id, report) }));
     let node = replica::start(site, config, print).map_err(failure)?;
-    ready::announce(output, NAME, Some(id.as_str()), addr, args.ready_file.as_deref())?;
+    ready::announce_node(output, NAME, id.as_str(), addr, None, args.ready_file.as_deref())?;
     let result = node.await;
     events.finish().await;
     result.map_err(failure)

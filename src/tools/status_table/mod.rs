@@ -37,7 +37,7 @@ pub(super) struct StatusTable {
 }
 
 /// The role that is shown for a node that does not respond.
-const UNREACHABLE: &str = "unreachable";
+pub(super) const UNREACHABLE: &str = "unreachable";
 
 /// Maximum length of a health message in the table. Longer messages are printed below the table.
 const HEALTH_WIDTH: usize = 20;

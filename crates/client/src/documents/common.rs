@@ -21,7 +21,7 @@ pub(super) fn texts<'de, D: Deserializer<'de>>(list: D) -> Result<Vec<String>, D
 }
 
 /// The name of a node. Those of bully-elect are numbers.
-#[derive(Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(untagged)]
 pub enum Name {
     Text(String),
@@ -54,7 +54,7 @@ pub struct TimedStatus<S> {
     pub last_fsync_us: Option<u64>,
 }
 
-/// A node and its leader. raft-node has these fields in another order, and `state` for `role`.
+/// A node and its leader. raft-node has these fields in another order, and before 0.5.0 only `state` for `role`.
 #[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Standing {

@@ -1,6 +1,7 @@
 //! The events that clients interpret. They show any other event with its fields.
 
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use super::common::Name;
 
@@ -27,7 +28,7 @@ impl NodeEvent {
 #[derive(Debug, Default, Deserialize, Serialize)]
 pub struct RoleEvent {
     pub role: Option<String>,
-    /// The role again, under its name in the status and the traces of raft-node.
+    /// The role again, under its name in the traces of raft-node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -35,10 +36,28 @@ pub struct RoleEvent {
     pub term: Option<u64>,
     pub leader: Option<Name>,
     pub reason: Option<String>,
+    /// The leader again, under its name in the status. Nodes before 0.5.0 do not send it.
+    #[serde(rename = "leaderId")]
+    pub leader_id: Option<Name>,
 }
 
 impl RoleEvent {
     pub fn new(role: &str, term: u64, leader: Option<Name>, reason: &str) -> Self {
-        Self { role: Some(role.into()), term: Some(term), leader, reason: Some(reason.into()), ..Self::default() }
+        let leader_id = leader.clone();
+        Self {
+            role: Some(role.into()),
+            term: Some(term),
+            leader,
+            leader_id,
+            reason: Some(reason.into()),
+            ..Self::default()
+        }
     }
+}
+
+/// Adds the reporting node and the current time to an event.
+pub fn stamped(node: impl Serialize, mut event: Value) -> Value {
+    event["nodeId"] = json!(node);
+    event["ts"] = json!(netbelt_base::helpers::timestamp());
+    event
 }

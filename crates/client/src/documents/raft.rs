@@ -16,6 +16,8 @@ pub struct RaftStatus {
     pub data_format: u32,
     pub protocol: u32,
     pub state: String,
+    /// `state` again, under the name that all nodes use.
+    pub role: String,
     /// `learner` or `removed`. The `state` of these nodes is that of Raft's state machine.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub non_voter: Option<String>,

@@ -31,6 +31,9 @@ pub struct Event {
     pub time_us: u64,
     pub ts: String,
     pub node: String,
+    /// `None` if the node is known only by its address.
+    #[serde(rename = "nodeId")]
+    node_id: Option<String>,
     #[serde(flatten)]
     fields: Value,
     pub text: String,
@@ -51,7 +54,10 @@ impl Event {
             Some(reason) => format!("{fact}: {}", explain(reason)),
             None => fact,
         };
-        Self::new("role", now, node, json!({ "state": name, "term": term, "leader": leader, "reason": reason }), &fact)
+        let fields = json!({
+            "state": name, "term": term, "leader": leader, "reason": reason, "role": name, "leaderId": leader,
+        });
+        Self::new("role", now, node, fields, &fact)
     }
 
     /// Reports the role that a node has at its first answer. The node may have had this role for a long time.
@@ -96,8 +102,9 @@ impl Event {
     /// `fact` is the sentence without its subject, which is the node.
     fn new(event: &str, now: Moment, node: &str, fields: Value, fact: &str) -> Self {
         let text = format!("{} {fact}", spoken(node));
+        let node_id = (!node.contains(':')).then(|| node.to_owned());
         let (event, node) = (event.to_owned(), node.to_owned());
-        Self { event, time_us: now.time_us(), ts: now.timestamp(), node, fields, text }
+        Self { event, time_us: now.time_us(), ts: now.timestamp(), node, node_id, fields, text }
     }
 }
 
@@ -115,9 +122,10 @@ pub(super) fn failure_text(node: &str, why: &str) -> String {
     }
 }
 
-/// Formats the fields of an event, without its name.
+/// Formats the fields of an event, without its name, node and time.
 fn facts(event: &Value) -> String {
-    let fields = event.as_object().into_iter().flatten().filter(|(name, _)| *name != "event");
+    let fields =
+        event.as_object().into_iter().flatten().filter(|(name, _)| !matches!(name.as_str(), "event" | "nodeId" | "ts"));
     let facts: Vec<_> = fields.map(|(name, value)| format!("{name} {value}")).collect();
     report::shortened(&facts.join(", "))
 }

@@ -22,6 +22,8 @@ pub struct Frame {
     pub headline: String,
     pub health: Health,
     pub leader: Option<String>,
+    #[serde(rename = "leaderId")]
+    leader_id: Option<String>,
     pub term: Option<u64>,
     /// Number of further voters that may fail, even if the leader is among them. `None` if the cluster has no leader or too few healthy voters.
     pub may_fail: Option<usize>,
@@ -68,6 +70,12 @@ pub struct Row {
     /// Time since the last answer of a node that is down.
     pub silent_ms: Option<u64>,
     pub disagrees: bool,
+    #[serde(rename = "nodeId")]
+    node_id: Option<String>,
+    /// The role as in the `status` commands: `unreachable` if the node does not answer.
+    role: String,
+    #[serde(rename = "leaderId")]
+    leader_id: Option<String>,
     #[serde(skip)]
     is_member: bool,
     #[serde(skip)]
@@ -100,6 +108,7 @@ impl Frame {
             tool: nodes.iter().find_map(|node| node.last_report()?.program),
             headline: String::new(),
             health: Health::Down,
+            leader_id: leader.clone(),
             leader,
             term: agreed.map(|role| role.term),
             may_fail: (agreed.is_some() && working_voters >= needed)
@@ -216,6 +225,9 @@ impl Row {
             round_trip_us: node.report().and_then(Status::round_trip_to_leader).map(|took| took.as_micros() as u64),
             silent_ms: silence.filter(|_| state == DOWN).map(|silence| silence.as_millis() as u64),
             disagrees,
+            node_id: (node.name() != node.addr).then(|| node.name().to_owned()),
+            role: node.report().map_or("unreachable", |report| &report.role).to_owned(),
+            leader_id: last.and_then(|report| report.leader.clone()),
             is_member,
             is_healthy,
             is_working_voter: is_member && is_healthy && !is_learner && !disagrees,

@@ -132,7 +132,8 @@ async fn act(cluster: &Cluster, action: Action, output: &Output) -> Result<(), F
         Action::Leader => {
             let leaders = names(&requests::leaders(cluster).await?);
             let first = leaders.first().ok_or_else(|| Failure::new(Kind::NoLeader, "there is no leader"))?;
-            return output.result(&json!({ "leader": first, "leaders": leaders }), || leaders.join(" "));
+            let json = json!({ "leader": first, "leaders": leaders, "leaderId": first });
+            return output.result(&json, || leaders.join(" "));
         }
         Action::Nodes => return output.result(&json!({ "addrs": cluster.addrs() }), || cluster.addrs().join(",")),
         Action::Status => return Err(exec_status(cluster, output).into()),

@@ -87,7 +87,7 @@ impl Tool for Invocation {
             }
         };
         let node = raft::start_store(site, config, Arc::new(on_notice)).await.map_err(node_failure)?;
-        ready::announce_with(output, PROGRAM, Some(id.as_str()), addr, metrics_addr, None)?;
+        ready::announce_node(output, PROGRAM, id.as_str(), addr, metrics_addr, None)?;
         tokio::spawn(async move {
             has_leader.notified().await;
             tracing::info!("ready to serve client requests"); // scripts wait for etcd's words

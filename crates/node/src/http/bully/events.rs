@@ -28,14 +28,19 @@ impl Publisher {
                 self.role(role, term, Some(leader), reason);
             }
             Event::StepDown { term, reason } => self.role(RoleName::Follower, term, None, reason),
-            Event::PeerDown { peer } => self.feed.publish(&NodeEvent::PeerDown { peer: Name::Number(peer.0) }),
-            Event::PeerUp { peer } => self.feed.publish(&NodeEvent::PeerUp { peer: Name::Number(peer.0) }),
+            Event::PeerDown { peer } => {
+                self.feed.publish(self.id.0, &NodeEvent::PeerDown { peer: Name::Number(peer.0) })
+            }
+            Event::PeerUp { peer } => self.feed.publish(self.id.0, &NodeEvent::PeerUp { peer: Name::Number(peer.0) }),
         }
     }
 
     fn role(&mut self, role: RoleName, term: Term, leader: Option<Id>, reason: Reason) {
         self.term = term;
         let leader = leader.map(|leader| Name::Number(leader.0));
-        self.feed.publish(&NodeEvent::Role(RoleEvent::new(role.as_str(), term.0, leader, reason.name(self.rule))));
+        self.feed.publish(
+            self.id.0,
+            &NodeEvent::Role(RoleEvent::new(role.as_str(), term.0, leader, reason.name(self.rule))),
+        );
     }
 }

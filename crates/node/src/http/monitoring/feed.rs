@@ -3,7 +3,7 @@
 //! ```text
 //! id: 1764099000000001
 //! event: role
-//! data: {"event":"role","role":"leader","term":3,"leader":"node-1","reason":"heartbeat-timeout"}
+//! data: {"event":"role","role":"leader","term":3,"reason":"heartbeat-timeout",..}
 //! ```
 //!
 //! A new stream starts with the next event. A client resumes an interrupted stream
@@ -17,6 +17,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use bytes::BytesMut;
 use hyper::Request;
 use hyper::body::{Bytes, Incoming};
+use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::timeout;
@@ -29,7 +30,7 @@ use crate::http::exchange::request::Parameters;
 use crate::http::reply::{BrokenOff, Refusal, Reply, no_content};
 use crate::net::driver::Stopped;
 use crate::net::writer::DiskMetrics;
-use netbelt_client::documents::{NodeEvent, TimedStatus, read};
+use netbelt_client::documents::{NodeEvent, TimedStatus, read, stamped};
 use netbelt_protocols::defaults::{CLIENT_STALL, MAX_WATCHERS};
 use netbelt_protocols::wire::sse;
 
@@ -106,8 +107,8 @@ impl Feed {
         self.last_id.send_replace(id);
     }
 
-    pub(crate) fn publish(&self, event: &NodeEvent) {
-        self.tell(event.name(), &json!(event));
+    pub(crate) fn publish(&self, node: impl Serialize, event: &NodeEvent) {
+        self.tell(event.name(), &stamped(node, json!(event)));
     }
 
     /// Ends all event streams and rejects new ones.

@@ -230,7 +230,8 @@ async fn change_leader(node: &RaftApi<impl Served>, request: Request<Incoming>) 
     administer(node, Administration::Transfer(to), timeout).await?;
     // Look up the new leader. The lookup fails if this node is stopping. The transfer has succeeded, so report success in that case too.
     let leader = node.machine.inspect(|machine| machine.raft().leader()).await.unwrap_or(to);
-    Ok(json(StatusCode::OK, &serde_json::json!({ "leader": leader.as_ref().map(NodeId::as_str) })))
+    let leader = leader.as_ref().map(NodeId::as_str);
+    Ok(json(StatusCode::OK, &serde_json::json!({ "leader": leader, "leaderId": leader })))
 }
 
 /// Asks the leader to change the membership or to transfer its leadership.

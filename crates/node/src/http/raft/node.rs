@@ -44,7 +44,7 @@ impl<A: Application> RaftApi<A> {
         halted: Halted,
     ) -> Self {
         let Listeners { requests, shutdown, feed, tally, .. } = listeners.clone();
-        let events = events::publish(handle.clone(), Arc::clone(&info.members), feed.clone());
+        let events = events::publish(info.id, handle.clone(), Arc::clone(&info.members), feed.clone());
         tokio::spawn(shutdown.clone().run_until_cancelled_owned(events));
         let machine = Arc::new(Machine::new(handle, requests, first_request, halted, info.disk.clone()));
         let (members, reader) = (Arc::clone(&info.members), Arc::clone(&machine));

@@ -116,6 +116,7 @@ impl NodeInfo {
             data_format: data_format(machine),
             protocol: PROTOCOL,
             state: state.into(),
+            role: state.into(),
             non_voter: self.non_voter(raft).map(String::from),
             term: raft.hard_state().current_term.0,
             leader_id: leader.map(name),

@@ -58,7 +58,7 @@ pub fn start(site: Site, mut config: Config, print: Print) -> Result<Node, Error
     let roster = Arc::new(roster.and_unnamed(config.unnamed.clone()).of(Arc::clone(&cluster)).with_pings::<Replica>());
 
     let subscribers = Subscribers::new(first / 1000); // keeps event ids small enough for JavaScript numbers
-    let reporter = Reporter::new(print, subscribers.feed.clone(), config.machine.rule, Arc::clone(&roster));
+    let reporter = Reporter::new(site.id, print, subscribers.feed.clone(), config.machine.rule, Arc::clone(&roster));
     let ((to_saver, events), role_changed) = (mpsc::unbounded_channel(), Arc::new(Notify::new()));
     let on_event = {
         let (subscribers, reporter, role_changed) = (subscribers.clone(), reporter.clone(), Arc::clone(&role_changed));

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use netbelt_client::documents::stamped;
 use serde_json::Value;
 
 use crate::http::feed::Feed;
@@ -28,6 +29,7 @@ pub type Print = Arc<dyn Fn(Report<'_>, &Value) + Send + Sync>;
 
 #[derive(Clone)]
 pub(super) struct Reporter {
+    id: NodeId,
     print: Print,
     feed: Feed,
     rule: Rule,
@@ -44,8 +46,8 @@ struct WarningState {
 }
 
 impl Reporter {
-    pub(super) fn new(print: Print, feed: Feed, rule: Rule, roster: Arc<Roster<ReplicaProtocol>>) -> Self {
-        Self { print, feed, rule, roster, warning_state: Arc::default() }
+    pub(super) fn new(id: NodeId, print: Print, feed: Feed, rule: Rule, roster: Arc<Roster<ReplicaProtocol>>) -> Self {
+        Self { id, print, feed, rule, roster, warning_state: Arc::default() }
     }
 
     pub(super) fn event(&self, event: &Event) {
@@ -101,6 +103,7 @@ impl Reporter {
     }
 
     fn publish(&self, name: &str, json: &Value, report: Report<'_>) {
+        let json = &stamped(self.id.as_str(), json.clone());
         self.feed.tell(name, json);
         (self.print)(report, json);
     }
