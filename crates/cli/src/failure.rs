@@ -2,6 +2,9 @@
 
 use std::fmt::{self, Display};
 
+use serde::Serialize;
+use serde_json::{Value, json};
+
 /// The cause of a failure, which determines the exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -68,17 +71,34 @@ impl Kind {
     }
 }
 
+/// Tells failures of one [`Kind`] apart, where a script would act on the difference. The HTTP APIs use the same words.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Code {
+    NotFound,
+    ConditionFailed,
+    NoLease,
+    Compacted,
+    Future,
+    Locked,
+    NotEmpty,
+    TooFewCopies,
+    KeyMismatch,
+    OutcomeUnknown,
+}
+
 /// An error that ends a tool: an exit code, a chain of causes, and an action for the user.
 #[derive(Debug)]
 pub struct Failure {
     pub kind: Kind,
     pub error: anyhow::Error,
+    code: Option<Code>,
     remedy: String,
 }
 
 impl Failure {
     pub fn of(kind: Kind, error: impl Into<anyhow::Error>) -> Self {
-        Self { kind, error: error.into(), remedy: String::new() }
+        Self { kind, error: error.into(), code: None, remedy: String::new() }
     }
 
     /// Returns a failure without a cause. An empty message prints nothing.
@@ -92,6 +112,23 @@ impl Failure {
 
     pub fn local(message: impl Into<String>) -> Self {
         Self::new(Kind::Local, message)
+    }
+
+    pub fn not_found(message: impl Into<String>) -> Self {
+        Self::new(Kind::No, message).code(Code::NotFound)
+    }
+
+    pub fn code(self, code: impl Into<Option<Code>>) -> Self {
+        Self { code: code.into(), ..self }
+    }
+
+    /// Returns the `error` event.
+    pub fn json(&self) -> Value {
+        let mut event = json!({ "event": "error", "kind": self.kind.as_str(), "message": self.to_string() });
+        if let Some(code) = self.code {
+            event["code"] = json!(code);
+        }
+        event
     }
 
     /// Puts `what` before the causes.

@@ -116,16 +116,15 @@ impl Output {
         if kind != Kind::ClosedPipe && !message.is_empty() {
             // A failure to write to stderr cannot be reported.
             let _ = writeln!(stdio::stderr(), "{tool}: {}", escape::harmless(message));
-            self.error(kind, message);
+            self.error(failure);
         }
         ExitCode::from(kind.code())
     }
 
     /// Prints an `error` event in JSON mode, and nothing in text mode.
-    pub(super) fn error(&self, kind: Kind, message: &str) {
+    pub(super) fn error(&self, failure: &Failure) {
         if self.json {
-            let event = serde_json::json!({ "event": "error", "kind": kind.as_str(), "message": message });
-            let _ = self.line(&event.to_string()); // a write error must not hide the original failure
+            let _ = self.line(&failure.json().to_string()); // a write error must not hide the original failure
         }
     }
 }

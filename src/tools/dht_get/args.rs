@@ -132,7 +132,7 @@ impl Args {
                          KEY/{name} or --public {name}",
                         path.display()
                     );
-                    Failure::new(Kind::No, message)
+                    Failure::not_found(message)
                 })?;
                 mutable(key.verifying_key().as_bytes(), name.salt())
             }

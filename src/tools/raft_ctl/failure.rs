@@ -1,6 +1,6 @@
 //! The remedies for failed writes and changes of members. netbelt-cli converts the other errors of the client.
 
-use crate::command::{Failure, Kind};
+use crate::command::{Code, Failure, Kind};
 use netbelt_client::Error;
 
 pub(super) fn of_write(error: Error) -> Failure {
@@ -10,11 +10,15 @@ pub(super) fn of_write(error: Error) -> Failure {
 
 /// A node's rejection of such a request already includes the remedy.
 pub(super) fn of_members(error: Error) -> Failure {
-    let (kind, remedy) = match error {
-        Error::Rejected(404, _) => (Kind::No, " (raft-ctl members lists the members)"),
-        Error::Unavailable(_) => (Kind::NoLeader, " (raft-ctl status shows which nodes run; name others with --nodes)"),
-        Error::Undecided(_) => (Kind::Deadline, " (raft-ctl members and raft-ctl leader show the result)"),
+    let (kind, code, remedy) = match error {
+        Error::Rejected(404, _) => (Kind::No, Some(Code::NotFound), " (raft-ctl members lists the members)"),
+        Error::Unavailable(_) => {
+            (Kind::NoLeader, None, " (raft-ctl status shows which nodes run; name others with --nodes)")
+        }
+        Error::Undecided(_) => {
+            (Kind::Deadline, Some(Code::OutcomeUnknown), " (raft-ctl members and raft-ctl leader show the result)")
+        }
         _ => return error.into(),
     };
-    Failure::of(kind, error).remedy(remedy)
+    Failure::of(kind, error).code(code).remedy(remedy)
 }

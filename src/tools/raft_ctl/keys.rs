@@ -172,7 +172,7 @@ pub(super) fn deleted_keys(count: u64) -> String {
 }
 
 fn not_found(key: &[u8]) -> Failure {
-    Failure::new(Kind::No, format!("key not found: {}", escaped_bytes(key)))
+    Failure::not_found(format!("key not found: {}", escaped_bytes(key)))
 }
 
 /// Lists the keys at one version, and prints each page as it arrives.

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::failure::of_write;
 use crate::command::escape::escaped_bytes;
 use crate::command::signals::interruptible;
-use crate::command::{Failure, Kind, Output, args};
+use crate::command::{Code, Failure, Kind, Output, args};
 use netbelt_client::binary::with_bytes;
 use netbelt_client::{Client, Lease, LeaseId};
 
@@ -122,5 +122,5 @@ fn row(lease: &Lease) -> String {
 }
 
 fn not_found(id: LeaseId) -> Failure {
-    Failure::new(Kind::No, format!("lease not found: {id}"))
+    Failure::new(Kind::No, format!("lease not found: {id}")).code(Code::NoLease)
 }

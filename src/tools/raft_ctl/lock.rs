@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::command::escape::{escaped, escaped_bytes};
 use crate::command::events::Events;
 use crate::command::signals::interruptible;
-use crate::command::{Failure, Kind, OrFail, Output, args};
+use crate::command::{Code, Failure, Kind, OrFail, Output, args};
 use crate::pool::guard::command::CommandSpec;
 use crate::pool::guard::once::{self, Outcome, Signals};
 use crate::pool::guard::protocol::CommandExit;
@@ -122,7 +122,8 @@ pub(super) async fn run(client: &Client, options: &Options, quiet: bool, output:
             } else {
                 Kind::Command { code: options.conflict_exit_code }
             };
-            Err(Failure::new(kind, format!("the lock {} is held (--show prints the holder)", escaped(&options.name))))
+            let why = format!("the lock {} is held (--show prints the holder)", escaped(&options.name));
+            Err(Failure::new(kind, why).code(Code::Locked))
         }
         Err(failure) => Err(failure),
     };
@@ -236,7 +237,7 @@ async fn run_command(
 async fn show(client: &Client, name: &str, output: &Output) -> Result<(), Failure> {
     let all = client.contenders(name).await?;
     let Some((holder, waiters)) = all.split_first() else {
-        return Err(Failure::new(Kind::No, format!("the lock {} is free", escaped(name))));
+        return Err(Failure::not_found(format!("the lock {} is free", escaped(name))));
     };
     let json = |one: &Contender| {
         let json = json!({ "key": one.key, "token": one.token, "lease": one.lease });

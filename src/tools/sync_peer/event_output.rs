@@ -47,7 +47,7 @@ impl EventPrinter {
 
     /// Prints a JSON `error` event when this directory fails but the process keeps synchronising other directories.
     pub(super) fn failed(&self, failure: &Failure) {
-        self.print_json(|| json!({ "event": "error", "kind": failure.kind.as_str(), "message": failure.to_string() }));
+        self.print_json(|| failure.json());
     }
 
     /// Prints a JSON line if `--json` is set.

@@ -53,7 +53,7 @@ fn list(tree: &Tree, path: &RelPath, output: &Output) -> Result<(), Failure> {
     let itself = tree.at(path).filter(|node| !node.entry.is_directory()).map(|node| (path, node));
     if tree.at(path).is_none() && !path.is_root() {
         let why = format!("'{path}' does not exist at this time: sync-peer log lists all changes");
-        return Err(Failure::new(Kind::No, why));
+        return Err(Failure::not_found(why));
     }
     let facts = |node: &Node| match &node.entry {
         Entry::File { size, mode, mtime, .. } => ("file", Some(format!("{mode:03o}")), Some(*size), Some(*mtime), None),
@@ -130,7 +130,7 @@ pub(super) async fn checkout(home: &Home, at: Option<&str>, out: &Path, output: 
     let history = home.read_log(false)?;
     let tree = tree_at(home, &history, at)?;
     if tree.iter().next().is_none() {
-        return Err(Failure::new(Kind::No, "the directory is empty at this time: sync-peer log lists all changes"));
+        return Err(Failure::not_found("the directory is empty at this time: sync-peer log lists all changes"));
     }
     let (written, missing) = past::checkout(home, &history, &tree, out).await?;
     for (path, gap) in &missing {

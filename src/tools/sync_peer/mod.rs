@@ -369,7 +369,7 @@ async fn forget(origin: &Origin, path: &RelPath, time: Duration, output: &Output
         }
     }
     if done.is_none() && deleted.is_empty() {
-        return Err(Failure::new(Kind::No, format!("'{path}': the log has no such path")));
+        return Err(Failure::not_found(format!("'{path}': the log has no such path")));
     }
     let mut done = done.unwrap_or_default();
     let logged = done["forgotten"].as_array().cloned().unwrap_or_default();

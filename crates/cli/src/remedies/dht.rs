@@ -3,7 +3,7 @@
 use netbelt_node::dht::Error;
 
 use crate::helpers::bind_failure;
-use crate::{Failure, Kind};
+use crate::{Code, Failure, Kind};
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
@@ -21,6 +21,12 @@ impl From<Error> for Failure {
             Error::Forged(_) | Error::Damaged(_) | Error::Rejected(_) => (Kind::Peer, ""),
             _ => (Kind::Local, ""),
         };
-        Self::of(kind, error).remedy(remedy)
+        let code = match error {
+            Error::NotFound(_) => Some(Code::NotFound),
+            Error::Conflict(_) => Some(Code::ConditionFailed),
+            Error::NotStored(_) | Error::TooFewCopies(..) => Some(Code::TooFewCopies),
+            _ => None,
+        };
+        Self::of(kind, error).code(code).remedy(remedy)
     }
 }

@@ -1,6 +1,6 @@
 //! Gives the errors of the client their exit codes and remedies. These name raft-ctl, so other tools must not convert with `?`.
 
-use crate::{Failure, Kind};
+use crate::{Code, Failure, Kind};
 use netbelt_client::ClientError::{Connect, Lost, Protocol, TimedOut};
 use netbelt_client::{BackupError, Error};
 use netbelt_node::admin::backup::RestoreError;
@@ -21,8 +21,21 @@ impl From<Error> for Failure {
             Error::Entropy(_) => (Kind::Local, ""),
             _ => (Kind::Peer, ""),
         };
-        Self::of(kind, error).remedy(remedy)
+        let code = code_of(&error);
+        Self::of(kind, error).code(code).remedy(remedy)
     }
+}
+
+fn code_of(error: &Error) -> Option<Code> {
+    Some(match error {
+        _ if error.is_key_mismatch() => Code::KeyMismatch,
+        _ if error.is_outcome_unknown() => Code::OutcomeUnknown,
+        Error::ConditionFailed(_) => Code::ConditionFailed,
+        Error::NoLease(_) => Code::NoLease,
+        Error::Compacted(_) | Error::Gone(_) => Code::Compacted,
+        Error::Future(_) => Code::Future,
+        _ => return None,
+    })
 }
 
 impl From<BackupError> for Failure {
@@ -47,7 +60,9 @@ impl From<RestoreError> for Failure {
             RestoreError::TooManyKept { .. } => {
                 Self::of(Kind::Peer, error).remedy(". Delete those keys, or raise --max-data")
             }
-            RestoreError::NotEmpty(_) => Self::of(Kind::No, error).remedy(". --force replaces them"),
+            RestoreError::NotEmpty(_) => {
+                Self::of(Kind::No, error).code(Code::NotEmpty).remedy(". --force replaces them")
+            }
             _ => Self::of(Kind::Peer, error),
         }
     }

@@ -3,7 +3,7 @@
 use netbelt_sync::peer::Error;
 use netbelt_sync::sync::LogError;
 
-use crate::{Failure, Kind};
+use crate::{Code, Failure, Kind};
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
@@ -40,6 +40,7 @@ impl From<Error> for Failure {
             Error::IsDuplicated(..) => ". Stop the copy, run sync-peer init --new-id there, and pair it again".into(),
             _ => String::new(),
         };
-        Self::of(kind, error).remedy(remedy)
+        let code = matches!(error, Error::UnknownPath(_)).then_some(Code::NotFound);
+        Self::of(kind, error).code(code).remedy(remedy)
     }
 }

@@ -6,7 +6,7 @@ use std::io::Read;
 use super::args::Address;
 use netbelt_base::helpers::counted;
 use netbelt_cli::signals::Signals;
-use netbelt_cli::{Failure, Kind, OrFail};
+use netbelt_cli::{Code, Failure, Kind, OrFail};
 use netbelt_pool::queue::error::Error;
 use netbelt_pool::queue::server::Queue;
 use netbelt_pool::queue::submit::SubmitError;
@@ -44,12 +44,16 @@ impl Address {
         let (kind, context, remedy) = match &error {
             Error::Broken(_) | Error::Aborted => return Failure::of(Kind::Local, error),
             Error::NoCluster => return plain(Kind::Usage, it("is not in a cluster"), ". Remove --replicas"),
-            Error::NoRun(run) => return plain(Kind::No, format!("{url} has no run {run}"), ". See worker-pool runs"),
+            Error::NoRun(run) => {
+                return plain(Kind::No, format!("{url} has no run {run}"), ". See worker-pool runs")
+                    .code(Code::NotFound);
+            }
             Error::NoJetStream => {
                 return plain(Kind::Unreachable, it("does not offer JetStream"), ". Start it with nats-server -js");
             }
             _ if error.is_missing_queue() => {
-                return plain(Kind::No, format!("there is no queue {url}"), ". Check the name, or submit jobs first");
+                return plain(Kind::No, format!("there is no queue {url}"), ". Check the name, or submit jobs first")
+                    .code(Code::NotFound);
             }
             Error::Credentials(_) => {
                 (Kind::Usage, "--creds is invalid".into(), ". It must contain the JWT and the seed of a user")

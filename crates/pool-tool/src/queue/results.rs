@@ -42,7 +42,7 @@ pub(super) async fn run(
             return Ok(());
         }
         let run = run.as_ref().map_or("runs".to_owned(), |run| format!("run {run}"));
-        Err(Failure::new(Kind::No, format!("{} has no {run}. Results are kept for seven days", address.url)))
+        Err(Failure::not_found(format!("{} has no {run}. Results are kept for seven days", address.url)))
     };
     let signal = tokio::select! {
         result = until_signal(read) => result?.err(),
