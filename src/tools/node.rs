@@ -100,6 +100,15 @@ impl Listen<'_> {
     }
 }
 
+fn openapi(program: &str) -> Option<&'static str> {
+    match program {
+        "raft-node" => Some(include_str!("../../schemas/raft-node.openapi.json")),
+        "replica-node" => Some(include_str!("../../schemas/replica-node.openapi.json")),
+        "bully-elect" => Some(include_str!("../../schemas/bully-elect.openapi.json")),
+        _ => None,
+    }
+}
+
 /// Returns a site with the default settings.
 pub(super) fn new_site(
     program: &'static str,
@@ -114,6 +123,7 @@ pub(super) fn new_site(
     });
     Site {
         program,
+        openapi: openapi(program),
         id,
         addr,
         listener,

@@ -183,6 +183,7 @@ impl<S: JsonMachine> Service<S> {
             .map(|path| Keyring::for_node(Key::read_file(path)?, id, addr, &given_addrs, false));
         let keyring = keyring.transpose()?.map(Arc::new);
         let site = Site {
+            openapi: None,
             program: config.name,
             id,
             listener,

@@ -44,6 +44,8 @@ pub struct SettingNames {
 pub struct Site {
     /// The name of the program, which the data directory records.
     pub program: &'static str,
+    /// The body of `GET /openapi.json`.
+    pub openapi: Option<&'static str>,
     pub id: NodeId,
     pub listener: TcpListener,
     pub addr: SocketAddr,

@@ -11,7 +11,7 @@ use tokio::net::TcpListener;
 
 use super::gate::closing_error;
 use super::refusal_log;
-use crate::http::monitoring::probe;
+use crate::http::monitoring::{openapi, probe};
 use crate::http::reply::{Refusal, Reply};
 use crate::http::upgrade;
 use crate::net::x509::Certificates;
@@ -43,7 +43,7 @@ impl Purpose {
             Self::All => return None,
             Self::Clients => (path != upgrade::PATH, "this port serves only clients. Use the node's peer URL"),
             Self::Peers => (
-                matches!(path, upgrade::PATH | "/members" | "/status")
+                matches!(path, upgrade::PATH | "/members" | "/status" | openapi::PATH)
                     || path == "/version" && request.method() == Method::GET
                     || probe::is_check(path),
                 "this port serves only peers. Use the node's client URL",

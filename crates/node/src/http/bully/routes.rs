@@ -17,6 +17,7 @@ use crate::http::feed::Feed;
 use crate::http::limits::memory::Memory;
 use crate::http::machine::inspect_with_timeout;
 use crate::http::monitoring::monitor::{self, health_status};
+use crate::http::monitoring::openapi::{self, Document};
 use crate::http::monitoring::welcome;
 use crate::http::peering::peers::{self, Streams};
 use crate::http::peering::{partition, replace};
@@ -29,7 +30,7 @@ use netbelt_protocols::bully::Bully;
 
 /// The HTTP API of a `bully-elect` node.
 #[derive(Clone)]
-pub struct Api(Arc<BullyApi>);
+pub struct Api(Arc<BullyApi>, Document);
 
 struct BullyApi {
     handle: Handle<Bully>,
@@ -57,7 +58,11 @@ impl Api {
         failed_runs: watch::Receiver<FailedRuns>,
     ) -> Self {
         let info = Elector { info, failed_runs };
-        Self(Arc::new(BullyApi { handle: node, info, feed, memory: Memory::default(), streams: Arc::default() }))
+        Self(Arc::new(BullyApi { handle: node, info, feed, memory: Memory::default(), streams: Arc::default() }), None)
+    }
+
+    pub(crate) fn with_openapi(self, document: Document) -> Self {
+        Self(self.0, document)
     }
 
     /// Starts a task that serves requests on `listener` until `stop` is cancelled. This function is deliberately not generic, so that the
@@ -74,11 +79,11 @@ impl AsyncHandler for Api {
         if let Err(refusal) = origin::check(&request, on_loopback, &info.addr, &info.names, BullyProtocol::PROTOCOL) {
             return refusal.into_reply();
         }
-        route(&self.0, request).await.unwrap_or_else(Refusal::into_reply)
+        route(&self.0, self.1, request).await.unwrap_or_else(Refusal::into_reply)
     }
 }
 
-async fn route(node: &BullyApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
+async fn route(node: &BullyApi, document: Document, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (method, uri) = (monitor::method_of(&request), request.uri().clone());
     match (&method, uri.path()) {
         (&Method::GET, path) if monitor::handles_path(path) => {
@@ -103,6 +108,7 @@ async fn route(node: &BullyApi, request: Request<Incoming>) -> Result<Reply, Ref
         }
         (&Method::GET, upgrade::PATH) => Ok(peers::accept(request, &node.info.roster, &node.streams, &node.handle)),
         (_, "/") => welcome::BULLY.answer(&request, node.info.id, &node.info.addr, None),
+        (_, openapi::PATH) => openapi::answer(&request, document),
         (_, "/replace") => Err(Refusal::method("POST", "use POST /replace {\"id\":3}")),
         (_, "/cut") if node.info.may_cut => Err(Refusal::method("POST", "use POST /cut {\"peers\":[\"ID\"]}")),
         (_, path) if monitor::handles_path(path) || matches!(path, "/leader" | upgrade::PATH) => {

@@ -3,7 +3,8 @@
 //! - `monitor`, `metrics`: the routes for monitoring.
 //! - `probe`, `checks`, `loading`: the probes, and the responses before the data is loaded.
 //! - [`feed`], `leadership`: serve the events of a node, and add the age of its leadership to its status.
-//! - `welcome`, [`page`]: describe a node at `GET /`, and serve one HTML page with a feed.
+//! - `welcome`, `openapi`: describe a node to people and to programs.
+//! - [`page`]: serves one HTML page with a feed.
 
 pub(super) mod checks;
 pub mod feed;
@@ -11,6 +12,7 @@ mod leadership;
 pub(crate) mod loading;
 pub(super) mod metrics;
 pub(super) mod monitor;
+pub(super) mod openapi;
 pub mod page;
 pub(super) mod probe;
 pub(super) mod welcome;

@@ -17,6 +17,7 @@ use super::{backup, keys, leases, locks, members, outage, restore, switch, versi
 use crate::http::etcd::{self, Etcd};
 use crate::http::exchange::request::Parameters;
 use crate::http::limits::share::{Pools, Share};
+use crate::http::monitoring::openapi::{self, Document};
 use crate::http::monitoring::{monitor, probe, welcome};
 use crate::http::peering::hello::{APPLIES, ClientAddrs, applied_format};
 use crate::http::peering::{partition, peers};
@@ -29,7 +30,7 @@ use netbelt_protocols::replicated::Ask;
 
 /// The HTTP API of a Raft node.
 #[derive(Clone)]
-pub struct Api(pub(super) Arc<StoreApi>, Arc<Etcd>);
+pub struct Api(pub(super) Arc<StoreApi>, Arc<Etcd>, Document);
 
 impl Api {
     pub(crate) fn of_store(node: Arc<RaftApi<KeyValue>>, listeners: &Listeners<kv::request::Reply>) -> Self {
@@ -40,7 +41,11 @@ impl Api {
             outage::supervise(&supervised, &supervised.outages, &supervised.watchers, &supervised.memory.pools).await
         };
         tokio::spawn(listeners.shutdown.clone().run_until_cancelled_owned(supervising));
-        Self(Arc::clone(&store), Etcd::new(store))
+        Self(Arc::clone(&store), Etcd::new(store), None)
+    }
+
+    pub(crate) fn with_openapi(self, document: Document) -> Self {
+        Self(self.0, self.1, document)
     }
 
     /// Transfers the leadership to another voter if this node is the leader. Waits at most `timeout`.
@@ -77,7 +82,7 @@ impl AsyncHandler for Api {
     }
 
     async fn answer(&self, request: Request<Incoming>, on_loopback: bool) -> Reply {
-        let Self(node, etcd) = self;
+        let Self(node, etcd, document) = self;
         if let Err(refusal) = node.check_origin(&request, on_loopback) {
             return refusal.into_reply();
         }
@@ -99,6 +104,7 @@ impl AsyncHandler for Api {
                     Err(refusal) => Err(refusal),
                 }
             }
+            None if request.uri().path() == openapi::PATH => openapi::answer(&request, *document),
             Some(_) | None => Box::pin(route_store(node, request)).await,
         };
         let reply = reply.unwrap_or_else(Refusal::into_reply);

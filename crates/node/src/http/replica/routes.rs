@@ -18,6 +18,7 @@ use crate::http::access::origin;
 use crate::http::exchange::transfers::Transfers;
 use crate::http::limits::memory::Memory;
 use crate::http::machine::{Halted, Machine};
+use crate::http::monitoring::openapi::{self, Document};
 use crate::http::monitoring::{monitor, welcome};
 use crate::http::peering::{partition, peers, replace};
 use crate::http::reply::{Refusal, Reply};
@@ -30,7 +31,7 @@ use netbelt_protocols::replica::{Ask, Command, Replica, RequestId, RoleName};
 
 /// The HTTP API of a replica node.
 #[derive(Clone)]
-pub struct Api(Arc<ReplicaApi>);
+pub struct Api(Arc<ReplicaApi>, Document);
 
 impl Api {
     /// Creates the API of `node`. `first_request` must exceed every request id from earlier starts of this node.
@@ -43,7 +44,11 @@ impl Api {
     ) -> Self {
         let machine = Machine::new(node, Arc::clone(&subscribers.requests), first_request, halted, info.disk.clone());
         let (memory, dumps) = (Memory::default(), Transfers::new("application/jsonl"));
-        Self(Arc::new(ReplicaApi { machine, info, subscribers, memory, streams: Arc::default(), dumps }))
+        Self(Arc::new(ReplicaApi { machine, info, subscribers, memory, streams: Arc::default(), dumps }), None)
+    }
+
+    pub(crate) fn with_openapi(self, document: Document) -> Self {
+        Self(self.0, document)
     }
 
     /// Transfers the leadership if this node is the leader and a peer is alive. Waits at most `timeout`.
@@ -84,7 +89,7 @@ impl Api {
 
 impl AsyncHandler for Api {
     async fn answer(&self, request: Request<Incoming>, on_loopback: bool) -> Reply {
-        let Self(node) = self;
+        let Self(node, document) = self;
         let info = &node.info;
         let allows_cross_origin = cors::permits(&request, &info.allow_origin);
         // Responses to `OPTIONS` get CORS headers even if the request has no `Origin`.
@@ -101,7 +106,7 @@ impl AsyncHandler for Api {
                     Err(refusal) => refusal.into_reply(),
                 }
             }
-            Ok(()) => Box::pin(route(node, request)).await.unwrap_or_else(Refusal::into_reply),
+            Ok(()) => Box::pin(route(node, *document, request)).await.unwrap_or_else(Refusal::into_reply),
             Err(refusal) => refusal.into_reply(),
         };
         let mut reply = if may_refuse {
@@ -117,7 +122,7 @@ impl AsyncHandler for Api {
 }
 
 /// Handles every request except the write of a key.
-async fn route(node: &Arc<ReplicaApi>, request: Request<Incoming>) -> Result<Reply, Refusal> {
+async fn route(node: &Arc<ReplicaApi>, document: Document, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (method, uri) = (monitor::method_of(&request), request.uri().clone());
     match (&method, uri.path()) {
         (&Method::OPTIONS, path) => match methods(path, node.info.may_cut) {
@@ -135,6 +140,7 @@ async fn route(node: &Arc<ReplicaApi>, request: Request<Incoming>) -> Result<Rep
             let leader = leader.and_then(|leader| node.info.addr_of(leader));
             welcome::REPLICA.answer(&request, node.info.id, &node.info.addr, leader.as_deref())
         }
+        (&Method::GET, openapi::PATH) => openapi::answer(&request, document),
         (&Method::GET, "/keys") => dump::start(node, &request).await,
         (&Method::GET, "/leader") => admin::leader(node).await,
         (&Method::GET, "/replica") => admin::replica(node, &request).await,
@@ -184,7 +190,7 @@ const ACTION_METHODS: &str = "OPTIONS, POST";
 fn methods(path: &str, may_cut: bool) -> Option<&'static str> {
     match path {
         path if monitor::handles_path(path) => Some(READ_METHODS),
-        "/" | "/keys" | "/leader" | "/replica" | "/rejected" | upgrade::PATH => Some(READ_METHODS),
+        "/" | "/keys" | "/leader" | "/replica" | "/rejected" | openapi::PATH | upgrade::PATH => Some(READ_METHODS),
         "/step-down" | "/promote" | "/verify" | "/replace" => Some(ACTION_METHODS),
         "/cut" if may_cut => Some(ACTION_METHODS),
         path if path.starts_with("/key/") => Some("DELETE, GET, HEAD, OPTIONS, PUT"),

@@ -51,8 +51,10 @@ fn usage_with_deleted(machine: &Replicated<impl Served>, quota: &Quota) -> Usage
 /// An `async fn` would be compiled in its caller's crate, with the whole server, and that crate is optimised less.
 #[inline(never)]
 pub fn start_store(site: Site, config: Config, notify: Notify) -> impl Future<Output = Result<Node, Error>> {
+    let document = site.openapi;
     let started =
-        start(site, config, None, notify, Api::of_store).map(|(node, _, listens_until)| (node, listens_until));
+        start(site, config, None, notify, |node, listeners| Api::of_store(node, listeners).with_openapi(document))
+            .map(|(node, _, listens_until)| (node, listens_until));
     async {
         let (node, listens_until) = started?;
         if let Some(end) = listens_until {

@@ -100,7 +100,7 @@ pub fn start(site: Site, mut config: Config, print: Print) -> Result<Node, Error
         rejected,
         not_saved,
     };
-    let api = Api::new(handle.clone(), info, subscribers.clone(), first, halted.clone());
+    let api = Api::new(handle.clone(), info, subscribers.clone(), first, halted.clone()).with_openapi(site.openapi);
     let (machine, compacting) = (handle.clone(), api.clone());
     let snapshot_bytes = async move || machine.inspect(|machine| machine.state().snapshot_bytes()).await;
     tasks.spawn(full_disk::compact(reserve, snapshot_bytes, async move || compacting.compact().await));
