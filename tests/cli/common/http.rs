@@ -9,10 +9,16 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 use super::WAIT_TIMEOUT;
+use super::record::Exchange;
 
 #[derive(Debug)]
 pub(crate) struct Http {
     stream: BufReader<TcpStream>,
+    addr: SocketAddr,
+    /// True if the next `send` starts a request. Other bytes can be a body, or a pipelined request.
+    is_fresh: bool,
+    /// The request to which the next response belongs, if that is known.
+    exchange: Option<Exchange>,
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -67,10 +73,13 @@ impl Http {
         stream.set_read_timeout(Some(timeout))?;
         stream.set_write_timeout(Some(timeout))?;
         stream.set_nodelay(true)?;
-        Ok(Self { stream: BufReader::new(stream) })
+        Ok(Self { stream: BufReader::new(stream), addr, is_fresh: true, exchange: None })
     }
 
     pub(crate) fn send(&mut self, bytes: impl AsRef<[u8]>) -> io::Result<()> {
+        if std::mem::take(&mut self.is_fresh) {
+            self.exchange = Exchange::of(self.addr, bytes.as_ref());
+        }
         self.stream.get_mut().write_all(bytes.as_ref())
     }
 
@@ -89,6 +98,7 @@ impl Http {
     }
 
     pub(crate) fn request(&mut self, method: &str, path: &str, headers: &[&str], body: &[u8]) -> io::Result<Response> {
+        self.is_fresh = true;
         self.send(request(method, path, headers, body))?;
         self.read_response(method == "HEAD")
     }
@@ -117,6 +127,7 @@ impl Http {
             response.body = vec![0; length.parse().map_err(|_| bad("bad content-length"))?];
             self.stream.read_exact(&mut response.body)?;
         }
+        self.exchange.take().inspect(|exchange| exchange.record_response(status, &response.headers, &response.body));
         Ok(response)
     }
 
@@ -126,6 +137,7 @@ impl Http {
         if self.stream.read_line(&mut line)? == 0 {
             return Err(ErrorKind::UnexpectedEof.into());
         }
+        self.exchange.as_ref().inspect(|exchange| exchange.record_line(&line));
         Ok(line.trim_end().to_owned())
     }
 

@@ -25,11 +25,13 @@ pub(crate) mod fault_injector;
 pub(crate) mod http;
 pub(crate) mod mount;
 pub(crate) mod net;
+mod record;
 pub(crate) mod replicas;
 mod skip;
 pub(crate) mod system;
 
 pub(crate) use children::data_dir;
+use record::{Invocation, Listening};
 pub(crate) use skip::skip;
 
 /// Longest time to wait for a condition. The value is generous to allow for a busy machine; only a failing test waits that long.
@@ -184,11 +186,14 @@ pub(crate) fn run(command: Command) -> ProcessResult {
 }
 
 pub(crate) fn run_with(command: Command, stdin: impl Into<Vec<u8>>) -> ProcessResult {
+    let invocation = Invocation::of(&command);
     let mut command = assert_cmd::Command::from_std(children::adopt(command));
     // The timeout is long because a command may perform thousands of operations, and a busy machine delays each operation.
     let output = command.timeout(5 * WAIT_TIMEOUT).write_stdin(stdin).output().expect("the binary can be started");
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-    ProcessResult { code: output.status.code(), stdout: text(output.stdout), stderr: text(output.stderr) }
+    let stdout = text(output.stdout);
+    invocation.inspect(|invocation| invocation.record(&stdout));
+    ProcessResult { code: output.status.code(), stdout, stderr: text(output.stderr) }
 }
 
 /// Returns true if all `programs` are installed. Otherwise reports that the test is skipped.
@@ -293,7 +298,9 @@ impl CapturedOutput {
         std::thread::spawn(move || {
             let mut stream = BufReader::new(stream);
             let mut line = Vec::new();
+            let mut listening = None;
             while let Ok(1..) = stream.read_until(b'\n', &mut line) {
+                listening = listening.or_else(|| Listening::of(&line));
                 lock(&shared.0).0.push_str(&String::from_utf8_lossy(&line));
                 line.clear();
                 notify_output();
@@ -301,7 +308,7 @@ impl CapturedOutput {
                     break;
                 }
             }
-            drop(stream);
+            drop((stream, listening));
             lock(&shared.0).1 = true;
             notify_output();
         });
@@ -338,6 +345,7 @@ pub(crate) enum ReadMode {
 #[derive(Debug)]
 pub(crate) struct Process {
     child: Child,
+    invocation: Option<Invocation>,
     pub(crate) out: CapturedOutput,
     pub(crate) err: CapturedOutput,
 }
@@ -368,7 +376,7 @@ impl Process {
             .unwrap_or_else(|error| panic!("cannot start {command:?}: {error}"));
         let out = CapturedOutput::follow(child.stdout.take().expect("it is piped"), reader);
         let err = CapturedOutput::follow(child.stderr.take().expect("it is piped"), ReadMode::ToTheEnd);
-        Self { child, out, err }
+        Self { child, invocation: Invocation::of(&command), out, err }
     }
 
     pub(crate) fn pid(&self) -> u32 {
@@ -405,6 +413,7 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         self.kill();
+        self.invocation.as_ref().inspect(|invocation| invocation.record(&lock(&self.out.0).0));
         if std::thread::panicking() {
             children::kill_all();
             eprintln!("--- process {} said on stderr:\n{}---", self.pid(), self.err.text());
