@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::key_options::KeyFiles;
+use super::remedies::code_of;
 use crate::command::{Failure, Kind};
 use netbelt_base::address::{LOOK_UP_TIMEOUT, look_up_ahead};
 use netbelt_client::{Client, Error};
@@ -34,5 +35,6 @@ pub(super) fn status_failure(error: Error) -> Failure {
         _ if error.is_key_mismatch() => Kind::Peer,
         _ => Kind::Unreachable,
     };
-    Failure::of(kind, error)
+    let code = code_of(&error);
+    Failure::of(kind, error).code(code)
 }

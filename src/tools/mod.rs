@@ -20,6 +20,7 @@ pub mod netsim;
 mod node;
 pub mod raft_ctl;
 pub mod raft_node;
+mod remedies;
 pub mod replica_node;
 mod screen;
 mod status_table;

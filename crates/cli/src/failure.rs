@@ -71,7 +71,7 @@ impl Kind {
     }
 }
 
-/// Tells failures of one [`Kind`] apart, where a script would act on the difference. The HTTP APIs use the same words.
+/// Tells failures of one [`Kind`] apart, where a script would act on the difference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Code {

@@ -8,6 +8,7 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
 use crate::command::{Common, Failure, OrFail, Output, args, signals};
 use crate::kademlia::{Event, Item};
+use crate::tools::remedies::of_dht;
 use crate::tools::user_dir;
 use netbelt_node::dht::{self, Client, Config, Notice};
 
@@ -87,7 +88,7 @@ impl NetworkOptions {
             }
         };
         signals::interruptible(async {
-            let client = Client::join_observed(config, trace).await?;
+            let client = Client::join_observed(config, trace).await.map_err(of_dht)?;
             let result = work(&client).await;
             if let Some(why) = client.leave().await {
                 tracing::warn!(

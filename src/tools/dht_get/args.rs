@@ -10,6 +10,7 @@ use crate::dht::link::{self, Link};
 use crate::dht::name::{self, Address, Wanted};
 use crate::kademlia::{Id, mutable_target};
 use crate::tools::dht::{NetworkOptions, key_path};
+use crate::tools::remedies::of_dht;
 use netbelt_node::dht::owner;
 
 /// Find a value in a distributed hash table (DHT), verify it, and print it
@@ -126,7 +127,7 @@ impl Args {
             Wanted::Name(name) if self.public => mutable(name.public_key().verifying_key().as_bytes(), name.salt()),
             Wanted::Name(name) => {
                 let path = key_path(self.key.as_deref())?;
-                let key = owner::read(&path)?.ok_or_else(|| {
+                let key = owner::read(&path).map_err(of_dht)?.ok_or_else(|| {
                     let message = format!(
                         "not found: '{name}' alone is a value of your own, but you have no key pair yet in {}. For another value, use \
                          KEY/{name} or --public {name}",

@@ -7,6 +7,7 @@ use serde_json::{Map, Value, json};
 use crate::command::{Common, Failure, Output, Tool, stdio};
 use crate::kademlia::{Id, Stored};
 use crate::tools::dht::{progress, save};
+use crate::tools::remedies::of_dht;
 use netbelt_node::dht::{Client, Put, outcome};
 
 mod args;
@@ -34,7 +35,7 @@ impl Tool for Args {
 }
 
 async fn announce(client: &Client, info_hash: Id, port: Option<u16>, output: &Output) -> Result<(), Failure> {
-    let (found, stored) = client.announce(info_hash, port).await?;
+    let (found, stored) = client.announce(info_hash, port).await.map_err(of_dht)?;
     let result = json!({
         "info_hash": info_hash.to_string(),
         "port": port,
@@ -44,7 +45,7 @@ async fn announce(client: &Client, info_hash: Id, port: Option<u16>, output: &Ou
         "ms": client.elapsed_ms(),
     });
     output.result(&result, || format!("announced: {}", outcome(&stored)))?;
-    Ok(client.check_copies(&found, &stored)?)
+    client.check_copies(&found, &stored).map_err(of_dht)
 }
 
 impl Args {
@@ -56,7 +57,7 @@ impl Args {
         output: &Output,
     ) -> Result<(), Failure> {
         let owner = place.map(|place| (&place.key, place.salt.clone()));
-        let mut put = client.write(value, owner, self.cas, progress(&self.common)).await?;
+        let mut put = client.write(value, owner, self.cas, progress(&self.common)).await.map_err(of_dht)?;
         let Put { item, found, stored, .. } = &put;
         let address = place.map_or_else(|| item.target().to_string(), |place| place.address.clone());
         let (copies, ms) = (stored.copies, client.elapsed_ms());
@@ -74,7 +75,7 @@ impl Args {
         } else if !self.common.quiet {
             let _ = writeln!(stdio::stderr(), "{}, {ms} ms", outcome(stored)); // an error on stderr cannot be reported
         }
-        client.confirm(&put).await?;
+        client.confirm(&put).await.map_err(of_dht)?;
         put.parts.push(put.item);
         save(self.save.as_deref(), &put.parts)?;
         if output.is_json() { Ok(()) } else { output.line(&address) }

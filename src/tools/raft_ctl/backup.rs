@@ -7,6 +7,7 @@ use serde_json::json;
 use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind, Output};
 use crate::tools::backup_target::{BackupTarget, is_stdout};
+use crate::tools::remedies::{of_backup, of_client};
 use netbelt_client::{BackupInfo, Client, Error};
 use netbelt_node::admin::backup::copy;
 
@@ -47,14 +48,16 @@ pub(super) async fn run(mut client: Client, options: &Options, output: &Output) 
             Error::Unavailable(_) if !options.stale => {
                 Failure::of(Kind::NoLeader, error).remedy(". --stale takes a backup without a leader")
             }
-            error => error.into(),
+            error => of_client(error),
         })?;
         let mut restarts = 0;
         loop {
             download = match copy(download, |part| target.write(part).map(|()| bytes += part.len())).await? {
                 Ok(info) => return target.finish(info.keys, options.force).map(|()| info),
-                Err(error) if target.is_atomic() => client.restart_backup(error, &mut restarts).await?,
-                Err(error) => return Err(error.into()),
+                Err(error) if target.is_atomic() => {
+                    client.restart_backup(error, &mut restarts).await.map_err(of_backup)?
+                }
+                Err(error) => return Err(of_backup(error)),
             };
             target = BackupTarget::open(out, output)?;
             bytes = 0;
@@ -85,7 +88,7 @@ pub(super) async fn run(mut client: Client, options: &Options, output: &Output) 
 }
 
 async fn compact(client: &Client, output: &Output) -> Result<(), Failure> {
-    let answer = client.compact().await?;
+    let answer = client.compact().await.map_err(of_client)?;
     output.result(&answer, || match answer["snapshotIndex"].as_u64() {
         Some(index) => format!("ok, contains all entries up to {index}"),
         None => "ok".to_owned(), // the node stopped before it could report the index

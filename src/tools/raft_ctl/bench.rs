@@ -10,6 +10,7 @@ use crate::command::escape::escaped;
 use crate::command::measure::{self, Measured, Period};
 use crate::command::{Failure, Kind, Output};
 use crate::defaults::MAX_VALUE_BYTES;
+use crate::tools::remedies::of_client;
 use netbelt_client::Client;
 use netbelt_node::admin::bench::{Load, ResponseStats, Tally};
 
@@ -52,7 +53,8 @@ pub(super) async fn run(client: &Client, options: &Options, output: &Output) -> 
     let Options { clients, reads, value, keys, period, target } = *options;
     let leader = if target == Target::Leader { Some(status::leader(client).await?.1) } else { None };
     let tally = Rc::new(RefCell::new(Tally::default()));
-    let clients = Load { clients, reads, value_bytes: value, keys, leader }.start(client, &tally).await?;
+    let clients =
+        Load { clients, reads, value_bytes: value, keys, leader }.start(client, &tally).await.map_err(of_client)?;
     let (start, done) = (|| tally.borrow_mut().measure(true), || tally.borrow().operations());
     let Measured { seconds, signal } = period.run("operations", output, start, done, None, |_| Ok(())).await?;
     tally.borrow_mut().measure(false);

@@ -1,11 +1,12 @@
-//! The remedies for failed writes and changes of members. netbelt-cli converts the other errors of the client.
+//! The remedies for failed writes and changes of members. `of_client` converts the other errors of the client.
 
 use crate::command::{Code, Failure, Kind};
+use crate::tools::remedies::of_client;
 use netbelt_client::Error;
 
 pub(super) fn of_write(error: Error) -> Failure {
     let remedy = if matches!(error, Error::Unavailable(_)) { "; nothing was done" } else { "" };
-    Failure::from(error).remedy(remedy)
+    of_client(error).remedy(remedy)
 }
 
 /// A node's rejection of such a request already includes the remedy.
@@ -18,7 +19,7 @@ pub(super) fn of_members(error: Error) -> Failure {
         Error::Undecided(_) => {
             (Kind::Deadline, Some(Code::OutcomeUnknown), " (raft-ctl members and raft-ctl leader show the result)")
         }
-        _ => return error.into(),
+        _ => return of_client(error),
     };
     Failure::of(kind, error).code(code).remedy(remedy)
 }

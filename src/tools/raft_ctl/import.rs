@@ -8,7 +8,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::restore::progress_bar;
 use crate::command::signals::Signals;
-use crate::command::{Failure, Kind, OrFail, Output};
+use crate::command::{Code, Failure, Kind, OrFail, Output};
+use crate::tools::remedies::of_client;
 use netbelt_client::Client;
 use netbelt_node::admin::import::{self, Access, Endpoint, ImportError, Progress};
 use netbelt_node::net::x509;
@@ -169,7 +170,7 @@ fn print(json: &Value, progress: Progress, advice: &str, output: &Output) -> Res
 
 fn failure(error: ImportError, has_begun: bool) -> Failure {
     let (kind, remedy) = match error {
-        ImportError::Cluster(error) => return error.into(),
+        ImportError::Cluster(error) => return of_client(error),
         ImportError::File(_) | ImportError::Spool(..) => (Kind::Local, ""),
         ImportError::NoAuthority(_) => (Kind::Usage, ADD_AUTHORITY),
         ImportError::Untrusted(..) => (Kind::Unreachable, ""),
@@ -190,5 +191,10 @@ fn failure(error: ImportError, has_begun: bool) -> Failure {
         | ImportError::ResponseSize(_)
         | ImportError::LeaseEnded(_) => (Kind::Peer, ""),
     };
-    Failure::of(kind, error).remedy(remedy)
+    let code = match error {
+        ImportError::NotEmpty => Some(Code::NotEmpty),
+        ImportError::Locked(_) => Some(Code::Locked),
+        _ => None,
+    };
+    Failure::of(kind, error).code(code).remedy(remedy)
 }

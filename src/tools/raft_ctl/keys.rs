@@ -11,8 +11,9 @@ use serde_json::{Value, json};
 use super::failure::of_write;
 use super::input::{self, key};
 use crate::command::escape::{escaped_bytes, harmless_bytes};
-use crate::command::{Failure, Kind, Output, args};
+use crate::command::{Failure, Output, args};
 use crate::defaults::{LIST_LIMIT, MAX_LIST_LIMIT};
+use crate::tools::remedies::of_client;
 use netbelt_client::binary::with_bytes;
 use netbelt_client::{Client, Condition, Error, Item, LeaseId, Lifetime};
 
@@ -145,7 +146,7 @@ pub(super) async fn get(mut client: Client, options: &Get, output: &Output) -> R
     }
     client.stale = options.read.stale;
     let key = options.key.as_bytes();
-    let item = client.get_at(key, options.read.at).await?.ok_or_else(|| not_found(key))?;
+    let item = client.get_at(key, options.read.at).await.map_err(of_client)?.ok_or_else(|| not_found(key))?;
     if options.raw {
         output.bytes(&item.value)
     } else if output.is_json() || std::io::stdout().is_terminal() {
@@ -184,11 +185,11 @@ pub(super) async fn list(mut client: Client, options: &List, output: &Output) ->
         let page = match client.page(options.prefix.as_bytes(), after.as_deref(), left.min(most), version).await {
             // A slow reader must be able to list a busy store, and the printed pages cannot be taken back.
             Err(error @ (Error::Compacted(_) | Error::Future(_) | Error::TooOld(_))) if options.read.at.is_none() => {
-                let Some(first) = version.take() else { return Err(error.into()) };
+                let Some(first) = version.take() else { return Err(of_client(error)) };
                 tracing::warn!("cannot finish the list at version {first}: {error}. The rest is from another version");
                 continue;
             }
-            result => result?,
+            result => result.map_err(of_client)?,
         };
         for item in &page.items {
             if options.keys {

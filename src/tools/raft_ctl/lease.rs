@@ -10,6 +10,7 @@ use super::failure::of_write;
 use crate::command::escape::escaped_bytes;
 use crate::command::signals::interruptible;
 use crate::command::{Code, Failure, Kind, Output, args};
+use crate::tools::remedies::of_client;
 use netbelt_client::binary::with_bytes;
 use netbelt_client::{Client, Lease, LeaseId};
 
@@ -85,7 +86,7 @@ async fn act(client: &Client, action: Action, renewals: &mut u64, output: &Outpu
         Action::KeepAlive { id, once } => {
             let mut schedule = client.renewals(id);
             loop {
-                let lease = schedule.next().await?.ok_or_else(|| not_found(id))?;
+                let lease = schedule.next().await.map_err(of_client)?.ok_or_else(|| not_found(id))?;
                 *renewals += 1;
                 let mut json = to_json(&lease);
                 json["event"] = "renewed".into();
@@ -103,13 +104,13 @@ async fn act(client: &Client, action: Action, renewals: &mut u64, output: &Outpu
             output.result(&json!({ "lease": id, "revoked": true }), || format!("revoked {id}"))
         }
         Action::Show { id, .. } => {
-            let lease = client.lease(id).await?.ok_or_else(|| not_found(id))?;
+            let lease = client.lease(id).await.map_err(of_client)?.ok_or_else(|| not_found(id))?;
             let mut json = to_json(&lease);
             json["keys"] = lease.keys.iter().map(|key| with_bytes(json!({}), "key", key)).collect();
             let lines = std::iter::once(row(&lease)).chain(lease.keys.iter().map(|key| escaped_bytes(key)));
             output.result(&json, || lines.collect::<Vec<_>>().join("\n"))
         }
-        Action::List { .. } => output.results(client.leases().await?, to_json, row),
+        Action::List { .. } => output.results(client.leases().await.map_err(of_client)?, to_json, row),
     }
 }
 

@@ -15,6 +15,7 @@ use crate::pool::guard::once::{self, Outcome, Signals};
 use crate::pool::guard::protocol::CommandExit;
 use crate::pool::guard::watchdog::Error;
 use crate::tools::guard::check_program;
+use crate::tools::remedies::of_client;
 use netbelt_client::binary::with_bytes;
 use netbelt_client::{Client, Contender, Lock, LockOptions};
 use netbelt_protocols::kv::lock::MAX_NAME_BYTES;
@@ -148,7 +149,7 @@ async fn acquire(
         }
     };
     let stop = async { signal = Some(signals.next().await) };
-    let lock = client.lock_unless(&options.name, &settings, stop, on_wait).await?;
+    let lock = client.lock_unless(&options.name, &settings, stop, on_wait).await.map_err(of_client)?;
     signal.map_or(Ok(lock), |signal: Signal| {
         Err(Failure::new(Kind::Interrupted { signal: signal.as_raw() as u8 }, "interrupted"))
     })
@@ -235,7 +236,7 @@ async fn run_command(
 }
 
 async fn show(client: &Client, name: &str, output: &Output) -> Result<(), Failure> {
-    let all = client.contenders(name).await?;
+    let all = client.contenders(name).await.map_err(of_client)?;
     let Some((holder, waiters)) = all.split_first() else {
         return Err(Failure::not_found(format!("the lock {} is free", escaped(name))));
     };

@@ -10,6 +10,7 @@ use serde_json::json;
 use crate::command::signals::Signals;
 use crate::command::{Failure, Kind, OrFail, Output};
 use crate::tools::backup_source;
+use crate::tools::remedies::{of_client, of_restore};
 use netbelt_base::threads;
 use netbelt_client::Client;
 use netbelt_node::admin::backup::{Backup, Contents, RestoreError};
@@ -52,7 +53,7 @@ async fn open_verified(file: &Path) -> Result<Result<(Backup, Contents), Restore
 pub(super) async fn verify(options: &Verify, output: &Output) -> Result<(), Failure> {
     let (_, contents) = open_verified(&options.file).await?.map_err(|error| match error {
         RestoreError::Invalid(name, cause) => Failure::new(Kind::No, format!("{name} is not a valid backup: {cause}")),
-        error => error.into(),
+        error => of_restore(error),
     })?;
     let Contents { header, may_be_stale, .. } = contents;
     let (keys, leases, memory) = (contents.keys(), contents.leases(), contents.memory());
@@ -71,7 +72,7 @@ pub(super) async fn verify(options: &Verify, output: &Output) -> Result<(), Fail
 pub(super) async fn run(client: &Client, options: &Options, output: &Output) -> Result<(), Failure> {
     let mut signals = Signals::install()?;
     let (mut backup, contents) = tokio::select! {
-        verified = open_verified(&options.file) => verified??,
+        verified = open_verified(&options.file) => verified?.map_err(of_restore)?,
         signal = signals.stop() => return Err(crate::tools::interrupted(signal)),
     };
     let total = contents.keys();
@@ -79,7 +80,7 @@ pub(super) async fn run(client: &Client, options: &Options, output: &Output) -> 
     let counter = bar.clone();
     let restoring = restore::raft(client, &mut backup, contents, options.force, Arc::new(move |_| counter.inc(1)));
     let result = tokio::select! {
-        result = restoring => result.map_err(Failure::from),
+        result = restoring => result.map_err(of_restore),
         signal = signals.stop() => Err(crate::tools::interrupted(signal)),
     };
     let sent = bar.position(); // finishing the bar moves it to the end
@@ -105,13 +106,13 @@ pub(super) async fn run(client: &Client, options: &Options, output: &Output) -> 
 }
 
 pub(super) async fn skip_versions(client: &Client, output: &Output) -> Result<(), Failure> {
-    let known = match client.page("", None, 1, None).await?.version {
+    let known = match client.page("", None, 1, None).await.map_err(of_client)?.version {
         Some(version) => Some(version),
         // A store without a history shows its version only in its status.
         None => client.statuses().await.into_values().filter_map(|status| status.ok()?.version).max(),
     };
     let unknown = || Failure::new(Kind::Unreachable, "no node has reported its version. Run the command again");
-    let version = client.skip_versions(known.ok_or_else(unknown)?).await?;
+    let version = client.skip_versions(known.ok_or_else(unknown)?).await.map_err(of_client)?;
     output.result(&json!({ "version": version }), || format!("ok, new writes get versions above {version}"))
 }
 

@@ -12,6 +12,7 @@ use crate::command::escape::escaped;
 use crate::command::signals::{self, Signals};
 use crate::command::{Failure, Kind, Output, args};
 use crate::defaults::STATUS_TIMEOUT;
+use crate::tools::remedies::of_client;
 use crate::tools::status_table::{Table, UNREACHABLE, cell};
 use netbelt_base::helpers::timestamp;
 use netbelt_client::{Client, Error, Status, Statuses};
@@ -110,7 +111,7 @@ fn different_clusters(nodes: &Statuses) -> Option<String> {
 fn silence(nodes: Statuses, explain: impl FnOnce(Error) -> Failure) -> Failure {
     let errors = nodes.into_values().filter_map(Result::err);
     let error = errors.min_by_key(|error| !error.is_key_mismatch()).expect("there is a node to ask");
-    if error.is_key_mismatch() { error.into() } else { explain(error) }
+    if error.is_key_mismatch() { of_client(error) } else { explain(error) }
 }
 
 /// Escape sequence that moves the cursor to the top left corner and clears the screen.

@@ -8,6 +8,7 @@ use serde_json::json;
 use crate::command::escape::escaped_bytes;
 use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind, Output, closed};
+use crate::tools::remedies::of_client;
 use netbelt_client::binary::with_bytes;
 use netbelt_client::{Change, Client};
 
@@ -42,9 +43,9 @@ pub(super) async fn run(client: &Client, options: &Options, output: &Output) -> 
         } else {
             client.watch(prefix, after).await
         };
-        let watch = started.insert(watch?);
+        let watch = started.insert(watch.map_err(of_client)?);
         while options.count.is_none_or(|count| changes < count) {
-            print(&watch.next().await?, output)?;
+            print(&watch.next().await.map_err(of_client)?, output)?;
             changes += 1;
         }
         Ok(())

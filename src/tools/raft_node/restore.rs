@@ -20,6 +20,7 @@ use crate::node_id::NodeId;
 use crate::raft::{Configuration, Member, Record};
 use crate::replicated::PROTOCOL;
 use crate::tools::node::{data_dir_failure, node_failure};
+use crate::tools::remedies::of_restore;
 use crate::tools::{backup_source, entropy};
 
 /// How far the reading can go on while the disk flushes.
@@ -124,7 +125,8 @@ pub(super) async fn restore(plan: Plan, output: &Output) -> Result<(), Failure> 
     let members: Configuration = [(id, Member { voter: true, addr: own.to_string() })].into_iter().collect();
     // Work on other threads, so that the runtime's thread can still handle signals.
     let verify = move || Ok(backup.verify().map(|contents| (backup, contents)));
-    let (mut backup, contents) = threads::blocking("restore", verify).await.or_fail(Kind::Local)??;
+    let (mut backup, contents) =
+        threads::blocking("restore", verify).await.or_fail(Kind::Local)?.map_err(of_restore)?;
     let (keys, leases, memory) = (contents.keys(), contents.leases(), contents.memory());
     if !ignore_memory {
         check_memory(&file, memory)?;
@@ -146,8 +148,11 @@ pub(super) async fn restore(plan: Plan, output: &Output) -> Result<(), Failure> 
         let reader = thread::Builder::new().spawn(read).or_fail(Kind::Local)?;
         raft::write_log(&fresh.log(), [first].into_iter().chain(records))
             .map_err(|error| abandon(&fresh.log(), error))?;
-        let (seed, fingerprint) =
-            reader.join().expect("the reader does not panic")?.expect("the log has taken each chunk");
+        let (seed, fingerprint) = reader
+            .join()
+            .expect("the reader does not panic")
+            .map_err(of_restore)?
+            .expect("the log has taken each chunk");
         let origin = Origin { fingerprint: RandomId(fingerprint), memory, named };
         fresh.finish(id.as_str(), founders, incarnation, PROTOCOL, origin).map_err(data_dir_failure)?;
         Ok::<_, Failure>(seed.version(skip_to))

@@ -13,7 +13,7 @@ use serde_json::value::RawValue;
 
 use super::args::NAME;
 use crate::command::signals::interruptible;
-use crate::command::{Failure, Kind, OrFail, Output, args, stdio};
+use crate::command::{Code, Failure, Kind, OrFail, Output, args, stdio};
 use crate::tools::key_options::KeyFiles;
 use crate::tools::{client, counted};
 use netbelt_client::Error;
@@ -140,7 +140,7 @@ fn unreadable(file: &Path) -> String {
 fn failure(error: Error) -> Failure {
     match error {
         Error::Rejected(..) => Failure::of(Kind::No, error),
-        Error::Undecided(_) => Failure::of(Kind::Deadline, error),
+        Error::Undecided(_) => Failure::of(Kind::Deadline, error).code(Code::OutcomeUnknown),
         _ => client::status_failure(error),
     }
 }

@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 
 use crate::command::{Failure, Kind, Output, escape};
 use crate::tools::counted;
+use crate::tools::remedies::of_sync;
 
 /// A line of `runs`.
 struct Row {
@@ -28,19 +29,23 @@ pub(super) fn runs(dir: &Path, output: &Output) -> Result<(), Failure> {
     let links = Link::of(dir);
     let mut rows = Vec::new();
     if links.is_empty() {
-        let home = Home::open(dir)?;
-        if home.source()?.is_none() {
+        let home = Home::open(dir).map_err(of_sync)?;
+        if home.source().map_err(of_sync)?.is_none() {
             let why = format!("{} is no backup, and this user makes none of it: pass the backup", dir.display());
             return Err(Failure::new(Kind::No, why));
         }
-        rows.extend(kept::runs(&home)?.into_iter().map(|(run, is_kept)| Row {
+        rows.extend(kept::runs(&home).map_err(of_sync)?.into_iter().map(|(run, is_kept)| Row {
             run,
             with: None,
             is_kept: Some(is_kept),
         }));
     }
     for link in &links {
-        rows.extend(runs::all(&link.home)?.into_iter().map(|run| Row { run, with: Some(with(link)), is_kept: None }));
+        rows.extend(runs::all(&link.home).map_err(of_sync)?.into_iter().map(|run| Row {
+            run,
+            with: Some(with(link)),
+            is_kept: None,
+        }));
     }
     if links.len() > 1 {
         rows.sort_by_key(|row| row.run.time);
@@ -78,9 +83,10 @@ fn with(link: &Link) -> String {
 pub(super) fn status(origin: &Origin) -> Result<(Vec<Value>, String), Failure> {
     let (mut objects, mut lines) = (Vec::new(), Vec::new());
     if let Some(own) = &origin.own
-        && own.source()?.is_some()
+        && own.source().map_err(of_sync)?.is_some()
     {
-        let (stored, in_force) = (Limits::stored(own)?, Limits::default().in_force(own)?);
+        let (stored, in_force) =
+            (Limits::stored(own).map_err(of_sync)?, Limits::default().in_force(own).map_err(of_sync)?);
         let (keep, max_size) = (stored.keep.map(|_| in_force.age), stored.max_size.map(|_| in_force.bytes));
         let unknown = || "not stored yet".to_owned();
         let age = keep.map_or_else(unknown, |age| match age.as_secs() {
@@ -104,7 +110,7 @@ pub(super) fn status(origin: &Origin) -> Result<(Vec<Value>, String), Failure> {
 }
 
 fn describe(home: &Home, lines: &mut Vec<String>) -> Result<Value, Failure> {
-    let Ledger { last, last_success, omissions, .. } = Ledger::read(home)?;
+    let Ledger { last, last_success, omissions, .. } = Ledger::read(home).map_err(of_sync)?;
     let success = last_success.map(|run| run.time);
     lines.push(format!("  last success: {}", success.map_or_else(|| "none is recorded".to_owned(), format_time)));
     if let Some(run) = last.as_ref().filter(|run| !run.is_complete) {

@@ -15,10 +15,11 @@ use super::first_meeting::{FirstMeeting, warn_always};
 use super::{synchronise, with};
 use crate::command::{Failure, Output, escape};
 use crate::tools::counted;
+use crate::tools::remedies::of_sync;
 
 pub(super) async fn dry_run(run: &Run, output: &Output) -> Result<(), Failure> {
     let dirs = || std::iter::once(&run.dir).chain(&run.more);
-    dirs().try_for_each(|dir| check_lines(dir, &run.rules.lines()))?;
+    dirs().try_for_each(|dir| check_lines(dir, &run.rules.lines())).map_err(of_sync)?;
     if let Some(target) = &run.with {
         let mut partner = with::partner_of(run, target, &synchronise::config(run.history.into()), true, output).await?;
         match partner.preview().await {
@@ -43,7 +44,7 @@ pub(super) async fn dry_run(run: &Run, output: &Output) -> Result<(), Failure> {
         }
     }
     for dir in dirs() {
-        let actions = preview(dir, &run.rules.lines(), run.direction(), run.with.as_ref())?;
+        let actions = preview(dir, &run.rules.lines(), run.direction(), run.with.as_ref()).map_err(of_sync)?;
         print(&actions, (!run.more.is_empty()).then_some(dir), output)?;
         let (verb, at) = if run.receive_only { ("get", Where::Here) } else { ("send", Where::There) };
         let (dir, total) = (dir.display(), total(&actions, at));

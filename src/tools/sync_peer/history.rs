@@ -14,6 +14,7 @@ use crate::command::{Failure, Kind, Output, escape};
 use crate::folder::{FileSystem, IgnoreRules};
 use crate::merge::{Entry, EventId, Node, RelPath, Rule, Tree, Why};
 use crate::tools::counted;
+use crate::tools::remedies::of_sync;
 
 const fn reason(gap: Gap) -> &'static str {
     match gap {
@@ -42,11 +43,11 @@ pub(super) async fn ls(
     {
         let why =
             format!("the files of peer {peer} are unknown, because it was never in sync and never changed a file");
-        let tree = past::last_known_tree(home, device)?.ok_or_else(|| Failure::new(Kind::No, why))?;
+        let tree = past::last_known_tree(home, device).map_err(of_sync)?.ok_or_else(|| Failure::new(Kind::No, why))?;
         tracing::info!("peer {peer} is offline or not in sync: these are its last known files");
         return list(&tree, path, output);
     }
-    list(&tree_at(home, &home.read_log(false)?, at)?, path, output)
+    list(&tree_at(home, &home.read_log(false).map_err(of_sync)?, at).map_err(of_sync)?, path, output)
 }
 
 fn list(tree: &Tree, path: &RelPath, output: &Output) -> Result<(), Failure> {
@@ -85,11 +86,17 @@ pub(super) async fn diff(
     patch: bool,
     output: &Output,
 ) -> Result<(), Failure> {
-    let history = home.read_log(false)?;
-    let (old, new, disk) = (tree_at(home, &history, Some(from))?, tree_at(home, &history, to)?, home.disk()?);
+    let history = home.read_log(false).map_err(of_sync)?;
+    let (old, new, disk) = (
+        tree_at(home, &history, Some(from)).map_err(of_sync)?,
+        tree_at(home, &history, to).map_err(of_sync)?,
+        home.disk().map_err(of_sync)?,
+    );
     let is_short = |entry: &&Entry| patch && size_of(entry).is_some_and(|size| size <= past::MAX_TEXT_BYTES);
     let all = old.iter().chain(new.iter()).filter(|(path, _)| old.at(path) != new.at(path));
-    let versions = Versions::fetch(home, &disk, &history, all.map(|(_, node)| &node.entry).filter(is_short)).await?;
+    let versions = Versions::fetch(home, &disk, &history, all.map(|(_, node)| &node.entry).filter(is_short))
+        .await
+        .map_err(of_sync)?;
     for Difference { path, what, source, before, after } in past::differences(&old, &new) {
         let bytes = |entry: Option<&Entry>| entry.and_then(size_of);
         let mut json = json!({ "event": "diff", "what": what });
@@ -107,7 +114,7 @@ pub(super) async fn diff(
         })?;
         if patch && !output.is_json() && what != "touched" && source.is_none() {
             let text = |entry: Option<&Entry>| entry.map_or(Ok(Ok(String::new())), |entry| versions.text(entry));
-            match (text(before)?, text(after)?) {
+            match (text(before).map_err(of_sync)?, text(after).map_err(of_sync)?) {
                 (Ok(before), Ok(after)) => {
                     let patch = lines::patch(&before, &after);
                     // The patch is empty if only the mode changed. Omit the header then, because a header without hunks is invalid.
@@ -127,12 +134,12 @@ pub(super) async fn diff(
 
 /// Writes the files into the directory `out`. `at` selects an earlier state by time or event id. The default is the latest state.
 pub(super) async fn checkout(home: &Home, at: Option<&str>, out: &Path, output: &Output) -> Result<(), Failure> {
-    let history = home.read_log(false)?;
-    let tree = tree_at(home, &history, at)?;
+    let history = home.read_log(false).map_err(of_sync)?;
+    let tree = tree_at(home, &history, at).map_err(of_sync)?;
     if tree.iter().next().is_none() {
         return Err(Failure::not_found("the directory is empty at this time: sync-peer log lists all changes"));
     }
-    let (written, missing) = past::checkout(home, &history, &tree, out).await?;
+    let (written, missing) = past::checkout(home, &history, &tree, out).await.map_err(of_sync)?;
     for (path, gap) in &missing {
         let why = reason(*gap);
         output.result(&path_event("skip", path, json!({ "why": why })), || format!("{path}: {why}"))?;
@@ -147,14 +154,15 @@ pub(super) async fn checkout(home: &Home, at: Option<&str>, out: &Path, output: 
 
 /// Prints each line of a file with the device and the time of the change that added it.
 pub(super) async fn blame(path: &RelPath, home: &Home, output: &Output) -> Result<(), Failure> {
-    let (history, device_names) = (home.read_log(false)?, DeviceNames::of(home)?);
+    let (history, device_names) = (home.read_log(false).map_err(of_sync)?, DeviceNames::of(home).map_err(of_sync)?);
     if history.tree().at(path).is_some_and(|node| node.entry.is_directory()) {
         return Err(Failure::usage(format!("'{path}' is a directory: sync-peer log lists the changes in it")));
     }
-    let past::Blame { text, versions, owners, cut } = past::blame(home, &history, path).await?.map_err(|gap| {
-        let why = format!("cannot show the lines of '{path}', because {}", reason(gap));
-        Failure::new(Kind::No, why).remedy(": sync-peer log lists its changes")
-    })?;
+    let past::Blame { text, versions, owners, cut } =
+        past::blame(home, &history, path).await.map_err(of_sync)?.map_err(|gap| {
+            let why = format!("cannot show the lines of '{path}', because {}", reason(gap));
+            Failure::new(Kind::No, why).remedy(": sync-peer log lists its changes")
+        })?;
     let cut_at = cut.map(|(owner, _)| owner);
     for (number, (line, owner)) in (1..).zip(text.split_inclusive('\n').zip(&owners)) {
         let (event, line) = (&versions[*owner], line.trim_end_matches('\n'));
@@ -180,8 +188,12 @@ pub(super) async fn blame(path: &RelPath, home: &Home, output: &Output) -> Resul
 
 /// Prints which rule selected the current version of `path`.
 pub(super) fn why(path: &RelPath, home: &Home, output: &Output) -> Result<(), Failure> {
-    let (history, device_names, disk) = (home.read_log(false)?, DeviceNames::of(home)?, home.disk()?);
-    let ((rules, _), tree) = (IgnoreRules::read(&disk).map_err(home.read_error())?, history.tree());
+    let (history, device_names, disk) = (
+        home.read_log(false).map_err(of_sync)?,
+        DeviceNames::of(home).map_err(of_sync)?,
+        home.disk().map_err(of_sync)?,
+    );
+    let ((rules, _), tree) = (IgnoreRules::read(&disk).map_err(home.read_error()).map_err(of_sync)?, history.tree());
     let is_on_disk = || disk.stat(path).is_ok_and(|stat| stat.kind == crate::folder::Kind::Directory);
     let is_directory = tree.at(path).map_or_else(is_on_disk, |node| node.entry.is_directory());
     if let Some((pattern, file)) = rules.why(path, is_directory) {
@@ -207,7 +219,7 @@ pub(super) fn why(path: &RelPath, home: &Home, output: &Output) -> Result<(), Fa
         path_event("why", path, json!({ "rule": rule, "winner": winner.map(ToString::to_string), "others": others }))
     };
     let (json, text) = match tree.why(path) {
-        Why::Unknown => return Err(Error::UnknownPath(path.clone()).into()),
+        Why::Unknown => return Err(of_sync(Error::UnknownPath(path.clone()))),
         Why::Agreed(events) => {
             let is = if tree.at(path).is_some() { "has no conflict; its last change was" } else { "was deleted" };
             (json("agreed", events.first(), &[]), format!("{path} {is}:{}", list(&events)))

@@ -22,6 +22,7 @@ use crate::command::{Common, Failure, Kind, Output, Tool};
 use crate::merge::{DeviceId, RelPath};
 use crate::sync::Keep;
 use crate::tools::counted;
+use crate::tools::remedies::of_sync;
 use crate::wire::hex;
 
 mod args;
@@ -73,24 +74,32 @@ impl Tool for Args {
         let path_in = |path: &OsStr| path_args::path_in(dir, below, path);
         let shows_progress = std::io::stderr().is_terminal() && !output.is_json() && !self.common.quiet;
         match self.what {
-            Command::Init { folder, new_id, .. } => print_id(&Home::init(dir, folder, new_id)?, output),
-            Command::Id { .. } => print_id(&origin()?.own.map_or_else(home, Ok)?, output),
+            Command::Init { folder, new_id, .. } => {
+                print_id(&Home::init(dir, folder, new_id).map_err(of_sync)?, output)
+            }
+            Command::Id { .. } => {
+                print_id(&origin().map_err(of_sync)?.own.map_or_else(home, Ok).map_err(of_sync)?, output)
+            }
             Command::Trust { id, read_only, name, .. } => {
-                let origin = origin()?;
+                let origin = origin().map_err(of_sync)?;
                 let home = match home_of_peer(&origin, &id) {
                     Some(home) => home.clone(),
-                    None => origin.prepared()?,
+                    None => origin.prepared().map_err(of_sync)?,
                 };
                 let id = find_peer(&home, &id)?;
                 if id == home.id() {
                     let why = format!("{id} is the id of {} itself: pass the id of the peer", dir.display());
                     return Err(Failure::usage(why));
                 }
-                home.trust(id, |peer| (peer.read_only, peer.name) = (read_only, name.or(peer.name.take())))?;
+                home.trust(id, |peer| (peer.read_only, peer.name) = (read_only, name.or(peer.name.take())))
+                    .map_err(of_sync)?;
                 reload_trusted(&home).await
             }
-            Command::Pair(options) => interruptible(pair::pair(&origin()?.prepared()?, options, output)).await,
-            Command::Untrust { id, .. } => untrust(&origin()?, &id).await,
+            Command::Pair(options) => {
+                interruptible(pair::pair(&origin().map_err(of_sync)?.prepared().map_err(of_sync)?, options, output))
+                    .await
+            }
+            Command::Untrust { id, .. } => untrust(&origin().map_err(of_sync)?, &id).await,
             Command::Run(run) => {
                 until_signal(false, |stop| {
                     synchronise(run, Mode { once: None, stop, shows_progress, shows_ready: true }, output)
@@ -108,12 +117,12 @@ impl Tool for Args {
                     .await
             }
             Command::Wait { peer, reachable, yes_delete, timeout, .. } => {
-                let origin = origin()?;
+                let origin = origin().map_err(of_sync)?;
                 let home =
                     peer.first().and_then(|peer| home_of_peer(&origin, peer)).unwrap_or_else(|| origin.running());
                 for other in origin.homes().filter(|other| !std::ptr::eq(*other, home) && peer.is_empty()) {
                     if let Some(files) = yes_delete {
-                        control::send_quick::<Value>(other, &Request::Confirm { files }).await?;
+                        control::send_quick::<Value>(other, &Request::Confirm { files }).await.map_err(of_sync)?;
                     }
                 }
                 let peers = peer.iter().map(|peer| find_peer(home, peer)).collect::<Result<Vec<_>, _>>()?;
@@ -123,37 +132,42 @@ impl Tool for Args {
                 console::set_colors_enabled(self.common.colours(&std::io::stdout()));
                 // A signal is a normal way to end `top`.
                 signals::stop_token()?
-                    .run_until_cancelled(top::top(origin()?.running(), output))
+                    .run_until_cancelled(top::top(origin().map_err(of_sync)?.running(), output))
                     .await
                     .unwrap_or(Ok(()))
             }
-            Command::Status { .. } => report::status(&origin()?, output).await,
+            Command::Status { .. } => report::status(&origin().map_err(of_sync)?, output).await,
             Command::Runs { .. } => backups::runs(dir, output),
-            Command::Conflicts { .. } => report::conflicts(&home()?, output),
-            Command::Log { path, trace: false, .. } => {
-                report::log(&path.map_or(Ok(RelPath::root()), |path| path_in(path.as_ref()))?, &home()?, output)
-            }
+            Command::Conflicts { .. } => report::conflicts(&home().map_err(of_sync)?, output),
+            Command::Log { path, trace: false, .. } => report::log(
+                &path.map_or(Ok(RelPath::root()), |path| path_in(path.as_ref()))?,
+                &home().map_err(of_sync)?,
+                output,
+            ),
             Command::Log { path, trace: true, .. } => {
-                let (names, moments) = trace(&path_in(path.unwrap_or_default().as_ref())?, &home()?)?;
+                let (names, moments) =
+                    trace(&path_in(path.unwrap_or_default().as_ref())?, &home().map_err(of_sync)?).map_err(of_sync)?;
                 output.write_with(|out| crate::sim::jsonl::write_named(out, &names, &moments))
             }
-            Command::Blame { path, .. } => interruptible(history::blame(&path_in(&path)?, &home()?, output)).await,
-            Command::Why { path, .. } => history::why(&path_in(&path)?, &home()?, output),
+            Command::Blame { path, .. } => {
+                interruptible(history::blame(&path_in(&path)?, &home().map_err(of_sync)?, output)).await
+            }
+            Command::Why { path, .. } => history::why(&path_in(&path)?, &home().map_err(of_sync)?, output),
             Command::Ls { path, at, remote, .. } => {
                 let path = path.map_or(Ok(RelPath::root()), |path| path_in(&path))?;
-                let origin = origin()?;
+                let origin = origin().map_err(of_sync)?;
                 let home =
                     remote.as_ref().and_then(|peer| home_of_peer(&origin, peer)).unwrap_or_else(|| origin.home());
                 history::ls(&path, home, at.as_deref(), remote.as_deref(), output).await
             }
             Command::Diff { from, to, patch, .. } => {
-                interruptible(history::diff(&home()?, &from, to.as_deref(), patch, output)).await
+                interruptible(history::diff(&home().map_err(of_sync)?, &from, to.as_deref(), patch, output)).await
             }
             Command::Checkout { out, at, .. } => {
-                interruptible(history::checkout(&home()?, at.as_deref(), &out, output)).await
+                interruptible(history::checkout(&home().map_err(of_sync)?, at.as_deref(), &out, output)).await
             }
             Command::Forget { path, timeout, .. } => {
-                let (origin, path) = (origin()?, path_args::unambiguous_path_in(dir, below, &path)?);
+                let (origin, path) = (origin().map_err(of_sync)?, path_args::unambiguous_path_in(dir, below, &path)?);
                 interruptible(forget(&origin, &path, timeout, output)).await
             }
             Command::Restore { path, at, with: Some(target), remote, reverted, timeout, .. } => {
@@ -161,18 +175,25 @@ impl Tool for Args {
                 within(timeout, restore_with::restore(dir, selection, (&target, &remote), output)).await
             }
             Command::Restore { path, at, timeout, .. } => {
-                if let Some(link) = origin()?.leading_link() {
+                if let Some(link) = origin().map_err(of_sync)?.leading_link() {
                     let selection = Selection { path: path_in(&path)?, at, reverted: false };
                     return within(timeout, restore_with::restore_source(link, selection, output)).await;
                 }
-                interruptible(restore(&home()?, &path_in(&path)?, at, timeout.unwrap_or(NO_TIME_LIMIT), output)).await
+                interruptible(restore(
+                    &home().map_err(of_sync)?,
+                    &path_in(&path)?,
+                    at,
+                    timeout.unwrap_or(NO_TIME_LIMIT),
+                    output,
+                ))
+                .await
             }
             Command::Agent { .. } => with::serve(synchronise::config(KEEP_ALL)).await,
-            Command::Verify { .. } => report::verify(&home()?, output),
+            Command::Verify { .. } => report::verify(&home().map_err(of_sync)?, output),
             Command::Gc { keep, dry_run, force, .. } => {
-                let home = origin()?.own.map_or_else(home, Ok)?;
-                let keep = match home.source()? {
-                    Some(_) => Limits::from(keep).or(Limits::default().in_force(&home)?),
+                let home = origin().map_err(of_sync)?.own.map_or_else(home, Ok).map_err(of_sync)?;
+                let keep = match home.source().map_err(of_sync)? {
+                    Some(_) => Limits::from(keep).or(Limits::default().in_force(&home).map_err(of_sync)?),
                     None => keep.into(),
                 };
                 interruptible(clean(&home, keep, dry_run, force, output)).await
@@ -207,19 +228,20 @@ async fn untrust(origin: &Origin, given: &str) -> Result<(), Failure> {
     let ended: Vec<_> =
         origin.links.iter().filter(|link| link.backup() == Some(id) && !link.home.is_running()).collect();
     for home in origin.homes() {
-        let mut peers = home.peers()?;
+        let mut peers = home.peers().map_err(of_sync)?;
         if peers.remove(&id).is_some() {
-            home.set_source(home.source()?.filter(|source| *source != id.to_string()))?;
-            home.set_peers(&peers)?;
+            home.set_source(home.source().map_err(of_sync)?.filter(|source| *source != id.to_string()))
+                .map_err(of_sync)?;
+            home.set_peers(&peers).map_err(of_sync)?;
             reload_trusted(home).await?;
         }
     }
-    Ok(ended.iter().try_for_each(|link| link.remove())?)
+    ended.iter().try_for_each(|link| link.remove()).map_err(of_sync)
 }
 
 /// Makes a running process apply the changed list of trusted peers.
 async fn reload_trusted(home: &Home) -> Result<(), Failure> {
-    let answer = control::send_quick::<Value>(home, &Request::Trust).await.map_err(Failure::from);
+    let answer = control::send_quick::<Value>(home, &Request::Trust).await.map_err(of_sync);
     answer.map(drop).inspect_err(|_| tracing::warn!("the change is saved, but open connections are not affected"))
 }
 
@@ -233,7 +255,7 @@ async fn wait(
     time: Duration,
     output: &Output,
 ) -> Result<(), Failure> {
-    let (trusted, dir) = (home.trusted()?, home.root.display());
+    let (trusted, dir) = (home.trusted().map_err(of_sync)?, home.root.display());
     if let Some(stranger) = peers.iter().find(|peer| !trusted.contains_key(peer)) {
         return Err(Failure::usage(format!("{dir} does not trust {stranger}: sync-peer status {dir} lists its peers")));
     }
@@ -243,14 +265,20 @@ async fn wait(
             let no_peers = || Failure::usage(format!("{dir} has no peers yet: add one with sync-peer pair {dir}"));
             let request = Request::Confirm { files: yes_delete.ok_or_else(no_peers)? };
             return control::send_quick::<Value>(home, &request)
-                .await?
+                .await
+                .map_err(of_sync)?
                 .map(drop)
                 .ok_or_else(|| not_running_error(home));
         }
         // A backup that 0.4.0 has listed here connects only to its link.
         [] => {
-            let is_source = home.has_only_backups()?;
-            home.peers()?.iter().filter(|(_, peer)| is_source || !peer.backup).map(|(id, _)| id.to_string()).collect()
+            let is_source = home.has_only_backups().map_err(of_sync)?;
+            home.peers()
+                .map_err(of_sync)?
+                .iter()
+                .filter(|(_, peer)| is_source || !peer.backup)
+                .map(|(id, _)| id.to_string())
+                .collect()
         }
         peers => peers.iter().map(DeviceId::to_string).collect(),
     };
@@ -260,7 +288,8 @@ async fn wait(
         now = wait_until_blocked(home, &peers) => return Err(blocked_error(&now)),
     };
     let Ok(answer) = answer else { return Err(wait_timeout_error(home, &peers).await) };
-    let now = answer?.ok_or_else(|| not_running_error(home))?.map_err(Error::Rejected)?;
+    let now =
+        answer.map_err(of_sync)?.ok_or_else(|| not_running_error(home))?.map_err(Error::Rejected).map_err(of_sync)?;
     output.result(&json!({ "event": "in_step", "peers": now.peers, "skipped": now.skipped }), || {
         let but = if now.refused.is_empty() { "" } else { ", except for files that a read-only peer changed" };
         let peers = now.named_or_connected(&peers);
@@ -295,7 +324,7 @@ async fn wait_until_blocked(home: &Home, peers: &[String]) -> SyncStatus {
 async fn wait_timeout_error(home: &Home, peers: &[String]) -> Failure {
     let time = control::START_TIMEOUT + Duration::from_secs(1);
     let answer = match timeout(time, control::send::<SyncStatus>(home, &Request::Status)).await {
-        Ok(Err(error @ Error::Unreachable(..))) => return error.into(),
+        Ok(Err(error @ Error::Unreachable(..))) => return of_sync(error),
         response => response.ok().and_then(Result::ok).flatten().and_then(Result::ok),
     };
     if peers.is_empty() && answer.as_ref().is_some_and(|now| now.peers.is_empty()) {
@@ -336,7 +365,7 @@ async fn restore(
     let late = |_| {
         Failure::new(Kind::Deadline, "timed out, perhaps because a peer must send the old version: raise --timeout")
     };
-    let done = timeout(time, request_or_run(home, request, KEEP_ALL)).await.map_err(late)??;
+    let done = timeout(time, request_or_run(home, request, KEEP_ALL)).await.map_err(late)?.map_err(of_sync)?;
     for one in done["restored"].as_array().into_iter().flatten() {
         output.result(one, || display_path(one))?;
     }
@@ -355,7 +384,8 @@ async fn forget(origin: &Origin, path: &RelPath, time: Duration, output: &Output
         Failure::new(Kind::Deadline, why)
     };
     let home = origin.home();
-    let deleted = if home.has_only_backups()? { origin.delete(path)? } else { Vec::new() };
+    let deleted =
+        if home.has_only_backups().map_err(of_sync)? { origin.delete(path).map_err(of_sync)? } else { Vec::new() };
     let own = origin.own.iter().map(|own| (own.clone(), path.clone()));
     let links = links_around(&home.root, path).into_iter().map(|(link, path)| (link.home, path));
     let mut done = None;
@@ -363,9 +393,9 @@ async fn forget(origin: &Origin, path: &RelPath, time: Duration, output: &Output
         let request = Request::Forget { path: hex::of(inside.as_bytes()) };
         match timeout(time, request_or_run(&home, request, KEEP_ALL)).await.map_err(late)? {
             // Each log has its own paths.
-            Err(Error::Rejected(_)) if !home.is_mirror()? && !is_logged(&home, &inside)? => {}
-            Err(error @ Error::Rejected(_)) => return Err(Failure::from(error).context(format!("'{path}'"))),
-            answer => done = done.or(Some(answer?)),
+            Err(Error::Rejected(_)) if !home.is_mirror().map_err(of_sync)? && !is_logged(&home, &inside)? => {}
+            Err(error @ Error::Rejected(_)) => return Err(of_sync(error).context(format!("'{path}'"))),
+            answer => done = done.or(Some(answer.map_err(of_sync)?)),
         }
     }
     if done.is_none() && deleted.is_empty() {
@@ -393,7 +423,7 @@ async fn forget(origin: &Origin, path: &RelPath, time: Duration, output: &Output
 
 async fn clean(home: &Home, keep: Keep, is_dry: bool, is_forced: bool, output: &Output) -> Result<(), Failure> {
     let request = Request::Clean { keep: keep.age, bytes: keep.bytes, is_dry, is_forced };
-    let done = request_or_run(home, request, keep).await?;
+    let done = request_or_run(home, request, keep).await.map_err(of_sync)?;
     let number = |key: &str| done[key].as_u64().unwrap_or_default();
     let (contents, bytes, left) = (number("contents"), number("bytes"), number("left"));
     if done["finds_writers"] == false && !is_forced && left > 0 {

@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::args::Pair;
 use super::synchronise::listen;
 use crate::command::{Failure, Kind, OrFail, Output, stdio};
+use crate::tools::remedies::of_sync;
 use netbelt_base::threads;
 use netbelt_sync::peer::noise::HandshakeError;
 use netbelt_sync::peer::pairing::PairingMessage;
@@ -44,7 +45,7 @@ pub(super) async fn pair(home: &Home, options: Pair, output: &Output) -> Result<
         output.result(&json!({ "event": "waits", "addr": addr.to_string() }), || {
             format!("run sync-peer pair DIR on the other side (from another network: sync-peer pair DIR THIS-MACHINE:{port})")
         })?;
-        Ok(find(home, listener, port, !options.no_discovery, on_hint).await?)
+        find(home, listener, port, !options.no_discovery, on_hint).await.map_err(of_sync)
     };
     let found = timeout(options.timeout, search).await;
     let mut connection = found.map_err(|_| {
@@ -94,7 +95,8 @@ pub(super) async fn pair(home: &Home, options: Pair, output: &Output) -> Result<
     home.trust(connection.peer, |peer| {
         peer.name = options.name.clone().or(peer.name.take());
         peer.addr = options.addr.clone().or(peer.addr.take());
-    })?;
+    })
+    .map_err(of_sync)?;
     let name = options.name.as_deref();
     output.result(&json!({ "event": "paired", "id": connection.peer.to_string(), "name": name }), || {
         format!("{} trusts {}", home.root.display(), name.map_or_else(|| connection.peer.to_string(), str::to_owned))

@@ -11,6 +11,7 @@ use netbelt_sync::peer::home::Home;
 use super::args::{Args, Command};
 use crate::command::{Failure, Kind};
 use crate::merge::{DeviceId, RelPath};
+use crate::tools::remedies::of_sync;
 
 /// Adds the DIR argument if the command line has none and the working directory is inside a synchronised directory or a source.
 pub(super) fn add_directory(given: Vec<OsString>) -> Vec<OsString> {
@@ -115,7 +116,7 @@ fn is_logged_in(dir: &Path, path: &RelPath) -> Result<bool, Failure> {
 
 /// Returns true if the event log contains `path` or a path below it.
 pub(super) fn is_logged(home: &Home, path: &RelPath) -> Result<bool, Failure> {
-    let paths = home.read_log(false)?.paths();
+    let paths = home.read_log(false).map_err(of_sync)?.paths();
     Ok(paths.range(path..).next().is_some_and(|at| at == path || at.is_below(path)))
 }
 
@@ -156,7 +157,7 @@ pub(super) fn find_peer(home: &Home, given: &str) -> Result<DeviceId, Failure> {
         Ok(id) => return Ok(id),
         Err(error) => error,
     };
-    let peers = home.peers()?;
+    let peers = home.peers().map_err(of_sync)?;
     let mut found: Vec<_> = peers.keys().filter(|id| peers[*id].name.as_deref() == Some(given)).collect();
     if found.is_empty() && given.len() >= 8 {
         found.extend(peers.keys().filter(|id| id.to_string().starts_with(given)));

@@ -17,23 +17,24 @@ use crate::folder::IgnoreRules;
 use crate::merge::{Entry, Event, RelPath};
 use crate::sync;
 use crate::tools::counted;
+use crate::tools::remedies::of_sync;
 
 /// Maximum number of waiting paths in the text of `status`.
 const MAX_WAITING_LINES: usize = 20;
 
 pub(super) async fn status(origin: &Origin, output: &Output) -> Result<(), Failure> {
     let home = origin.running();
-    let history = home.read_log(false)?;
+    let history = home.read_log(false).map_err(of_sync)?;
     let (now, unreachable) = match control::verified_status(home).await {
         Err(error @ Error::Unreachable(..)) => (None, Some(error.to_string())),
-        now => (now?, None),
+        now => (now.map_err(of_sync)?, None),
     };
     let (runs, has_answered) = (now.is_some(), matches!(now, Some(Ok(_))));
     let mut now = now.and_then(Result::ok).unwrap_or_default();
-    let (tree, disk, mut all) = (history.tree(), home.disk()?, Amount::default());
+    let (tree, disk, mut all) = (history.tree(), home.disk().map_err(of_sync)?, Amount::default());
     tree.iter().filter_map(|(_, node)| size_of(&node.entry)).for_each(|size| all.add_file(size));
     let conflicts = tree.conflicts().count();
-    let log = sync::log_bytes(&disk).map_err(home.read_error())?;
+    let log = sync::log_bytes(&disk).map_err(home.read_error()).map_err(of_sync)?;
     if !runs {
         let (rules, _) = IgnoreRules::read(&disk).unwrap_or_else(|error| {
             now.skipped.push(path_event("skip", &RelPath::root(), json!({ "why": error.to_string() })));
@@ -41,12 +42,12 @@ pub(super) async fn status(origin: &Origin, output: &Output) -> Result<(), Failu
         });
         now.left = verify::count_mismatches(&disk, tree, &rules);
     }
-    let kept = history_bytes(home).map_err(home.read_error())?;
-    let is_mirror = home.is_mirror()?;
+    let kept = history_bytes(home).map_err(home.read_error()).map_err(of_sync)?;
+    let is_mirror = home.is_mirror().map_err(of_sync)?;
     let (backups, backup_lines) = backups::status(origin)?;
     let mut peers = BTreeMap::new();
     for other in origin.homes() {
-        peers.extend(other.peers()?);
+        peers.extend(other.peers().map_err(of_sync)?);
         if !std::ptr::eq(other, home)
             && other.is_running()
             && let Ok(Some(Ok(link))) = control::verified_status(other).await
@@ -133,7 +134,7 @@ pub(super) async fn status(origin: &Origin, output: &Output) -> Result<(), Failu
 }
 
 pub(super) fn conflicts(home: &Home, output: &Output) -> Result<(), Failure> {
-    let history = home.read_log(false)?;
+    let history = home.read_log(false).map_err(of_sync)?;
     for (copy, of) in history.tree().conflicts() {
         let mut json = path_event("conflict", of, json!({}));
         put_path(&mut json, "copy", copy);
@@ -143,12 +144,12 @@ pub(super) fn conflicts(home: &Home, output: &Output) -> Result<(), Failure> {
 }
 
 pub(super) fn log(path: &RelPath, home: &Home, output: &Output) -> Result<(), Failure> {
-    let (history, device_names) = (home.read_log(false)?, DeviceNames::of(home)?);
+    let (history, device_names) = (home.read_log(false).map_err(of_sync)?, DeviceNames::of(home).map_err(of_sync)?);
     let path = logged_path(&history, path);
     let is_wanted = |other: &RelPath| path.is_root() || other == path || other.is_below(path);
     let mut events = history.events().filter(|event| is_wanted(&event.change.path)).peekable();
     if events.peek().is_none() && !path.is_root() {
-        return Err(Error::UnknownPath(path.clone()).into());
+        return Err(of_sync(Error::UnknownPath(path.clone())));
     }
     let what = |event: &Event| match &event.change.entry {
         None => ("deleted", None),
@@ -175,18 +176,33 @@ pub(super) fn log(path: &RelPath, home: &Home, output: &Output) -> Result<(), Fa
     output.results(events, json, text)
 }
 
+/// Ends a verification, because the directory cannot be read or a difference cannot be printed.
+struct Aborted(Failure);
+
+impl From<Error> for Aborted {
+    fn from(error: Error) -> Self {
+        Self(of_sync(error))
+    }
+}
+
 pub(super) fn verify(home: &Home, output: &Output) -> Result<(), Failure> {
     let mut different = 0;
     let (all, is_damaged) = verify::verify(home, |path, what| {
         different += 1;
-        output.result(&path_event("difference", path, json!({ "what": what })), || format!("{path}: {what}"))
-    })?;
+        let json = path_event("difference", path, json!({ "what": what }));
+        output.result(&json, || format!("{path}: {what}")).map_err(Aborted)
+    })
+    .map_err(|Aborted(failure)| failure)?;
     let json = json!({ "event": "verify", "files": all.files, "bytes": all.bytes, "different": different });
     output.result(&json, || format!("{all}: {}", counted(different, "difference")))?;
     let remedy = match (different, is_damaged) {
         (0, _) => return Ok(()),
-        (_, true) if home.source()?.is_some() => ". Move the damaged files away, and run the backup again",
-        _ if home.source()?.is_some() => ". A complete run of the backup repairs current files, but no old versions",
+        (_, true) if home.source().map_err(of_sync)?.is_some() => {
+            ". Move the damaged files away, and run the backup again"
+        }
+        _ if home.source().map_err(of_sync)?.is_some() => {
+            ". A complete run of the backup repairs current files, but no old versions"
+        }
         (_, true) if home.is_link() => ". Get the damaged files back with sync-peer restore DIR PATH --with BACKUP",
         _ if home.is_link() => ". The next run backs up these changes",
         (_, true) => ". Read docs/sync-peer.md#repair-damaged-files before you start sync-peer run",

@@ -18,6 +18,7 @@ use super::with;
 use crate::command::{Failure, Kind, Output};
 use crate::merge::RelPath;
 use crate::tools::counted;
+use crate::tools::remedies::of_sync;
 
 pub(super) async fn restore(
     dir: &Path,
@@ -79,7 +80,7 @@ pub(super) async fn restore_source(link: &Link, mut selection: Selection, output
     let Route { with, bring, remote_path } = link.record.route.clone();
     let target = Target::parse(with).map_err(Failure::local)?;
     if selection.at.is_none() {
-        selection.at = before_last_change(&link.home, &selection.path)?;
+        selection.at = before_last_change(&link.home, &selection.path).map_err(of_sync)?;
     }
     tracing::info!("restoring from {target}");
     restore(&link.home.root, selection, (&target, &RemoteProgram { bring, remote_path }), output).await

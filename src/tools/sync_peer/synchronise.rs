@@ -29,6 +29,7 @@ use super::event_output::{EventPrinter, describe};
 use super::with;
 use crate::command::{Failure, Kind, OrFail, Output, bar, ready};
 use crate::sync::{Copies, Keep, Notice};
+use crate::tools::remedies::of_sync;
 use crate::tools::{bind_failure, counted, resolve};
 use netbelt_base::tcp;
 use netbelt_base::threads;
@@ -51,7 +52,7 @@ pub(super) fn config(keep: Keep) -> Config {
         expects_peer: false,
         verifies_peers: false,
         describe,
-        explain: |error| Failure::from(error).to_string(),
+        explain: |error| of_sync(error).to_string(),
     }
 }
 
@@ -155,9 +156,9 @@ async fn synchronise_one(
         ..config(run.history.into())
     };
     let rules = run.rules.lines();
-    check_lines(&run.dir, &rules)?;
+    check_lines(&run.dir, &rules).map_err(of_sync)?;
     if !run.send_only && is_locked(&run.dir) {
-        return Err(Error::Locked(run.dir).into());
+        return Err(of_sync(Error::Locked(run.dir)));
     }
     let set_up = async |target| {
         let mut partner = with::partner_of(&run, target, &config, once.is_some(), output).await?;
@@ -165,7 +166,7 @@ async fn synchronise_one(
         Ok::<_, Failure>((home, Some(partner)))
     };
     let (home, mut partner) = match &run.with {
-        None => (Home::open(&run.dir)?, None),
+        None => (Home::open(&run.dir).map_err(of_sync)?, None),
         Some(target) => tokio::select! {
             () = stop.cancelled() => return Ok(()),
             () = crate::tools::at(deadline) => return Err(Failure::new(Kind::Unreachable, format!("{target} was not reached in time"))),
@@ -178,29 +179,30 @@ async fn synchronise_one(
     if let Some(unchanged) = partner.as_ref().and_then(|partner| partner.unchanged) {
         return report_unchanged(&run, &home, unchanged, printer, ready_output);
     }
-    let can_reach_peers = partner.is_some() || !run.no_discovery || !run.peer.is_empty() || !home.addrs()?.is_empty();
+    let can_reach_peers =
+        partner.is_some() || !run.no_discovery || !run.peer.is_empty() || !home.addrs().map_err(of_sync)?.is_empty();
     if once.is_some() && !can_reach_peers {
         return Err(Failure::usage(
             "--no-discovery leaves no peer to synchronise with: pass --peer HOST:PORT, or record the address with sync-peer pair DIR HOST:PORT",
         ));
     }
     let port = if partner.is_some() { None } else { Some(open_port(&run).await?) };
-    let has_peers = partner.is_some() || !home.trusted()?.is_empty();
+    let has_peers = partner.is_some() || !home.trusted().map_err(of_sync)?.is_empty();
     let yes_delete = partner.as_ref().and_then(|partner| partner.confirmed_deletions).or(run.yes_delete);
     let config = Config { expects_peer: can_reach_peers && has_peers, yes_delete, ..config };
-    if !run.receive_only && home.is_mirror()? {
+    if !run.receive_only && home.is_mirror().map_err(of_sync)? {
         tracing::warn!("{} was a mirror: without --receive-only, its changes are sent", run.dir.display());
     }
     if partner.is_none() || run.receive_only {
-        add_rules(&home.root, &rules, run.receive_only)?;
+        add_rules(&home.root, &rules, run.receive_only).map_err(of_sync)?;
         if !run.receive_only && is_in_work_tree(&home.root) {
-            put_on_standby(&home, &rules)?;
+            put_on_standby(&home, &rules).map_err(of_sync)?;
         }
     }
     let start = if once.is_some() && partner.is_some() { Worker::start_unwatched } else { Worker::start };
     let mut printer = printer.with_stop(stop.clone());
     let briefing = Briefing { pinned: rules, mirror: None, census: partner.as_mut().and_then(|it| it.census.take()) };
-    let mut worker = start(&home, config, &briefing, Box::new(move |event| printer.print(event)))?;
+    let mut worker = start(&home, config, &briefing, Box::new(move |event| printer.print(event))).map_err(of_sync)?;
     if !has_peers {
         let dir = run.dir.display();
         tracing::warn!("{dir} has no peers yet: add one with sync-peer pair {dir}");
@@ -228,7 +230,7 @@ async fn synchronise_one(
             worker.stop().await;
             return Err(failure);
         }
-        opened = &mut worker.opened => if opened.is_err() { return Err(worker.failed().await.into()) },
+        opened = &mut worker.opened => if opened.is_err() { return Err(of_sync(worker.failed().await)) },
     }
     let id = Some(home.id().to_string());
     let addr = port.as_ref().map(|(_, addr)| addr.to_string()).or_else(|| run.with.as_ref().map(ToString::to_string));
@@ -252,7 +254,7 @@ async fn synchronise_one(
     };
     let result = tokio::select! {
         () = stop.cancelled() => Ok(()),
-        error = worker.failed() => return Err(error.into()),
+        error = worker.failed() => return Err(of_sync(error)),
         // `wait_for` fails if the engine thread has exited, which must not count as success.
         Ok(now) = status_receiver.wait_for(is_done) => fail_if_skipped(&now.skipped),
         () = wait_until_all_blocked(last.clone()), if once.is_some() => Err(blocked_error(&last.borrow())),

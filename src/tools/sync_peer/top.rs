@@ -15,6 +15,7 @@ use crate::command::escape::harmless;
 use crate::command::{Failure, Kind, OrFail, Output};
 use crate::merge::DeviceId;
 use crate::tools::counted;
+use crate::tools::remedies::of_sync;
 use crate::tools::screen::Screen;
 
 /// Interval between status requests.
@@ -46,9 +47,9 @@ async fn follow(home: &Home, output: &Output, mut view: Option<View>) -> Result<
         let answer = match control::send::<Value>(home, &request).await {
             Err(_) if after.is_some() => {
                 tokio::time::sleep(POLL_INTERVAL).await; // retry once, because the process may have stopped during the request
-                control::send::<Value>(home, &request).await?
+                control::send::<Value>(home, &request).await.map_err(of_sync)?
             }
-            answer => answer?,
+            answer => answer.map_err(of_sync)?,
         };
         let Some(Ok(now)) = answer else {
             let stopped = format!("sync-peer run has stopped for {}", home.root.display());
@@ -139,7 +140,7 @@ fn head(home: &Home, now: &Value) -> String {
 }
 
 fn peers(home: &Home, now: &Value) -> Result<Vec<String>, Failure> {
-    let device_names = DeviceNames::of(home)?;
+    let device_names = DeviceNames::of(home).map_err(of_sync)?;
     let line = |device: &DeviceId| {
         let is = match &now["peers"][device.to_string()] {
             Value::Bool(true) => style("in sync").green().to_string(),
@@ -148,7 +149,7 @@ fn peers(home: &Home, now: &Value) -> Result<Vec<String>, Failure> {
         };
         format!("  {}  {is}", pad_str(&plain(&device_names.name(device)), 16, Alignment::Left, None))
     };
-    Ok([title("Peers")].into_iter().chain(home.trusted()?.keys().map(line)).collect())
+    Ok([title("Peers")].into_iter().chain(home.trusted().map_err(of_sync)?.keys().map(line)).collect())
 }
 
 fn downloads(now: &Value) -> Vec<String> {

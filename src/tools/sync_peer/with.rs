@@ -18,6 +18,7 @@ use super::first_meeting::FirstMeeting;
 use crate::command::{Failure, Kind, OrFail, Output, signals};
 use crate::pool::quote::quote;
 use crate::sync::Notice;
+use crate::tools::remedies::of_sync;
 
 /// How long a command that has failed or was stopped waits for the agent, which also stops on its own.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -73,7 +74,7 @@ pub(super) async fn close(partner: Partner, dir: &Path, must_confirm: bool) -> R
 pub(super) fn failure(error: PartnerError, dir: &Path) -> Failure {
     let (dir, anew) = (dir.display(), ". Mount its disk, or to fill it anew, run sync-peer");
     let (kind, remedy) = match error {
-        PartnerError::Local(error) => return error.into(),
+        PartnerError::Local(error) => return of_sync(error),
         PartnerError::Ssh(ssh::Error::NoSsh) => (Kind::Local, ": install the OpenSSH client".to_owned()),
         PartnerError::Ssh(ssh::Error::Start(_)) => (Kind::Local, String::new()),
         PartnerError::Ssh(ssh::Error::Unreachable { .. }) | PartnerError::Lost { .. } => {
@@ -141,5 +142,5 @@ pub(super) async fn serve(config: Config) -> Result<(), Failure> {
             EventPrinter::default().print(event);
         }
     };
-    fail_if_skipped(&agent::serve(config, on_event, &signals::stop_token()?).await?)
+    fail_if_skipped(&agent::serve(config, on_event, &signals::stop_token()?).await.map_err(of_sync)?)
 }

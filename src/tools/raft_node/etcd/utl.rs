@@ -16,6 +16,7 @@ use crate::node_id::NodeId;
 use crate::tools::backup_source;
 use crate::tools::node::default_id;
 use crate::tools::raft_node::restore::{Plan, restore};
+use crate::tools::remedies::of_restore;
 
 pub(crate) const NAME: &str = "etcdutl";
 /// Keeps the revisions short enough for Lua.
@@ -173,10 +174,10 @@ fn server_directory(name: Option<NodeId>) -> String {
 async fn status(file: &Path, format: Format, output: &Output) -> Result<(), Failure> {
     let mut backup = backup_source::open(file).await?;
     let mut read = move || {
-        let contents = backup.verify()?;
+        let contents = backup.verify().map_err(of_restore)?;
         let (revision, keys) = (contents.header.version.saturating_add(1), contents.keys());
-        let (_, fingerprint) = backup.seed(contents, |_| true)?.expect("each chunk is taken");
-        Ok::<_, Failure>([fingerprint >> 32, revision, keys, backup.file_bytes()?])
+        let (_, fingerprint) = backup.seed(contents, |_| true).map_err(of_restore)?.expect("each chunk is taken");
+        Ok::<_, Failure>([fingerprint >> 32, revision, keys, backup.file_bytes().map_err(of_restore)?])
     };
     let [hash, revision, keys, size] = threads::blocking("status", move || Ok(read())).await.or_fail(Kind::Local)??;
     let json = json!({ "hash": hash, "revision": revision, "totalKey": keys, "totalSize": size });

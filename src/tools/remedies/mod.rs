@@ -1,0 +1,9 @@
+//! Gives the errors of the large libraries their exit codes and remedies. The libraries must not name a tool's options.
+
+mod dht;
+mod store;
+mod sync;
+
+pub(super) use dht::of_dht;
+pub(super) use store::{code_of, of_backup, of_client, of_restore};
+pub(super) use sync::of_sync;
