@@ -67,6 +67,9 @@ fn rolled_back_writes_are_saved_to_file() {
         after = format!("&after={next}");
     }
     assert_eq!(paged, lines);
+    let (in_file, _) = after.rsplit_once(':').unwrap();
+    let beyond_end = replicas.get(0, &format!("/rejected?limit=7{in_file}:{}", u64::MAX)).expect(200).json();
+    assert_eq!(beyond_end["writes"], serde_json::json!([]));
     assert_eq!(replicas.get(1, "/rejected").expect(200).json()["writes"], serde_json::json!([]));
     assert_eq!(replicas.node(0).process.out.event("rejected")["writes"], 20);
     let metrics = replicas.get(0, "/metrics").expect(200).text();

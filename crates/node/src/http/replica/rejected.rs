@@ -208,6 +208,8 @@ impl RejectedFiles {
                 Some(_) | None => 0,
             };
             let mut file = File::open(self.dir.join(&name))?;
+            // A seek beyond the largest possible file would fail.
+            let start = start.min(file.metadata()?.len());
             file.seek(SeekFrom::Start(start))?;
             let mut at = start;
             for line in BufReader::new(file).lines() {
