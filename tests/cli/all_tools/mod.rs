@@ -1,6 +1,7 @@
 //! Tests of what several tools share.
 
 mod completion;
+mod contract;
 mod conventions;
 mod demo;
 mod disk_space;

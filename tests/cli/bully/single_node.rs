@@ -278,7 +278,10 @@ fn wait_subcommand_prints_elected_leader() {
     let (node, _dir) = alone();
     let addr = node.addr.to_string();
     assert_eq!(elect(&["wait", &addr, "--leader", "7"]).expect(0).stdout, "7\n");
-    assert_eq!(elect(&["wait", &addr, "--json"]).expect(0).json(), serde_json::json!({ "leader": 7, "term": 1 }));
+    assert_eq!(
+        elect(&["wait", &addr, "--json"]).expect(0).json(),
+        serde_json::json!({ "leader": 7, "term": 1, "leaderId": 7 })
+    );
     let other = elect(&["wait", &addr, "--leader", "8", "--timeout", "3s"]).expect(124);
     other.expect_stderr(&["did not report node 8 as the leader within 3s", "its leader is node 7"]);
     elect(&["wait", "127.0.0.1:1", "--timeout", "200ms"]).expect(124).expect_stderr(&["127.0.0.1:1"]);

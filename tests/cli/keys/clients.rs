@@ -53,9 +53,18 @@ fn curl_needs_the_token_except_for_health_checks() {
     for path in ["/health", "/livez", "/readyz"] {
         assert!(get(path, &[]).ends_with("200"), "{path}");
     }
-    for path in
-        ["/kv/colour", "/status", "/debug", "/metrics", "/events", "/snapshot", "/members", "/health/", "/other"]
-    {
+    for path in [
+        "/kv/colour",
+        "/status",
+        "/openapi.json",
+        "/debug",
+        "/metrics",
+        "/events",
+        "/snapshot",
+        "/members",
+        "/health/",
+        "/other",
+    ] {
         assert!(get(path, &[]).ends_with("401"), "{path}");
     }
     assert!(get("/kv/colour", &["-u", &format!("ada:{}", keys.token("a"))]).ends_with("200"));

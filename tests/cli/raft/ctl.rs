@@ -88,7 +88,29 @@ fn exit_code_is_1_if_key_is_missing() {
         assert_eq!(result.stdout, "");
     }
     let event = fixture.ctl(&["--json", "get", "k"]).expect(1).json();
-    assert_eq!(event, json!({ "event": "error", "kind": "no", "message": "key not found: k" }));
+    assert_eq!(event, json!({ "event": "error", "kind": "no", "message": "key not found: k", "code": "not_found" }));
+}
+
+#[test]
+fn negative_results_have_different_codes() {
+    let fixture = Fixture::new();
+    fixture.prints(&["set", "k", "1"]);
+    let holder = Process::start(fixture.command(&["lock", "held", "--json"]));
+    holder.out.event("acquired");
+    for (line, code) in [
+        ("del other", "not_found"),
+        ("cas k 2 3", "condition_failed"),
+        ("cas other 2 3", "condition_failed"),
+        ("set k 2 --if-absent", "condition_failed"),
+        ("set k 2 --lease 12345", "no_lease"),
+        ("lease show 12345", "no_lease"),
+        ("lock held --no-wait", "locked"),
+        ("members remove n9", "not_found"),
+    ] {
+        let arguments: Vec<_> = ["--json"].into_iter().chain(line.split(' ')).collect();
+        let event = fixture.ctl(&arguments).expect(1).json();
+        assert_eq!([&event["kind"], &event["code"]], ["no", code], "{line}");
+    }
 }
 
 #[test]
@@ -117,7 +139,7 @@ fn json_output_has_one_object_per_line() {
     assert_eq!(json(&["list"]), json!({ "key": "k", "value": "v", "version": 1 }));
     assert_eq!(json(&["list", "--keys"]), json!({ "key": "k", "version": 1 }));
     assert_eq!(json(&["del", "k"]), json!({ "key": "k", "deleted": true }));
-    assert_eq!(json(&["leader"]), json!({ "leader": "n1", "addr": fixture.node.addr.to_string() }));
+    assert_eq!(json(&["leader"]), json!({ "leader": "n1", "leaderId": "n1", "addr": fixture.node.addr.to_string() }));
     let status = json(&["status"]);
     for (field, value) in [("nodeId", json!("n1")), ("state", json!("leader")), ("health", json!("ok"))] {
         assert_eq!(status[field], value, "{status}");

@@ -39,6 +39,7 @@ fn ready_event_is_written_to_stdout_and_ready_file() {
     let node = TestNode::start(command);
     let expected = json!({
         "event": "ready", "tool": "raft-node", "id": "n1", "addr": node.addr.to_string(), "pid": node.process.pid(),
+        "nodeId": "n1", "ts": node.ready["ts"],
     });
     assert_eq!(node.ready, expected);
     let text = fs::read_to_string(&file).unwrap();
@@ -296,7 +297,10 @@ fn node_prints_event_after_joining_cluster() {
     let mut node = TestNode::start(command);
     let joined = node.process.out.event("joined");
     let cluster = first.get("/status").json()["clusterId"].clone();
-    assert_eq!(joined, json!({ "event": "joined", "id": "n2", "cluster": cluster }));
+    assert_eq!(
+        joined,
+        json!({ "event": "joined", "id": "n2", "cluster": cluster, "nodeId": "n2", "ts": joined["ts"] })
+    );
     let status = node.get("/status").json();
     assert!(status["members"].as_array().unwrap().iter().any(|member| member["id"] == "n2"), "{status}");
     assert!(!node.process.err.text().contains("WARN refused"), "{}", node.process.err.text());
@@ -625,7 +629,7 @@ fn node_logs_to_stderr_unless_quiet_option_is_set() {
     node.process.err.line_with("leader in term 1");
     assert!(node.process.out.text().lines().all(|line| serde_json::from_str::<Value>(line).is_ok()), "JSON lines only");
     let role: Value = serde_json::from_str(&node.process.out.line_with(r#""event":"role""#)).unwrap();
-    assert_eq!(role, json!({ "event": "role", "state": "leader", "term": 1, "leader": "n1" }));
+    assert_eq!(json!([role["state"], role["term"], role["leader"]]), json!(["leader", 1, "n1"]));
     let mut quiet = node_in(dir.path(), "n2");
     quiet.arg("-q");
     let mut quiet = TestNode::start(quiet);

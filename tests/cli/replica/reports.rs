@@ -108,7 +108,7 @@ fn stdout_has_one_json_event_per_line() {
     let (mut node, _dir) = single_node();
     let role = node.process.out.event("role");
     let fields: Vec<_> = role.as_object().unwrap().keys().collect();
-    assert_eq!(fields, ["event", "role", "term", "leader", "reason"]);
+    assert_eq!(fields, ["event", "role", "term", "leader", "reason", "leaderId", "nodeId", "ts"]);
     assert_eq!(
         (&role["role"], &role["leader"], &role["reason"]),
         (&object!("leader"), &object!("node-1"), &object!("start"))

@@ -63,7 +63,8 @@ fn bully_elect_gives_the_reason_for_an_election() {
     electors.kill(3);
     let elected = events.until(|event| event["role"] == "leader");
     assert!(["heartbeat-timeout", "lower-id-asked"].contains(&elected["reason"].as_str().unwrap()), "{elected}");
-    assert_eq!(elected["leader"], 2);
+    assert_eq!([&elected["leader"], &elected["leaderId"], &elected["nodeId"]], [2; 3].map(Value::from).each_ref());
+    assert!(elected["ts"].is_string(), "{elected}");
     assert!(electors.status(2).unwrap()["leaderForMs"].is_u64());
     assert_eq!(electors.stop(2), Some(0));
     assert!(events.0.until_closed().is_ok());
