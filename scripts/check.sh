@@ -100,11 +100,12 @@ group_lints() {
     in_parallel "$@" 'cargo clippy --locked --features nats --all-targets --quiet -- -D warnings'
 }
 
-test_queue() {
-    scripts/test.sh --features nats --no-fail-fast --package netbelt --package netbelt-pool --package netbelt-pool-tool \
-        --lib --test cli -- queue:: "$@"
+# The feature changes the dependencies of all crates, so the gate builds only worker-pool with it, and reuses the test program.
+group_queue() {
+    scripts/test.sh --package netbelt-pool --package netbelt-pool-tool --package netbelt-standalone \
+        --features netbelt-standalone/worker-pool,netbelt-standalone/nats -- queue::
+    NETBELT_QUEUE=1 NETBELT_STANDALONE=$root/target/debug/examples scripts/test.sh --test cli -- queue:: pool::usage::
 }
-group_queue() { test_queue pool::usage::; }
 
 group_exercises() {
     build --examples
@@ -122,7 +123,8 @@ browser_tests='netsim::course:: netsim::play:: view::page:: browser_reads real_b
 group_slow() {
     # shellcheck disable=SC2046,SC2086 # the names are words
     scripts/test.sh --slow $(printf -- '--skip %s ' $browser_tests)
-    test_queue --ignored
+    scripts/test.sh --features nats --no-fail-fast --package netbelt --package netbelt-pool --package netbelt-pool-tool \
+        --lib --test cli -- queue:: --ignored
 }
 
 group_browser() {

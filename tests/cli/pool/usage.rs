@@ -39,8 +39,6 @@ fn invalid_arguments_are_rejected_with_hint() {
     run_pool("a", &["--resume-failed", "--", "echo"]).expect(2).expect_stderr(&["--joblog"]);
     run_pool("a", &["--shell", "--", "echo '{}'"]).expect(2).expect_stderr(&["single quotes"]);
     run_pool("a", &["--wd", "...", "echo"]).expect(2).expect_stderr(&["--workdir ...", "not supported"]);
-    #[cfg(feature = "nats")]
-    run(pool(&["work", "nats://127.0.0.1:25000/q", "{} --version"])).expect(2).expect_stderr(&["must not choose"]);
     run_pool("a", &["--frob", "--", "echo"]).expect(2).expect_stderr(&["--frob", "--help"]);
     run(pool(&["--keep-order", "demo"])).expect(2).expect_stderr(&["demo --help"]);
     run(pool(&["demo", "--workers", "0"])).expect(2).expect_stderr(&["--workers"]);

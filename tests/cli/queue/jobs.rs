@@ -208,6 +208,9 @@ fn other_program_can_publish_a_job() {
 
 #[test]
 fn job_cannot_choose_the_program() {
+    if !super::has_feature() {
+        return;
+    }
     for command in [
         &["--shell"][..],
         &["{}"],

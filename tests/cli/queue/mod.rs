@@ -4,19 +4,12 @@ use std::process::Command;
 
 use crate::common::{run, run_with, worker_pool, write_script};
 
-#[cfg(feature = "nats")]
 mod access;
-#[cfg(feature = "nats")]
 mod cluster;
-#[cfg(feature = "nats")]
 mod faults;
-#[cfg(feature = "nats")]
 mod jobs;
-#[cfg(feature = "nats")]
 mod server;
-#[cfg(feature = "nats")]
 mod storage;
-#[cfg(feature = "nats")]
 mod workers;
 
 fn pool(arguments: &[&str]) -> Command {
@@ -25,10 +18,25 @@ fn pool(arguments: &[&str]) -> Command {
     command
 }
 
+/// `NETBELT_QUEUE=1` states that the worker-pool in `NETBELT_STANDALONE` has the feature. It builds much faster than all tools and tests.
+fn is_built_in() -> bool {
+    cfg!(feature = "nats") || std::env::var_os("NETBELT_QUEUE").is_some()
+}
+
+/// Returns true if worker-pool has the feature. Otherwise reports that the test is skipped.
+fn has_feature() -> bool {
+    if !is_built_in() {
+        crate::common::skip("FEATURES=nats");
+    }
+    is_built_in()
+}
+
 #[test]
-#[cfg(not(feature = "nats"))]
-fn build_without_the_feature_names_the_feature() {
-    crate::common::skip("FEATURES=nats, for all tests of the queue");
+fn subcommand_names_the_feature_only_if_it_is_missing() {
+    if is_built_in() {
+        run(pool(&["work", "nats://127.0.0.1:1/q", "{} --version"])).expect(2).expect_stderr(&["must not choose"]);
+        return;
+    }
     for subcommand in ["submit", "work", "results", "runs", "dead"] {
         run(pool(&[subcommand, "nats://127.0.0.1:1/resize"])).expect(2).expect_stderr(&["--features nats"]);
     }

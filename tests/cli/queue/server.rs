@@ -20,12 +20,15 @@ pub(super) struct Nats {
 }
 
 impl Nats {
-    /// Starts a server with JetStream. Returns `None` if `nats-server` is not installed.
+    /// Starts a server with JetStream. Returns `None` if the test must be skipped.
     pub(super) fn start() -> Option<Self> {
         Self::with_settings("jetstream { store_dir: store }")
     }
 
     pub(super) fn with_settings(settings: &str) -> Option<Self> {
+        if !super::has_feature() {
+            return None;
+        }
         if server().arg("--version").output().is_err() {
             crate::common::skip("nats-server");
             return None;

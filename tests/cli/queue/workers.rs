@@ -113,6 +113,9 @@ fn timeout_ends_the_daemons_of_a_queued_job() {
 
 #[test]
 fn signal_while_connecting_ends_with_a_summary() {
+    if !super::has_feature() {
+        return;
+    }
     for (arguments, code) in [(&["work", "true"][..], 0), (&["results"], 143), (&["dead"], 143), (&["runs"], 143)] {
         let silent = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("nats://{}/q", silent.local_addr().unwrap());
