@@ -1,7 +1,29 @@
 //! The iterative search for the nodes closest to an id, in one network (Kademlia §2.3).
 //!
-//! A lookup queries the closest known nodes for closer nodes, a few at a time, until the closest nodes have all responded. If a query times
-//! out, the lookup continues with the next node, but still accepts a late response.
+//! *Kademlia* is Maymounkov and Mazières, "Kademlia: A Peer-to-peer Information System Based on the XOR Metric" (2002).
+//!
+//! Nodes and values have ids of 160 bits, and the distance between two ids is their XOR ([`super::id`]). A value is stored on the [`K`]
+//! nodes closest to its id. Each node has contacts at every distance, but most of them near its own id ([`super::table`]). A node closer
+//! to the target can therefore name still closer ones. Each hop usually at least halves the distance, so n nodes need O(log n) hops.
+//!
+//! With ids of 4 bits, a lookup of `1101` could query `0110` (distance 11), which names `1000` (5), which names `1100` (1).
+//!
+//! A [`Lookup`] does no I/O: its caller sends the queries, and reports each result. These are the paper's steps, in reading order:
+//!
+//! | Kademlia §2.3 | implementation |
+//! |---|---|
+//! | start with the closest nodes of the own routing table | [`Lookup::new`] |
+//! | query the closest candidates, [`ALPHA`] at a time | [`Lookup::next`] |
+//! | add the nodes of each response; if none is closer, query all of the closest `K` at once | [`Lookup::on_response`] |
+//! | skip a node that times out, but accept its late response | [`Lookup::on_timeout`] |
+//! | stop when the closest `K` candidates have responded | [`Lookup::is_done`], [`Lookup::responders`] |
+//!
+//! At first, read [`Lookup::window`] as "the closest `K` candidates that have not timed out", and skip these extensions:
+//!
+//! - bootstrap nodes, of which only the address is known ([`Lookup::next_bootstrap_addr`])
+//! - second queries, after a lost datagram or to a node that ignores `get` ([`QueryKind`])
+//! - a wider search if the closest nodes store no data ([`Probes`])
+//! - limits for nodes that share an address or crowd around the target, against Sybil attacks ([`Lookup::window`])
 
 use std::collections::BTreeMap;
 
