@@ -17,7 +17,8 @@ echo "This exercise needs curl."
 explain_pasting
 
 start() {
-    show "bully-elect --id $1 --listen \$n$1 --quorum --heartbeat 100ms --timeout 1s --grace 300ms --cut -- sh job.sh >>job.log 2>$1.log & pid$1=\$!"
+    show_wrapped "bully-elect --id $1 --listen \$n$1 --quorum --heartbeat 100ms --timeout 1s --grace 300ms --cut" \
+        "-- sh job.sh >>job.log 2>$1.log & pid$1=\$!"
 }
 # takes_over ID: waits until this node leads and runs the job.
 takes_over() {

@@ -14,8 +14,10 @@ node() { echo "127.0.0.1:$((port + $1 - 1))"; }
 step "Start twenty nodes, each with the addresses of two nodes"
 warn_of_speed
 show "export DHT_BOOTSTRAP=$(node 1),$(node 2) XDG_DATA_HOME=\"\$PWD\""
-show "for i in \$(seq 20); do dht-node --listen 127.0.0.1:\$(($((port - 1)) + i)) >\$i.log 2>&1 & echo \$! >\$i.pid; done"
-show 'for i in $(seq 20); do until grep -qs joined $i.log; do sleep 0.1; done; done'
+show_function start_node 'dht-node --listen 127.0.0.1:$1 >$1.log 2>&1 & echo $! >$1.pid'
+last=$((port + 19))
+show "for p in \$(seq $port $last); do start_node \$p; done"
+show "for p in \$(seq $port $last); do until grep -qs joined \$p.log; do sleep 0.1; done; done"
 
 step "Store a value"
 ask "dht-put contacts the third node. Which nodes store the value, and how does a client of the ninth node find them?"
@@ -32,7 +34,7 @@ answer "Yes. dht-put splits it into chunks, and stores each under its own hash. 
 
 step "Every second node crashes"
 ask "About half of the value's eight replicas are lost. Does a lookup need a repair first?"
-show 'for i in $(seq 2 2 20); do kill -9 $(cat $i.pid); rm $i.pid; done'
+show "for p in \$(seq $((port + 1)) 2 $last); do kill -9 \$(cat \$p.pid); rm \$p.pid; done"
 show "dht-get \$address --trace --bootstrap $(node 9)" '^hello, world$'
 output_has 'has it'
 answer "No. The lookup queries several nodes in parallel, and skips those that time out. One surviving replica is enough."

@@ -33,24 +33,30 @@ for_both() { show "for i in 1 2; do $1; done"; }
 
 # The addresses are public, because dht-node applies other rules to private ones.
 step "Build an internet, and two homes with NAT routers"
-show "for ns in $namespaces; do ip netns add \$ns && ip -n \$ns link set lo up; done"
+show "for n in $namespaces; do ip netns add \$n; done"
+show "for n in $namespaces; do ip -n \$n link set lo up; done"
 show 'ip -n dht-public addr add 9.9.0.1/32 dev lo'
 for_both 'ip -n dht-router$i link add wan type veth peer name line$i netns dht-public'
 for_both 'ip -n dht-router$i link add lan type veth peer name eth0 netns dht-home$i'
-for_both 'ip -n dht-public addr add 9.9.$i.1/24 dev line$i && ip -n dht-public link set line$i up'
-for_both 'ip -n dht-router$i addr add 9.9.$i.2/24 dev wan && ip -n dht-router$i link set wan up'
-for_both 'ip -n dht-router$i addr add 192.168.1.1/24 dev lan && ip -n dht-router$i link set lan up'
-for_both 'ip -n dht-home$i addr add 192.168.1.2/24 dev eth0 && ip -n dht-home$i link set eth0 up'
-for_both 'ip -n dht-router$i route add default via 9.9.$i.1 && ip -n dht-home$i route add default via 192.168.1.1'
-for_both 'ip netns exec dht-router$i nft "table ip nat { chain out { type nat hook postrouting priority srcnat; oifname wan masquerade; }; }"'
-show 'for ns in dht-public dht-router1 dht-router2; do ip netns exec $ns sysctl -qw net.ipv4.ip_forward=1; done'
+show_function bring_up 'ip -n $1 addr add $3 dev $2 && ip -n $1 link set $2 up'
+for_both 'bring_up dht-public line$i 9.9.$i.1/24'
+for_both 'bring_up dht-router$i wan 9.9.$i.2/24'
+for_both 'bring_up dht-router$i lan 192.168.1.1/24'
+for_both 'bring_up dht-home$i eth0 192.168.1.2/24'
+for_both 'ip -n dht-router$i route add default via 9.9.$i.1'
+for_both 'ip -n dht-home$i route add default via 192.168.1.1'
+show "rules='type nat hook postrouting priority srcnat; oifname wan masquerade'"
+for_both 'ip netns exec dht-router$i nft "table ip nat { chain out { $rules; }; }"'
+for_both 'ip netns exec dht-router$i sysctl -qw net.ipv4.ip_forward=1'
+show 'ip netns exec dht-public sysctl -qw net.ipv4.ip_forward=1'
 
 step "Start a public node, and a node in each home"
 ask "Can a node behind NAT join the DHT, and can the other home reach it?"
 show 'export DHT_BOOTSTRAP=9.9.0.1:6881; hash=0123456789abcdef0123456789abcdef01234567'
-show 'ip netns exec dht-public dht-node --listen 9.9.0.1:6881 >public.log 2>&1 & echo $! >pids'
+show_function start_node 'ip netns exec dht-$1 dht-node --listen $2:6881 >$1.log 2>&1 & echo $! >>pids'
+show 'start_node public 9.9.0.1'
 show_until 'grep -s ready public.log'
-for_both 'ip netns exec dht-home$i dht-node --listen 192.168.1.2:6881 >home$i.log 2>&1 & echo $! >>pids'
+for_both 'start_node home$i 192.168.1.2'
 for_both 'until grep -s joined home$i.log; do sleep 0.1; done'
 show_failure 'ip netns exec dht-home1 dht-get $hash --bootstrap 9.9.2.2:6881 --timeout 500ms'
 answer "It can join, because its outgoing query creates a NAT mapping for the reply. The other home cannot reach it: an unsolicited" \
@@ -74,5 +80,5 @@ answer "The public address of its router, because a node records the source addr
 
 step "Clean up"
 show 'kill $(cat pids) && wait $(cat pids); unset DHT_BOOTSTRAP'
-show "for ns in $namespaces; do ip netns del \$ns; done"
+show "for n in $namespaces; do ip netns del \$n; done"
 verdict

@@ -12,7 +12,8 @@ addr=127.0.0.1:$port
 
 # serve OPTIONS: starts a server, and waits until it listens.
 serve() {
-    show "rm -f log; tcp-echo serve --listen $addr${1:+ $1} >log 2>&1 & server=\$!"
+    [ ! -e log ] || show 'rm log'
+    show "tcp-echo serve --listen $addr${1:+ $1} >log 2>&1 & server=\$!"
     show_until 'grep -qs ready log'
 }
 stop() { show "kill \$server && wait \$server"; }
@@ -47,8 +48,8 @@ answer "No. The server accepts the connection, sends an error and closes it. Oth
 
 step "A greeting instead of an echo"
 ask "Can a server send data to a client that sends nothing?"
-serve "--greet 'Hello from server' --hangup"
-show "tcp-echo send $addr </dev/null" '^Hello from server$'
+serve '--greet Welcome --hangup'
+show "tcp-echo send $addr </dev/null" '^Welcome$'
 stop
 answer "Yes. TCP is full duplex: either side can send first, and each direction is closed separately."
 

@@ -352,13 +352,22 @@ quoted() {
 # show LINE [PATTERN [CODE]]: prints a command line, runs it in this shell, and prints its output. Fails unless a line of the output matches
 # the extended regular expression PATTERN and the exit code matches the glob CODE (0). Needs begin_demo.
 # The shown lines of an exercise must work when pasted at once: they include every action and every wait, and use only variables that they
-# set. A variable holds one word, because zsh does not split it.
+# set. A variable holds one word, because zsh does not split it. A printed line has at most 100 characters.
 show() {
     printf '%s$ %s%s\n' "$bold" "$1" "$plain"
     yields "$@" || reject "$@"
     print_output
     checks=$((checks + 1))
 }
+# show_wrapped START REST [PATTERN]: shows a command that continues on a second line.
+show_wrapped() { show "$(printf '%s \\\n    %s' "$1" "$2")" "${3:-}"; }
+# show_function NAME BODY: shows the definition of a function, unless it has been shown before.
+show_function() {
+    case $shown_functions in *" $1 "*) return ;; esac
+    shown_functions="$shown_functions $1 "
+    show "$1() { $2; }"
+}
+shown_functions=''
 # show_failure LINE [PATTERN]: shows a command that must fail.
 show_failure() { show "$1" "${2:-}" '[1-9]*'; }
 # show_until CONDITION [PATTERN]: shows a loop that waits until the command line CONDITION succeeds.
@@ -371,8 +380,9 @@ show_when() {
 }
 # show_addresses COUNT: stores the addresses from $port on in the variables n1, n2, ...
 show_addresses() { show "$(for number in $(seq "$1"); do echo "n$number=127.0.0.1:$((port + number - 1))"; done | xargs)"; }
-# address_in VARIABLE: prints shell code for the address of the node whose name is in VARIABLE.
-address_in() { echo "127.0.0.1:\$(($((port - 1)) + \${$1#n}))"; }
+# Defines address_of, which prints the address of a named node. Needs `show_addresses 3`.
+# shellcheck disable=SC2016  # `show` evaluates it
+show_address_of() { show_function address_of 'case $1 in n1) echo $n1 ;; n2) echo $n2 ;; n3) echo $n3 ;; esac'; }
 # Prints the output of the last shown command.
 output() { cat "$work/.output"; }
 # output_has PATTERN...: fails unless each extended regular expression matches a line of that output.

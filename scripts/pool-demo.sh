@@ -17,14 +17,14 @@ answer "The first worker that becomes idle. All workers take jobs from one queue
 
 step "The order of results"
 ask "Four jobs run at a time, and later jobs are faster. In which order does --keep-order print the results?"
-show "seq 1 8 | worker-pool -j 4 --keep-order -- sh -c 'sleep 0.\$((9 - \$1)); echo \$1 squared is \$((\$1 * \$1))' sh"
-[ "$(output | sed -n 's/ squared.*//p' | tr -d '\n')" = 12345678 ] || fail "the results are out of order"
+show "seq 8 -1 1 | worker-pool -j 4 --keep-order -- sh -c 'sleep 0.\$1; echo slept 0.\$1' sh"
+[ "$(output | sed -n 's/^slept 0.//p' | tr -d '\n')" = 87654321 ] || fail "the results are out of order"
 answer "In the order of the input. The pool buffers a result until all earlier jobs have finished."
 
 step "A job fails"
 ask "The second of three jobs fails. Does the third job run?"
-show "printf '%s\n' a b c | worker-pool -j 1 -- sh -c 'test \$1 != b && echo did \$1' sh; echo exit code \$?"
-output_has 'job 2 \(b\)' '^did c$' '^exit code 1$'
+show "seq 3 | worker-pool -j 1 -- sh -c 'test \$1 != 2 && echo did \$1' sh; echo exit code \$?"
+output_has 'job 2 \(2\)' '^did 3$' '^exit code 1$'
 answer "Yes. The pool reports the failure, runs the other jobs, and exits with 1."
 
 step "A job times out"
@@ -38,7 +38,8 @@ if command -v setsid >/dev/null; then detach=setsid; else detach='perl -e "setpg
 if [ "$(uname -s)" = Linux ] && [ ! -e /proc/self ]; then                                            # optional
     echo "SKIPPED a part of $name: needs a list of the processes" >&2
 else
-    show "echo 1000 | worker-pool --timeout 1s -- sh -c '$detach sleep \$1 >/dev/null 2>&1 & echo \$! >apart; wait' sh" '' 1
+    show "job='$detach sleep \$1 >/dev/null 2>&1 & echo \$! >apart; wait'"
+    show "echo 1000 | worker-pool --timeout 1s -- sh -c \"\$job\" sh" '' 1
     [ -z "$(command_line "$(cat apart)")" ] || fail "the child process in another group is still running"
 fi
 
@@ -57,8 +58,8 @@ show "cut -f 1,7,9 log"
 answer "Only zero and three. The pool finds a job in the log by its command, not by its position in the input."
 
 step "The first success ends the others"
-show "printf '%s\n' 1000 0.1 2000 | worker-pool -j 3 --first -- sh -c 'sleep \$1; echo \$1 was the quickest' sh"
-[ "$(output | grep quickest)" = '0.1 was the quickest' ] || fail "the output of another job was printed"
+show "printf '%s\n' 1000 0.1 2000 | worker-pool -j 3 --first -- sh -c 'sleep \$1; echo \$1 wins' sh"
+[ "$(output | grep wins)" = '0.1 wins' ] || fail "the output of another job was printed"
 
 step "Shell injection"
 ask "An input line contains '; touch pwned'. Does --shell run it?"

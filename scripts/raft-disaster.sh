@@ -15,7 +15,7 @@ compare_keys() { show 'raft-ctl --nodes $n1 list key/ --json --timeout 30s | cmp
 
 step "Start three nodes, and write keys"
 show_up 3
-show_addresses 1
+show_addresses 3
 show 'for i in $(seq 30); do raft-ctl set key/$i "value $i" --timeout 30s; done | tail -n 1' '^ok'
 show 'raft-ctl del key/30 --timeout 30s'
 show_until 'raft-ctl transfer n1'
@@ -45,7 +45,8 @@ step "Force a new cluster"
 ask "How can n1 accept writes again, and what is the risk?"
 show "$force"
 assert "a second --force-new-cluster is rejected" sh -c "! $force 2>rejection && grep 'already the only member' rejection"
-show 'raft-node dump --data-dir .raft-cluster/n1/before-* --out again.backup && cmp dump.backup again.backup'
+show 'raft-node dump --data-dir .raft-cluster/n1/before-* --out again.backup'
+show 'cmp dump.backup again.backup'
 show 'netbelt cluster restart n1'
 compare_keys
 show 'raft-ctl leader --timeout 30s' '^n1$'

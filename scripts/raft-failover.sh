@@ -20,6 +20,8 @@ replace_leader() {
 
 step "Start three nodes"
 show_up 3
+show_addresses 3
+show_address_of
 show 'raft-ctl set before kept --timeout 30s' '^ok'
 
 step "The leader crashes, three times"
@@ -30,7 +32,7 @@ for round in 1 2 3; do
     stalls="$stalls${stalls:+, }$took ms"
     show 'raft-ctl get before --timeout 30s' '^kept$'
     show 'netbelt cluster restart $old'
-    show "raft-ctl --nodes $(address_in old) get round/$round --timeout 30s" '^written$'
+    show "raft-ctl --nodes \$(address_of \$old) get round/$round --timeout 30s" '^written$'
     assert "$old returns as a follower" [ "$(field "$old" state)" = follower ]
     echo
 done
@@ -48,7 +50,8 @@ answer "It transfers the leadership before it exits, so the followers need not d
 step "Transfer the leadership"
 ask "No node fails, but you want another node to lead. Does that need an election?"
 show 'raft-ctl status --timeout 30s' ' leader '
-show 'old=$(netbelt cluster leader); new=n$((${old#n} % 3 + 1)); echo $new' '^n.$'
+show 'old=$(netbelt cluster leader)'
+show 'if [ $old = n1 ]; then new=n2; else new=n1; fi; echo $new' '^n.$'
 term=$(field "$old" term)
 show_until 'raft-ctl transfer $new'
 show 'raft-ctl status --timeout 30s' "^$new +[^ ]+ +leader "

@@ -27,9 +27,10 @@ field() {
     raft-ctl status --json --timeout 30s | grep "\"nodeId\":\"$1\"" | sed -n "s/.*\"$2\":\"\{0,1\}\([^,\"]*\)\"\{0,1\}[,}].*/\1/p"
 }
 
-# Shows a checksum of each node's keys, values and versions, and fails unless they are equal.
+# Shows a checksum of each node's keys, values and versions, and fails unless they are equal. Needs show_addresses.
 show_checksums() {
-    show 'for node in $(netbelt cluster nodes | tr , " "); do raft-ctl --nodes $node list --json --timeout 30s | cksum; done' ' [1-9][0-9]*$'
+    variables=$(netbelt cluster nodes | tr , '\n' | awk '{ print "$n" NR }' | xargs)
+    show "for node in $variables; do raft-ctl --nodes \$node list --json --timeout 30s | cksum; done" ' [1-9][0-9]*$'
     assert "all nodes return the same data" [ "$(output | sort -u | wc -l)" -eq 1 ]
     assert "all nodes store that data" eventually all_store "$(output | head -n 1)"
 }

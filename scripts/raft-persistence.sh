@@ -18,6 +18,7 @@ crash_and_compare() {
 step "All nodes crash"
 ask "All three nodes are killed at once. Which acknowledged writes are lost?"
 show_up 3
+show_addresses 3
 show 'for i in $(seq 20); do raft-ctl set key/$i "value $i" --timeout 30s; done | tail -n 1' '^ok'
 show 'raft-ctl del key/20 --timeout 30s'
 crash_and_compare
@@ -26,7 +27,6 @@ answer "None. A write is acknowledged only after a majority has flushed it to th
 
 step "A snapshot replaces the log"
 ask "A log that only grows fills the disk. Which entries can a node delete, and how does it recover without them?"
-show_addresses 3
 for id in n1 n2 n3; do show "raft-ctl --nodes \$$id snapshot --timeout 30s"; done
 assert "n1 has a snapshot" [ "$(field n1 snapshotIndex)" -gt 0 ]
 show 'raft-ctl set after snapshot --timeout 30s' '^ok'
@@ -35,10 +35,10 @@ answer "A node can delete the entries that its snapshot covers (log compaction).
 
 step "All nodes crash under load, five times"
 ask "The nodes are killed with writes in flight. Which writes exist after the restart?"
-load='raft-ctl bench --clients 8 --reads 0 --duration 1s --keys 100 >/dev/null 2>&1'
+show 'start_load() { raft-ctl bench --clients 8 --reads 0 --duration 1s --keys 100 >/dev/null 2>&1 & }'
+show_function count_to_20 'for i in $(seq 20); do raft-ctl set $1 $i --timeout 30s; done'
 for round in 1 2 3 4 5; do
-    writes="for i in \$(seq 20); do raft-ctl set round/$round \$i --timeout 30s; done | grep -c '^ok'"
-    show "$load & $writes; netbelt cluster kill n1 n2 n3" '^20$'
+    show "start_load; count_to_20 round/$round | grep -c '^ok'; netbelt cluster kill n1 n2 n3" '^20$'
     show "wait \$! ; netbelt cluster up -q && raft-ctl get round/$round --timeout 30s" '^20$'
 done
 answer "Every acknowledged write: each round counts 20 acknowledgements, and reads 20. A write in flight has an unknown outcome: it is" \

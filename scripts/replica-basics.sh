@@ -11,7 +11,7 @@ begin_replica_exercise
 # start NUMBER PEER PEER: the default election timeout of 6 s is too slow for a script.
 start() {
     settings="NODE_ID=node-$1 PORT=$((port + $1 - 1)) PEERS=http://localhost:$((port + $2 - 1)),http://localhost:$((port + $3 - 1))"
-    show "$settings replica-node --heartbeat 200ms --election-timeout 2s >>log 2>&1 & pid$1=\$!"
+    show_wrapped "$settings" "replica-node --heartbeat 200ms --election-timeout 2s >>log 2>&1 & pid$1=\$!"
 }
 # request ARGUMENTS JQ-EXPRESSION
 request() {
@@ -23,7 +23,6 @@ bad_request() {
     request "-w '%{http_code}\\n' $1" "$3"
     output_has "$2\$"
 }
-role='jq -c "{nodeId, role, leaderId, term, totalKeys}"'
 
 step "Three nodes elect a leader"
 ask "Each node starts with the addresses of the others, but without their IDs. How can the node with the lowest ID lead?"
@@ -31,8 +30,9 @@ start 1 2 3
 start 2 1 3
 start 3 1 2
 show_until 'curl -fs $n1/leader' '"leaderId":"node-1"'
-request "\$n1/status | $role" '.nodeId == "node-1" and .role == "leader" and .leaderId == "node-1" and .term >= 1'
-for id in n2 n3; do show_until "curl -s \$$id/status | $role | grep node-1" '"role":"follower"'; done
+show_function summary "jq -c '{nodeId, role, leaderId, term, totalKeys}'"
+request '$n1/status | summary' '.nodeId == "node-1" and .role == "leader" and .leaderId == "node-1" and .term >= 1'
+for id in n2 n3; do show_until "curl -s \$$id/status | summary | grep node-1" '"role":"follower"'; done
 show 'curl -s $n1/status | jq -r .guarantee' 'may be lost'
 answer "The nodes exchange their IDs when they connect. Each applies the same rule, without a vote: the newest data wins, and the lowest" \
     "ID breaks a tie."
@@ -82,7 +82,7 @@ ask "node-1 has the lowest ID again. Does it take over, and what would happen if
 start 1 2 3
 show_until 'curl -fs "$n1/key/name?after=$(jq .offset write)"'
 output_fits '.value == "Carol" and .nodeRole == "follower"'
-request "\$n1/status | $role" '.role == "follower" and .leaderId == "node-2" and .totalKeys == 2'
+request '$n1/status | summary' '.role == "follower" and .leaderId == "node-2" and .totalKeys == 2'
 answer "No, it follows node-2 and catches up. As the leader with its stale log, it would roll back the acknowledged write of Carol."
 
 step "Clean up"

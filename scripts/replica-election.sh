@@ -16,17 +16,19 @@ random=${shortest}ms..$((shortest * 5 / 4))ms
 # failovers FILE TIMEOUT COUNT: kills the leader COUNT times, and appends each new leader, its term and the failover time to FILE.
 failovers() {
     show_up vote semi-sync "$2"
-    # One line has the whole measurement, so that the time between two pasted lines does not count.
-    crash='id=$(netbelt cluster kill leader | cut -d " " -f 2); start=$(jq -n now)'
-    poll='until curl -fs "$all/leader" | grep term >new; do sleep 0.01; done'
+    show_function kill_leader 'id=$(netbelt cluster kill leader | cut -d " " -f 2); start=$(jq -n now)'
+    show_function await_leader 'until curl -fs "$all/leader" | grep term >new; do sleep 0.01; done'
+    show_function report 'jq -c ".ms = ((now - $start) * 1000 | round)" new'
     for _ in $(seq "$3"); do
         show_caught_up
-        show "$crash; $poll; jq -c \".ms = ((now - \$start) * 1000 | round)\" new | tee -a $1"
+        # One line has the whole measurement, so that the time between two pasted lines does not count.
+        show "kill_leader; await_leader; report | tee -a $1"
         output_fits ".leaderId != \"$id\""
         show 'netbelt cluster restart $id'
     done
     show 'netbelt cluster destroy'
-    show "jq -sc 'map(.ms) | sort | {median_ms: .[length / 2 | floor], p99_ms: .[(length * 0.99 | ceil) - 1], max_ms: max}' $1"
+    show "jq -s 'map(.ms) | sort' $1 >times"
+    show "jq -c '{median_ms: .[length / 2 | floor], p99_ms: .[length * 0.99 - 1 | ceil], max_ms: max}' times"
 }
 
 step "The leader crashes, with equal election timeouts"
@@ -53,7 +55,7 @@ partition() {
     show_leader
     show 'netbelt cluster cut $id'
     show_successor
-    show "for i in \$(seq 10); do curl -fs \$successor/leader \$leader/leader | tr -d '\\n'; echo; done | uniq -c" leaderId
+    show 'for i in $(seq 10); do curl -fs $successor/leader $leader/leader | jq -sc .; done | uniq -c' leaderId
     both=$(output | awk '/leaderId.*leaderId/ { sum += $1 } END { print sum + 0 }')
     show 'netbelt cluster heal'
     show_converged

@@ -46,7 +46,7 @@ recover() {
 step "Both followers crash: --rule lowest"
 ask "Only the leader is left, and its rule needs no votes. Does it accept writes?"
 kill_followers
-show_until 'curl -s $leader/status | jq -r .warning | grep "may have a second leader"'
+show_until 'curl -s $leader/status | jq -r .warning | grep "a second leader"'
 show "$with_code -X PUT -d 1 \$leader/key/alone" '200$'
 show "$with_code \$leader/key/before" '200$'
 recover
@@ -75,7 +75,8 @@ partition() {
     show "$(puts leader before 100)"
     assert "the leader acknowledges all writes before the partition" [ "$(jq .success before.json | grep -c true)" = 100 ]
     # The timeout is short, because each write may time out on a leader without a majority.
-    show "$(puts leader during "$writes" '?timeout=200ms') & netbelt cluster cut \$id; wait \$!"
+    show_function write_keys "$(puts leader during "$writes" '?timeout=200ms')"
+    show 'write_keys & netbelt cluster cut $id; wait $!'
     show_successor
     show "$(puts leader old 50 '?timeout=200ms')"
     show "jq -r '.error // \"acknowledged\"' during.json old.json | sort | uniq -c"
@@ -85,7 +86,8 @@ partition() {
     show_converged
     show "jq -r 'select(.success).key' before.json during.json old.json new.json | sort >acknowledged"
     show 'curl -fsS $successor/keys | jq -r .key | sort | comm -13 - acknowledged >lost'
-    show "for node in n1 n2 n3; do replica-node rejected .replica-cluster/\$node --json; done | jq -r 'select(.acknowledged).key' | sort >saved"
+    show 'for node in n1 n2 n3; do replica-node rejected .replica-cluster/$node --json; done >rejected.json'
+    show "jq -r 'select(.acknowledged).key' rejected.json | sort >saved"
     show 'grep -c . acknowledged lost saved'
     assert "rejected/ has exactly the lost writes" cmp lost saved
 }

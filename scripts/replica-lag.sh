@@ -18,13 +18,10 @@ start() {
     show 'if [ $id = n3 ]; then follower=$n2; else follower=$n3; fi'
 }
 
-timed="-s -w '%{time_total} '"
-# One curl process sends both requests, because starting a second one can take longer than the delay.
-read_at_once="--next -m 60 $timed \$follower/key/counter"
-read_after="| tee write; curl $timed \"\$follower/key/counter?after=\$(jq -n input.offset write)&timeout=20s\""
-# write_and_read READ: repeatedly writes to the leader, and reads from the follower. Sets `stale`, and `write_ms` to the median.
+# write_and_read COMMANDS: repeats COMMANDS, which write $i to the leader and read from the follower. Sets `stale`, and `write_ms` to the
+# median.
 write_and_read() {
-    show "for i in \$(seq $rounds); do curl $timed -X PUT -d \$i \$leader/key/counter $1; done >responses"
+    show "for i in \$(seq $rounds); do $1; done >responses"
     show "jq -c '{wrote: .value, write_seconds: input, read: input.value, read_seconds: input}' responses"
     assert "the leader acknowledges every write" [ "$(jq '.success?' responses | grep -c true)" = "$rounds" ]
     stale=$(output | jq -s 'map(select(.wrote != .read)) | length')
@@ -34,6 +31,11 @@ write_and_read() {
 step "Three nodes with a network delay of $delay ms"
 ask "A client writes to the leader, and at once reads from a follower. How often does it get an old value?"
 start lowest async
+show "seconds='%{time_total} '"
+show_function put 'curl -s -w "$seconds" -X PUT $leader/key/counter "$@"'
+# One curl process sends both requests, because starting a second one can take longer than the delay.
+show_function put_and_get 'put -d $1 --next -m 60 -s -w "$seconds" $follower/key/counter'
+read_at_once='put_and_get $i'
 write_and_read "$read_at_once"
 async_ms=$write_ms
 assert "some reads are stale" [ "$stale" -gt 0 ]
@@ -43,6 +45,8 @@ answer "$stale of $rounds reads were stale. With asynchronous replication, the l
 
 step "Read your writes"
 ask "The response to a write has an offset. What happens if the client sends this offset with its next read?"
+show_function get_after 'curl -s -w "$seconds" "$follower/key/counter?after=$1&timeout=20s"'
+read_after='put -d $i | tee write; get_after $(jq ".offset?" write)'
 write_and_read "$read_after"
 assert "no read is stale" [ "$stale" -eq 0 ]
 show "curl -s -w '%{http_code}\\n' \"\$follower/key/counter?after=1000000&timeout=200ms\"" '504$'
@@ -52,8 +56,10 @@ answer "No read is stale, but a read can take longer: the follower waits until i
 step "Replication lag"
 ask "A client writes without a pause. How far are the followers behind?"
 warn_of_speed
-show 'touch writing; while [ -e writing ]; do curl -s -X PUT -d 1 "$leader/key/burst-[1-20]"; done >/dev/null 2>&1 &'
-show "for i in \$(seq 8); do until curl -s \$leader/status | jq -c '.lag[0] | select(.entries > 0)' | grep .; do sleep 0.1; done; sleep 0.05; done"
+show 'touch writing'
+show 'while [ -e writing ]; do curl -s -X PUT -d 1 "$leader/key/burst-[1-20]"; done >/dev/null 2>&1 &'
+show_function behind "curl -s \$leader/status | jq -c '.lag[0] | select(.entries > 0)'"
+show 'for i in $(seq 8); do until behind | grep entries; do sleep 0.1; done; sleep 0.05; done'
 most=$(output | jq -s 'map(.entries) | max')
 show 'rm writing; wait $!'
 show_caught_up

@@ -98,23 +98,29 @@ output_fits() { assert "expected JSON with $1" [ "$(output | jq -n "input | $1")
 
 # show_up RULE MODE TIMEOUT [OPTIONS]: starts three nodes, with a heartbeat of a quarter of TIMEOUT.
 show_up() {
-    options="--rule $1 --replication $2 --heartbeat $((${3%%ms*} / 4))ms --election-timeout $3${4:+ $4}"
-    show "netbelt cluster --kind replica up --port $port -q -- $options" '^3 nodes'
+    show_wrapped "netbelt cluster --kind replica up --port $port -q -- --rule $1 --replication $2" \
+        "--heartbeat $((${3%%ms*} / 4))ms --election-timeout $3${4:+ $4}" '^3 nodes'
 }
 # Waits until exactly one node leads. Stores its name in `id`, and its address in `leader`.
 show_leader() {
-    show "until id=\$(netbelt cluster leader 2>&1 | grep -x n.); do sleep 0.1; done; leader=$(address_in id); echo \$id"
+    show_address_of
+    show_until 'id=$(netbelt cluster leader 2>&1 | grep -x "n[123]")'
+    show 'leader=$(address_of $id); echo $id'
 }
 # Waits until a node other than $id leads. Stores its name in `new`, and its address in `successor`.
 show_successor() {
     show_until 'new=$(netbelt cluster leader 2>&1 | grep -o "n[123]" | grep -v -m 1 $id)'
-    show "successor=$(address_in new); echo \$new"
+    show 'successor=$(address_of $new); echo $new'
 }
 # Waits until both followers have all writes of the leader.
-show_caught_up() { show_until "curl -s \"\$all/status\" | jq '[.lag[]? | select(.inSync and .entries == 0)] | length' | grep -q 2"; }
+show_caught_up() {
+    show_function lags "curl -s \"\$all/status\" | jq -c '[.lag[]? | select(.inSync).entries]'"
+    show_until "lags | grep -F '[0,0]'"
+}
 # Waits until the hashes of all nodes are equal.
 show_converged() {
-    show_until "curl -s -X POST \"\$all/verify\" | jq -c 'select(.complete and (.followers | length) == 2) | {same}' | grep true"
+    show_function verify "curl -s -X POST \"\$all/verify\" | jq 'select(.followers | length == 2)'"
+    show_until "verify | jq -c 'select(.complete) | {same}' | grep true"
     assert "all nodes have the same offset" eventually same_offsets
 }
 # show_put KEY NUMBER: sends a write to all nodes, until the leader acknowledges it.

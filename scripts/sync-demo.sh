@@ -12,20 +12,22 @@ explain_pasting
 # start PEER NUMBER [OPTIONS]: without --peer, the peer finds the others by multicast.
 start() { show "sync-peer run $1 --listen 0.0.0.0:$((port + $2))${3:+ $3} >$1.log 2>&1 & $1=\$!"; }
 stop_all() { show 'kill $ada $ben $cho && wait $ada $ben $cho'; }
-to_ada="--peer 127.0.0.1:$((port + 1))" to_ben="--peer 127.0.0.1:$((port + 2))"
+to_ada='--peer $ada_addr' to_ben='--peer $ben_addr'
 # differences DIR DIR: prints how the directories differ, except for their own state. BusyBox's diff cannot exclude a name.
 differences() { LC_ALL=C diff -rq "$1" "$2" 2>&1 | grep -Ev '[/ ]\.sync([/: ]|$)' || true; }
 are_same() { [ -z "$(differences ada ben)$(differences ada cho)" ]; }
 
 step "Prepare three directories, each with its own key and ID"
 for peer in ada ben cho; do show "sync-peer init $peer --folder notes"; done
+show "ada_addr=127.0.0.1:$((port + 1)) ben_addr=127.0.0.1:$((port + 2))"
 
 step "Pair two directories"
 ask "An attacker may intercept the first connection. How do Ada and Ben detect that?"
 # Not a pipeline, because the clean-up signals only the first process of a job.
-show "echo yes >consent; sync-peer pair ada --name ben --listen 127.0.0.1:$port --no-discovery --json <consent >ada.pair 2>&1 &"
+show 'echo yes >consent'
+show 'sync-peer pair ada --name ben --listen $ada_addr --no-discovery --json <consent >ada.pair 2>&1 &'
 show_until 'grep -qs addr ada.pair'
-show "echo yes | sync-peer pair ben 127.0.0.1:$port --name ada --json >ben.pair && wait \$!"
+show 'sync-peer pair ben $ada_addr --name ada --json <consent >ben.pair && wait $!'
 show "grep -o '\"code\":\"[0-9]*\"' ada.pair ben.pair"
 assert "both sides show the same code" [ "$(output | sed -n 's/^ada//p')" = "$(output | sed -n 's/^ben//p')" ]
 answer "They compare the six digits before they answer yes. A man in the middle has a separate connection to each side, so the codes" \
@@ -34,7 +36,8 @@ answer "They compare the six digits before they answer yes. A man in the middle 
 step "Add a third peer by its ID, and change files"
 ask "The peers start without each other's addresses. How does a file reach all of them?"
 for peer in ada ben; do
-    show "sync-peer trust cho \$(sync-peer id $peer) --name $peer && sync-peer trust $peer \$(sync-peer id cho) --name cho"
+    show "sync-peer trust cho \$(sync-peer id $peer) --name $peer"
+    show "sync-peer trust $peer \$(sync-peer id cho) --name cho"
 done
 start ada 1
 start ben 2

@@ -1,6 +1,6 @@
 #!/bin/sh
-# exercises.sh NAME...: runs these exercises, and fails unless commands and an answer follow each question. Also pastes the commands of
-# raft-failover into a new shell.
+# exercises.sh NAME...: runs these exercises, and fails unless commands and an answer follow each question, and the lines of the commands
+# have at most 100 characters. Also pastes the commands of raft-failover into a new shell.
 set -eu
 name=exercises
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -14,6 +14,8 @@ limit=''
 
 # Reduces the output to one letter for each question, command and answer.
 answers_each_question() { sed -n 's/^?  .*/q/p; s/^\$ .*/c/p; s/^=> .*/a/p' printed | tr -d '\n' | grep -Ex '(c*qc+a)+c*'; }
+# Prints the lines of the commands, with their prompts.
+commands() { awk '/^\$ / || is_continued { print; is_continued = /\\$/ }' printed; }
 # results FILE: prints the results of raft-failover that do not depend on the elections.
 results() { grep -Eo '^(ok,|kept$|written$|round/.$|destroyed)' "$1"; }
 
@@ -23,8 +25,10 @@ for exercise; do
     cat printed
     if grep -q "^SKIPPED $exercise:" printed; then continue; fi
     check "$exercise shows commands and an answer for each question" answers_each_question
+    ! commands | grep -E '.{101}' || fail "these commands of $exercise have more than 100 characters"
     [ "$exercise" = raft-failover ] || continue
-    sed -n 's/; export PATH=.*//p; s/^\$ //p' printed | $limit sh -u >pasted 2>&1 || fail "the pasted commands failed: $(cat pasted)"
+    { sed -n 's/; export PATH=.*//p' printed && commands | cut -c 3-; } | $limit sh -u >pasted 2>&1 ||
+        fail "the pasted commands failed: $(cat pasted)"
     expected=$(results printed)
     [ "$(results pasted)" = "$expected" ] || fail "the pasted commands have other results: $(cat pasted)"
     pass "the commands of $exercise work when pasted"
