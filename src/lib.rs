@@ -8,7 +8,7 @@
 //! | a protocol of your own, as a state machine without I/O | [`protocol`] | `gossip` |
 //! | a test of your state machine or protocol under faults, with seeds | [`sim`] | `replicated_counter simulate` |
 //! | a bounded pool of workers with ordered results | [`pool`] | `pool` |
-//! | lines or length-prefixed frames on a stream | [`codec`] | |
+//! | lines or length-prefixed frames on a stream | [`codec`] | `echo` |
 //!
 //! Run an example with `cargo run --example NAME`; the top of its file in `examples/` has the arguments. The library needs Linux and a
 //! tokio runtime, and logs through `tracing`. A program that only needs the client can depend on the crate `netbelt-client`.

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs the five examples, and checks what they print. EXAMPLES is their directory; by default, the script builds them.
+# Runs the examples, and checks what they print. EXAMPLES is their directory; by default, the script builds them.
 set -eu
 name=examples
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -12,6 +12,8 @@ if [ -z "${EXAMPLES:-}" ]; then
     EXAMPLES=$built/examples
 fi
 EXAMPLES=$(cd "$EXAMPLES" && pwd)
+find_tools tcp-echo udp-listen udp-send worker-pool
+PATH=$NETBELT_BIN:$PATH
 begin_cluster
 dir=$(mktemp -d)
 end_all() {
@@ -30,6 +32,52 @@ prints() {
     echo "$output"
     case $output in *"$text"*) pass "$text" ;; *) fail "$* did not print $text" ;; esac
 }
+
+# serve NAME COMMAND...: starts a server, and stores its address in `addr`. Its output goes to $dir/NAME.log.
+serve() {
+    server=$dir/$1
+    shift
+    "$@" >"$server.log" 2>&1 &
+    echo $! >"$server.pid"
+    logged 'ready on' "$server.log"
+    addr=$(sed -n 's/.*ready on //p' "$server.log")
+}
+
+step echo
+serve echo "$EXAMPLES/echo" serve 127.0.0.1:0
+# An idle client and a silent server each take a timeout, so they run beside the other checks.
+tcp-echo send "$addr" idle --frame lines --no-echo --keep-open --timeout 0 >"$dir/idle.log" 2>&1 &
+logged idle "$dir/idle.log"
+printf '%02000d\n' 0 | check "the server rejects a long line" not tcp-echo send "$addr" --frame lines --timeout 30s
+logged 'limit of 1024' "$dir/echo.log"
+check "tcp-echo gets 1000 lines back" test "$(seq 1000 | tcp-echo send "$addr" --frame lines --timeout 30s)" = "$(seq 1000)"
+serve real tcp-echo serve --listen 127.0.0.1:0 --frame lines
+check "the client prints the replies of tcp-echo" test "$("$EXAMPLES/echo" send "$addr" one two | xargs)" = 'one two'
+serve reset tcp-echo serve --listen 127.0.0.1:0 --reset-after 0
+check "the client fails after a reset" not "$EXAMPLES/echo" send "$addr" one
+serve silent tcp-echo serve --listen 127.0.0.1:0 --discard
+"$EXAMPLES/echo" send "$addr" one >"$dir/unanswered.log" 2>&1 &
+
+step udp_listener
+serve udp "$EXAMPLES/udp_listener" 127.0.0.1:0
+prints 'got 5' udp-send "$addr" hello --wait-reply 30s
+udp-send "$addr" --hex 1bff
+prints 'got 8000' udp-send "$addr" "$(printf %08000d 0)" --wait-reply 30s
+check "it escapes control characters" eventually grep -F ': \x1b\xff' "$dir/udp.log"
+serve real-udp udp-listen --listen 127.0.0.1:0
+udp-send "$addr" hello
+logged hello "$dir/real-udp.log"
+hello_in() { sed -n 's/:[0-9]*: hello$//p' "$dir/$1.log"; }
+check "it prints a datagram as udp-listen does" test "$(hello_in udp)" = "$(hello_in real-udp)"
+
+step channel_pool
+prints 'job 9 -> 18' "$EXAMPLES/channel_pool"
+results() { sed -n 's/^worker [123]: //p' | sort; }
+expected=$(worker-pool demo --workers 3 --jobs 9 --job-time 1ms | results)
+check "it has the results of worker-pool demo" test "$(echo "$output" | results)" = "${expected:-none}"
+
+step select_timeout
+prints 'no heartbeat for 2s after 5 heartbeats' "$EXAMPLES/select_timeout"
 
 step pool
 prints 'job 1: 9592 primes' "$EXAMPLES/pool"
@@ -65,4 +113,8 @@ start 3
 within 300 curl -sf -o "$dir/value" -d '"visits"' "$(counter 1)/query" || fail "n1 does not answer"
 check "after kill -9 of all, n1 has $second" test "$(cat "$dir/value")" = "$second"
 prints 'no fault' "$EXAMPLES/replicated_counter" simulate
+
+step "the timeouts of echo"
+check "the server disconnects an idle client" eventually grep 'no line' "$dir/echo.log"
+check "the client gives up on a silent server" eventually grep 'no reply' "$dir/unanswered.log"
 verdict
