@@ -74,11 +74,13 @@ partition() {
     show_leader
     show "$(puts leader before 100)"
     assert "the leader acknowledges all writes before the partition" [ "$(jq .success before.json | grep -c true)" = 100 ]
-    # The timeout is short, because each write may time out on a leader without a majority.
-    show_function write_keys "$(puts leader during "$writes" '?timeout=200ms')"
+    # With semi-sync, each write may time out, so the timeout is short. With async, a slow disk would exceed it, and the node would save
+    # more writes than the client has counted.
+    if [ "$2" = async ]; then query=''; else query='?timeout=200ms'; fi
+    show "write_keys() { $(puts leader during "$writes" "$query"); }"
     show 'write_keys & netbelt cluster cut $id; wait $!'
     show_successor
-    show "$(puts leader old 50 '?timeout=200ms')"
+    show "$(puts leader old 50 "$query")"
     show "jq -r '.error // \"acknowledged\"' during.json old.json | sort | uniq -c"
     show "$(puts successor new "$writes")"
     show 'curl -s -X PUT -d 1 $successor/key/last' '"success":true'
