@@ -131,6 +131,7 @@ stage_all() {
         if [ "$tool" = netbelt ]; then set --; else set -- "$tool"; fi
         stage_tool "$tool" "$bin/netbelt" "$@"
     done
+    cp "$root"/schemas/*.json "$stage/share/netbelt/schemas"
     [ ! -f "$bin/../netsim-play.html" ] || cp "$bin/../netsim-play.html" "$stage/share/netbelt"
     # If an earlier installation included the systemd units, install them again.
     ! grep -qs '^/lib/systemd/' "$prefix$list" || units=yes
@@ -160,8 +161,11 @@ install_tools() {
     trap 'rm -rf "$stage"' EXIT
     trap 'exit 130' INT
     trap 'exit 143' TERM
-    mkdir -p "$stage/bin" "$stage${list%/*}"
-    for tool in $alone; do stage_tool "$tool" "$bin/$tool"; done
+    mkdir -p "$stage/bin" "$stage/share/netbelt/schemas"
+    for tool in $alone; do
+        stage_tool "$tool" "$bin/$tool"
+        cp -f "$root/schemas/$tool.schema.json" "$root/schemas/common.schema.json" "$stage/share/netbelt/schemas"
+    done
     [ -n "$alone" ] || stage_all
 
     : >"$stage/old"
@@ -203,7 +207,7 @@ install_tools() {
     for file in $files; do
         grep -qxF "$file" "$stage/list" || change rm -f "$prefix$file"
     done
-    echo "Completions and man pages are below $prefix/share."
+    echo "Completions, man pages and JSON schemas are below $prefix/share."
     case :$PATH: in
     *:"$prefix/bin":*) ;;
     *) echo "Add $prefix/bin to PATH to call the tools by name." ;;

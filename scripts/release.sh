@@ -11,7 +11,7 @@ usage() {
 usage: scripts/release.sh [DIR]
 
 Writes a .tar.gz, a .deb and SHA256SUMS to DIR (default: target/packages). Each has the executable 'netbelt' with the queue, a link for each
-tool, man pages, completions, systemd units and the manual. The packages need the glibc of this machine, or a newer one.
+tool, man pages, completions, JSON schemas, systemd units and the manual. They need the glibc of this machine, or a newer one.
 
 With Rust's target wasm32-unknown-unknown, it also writes the page of 'netsim play' as one HTML file, and puts it into the packages.
 On x86_64, it also builds for arm64 if aarch64-linux-gnu-gcc and Rust's target aarch64-unknown-linux-gnu are installed.
@@ -77,6 +77,7 @@ stage_common() {
     gzip -9n "$to"/share/man/man1/*
     cp "$root"/systemd/*.service "$to/lib/systemd/system"
     cp "$root"/systemd/user/*.service "$to/lib/systemd/user"
+    install -D -m 644 -t "$to/share/netbelt/schemas" "$root"/schemas/*.json
     copy_manual "$doc"
     "$root/scripts/generate/notices.sh" netbelt >"$doc/THIRD-PARTY"
     gzip -9n "$doc/THIRD-PARTY"

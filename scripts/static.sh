@@ -11,7 +11,7 @@ usage() {
 usage: scripts/static.sh [--etcd] DIR
 
 Fills DIR with all that the container image needs (Dockerfile): the executable 'netbelt', a link to it for each tool, its shared
-libraries, the licences, and an empty directory 'data'. For other hosts, use the packages of scripts/release.sh.
+libraries, the JSON schemas, the licences, and an empty directory 'data'. For other hosts, use the packages of scripts/release.sh.
 
 If NETBELT_BIN names a directory, 'netbelt' comes from there, and nothing is built.
 
@@ -83,6 +83,7 @@ cp "$NETBELT_BIN/netbelt" "$dir/netbelt"
 link_tools "$dir"
 # glibc is not linked statically, because a static glibc crashes in the name service modules of a host, such as systemd's myhostname.
 copy_libraries "$dir/netbelt"
+install -D -m 644 -t "$dir/usr/share/netbelt/schemas" "$root"/schemas/*.json
 
 doc=$dir/usr/share/doc/netbelt
 mkdir -p "$doc"

@@ -40,6 +40,13 @@ links_resolve() {
     pass "all $(wc -l <"$work/links") links lead to a file"
 }
 
+# has_schemas PREFIX FILE...: succeeds if these schemas are installed as regular files.
+has_schemas() {
+    schemas=$1/share/netbelt/schemas
+    shift
+    for schema; do [ ! -L "$schemas/${schema##*/}" ] && cmp "$schema" "$schemas/${schema##*/}" || return 1; done
+}
+
 cd "$packages"
 check "the checksums are right" sha256sum --check --strict SHA256SUMS
 deb=netbelt_$(version)_$(dpkg --print-architecture).deb
@@ -63,6 +70,7 @@ for unit in $(dpkg --listfiles netbelt | grep '^/usr/lib/.*\.service$'); do
     check "${unit#/usr/lib/systemd/} names an installed program" test -x "$(sed -n 's/^ExecStart=\([^ ]*\).*/\1/p' "$unit")"
 done
 links_resolve /usr/share/doc/netbelt
+check "it has the schemas" has_schemas /usr "$root"/schemas/*.json
 has_queue() { worker-pool results nats://127.0.0.1:4222/none || [ $? = 3 ]; }
 check "worker-pool has the queue" has_queue
 check "the executable has no switch for the known bugs" not grep -q 'NETBELT_MUTANT: there is no bug' /usr/bin/netbelt
@@ -99,14 +107,18 @@ step "The .tar.gz"
 check "it unpacks" tar -xzf "$packages/netbelt-$(version)-$(uname -m)-linux.tar.gz" -C /usr/local --strip-components 1
 check "its tools run" /usr/local/bin/raft-ctl --version
 links_resolve /usr/local/share/doc/netbelt
+check "it has the schemas" has_schemas /usr/local "$root"/schemas/*.json
 
 step "scripts/install.sh, as an ordinary user"
 mkdir "$work/clone" "$work/home"
 mount --bind "$root" "$work/clone"
 chown 65534 "$work/home"
 as_user() { setpriv --reuid 65534 --regid 65534 --clear-groups env HOME="$work/home" NETBELT_BIN=/usr/local/bin "$@"; }
+check "it installs one tool" as_user "$work/clone/scripts/install.sh" udp-send
+check "with its schemas" has_schemas "$work/home/.local" "$root/schemas/udp-send.schema.json" "$root/schemas/common.schema.json"
 check "it needs no option" as_user "$work/clone/scripts/install.sh"
 check "the tools are in ~/.local/bin" as_user "$work/home/.local/bin/raft-ctl" --version
+check "with all schemas" has_schemas "$work/home/.local" "$root"/schemas/*.json
 check "--uninstall finds them" as_user "$work/clone/scripts/install.sh" --uninstall
 check "and leaves nothing" rmdir "$work/home"
 verdict

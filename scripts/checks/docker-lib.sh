@@ -15,7 +15,8 @@ skip() {
 build_image() {
     sources=unknown
     if [ -n "${NETBELT_BIN:-}" ]; then
-        sources=$(cat "$NETBELT_BIN/netbelt" "$root/Dockerfile" "$root/scripts/static.sh" "$root/scripts/generate/notices.sh" | cksum)
+        sources=$(cat "$NETBELT_BIN/netbelt" "$root/Dockerfile" "$root/scripts/static.sh" "$root/scripts/generate/notices.sh" \
+            "$root"/schemas/*.json | cksum)
         [ ! -d "$root/target/image" ] ||
             [ "$(docker image inspect --format '{{.Config.Labels.sources}}' netbelt 2>&1)" != "$sources" ] || return 0
     fi

@@ -41,6 +41,8 @@ for tool in "$root"/src/bin/*.rs; do
     docker exec "$container" "$tool" --version | grep -q "^$tool " || fail "the image has no $tool"
 done
 pass "it has all tools"
+quietly docker cp "$container:/usr/share/netbelt/schemas" "$work/schemas"
+check "and the schemas" diff -r "$root/schemas" "$work/schemas"
 quietly docker cp "$container:/usr/share/doc" "$work/doc"
 for licence in LICENSE-MIT LICENSE-APACHE; do
     check "it has $licence" cmp "$root/$licence" "$work/doc/netbelt/$licence"
