@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use serde::Serialize;
 
 use super::stdio;
-use super::{Failure, Kind, escape};
+use super::{Failure, Kind, escape, journal};
 
 /// Number of bytes that `Output::results` collects before it writes them.
 const BATCH_BYTES: usize = 64 << 10;
@@ -114,8 +114,9 @@ impl Output {
     pub(super) fn failure(&self, tool: &str, failure: &Failure) -> ExitCode {
         let (kind, message) = (failure.kind, &failure.to_string());
         if kind != Kind::ClosedPipe && !message.is_empty() {
+            let line = format!("{tool}: {}", escape::harmless(message));
             // A failure to write to stderr cannot be reported.
-            let _ = writeln!(stdio::stderr(), "{tool}: {}", escape::harmless(message));
+            let _ = writeln!(stdio::stderr(), "{}", journal::mark(tracing::Level::ERROR, &line));
             self.error(failure);
         }
         ExitCode::from(kind.code())

@@ -8,7 +8,7 @@ use tokio::sync::Notify;
 
 use netbelt_cli::escape::harmless;
 use netbelt_cli::events::Events;
-use netbelt_cli::stdio;
+use netbelt_cli::{journal, stdio};
 
 #[derive(Default)]
 pub(super) struct Console {
@@ -27,9 +27,15 @@ impl Console {
         if self.quiet { tracing::debug!("{what}") } else { self.line(&format!("worker-pool: {}", harmless(what))) }
     }
 
+    fn warn(&self, what: &str) {
+        let line = format!("worker-pool: {}", harmless(what));
+        if self.quiet { tracing::debug!("{what}") } else { self.line(&journal::warning(&line)) }
+    }
+
+    /// Returns the callback for the library's reports of faults, and of their ends.
     pub(super) fn notifier(self: &Arc<Self>) -> impl Fn(&str) + Send + Sync + use<> {
         let console = Arc::clone(self);
-        move |what| console.notice(what)
+        move |what| console.warn(what)
     }
 
     /// Prints to stderr, overwriting the line of the progress bar. The bar is redrawn below.

@@ -218,7 +218,7 @@ impl Printer {
             let number = job.id().unwrap_or_else(|| job.number.to_string());
             let input = if job.values.is_empty() { String::new() } else { format!(" ({})", shorten(&input)) };
             let line = format!("worker-pool: job {number}{input}{host}: {}\n", harmless(what));
-            let _ = stdio::stderr().write_all(line.as_bytes());
+            let _ = stdio::stderr().write_all(netbelt_cli::journal::warning(&line).as_bytes());
         }
         Ok(())
     }
