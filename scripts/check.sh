@@ -153,6 +153,7 @@ group_packages() {
     build --features nats
     PROFILE=dev scripts/release.sh "$work/packages"
     tests/packages.sh "$work/packages"
+    tests/systemd/run.sh "$work/packages"
 }
 
 group_standalone() {

@@ -19,7 +19,7 @@ usage() {
     cat <<END
 usage: scripts/install.sh [--prefix DIR]                installs the tools in DIR/bin, completions and man pages in DIR/share
        scripts/install.sh --fast [--prefix DIR]         the same with the fastest binaries: up to a quarter faster, and a longer build
-       scripts/install.sh --units [--prefix DIR]        also installs systemd units, in DIR/lib/systemd and DIR/share/systemd
+       scripts/install.sh --units [--prefix DIR]        also installs systemd units; for /usr and /usr/local, it creates their users
        scripts/install.sh [--prefix DIR] TOOL...        builds and installs only tcp-echo, udp-listen, udp-send or worker-pool
        scripts/install.sh --uninstall [--prefix DIR]    removes what the installation created below DIR
 
@@ -136,7 +136,8 @@ stage_all() {
     # If an earlier installation included the systemd units, install them again.
     ! grep -qs '^/lib/systemd/' "$prefix$list" || units=yes
     if [ -n "$units" ]; then
-        mkdir -p "$stage/lib/systemd/system" "$stage/share/systemd/user"
+        mkdir -p "$stage/lib/systemd/system" "$stage/lib/sysusers.d" "$stage/share/systemd/user"
+        cp "$root/systemd/sysusers.d/netbelt.conf" "$stage/lib/sysusers.d"
         cp "$root"/systemd/*.service "$stage/lib/systemd/system"
         cp "$root"/systemd/user/*.service "$stage/share/systemd/user"
         quoted=$(printf '%s' "$prefix" | sed 's/[&|\\]/\\&/g; s/%/%%/g')
@@ -212,9 +213,14 @@ install_tools() {
     *:"$prefix/bin":*) ;;
     *) echo "Add $prefix/bin to PATH to call the tools by name." ;;
     esac
-    # The system units read their settings from here. Only root can install them where systemd finds them.
-    case $units:$prefix in yes:/usr | yes:/usr/local) mkdir -p /etc/netbelt || true ;; esac
-    [ -z "$units" ] || echo "The units are below $prefix/lib/systemd and $prefix/share/systemd. docs/operation.md explains them."
+    [ -z "$units" ] || prepare_units
+}
+
+# Creates the users of the system units and the directory of their settings, if systemd searches the prefix.
+prepare_units() {
+    echo "The units are below $prefix/lib/systemd and $prefix/share/systemd. docs/operation.md explains them."
+    case ${prefix%/} in /usr | /usr/local) mkdir -p /etc/netbelt && systemd-sysusers netbelt.conf && return ;; esac
+    echo "Before you start a system unit, run as root: systemd-sysusers '$prefix/lib/sysusers.d/netbelt.conf'"
 }
 
 # Removes the listed files, and then the listed directories that are empty.

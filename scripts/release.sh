@@ -77,6 +77,7 @@ stage_common() {
     gzip -9n "$to"/share/man/man1/*
     cp "$root"/systemd/*.service "$to/lib/systemd/system"
     cp "$root"/systemd/user/*.service "$to/lib/systemd/user"
+    cp -R "$root/systemd/sysusers.d" "$to/lib"
     install -D -m 644 -t "$to/share/netbelt/schemas" "$root"/schemas/*.json
     copy_manual "$doc"
     "$root/scripts/generate/notices.sh" netbelt >"$doc/THIRD-PARTY"
@@ -137,7 +138,10 @@ Description: small networking tools that compose in shell scripts
 END
     units=$(cd "$root/systemd" && echo *.service | sed "s/[^ ]*@\.service/'&'/g; s/@/@*/g")
     reload='[ ! -d /run/systemd/system ] || systemctl daemon-reload || true'
-    printf '#!/bin/sh\nset -e\n%s\n' "$reload" | tee "$deb/DEBIAN/postinst" >"$deb/DEBIAN/postrm"
+    # A systemd that is installed later creates the users itself. They stay after a purge, because the data does.
+    users='if command -v systemd-sysusers >/dev/null; then systemd-sysusers netbelt.conf; fi'
+    printf '#!/bin/sh\nset -e\n%s\n%s\n' "$users" "$reload" >"$deb/DEBIAN/postinst"
+    printf '#!/bin/sh\nset -e\n%s\n' "$reload" >"$deb/DEBIAN/postrm"
     # shellcheck disable=SC2016  # the script expands it
     printf '#!/bin/sh\nset -e\n[ "$1" != remove ] || [ ! -d /run/systemd/system ] || systemctl stop %s || true\n' "$units" \
         >"$deb/DEBIAN/prerm"

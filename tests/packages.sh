@@ -99,7 +99,7 @@ check "an exercise runs with the installed tools" /usr/share/doc/netbelt/scripts
 
 step "Removal"
 check "the package purges" dpkg --purge netbelt
-left=$(cd "$work" && find usr etc ! -type d ! -type c ! -name ld.so.cache)
+left=$(cd "$work" && find usr etc ! -type d ! -type c ! -name ld.so.cache ! -regex 'etc/\(passwd\|group\|g?shadow\|.pwd.lock\)-?')
 check "no file is left${left:+, except $left}" test -z "$left"
 check "/etc/netbelt is gone" test ! -e /etc/netbelt
 
