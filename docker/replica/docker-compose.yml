@@ -13,7 +13,7 @@ x-key: &key
 
 x-node: &node
   image: netbelt
-  build: ../..
+  pull_policy: never # only `key` builds, because parallel builds of one image can collide
   command: ["replica-node"]
   depends_on: { key: { condition: service_completed_successfully } }
   restart: unless-stopped

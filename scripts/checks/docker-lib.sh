@@ -52,6 +52,7 @@ end_containers() {
 use() {
     [ -z "$file" ] || compose_down -v
     file=$root/$1
+    case $1 in docker/*) check "one service builds the image" [ "$(run_compose --profile five config | grep -c '^    build:')" = 1 ] ;; esac
     echo "\$ $compose -f $1 up -d"
 }
 # Uses a unique project name, so that other containers from the same compose file are not affected.
