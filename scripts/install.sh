@@ -17,7 +17,7 @@ alone=
 
 usage() {
     cat <<END
-usage: scripts/install.sh [--prefix DIR]                installs the tools in DIR/bin, completions and man pages in DIR/share
+usage: scripts/install.sh [--prefix DIR]                installs the tools in DIR/bin, and completions, schemas and the manual in DIR/share
        scripts/install.sh --fast [--prefix DIR]         the same with the fastest binaries: up to a quarter faster, and a longer build
        scripts/install.sh --units [--prefix DIR]        also installs systemd units; for /usr and /usr/local, it creates their users
        scripts/install.sh [--prefix DIR] TOOL...        builds and installs only tcp-echo, udp-listen, udp-send or worker-pool
@@ -132,6 +132,10 @@ stage_all() {
         stage_tool "$tool" "$bin/netbelt" "$@"
     done
     cp "$root"/schemas/*.json "$stage/share/netbelt/schemas"
+    # Messages name these pages.
+    mkdir -p "$stage/share/doc/netbelt"
+    cp -R "$root/docs" "$root"/*.md "$root"/LICENSE-* "$stage/share/doc/netbelt"
+    chmod -R u+w "$stage/share/doc"
     [ ! -f "$bin/../netsim-play.html" ] || cp "$bin/../netsim-play.html" "$stage/share/netbelt"
     # If an earlier installation included the systemd units, install them again.
     ! grep -qs '^/lib/systemd/' "$prefix$list" || units=yes
@@ -209,6 +213,7 @@ install_tools() {
         grep -qxF "$file" "$stage/list" || change rm -f "$prefix$file"
     done
     echo "Completions, man pages and JSON schemas are below $prefix/share."
+    [ -n "$alone" ] || echo "The manual starts at $prefix/share/doc/netbelt/docs/README.md."
     case :$PATH: in
     *:"$prefix/bin":*) ;;
     *) echo "Add $prefix/bin to PATH to call the tools by name." ;;

@@ -1,8 +1,9 @@
 #!/bin/sh
 # Tries the packages of scripts/release.sh: packages.sh DIR
 #
-# Checks the .deb with lintian, installs it, runs the README's example and an exercise, and purges it. Then tries the .tar.gz, and
-# scripts/install.sh as an ordinary user. This happens in namespaces with overlays on /usr, /etc and /var, so the machine does not change.
+# Checks the .deb with lintian. Installs the .deb and the .tar.gz, and runs the README's examples, the course and an exercise from each,
+# without Rust. Then tries scripts/install.sh as an ordinary user. This happens in namespaces with overlays on /usr, /etc and /var, so the
+# machine does not change.
 set -eu
 name=packages
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -12,15 +13,18 @@ packages=$(cd "${1:?usage: tests/packages.sh DIR}" && pwd)
 
 isolated='unshare --mount --net --pid --fork --mount-proc'
 if [ -z "${2:-}" ]; then
-    if ! command -v dpkg >/dev/null || ! command -v curl >/dev/null || ! $isolated ip link set lo up 2>/dev/null; then
-        echo "SKIPPED tests/packages.sh: needs root, dpkg, curl and iproute2" >&2
+    if ! command -v dpkg >/dev/null || ! command -v curl >/dev/null || ! command -v jq >/dev/null ||
+        ! $isolated ip link set lo up 2>/dev/null; then
+        echo "SKIPPED tests/packages.sh: needs root, dpkg, curl, jq and iproute2" >&2
         exit
     fi
     work=$(mktemp -d)
     # shellcheck disable=SC2317
     remove_work() { rmdir "$work"; }
     end_with remove_work
-    $isolated env -i PATH=/usr/bin:/usr/sbin:/bin:/sbin HOME=/nonexistent "$0" "$packages" "$work"
+    PATH=${ETCD_TOOLS:-$root/target/ci-tools/etcd}/bin:$PATH
+    etcdctl=$(command -v etcdctl) || etcdctl=''
+    $isolated env -i PATH=/usr/bin:/usr/sbin:/bin:/sbin HOME=/nonexistent ETCDCTL="$etcdctl" "$0" "$packages" "$work"
     exit
 fi
 work=$2
@@ -45,6 +49,68 @@ has_schemas() {
     schemas=$1/share/netbelt/schemas
     shift
     for schema; do [ ! -L "$schemas/${schema##*/}" ] && cmp "$schema" "$schemas/${schema##*/}" || return 1; done
+}
+
+# has_named_pages PREFIX: succeeds if each page is installed that the executable names.
+has_named_pages() {
+    pages=$(grep -aoE 'docs/[a-z/-]+\.md' "$1/bin/netbelt" | sort -u)
+    for page in ${pages:-none}; do [ -s "$1/share/doc/netbelt/$page" ] || return 1; done
+}
+
+# example FIRST PATTERN: runs the block of the installed README from the command FIRST on. Its output must match PATTERN.
+example() {
+    sed -n "/^    \(\$ \)\?$1/,/^\$/p" "$manual/README.md" | sed '/^$/Q; s/^    //' >block
+    if grep -q '^\$ ' block; then sed -n 's/^\$ //p' block; else cat block; fi >commands
+    : >printed
+    while read -r line; do
+        eval "$line" >>printed 2>&1 </dev/null || { cat printed && fail "$line"; }
+        case $line in *'&') logged 'ready on' printed ;; esac
+    done <commands
+    logged "$2" printed
+    pass "the README's example of $1"
+    end_servers
+}
+
+# try_installation PREFIX: uses the package there as a new user does.
+try_installation() {
+    manual=$1/share/doc/netbelt
+    cd "$(mktemp -d -p "$work")"
+    mkdir bin notes server
+    export HOME="$PWD" PATH="$PWD/bin:$1/bin:/usr/bin:/usr/sbin"
+    echo silent >.curlrc
+    for program in cargo rustc; do ln -s /bin/false bin/$program; done
+    check "it has the pages that messages name" has_named_pages "$1"
+    example 'tcp-echo serve' '"text":"hello"'
+    example udp-listen 'Received 5 bytes'
+    example 'seq 3' '{"input":"2","exit":1}'
+    example 'netbelt cluster up' '^green$'
+    example 'netsim replica' '"lost":[1-9]'
+    if [ -n "$ETCDCTL" ]; then
+        ln -s "$ETCDCTL" bin/etcdctl
+        example 'netbelt etcd' '^OK$'
+    else
+        echo "SKIPPED the README's example of etcd: needs etcdctl" >&2
+    fi
+    # This ssh runs the remote command in the directory 'server'.
+    install /dev/stdin bin/ssh <<'END'
+#!/bin/sh
+case " $* " in *' -G '*) exit ;; esac
+shift $(($# - 1))
+cd server && HOME=$PWD exec sh -c "$1"
+END
+    echo milk >notes/list
+    example 'sync-peer once' .
+    check "which copies the file" cmp notes/list server/notes/list
+    check "an exercise runs with the installed tools" "$manual/scripts/raft-basics.sh" </dev/null
+    [ ! -e "$packages/netbelt-$(version)-play.html" ] || try_course
+}
+
+try_course() {
+    netsim play --quiet --ready-file play.ready >/dev/null &
+    check "netsim play starts" eventually test -e play.ready
+    check "it offers the HTML file for 'Break a rule'" curl --fail --output bugs.html 127.0.0.1:7080/bugs.html
+    check "which is that of the release" cmp bugs.html "$packages/netbelt-$(version)-play.html"
+    end_servers
 }
 
 cd "$packages"
@@ -77,25 +143,10 @@ check "the executable has no switch for the known bugs" not grep -q 'NETBELT_MUT
 if [ -e "netbelt-$(version)-play.html" ]; then
     check "the HTML file contains the packed simulator" grep -q '^H4sI' "netbelt-$(version)-play.html"
     check "it is below 1.5 MB" test "$(wc -c <"netbelt-$(version)-play.html")" -lt 1500000
-    netsim play --quiet --ready-file "$work/play.ready" >/dev/null &
-    check "netsim play starts" within 300 test -e "$work/play.ready"
-    check "it offers the HTML file" curl --fail --silent --output "$work/bugs.html" 127.0.0.1:7080/bugs.html
-    check "which is that of the release" cmp "$work/bugs.html" "netbelt-$(version)-play.html"
-    kill $!
 else
     echo "SKIPPED the HTML file of the release: needs Rust's target wasm32-unknown-unknown" >&2
 fi
-
-step "The README's example"
-mkdir "$work/empty"
-cd "$work/empty"
-sed -n '/^    \$ netbelt cluster up/,/^$/ s/^    \$ //p' /usr/share/doc/netbelt/README.md >"$work/example"
-echo silent >"$work/.curlrc"
-CURL_HOME=$work sh -ev "$work/example" >"$work/printed" 2>&1 || { cat "$work/printed" && fail "the example runs"; }
-cat "$work/printed"
-survives() { sed -n '/^killed n[123]$/,$p' "$work/printed" | grep -x green; }
-check "the value is read after the leader was killed" survives
-check "an exercise runs with the installed tools" /usr/share/doc/netbelt/scripts/raft-basics.sh </dev/null
+try_installation /usr
 
 step "Removal"
 check "the package purges" dpkg --purge netbelt
@@ -108,6 +159,7 @@ check "it unpacks" tar -xzf "$packages/netbelt-$(version)-$(uname -m)-linux.tar.
 check "its tools run" /usr/local/bin/raft-ctl --version
 links_resolve /usr/local/share/doc/netbelt
 check "it has the schemas" has_schemas /usr/local "$root"/schemas/*.json
+try_installation /usr/local
 
 step "scripts/install.sh, as an ordinary user"
 mkdir "$work/clone" "$work/home"
@@ -119,6 +171,7 @@ check "with its schemas" has_schemas "$work/home/.local" "$root/schemas/udp-send
 check "it needs no option" as_user "$work/clone/scripts/install.sh"
 check "the tools are in ~/.local/bin" as_user "$work/home/.local/bin/raft-ctl" --version
 check "with all schemas" has_schemas "$work/home/.local" "$root"/schemas/*.json
+check "and the pages that messages name" has_named_pages "$work/home/.local"
 check "--uninstall finds them" as_user "$work/clone/scripts/install.sh" --uninstall
 check "and leaves nothing" rmdir "$work/home"
 verdict
