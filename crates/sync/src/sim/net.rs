@@ -331,7 +331,9 @@ impl Net {
             }
             self.peers[peer].next_at = None;
             let clock = self.clock(peer);
+            self.hash_progress(peer);
             let Some(work) = self.with_engine(peer, |engine| engine.work(clock)) else { continue };
+            self.hash_progress(peer);
             is_busy |= work == Work::More;
             self.peers[peer].next_at = match work {
                 Work::More => None,
@@ -425,6 +427,15 @@ impl Net {
         let (now, what) = (Time::after_epoch(self.now), what());
         self.trace.hash_in(now, format_args!("{what:?}"));
         self.trace.moment(now, || what);
+    }
+
+    /// Makes the hash depend on the engine's view of its pending work, most of which no message shows.
+    fn hash_progress(&mut self, peer: usize) {
+        if let Some(engine) = self.peers[peer].engine.as_ref().filter(|_| self.trace.keeps_anything()) {
+            let (goals, deadline) = engine.progress();
+            let deadline = deadline.map(Time::since_epoch);
+            self.trace.hash_in(Time::after_epoch(self.now), format_args!("{goals} {deadline:?}"));
+        }
     }
 
     /// Adds an event of a peer to the trace.

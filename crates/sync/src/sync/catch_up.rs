@@ -208,7 +208,7 @@ impl<F: FileSystem> Engine<F> {
     }
 
     /// Returns true if each local change that the engine has found has a check, or is being read.
-    fn has_listed(&self) -> bool {
+    pub(super) fn has_listed(&self) -> bool {
         let (todo, rules) = (&self.shared.todo, &self.shared.rules);
         todo.listings.is_empty() && todo.unpublished.is_empty() && !rules.is_waiting() && !rules.has_news()
     }

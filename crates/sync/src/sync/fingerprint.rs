@@ -5,9 +5,9 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use super::Engine;
 use super::index::Stamp;
 use super::shared::Shared;
-use super::{Copies, Engine};
 use crate::folder::{FileSystem, IgnoreRules, Stat};
 use crate::merge::RelPath;
 
@@ -128,12 +128,8 @@ impl<F: FileSystem> Engine<F> {
 
     /// Returns the fingerprint of the index, if the next start would have nothing to do on a disk that matches it.
     pub(crate) fn fingerprint(&self) -> Option<Fingerprint> {
-        let Shared { index, history, rules, recovery, copies, late, store, has_to_forget, .. } = &self.shared;
-        let lacks_copies = matches!(copies.policy, Copies::Shared | Copies::Always)
-            && copies.complete_at_version != Some(index.version());
-        let has_late_writes = !late.suspects.is_empty() || !late.changes.is_empty() || store.has_twins();
-        let has_work = !self.is_at_rest() || recovery.is_active() || lacks_copies || has_late_writes || *has_to_forget;
-        if has_work || self.troubles().next().is_some() || index.has_transient_inodes() {
+        let Shared { index, history, rules, .. } = &self.shared;
+        if !self.is_finished() || index.has_transient_inodes() {
             return None;
         }
         let (mut all, tree, root) = (Fingerprint::default(), history.tree(), RelPath::root());

@@ -71,7 +71,7 @@ impl<F: FileSystem> Engine<F> {
     }
 
     /// Returns true if the disk is known to have exactly the files that the events describe.
-    fn is_complete(&self) -> bool {
+    pub(super) fn is_complete(&self) -> bool {
         self.shared.todo.wanted.is_empty() && !self.may_hide_difference()
     }
 
@@ -94,10 +94,8 @@ impl<F: FileSystem> Engine<F> {
     /// Sends what peers must learn while the engine is still working.
     pub(super) fn update_peers(&mut self) {
         self.rights.check_caught_up(&mut self.shared);
+        let is_busy = self.has_changes() && !self.is_idle && !mutant!("sync_busy_peer_stays_in_step");
         let (now, shared) = (self.shared.clock.now, &mut self.shared);
-        let has_changes =
-            !shared.todo.checks.is_empty() || !self.scanner.hashing.is_empty() || shared.rules.is_waiting();
-        let is_busy = has_changes && !self.is_idle && !mutant!("sync_busy_peer_stays_in_step");
         let is_unpublished = |path| {
             shared.todo.unpublished.contains_key(path)
                 || shared.todo.checks.contains_key(path) && !shared.rules.holds_back(path, now)

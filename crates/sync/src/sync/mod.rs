@@ -72,6 +72,7 @@ mod notice;
 mod packet;
 mod patch;
 mod peer;
+mod pending;
 mod permissions;
 mod publish;
 mod reconcile;
@@ -146,7 +147,7 @@ pub use shared::Keep;
 use shared::{SAVE_INTERVAL, Shared};
 use space::Space;
 use successors::SharedChunks;
-use todo::{Check, Fresh, InstallQueue, Todo};
+use todo::{Fresh, InstallQueue, Todo};
 pub use troubles::Trouble;
 use troubles::Troubles;
 use withholding::Secrets;
@@ -467,10 +468,7 @@ impl<F: FileSystem> Engine<F> {
         if self.shared.todo.moves.directories.is_empty() {
             self.queue_tree_changes(); // while installs are delayed, the new events would otherwise count as applied
         }
-        // A file that keeps changing always has a check.
-        let was_read = |(path, check): (_, &Check)| check.tries > 0 || self.shared.todo.throttles.contains_key(path);
-        let has_scanned_all = self.shared.todo.checks.iter().all(was_read) && !self.shared.rules.has_pause();
-        if has_scanned_all && self.shared.recovery.is_active() {
+        if self.has_scanned_all() && self.shared.recovery.is_active() {
             if self.shared.recovery.lost_power() {
                 self.unindex_unreadable_paths();
                 self.shared.drop_doubtful_dormant();
@@ -478,7 +476,7 @@ impl<F: FileSystem> Engine<F> {
             self.shared.recovery.on_scan_complete();
             self.shared.index.end_recovery();
         }
-        if self.allowance_ends_with_scan && self.has_looked() && self.scanner.missing.is_empty() {
+        if self.allowance_ends_with_scan && self.has_judged_missing() {
             self.allowance_ends_with_scan = false;
             self.shared.guard.allow(0);
         }
@@ -550,10 +548,7 @@ impl<F: FileSystem> Engine<F> {
     /// Returns true if only files that keep changing have kept the engine from being idle for long. Housekeeping cannot wait for those.
     fn rest_beside_busy_files(&mut self) -> bool {
         let now = self.shared.clock.now;
-        let is_resting = now >= *self.busy_since.get_or_insert(now) + MAX_BUSY_TIME
-            && self.has_only_checks()
-            && self.scanner.missing.is_empty()
-            && !self.shared.recovery.is_active();
+        let is_resting = now >= *self.busy_since.get_or_insert(now) + MAX_BUSY_TIME && self.may_rest();
         if is_resting && !self.allowance_ends_with_scan {
             self.shared.guard.on_idle();
         }
