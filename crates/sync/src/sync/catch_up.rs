@@ -7,6 +7,7 @@ use super::agreement::{Mark, Scan};
 use super::barrier::{CallTime, EarlierChange, EarlierChanges, Obstacle, Round, Stage};
 use super::index::Stamp;
 use super::peer::Peer;
+use super::pending::Goal;
 use super::scan::Hashing;
 use super::{Engine, Work};
 use crate::folder::FileSystem;
@@ -90,7 +91,7 @@ impl<F: FileSystem> Engine<F> {
         self.read_earlier(changes);
         let is_unreadable =
             |change: &EarlierChange| self.shared.todo.checks.get(&change.path).is_some_and(|it| it.tries > 0);
-        self.has_listed()
+        self.has_reached(Goal::Listed)
             && changes.0.as_ref().is_some_and(|left| left.iter().all(|it| is_unreadable(it) || self.is_published(it)))
     }
 
@@ -164,8 +165,8 @@ impl<F: FileSystem> Engine<F> {
 
     /// Returns true if the round has ended.
     fn advance_round(&mut self, id: DeviceId, round: &mut Round, role: Role) -> io::Result<bool> {
-        round.is_complete &= !self.may_hide_difference();
-        if !self.has_listed() || !self.peer(id).has_exchanged_summaries() {
+        round.is_complete &= self.has_reached(Goal::Certain);
+        if !self.has_reached(Goal::Listed) || !self.peer(id).has_exchanged_summaries() {
             return Ok(false);
         }
         loop {
@@ -207,15 +208,9 @@ impl<F: FileSystem> Engine<F> {
         }
     }
 
-    /// Returns true if each local change that the engine has found has a check, or is being read.
-    pub(super) fn has_listed(&self) -> bool {
-        let (todo, rules) = (&self.shared.todo, &self.shared.rules);
-        todo.listings.is_empty() && todo.unpublished.is_empty() && !rules.is_waiting() && !rules.has_news()
-    }
-
     /// Returns true if all of `changes` are published.
     fn read_earlier(&mut self, changes: &mut EarlierChanges) -> bool {
-        if !self.has_listed() {
+        if !self.has_reached(Goal::Listed) {
             return false;
         }
         let left = changes.0.get_or_insert_with(|| {

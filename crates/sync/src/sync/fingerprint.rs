@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Engine;
 use super::index::Stamp;
+use super::pending::Goal;
 use super::shared::Shared;
 use crate::folder::{FileSystem, IgnoreRules, Stat};
 use crate::merge::RelPath;
@@ -129,7 +130,7 @@ impl<F: FileSystem> Engine<F> {
     /// Returns the fingerprint of the index, if the next start would have nothing to do on a disk that matches it.
     pub(crate) fn fingerprint(&self) -> Option<Fingerprint> {
         let Shared { index, history, rules, .. } = &self.shared;
-        if !self.is_finished() || index.has_transient_inodes() {
+        if !self.has_reached(Goal::Finished) || index.has_transient_inodes() {
             return None;
         }
         let (mut all, tree, root) = (Fingerprint::default(), history.tree(), RelPath::root());

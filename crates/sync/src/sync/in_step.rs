@@ -4,6 +4,7 @@ use super::access::Access;
 use super::agreement::{Mark, Scan, incomplete};
 use super::barrier::{CallTime, Round};
 use super::peer::Peer;
+use super::pending::Goal;
 use super::{Engine, Message, Notice};
 use crate::folder::FileSystem;
 use crate::merge::DeviceId;
@@ -14,15 +15,16 @@ impl<F: FileSystem> Engine<F> {
     /// devices. If `peer` has sent such changes, they do not count as a difference.
     pub fn is_in_step(&self, peer: DeviceId) -> bool {
         self.is_idle
-            && self.is_complete()
+            && self.has_reached(Goal::Complete)
             && self.shared.peers.get(&peer).is_some_and(|peer| self.has_same_events(peer))
     }
 
     /// Returns true if the peer is idle and has the same events as this directory, but the two disks are not in sync. The cause is a change
     /// that one side has not applied or cannot read, or a deletion that its user has not confirmed.
     pub fn is_lacking(&self, peer: DeviceId) -> bool {
-        let lacks =
-            |peer| self.is_incomplete(peer) || self.is_idle && !self.is_complete() && self.has_same_events(peer);
+        let lacks = |peer| {
+            self.is_incomplete(peer) || self.is_idle && !self.has_reached(Goal::Complete) && self.has_same_events(peer)
+        };
         self.shared.peers.get(&peer).is_some_and(lacks)
     }
 
@@ -70,20 +72,9 @@ impl<F: FileSystem> Engine<F> {
         peer.agreement.digest() == Some(incomplete(self.shared.history.digest_with(&peer.rejected_chains)))
     }
 
-    /// Returns true if the disk is known to have exactly the files that the events describe.
-    pub(super) fn is_complete(&self) -> bool {
-        self.shared.todo.wanted.is_empty() && !self.may_hide_difference()
-    }
-
-    /// Returns true if the disk may have changes that cannot be published.
-    pub(super) fn may_hide_difference(&self) -> bool {
-        let shared = &self.shared;
-        !shared.guard.held().is_empty() || shared.rules.has_pause() || shared.troubles.hides_difference()
-    }
-
     /// Reports to each peer that this engine is idle.
     pub(super) fn send_settled(&mut self) {
-        let (is_complete, version) = (self.is_complete(), self.shared.index.version());
+        let (is_complete, version) = (self.has_reached(Goal::Complete), self.shared.index.version());
         for peer in self.shared.peers.values_mut() {
             let digest = self.shared.history.digest_with(&peer.rejected_chains);
             let digest = if is_complete && peer.rejected_chains.is_empty() { digest } else { incomplete(digest) };
@@ -94,7 +85,7 @@ impl<F: FileSystem> Engine<F> {
     /// Sends what peers must learn while the engine is still working.
     pub(super) fn update_peers(&mut self) {
         self.rights.check_caught_up(&mut self.shared);
-        let is_busy = self.has_changes() && !self.is_idle && !mutant!("sync_busy_peer_stays_in_step");
+        let is_busy = !self.is_idle && !self.has_reached(Goal::Quiet) && !mutant!("sync_busy_peer_stays_in_step");
         let (now, shared) = (self.shared.clock.now, &mut self.shared);
         let is_unpublished = |path| {
             shared.todo.unpublished.contains_key(path)

@@ -58,6 +58,7 @@ mod install;
 mod keep_copies;
 mod late;
 mod leftovers;
+mod listed;
 mod log;
 mod message;
 mod mirror;
@@ -136,6 +137,7 @@ use modes::Modes;
 use netbelt_protocols::protocol::Time;
 pub use notice::Notice;
 pub(crate) use packet::{BUNDLE_BYTES, Bundle, Packet};
+use pending::Goal;
 use reconcile::Plan;
 pub(crate) use recovery_state::Past;
 use recovery_state::{Recovery, has_only_other_incarnations};
@@ -468,7 +470,7 @@ impl<F: FileSystem> Engine<F> {
         if self.shared.todo.moves.directories.is_empty() {
             self.queue_tree_changes(); // while installs are delayed, the new events would otherwise count as applied
         }
-        if self.has_scanned_all() && self.shared.recovery.is_active() {
+        if self.shared.recovery.is_active() && self.has_reached(Goal::Read) {
             if self.shared.recovery.lost_power() {
                 self.unindex_unreadable_paths();
                 self.shared.drop_doubtful_dormant();
@@ -476,7 +478,7 @@ impl<F: FileSystem> Engine<F> {
             self.shared.recovery.on_scan_complete();
             self.shared.index.end_recovery();
         }
-        if self.allowance_ends_with_scan && self.has_judged_missing() {
+        if self.allowance_ends_with_scan && self.has_reached(Goal::Judged) {
             self.allowance_ends_with_scan = false;
             self.shared.guard.allow(0);
         }
@@ -548,7 +550,7 @@ impl<F: FileSystem> Engine<F> {
     /// Returns true if only files that keep changing have kept the engine from being idle for long. Housekeeping cannot wait for those.
     fn rest_beside_busy_files(&mut self) -> bool {
         let now = self.shared.clock.now;
-        let is_resting = now >= *self.busy_since.get_or_insert(now) + MAX_BUSY_TIME && self.may_rest();
+        let is_resting = now >= *self.busy_since.get_or_insert(now) + MAX_BUSY_TIME && self.has_reached(Goal::Calm);
         if is_resting && !self.allowance_ends_with_scan {
             self.shared.guard.on_idle();
         }
@@ -593,53 +595,9 @@ impl<F: FileSystem> Engine<F> {
         self.shared.log.pack_threshold = bytes;
     }
 
-    /// Returns true if all local changes have been scanned and published. Files that change constantly are not considered.
-    pub fn has_looked(&self) -> bool {
-        self.scanner.is_complete(&self.shared) && !self.shared.rules.waits_for_first_peer()
-    }
-
     /// Returns true if the receive buffer is filling up. The caller should then let the engine work before passing in more messages.
     pub fn has_enough(&self) -> bool {
         self.fetches.needs_drain()
-    }
-
-    /// Returns true if all local changes are published and all peers' changes are applied. Ignores paths that cannot be synchronised.
-    pub fn is_settled(&self) -> bool {
-        self.shared.todo.checks.is_empty() && self.has_only_checks()
-    }
-
-    /// Returns true if no work is left, except to read some files again.
-    fn has_only_checks(&self) -> bool {
-        self.shared.todo.listings.is_empty()
-            && self.shared.todo.moves.directories.is_empty()
-            && self.shared.todo.unpublished.is_empty()
-            && !self.shared.has_postponed_reverts()
-            && !self.shared.rules.is_waiting()
-            && self.shared.todo.wanted.iter().all(|path| self.cannot_install(path))
-    }
-
-    fn cannot_install(&self, path: &RelPath) -> bool {
-        // If a directory cannot be created, for example because of a case conflict, the files below it cannot be installed either.
-        let lacks = |at: RelPath| self.shared.troubles.has(&at) && self.shared.index.get(&at).is_none();
-        self.shared.troubles.has(path)
-            || path.ancestors().any(lacks)
-            || self.shared.guard.is_held(path)
-            || self.scanner.is_below_unlisted(path)
-            || self.scanner.contains_unlisted(path)
-            || self.fetches.unavailable.contains(path)
-            || self.shared.rules.is_paused(path)
-    }
-
-    /// Returns true if the engine is idle, and the disk has exactly the files that the events describe.
-    pub(crate) fn is_at_rest(&self) -> bool {
-        let Shared { todo, guard, troubles, rules, index, .. } = &self.shared;
-        self.is_idle
-            && self.is_settled()
-            && todo.wanted.is_empty()
-            && guard.held().is_empty()
-            && troubles.iter().next().is_none()
-            && index.all_dormant().next().is_none()
-            && !rules.has_pause()
     }
 
     fn next_deadline(&self) -> Option<Time> {

@@ -62,7 +62,7 @@ pub(super) struct Scanner<F: FileSystem> {
     pub(super) unchanged: BTreeSet<RelPath>,
     /// The rules that have matched a path of a source, each with its file.
     pub(super) applied_rules: BTreeSet<(String, PathBuf)>,
-    forget_names_at: Time,
+    pub(super) forget_names_at: Time,
 }
 
 impl<F: FileSystem> Default for Scanner<F> {
@@ -609,15 +609,6 @@ impl<F: FileSystem> Scanner<F> {
 
     pub(super) fn check_later(&mut self, shared: &mut Shared<F>, path: RelPath, after: Duration, check: Check) {
         shared.todo.checks.insert(path, Check { due: shared.clock.now + after, ..check });
-    }
-
-    /// Returns true if all local changes have been scanned and published, except in files that change constantly.
-    pub(super) fn is_complete(&self, shared: &Shared<F>) -> bool {
-        let is_busy = |check: &Check| check.tries > 0;
-        shared.todo.listings.is_empty()
-            && self.hashing.is_empty()
-            && shared.todo.unpublished.is_empty()
-            && shared.todo.checks.values().all(is_busy)
     }
 }
 

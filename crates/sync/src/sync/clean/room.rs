@@ -8,6 +8,7 @@ use std::time::Duration;
 use crate::folder::{FileSystem, WHOLE, is_full, reserve};
 use crate::merge::{Entry, RelPath};
 use crate::sync::agreement::Mark;
+use crate::sync::pending::Goal;
 use crate::sync::space::{Need, SPARE_INODES, Shortage, Space, in_blocks};
 use crate::sync::{Engine, Message, keep_copies};
 
@@ -84,7 +85,7 @@ impl<F: FileSystem> Engine<F> {
     fn shortage_of_files(&mut self, free: u64) -> Option<Shortage> {
         let now = self.shared.clock.now;
         let is_due = now >= *self.shared.space.decide_at.get_or_insert(now + MAX_PEER_WAIT);
-        if !(is_due || self.has_events_of_idle_peer() && self.has_only_checks()) {
+        if !(is_due || self.has_events_of_idle_peer() && self.has_reached(Goal::Drained)) {
             return None;
         }
         self.shared.space.decide_at = None;
