@@ -334,6 +334,9 @@ impl Net {
             self.hash_progress(peer);
             let Some(work) = self.with_engine(peer, |engine| engine.work(clock)) else { continue };
             self.hash_progress(peer);
+            if cfg!(test) && work != Work::More {
+                self.peers[peer].engine.iter().for_each(Engine::assert_may_wait);
+            }
             is_busy |= work == Work::More;
             self.peers[peer].next_at = match work {
                 Work::More => None,

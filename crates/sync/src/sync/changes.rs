@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::rules::Editor;
 use super::scan::WATCHER_LATENCY;
+use super::timer::Timer;
 use super::todo::{Check, Writer};
 use super::{Engine, Message};
 use crate::folder::FileSystem;
@@ -90,7 +91,7 @@ impl<F: FileSystem> Engine<F> {
     }
 
     pub(super) fn poll_if_due(&mut self) {
-        if self.polling.next_at().is_some_and(|at| self.shared.clock.now >= at) {
+        if self.is_due(Timer::Poll) {
             if self.shared.todo.listings.is_empty() {
                 self.poll();
             } else {

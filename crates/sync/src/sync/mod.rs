@@ -51,6 +51,7 @@ mod fingerprint;
 mod flush;
 mod forget;
 mod guard;
+mod housekeeping;
 mod ignoring;
 mod in_step;
 mod index;
@@ -92,6 +93,7 @@ mod space;
 mod successors;
 #[cfg(test)]
 mod tests;
+mod timer;
 mod todo;
 mod troubles;
 mod waiting;
@@ -137,7 +139,6 @@ use modes::Modes;
 use netbelt_protocols::protocol::Time;
 pub use notice::Notice;
 pub(crate) use packet::{BUNDLE_BYTES, Bundle, Packet};
-use pending::Goal;
 use reconcile::Plan;
 pub(crate) use recovery_state::Past;
 use recovery_state::{Recovery, has_only_other_incarnations};
@@ -149,7 +150,7 @@ pub use shared::Keep;
 use shared::{SAVE_INTERVAL, Shared};
 use space::Space;
 use successors::SharedChunks;
-use todo::{Fresh, InstallQueue, Todo};
+use todo::{InstallQueue, Todo};
 pub use troubles::Trouble;
 use troubles::Troubles;
 use withholding::Secrets;
@@ -214,15 +215,6 @@ pub struct Engine<F: FileSystem> {
     /// after one of the two values has changed.
     last_idle_versions: Option<(u64, usize)>,
 }
-
-/// Interval between requests for content that has not arrived.
-const REFETCH_INTERVAL: Duration = Duration::from_secs(5);
-/// Changes are flushed after this time if some work is still pending.
-const FLUSH_DELAY: Duration = Duration::from_secs(3);
-/// Housekeeping waits this long for the engine to become idle.
-const MAX_BUSY_TIME: Duration = Duration::from_secs(30);
-/// Interval between checks of replaced files that a program may still have open.
-const REPLACED_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 impl<F: FileSystem> Engine<F> {
     /// Opens the directory and schedules a full scan.
@@ -435,10 +427,7 @@ impl<F: FileSystem> Engine<F> {
             self.is_idle = false;
             return Ok(Work::More);
         }
-        if self.clean_some()? {
-            return Ok(Work::More);
-        }
-        if self.do_idle_work()? {
+        if self.clean_some()? || self.do_housekeeping()? {
             return Ok(Work::More);
         }
         Ok(Work::Until(self.next_deadline()))
@@ -464,132 +453,6 @@ impl<F: FileSystem> Engine<F> {
         self.report_available();
     }
 
-    /// Performs housekeeping while no other work is ready. Returns true if the housekeeping created more work.
-    fn do_idle_work(&mut self) -> io::Result<bool> {
-        let now = self.shared.clock.now;
-        if self.shared.todo.moves.directories.is_empty() {
-            self.queue_tree_changes(); // while installs are delayed, the new events would otherwise count as applied
-        }
-        if self.shared.recovery.is_active() && self.has_reached(Goal::Read) {
-            if self.shared.recovery.lost_power() {
-                self.unindex_unreadable_paths();
-                self.shared.drop_doubtful_dormant();
-            }
-            self.shared.recovery.on_scan_complete();
-            self.shared.index.end_recovery();
-        }
-        if self.allowance_ends_with_scan && self.has_reached(Goal::Judged) {
-            self.allowance_ends_with_scan = false;
-            self.shared.guard.allow(0);
-        }
-        self.installer.received_at.clear();
-
-        self.flush_if_due()?;
-        self.shared.save_index_if_due();
-        if !self.shared.index.is_dirty() && self.shared.recovery.on_index_saved() {
-            self.shared.notices.push_back(Notice::Recovered);
-        }
-        if self.fetches.is_waiting() && now >= self.refetch_at {
-            self.refetch_at = now + REFETCH_INTERVAL;
-            self.fetches.retry_requests(&mut self.shared, &self.restorer.needed_contents());
-            self.fetches.fetch_some(&mut self.shared, &self.restorer.needed_contents())?; // also retries large files
-        }
-        if self.shared.store.has_twins() && now >= self.replaced_check_at {
-            self.replaced_check_at = now + REPLACED_CHECK_INTERVAL;
-            match self.shared.store.remove_twins(&self.shared.disk) {
-                Ok((written, has_more)) => {
-                    self.shared.late.suspects.extend(written);
-                    self.replaced_check_at = if has_more { now } else { self.replaced_check_at };
-                }
-                Err(error) => self.shared.record_error(RelPath::private("chunks"), &error),
-            }
-        }
-        self.retire_copies();
-        if std::mem::take(&mut self.shared.has_to_forget) {
-            self.erase_forgotten()?;
-        }
-        if !self.is_idle && self.is_settled() {
-            self.shared.flush_all()?; // "in sync" includes that the files are durable
-            self.is_idle = true;
-            self.busy_since = None;
-            self.shared.todo.twins.clear();
-            self.shared.todo.fresh = Fresh::default();
-            self.shared.copies.complete_at_version = None; // files that kept changing were left out
-            self.shared.guard.on_idle();
-            self.send_settled();
-            self.schedule_compaction();
-            let state = (self.shared.index.version(), self.shared.log.batches());
-            if self.last_idle_versions.replace(state) != Some(state) {
-                self.shared
-                    .notices
-                    .push_back(Notice::Idle { files: self.shared.index.files(), paths: self.shared.index.len() });
-            }
-        }
-        let is_resting = self.is_idle || self.rest_beside_busy_files();
-        if is_resting {
-            self.compact_if_due()?;
-        }
-        if is_resting && keep_copies::copy_some(&mut self.shared)? {
-            return Ok(true);
-        }
-        if self.are_all_peers_idle() && self.drop_lost_versions()? {
-            return Ok(true);
-        }
-        // Resolve conflicts only while this device is in sync with a peer. At other times, a later change may not have arrived yet.
-        if self.shared.peers.keys().any(|peer| self.is_in_step(*peer)) {
-            self.shared.recall(Recall::Conflicts)?;
-            let mut combined = permissions::combine(&self.shared);
-            if combined.is_empty() {
-                combined = rule_merge::merge(&mut self.shared);
-            }
-            return Ok(!combined.is_empty() && self.shared.publish_before_install(combined)?.is_ok());
-        }
-        Ok(false)
-    }
-
-    /// Returns true if only files that keep changing have kept the engine from being idle for long. Housekeeping cannot wait for those.
-    fn rest_beside_busy_files(&mut self) -> bool {
-        let now = self.shared.clock.now;
-        let is_resting = now >= *self.busy_since.get_or_insert(now) + MAX_BUSY_TIME && self.has_reached(Goal::Calm);
-        if is_resting && !self.allowance_ends_with_scan {
-            self.shared.guard.on_idle();
-        }
-        if is_resting && self.compact_at.is_none() {
-            self.schedule_compaction();
-        }
-        is_resting
-    }
-
-    fn flush_if_due(&mut self) -> io::Result<()> {
-        let now = self.shared.clock.now;
-        if self.shared.needs_flush() && (now >= *self.flush_at.get_or_insert(now + FLUSH_DELAY) || self.is_settled()) {
-            self.shared.flush_all()?;
-        }
-        self.flush_at.take_if(|_| !self.shared.needs_flush());
-        Ok(())
-    }
-
-    /// Removes from the index each doubtful path that has been unreadable since a power failure, because its file may be damaged or lost. If
-    /// such a path becomes readable again, it has no index entry, so it cannot overwrite or delete the peers' copies.
-    fn unindex_unreadable_paths(&mut self) {
-        let unread: Vec<_> = self
-            .shared
-            .troubles
-            .iter()
-            .map(|(path, _)| path)
-            .chain(&self.scanner.unlisted)
-            .filter(|path| !path.is_private())
-            .cloned()
-            .collect();
-        let unread: BTreeSet<_> = unread.iter().flat_map(|path| self.shared.with_all_below(path)).collect();
-        for path in unread {
-            if self.shared.recovery.doubts(&path) {
-                self.shared.fetch_again(path.clone());
-                self.shared.recovery.mark_unreadable(path);
-            }
-        }
-    }
-
     /// Sets the size in bytes at which the event log file is compressed. Compression runs only while the engine is idle.
     pub fn pack_log_from(&mut self, bytes: u64) {
         self.shared.log.pack_threshold = bytes;
@@ -598,31 +461,6 @@ impl<F: FileSystem> Engine<F> {
     /// Returns true if the receive buffer is filling up. The caller should then let the engine work before passing in more messages.
     pub fn has_enough(&self) -> bool {
         self.fetches.needs_drain()
-    }
-
-    fn next_deadline(&self) -> Option<Time> {
-        let checks = self.shared.todo.checks.values().map(|check| check.due);
-        let retries = self.shared.troubles.next_retry();
-        let duplicate_check = self.shared.store.has_twins().then_some(self.replaced_check_at);
-        let saves = self.shared.index.is_dirty().then_some(self.shared.save_at);
-        let installs = (self.shared.todo.install_at > self.shared.clock.now).then_some(self.shared.todo.install_at);
-        let refetch = self.fetches.is_waiting().then_some(self.refetch_at);
-        let others =
-            [self.shared.rules.next_deadline(self.shared.clock.now), self.polling.next_at()].into_iter().flatten();
-        checks
-            .chain(others)
-            .chain(self.next_barrier_at())
-            .chain(self.next_clean_at())
-            .chain(self.shared.new_files.next_deadline())
-            .chain(refetch)
-            .chain(installs)
-            .chain(self.shared.todo.moves.until.filter(|until| *until > self.shared.clock.now))
-            .chain(self.compact_at.filter(|_| self.is_idle))
-            .chain(retries)
-            .chain(self.flush_at)
-            .chain(saves)
-            .chain(duplicate_check)
-            .min()
     }
 
     /// Shuts the engine down cleanly.

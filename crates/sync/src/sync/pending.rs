@@ -5,6 +5,7 @@ use super::copies::Copies;
 use super::listed::listed;
 use super::scan::Scanner;
 use super::shared::Shared;
+use super::timer::Timer;
 use super::todo::Todo;
 use crate::folder::FileSystem;
 use crate::merge::RelPath;
@@ -102,6 +103,15 @@ listed! {
     }
 }
 
+/// What makes the engine go on with a kind of work.
+enum Trigger {
+    /// The engine does not wait while such work is pending.
+    AtOnce,
+    Timer(Timer),
+    /// The work can depend on a peer, on the user, or on other work.
+    Input,
+}
+
 impl Pending {
     /// `Read`, `Drained`, `Calm` and `Settled` omit some work that never waits, such as `Hashing`. Rely on them only when no work is ready.
     #[rustfmt::skip]
@@ -140,6 +150,31 @@ impl Pending {
             Self::CleanUp      => &[__,   __,    __,  __,     __,    __,     __,  __,     __,     __,      __,    __],
         };
         row[goal as usize]
+    }
+
+    const fn trigger(self) -> Trigger {
+        match self {
+            Self::Listing | Self::Hashing | Self::Unpublished | Self::RuleNews | Self::Forgetting | Self::CleanUp => {
+                Trigger::AtOnce
+            }
+            Self::Missing | Self::Check | Self::UntriedCheck | Self::FirstCheck => Trigger::Timer(Timer::Check),
+            Self::RuleWait | Self::RulePause | Self::FirstPeer => Trigger::Timer(Timer::Rules),
+            Self::Replaced => Trigger::Timer(Timer::Replaced),
+            Self::Activity
+            | Self::Dormant
+            | Self::Revert
+            | Self::Move
+            | Self::Wanted
+            | Self::Installable
+            | Self::Held
+            | Self::Skipped
+            | Self::Trouble
+            | Self::Difference
+            | Self::Recovery
+            | Self::Copying
+            | Self::LateWrite
+            | Self::Restore => Trigger::Input,
+        }
     }
 }
 
@@ -245,6 +280,18 @@ impl<F: FileSystem> Engine<F> {
     /// Returns true if the engine is idle, and the disk has exactly the files that the events describe.
     pub(crate) fn is_at_rest(&self) -> bool {
         self.has_reached(Goal::AtRest)
+    }
+
+    /// Panics if the engine, which is about to wait, would sleep through pending work.
+    pub(crate) fn assert_may_wait(&self) {
+        for kind in Pending::ALL.iter().filter(|kind| self.has(**kind)) {
+            let may_wait = match kind.trigger() {
+                Trigger::AtOnce => false,
+                Trigger::Timer(timer) => self.deadline(timer).is_some(),
+                Trigger::Input => true,
+            };
+            assert!(may_wait, "nothing wakes the engine for {kind:?}: {}", self.state());
+        }
     }
 
     /// Returns a bit for each goal that is reached, and the next deadline. The simulator adds both to the hash of its trace.

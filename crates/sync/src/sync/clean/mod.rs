@@ -120,12 +120,8 @@ impl<F: FileSystem> Engine<F> {
         self.cleaning.iter_mut().for_each(|cleaning| cleaning.is_quiet = true);
     }
 
-    pub(super) fn next_clean_at(&self) -> Option<Time> {
-        self.next_limit_at().into_iter().chain(self.shared.space.poll_at).min()
-    }
-
     /// Returns the time of the next clean-up, if the store may exceed its size limit.
-    fn next_limit_at(&self) -> Option<Time> {
+    pub(super) fn next_limit_at(&self) -> Option<Time> {
         let (SizeLimit { left, added_before, next_at }, max) = (self.size_limit, self.shared.keep.bytes);
         let added = self.shared.store.added_bytes() - added_before;
         (added > 0 && max < u64::MAX && left.is_none_or(|left| left + added > max)).then_some(next_at)
