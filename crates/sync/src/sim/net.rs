@@ -527,6 +527,7 @@ pub(super) fn text_of(bytes: &[u8]) -> String {
 fn flight_of(id: u64, from: usize, to: usize, packet: &Packet) -> Flight {
     let (kind, facts) = match packet {
         Packet::Plain(message) => describe(message),
+        Packet::Mark(_) => describe(&packet.clone().into_message().expect("a mark needs no offer")),
         Packet::Offer => ("offer", Facts::new()),
         Packet::Note(_) => ("note", Facts::new()),
         Packet::GetPatch { chunk, .. } => ("get_patch", facts([("chunk", json!(chunk.to_string()))])),

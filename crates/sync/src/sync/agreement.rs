@@ -2,25 +2,21 @@
 //!
 //! An idle engine sends a digest of its events, and withdraws it as soon as a local change is pending. A peer can also ask the engine to
 //! scan first, because some changes cause no notification.
-//!
-//! Earlier releases reject new message types, so all of this travels in `Message::Settled`. Such a peer reads a mark as a digest, and
-//! assumes that the two peers have different events until the next real digest arrives.
 
 use super::access::Access;
-use super::message::Message;
 use crate::merge::EventId;
 
 /// How closely a peer must look at its disk before it answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Scan {
+pub(crate) enum Scan {
     /// Only the directories that it cannot watch.
     Unwatched,
     All,
 }
 
-/// The meaning of a `Message::Settled`.
+/// A message about the state of a directory. A release that does not know a mark takes it for a digest, so the real digest must follow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Mark {
+pub(crate) enum Mark {
     Digest(EventId),
     /// The rights that the sender gives to the receiver.
     Access(Access),
@@ -39,46 +35,6 @@ pub(super) enum Mark {
         round: u64,
         is_complete: bool,
     },
-}
-
-/// The first bytes of the marks that are not hashes. A letter and a number follow.
-const PREFIX: &[u8; 23] = b"netbelt sync-peer: mark";
-
-impl Mark {
-    pub(super) fn message(self) -> Message {
-        let numbered = |letter: u8, number: u64| {
-            EventId([&PREFIX[..], &[letter], &number.to_be_bytes()].concat().try_into().expect("23 + 1 + 8 bytes"))
-        };
-        let hash = |text: &str| EventId(blake3::hash(text.as_bytes()).into());
-        Message::Settled(match self {
-            Self::Digest(digest) => digest,
-            Self::Access(Access::ReadWrite) => hash("netbelt sync-peer: your changes are accepted"),
-            Self::Access(Access::ReadOnly) => hash("netbelt sync-peer: your changes are ignored"),
-            Self::Busy => numbered(b'b', 0),
-            Self::Question(Scan::Unwatched, number) => numbered(b'u', number),
-            Self::Question(Scan::All, number) => numbered(b's', number),
-            Self::Answer(number) => numbered(b'a', number),
-            Self::Overtaken(number) => numbered(b'o', number),
-            Self::Barrier(round) => numbered(b'w', round),
-            Self::Reached { round, is_complete } => numbered(if is_complete { b'r' } else { b'i' }, round),
-        })
-    }
-
-    pub(super) fn read(id: EventId) -> Self {
-        let number = u64::from_be_bytes(*id.0.last_chunk().expect("an id has 32 bytes"));
-        let access = [Access::ReadWrite, Access::ReadOnly].map(Self::Access);
-        let others = [
-            Self::Busy,
-            Self::Question(Scan::Unwatched, number),
-            Self::Question(Scan::All, number),
-            Self::Answer(number),
-            Self::Overtaken(number),
-            Self::Barrier(number),
-            Self::Reached { round: number, is_complete: true },
-            Self::Reached { round: number, is_complete: false },
-        ];
-        access.into_iter().chain(others).find(|mark| mark.message() == Message::Settled(id)).unwrap_or(Self::Digest(id))
-    }
 }
 
 /// Derives the hash that a peer sends instead of `digest` if its disk differs from its events.

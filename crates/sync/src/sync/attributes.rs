@@ -63,7 +63,7 @@ pub(super) fn keep_originals<F: FileSystem>(shared: &Shared<F>, steps: &[Step]) 
         let is_superseded = |has_it: &dyn Fn(&Entry) -> bool| {
             let having: Vec<_> =
                 versions.iter().filter(|event| event.change.entry.as_ref().is_some_and(has_it)).collect();
-            let is_new = having.is_empty() && shared.todo.twins.contains(path);
+            let is_new = having.is_empty() && shared.todo.is_twin(path);
             !is_new && !having.iter().any(|event| heads.contains(&event.id))
         };
         let has_time = |other: &Entry| time_of(other).zip(time_of(ours)).is_some_and(|(a, b)| is_near(a, b));

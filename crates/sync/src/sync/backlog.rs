@@ -35,7 +35,7 @@ impl Backlog {
         let files: Vec<_> = paths.extract_if(.., is_download).collect();
         let directories: Vec<_> =
             paths.extract_if(.., |path| new_entry(shared, path).is_some_and(Entry::is_directory)).collect();
-        files.iter().chain(&directories).for_each(|path| shared.todo.wanted.wait(path));
+        files.iter().chain(&directories).for_each(|path| shared.todo.wait(path));
         self.files.extend(files);
         self.directories.extend(directories);
     }
@@ -51,11 +51,11 @@ impl Backlog {
         {
             match download(shared, fetches, &path).cloned() {
                 Some(entry) => fetches.start_fetch(shared, &path, &entry)?,
-                None => shared.todo.wanted.wake(&path),
+                None => shared.todo.wake(&path),
             }
         }
         if self.files.is_empty() || shared.peers.is_empty() {
-            std::mem::take(&mut self.directories).iter().for_each(|path| shared.todo.wanted.wake(path));
+            std::mem::take(&mut self.directories).iter().for_each(|path| shared.todo.wake(path));
         }
         Ok(())
     }
@@ -74,7 +74,7 @@ pub(super) fn refuse_excess<F: FileSystem>(
     }
     let is_excess = |path: &RelPath| {
         let may_move =
-            |content| shared.index.with_content(content).next().is_some_and(|from| shared.todo.wanted.contains(from));
+            |content| shared.index.with_content(content).next().is_some_and(|from| shared.todo.is_wanted(from));
         let size = match new_entry(shared, path) {
             Some(&Entry::File { size: size @ 1..=WHOLE, content, .. }) if !may_move(content) && !is_staged(path) => {
                 size
@@ -85,7 +85,7 @@ pub(super) fn refuse_excess<F: FileSystem>(
         room.checked_sub(in_blocks(size)).map(|left| room = left).is_none()
     };
     for path in paths.extract_if(.., is_excess).collect::<Vec<_>>() {
-        shared.todo.wanted.wait(&path);
+        shared.todo.wait(&path);
         shared.record_content_error(path, &io::ErrorKind::StorageFull.into());
     }
     Ok(())

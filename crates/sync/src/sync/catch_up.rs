@@ -90,7 +90,7 @@ impl<F: FileSystem> Engine<F> {
         }
         self.read_earlier(changes);
         let is_unreadable =
-            |change: &EarlierChange| self.shared.todo.checks.get(&change.path).is_some_and(|it| it.tries > 0);
+            |change: &EarlierChange| self.shared.todo.checks().get(&change.path).is_some_and(|it| it.tries > 0);
         self.has_reached(Goal::Listed)
             && changes.0.as_ref().is_some_and(|left| left.iter().all(|it| is_unreadable(it) || self.is_published(it)))
     }
@@ -101,7 +101,7 @@ impl<F: FileSystem> Engine<F> {
         self.prune_given_up();
         let now = self.shared.clock.wall;
         // Digests cannot agree either while events are dropped.
-        let write = if self.shared.drops_events() { now } else { self.shared.todo.last_write };
+        let write = if self.shared.drops_events() { now } else { self.shared.todo.last_write() };
         self.calls.is_overtaken |= self.calls.since.as_mut().is_some_and(|call| call.is_before(write, now));
         for id in self.shared.peers.keys().copied().collect::<Vec<_>>() {
             let barriers = &mut self.peer(id).barriers;
@@ -113,7 +113,7 @@ impl<F: FileSystem> Engine<F> {
             self.advance_their_round(id)?;
         }
         Ok(match work {
-            Work::Until(_) if has_round && (!self.shared.todo.listings.is_empty() || self.cleaning.is_some()) => {
+            Work::Until(_) if has_round && (!self.shared.todo.listings().is_empty() || self.cleaning.is_some()) => {
                 Work::More
             }
             Work::Until(_) if has_round => Work::Until(self.next_deadline()),
@@ -221,7 +221,7 @@ impl<F: FileSystem> Engine<F> {
                 stale: [self.indexed_stamp(path), being_read(path)],
             };
             let hashing = self.scanner.hashing.iter().map(Hashing::path);
-            self.shared.todo.checks.keys().chain(hashing).chain(&self.scanner.missing).map(change).collect()
+            self.shared.todo.checks().keys().chain(hashing).chain(&self.scanner.missing).map(change).collect()
         });
         while left.pop_if(|change| self.is_published(change)).is_some() {}
         left.is_empty()
@@ -234,7 +234,7 @@ impl<F: FileSystem> Engine<F> {
             if self.is_published(change) {
                 return true;
             }
-            if self.shared.todo.checks.get(path).is_some_and(|check| check.tries >= MAX_READS) {
+            if self.shared.todo.checks().get(path).is_some_and(|check| check.tries >= MAX_READS) {
                 self.calls.given_up.insert(path.clone(), (Obstacle::Busy, self.indexed_stamp(path)));
             }
             self.is_busy(path)
@@ -251,14 +251,14 @@ impl<F: FileSystem> Engine<F> {
             *stamp == self.indexed_stamp(path)
                 && match obstacle {
                     Obstacle::Busy => self.is_pending(path),
-                    Obstacle::Lacking => self.shared.todo.wanted.contains(path),
+                    Obstacle::Lacking => self.shared.todo.is_wanted(path),
                 }
         });
         self.calls.given_up = given_up;
     }
 
     fn is_pending(&self, path: &RelPath) -> bool {
-        self.shared.todo.checks.contains_key(path)
+        self.shared.todo.has_check(path)
             || self.scanner.missing.contains(path)
             || self.scanner.hashing.iter().any(|hashing| hashing.path() == path)
     }
@@ -273,13 +273,13 @@ impl<F: FileSystem> Engine<F> {
 
     /// Returns whether all of `left` are installed, or `None` while some can still make progress.
     fn install_earlier(&mut self, left: &mut Option<Vec<RelPath>>) -> Option<bool> {
-        if left.is_none() && self.shared.todo.moves.directories.is_empty() {
+        if left.is_none() && !self.shared.todo.has_moves() {
             self.queue_tree_changes();
-            *left = Some(self.shared.todo.wanted.iter().cloned().collect());
+            *left = Some(self.shared.todo.wanted().iter().cloned().collect());
         }
         let (left, shared) = (left.as_mut()?, &self.shared);
         let is_installed =
-            |path: &RelPath| !shared.todo.wanted.contains(path) || shared.index.matches(shared.history.tree(), path);
+            |path: &RelPath| !shared.todo.is_wanted(path) || shared.index.matches(shared.history.tree(), path);
         while left.pop_if(|path| is_installed(path)).is_some() {}
         let is_lacking = |path: &RelPath| {
             let content = shared.history.tree().at(path).and_then(|node| node.entry.content());
@@ -303,7 +303,7 @@ impl<F: FileSystem> Engine<F> {
     fn send_in_place_of_digest(&mut self, id: DeviceId, mark: Mark) {
         let peer = self.peer(id);
         peer.agreement.withdraw();
-        peer.send(mark.message());
+        peer.send_mark(mark);
         if self.is_idle {
             self.send_settled();
         }

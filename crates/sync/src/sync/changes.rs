@@ -92,7 +92,7 @@ impl<F: FileSystem> Engine<F> {
 
     pub(super) fn poll_if_due(&mut self) {
         if self.is_due(Timer::Poll) {
-            if self.shared.todo.listings.is_empty() {
+            if self.shared.todo.listings().is_empty() {
                 self.poll();
             } else {
                 self.polling.at = self.shared.clock.now + POLL_INTERVAL; // starting again would keep a slow scan from ever ending
@@ -116,31 +116,19 @@ impl<F: FileSystem> Engine<F> {
 
     /// Cancels the rate limits of constantly changing files, so that these files are checked immediately.
     pub fn hurry(&mut self) {
-        self.shared.todo.throttles.clear();
-        let is_throttled = |check: &&mut Check| check.tries == 0 && !check.is_second && check.deadline.is_none();
-        self.shared
-            .todo
-            .checks
-            .values_mut()
-            .filter(is_throttled)
-            .for_each(|check| check.due = check.due.min(self.shared.clock.now));
+        self.shared.todo.hurry(self.shared.clock.now);
     }
 
     /// Like [`Self::hurry`], and also stops waiting for the programs that write to published files. A new file may be a temporary one, so
     /// it keeps its delay.
     pub(super) fn hurry_open_files(&mut self) {
         self.hurry();
-        let (now, index) = (self.shared.clock.now, &self.shared.index);
-        for (path, check) in &mut self.shared.todo.checks {
-            if !check.is_second && index.get(path).is_some() {
-                (check.due, check.deadline) = (check.due.min(now), Some(now));
-            }
-        }
+        self.shared.todo.end_writer_waits(self.shared.clock.now, |path| self.shared.index.get(path).is_some());
     }
 
     /// Lists one directory, or checks some paths that are due. Returns false if nothing is due.
     pub(super) fn scan_some(&mut self) -> io::Result<bool> {
-        if let Some(directory) = self.shared.todo.listings.pop_first() {
+        if let Some(directory) = self.shared.todo.next_listing() {
             self.scanner.list(&mut self.shared, &directory)?;
             return Ok(true);
         }
@@ -150,8 +138,8 @@ impl<F: FileSystem> Engine<F> {
         for path in self.shared.troubles.take_due(now) {
             is_own_due |= path.is_private();
             if !path.is_private() {
-                self.shared.todo.wanted.wake(&path);
-                self.shared.todo.checks.entry(path).or_insert(Check::at(now, Writer::Unknown));
+                self.shared.todo.wake(&path);
+                self.shared.todo.ensure_check(path, Check::at(now, Writer::Unknown));
             }
         }
         if is_own_due {
@@ -161,11 +149,9 @@ impl<F: FileSystem> Engine<F> {
             let known = self.shared.history.known();
             self.shared.peers.values_mut().for_each(|peer| peer.send(Message::Known(known.clone())));
         }
-        let due: Vec<_> =
-            self.shared.todo.checks.iter().filter(|(_, check)| check.due <= now).take(PATHS_PER_STEP).collect();
-        let due: Vec<_> = due.into_iter().map(|(path, check)| (path.clone(), *check)).collect();
+        let due: Vec<_> = self.shared.todo.due_checks(now).take(PATHS_PER_STEP).collect();
         for (path, check) in &due {
-            self.shared.todo.checks.remove(path);
+            self.shared.todo.remove_check(path);
             match self.shared.disk.find(path) {
                 Ok(Some(stat)) => self.scanner.check_existing(&mut self.shared, path, &stat, *check)?,
                 Ok(None) => self.scanner.check_missing(&mut self.shared, path, *check),

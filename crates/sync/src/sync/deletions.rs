@@ -27,10 +27,10 @@ impl<F: FileSystem> Shared<F> {
         }
         missing.iter().for_each(|path| self.todo.withdraw_entries(self.clock.now, path));
         let is_file = |path: &RelPath| self.index.get(path).is_some_and(|known| known.content().is_some());
-        let moved: BTreeSet<_> = self.todo.unpublished.values().filter_map(|found| found.from.as_ref()).collect();
-        let queued = self.todo.unpublished.iter().filter(|(path, found)| found.entry.is_none() && is_file(path));
+        let moved: BTreeSet<_> = self.todo.unpublished().values().filter_map(|found| found.from.as_ref()).collect();
+        let queued = self.todo.unpublished().iter().filter(|(path, found)| found.entry.is_none() && is_file(path));
         let queued = queued.filter(|(path, _)| !moved.contains(path) && git_dir_of_object(path).is_none()).count();
-        let arriving = self.todo.unpublished.values().filter_map(|found| found.entry.as_ref()?.content()).collect();
+        let arriving = self.todo.unpublished().values().filter_map(|found| found.entry.as_ref()?.content()).collect();
         let lost = self.lost_files(&missing, &arriving, |head| matches!(self.disk.find(head), Ok(Some(_))));
         let needs_judging = self.must_hold(&lost) || !lost.is_empty() && self.is_emptied(&lost);
         if needs_judging
@@ -44,7 +44,7 @@ impl<F: FileSystem> Shared<F> {
         self.guard.record(self.clock.now, self.index.user_files());
         for path in missing {
             self.guard.release(&path);
-            self.todo.unpublished.insert(path, LocalChange { entry: None, stamp: None, is_racy: false, from: None });
+            self.todo.queue_change(path, LocalChange { entry: None, stamp: None, is_racy: false, from: None });
         }
         true
     }
@@ -157,7 +157,7 @@ impl<F: FileSystem> Shared<F> {
     pub(super) fn judge_held_again(&mut self) {
         for path in self.guard.release_all() {
             self.recheck(path.clone());
-            self.todo.wanted.insert(path);
+            self.todo.want(path);
         }
     }
 }

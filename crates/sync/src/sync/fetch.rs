@@ -188,7 +188,7 @@ impl<F: FileSystem> Fetches<F> {
     /// Unblocks the paths that need this content, so that they can be written to the disk.
     pub(super) fn wake_waiting(&mut self, shared: &mut Shared<F>, content: ContentId) {
         for path in self.waiting.remove(&content).into_iter().flatten() {
-            shared.todo.wanted.wake(&path);
+            shared.todo.wake(&path);
             self.unavailable.remove(&path);
         }
     }

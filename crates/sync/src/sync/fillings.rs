@@ -48,13 +48,13 @@ impl Filling {
     /// Returns true if the copy has gone on without the scan having seen it.
     pub(super) fn has_news<F: FileSystem>(&mut self, top: &RelPath, disk: &F, todo: &Todo, clock: Clock) -> bool {
         let is_inside = |path: &&RelPath| *path == top || path.is_below(top);
-        let pending = || todo.checks.range(top..).map(|(path, _)| path).take_while(is_inside);
+        let pending = || todo.checks().range(top..).map(|(path, _)| path).take_while(is_inside);
         let known = self.entries.len();
         self.entries.extend(pending().cloned());
         let copied = COPY_RATE * clock.now.since(self.began).as_secs().max(1);
         let is_copied = |stat: Stat| stat.size > copied && age(clock, stat.ctime) < FILLING.quiet;
         self.entries.len() > known
-            || todo.listings.range(top..).next().filter(is_inside).is_some()
+            || todo.listings().range(top..).next().filter(is_inside).is_some()
             || pending().any(|path| disk.stat(path).is_ok_and(is_copied))
     }
 }
@@ -85,8 +85,7 @@ impl NewFiles {
 
     pub(super) fn end_fillings(&mut self, todo: &mut Todo, now: Time, has_ended: impl Fn(&RelPath, &Filling) -> bool) {
         for (top, filling) in self.fillings.extract_if(.., |top, filling| has_ended(top, filling)) {
-            let inside = todo.checks.range_mut(&top..).take_while(|(path, _)| **path == top || path.is_below(&top));
-            inside.filter(|(_, check)| check.due == filling.limit()).for_each(|(_, check)| check.due = now);
+            todo.release_checks(now, &top, filling.limit());
         }
     }
 

@@ -7,7 +7,6 @@ use std::time::Duration;
 use super::listed::listed;
 use super::pending::Goal;
 use super::timer::Timer;
-use super::todo::Fresh;
 use super::{Engine, Notice, keep_copies, permissions, rule_merge};
 use crate::folder::FileSystem;
 use crate::merge::{Recall, RelPath};
@@ -77,7 +76,7 @@ impl<F: FileSystem> Engine<F> {
     }
 
     fn queue_unless_moving(&mut self) {
-        if self.shared.todo.moves.directories.is_empty() {
+        if !self.shared.todo.has_moves() {
             self.queue_tree_changes();
         }
     }
@@ -171,8 +170,7 @@ impl<F: FileSystem> Engine<F> {
             self.shared.flush_all()?; // "in sync" includes that the files are durable
             self.is_idle = true;
             self.busy_since = None;
-            self.shared.todo.twins.clear();
-            self.shared.todo.fresh = Fresh::default();
+            self.shared.todo.on_idle();
             self.shared.copies.complete_at_version = None; // files that kept changing were left out
             self.shared.guard.on_idle();
             self.send_settled();

@@ -26,9 +26,7 @@ impl<F: FileSystem> Shared<F> {
             self.index.get(path).is_none()
                 && self.history.tree().at(path).is_none()
                 && rules.ignores(&self.disk, path, is_directory)
-                && !path
-                    .ancestors()
-                    .any(|at| self.todo.wanted.contains(&at) && !self.index.matches(self.history.tree(), &at))
+                && !path.ancestors().any(|at| self.todo.is_wanted(&at) && !self.index.matches(self.history.tree(), &at))
         })
     }
 
@@ -36,7 +34,7 @@ impl<F: FileSystem> Shared<F> {
     pub(super) fn drop_excluded_changes(&mut self) {
         self.rules.touch_top();
         let mut last = None;
-        for parent in self.todo.unpublished.keys().filter_map(RelPath::parent) {
+        for parent in self.todo.unpublished().keys().filter_map(RelPath::parent) {
             if last.as_ref() != Some(&parent) {
                 parent.ancestors().chain([parent.clone()]).for_each(|level| self.rules.touch_level(level));
                 last = Some(parent);
@@ -44,7 +42,7 @@ impl<F: FileSystem> Shared<F> {
         }
         self.refresh_rules();
         let (rules, index) = (&mut self.rules, &self.index);
-        self.todo.unpublished.retain(|path, change| match &change.entry {
+        self.todo.retain_changes(|path, change| match &change.entry {
             Some(entry) => !rules.skips(path, entry.is_directory()) && !rules.is_paused(path),
             None => !rules.skips(path, index.get(path).is_some_and(|known| known.on_disk.entry.is_directory())),
         });
@@ -77,7 +75,7 @@ impl<F: FileSystem> Shared<F> {
     /// Queues the removal of the directories above `path` that a peer has deleted, and that only ignored files have kept here.
     pub(super) fn retry_deleted_parents(&mut self, path: &RelPath) {
         let is_left = |at: &RelPath| self.index.get(at).is_some() && self.history.tree().at(at).is_none();
-        self.todo.wanted.extend(path.ancestors().filter(is_left));
+        self.todo.want_all(path.ancestors().filter(is_left));
     }
 
     /// Removes the dormant entries whose files a power failure may have changed. No scan has checked them, so a later edit must not count as
@@ -162,8 +160,8 @@ impl<F: FileSystem> Engine<F> {
         shared.release_new_files(is_watched);
         shared.recall(Recall::Heads(&shared.rules.lingering()))?;
         let is_undecided = |path: &RelPath| {
-            shared.todo.checks.contains_key(path)
-                || shared.todo.unpublished.contains_key(path)
+            shared.todo.has_check(path)
+                || shared.todo.unpublished().contains_key(path)
                 || shared.guard.is_held(path)
                 || self.scanner.missing.contains(path)
         };
@@ -176,16 +174,16 @@ impl<F: FileSystem> Engine<F> {
             let Shared { history, index, todo, rules, .. } = &mut self.shared;
             for (path, _) in history.tree().below(&directory).filter(|(path, _)| index.get(path).is_none()) {
                 rules.touch(path, Editor::User);
-                todo.wanted.wake(path);
-                todo.wanted.insert(path.clone());
+                todo.wake(path);
+                todo.want(path.clone());
             }
             let left = index.range(&directory).map(|(path, _)| path).filter(|path| history.tree().at(path).is_none());
-            todo.wanted.extend(left.cloned());
+            todo.want_all(left.cloned());
             self.shared.refresh_rules();
             self.scan(directory);
         }
         let record = RelPath::private("rules");
-        if self.shared.todo.listings.is_empty()
+        if self.shared.todo.listings().is_empty()
             && !self.shared.troubles.is_backing_off(&record)
             && let Err(error) = self.shared.rules.record(&self.shared.disk)
         {
@@ -201,7 +199,7 @@ impl<F: FileSystem> Engine<F> {
         let ignored: Vec<_> = index.range(directory).filter(is_ignored).map(|(path, _)| path.clone()).collect();
         for path in ignored {
             guard.release(&path);
-            todo.unpublished.remove(&path);
+            todo.remove_change(&path);
             self.scanner.missing.remove(&path);
             index.hide(path);
         }
@@ -209,7 +207,7 @@ impl<F: FileSystem> Engine<F> {
         let is_hidden = |path: &&RelPath| rules.is_ignored(path, may_be_directory(path));
         for path in troubles.iter().map(|(path, _)| path).filter(is_hidden).cloned().collect::<Vec<_>>() {
             troubles.clear(&path);
-            todo.wanted.wake(&path); // no retry will do that
+            todo.wake(&path); // no retry will do that
         }
         self.scanner.unlisted.retain(|path| !rules.is_ignored(path, true));
         self.fetches.unavailable.retain(|path| !rules.is_ignored(path, false));
@@ -244,7 +242,7 @@ impl<F: FileSystem> Engine<F> {
             if matches!(disk.find(&path), Ok(Some(stat)) if Stamp::of(&stat).is_directory == is_directory) {
                 index.wake(&path);
                 todo.recheck(clock.now, path.clone());
-                todo.wanted.insert(path);
+                todo.want(path);
             } else if !known.on_disk.base.iter().any(|event| history.is_live(event)) {
                 index.remove(&path);
             }

@@ -46,7 +46,7 @@ impl<F: FileSystem> Engine<F> {
         if let Some(peer) = self.shared.peers.get_mut(&peer)
             && let Some(question) = peer.agreement.ask(scan)
         {
-            peer.send(question.message());
+            peer.send_mark(question);
         }
     }
 
@@ -78,7 +78,7 @@ impl<F: FileSystem> Engine<F> {
         for peer in self.shared.peers.values_mut() {
             let digest = self.shared.history.digest_with(&peer.rejected_chains);
             let digest = if is_complete && peer.rejected_chains.is_empty() { digest } else { incomplete(digest) };
-            peer.agreement.settle(digest, version).for_each(|mark| peer.send(mark.message()));
+            peer.agreement.settle(digest, version).for_each(|mark| peer.send_mark(mark));
         }
     }
 
@@ -88,8 +88,8 @@ impl<F: FileSystem> Engine<F> {
         let is_busy = !self.is_idle && !self.has_reached(Goal::Quiet) && !mutant!("sync_busy_peer_stays_in_step");
         let (now, shared) = (self.shared.clock.now, &mut self.shared);
         let is_unpublished = |path| {
-            shared.todo.unpublished.contains_key(path)
-                || shared.todo.checks.contains_key(path) && !shared.rules.holds_back(path, now)
+            shared.todo.unpublished().contains_key(path)
+                || shared.todo.has_check(path) && !shared.rules.holds_back(path, now)
                 || self.scanner.hashing.iter().any(|hashing| hashing.path() == path)
         };
         let mut has_invited = false;
@@ -103,7 +103,7 @@ impl<F: FileSystem> Engine<F> {
             let invites = peer.disclosure.take_invitation(shared.rules.version());
             let has_withdrawn = (is_busy || invites) && peer.agreement.withdraw();
             if has_withdrawn || invites {
-                peer.send(Mark::Busy.message());
+                peer.send_mark(Mark::Busy);
             }
             has_invited |= invites;
         }
@@ -115,7 +115,7 @@ impl<F: FileSystem> Engine<F> {
     pub(super) fn on_mark(&mut self, from: DeviceId, mark: Mark) {
         let Some(peer) = self.shared.peers.get_mut(&from) else { return };
         if let Some(reply) = peer.agreement.receive(mark) {
-            peer.send(reply.message());
+            peer.send_mark(reply);
         }
         match mark {
             Mark::Access(access) => {

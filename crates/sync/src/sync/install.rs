@@ -103,7 +103,7 @@ impl Installer {
                 self.set_attributes(shared, path, entry)?;
                 self.record_installed(shared, path, entry, heads, None)?;
                 if entry.is_directory() {
-                    shared.todo.listings.insert(path.clone()); // the directory may have been unreadable before
+                    shared.todo.list(path.clone()); // the directory may have been unreadable before
                 }
                 // A program may have written the file while its attributes were being set, so force a rehash.
                 shared.index.distrust_stamp(path);
@@ -261,7 +261,7 @@ impl Installer {
     pub(super) fn retry_ended_collisions<F: FileSystem>(&mut self, shared: &mut Shared<F>) {
         for (path, _) in self.collisions.extract_if(.., |_, other| shared.index.get(other).is_none()) {
             shared.troubles.retry(&path);
-            shared.todo.wanted.wake(&path);
+            shared.todo.wake(&path);
         }
     }
 
@@ -377,7 +377,7 @@ impl Installer {
                 && path.join(name).is_ok_and(|path| !shared.rules.is_ignored(&path, is_directory) && !stays_too(&path))
         };
         if names.iter().any(is_synchronised) {
-            shared.todo.listings.insert(path.clone()); // scan the new files first; the deletion is retried later
+            shared.todo.list(path.clone()); // scan the new files first; the deletion is retried later
             return Ok(StepOutcome::Deferred);
         }
         if shared.history.tree().at(path).is_some() {
@@ -422,7 +422,7 @@ impl Installer {
             None => {
                 // The user has already removed the entry, or the file system has altered its name, for example by Unicode normalisation.
                 // The next scan sees a deleted or renamed file.
-                shared.todo.listings.extend(path.parent());
+                shared.todo.list_all(path.parent());
                 shared
                     .disk
                     .stat(path)

@@ -7,7 +7,6 @@ use super::Notice;
 use super::copies::Copies;
 use super::index::Stamp;
 use super::shared::Shared;
-use super::todo::Todo;
 use crate::folder::{COPIES, FileSystem, copy_of, is_absent};
 use crate::merge::{ContentId, Entry, RelPath};
 
@@ -106,8 +105,8 @@ pub(super) fn copy_some<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<boo
 fn files_without_copy<F: FileSystem>(shared: &Shared<F>) -> (Vec<(RelPath, ContentId, u64)>, bool) {
     let (mut files, mut new, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
     let takes_space = shared.copies.policy == Copies::Always;
-    let Todo { checks, throttles, .. } = &shared.todo;
-    let is_changing = |path| checks.contains_key(path) || !checks.is_empty() && throttles.contains_key(path);
+    let checks = shared.todo.checks();
+    let is_changing = |path| checks.contains_key(path) || !checks.is_empty() && shared.todo.is_throttled(path);
     for (path, known) in shared.index.range(&RelPath::root()).filter(|(path, _)| !is_changing(*path)) {
         let Entry::File { content, size, .. } = known.on_disk.entry else { continue };
         let has_copy = shared.copies.contents.contains(&content) || shared.copies.skipped.contains(&content);

@@ -75,21 +75,21 @@ impl<F: FileSystem> Engine<F> {
         if has_grown {
             self.scan_all();
         }
-        let has_found = !self.shared.todo.unpublished.is_empty();
+        let has_found = !self.shared.todo.unpublished().is_empty();
         if has_found {
             self.shared.drop_excluded_changes();
             let (tree, index, rules) = (self.shared.history.tree(), &self.shared.index, self.shared.rules.in_force());
             // The mirror's own files with rules stay, because the files that they ignore would be removed next.
-            self.shared.todo.unpublished.retain(|path, _| {
+            self.shared.todo.retain_changes(|path, _| {
                 let has_place = |at: RelPath| at.is_root() || tree.at(&at).is_some_and(|it| it.entry.is_directory());
                 let is_own =
                     tree.at(path).is_none() && index.get(path).is_none() && path.parent().is_some_and(has_place);
                 mirror.is_backup || !is_own || rules.levels_of(path).is_empty()
             });
             // These changes cause no event, so the last digest would still match.
-            for peer in self.shared.peers.values_mut().filter(|_| !self.shared.todo.unpublished.is_empty()) {
+            for peer in self.shared.peers.values_mut().filter(|_| !self.shared.todo.unpublished().is_empty()) {
                 if peer.agreement.withdraw() {
-                    peer.send(Mark::Busy.message());
+                    peer.send_mark(Mark::Busy);
                 }
             }
             let is_removed =
@@ -99,7 +99,7 @@ impl<F: FileSystem> Engine<F> {
             };
             let is_reached = |path: &RelPath| reach == Reach::All || reach == Reach::Tree && is_known(path);
             let (found, postponed): (_, BTreeMap<_, _>) =
-                std::mem::take(&mut self.shared.todo.unpublished).into_iter().partition(|(path, _)| is_reached(path));
+                self.shared.todo.take_changes().into_iter().partition(|(path, _)| is_reached(path));
             if !postponed.is_empty() {
                 mirror.postponed_at = Some(reach);
             }
@@ -129,8 +129,8 @@ impl<F: FileSystem> Shared<F> {
             };
             let base = self.index.get(&path).map(|known| known.on_disk.base.clone()).unwrap_or_default();
             self.index.record_change(path.clone(), IndexEntry::changed(OnDisk { entry, base }, stamp, is_racy));
-            self.todo.wanted.wake(&path);
-            self.todo.wanted.insert(path);
+            self.todo.wake(&path);
+            self.todo.want(path);
         }
     }
 

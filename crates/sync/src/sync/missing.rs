@@ -34,7 +34,7 @@ impl<F: FileSystem> Scanner<F> {
         }
         // If `stat` succeeds, the file may exist under another spelling of its name. List its directory to find that spelling.
         if !check.is_second && shared.disk.stat(path).is_ok() {
-            shared.todo.listings.extend(path.parent());
+            shared.todo.list_all(path.parent());
         }
         let tree = shared.history.tree();
         let Some(known) = shared.index.get(path) else {
@@ -53,7 +53,7 @@ impl<F: FileSystem> Scanner<F> {
         if is_lost || tree.at(path).is_none() && !shared.is_live_version(known) {
             // Peers receive no deletion for this path. The user may still have deleted paths below it, so check each of those separately.
             for below in shared.with_all_below(path).split_off(1) {
-                shared.todo.checks.entry(below).or_insert(check);
+                shared.todo.ensure_check(below, check);
             }
             return shared.fetch_again(path.clone());
         }
@@ -78,7 +78,7 @@ impl<F: FileSystem> Scanner<F> {
         let (now, since) = (shared.clock.now, *self.missing_since.get_or_insert(shared.clock.now));
         let window = if self.missing.len() >= MANY_MISSING { MASS_DELETE_WINDOW } else { DELETE_WINDOW };
         if now < since + window
-            && shared.todo.checks.values().any(|check| check.is_second && check.due <= now + DEBOUNCE)
+            && shared.todo.checks().values().any(|check| check.is_second && check.due <= now + DEBOUNCE)
         {
             return Ok(());
         }
@@ -108,7 +108,7 @@ impl<F: FileSystem> Scanner<F> {
                 names.map_err(|error| (is_absent(&error), error.to_string()))
             });
             match names {
-                Ok(_) if shared.is_unmounted(&parent) => drop(shared.todo.listings.insert(parent)),
+                Ok(_) if shared.is_unmounted(&parent) => shared.todo.list(parent),
                 Ok(names) if !names.contains(top.name()) => deleted.extend(shared.with_all_below(&path)),
                 Ok(_) => shared.recheck(path),
                 Err((true, _)) => shared.recheck(parent),
@@ -126,7 +126,7 @@ impl<F: FileSystem> Scanner<F> {
     pub(super) fn queue_deletions(&mut self, shared: &mut Shared<F>, mut deleted: BTreeSet<RelPath>) {
         let is_lost = |path: &RelPath| {
             shared.index.get(path).is_some_and(|known| may_be_lost(shared, path, known))
-                && !shared.todo.unpublished.contains_key(path)
+                && !shared.todo.unpublished().contains_key(path)
         };
         for path in deleted.extract_if(.., is_lost).collect::<Vec<_>>() {
             shared.fetch_again(path);

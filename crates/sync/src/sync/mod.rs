@@ -100,7 +100,7 @@ mod waiting;
 mod window;
 mod withholding;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::time::Duration;
 
@@ -288,7 +288,7 @@ impl<F: FileSystem> Engine<F> {
             buffer: vec![0; 256 * 1024],
             troubles: Troubles::default(),
             notices: VecDeque::new(),
-            todo: Todo { wanted, listings: BTreeSet::from([RelPath::root()]), ..Todo::default() },
+            todo: Todo::new(wanted),
             guard: Guard::default(),
             keep: Keep { age: Duration::MAX, bytes: u64::MAX },
             space: Space::default(),
@@ -403,9 +403,9 @@ impl<F: FileSystem> Engine<F> {
         self.poll_if_due();
         if clock.now >= self.prune_at {
             self.prune_at = clock.now + scan::WATCHER_LATENCY;
-            let before = self.shared.todo.throttles.len();
-            self.shared.todo.throttles.retain(|_, pace| !pace.has_expired(clock.now));
-            self.shared.copies.complete_at_version.take_if(|_| self.shared.todo.throttles.len() < before);
+            if self.shared.todo.prune_throttles(clock.now) {
+                self.shared.copies.complete_at_version = None;
+            }
             self.installer.installed_at.retain(|_, at| clock.now < *at + scan::WATCHER_LATENCY);
         }
         let work = self.work_some()?;
@@ -414,7 +414,7 @@ impl<F: FileSystem> Engine<F> {
     }
 
     fn work_some(&mut self) -> io::Result<Work> {
-        let is_much = self.shared.todo.unpublished.len() >= publish::PUBLISH_THRESHOLD;
+        let is_much = self.shared.todo.unpublished().len() >= publish::PUBLISH_THRESHOLD;
         if !is_much && self.scan_some()?
             || self.publish_found()?
             || self.publish_late_writes()?

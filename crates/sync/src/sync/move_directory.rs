@@ -12,31 +12,17 @@ use super::shared::Shared;
 use crate::folder::{FileSystem, Kind, Stat};
 use crate::merge::RelPath;
 
-/// How long installs wait for the next batch of a rename.
-const PATIENCE: Duration = Duration::from_millis(500);
-/// The limit of all these waits, because a peer can go on moving files for ever.
-const LONGEST_WAIT: Duration = Duration::from_secs(3);
-
-/// `LONGEST_WAIT` grows by this for each file that has moved, and `PATIENCE` by a twentieth of it.
-const WAIT_PER_FILE: Duration = Duration::from_micros(300);
-
 /// Returns true while the events of a rename are still arriving.
 pub(super) fn is_waiting<F: FileSystem>(shared: &mut Shared<F>) -> bool {
-    let (moves, now) = (&mut shared.todo.moves, shared.clock.now);
-    if moves.directories.is_empty() {
-        return false;
-    }
-    let extra = WAIT_PER_FILE * moves.files.min(shared.index.len()) as u32;
-    let latest = *moves.since.get_or_insert(now) + LONGEST_WAIT + extra;
-    moves.directories.keys().any(|from| shared.history.tree().at(from).is_some())
-        && now < *moves.until.get_or_insert(latest.min(now + PATIENCE + extra / 20))
+    shared.todo.waits_for_moves(shared.clock.now, shared.index.len(), |from| shared.history.tree().at(from).is_some())
 }
 
 /// Returns false if there was nothing to try. `hashing` has the files that are being read.
 pub(super) fn move_all<F: FileSystem>(shared: &mut Shared<F>, hashing: &[&RelPath]) -> io::Result<bool> {
-    let has_work = !shared.todo.moves.directories.is_empty();
-    let waited = shared.todo.moves.since.map_or(Duration::ZERO, |since| shared.clock.now.since(since));
-    for (from, to) in std::mem::take(&mut shared.todo.moves).directories {
+    let moves = shared.todo.take_moves();
+    let has_work = !moves.directories.is_empty();
+    let waited = moves.since.map_or(Duration::ZERO, |since| shared.clock.now.since(since));
+    for (from, to) in moves.directories {
         if !shared.is_source
             && is_undisturbed(shared, &from, &to)
             && !hashing.iter().any(|path| path.is_below(&from))
@@ -77,7 +63,7 @@ fn is_undisturbed<F: FileSystem>(shared: &Shared<F>, from: &RelPath, to: &RelPat
     let is_directory = |path: &RelPath| shared.index.get(path).is_some_and(|known| known.on_disk.entry.is_directory());
     let troubles = shared.troubles.iter().map(|(path, _)| path);
     let mut pending =
-        shared.todo.checks.keys().chain(shared.guard.held()).chain(troubles).chain(shared.rules.in_force().sources());
+        shared.todo.checks().keys().chain(shared.guard.held()).chain(troubles).chain(shared.rules.in_force().sources());
     !shared.recovery.is_active()
         && !shared.rules.has_pause()
         && shared.rules.in_force().are_alike_below(from, to) // a program in the directory can still create an ignored file
@@ -147,7 +133,7 @@ fn reindex<F: FileSystem>(shared: &mut Shared<F>, paths: Vec<(RelPath, RelPath)>
         shared.pass_on_dormant(&new);
         shared.index.record_move(&old, new.clone(), shared.history.tree().heads(&new));
         shared.rules.touch(&new, Editor::Peer);
-        shared.todo.wanted.wake(&new);
+        shared.todo.wake(&new);
         shared.notices.push_back(Notice::Received { path: new, bytes: Some(bytes), after });
     }
 }

@@ -93,11 +93,11 @@ impl<F: FileSystem> Shared<F> {
     /// Lets the scan read the files of the directories that are complete. Without a watcher, only another listing shows that.
     pub(super) fn release_new_files(&mut self, is_watched: bool) {
         let Self { new_files, todo, disk, clock, .. } = self;
-        new_files.met.retain(|path, _| todo.checks.contains_key(path));
+        new_files.met.retain(|path, _| todo.has_check(path));
         for (top, filling) in &mut new_files.fillings {
             if clock.now >= filling.quiet_at && !is_watched && filling.listed_with < filling.entries.len() {
                 filling.listed_with = filling.entries.len();
-                todo.listings.insert(top.clone());
+                todo.list(top.clone());
             }
             if clock.now >= filling.quiet_at && filling.has_news(top, disk, todo, *clock) {
                 filling.quiet_at = clock.now + FILLING.quiet;

@@ -1,7 +1,11 @@
 //! Extends the messages with patches and compression. Earlier releases reject both, so a peer gets them only after its `Offer`.
+//!
+//! Earlier releases reject any new type of message, so the offer and the marks travel as `Message::Settled`. Only this codec knows that.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
+use super::access::Access;
+use super::agreement::{Mark, Scan};
 use super::message::Message;
 use super::patch::signature_len;
 use crate::folder::MAX_CHUNK;
@@ -25,7 +29,9 @@ const SAMPLES: usize = 256;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Packet {
+    /// Any message except `Settled`.
     Plain(Message),
+    Mark(Mark),
     /// The first packet on a connection: the sender accepts the other packets, and bundles.
     Offer,
     /// Like `Message::GetChunk`, with the signature of the requester's guesses.
@@ -46,8 +52,17 @@ impl Packet {
     pub(crate) fn size(&self) -> usize {
         match self {
             Self::Plain(message) => message.size(),
-            Self::Offer => 128,
+            Self::Mark(_) | Self::Offer => 128,
             Self::GetPatch { signature: bytes, .. } | Self::Patch(bytes) | Self::Note(bytes) => bytes.len() + 128,
+        }
+    }
+
+    /// Returns `None` for a packet that only peers with an offer exchange.
+    pub(crate) fn into_message(self) -> Option<Message> {
+        match self {
+            Self::Plain(message) => Some(message),
+            Self::Mark(mark) => Some(mark.message()),
+            Self::Offer | Self::GetPatch { .. } | Self::Patch(_) | Self::Note(_) => None,
         }
     }
 
@@ -86,10 +101,58 @@ impl Packet {
     }
 }
 
+/// `Message` cannot hold a patch, so its users cannot make an offer. Theirs counts as a digest, as in earlier releases.
+impl From<Message> for Packet {
+    fn from(message: Message) -> Self {
+        if let Message::Settled(id) = message { Self::Mark(Mark::read(id)) } else { Self::Plain(message) }
+    }
+}
+
+/// The first bytes of the marks that are not hashes. A letter and a number follow.
+const PREFIX: &[u8; 23] = b"netbelt sync-peer: mark";
+
+impl Mark {
+    fn message(self) -> Message {
+        let numbered = |letter: u8, number: u64| {
+            EventId([&PREFIX[..], &[letter], &number.to_be_bytes()].concat().try_into().expect("23 + 1 + 8 bytes"))
+        };
+        let hash = |text: &str| EventId(blake3::hash(text.as_bytes()).into());
+        Message::Settled(match self {
+            Self::Digest(digest) => digest,
+            Self::Access(Access::ReadWrite) => hash("netbelt sync-peer: your changes are accepted"),
+            Self::Access(Access::ReadOnly) => hash("netbelt sync-peer: your changes are ignored"),
+            Self::Busy => numbered(b'b', 0),
+            Self::Question(Scan::Unwatched, number) => numbered(b'u', number),
+            Self::Question(Scan::All, number) => numbered(b's', number),
+            Self::Answer(number) => numbered(b'a', number),
+            Self::Overtaken(number) => numbered(b'o', number),
+            Self::Barrier(round) => numbered(b'w', round),
+            Self::Reached { round, is_complete } => numbered(if is_complete { b'r' } else { b'i' }, round),
+        })
+    }
+
+    fn read(id: EventId) -> Self {
+        let number = u64::from_be_bytes(*id.0.last_chunk().expect("an id has 32 bytes"));
+        let access = [Access::ReadWrite, Access::ReadOnly].map(Self::Access);
+        let others = [
+            Self::Busy,
+            Self::Question(Scan::Unwatched, number),
+            Self::Question(Scan::All, number),
+            Self::Answer(number),
+            Self::Overtaken(number),
+            Self::Barrier(number),
+            Self::Reached { round: number, is_complete: true },
+            Self::Reached { round: number, is_complete: false },
+        ];
+        access.into_iter().chain(others).find(|mark| mark.message() == Message::Settled(id)).unwrap_or(Self::Digest(id))
+    }
+}
+
 impl Wire for Packet {
     fn encode(&self, out: &mut BytesMut) {
         match self {
             Self::Plain(message) => message.encode(out),
+            Self::Mark(mark) => mark.message().encode(out),
             Self::Offer => Message::Settled(OFFER).encode(out),
             &Self::GetPatch { content, offset, chunk, len, ref signature } => {
                 out.put_u8(GET_PATCH);
@@ -127,8 +190,7 @@ impl Wire for Packet {
             }
             Some(&NOTE) => Ok(Self::Note(from.slice(1..))),
             Some(&PATCH) => Ok(Self::Patch(from.slice(1..))),
-            _ => Message::decode(from)
-                .map(|it| if it == Message::Settled(OFFER) { Self::Offer } else { Self::Plain(it) }),
+            _ => Message::decode(from).map(|it| if it == Message::Settled(OFFER) { Self::Offer } else { it.into() }),
         }
     }
 }
@@ -190,6 +252,30 @@ mod tests {
         assert!(Bundle::decode(encoded(&Bundle(vec![chunk(vec![0; MAX_BUNDLE])]))).is_err());
         assert!(MAX_PARTS * chunk(Vec::new()).size() > BUNDLE_BYTES);
         assert!(Bundle::decode(encoded(&Bundle(vec![chunk(vec![0]); MAX_PARTS + 1]))).is_err());
+    }
+
+    #[test]
+    fn marks_keep_their_released_bytes() {
+        let numbered =
+            |letter, number| [&b"netbelt sync-peer: mark"[..], &[letter, 0, 0, 0, 0, 0, 0, 0, number]].concat();
+        let hash = |text: &str| blake3::hash(text.as_bytes()).as_bytes().to_vec();
+        for (mark, id) in [
+            (Mark::Digest(EventId([7; 32])), vec![7; 32]),
+            (Mark::Access(Access::ReadWrite), hash("netbelt sync-peer: your changes are accepted")),
+            (Mark::Access(Access::ReadOnly), hash("netbelt sync-peer: your changes are ignored")),
+            (Mark::Busy, numbered(b'b', 0)),
+            (Mark::Question(Scan::Unwatched, 1), numbered(b'u', 1)),
+            (Mark::Question(Scan::All, 2), numbered(b's', 2)),
+            (Mark::Answer(3), numbered(b'a', 3)),
+            (Mark::Overtaken(4), numbered(b'o', 4)),
+            (Mark::Barrier(5), numbered(b'w', 5)),
+            (Mark::Reached { round: 6, is_complete: true }, numbered(b'r', 6)),
+            (Mark::Reached { round: 7, is_complete: false }, numbered(b'i', 7)),
+        ] {
+            let bytes = Bytes::from([vec![11], id].concat());
+            assert_eq!(encoded(&Packet::Mark(mark)), bytes);
+            assert_eq!(Packet::decode(bytes), Ok(Packet::Mark(mark)));
+        }
     }
 
     #[test]

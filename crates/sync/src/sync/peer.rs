@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::agreement::Agreement;
+use super::agreement::{Agreement, Mark};
 use super::barrier::Barriers;
 use super::disclosure::Disclosure;
 use super::message::Message;
@@ -92,6 +92,10 @@ impl Peer {
             self.barriers.restart();
         }
         self.priority_queue.push_back(Packet::Plain(message));
+    }
+
+    pub(super) fn send_mark(&mut self, mark: Mark) {
+        self.priority_queue.push_back(Packet::Mark(mark));
     }
 
     /// Returns true if both sides have listed their events, and no further list waits in the queue.

@@ -6,7 +6,7 @@ use super::listed::listed;
 use super::scan::Scanner;
 use super::shared::Shared;
 use super::timer::Timer;
-use super::todo::Todo;
+use super::todo::Queues;
 use crate::folder::FileSystem;
 use crate::merge::RelPath;
 use netbelt_protocols::protocol::Time;
@@ -206,18 +206,7 @@ impl<F: FileSystem> Engine<F> {
             hashing, missing,
             unlisted: _, missing_since: _, has_listed: _, unchanged: _, applied_rules: _, forget_names_at: _,
         } = scanner;
-        let Todo {
-            checks,
-            listings,
-            unpublished,
-            wanted,
-            moves,
-            fresh: _,
-            twins: _,
-            install_at: _,
-            throttles: _,
-            last_write: _,
-        } = todo;
+        let Queues { checks, listings, unpublished, wanted, moves } = todo.queues();
         match kind {
             Pending::Activity => !is_idle,
             Pending::Listing => !listings.is_empty(),
@@ -226,9 +215,7 @@ impl<F: FileSystem> Engine<F> {
             Pending::Missing => !missing.is_empty(),
             Pending::Check => !checks.is_empty(),
             Pending::UntriedCheck => checks.values().any(|check| check.tries == 0),
-            Pending::FirstCheck => {
-                checks.iter().any(|(path, check)| check.tries == 0 && !todo.throttles.contains_key(path))
-            }
+            Pending::FirstCheck => checks.iter().any(|(path, check)| check.tries == 0 && !todo.is_throttled(path)),
             Pending::RuleNews => rules.has_news(),
             Pending::RuleWait => rules.is_waiting(),
             Pending::RulePause => rules.has_pause(),

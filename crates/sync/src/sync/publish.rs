@@ -2,22 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::time::Duration;
 
 use super::Notice;
 use super::flush::Flush;
 use super::index::IndexEntry;
 use super::shared::Shared;
-use super::todo::{INSTALL_RETRY_DELAY, LocalChange, Throttle};
+use super::todo::{INSTALL_RETRY_DELAY, LocalChange};
 use crate::folder::FileSystem;
 use crate::merge::{Batch, Change, Entry, Node, OnDisk, Recall, RelPath};
 use netbelt_protocols::mutant;
 
 /// Once this many local changes are queued, they are published without waiting for the scan to finish.
 pub(super) const PUBLISH_THRESHOLD: usize = 1000;
-/// Minimum interval between two published changes of one file. While the file keeps changing, the interval doubles up to `MAX_INTERVAL`.
-const MIN_INTERVAL: Duration = Duration::from_secs(1);
-const MAX_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Orders the changes so that both halves of a rename (creating the new path, deleting the old one) are adjacent and sent together.
 fn pair_renames(found: &BTreeMap<RelPath, LocalChange>) -> Vec<(&RelPath, &LocalChange)> {
@@ -89,11 +85,11 @@ fn with_new_permissions<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found
 
 /// Publishes the queued local changes. Returns false if there are none.
 pub(super) fn publish<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool> {
-    if shared.todo.unpublished.is_empty() {
+    if shared.todo.unpublished().is_empty() {
         return Ok(false);
     }
     shared.drop_excluded_changes();
-    let found = std::mem::take(&mut shared.todo.unpublished);
+    let found = shared.todo.take_changes();
     // Flush the files before their events are published. If a power failure destroyed a published file, peers would wait for it forever.
     if !mutant!("sync_told_before_durable") {
         flush_changes(shared, &found)?;
@@ -105,7 +101,7 @@ pub(super) fn publish<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool>
         Ok(batches) => batches,
         Err(error) => {
             found.into_keys().for_each(|path| shared.record_error(path, &error));
-            shared.todo.install_at = shared.clock.now + INSTALL_RETRY_DELAY; // also delay installing remote changes, because that would rescan the failed paths at once
+            shared.todo.pause_installs_until(shared.clock.now + INSTALL_RETRY_DELAY); // also delay installing remote changes, because that would rescan the failed paths at once
             return Ok(true);
         }
     };
@@ -142,11 +138,9 @@ fn index_batch<F: FileSystem>(
             continue;
         };
         if let (Entry::File { content, size, .. }, None) = (entry, moved_from) {
-            let pace = shared.todo.throttles.get(path).filter(|pace| !pace.has_expired(now));
-            let interval = pace.map_or(MIN_INTERVAL, |pace| (2 * pace.interval).min(MAX_INTERVAL));
             // A new file that was at rest needs no limit, and a first scan has a great many.
             if found.is_racy || !event.change.replaces.is_empty() {
-                shared.todo.throttles.insert(path.clone(), Throttle { next: now + interval, interval });
+                shared.todo.throttle(now, path.clone());
             }
             let is_new = shared.index.with_content(*content).next().is_none();
             contents.extend((is_new && *size > 0 && *size <= crate::folder::WHOLE).then_some(*content));
@@ -156,7 +150,7 @@ fn index_batch<F: FileSystem>(
         // file in that case.
         let on_disk = found.entry.unwrap_or_else(|| entry.clone());
         if on_disk != *entry {
-            shared.todo.wanted.insert(path.clone());
+            shared.todo.want(path.clone());
         }
         let is = OnDisk { entry: on_disk, base: vec![event.id] };
         // A write changes all hard links of a file, so check the other links too.

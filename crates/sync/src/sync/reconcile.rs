@@ -48,11 +48,11 @@ impl<F: FileSystem> Engine<F> {
     /// Executes the next steps that apply changes to the disk. Returns false if no step is ready.
     pub(super) fn install_some(&mut self) -> io::Result<bool> {
         if std::mem::take(&mut self.shared.space.expects_events) && self.shared.disk.space()? < LOW_SPACE {
-            self.shared.todo.install_at = self.shared.clock.now + EVENT_PAUSE;
+            self.shared.todo.pause_installs_until(self.shared.clock.now + EVENT_PAUSE);
         }
         // Finish scanning before replacing any file.
-        if self.shared.clock.now < self.shared.todo.install_at
-            || !self.shared.todo.listings.is_empty()
+        if self.shared.clock.now < self.shared.todo.install_at()
+            || !self.shared.todo.listings().is_empty()
             || self.shared.rules.has_news()
             || self.shared.rules.waits_for_first_peer()
             || self.shared.must_revert_first()
@@ -93,10 +93,9 @@ impl<F: FileSystem> Engine<F> {
         self.plan.index_version = self.shared.index.version();
         if self.plan.steps.is_empty() {
             let Plan { paths, incomplete, changed, .. } = std::mem::take(&mut self.plan);
-            let wanted = &mut self.shared.todo.wanted;
             let done = paths.iter().filter(|path| !incomplete.contains(path) && !changed.contains(path));
-            done.for_each(|path| wanted.remove(path));
-            wanted.extend(incomplete);
+            done.for_each(|path| self.shared.todo.remove_wanted(path));
+            self.shared.todo.want_all(incomplete);
         }
         Ok(true)
     }
@@ -106,10 +105,8 @@ impl<F: FileSystem> Engine<F> {
         for path in self.shared.history.take_changed() {
             // Most local changes need no step.
             let Shared { index, history, todo, guard, troubles, .. } = &self.shared;
-            let is_pending = !self.plan.steps.is_empty()
-                || todo.wanted.contains(&path)
-                || guard.is_held(&path)
-                || troubles.has(&path);
+            let is_pending =
+                !self.plan.steps.is_empty() || todo.is_wanted(&path) || guard.is_held(&path) || troubles.has(&path);
             self.fetches.unavailable.remove(&path);
             if !is_pending && index.matches(history.tree(), &path) {
                 continue;
@@ -124,12 +121,12 @@ impl<F: FileSystem> Engine<F> {
                 self.shared.recheck(path.clone());
             }
             self.installer.received_at.entry(path.clone()).or_insert(self.shared.clock.now);
-            self.shared.todo.wanted.wake(&path);
+            self.shared.todo.wake(&path);
             if self.shared.guard.is_held(&path) {
                 self.shared.judge_held_again();
             }
             self.plan.changed.insert(path.clone());
-            self.shared.todo.wanted.insert(path);
+            self.shared.todo.want(path);
         }
     }
 
@@ -147,10 +144,10 @@ impl<F: FileSystem> Engine<F> {
         };
         for path in changing {
             self.shared.record_error(path.clone(), &error);
-            self.shared.todo.wanted.wait(&path);
+            self.shared.todo.wait(&path);
         }
         self.plan = Plan::default();
-        self.shared.todo.install_at = self.shared.clock.now + INSTALL_RETRY_DELAY; // avoid replanning the same paths at once
+        self.shared.todo.pause_installs_until(self.shared.clock.now + INSTALL_RETRY_DELAY); // avoid replanning the same paths at once
         false
     }
 
@@ -159,11 +156,11 @@ impl<F: FileSystem> Engine<F> {
         match done {
             Ok(StepOutcome::Applied) => {
                 self.shared.troubles.clear(path);
-                self.shared.todo.wanted.wake(path); // stop waiting for the content of this path
+                self.shared.todo.wake(path); // stop waiting for the content of this path
             }
             Ok(StepOutcome::NeedsContent) => {
                 if !self.plan.changed.contains(path) {
-                    self.shared.todo.wanted.wait(path); // another step may provide the content
+                    self.shared.todo.wait(path); // another step may provide the content
                 }
                 self.plan.incomplete.insert(path.clone());
             }
@@ -181,8 +178,8 @@ impl<F: FileSystem> Engine<F> {
                     );
                 }
                 let is_hopeless = self.shared.guard.is_held(&path) || self.shared.troubles.is_backing_off(&path);
-                if self.shared.todo.checks.contains_key(&path) || is_hopeless {
-                    self.shared.todo.install_at = self.shared.clock.now + INSTALL_RETRY_DELAY; // retry after the path has been scanned again
+                if self.shared.todo.has_check(&path) || is_hopeless {
+                    self.shared.todo.pause_installs_until(self.shared.clock.now + INSTALL_RETRY_DELAY); // retry after the path has been scanned again
                 } else {
                     self.shared.recheck(path);
                 }
@@ -197,14 +194,13 @@ impl<F: FileSystem> Engine<F> {
                 if is_absent(&error) && !follows_directory {
                     // A parent directory is missing, so schedule a scan of each ancestor. Skip an ancestor whose scan is already scheduled,
                     // because scheduling the scan again would postpone it.
-                    let ancestors =
-                        path.ancestors().filter(|at| !at.is_root() && !self.shared.todo.checks.contains_key(at));
+                    let ancestors = path.ancestors().filter(|at| !at.is_root() && !self.shared.todo.has_check(at));
                     ancestors.collect::<Vec<_>>().into_iter().for_each(|at| self.shared.recheck(at));
                     self.shared.troubles.clear(path); // reset the backoff, because the error is temporary
                 }
                 if !follows_directory {
                     self.shared.record_error(path.clone(), &error);
-                    self.shared.todo.wanted.wait(path);
+                    self.shared.todo.wait(path);
                 }
                 self.plan.incomplete.insert(path.clone());
                 let content = self.installer.staged.get(path).map(|staged| staged.content);
@@ -233,7 +229,7 @@ impl<F: FileSystem> Engine<F> {
             }) && !self.shared.is_unmounted(path)
         };
         let is_free = |path: &RelPath| {
-            !self.shared.todo.checks.contains_key(path)
+            !self.shared.todo.has_check(path)
                 && self.scanner.hashing.iter().all(|hashing| hashing.path() != path)
                 && !self.shared.guard.is_held(path)
                 && (!self.scanner.contains_unlisted(path) || gets_permissions(path))
@@ -255,7 +251,7 @@ impl<F: FileSystem> Engine<F> {
             }
             last.1 && is_free(path)
         };
-        let mut paths: BTreeSet<_> = self.shared.todo.wanted.ready().iter().filter(can_change).cloned().collect();
+        let mut paths: BTreeSet<_> = self.shared.todo.wanted().ready().iter().filter(can_change).cloned().collect();
         if self.keep_own_files(&mut paths)? {
             self.plan = Plan::default();
             return Ok(true);
@@ -303,7 +299,7 @@ impl<F: FileSystem> Engine<F> {
             return;
         }
         let is_new = |path: &&RelPath| shared.index.get(path).is_none() && shared.history.tree().at(path).is_some();
-        let new = shared.todo.wanted.iter().filter(is_new);
+        let new = shared.todo.wanted().iter().filter(is_new);
         let held: BTreeSet<_> = new.flat_map(RelPath::ancestors).filter(|at| shared.guard.is_held(at)).collect();
         for directory in held {
             shared.guard.release(&directory);

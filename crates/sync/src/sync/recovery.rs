@@ -101,14 +101,14 @@ pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
             // edit of the indexed file.
             shared.index.mark_unknown(path);
             shared.index.record_origin(&shared.history, path, &known);
-            shared.todo.wanted.insert(path.clone());
+            shared.todo.want(path.clone());
             // Check each path individually, because a directory scan misses deletions if the directory is not in the index.
             shared.with_all_below(path).into_iter().for_each(|below| shared.recheck(below));
         }
         if let Some(new) = new {
             // The engine put a new version at this path before the crash. Index it, so that later local changes count as edits of it.
             shared.index.record_change(path.clone(), new.clone());
-            shared.todo.wanted.insert(path.clone());
+            shared.todo.want(path.clone());
             shared.recheck(path.clone()); // check the path directly, because a scan misses deletions in unindexed directories
             continue;
         }
@@ -128,7 +128,7 @@ fn replay_own_events<F: FileSystem>(shared: &mut Shared<F>) {
         if !entry.as_ref().is_some_and(Entry::is_directory) {
             shared.index.remove_tree(&path);
         }
-        shared.todo.wanted.insert(path.clone());
+        shared.todo.want(path.clone());
         let Some(entry) = entry else { continue }; // a deletion has no entry, so there is nothing to add to the index
         let on_disk = OnDisk { entry, base: vec![id] };
         shared.index.record_change(path.clone(), IndexEntry::changed(on_disk, None, true));

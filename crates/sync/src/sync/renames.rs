@@ -42,7 +42,7 @@ pub(super) fn old_file<F: FileSystem>(
     })?;
     let is_source = |from: &&RelPath| {
         shared.index.get(from).and_then(|known| known.stamp).is_some_and(|before| before.mtime == stamp.mtime)
-            && !shared.todo.unpublished.contains_key(*from)
+            && !shared.todo.unpublished().contains_key(*from)
             && matches!(shared.disk.find(from), Ok(None))
     };
     shared.index.with_content(content).take(MAX_CANDIDATES).find(is_source).cloned()

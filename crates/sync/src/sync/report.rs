@@ -2,7 +2,7 @@
 
 use super::barrier::Obstacle;
 use super::shared::Shared;
-use super::todo::Todo;
+use super::todo::Queues;
 use super::{Engine, fetch, waiting};
 use crate::folder::{FileSystem, Kind};
 use crate::merge::{Entry, History, RelPath};
@@ -13,7 +13,7 @@ impl<F: FileSystem> Engine<F> {
     /// Describes the pending work, for debugging.
     pub fn state(&self) -> String {
         let Shared { todo, troubles, rules, .. } = &self.shared;
-        let Todo { checks, listings, unpublished, wanted, .. } = todo;
+        let Queues { checks, listings, unpublished, wanted, .. } = todo.queues();
         let unpublished: Vec<_> = unpublished.keys().collect();
         format!(
             "looks {checks:?}, listings {listings:?}, found {unpublished:?}, {wanted:?}, gone {:?}, {:?}, \
@@ -55,7 +55,7 @@ impl<F: FileSystem> Engine<F> {
     /// Returns true if one of [`Self::troubles`] is a socket, FIFO or device that is in no file's way.
     pub(crate) fn is_harmless(&self, path: &RelPath) -> bool {
         self.shared.troubles.is_no_difference(path)
-            && !self.shared.todo.wanted.contains(path)
+            && !self.shared.todo.is_wanted(path)
             && self.shared.rules.unreadable().all(|(file, _)| file != path)
             && !path.is_private()
             && !self.shared.disk.stat(path).is_ok_and(|stat| stat.kind == Kind::Directory)
@@ -63,7 +63,7 @@ impl<F: FileSystem> Engine<F> {
 
     /// Returns the paths that cannot be updated yet, usually because no connected peer has their content.
     pub fn waiting(&self) -> impl Iterator<Item = &RelPath> {
-        self.shared.todo.wanted.waiting().iter()
+        self.shared.todo.wanted().waiting().iter()
     }
 
     /// Returns the number of files that are not installed yet, and the number of bytes still to fetch.
@@ -80,7 +80,7 @@ impl<F: FileSystem> Engine<F> {
 
     /// Returns the path, the remaining bytes and the total size of each file that is not installed yet.
     pub fn coming(&self) -> impl Iterator<Item = (&RelPath, u64, u64)> {
-        self.shared.todo.wanted.iter().filter_map(|path| match self.shared.history.tree().at(path)?.entry {
+        self.shared.todo.wanted().iter().filter_map(|path| match self.shared.history.tree().at(path)?.entry {
             Entry::File { content, size, .. } => {
                 Some((path, self.fetches.remaining_bytes(content).unwrap_or(size), size))
             }

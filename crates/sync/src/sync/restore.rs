@@ -97,7 +97,7 @@ impl<F: FileSystem> Engine<F> {
         self.shared.store.put_manifest(&self.shared.disk, &manifest)?;
         let entry = Entry::File { content: manifest.content(), size, mode, mtime };
         self.shared.index.record_damage(path, entry);
-        self.shared.todo.wanted.insert(path.clone());
+        self.shared.todo.want(path.clone());
         Ok(self.shared.history.tree().at(path).map(|node| node.entry.clone()))
     }
 
@@ -229,7 +229,7 @@ impl<F: FileSystem> Engine<F> {
                 Restore::StoreOnly(entry) => store_only.push((path.clone(), entry.clone())),
                 Restore::Installing => {
                     let reason = self.shared.troubles.why(path);
-                    if reason.is_some() || !self.shared.todo.wanted.contains(path) {
+                    if reason.is_some() || !self.shared.todo.is_wanted(path) {
                         ended.push((path.clone(), reason));
                     }
                 }
@@ -263,7 +263,7 @@ impl<F: FileSystem> Engine<F> {
             self.shared.history.tree().at(path).is_some_and(|node| node.entry == *entry)
         };
         for (path, _) in found.extract_if(.., is_in_tree).collect::<Vec<_>>() {
-            self.shared.todo.wanted.insert(path.clone());
+            self.shared.todo.want(path.clone());
             self.restorer.restores.insert(path, Restore::Installing);
         }
         if found.is_empty() {
@@ -276,7 +276,7 @@ impl<F: FileSystem> Engine<F> {
         match self.shared.publish_before_install(found.iter().map(change).collect())? {
             Ok(()) => {
                 for (path, _) in found {
-                    self.shared.todo.wanted.insert(path.clone());
+                    self.shared.todo.want(path.clone());
                     self.restorer.restores.insert(path, Restore::Installing);
                 }
             }

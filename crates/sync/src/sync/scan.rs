@@ -90,7 +90,7 @@ impl<F: FileSystem> Hashing<F> {
 impl<F: FileSystem> Scanner<F> {
     /// Call this before each step of the engine.
     pub(super) fn forget_names(&mut self, shared: &Shared<F>) {
-        if shared.todo.listings.is_empty() || shared.clock.now >= self.forget_names_at {
+        if shared.todo.listings().is_empty() || shared.clock.now >= self.forget_names_at {
             self.forget_names_at = shared.clock.now + SPELLING_LIFE;
             shared.disk.forget_names();
         }
@@ -111,7 +111,7 @@ impl<F: FileSystem> Scanner<F> {
         if shared.index.get(&from).is_some() {
             self.missing.remove(&from);
             let tombstone = LocalChange { entry: None, stamp: None, is_racy: false, from: None };
-            shared.todo.unpublished.insert(from.clone(), tombstone);
+            shared.todo.queue_change(from.clone(), tombstone);
         }
         self.classify(shared, path, entry, stamp, Some(from));
     }
@@ -131,17 +131,17 @@ impl<F: FileSystem> Scanner<F> {
             shared.with_all_below(path).into_iter().skip(1).for_each(|below| shared.fetch_again(below));
         }
         shared.index.record_change(path.clone(), IndexEntry::changed(on_disk, Some(stamp), is_racy));
-        shared.todo.wanted.wake(path); // the user may have supplied the content that it waits for
-        shared.todo.wanted.insert(path.clone());
+        shared.todo.wake(path); // the user may have supplied the content that it waits for
+        shared.todo.want(path.clone());
     }
 
     /// Clears the recorded error of a path that is readable again. If a peer's change still has to be applied to the path, keeps the error
     /// and retries that change.
     pub(super) fn clear_path_error(&mut self, shared: &mut Shared<F>, path: &RelPath) {
-        if !shared.todo.wanted.contains(path) {
+        if !shared.todo.is_wanted(path) {
             shared.troubles.clear(path);
         } else if shared.troubles.retry(path) {
-            shared.todo.wanted.wake(path);
+            shared.todo.wake(path);
         }
     }
 
@@ -160,7 +160,7 @@ impl<F: FileSystem> Scanner<F> {
                 return Err(error);
             }
             Err(error) if is_absent(&error) => {
-                shared.todo.checks.entry(directory.clone()).or_insert(check);
+                shared.todo.ensure_check(directory.clone(), check);
                 return Ok(());
             }
             Err(_) if shared.is_lost_and_found(directory) => return Ok(()),
@@ -203,7 +203,9 @@ impl<F: FileSystem> Scanner<F> {
         // No editor saves a file by renaming its directory, so such a rename needs no second look.
         let old = old_directory(shared, directory).filter(|_| !shared.recovery.is_active());
         let is_second = old.is_some();
-        shared.todo.checks.extend(old.map(|old| (old, Check { is_second, ..check })));
+        if let Some(old) = old {
+            shared.todo.set_check(old, Check { is_second, ..check });
+        }
         let (mut listed, mut bad) = (PathMap::default(), None);
         for (name, stat) in names.iter().filter(|(name, _)| !hides_private || **name != *PRIVATE) {
             match directory.join(name) {
@@ -213,13 +215,13 @@ impl<F: FileSystem> Scanner<F> {
                         && !shared.rules.is_ignored(&path, true)
                         && !self.unchanged.contains(&path)
                     {
-                        shared.todo.listings.insert(path.clone());
+                        shared.todo.list(path.clone());
                         if shared.index.get(&path).is_none() {
                             continue; // its own listing publishes it, in one batch with its files
                         }
                     }
                     // Skip a file that a program is still writing. A check is already scheduled, and checking now would postpone it.
-                    let pending = shared.todo.checks.get(&path).copied().unwrap_or(check);
+                    let pending = shared.todo.checks().get(&path).copied().unwrap_or(check);
                     if pending.deadline.is_none() {
                         self.check_existing(shared, &path, stat, Check { writer: pending.writer, is_second, ..check })?;
                     }
@@ -237,7 +239,7 @@ impl<F: FileSystem> Scanner<F> {
         let known = shared.index.range(directory).map(|(path, _)| path).chain(shared.todo.queued_entries(directory));
         let missing = known.filter(|path| path.is_in(directory) && listed.get(path).is_none());
         for path in missing.cloned().collect::<Vec<_>>() {
-            shared.todo.checks.entry(path).or_insert(check);
+            shared.todo.ensure_check(path, check);
         }
         Ok(())
     }
@@ -247,11 +249,11 @@ impl<F: FileSystem> Scanner<F> {
         let is_directory = |entry: Option<&Entry>| entry.is_some_and(Entry::is_directory);
         if !directory.is_root()
             && !is_directory(shared.index.get(directory).map(|known| &known.on_disk.entry))
-            && !is_directory(shared.todo.unpublished.get(directory).and_then(|found| found.entry.as_ref()))
+            && !is_directory(shared.todo.unpublished().get(directory).and_then(|found| found.entry.as_ref()))
             && let Ok(Some(stat)) = shared.disk.find(directory)
         {
             self.check_existing(shared, directory, &stat, check)?;
-            shared.todo.listings.remove(directory); // the caller is listing it
+            shared.todo.remove_listing(directory); // the caller is listing it
         }
         Ok(())
     }
@@ -304,11 +306,11 @@ impl<F: FileSystem> Scanner<F> {
             && shared.index.get(&parent).and_then(|known| known.stamp).is_some_and(|known| known.device != stat.device)
             && shared.is_unmounted(&parent)
         {
-            shared.todo.listings.insert(parent);
+            shared.todo.list(parent);
             return Ok(());
         }
         if shared.guard.release(path) {
-            shared.todo.wanted.insert(path.clone()); // a peer may have deleted the path, so check it again
+            shared.todo.want(path.clone()); // a peer may have deleted the path, so check it again
         }
         if shared.index.get(path).is_some_and(|known| known.is_held) && shared.history.tree().at(path).is_some() {
             shared.index.set_held(path, false); // the file has reappeared
@@ -317,16 +319,16 @@ impl<F: FileSystem> Scanner<F> {
         if !is_directory {
             self.unlisted.remove(path);
         } else if self.unlisted.contains(path) {
-            shared.todo.listings.insert(path.clone());
+            shared.todo.list(path.clone());
             return Ok(());
         }
         if is_directory && shared.troubles.has(path) {
-            shared.todo.listings.insert(path.clone()); // a successful listing clears the error
+            shared.todo.list(path.clone()); // a successful listing clears the error
         }
         let stamp = Stamp::of(stat);
         let known = shared.index.get(path);
         if known.and_then(|known| known.stamp).is_some_and(|known| known.equals_except_ctime(&stamp))
-            && shared.todo.unpublished.get(path).is_some_and(|queued| queued.stamp != Some(stamp))
+            && shared.todo.unpublished().get(path).is_some_and(|queued| queued.stamp != Some(stamp))
         {
             shared.todo.withdraw_change(shared.clock.now, path, is_directory); // the indexed file has returned
         }
@@ -346,13 +348,13 @@ impl<F: FileSystem> Scanner<F> {
             }
             Kind::Symlink => match shared.disk.read_link(path) {
                 Ok(target) => self.classify(shared, path, Entry::Symlink { target }, stamp, None),
-                Err(error) if is_absent(&error) => shared.todo.checks.extend([(path.clone(), check)]),
+                Err(error) if is_absent(&error) => shared.todo.set_check(path.clone(), check),
                 Err(error) => shared.record_error(path.clone(), &error),
             },
-            Kind::Directory if shared.is_unmounted(path) => drop(shared.todo.listings.insert(path.clone())), // the listing reports the error
+            Kind::Directory if shared.is_unmounted(path) => shared.todo.list(path.clone()), // the listing reports the error
             Kind::Directory => {
                 if !known.is_some_and(|known| known.on_disk.entry.is_directory()) {
-                    shared.todo.listings.insert(path.clone());
+                    shared.todo.list(path.clone());
                 }
                 // With the mode of an unreadable directory, the backup could not read the files that it has there.
                 let is_closed =
@@ -368,7 +370,7 @@ impl<F: FileSystem> Scanner<F> {
     fn check_file(&mut self, shared: &mut Shared<F>, path: &RelPath, stamp: Stamp, check: Check) -> io::Result<()> {
         let (now, wall) = (shared.clock.now, shared.clock.wall);
         // A listing can meet a file again that is not indexed yet. Without a report of a write, there is no writer to wait for.
-        let is_read = shared.todo.unpublished.get(path).is_some_and(|found| found.stamp == Some(stamp))
+        let is_read = shared.todo.unpublished().get(path).is_some_and(|found| found.stamp == Some(stamp))
             || self.hashing.iter().any(|hashing| hashing.path == *path && hashing.stamp == stamp);
         if is_read && check.writer == Writer::Unknown {
             return Ok(());
@@ -393,7 +395,7 @@ impl<F: FileSystem> Scanner<F> {
         let is_written =
             |before: &IndexEntry| before.stamp.is_none_or(|it| (it.size, it.mtime) != (stamp.size, stamp.mtime));
         if shared.index.get(path).is_none_or(is_written) {
-            shared.todo.last_write = shared.todo.last_write.max(stamp.ctime.min(wall));
+            shared.todo.note_write(stamp.ctime.min(wall));
         }
         let rest = check.writer.quiet_period(&stamp, shared.index.get(path).is_some());
         let deadline = check.deadline.unwrap_or(now + MAX_WRITER_WAIT);
@@ -406,7 +408,7 @@ impl<F: FileSystem> Scanner<F> {
             );
             return Ok(());
         }
-        let next = shared.todo.throttles.get(path).map(|pace| pace.next).max(shared.new_file_due(path, &stamp));
+        let next = shared.todo.throttled_until(path).max(shared.new_file_due(path, &stamp));
         if let Some(next) = next.filter(|next| *next > now && !is_renamed) {
             let writer =
                 if check.writer == Writer::Closed(None) { Writer::Closed(Some(stamp.ctime)) } else { check.writer };
@@ -420,7 +422,7 @@ impl<F: FileSystem> Scanner<F> {
         let file = match shared.disk.open(path) {
             Ok(file) => file,
             Err(error) if is_absent(&error) || error.kind() == io::ErrorKind::InvalidInput => {
-                shared.todo.checks.insert(path.clone(), check); // the path was removed or changed its type
+                shared.todo.set_check(path.clone(), check); // the path was removed or changed its type
                 return Ok(());
             }
             Err(error) => {
@@ -494,7 +496,7 @@ impl<F: FileSystem> Scanner<F> {
         {
             // Another peer made the same change, or sync-peer installed this entry and crashed before updating the index.
             if known.is_none() && wanted != Some(&entry) && !shared.recovery.may_have_written(path) {
-                shared.todo.twins.insert(path.clone());
+                shared.todo.note_twin(path.clone());
             }
             let on_disk = OnDisk { entry, base: tree.heads(path) };
             self.index_without_publishing(shared, path, on_disk, stamp, is_racy);
@@ -530,10 +532,7 @@ impl<F: FileSystem> Scanner<F> {
             shared.fetch_again(path.clone());
             shared.recovery.mark_base_unknown(path.clone());
         }
-        shared
-            .todo
-            .unpublished
-            .insert(path.clone(), LocalChange { entry: Some(entry), stamp: Some(stamp), is_racy, from });
+        shared.todo.queue_change(path.clone(), LocalChange { entry: Some(entry), stamp: Some(stamp), is_racy, from });
     }
 
     /// Checks whether a file that was just hashed is a change by the user. If the file changed during the read, schedules a retry instead.
@@ -572,7 +571,7 @@ impl<F: FileSystem> Scanner<F> {
         }
         let content = manifest.content();
         if is_same && stamp.size <= WHOLE && !shared.peers.is_empty() {
-            shared.todo.fresh.put(content, &shared.buffer[..stamp.size as usize]);
+            shared.todo.put_fresh(content, &shared.buffer[..stamp.size as usize]);
         }
         let entry = Entry::File { content, size: stamp.size, mode: stamp.mode, mtime: stamp.mtime };
         // Store the file's list of chunks, because peers need it to download the file.
@@ -608,7 +607,7 @@ impl<F: FileSystem> Scanner<F> {
     }
 
     pub(super) fn check_later(&mut self, shared: &mut Shared<F>, path: RelPath, after: Duration, check: Check) {
-        shared.todo.checks.insert(path, Check { due: shared.clock.now + after, ..check });
+        shared.todo.set_check(path, Check { due: shared.clock.now + after, ..check });
     }
 }
 

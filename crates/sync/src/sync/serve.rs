@@ -70,7 +70,7 @@ impl Rights {
         for (id, peer) in &mut shared.peers {
             let access = of(&self.access, id);
             if access != of(&before, id) {
-                peer.send(Mark::Access(access).message());
+                peer.send_mark(Mark::Access(access));
                 // A peer that runs netbelt's first release mistakes this message for a hash of this device's events. Resend the real hash.
                 peer.agreement.withdraw();
             }
@@ -158,7 +158,7 @@ impl Rights {
             return Ok(Ok(()));
         }
         shared.space.expects_events |= ids.len() >= LARGE_BATCH;
-        shared.todo.moves.note(&batch, |path| shared.index.get(path).is_some());
+        shared.todo.note_moves(&batch, |path| shared.index.get(path).is_some());
         let added = shared.add_to_history(batch)?;
         if added.forked {
             shared.notices.push_back(Notice::Forked { device: author.device });
@@ -188,12 +188,7 @@ impl Rights {
 impl<F: FileSystem> Engine<F> {
     /// Returns the next message for a peer, short messages first. Call this only when the connection is ready to send.
     pub fn next_message(&mut self, to: DeviceId) -> io::Result<Option<Message>> {
-        Ok(self.next_packet(to)?.map(|packet| match packet {
-            Packet::Plain(message) => message,
-            Packet::Offer | Packet::GetPatch { .. } | Packet::Patch(_) | Packet::Note(_) => {
-                unreachable!("only `receive_packet` leads to these")
-            }
-        }))
+        Ok(self.next_packet(to)?.map(|packet| packet.into_message().expect("only `receive_packet` accepts an offer")))
     }
 
     pub(crate) fn receive_packet(&mut self, from: DeviceId, packet: Packet) -> io::Result<Result<(), String>> {
@@ -201,6 +196,7 @@ impl<F: FileSystem> Engine<F> {
         peer.on_message(self.shared.clock.now);
         match packet {
             Packet::Plain(message) => return self.receive(from, message),
+            Packet::Mark(mark) => self.on_mark(from, mark),
             Packet::Note(_) => return Ok(Err("a message that belongs to a backup".to_owned())),
             Packet::Offer => peer.sends_patches = true,
             Packet::GetPatch { .. } if peer.chunk_requests.len() >= MAX_CHUNK_REQUESTS => {
@@ -238,9 +234,9 @@ impl<F: FileSystem> Engine<F> {
             self.scan_all();
         }
         let mut joined = Peer::default();
-        joined.send(Mark::Busy.message());
+        joined.send_mark(Mark::Busy);
         if self.rights.access.get(&peer) == Some(&Access::ReadOnly) {
-            joined.send(Mark::Access(Access::ReadOnly).message());
+            joined.send_mark(Mark::Access(Access::ReadOnly));
         }
         self.shared.peers.insert(peer, joined);
         self.update_peers();
@@ -346,7 +342,7 @@ impl<F: FileSystem> Engine<F> {
                     self.fetches.drop_request(content);
                 }
             }
-            Message::Settled(id) => self.on_mark(from, Mark::read(id)),
+            Message::Settled(_) => return self.receive_packet(from, message.into()),
         }
         Ok(Ok(()))
     }
@@ -417,7 +413,7 @@ fn next_response_or_push<F: FileSystem>(
             Some(Push::Content(content)) => {
                 // The file may have been deleted or forgotten since it was read.
                 let fresh =
-                    shared.todo.fresh.take(content).filter(|_| shared.index.with_content(content).next().is_some());
+                    shared.todo.take_fresh(content).filter(|_| shared.index.with_content(content).next().is_some());
                 if may_send(shared, secrets, to, content)
                     && let Some(bytes) = fresh.map(Bytes::from).or_else(|| read_small(shared, content))
                 {

@@ -105,7 +105,7 @@ impl<F: FileSystem> Shared<F> {
     /// Like `record_error`, for a content that could not be written. It has no claim to the reserve.
     pub(super) fn record_content_error(&mut self, path: RelPath, why: &io::Error) {
         match is_full(why) {
-            true if self.todo.wanted.contains(&path) => self.wait_for_room(&path, why),
+            true if self.todo.is_wanted(&path) => self.wait_for_room(&path, why),
             true => self.record_error_message(path, why.to_string()),
             false => self.record_error(path, why),
         }
@@ -132,7 +132,7 @@ impl<F: FileSystem> Shared<F> {
 
     /// Returns the space that new files must leave free.
     pub(super) fn headroom(&mut self) -> u64 {
-        self.space.headroom(&self.disk, self.todo.wanted.len())
+        self.space.headroom(&self.disk, self.todo.wanted().len())
     }
 
     /// Returns true if the log has no room for the events of peers.
@@ -316,7 +316,7 @@ impl<F: FileSystem> Shared<F> {
     /// Schedules a scan of a path that a program may be writing. Does nothing if a scan of the path is already scheduled, so that repeated
     /// calls cannot postpone the scan.
     pub(super) fn touch(&mut self, path: RelPath) {
-        if !self.todo.checks.contains_key(&path) {
+        if !self.todo.has_check(&path) {
             self.todo.schedule_check(self.clock.now, path, Writer::MayWrite);
         }
     }
@@ -348,9 +348,7 @@ impl<F: FileSystem> Shared<F> {
         }
         self.mirror_rules.touch();
         if self.mirror_rules.of_sole().is_some() {
-            self.todo
-                .listings
-                .extend(paths.iter().filter(|path| IgnoreRules::may_be_at(path)).filter_map(RelPath::parent));
+            self.todo.list_all(paths.iter().filter(|path| IgnoreRules::may_be_at(path)).filter_map(RelPath::parent));
         }
         Ok(added)
     }
@@ -376,7 +374,7 @@ impl<F: FileSystem> Shared<F> {
     /// Drops the entry of a path whose file is lost or unknown, so that the version of the peers is installed and nothing is published.
     pub(super) fn fetch_again(&mut self, path: RelPath) {
         self.index.remove(&path);
-        self.todo.wanted.insert(path);
+        self.todo.want(path);
     }
 
     pub(super) fn save_index_if_due(&mut self) {

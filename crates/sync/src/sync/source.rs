@@ -44,7 +44,7 @@ impl<F: FileSystem> Engine<F> {
         {
             changed.iter().for_each(|path| shared.record_error(path.clone(), &error));
         }
-        shared.todo.wanted.extend(changed.iter().filter_map(RelPath::parent).filter(|parent| !parent.is_root()));
+        shared.todo.want_all(changed.iter().filter_map(RelPath::parent).filter(|parent| !parent.is_root()));
         Ok(true)
     }
 }
@@ -59,14 +59,14 @@ impl<F: FileSystem> Shared<F> {
         let is_equal = own.as_ref() == logged;
         // The deletion of the last path below queues this one again.
         let has_children = !own.as_ref().is_some_and(Entry::is_directory) && tree.below(path).next().is_some();
-        if has_children && own.is_some() && !tree.below(path).any(|(below, _)| self.todo.wanted.contains(below)) {
+        if has_children && own.is_some() && !tree.below(path).any(|(below, _)| self.todo.is_wanted(below)) {
             return Err(io::Error::other(BLOCKED));
         }
         if is_equal || has_children || self.is_excluded(path, is_directory) {
             if is_equal {
                 self.index.set_base(path, heads);
             }
-            self.todo.wanted.remove(path);
+            self.todo.remove_wanted(path);
             if self.troubles.has(path) {
                 self.troubles.clear(path);
                 self.recheck(path.clone()); // finds an error that remains

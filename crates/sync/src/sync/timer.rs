@@ -46,14 +46,14 @@ impl<F: FileSystem> Engine<F> {
     pub(super) fn deadline(&self, timer: Timer) -> Option<Time> {
         let (shared, now) = (&self.shared, self.shared.clock.now);
         match timer {
-            Timer::Check => shared.todo.checks.values().map(|check| check.due).min(),
+            Timer::Check => shared.todo.next_check_at(),
             Timer::Poll => self.polling.next_at(),
             Timer::Filling => shared.new_files.next_deadline(),
             Timer::Rules => shared.rules.next_deadline(now),
             Timer::Retry => shared.troubles.next_retry(),
             Timer::Refetch => self.fetches.is_waiting().then_some(self.refetch_at),
-            Timer::Install => Some(shared.todo.install_at).filter(|at| *at > now),
-            Timer::Move => shared.todo.moves.until.filter(|until| *until > now),
+            Timer::Install => Some(shared.todo.install_at()).filter(|at| *at > now),
+            Timer::Move => shared.todo.moves().until.filter(|until| *until > now),
             Timer::Barrier => self.next_barrier_at(),
             Timer::Flush => self.flush_at,
             Timer::SaveIndex => shared.index.is_dirty().then_some(shared.save_at),

@@ -17,24 +17,46 @@ const WRITE_QUIET_PERIOD: Duration = Duration::from_secs(2);
 /// Delay before the engine tries again to apply a remote change to a path that has changed locally.
 pub(super) const INSTALL_RETRY_DELAY: Duration = Duration::from_millis(200);
 
+/// Minimum interval between two published changes of one file. While the file keeps changing, the interval doubles up to `MAX_INTERVAL`.
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
+const MAX_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How long installs wait for the next batch of a rename.
+const PATIENCE: Duration = Duration::from_millis(500);
+/// The limit of all these waits, because a peer can go on moving files for ever.
+const LONGEST_WAIT: Duration = Duration::from_secs(3);
+
+/// `LONGEST_WAIT` grows by this for each file that has moved, and `PATIENCE` by a twentieth of it.
+const WAIT_PER_FILE: Duration = Duration::from_micros(300);
+
+/// Other modules can read the queues, but change them only through methods.
 #[derive(Default)]
 pub(super) struct Todo {
     /// Paths that are scheduled to be checked for local changes.
-    pub(super) checks: BTreeMap<RelPath, Check>,
-    pub(super) listings: BTreeSet<RelPath>,
+    checks: BTreeMap<RelPath, Check>,
+    listings: BTreeSet<RelPath>,
     /// Local changes that are not published yet.
-    pub(super) unpublished: BTreeMap<RelPath, LocalChange>,
-    pub(super) wanted: InstallQueue,
-    pub(super) moves: Moves,
-    pub(super) fresh: Fresh,
+    unpublished: BTreeMap<RelPath, LocalChange>,
+    wanted: InstallQueue,
+    moves: Moves,
+    fresh: Fresh,
     /// New files of the user that equal the version of a peer, except for their attributes.
-    pub(super) twins: BTreeSet<RelPath>,
+    twins: BTreeSet<RelPath>,
     /// Earliest time at which the engine may apply the next remote change to the disk.
-    pub(super) install_at: Time,
+    install_at: Time,
     /// Rate limits for publishing files that have changed recently.
-    pub(super) throttles: BTreeMap<RelPath, Throttle>,
+    throttles: BTreeMap<RelPath, Throttle>,
     /// The time of the latest write that a check has found.
-    pub(super) last_write: WallTime,
+    last_write: WallTime,
+}
+
+/// The fields of [`Todo`] that hold pending work.
+pub(super) struct Queues<'a> {
+    pub(super) checks: &'a BTreeMap<RelPath, Check>,
+    pub(super) listings: &'a BTreeSet<RelPath>,
+    pub(super) unpublished: &'a BTreeMap<RelPath, LocalChange>,
+    pub(super) wanted: &'a InstallQueue,
+    pub(super) moves: &'a Moves,
 }
 
 /// Paths whose remote changes are not on the disk yet. Blocked paths are kept apart from ready ones, because thousands may be blocked.
@@ -46,18 +68,18 @@ pub(super) struct InstallQueue {
 }
 
 impl InstallQueue {
-    pub(super) fn insert(&mut self, path: RelPath) {
+    fn insert(&mut self, path: RelPath) {
         if !self.waiting.contains(&path) {
             self.ready.insert(path);
         }
     }
 
-    pub(super) fn remove(&mut self, path: &RelPath) {
+    fn remove(&mut self, path: &RelPath) {
         self.ready.remove(path);
         self.waiting.remove(path);
     }
 
-    pub(super) fn contains(&self, path: &RelPath) -> bool {
+    fn contains(&self, path: &RelPath) -> bool {
         self.ready.contains(path) || self.waiting.contains(path)
     }
 
@@ -82,14 +104,14 @@ impl InstallQueue {
     }
 
     /// Marks a path as blocked. The engine does not try to update the path until [`Self::wake`] is called.
-    pub(super) fn wait(&mut self, path: &RelPath) {
+    fn wait(&mut self, path: &RelPath) {
         if let Some(path) = self.ready.take(path) {
             self.waiting.insert(path);
         }
     }
 
     /// Marks a blocked path as ready for another attempt.
-    pub(super) fn wake(&mut self, path: &RelPath) {
+    fn wake(&mut self, path: &RelPath) {
         if let Some(path) = self.waiting.take(path) {
             self.ready.insert(path);
         }
@@ -104,7 +126,7 @@ impl Extend<RelPath> for InstallQueue {
 
 /// The small contents that the scan has just read, which spare the first peer's push a second read.
 #[derive(Default)]
-pub(super) struct Fresh {
+struct Fresh {
     contents: BTreeMap<ContentId, Vec<u8>>,
     bytes: usize,
 }
@@ -113,7 +135,7 @@ impl Fresh {
     const MAX_BYTES: usize = 6 << 20;
     const MAX_CONTENTS: usize = 4096;
 
-    pub(super) fn put(&mut self, content: ContentId, bytes: &[u8]) {
+    fn put(&mut self, content: ContentId, bytes: &[u8]) {
         if self.bytes < Self::MAX_BYTES
             && self.contents.len() < Self::MAX_CONTENTS
             && self.contents.insert(content, bytes.to_vec()).is_none()
@@ -122,7 +144,7 @@ impl Fresh {
         }
     }
 
-    pub(super) fn take(&mut self, content: ContentId) -> Option<Vec<u8>> {
+    fn take(&mut self, content: ContentId) -> Option<Vec<u8>> {
         self.contents.remove(&content).inspect(|bytes| self.bytes -= bytes.len())
     }
 }
@@ -143,7 +165,7 @@ pub(super) struct Moves {
 }
 
 impl Moves {
-    pub(super) fn note(&mut self, batch: &Batch, is_indexed: impl Fn(&RelPath) -> bool) {
+    fn note(&mut self, batch: &Batch, is_indexed: impl Fn(&RelPath) -> bool) {
         let files: Vec<_> =
             batch.events.iter().filter_map(|it| Some((it.change.moved_from.as_ref()?, &it.change.path))).collect();
         if files.len() < MIN_MOVED_FILES {
@@ -221,19 +243,185 @@ pub(super) struct LocalChange {
 
 /// Limits how often a constantly changing file is published.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Throttle {
-    pub(super) next: Time,
-    pub(super) interval: Duration,
+struct Throttle {
+    next: Time,
+    interval: Duration,
 }
 
 impl Throttle {
     /// Returns true if the file has been unchanged for long enough that its next change can be published immediately.
-    pub(super) fn has_expired(&self, now: Time) -> bool {
+    fn has_expired(&self, now: Time) -> bool {
         now > self.next + self.interval
     }
 }
 
 impl Todo {
+    /// Starts with a scan of the whole directory.
+    pub(super) fn new(wanted: InstallQueue) -> Self {
+        Self { wanted, listings: BTreeSet::from([RelPath::root()]), ..Self::default() }
+    }
+
+    pub(super) const fn queues(&self) -> Queues<'_> {
+        // The pattern has no `..`, so that a new field does not compile. If it holds work, it belongs in `Queues`.
+        #[rustfmt::skip]
+        let Self {
+            checks, listings, unpublished, wanted, moves,
+            fresh: _, twins: _, install_at: _, throttles: _, last_write: _,
+        } = self;
+        Queues { checks, listings, unpublished, wanted, moves }
+    }
+
+    pub(super) fn on_idle(&mut self) {
+        self.twins.clear();
+        self.fresh = Fresh::default();
+    }
+}
+
+/// What must be scanned.
+impl Todo {
+    /// Schedules a check of a path that may have changed.
+    pub(super) fn schedule_check(&mut self, now: Time, path: RelPath, writer: Writer) {
+        if path.is_root() {
+            return self.scan(now, path); // the root directory is not in the index, so check its children
+        }
+        let check = Check::at(now, writer);
+        let sooner = |before: &mut Check| {
+            // Do not shorten the retry delay of a file that changed while it was being read, or the wait for a program that keeps writing.
+            let keeps_writing = before.deadline.is_some() && [before.writer, writer] == [Writer::MayWrite; 2];
+            if before.tries == 0 && !keeps_writing {
+                before.due = before.due.min(check.due);
+            }
+            before.is_second = false; // the path changed again, so ignore the result of the earlier check
+            if matches!(writer, Writer::Closed(_)) {
+                before.writer = writer;
+            }
+        };
+        self.checks.entry(path).and_modify(sooner).or_insert(check);
+    }
+
+    pub(super) fn recheck(&mut self, now: Time, path: RelPath) {
+        self.schedule_check(now, path, Writer::Unknown);
+    }
+
+    /// Schedules a check of a path after a short delay, so that other work can finish first.
+    pub(super) fn check_soon(&mut self, now: Time, path: RelPath) {
+        let check = Check::at(now + BUSY_DELAY, Writer::Unknown);
+        self.checks.entry(path).and_modify(|before| before.due = before.due.max(check.due)).or_insert(check);
+    }
+
+    /// Schedules a recursive scan of a directory.
+    pub(super) fn scan(&mut self, now: Time, directory: RelPath) {
+        if !directory.is_root() {
+            self.checks.entry(directory.clone()).or_insert(Check::at(now, Writer::Unknown));
+        }
+        self.listings.insert(directory);
+    }
+
+    pub(super) const fn listings(&self) -> &BTreeSet<RelPath> {
+        &self.listings
+    }
+
+    /// Like [`Self::scan`], without a check of the directory itself.
+    pub(super) fn list(&mut self, directory: RelPath) {
+        self.listings.insert(directory);
+    }
+
+    pub(super) fn list_all(&mut self, directories: impl IntoIterator<Item = RelPath>) {
+        self.listings.extend(directories);
+    }
+
+    pub(super) fn next_listing(&mut self) -> Option<RelPath> {
+        self.listings.pop_first()
+    }
+
+    pub(super) fn remove_listing(&mut self, directory: &RelPath) {
+        self.listings.remove(directory);
+    }
+
+    pub(super) const fn checks(&self) -> &BTreeMap<RelPath, Check> {
+        &self.checks
+    }
+
+    pub(super) fn has_check(&self, path: &RelPath) -> bool {
+        self.checks.contains_key(path)
+    }
+
+    /// Replaces any check that the path has.
+    pub(super) fn set_check(&mut self, path: RelPath, check: Check) {
+        self.checks.insert(path, check);
+    }
+
+    /// Keeps any check that the path has.
+    pub(super) fn ensure_check(&mut self, path: RelPath, check: Check) {
+        self.checks.entry(path).or_insert(check);
+    }
+
+    pub(super) fn remove_check(&mut self, path: &RelPath) {
+        self.checks.remove(path);
+    }
+
+    pub(super) fn next_check_at(&self) -> Option<Time> {
+        self.checks.values().map(|check| check.due).min()
+    }
+
+    pub(super) fn due_checks(&self, now: Time) -> impl Iterator<Item = (RelPath, Check)> {
+        self.checks.iter().filter(move |(_, check)| check.due <= now).map(|(path, check)| (path.clone(), *check))
+    }
+
+    /// Makes the checks at and below `top` due that were postponed to exactly `until`.
+    pub(super) fn release_checks(&mut self, now: Time, top: &RelPath, until: Time) {
+        let inside = self.checks.range_mut(top..).take_while(|(path, _)| *path == top || path.is_below(top));
+        inside.filter(|(_, check)| check.due == until).for_each(|(_, check)| check.due = now);
+    }
+
+    /// Cancels the rate limits, and makes the checks due that wait for them.
+    pub(super) fn hurry(&mut self, now: Time) {
+        self.throttles.clear();
+        let is_throttled = |check: &&mut Check| check.tries == 0 && !check.is_second && check.deadline.is_none();
+        self.checks.values_mut().filter(is_throttled).for_each(|check| check.due = check.due.min(now));
+    }
+
+    /// Lets the scan read indexed files although programs are writing them.
+    pub(super) fn end_writer_waits(&mut self, now: Time, is_indexed: impl Fn(&RelPath) -> bool) {
+        for (path, check) in &mut self.checks {
+            if !check.is_second && is_indexed(path) {
+                (check.due, check.deadline) = (check.due.min(now), Some(now));
+            }
+        }
+    }
+
+    pub(super) const fn last_write(&self) -> WallTime {
+        self.last_write
+    }
+
+    pub(super) fn note_write(&mut self, at: WallTime) {
+        self.last_write = self.last_write.max(at);
+    }
+}
+
+/// What must be published.
+impl Todo {
+    pub(super) const fn unpublished(&self) -> &BTreeMap<RelPath, LocalChange> {
+        &self.unpublished
+    }
+
+    pub(super) fn queue_change(&mut self, path: RelPath, change: LocalChange) {
+        self.unpublished.insert(path, change);
+    }
+
+    pub(super) fn take_changes(&mut self) -> BTreeMap<RelPath, LocalChange> {
+        std::mem::take(&mut self.unpublished)
+    }
+
+    /// Unlike [`Self::withdraw_change`], this affects no other path.
+    pub(super) fn remove_change(&mut self, path: &RelPath) {
+        self.unpublished.remove(path);
+    }
+
+    pub(super) fn retain_changes(&mut self, mut keeps: impl FnMut(&RelPath, &LocalChange) -> bool) {
+        self.unpublished.retain(|path, change| keeps(path, change));
+    }
+
     /// Returns the paths at and below `top` that have an unpublished change other than a deletion.
     pub(super) fn queued_entries(&self, top: &RelPath) -> impl Iterator<Item = &RelPath> {
         let queued = self.unpublished.range(top..).take_while(move |(path, _)| *path == top || path.is_below(top));
@@ -271,41 +459,115 @@ impl Todo {
         }
     }
 
-    /// Schedules a check of a path that may have changed.
-    pub(super) fn schedule_check(&mut self, now: Time, path: RelPath, writer: Writer) {
-        if path.is_root() {
-            return self.scan(now, path); // the root directory is not in the index, so check its children
+    /// Delays the next change of a file that was just published.
+    pub(super) fn throttle(&mut self, now: Time, path: RelPath) {
+        let pace = self.throttles.get(&path).filter(|pace| !pace.has_expired(now));
+        let interval = pace.map_or(MIN_INTERVAL, |pace| (2 * pace.interval).min(MAX_INTERVAL));
+        self.throttles.insert(path, Throttle { next: now + interval, interval });
+    }
+
+    pub(super) fn is_throttled(&self, path: &RelPath) -> bool {
+        self.throttles.contains_key(path)
+    }
+
+    pub(super) fn throttled_until(&self, path: &RelPath) -> Option<Time> {
+        self.throttles.get(path).map(|pace| pace.next)
+    }
+
+    /// Drops the rate limits that have expired. Returns true if there were any.
+    pub(super) fn prune_throttles(&mut self, now: Time) -> bool {
+        let before = self.throttles.len();
+        self.throttles.retain(|_, pace| !pace.has_expired(now));
+        self.throttles.len() < before
+    }
+
+    pub(super) fn put_fresh(&mut self, content: ContentId, bytes: &[u8]) {
+        self.fresh.put(content, bytes);
+    }
+
+    pub(super) fn take_fresh(&mut self, content: ContentId) -> Option<Vec<u8>> {
+        self.fresh.take(content)
+    }
+
+    pub(super) fn note_twin(&mut self, path: RelPath) {
+        self.twins.insert(path);
+    }
+
+    pub(super) fn is_twin(&self, path: &RelPath) -> bool {
+        self.twins.contains(path)
+    }
+}
+
+/// What must be installed.
+impl Todo {
+    pub(super) const fn wanted(&self) -> &InstallQueue {
+        &self.wanted
+    }
+
+    pub(super) fn is_wanted(&self, path: &RelPath) -> bool {
+        self.wanted.contains(path)
+    }
+
+    /// Queues a path that may differ from the merged tree. A blocked path stays blocked.
+    pub(super) fn want(&mut self, path: RelPath) {
+        self.wanted.insert(path);
+    }
+
+    pub(super) fn want_all(&mut self, paths: impl IntoIterator<Item = RelPath>) {
+        self.wanted.extend(paths);
+    }
+
+    pub(super) fn remove_wanted(&mut self, path: &RelPath) {
+        self.wanted.remove(path);
+    }
+
+    /// Blocks a wanted path until [`Self::wake`].
+    pub(super) fn wait(&mut self, path: &RelPath) {
+        self.wanted.wait(path);
+    }
+
+    pub(super) fn wake(&mut self, path: &RelPath) {
+        self.wanted.wake(path);
+    }
+
+    pub(super) const fn install_at(&self) -> Time {
+        self.install_at
+    }
+
+    pub(super) const fn pause_installs_until(&mut self, at: Time) {
+        self.install_at = at;
+    }
+
+    pub(super) const fn moves(&self) -> &Moves {
+        &self.moves
+    }
+
+    pub(super) fn has_moves(&self) -> bool {
+        !self.moves.directories.is_empty()
+    }
+
+    pub(super) fn note_moves(&mut self, batch: &Batch, is_indexed: impl Fn(&RelPath) -> bool) {
+        self.moves.note(batch, is_indexed);
+    }
+
+    /// Returns true while the events of a rename are still arriving. The first call starts the wait.
+    pub(super) fn waits_for_moves(
+        &mut self,
+        now: Time,
+        indexed_paths: usize,
+        is_in_tree: impl Fn(&RelPath) -> bool,
+    ) -> bool {
+        let moves = &mut self.moves;
+        if moves.directories.is_empty() {
+            return false;
         }
-        let check = Check::at(now, writer);
-        let sooner = |before: &mut Check| {
-            // Do not shorten the retry delay of a file that changed while it was being read, or the wait for a program that keeps writing.
-            let keeps_writing = before.deadline.is_some() && [before.writer, writer] == [Writer::MayWrite; 2];
-            if before.tries == 0 && !keeps_writing {
-                before.due = before.due.min(check.due);
-            }
-            before.is_second = false; // the path changed again, so ignore the result of the earlier check
-            if matches!(writer, Writer::Closed(_)) {
-                before.writer = writer;
-            }
-        };
-        self.checks.entry(path).and_modify(sooner).or_insert(check);
+        let extra = WAIT_PER_FILE * moves.files.min(indexed_paths) as u32;
+        let latest = *moves.since.get_or_insert(now) + LONGEST_WAIT + extra;
+        moves.directories.keys().any(is_in_tree)
+            && now < *moves.until.get_or_insert(latest.min(now + PATIENCE + extra / 20))
     }
 
-    pub(super) fn recheck(&mut self, now: Time, path: RelPath) {
-        self.schedule_check(now, path, Writer::Unknown);
-    }
-
-    /// Schedules a check of a path after a short delay, so that other work can finish first.
-    pub(super) fn check_soon(&mut self, now: Time, path: RelPath) {
-        let check = Check::at(now + BUSY_DELAY, Writer::Unknown);
-        self.checks.entry(path).and_modify(|before| before.due = before.due.max(check.due)).or_insert(check);
-    }
-
-    /// Schedules a recursive scan of a directory.
-    pub(super) fn scan(&mut self, now: Time, directory: RelPath) {
-        if !directory.is_root() {
-            self.checks.entry(directory.clone()).or_insert(Check::at(now, Writer::Unknown));
-        }
-        self.listings.insert(directory);
+    pub(super) fn take_moves(&mut self) -> Moves {
+        std::mem::take(&mut self.moves)
     }
 }

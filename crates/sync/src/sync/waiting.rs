@@ -12,15 +12,14 @@ impl<F: FileSystem> Engine<F> {
     pub(crate) fn delays(&self) -> impl Iterator<Item = (&RelPath, &'static str)> {
         let (shared, hashing) = (&self.shared, &self.scanner.hashing);
         let is_read = |path: &RelPath| hashing.iter().any(|hashing| hashing.path() == path);
-        let checks = shared.todo.checks.iter().filter(move |(path, _)| !is_read(path));
+        let checks = shared.todo.checks().iter().filter(move |(path, _)| !is_read(path));
         let local = checks.filter_map(|(path, check)| Some((path, self.delay_of(path, check)?)));
         let read = hashing.iter().map(|hashing| (hashing.path(), "it is being read"));
-        let is_remote = move |path: &&RelPath| {
-            !shared.todo.checks.contains_key(*path) && !is_read(path) && !self.cannot_install(path)
-        };
+        let is_remote =
+            move |path: &&RelPath| !shared.todo.has_check(path) && !is_read(path) && !self.cannot_install(path);
         let download =
             if shared.peers.is_empty() { "no peer is connected to send it" } else { "it is being downloaded" };
-        let remote = shared.todo.wanted.waiting().iter().filter(is_remote).map(move |path| (path, download));
+        let remote = shared.todo.wanted().waiting().iter().filter(is_remote).map(move |path| (path, download));
         local.chain(read).chain(remote)
     }
 
@@ -33,7 +32,7 @@ impl<F: FileSystem> Engine<F> {
             Check { is_second: true, .. } => "it was just deleted or renamed",
             _ if check.due <= now => return None,
             _ if shared.rules.holds_back(path, now) => "its removed rules still apply for a few seconds",
-            _ if shared.todo.throttles.contains_key(path) => "it changes often, and is sent every 1 to 10 s",
+            _ if shared.todo.is_throttled(path) => "it changes often, and is sent every 1 to 10 s",
             _ => "it has just changed",
         })
     }

@@ -33,7 +33,7 @@ impl<F: FileSystem> Engine<F> {
         let (now, shared) = (self.shared.clock.now, &mut self.shared);
         if shared.troubles.lacking_room().next().is_none() {
             (shared.space.poll_at, shared.space.decide_at) = (None, None);
-            if shared.todo.wanted.is_empty() && shared.space.notices > 0 && shared.disk.space()? > AMPLE_BYTES {
+            if shared.todo.wanted().is_empty() && shared.space.notices > 0 && shared.disk.space()? > AMPLE_BYTES {
                 shared.space.refill_reserve(&shared.disk);
                 shared.space = Space::default();
             }
@@ -75,7 +75,7 @@ impl<F: FileSystem> Engine<F> {
         self.is_idle = false;
         for peer in self.shared.peers.values_mut() {
             if peer.agreement.withdraw() {
-                peer.send(Mark::Busy.message());
+                peer.send_mark(Mark::Busy);
             }
         }
         Ok(true)
@@ -110,9 +110,9 @@ impl<F: FileSystem> Engine<F> {
         let follows = |path: &&RelPath| {
             !shared.troubles.has(path) && path.ancestors().any(|directory| shared.troubles.lacks_room(&directory))
         };
-        shared.troubles.lacking_room().chain(shared.todo.wanted.iter().filter(follows)).map(move |path| {
+        shared.troubles.lacking_room().chain(shared.todo.wanted().iter().filter(follows)).map(move |path| {
             let is_missing = (!shared.is_source || self.restorer.restores.contains_key(path))
-                && shared.todo.wanted.contains(path)
+                && shared.todo.is_wanted(path)
                 && !self.installer.staged.contains_key(path);
             let new = shared.history.tree().at(path).filter(|_| is_missing).map_or(0, |node| size(&node.entry));
             Need {
@@ -144,7 +144,7 @@ impl<F: FileSystem> Engine<F> {
             shared.save_at = shared.clock.now;
             shared.troubles.clear(&path);
             if !path.is_private() {
-                shared.todo.wanted.wake(&path);
+                shared.todo.wake(&path);
                 shared.recheck(path);
             }
         }

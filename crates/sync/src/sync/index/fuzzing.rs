@@ -53,7 +53,7 @@ pub fn check_packets(bytes: &[u8]) {
         match packet {
             Packet::Patch(bytes) => assert!(patch::apply(&bytes, &guesses).is_none_or(|chunk| chunk.len() == 8200)),
             Packet::GetPatch { signature, .. } => drop(patch::make(&guesses[0], &signature)),
-            Packet::Plain(_) | Packet::Offer | Packet::Note(_) => {}
+            Packet::Plain(_) | Packet::Mark(_) | Packet::Offer | Packet::Note(_) => {}
         }
     }
 }

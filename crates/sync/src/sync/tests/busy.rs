@@ -8,9 +8,10 @@ use rustix::io::Errno;
 use super::{LONG, SHORT};
 use crate::folder::testing::random;
 use crate::folder::{FileSystem, copied};
+use crate::merge::EventId;
 use crate::sim::net::{Net, id, path};
 use crate::sync::agreement::Mark;
-use crate::sync::{Copies, EarlierChanges, Message, Notice, Packet};
+use crate::sync::{Copies, EarlierChanges, Notice, Packet};
 
 const TICK: Duration = Duration::from_millis(100);
 
@@ -73,11 +74,8 @@ impl Busy {
                 return queue.push_front((left - budget, packet));
             }
             budget -= left;
-            if let Packet::Plain(Message::Settled(mark)) = &mut packet
-                && self.has_earlier_release
-                && matches!(Mark::read(*mark), Mark::Barrier(_) | Mark::Overtaken(_))
-            {
-                mark.0[0] = 0;
+            if self.has_earlier_release && matches!(packet, Packet::Mark(Mark::Barrier(_) | Mark::Overtaken(_))) {
+                packet = Packet::Mark(Mark::Digest(EventId([0; 32])));
             }
             self.net.engine_mut(1 - from).receive_packet(id(from), packet).unwrap().unwrap();
         }

@@ -146,7 +146,7 @@ fn wait_for_renamed_directory_grows_with_its_files() {
     let inode = |net: &Net, name| net.peers[1].disk.editor().stat(&path(name)).unwrap().inode;
     let before = inode(&net, "d");
     net.rename(0, "d", "e");
-    assert!(net.run_until(SHORT, |net| net.engine(1).shared.todo.moves.files >= 1000));
+    assert!(net.run_until(SHORT, |net| net.engine(1).shared.todo.moves().files >= 1000));
     net.peers[0].sleeps_until = net.now + Duration::from_millis(510);
     net.run(LONG);
     assert_eq!((net.agreed().len(), inode(&net, "e")), (2409, before));

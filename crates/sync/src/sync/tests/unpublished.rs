@@ -12,7 +12,7 @@ use crate::sync::todo::DEBOUNCE;
 /// Applies `first`, and applies `second` as soon as peer 0 has queued a change of `queued`. Only a full scan follows `second`.
 fn overtake(net: &mut Net, first: impl Fn(&mut Net), queued: &str, second: impl Fn(&Net)) {
     first(net);
-    assert!(net.run_until(LONG, |net| net.engine(0).shared.todo.unpublished.contains_key(&path(queued))));
+    assert!(net.run_until(LONG, |net| net.engine(0).shared.todo.unpublished().contains_key(&path(queued))));
     second(net);
     net.engine_mut(0).scan_all();
     net.run(LONG);
