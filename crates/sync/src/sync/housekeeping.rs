@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use super::listed::listed;
 use super::pending::Goal;
+use super::publish::{permissions, rule_merge};
 use super::timer::Timer;
-use super::{Engine, Notice, keep_copies, permissions, rule_merge};
+use super::versions::keep_copies;
+use super::{Engine, Notice};
 use crate::folder::FileSystem;
 use crate::merge::{Recall, RelPath};
 

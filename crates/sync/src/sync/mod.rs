@@ -3,102 +3,66 @@
 //! The engine never waits and reads no clock. The caller passes in received messages and changed paths, sends the outgoing messages, and
 //! calls [`Engine::work`] until no work is left. The same code runs on a real disk and on a simulated disk.
 //!
-//! [`Engine`] schedules the work of these modules:
+//! # The way of a file
 //!
-//! | part | job |
+//! | folder | job |
 //! |---|---|
-//! | `scan`, `missing` | compare the disk with the `index` to find local changes |
-//! | `publish` | appends local changes to the `log` as events, and sends the events |
-//! | `permissions`, `attributes`, `rule_merge` | publish the resolutions of conflicts that need no user |
-//! | `rules`, `ignoring`, `new_files`, `withholding`, `mirror_rules` | keep ignored files out of the log, and their contents away from peers |
-//! | `agreement` | finds out whether a peer has the same files |
-//! | `barrier`, `catch_up` | find out whether a peer has the earlier changes, while files keep changing |
-//! | `reconcile` | plans the steps that make the disk match the merged tree (the files that result from all events) |
-//! | `install` | executes these steps without overwriting unscanned local changes |
-//! | `new_directory` | installs a new directory with its files in one step |
-//! | `renames`, `move_directory` | recognise renames, and rename a directory in one step |
-//! | `backlog`, `fetch`, `serve`, `patch` | download content from peers, and send content to peers |
-//! | `guard`, `deletions` | holds a mass deletion until the user confirms it |
-//! | `recovery`, `leftovers` | distinguish local changes from unfinished installs after a crash |
-//! | `flush` | makes changes durable |
-//! | `mirror`, `source` | make a directory only receive, or only send |
-//! | `backup` | describes and flushes a backup at the end of a run |
-//! | `keep_copies` | keeps copies of the current files, which later become old versions |
-//! | `compact`, `checkpoint` | keep old events out of memory |
-//! | `restore`, `forget`, `clean` | restore or remove old versions |
+//! | `scan` | compares the disk with the `index` to find local changes |
+//! | `publish` | appends these changes to the `log` as events |
+//! | `transfer` | exchanges events and contents with peers |
+//! | `install` | makes the disk match the merged tree (the files that result from all events) |
+//! | `versions` | keeps, restores and removes the files that were replaced |
 //!
-//! The modules communicate only through the state in `shared` and the queues in `todo`.
+//! Along the way, `rules` keeps ignored files on their machine, `recovery` repairs what a crash has left, and `in_step` finds out whether a
+//! peer has the same files. The parts communicate through the state in `shared` and the queues in `todo`.
+//!
+//! # Scheduling
+//!
+//! `work_some` runs the first part that has work ready. If there is none, the engine does its `housekeeping`, and waits for the next
+//! `timer`. Work can also be left without being ready, so the table in `pending` decides whether the engine is settled or "in sync".
+//!
+//! # Adding a queue
+//!
+//! 1. Add a field to `Todo` in `todo.rs`, with the methods that fill and drain it, and return it from `Todo::queues`.
+//! 2. In `pending.rs`, add a kind of `Pending`, and test the queue in `Engine::has`.
+//! 3. Give the kind a row in `Pending::blocks`. If "in sync" must wait for it, it blocks `Settled`, `Complete` and the goals that include
+//!    them. A barrier follows only checks and wanted paths, so it waits for another queue only if that blocks `Listed`.
+//! 4. Say in `Pending::trigger` what wakes the engine for it. If the work waits for a time, add a `Timer` and its deadline in `timer.rs`.
+//! 5. Drain the queue in `work_some` below, which ends the idle state, or in a `Chore` of `housekeeping.rs`, which does not.
+//! 6. To show its paths to the user, add them to `Engine::delays` in `waiting.rs`.
+//!
+//! A new field of `Todo`, `Scanner`, `Shared` or [`Engine`] does not compile until steps 1 to 4 are done, or the field is listed as holding
+//! no work. Without step 5, the draining method is dead code, and the unit tests fail if the engine waits in spite of the trigger.
+//!
+//! The hash of a simulated run covers all goals and the next deadline at each step. A change that keeps the behaviour keeps this output:
+//!
+//! ```sh
+//! for seed in $(seq 0 499); do netsim sync --seed "$seed" --json; done | jq -r '.trace_hash // empty'
+//! ```
 
-mod access;
-mod agreement;
-mod assembly;
-mod attributes;
-mod backlog;
-mod backup;
-mod barrier;
-mod catch_up;
-mod changes;
-mod checkpoint;
-mod clean;
 mod clock;
-mod compact;
-mod copies;
-mod deletions;
-mod disclosure;
-mod fetch;
-mod fillings;
-mod fingerprint;
-mod flush;
-mod forget;
-mod guard;
 mod housekeeping;
-mod ignoring;
 mod in_step;
 mod index;
 mod install;
-mod keep_copies;
-mod late;
-mod leftovers;
 mod listed;
 mod log;
-mod message;
-mod mirror;
-mod mirror_rules;
-mod mirror_state;
-mod missing;
-mod modes;
-mod move_directory;
-mod new_directory;
-mod new_files;
 mod notice;
-mod packet;
-mod patch;
-mod peer;
 mod pending;
-mod permissions;
 mod publish;
-mod reconcile;
 mod recovery;
-mod recovery_state;
-mod renames;
 mod report;
-mod restore;
-mod rule_merge;
 mod rules;
 mod scan;
-mod serve;
 mod shared;
-mod source;
-mod space;
-mod successors;
 #[cfg(test)]
 mod tests;
 mod timer;
 mod todo;
+mod transfer;
 mod troubles;
+mod versions;
 mod waiting;
-mod window;
-mod withholding;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -108,52 +72,52 @@ use ed25519_dalek::SigningKey;
 
 use crate::folder::{FileSystem, Store};
 use crate::merge::{Author, DeviceId, Recall, RelPath};
-pub use access::Access;
-use backlog::Backlog;
-use barrier::Calls;
-pub(crate) use barrier::EarlierChanges;
-use changes::Polling;
-use clean::retention::Retention;
-pub(crate) use clean::retention::{Pressure, RunState, begin_to_note_expiry, expired_until};
-use clean::{Cleaning, SizeLimit};
 pub use clock::Clock;
-pub use copies::Copies;
-use copies::OwnCopies;
-use fetch::Fetches;
-use fillings::NewFiles;
-pub(crate) use fingerprint::{Fingerprint, Walk};
-pub(crate) use flush::Flush;
-use guard::Guard;
+use in_step::barrier::Calls;
+pub(crate) use in_step::barrier::EarlierChanges;
 use index::Index;
 #[doc(hidden)]
 pub use index::fuzzing;
 pub(crate) use index::peek::{Indexed, read_index};
-use install::{Available, Installer};
-use late::LateWrites;
+use install::Plan;
+use install::installer::{Available, Installer};
+pub(crate) use install::mirror::reverted_versions;
 use log::Log;
 pub use log::{LogError, log_bytes, read_log};
-pub use message::{MAX_MESSAGE, Message};
-pub(crate) use mirror::reverted_versions;
-use mirror_rules::MirrorRules;
-use modes::Modes;
 use netbelt_protocols::protocol::Time;
 pub use notice::Notice;
-pub(crate) use packet::{BUNDLE_BYTES, Bundle, Packet};
-use reconcile::Plan;
-pub(crate) use recovery_state::Past;
-use recovery_state::{Recovery, has_only_other_incarnations};
-use restore::Restorer;
+use publish::modes::Modes;
+pub(crate) use recovery::flush::Flush;
+pub(crate) use recovery::state::Past;
+use recovery::state::{Recovery, has_only_other_incarnations};
 use rules::Rules;
-use scan::Scanner;
-use serve::Rights;
+use rules::mirror_rules::MirrorRules;
+use rules::withholding::Secrets;
+use scan::Polling;
+use scan::fillings::NewFiles;
+pub(crate) use scan::fingerprint::{Fingerprint, Walk};
+use scan::guard::Guard;
+use scan::scanner::{Scanner, WATCHER_LATENCY};
 pub use shared::Keep;
 use shared::{SAVE_INTERVAL, Shared};
-use space::Space;
-use successors::SharedChunks;
 use todo::{InstallQueue, Todo};
+use transfer::Rights;
+pub use transfer::access::Access;
+use transfer::backlog::Backlog;
+use transfer::fetch::Fetches;
+pub use transfer::message::{MAX_MESSAGE, Message};
+pub(crate) use transfer::packet::{BUNDLE_BYTES, Bundle, Packet};
+use transfer::successors::SharedChunks;
 pub use troubles::Trouble;
 use troubles::Troubles;
-use withholding::Secrets;
+pub use versions::copies::Copies;
+use versions::copies::OwnCopies;
+use versions::late::LateWrites;
+use versions::restorer::Restorer;
+use versions::retention::Retention;
+pub(crate) use versions::retention::{Pressure, RunState, begin_to_note_expiry, expired_until};
+use versions::space::Space;
+use versions::{Cleaning, SizeLimit, keep_copies};
 
 /// Start-up parameters of the engine.
 #[derive(Clone, Copy, Debug)]
@@ -402,11 +366,11 @@ impl<F: FileSystem> Engine<F> {
         self.follow_rules()?;
         self.poll_if_due();
         if clock.now >= self.prune_at {
-            self.prune_at = clock.now + scan::WATCHER_LATENCY;
+            self.prune_at = clock.now + WATCHER_LATENCY;
             if self.shared.todo.prune_throttles(clock.now) {
                 self.shared.copies.complete_at_version = None;
             }
-            self.installer.installed_at.retain(|_, at| clock.now < *at + scan::WATCHER_LATENCY);
+            self.installer.installed_at.retain(|_, at| clock.now < *at + WATCHER_LATENCY);
         }
         let work = self.work_some()?;
         self.update_peers();

@@ -1,12 +1,12 @@
 //! Answers "is work left?" from one table, which says which kind of pending work blocks which goal.
 
 use super::Engine;
-use super::copies::Copies;
 use super::listed::listed;
-use super::scan::Scanner;
+use super::scan::scanner::Scanner;
 use super::shared::Shared;
 use super::timer::Timer;
 use super::todo::Queues;
+use super::versions::copies::Copies;
 use crate::folder::FileSystem;
 use crate::merge::RelPath;
 use netbelt_protocols::protocol::Time;

@@ -1,9 +1,10 @@
 //! Describes the state of the engine to its caller.
 
-use super::barrier::Obstacle;
+use super::in_step::barrier::Obstacle;
 use super::shared::Shared;
 use super::todo::Queues;
-use super::{Engine, fetch, waiting};
+use super::transfer::fetch;
+use super::{Engine, waiting};
 use crate::folder::{FileSystem, Kind};
 use crate::merge::{Entry, History, RelPath};
 

@@ -8,9 +8,9 @@ use super::Index;
 use super::record::{Record, take_record};
 use crate::folder::FileSystem;
 use crate::merge::{RelPath, Tree};
-use crate::sync::checkpoint::Checkpoint;
-use crate::sync::packet::{Bundle, Packet};
-use crate::sync::patch;
+use crate::sync::log::checkpoint::Checkpoint;
+use crate::sync::transfer::packet::{Bundle, Packet};
+use crate::sync::transfer::patch;
 use netbelt_protocols::wire::Wire;
 
 /// Returns the path of each valid record at the start of `frame`, and the path of the record's temporary file if it has one.

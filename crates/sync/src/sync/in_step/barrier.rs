@@ -1,0 +1,132 @@
+//! The state of a barrier, which shows that the changes from before a call of `wait` or `once` are on both disks.
+//!
+//! Two directories are never equal while programs keep writing, so their digests cannot end a wait. If a file is written after the call,
+//! the waiting engine starts a round instead, and its peer joins in:
+//!
+//! | stage | the waiting engine | its peer |
+//! |---|---|---|
+//! | `Reading` | publishes its pending changes | the same, after `Mark::Barrier` |
+//! | `Sending` | sends these events, and then `Mark::Barrier` | sends these events |
+//! | `Asking` | waits for `Mark::Reached` | |
+//! | `Installing` | installs all events that it has, and flushes | the same, and then sends `Mark::Reached` |
+//!
+//! Each stage covers only the work that was pending at its start, so later changes cannot prolong it.
+
+use std::collections::BTreeMap;
+
+use crate::merge::{RelPath, WallTime};
+use crate::sync::index::Stamp;
+use netbelt_protocols::protocol::Time;
+
+/// The time of a call. The engine's clock is stale between two steps, so the next step sets it.
+#[derive(Clone, Copy)]
+pub(super) struct CallTime(WallTime);
+
+impl CallTime {
+    pub(super) const NEXT_STEP: Self = Self(WallTime(i64::MAX));
+
+    pub(super) fn is_before(&mut self, write: WallTime, now: WallTime) -> bool {
+        self.0 = self.0.min(now);
+        self.0 < write
+    }
+}
+
+/// The calls of this directory's user.
+#[derive(Default)]
+pub(in crate::sync) struct Calls {
+    pub(super) count: u64,
+    /// The time of the first call that still waits.
+    pub(super) since: Option<CallTime>,
+    /// True if a file was written after that time, here or on a peer.
+    pub(super) is_overtaken: bool,
+    /// The files that rounds have given up on, each with its indexed version at that time.
+    pub(in crate::sync) given_up: BTreeMap<RelPath, (Obstacle, Option<Stamp>)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::sync) enum Obstacle {
+    /// The file changes during each read.
+    Busy,
+    /// No peer can send the published version.
+    Lacking,
+}
+
+/// The barriers of one connection.
+#[derive(Default)]
+pub(in crate::sync) struct Barriers {
+    /// Numbers of the last call that waits for the peer, and of the last call that has passed a barrier.
+    pub(super) requested: u64,
+    pub(super) passed: u64,
+    /// This engine's round, with the last call that it covers.
+    pub(super) own: Option<(u64, Round)>,
+    /// Number of this engine's last round.
+    pub(super) rounds: u64,
+    /// The end of the last round, if it found files that cannot be synchronised.
+    pub(super) failed_at: Option<Time>,
+    /// Number of such rounds since the last call.
+    pub(super) failures: u32,
+    pub(super) theirs: Option<Round>,
+    /// The peer's last request to scan, until the peer has learnt of a later write.
+    pub(super) question: Option<(u64, CallTime)>,
+}
+
+impl Barriers {
+    /// Drops this engine's round. A new summary of events shows that a batch in front of a mark may have been dropped.
+    pub(in crate::sync) fn restart(&mut self) {
+        self.own = None;
+    }
+
+    pub(super) fn on_reached(&mut self, number: u64, is_complete: bool) {
+        if let Some((_, round)) = &mut self.own
+            && round.number == number
+            && matches!(round.stage, Stage::Asking)
+        {
+            round.on_answer(is_complete);
+        }
+    }
+}
+
+pub(super) struct Round {
+    pub(super) number: u64,
+    pub(super) stage: Stage,
+    /// Other rules may release files, so the round starts again if this version changes.
+    pub(super) rules_version: u64,
+    /// False if a file could not be synchronised at some time during the round.
+    pub(super) is_complete: bool,
+}
+
+impl Round {
+    pub(super) fn new(number: u64, rules_version: u64) -> Self {
+        Self { number, stage: Stage::Reading(EarlierChanges::default()), rules_version, is_complete: true }
+    }
+
+    pub(super) fn on_answer(&mut self, is_complete: bool) {
+        self.is_complete &= is_complete;
+        self.stage = Stage::Installing(None);
+    }
+}
+
+pub(super) enum Stage {
+    Reading(EarlierChanges),
+    /// The peer must get this many batches of the log.
+    Sending(usize),
+    Asking,
+    /// The paths that are left, once they are listed.
+    Installing(Option<Vec<RelPath>>),
+}
+
+/// The local changes that were pending at the end of a scan, once they are listed.
+#[derive(Default)]
+pub(crate) struct EarlierChanges(pub(super) Option<Vec<EarlierChange>>);
+
+impl EarlierChanges {
+    pub(crate) const fn is_listed(&self) -> bool {
+        self.0.is_some()
+    }
+}
+
+pub(super) struct EarlierChange {
+    pub(super) path: RelPath,
+    /// The versions that may lack the change: the indexed one, and one that was being read.
+    pub(super) stale: [Option<Stamp>; 2],
+}

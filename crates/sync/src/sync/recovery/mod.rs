@@ -1,0 +1,190 @@
+//! Recovers from a crash, after which the files, the index and the event log may disagree.
+//!
+//! `state` and `leftovers` distinguish local changes from unfinished installs. `flush` limits what a power failure can undo.
+
+pub(super) mod flush;
+pub(super) mod leftovers;
+pub(super) mod state;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+use super::Notice;
+use super::index::IndexEntry;
+use super::install::{move_directory, new_directory};
+use super::shared::Shared;
+use crate::folder::{FileSystem, Kind, Stat, WHOLE, is_absent};
+use crate::merge::{Change, Entry, Event, OnDisk, Recall, RelPath};
+use netbelt_protocols::mutant;
+
+/// Rescues a user's file that a crash left in the temporary directory. If its content was already published, the file is saved as an old
+/// version. Otherwise the file holds an unpublished change, and is renamed to `rescued-N`.
+fn rescue<F: FileSystem>(shared: &mut Shared<F>, aside: &RelPath) -> io::Result<()> {
+    shared.recall(Recall::All)?;
+    let Stat { size, mtime, .. } = shared.disk.stat(aside)?;
+    if let Some(manifest) = shared.read_manifest(aside, size)?
+        && shared.history.has_content(manifest.content())
+    {
+        shared.store.put_manifest(&shared.disk, &manifest)?;
+        return shared.store.keep(&shared.disk, aside, manifest.content(), None, (size, mtime)).map(drop);
+    }
+    for number in 1.. {
+        let path = RelPath::new(format!("rescued-{number}")).expect("it is a name");
+        match shared.disk.rename_new(aside, &path) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+            renamed => {
+                renamed?;
+                shared.notices.push_back(Notice::Rescued { path });
+                break;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Removes temporary files at start-up. Partial downloads that are still needed are kept, so that they can resume.
+pub(super) fn sweep_temps<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<()> {
+    let directory = RelPath::private("tmp");
+    for (name, stat) in shared.disk.list(&directory)? {
+        let text = std::str::from_utf8(&name).unwrap_or_default();
+        let is_needed = |content| {
+            shared.history.tree().iter().any(|(path, node)| {
+                matches!(node.entry, Entry::File { content: other, .. } if other == content)
+                    && shared.index.get(path).is_none_or(|known| !known.on_disk.entry.is_alike(&node.entry))
+            })
+        };
+        if !text.parse().is_ok_and(is_needed) {
+            let path = RelPath::private(&format!("tmp/{text}"));
+            let removal = match stat.kind {
+                Kind::Directory if text.starts_with('t') => new_directory::remove_tree(&shared.disk, &path),
+                Kind::Directory => shared.disk.remove_directory(&path),
+                Kind::File if text.starts_with('x') => rescue(shared, &path),
+                Kind::File | Kind::Symlink | Kind::Other(_) => shared.disk.remove_file(&path),
+            };
+            removal.or_else(|error| if is_absent(&error) { Ok(()) } else { Err(error) })?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns true if the engine was killed while its index was complete. The recovery then needs no old events.
+pub(super) fn was_at_rest<F: FileSystem>(Shared { recovery, index, history, .. }: &Shared<F>) -> bool {
+    !recovery.lost_power()
+        && !recovery.is_copy()
+        && index.unfinished().is_empty()
+        && index.indexed_events == Some(history.count() as u64)
+}
+
+/// Updates the index with the changes that the engine made, but did not record, before it crashed.
+pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
+    if shared.recovery.lost_power() && !mutant!("sync_doubts_flushed_files") {
+        shared.recovery.limit_doubts(shared.index.doubtful_paths(&shared.history));
+    }
+    replay_own_events(shared);
+    move_directory::finish_interrupted(shared);
+    let (unfinished, mut placed) = (shared.index.unfinished().clone(), shared.index.take_unindexed_installs());
+    if shared.recovery.lost_power() {
+        placed.clear(); // a power failure may have undone the renames that put these new files in place
+    }
+    for path in &unfinished {
+        let new = placed.get(path);
+        let known = shared.index.get(path).cloned();
+        let base = known.as_ref().map(|known| known.on_disk.base.clone()).unwrap_or_default();
+        if let Some(known) = known.filter(|known| known.stamp.is_some()) {
+            let is_there = matches!(shared.entry_if_unchanged(path), Ok(Some(_)));
+            let is_taken = !is_there
+                && (is_in_store(shared, path, &known).unwrap_or(true)
+                    || is_moved(shared, path, &known, &unfinished, &placed));
+            if !is_taken || mutant!("sync_trusts_the_index_after_a_kill") {
+                // The crash interrupted an update of this path, and the user's file is still here. The engine either never replaced the
+                // file, or put it back because the user had just edited it. The new version may have been in place briefly. If so, record
+                // that the user's next edit supersedes both versions.
+                let seen = new.into_iter().flat_map(|new| &new.on_disk.base);
+                let base: BTreeSet<_> = known.on_disk.base.iter().chain(seen).copied().collect();
+                shared.index.set_base(path, base.into_iter().collect());
+                continue;
+            }
+            // Before the crash, the engine moved the indexed file away from this path. A file that appears here later is therefore not an
+            // edit of the indexed file.
+            shared.index.mark_unknown(path);
+            shared.index.record_origin(&shared.history, path, &known);
+            shared.todo.want(path.clone());
+            // Check each path individually, because a directory scan misses deletions if the directory is not in the index.
+            shared.with_all_below(path).into_iter().for_each(|below| shared.recheck(below));
+        }
+        if let Some(new) = new {
+            // The engine put a new version at this path before the crash. Index it, so that later local changes count as edits of it.
+            shared.index.record_change(path.clone(), new.clone());
+            shared.todo.want(path.clone());
+            shared.recheck(path.clone()); // check the path directly, because a scan misses deletions in unindexed directories
+            continue;
+        }
+        shared.recovery.suspect(path.clone(), base);
+    }
+}
+
+/// Replays this device's latest events into the index, because the crash may have happened before the index was saved.
+fn replay_own_events<F: FileSystem>(shared: &mut Shared<F>) {
+    let indexed_events = shared
+        .index
+        .indexed_events
+        .map_or(usize::MAX, |indexed_events| usize::try_from(indexed_events).unwrap_or(usize::MAX));
+    let own: Vec<_> =
+        shared.history.events_from(indexed_events).filter(|event| event.author == shared.author).collect();
+    for Event { id, change: Change { path, entry, .. }, .. } in own {
+        if !entry.as_ref().is_some_and(Entry::is_directory) {
+            shared.index.remove_tree(&path);
+        }
+        shared.todo.want(path.clone());
+        let Some(entry) = entry else { continue }; // a deletion has no entry, so there is nothing to add to the index
+        let on_disk = OnDisk { entry, base: vec![id] };
+        shared.index.record_change(path.clone(), IndexEntry::changed(on_disk, None, true));
+        shared.recheck(path); // check the path directly, because a scan misses deletions in unindexed directories
+    }
+}
+
+/// Returns true if the indexed version of `path` was saved as an old version, which proves that the engine replaced or deleted the file. A
+/// large file also counts as saved if the only missing chunks are those that it shares with a newer version.
+fn is_in_store<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &IndexEntry) -> io::Result<bool> {
+    let Entry::File { content, size, .. } = known.on_disk.entry else { return Ok(true) };
+    let is_whole = shared.store.has_content(&shared.disk, content)?;
+    if is_whole || size <= WHOLE {
+        return Ok(is_whole);
+    }
+    let Some(manifest) = shared.store.manifest(&shared.disk, content)? else { return Ok(true) };
+    let (mut newer_chunks, seen) = (BTreeSet::new(), shared.history.seen_with(&known.on_disk.base));
+    for event in shared.history.events_of(path) {
+        let Some(Entry::File { content: newer, size, .. }) = event.change.entry else { continue };
+        if newer != content && size > WHOLE && !seen.contains(&event.id) {
+            // A version whose chunk list is not stored locally was never on this disk. Such a version cannot have replaced the file.
+            let newer = shared.store.manifest(&shared.disk, newer)?;
+            newer_chunks.extend(newer.into_iter().flat_map(|newer| newer.chunks).map(|(chunk, _)| chunk));
+        }
+    }
+    let mut unshared_chunks = manifest.chunks.iter().filter(|(chunk, _)| !newer_chunks.contains(chunk));
+    unshared_chunks.try_fold(true, |is_kept, (chunk, _)| Ok(is_kept && shared.store.has_chunk(&shared.disk, *chunk)?))
+}
+
+/// Returns true if the engine renamed the file at `path` before a crash. `known` is the file's index entry. Looks for the file at the paths
+/// that the engine was still updating (`unfinished`), and at those where it had already put a new file (`placed`).
+fn is_moved<F: FileSystem>(
+    shared: &mut Shared<F>,
+    path: &RelPath,
+    known: &IndexEntry,
+    unfinished: &BTreeSet<RelPath>,
+    placed: &BTreeMap<RelPath, IndexEntry>,
+) -> bool {
+    let (Entry::File { content, size, .. }, Some(stamp)) = (&known.on_disk.entry, known.stamp) else { return true };
+    if placed.values().any(|new| new.stamp.is_some_and(|new| new.inode == stamp.inode)) {
+        return true;
+    }
+    if matches!(shared.disk.find(path), Ok(Some(found)) if found.inode == stamp.inode) {
+        return false;
+    }
+    unfinished.iter().filter(|other| *other != path).any(|other| {
+        let Ok(Some(found)) = shared.disk.find(other) else { return false };
+        found.inode == stamp.inode
+            || (found.kind, found.size) == (Kind::File, *size)
+                && shared.has_content(other, *size, *content).unwrap_or(true)
+    })
+}

@@ -1,0 +1,163 @@
+//! Finds out what a deletion would lose, and passes it to the guard.
+//!
+//! Peers keep deleted files as old versions, so a local deletion is held only if it empties the directory. A deletion by a peer is held
+//! only if the old versions cannot be kept here. Files whose content is still in the directory do not count.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::guard::Verdict;
+use crate::folder::{FileSystem, Kind, Stat};
+use crate::merge::{ContentId, Entry, RelPath, Step};
+use crate::sync::Notice;
+use crate::sync::index::{IndexEntry, git_dir_of_object};
+use crate::sync::shared::Shared;
+use crate::sync::todo::LocalChange;
+
+/// A directory counts as emptied if this many of its entries have lost all files for each entry that still has one.
+const EMPTIED_PER_SURVIVOR: usize = 10;
+/// Time within which a user is expected to notice a mistake. Old versions must be kept at least this long to undo one.
+const SAFE_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
+
+impl<F: FileSystem> Shared<F> {
+    /// Queues delete events for the missing paths. Returns false if the user must confirm the deletion first.
+    pub(super) fn delete(&mut self, missing: BTreeSet<RelPath>) -> bool {
+        if missing.is_empty() {
+            return true;
+        }
+        missing.iter().for_each(|path| self.todo.withdraw_entries(self.clock.now, path));
+        let is_file = |path: &RelPath| self.index.get(path).is_some_and(|known| known.content().is_some());
+        let moved: BTreeSet<_> = self.todo.unpublished().values().filter_map(|found| found.from.as_ref()).collect();
+        let queued = self.todo.unpublished().iter().filter(|(path, found)| found.entry.is_none() && is_file(path));
+        let queued = queued.filter(|(path, _)| !moved.contains(path) && git_dir_of_object(path).is_none()).count();
+        let arriving = self.todo.unpublished().values().filter_map(|found| found.entry.as_ref()?.content()).collect();
+        let lost = self.lost_files(&missing, &arriving, |head| matches!(self.disk.find(head), Ok(Some(_))));
+        let needs_judging = self.must_hold(&lost) || !lost.is_empty() && self.is_emptied(&lost);
+        if needs_judging
+            && self.mirror.is_none()
+            && self.judge_deletion(&lost, self.index.user_files() - queued) == Verdict::Hold
+        {
+            self.guard.hold(missing);
+            self.hold_missing_rules();
+            return false;
+        }
+        self.guard.record(self.clock.now, self.index.user_files());
+        for path in missing {
+            self.guard.release(&path);
+            self.todo.queue_change(path, LocalChange { entry: None, stamp: None, is_racy: false, from: None });
+        }
+        true
+    }
+
+    /// Adds the missing files with rules to a held deletion. They are judged later than other files, and would pass on their own.
+    fn hold_missing_rules(&mut self) {
+        let is_missing = |path: &&RelPath| matches!(self.disk.find(path), Ok(None));
+        for path in self.rules.in_force().sources().filter(is_missing).cloned().collect::<Vec<_>>() {
+            if self.index.get(&path).is_some() {
+                self.index.set_held(&path, true);
+                self.guard.hold([path]);
+            }
+        }
+    }
+
+    /// Decides whether the user must confirm the deletions in `steps`, which come from peers.
+    pub(in crate::sync) fn judge_removals(&mut self, steps: &[Step]) -> Verdict {
+        let (mut removed, mut arriving, mut bytes) =
+            (BTreeSet::new(), BTreeSet::new(), self.guard.recently_deleted(self.clock.now));
+        for step in steps {
+            match step {
+                Step::Remove { path, was } => {
+                    removed.insert(path.clone());
+                    bytes = bytes.saturating_add(if let Entry::File { size, .. } = was { *size } else { 0 });
+                }
+                Step::Install { entry, .. } | Step::Move { entry, .. } => arriving.extend(entry.content()),
+                Step::Know { .. } | Step::Touch { .. } => {}
+            }
+        }
+        // `restore` cannot bring back the local files of a mirror, and many of them suggest the wrong peer or direction.
+        let is_local = |path| self.index.get(path).is_some_and(|known| self.is_local_version(known));
+        let can_undo = self.keep.age >= SAFE_AGE && bytes <= self.keep.bytes && !removed.iter().any(is_local);
+        if can_undo && !self.was_held(&removed) {
+            return Verdict::Delete;
+        }
+        let lost = self.lost_files(&removed, &arriving, |head| self.history.tree().at(head).is_some());
+        let verdict = self.judge_deletion(&lost, self.index.user_files());
+        if verdict == Verdict::Hold {
+            self.guard.hold(removed);
+        }
+        verdict
+    }
+
+    /// Returns the files among `deleted` whose content no other file has or is about to get (`arriving`). Leaves out the objects of a git
+    /// repository whose `HEAD` `exists`, because git has only packed them.
+    fn lost_files(
+        &self,
+        deleted: &BTreeSet<RelPath>,
+        arriving: &BTreeSet<ContentId>,
+        exists: impl Fn(&RelPath) -> bool,
+    ) -> BTreeSet<RelPath> {
+        let stays = |twin: &RelPath| !deleted.contains(twin) && matches!(self.disk.find(twin), Ok(Some(_)));
+        let mut is_kept = BTreeMap::new();
+        let is_lost = |path: &&RelPath| {
+            let Some(content) = self.index.get(path).and_then(IndexEntry::content) else { return false };
+            let is_packed =
+                git_dir_of_object(path).and_then(|git| git.join(b"HEAD").ok()).is_some_and(|head| exists(&head));
+            let has_twin = || arriving.contains(&content) || self.index.with_content(content).any(stays);
+            !is_packed && !*is_kept.entry(content).or_insert_with(has_twin)
+        };
+        deleted.iter().filter(is_lost).cloned().collect()
+    }
+
+    fn must_hold(&self, lost: &BTreeSet<RelPath>) -> bool {
+        self.was_held(lost) || self.guard.is_half_copied(lost.len(), self.index.user_files())
+    }
+
+    fn was_held(&self, paths: &BTreeSet<RelPath>) -> bool {
+        paths.iter().any(|path| self.index.get(path).is_some_and(|known| known.is_held))
+    }
+
+    /// Returns true if almost no entry of the root has a file any more. Hidden files do not count, because `rm -r *` leaves them.
+    fn is_emptied(&self, lost: &BTreeSet<RelPath>) -> bool {
+        let mut emptied: BTreeSet<_> =
+            lost.iter().filter_map(|path| path.as_bytes().split(|byte| *byte == b'/').next()).collect();
+        let mut survivors = 0;
+        for (name, stat) in self.disk.list(&RelPath::root()).unwrap_or_default() {
+            if self.has_visible_file(&RelPath::root(), &name, &stat) {
+                survivors += 1;
+                emptied.remove(&*name);
+            }
+            if survivors * EMPTIED_PER_SURVIVOR > emptied.len() {
+                return false;
+            }
+        }
+        true
+    }
+
+    fn has_visible_file(&self, directory: &RelPath, name: &[u8], stat: &Stat) -> bool {
+        let is_directory = stat.kind == Kind::Directory;
+        let Ok(path) = directory.join(name) else { return false };
+        let is_in_it = |(name, stat): &(Box<[u8]>, Stat)| self.has_visible_file(&path, name, stat);
+        !name.starts_with(b".")
+            && !self.rules.is_ignored(&path, is_directory)
+            && (stat.kind == Kind::File
+                || is_directory && self.disk.list(&path).is_ok_and(|all| all.iter().any(is_in_it)))
+    }
+
+    /// Decides whether losing these files needs confirmation. If so, sets `is_held` in their index entries and notifies the user.
+    fn judge_deletion(&mut self, lost: &BTreeSet<RelPath>, files: usize) -> Verdict {
+        let verdict = self.guard.judge(self.clock.now, lost, files, self.must_hold(lost));
+        if verdict == Verdict::Hold {
+            lost.iter().for_each(|path| self.index.set_held(path, true));
+            self.notices.push_back(Notice::Doubtful { files: lost.len(), of: files });
+        }
+        verdict
+    }
+
+    /// Schedules a new check of all held deletions. They must be checked together, because a subset may be too small to be held.
+    pub(in crate::sync) fn judge_held_again(&mut self) {
+        for path in self.guard.release_all() {
+            self.recheck(path.clone());
+            self.todo.want(path);
+        }
+    }
+}

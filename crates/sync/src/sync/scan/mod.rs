@@ -1,0 +1,177 @@
+//! Finds local changes. This file turns reports of changes into scans, and polls the directories from which no reports come.
+//!
+//! - `scanner`, `missing` and `renames` compare the disk with the index, and `fingerprint` spares them unchanged directories.
+//! - `new_files` and `fillings` delay the new files that may turn out to be ignored.
+//! - `deletions` and `guard` hold a mass deletion until the user confirms it.
+
+mod deletions;
+pub(super) mod fillings;
+pub(super) mod fingerprint;
+pub(super) mod guard;
+mod missing;
+mod new_files;
+mod renames;
+pub(super) mod scanner;
+
+use std::collections::BTreeSet;
+use std::io;
+use std::time::Duration;
+
+use super::rules::Editor;
+use super::timer::Timer;
+use super::todo::{Check, Writer};
+use super::{Engine, Message};
+use crate::folder::FileSystem;
+use crate::merge::{RelPath, WallTime};
+use netbelt_protocols::mutant;
+use netbelt_protocols::protocol::Time;
+use scanner::WATCHER_LATENCY;
+
+/// Maximum number of paths that are checked before other work can run.
+const PATHS_PER_STEP: usize = 256;
+/// Interval between scans of unwatched directories. It grows by `POLL_TIME_PER_PATH` in a large directory, to limit the load.
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
+const POLL_TIME_PER_PATH: Duration = Duration::from_micros(100);
+/// The same if a scan only has to find the writes to open files.
+const WATCHED_POLL_TIME_PER_PATH: Duration = Duration::from_millis(1);
+
+pub(super) struct Polling {
+    /// The tops of the trees that are not watched.
+    directories: BTreeSet<RelPath>,
+    /// True if all files are scanned, including old versions, because the watcher can miss writes.
+    covers_all: bool,
+    at: Time,
+}
+
+impl Polling {
+    pub(super) fn new(disk: &impl FileSystem) -> Self {
+        Self { directories: BTreeSet::new(), covers_all: !disk.reports_writes(), at: Time::ZERO }
+    }
+
+    pub(super) fn next_at(&self) -> Option<Time> {
+        (self.covers_all || !self.directories.is_empty()).then_some(self.at)
+    }
+}
+
+impl<F: FileSystem> Engine<F> {
+    /// Notifies the engine that a path may have changed. `is_closed` is true if a program wrote the file and closed it.
+    pub fn touch(&mut self, path: RelPath, is_closed: bool) {
+        if !is_closed && mutant!("sync_unclosed_file_not_read") {
+            return;
+        }
+        self.shared.rules.touch(&path, Editor::User);
+        let writer = if is_closed { Writer::Closed(None) } else { Writer::MayWrite };
+        self.shared.todo.schedule_check(self.shared.clock.now, path, writer);
+    }
+
+    /// Schedules a scan of the whole directory.
+    pub fn scan_all(&mut self) {
+        self.scan(RelPath::root());
+        match self.shared.store.poll(&self.shared.disk, self.shared.clock.wall) {
+            Ok(written) => self.shared.late.suspects.extend(written),
+            Err(error) => self.shared.record_error(RelPath::private("chunks"), &error),
+        }
+    }
+
+    /// Schedules a recursive scan of a directory.
+    pub fn scan(&mut self, directory: RelPath) {
+        self.shared.todo.scan(self.shared.clock.now, directory);
+    }
+
+    /// Notifies the engine that a program has finished writing `path`: the program closed the file, or renamed another file to `path`. The
+    /// argument `by` is the latest time at which this can have happened.
+    pub fn touch_closed(&mut self, path: RelPath, by: WallTime) {
+        self.shared.rules.touch(&path, Editor::User);
+        let now = self.shared.clock.now;
+        let is_own = self.installer.installed_at.remove(&path).is_some_and(|at| now < at + WATCHER_LATENCY);
+        self.shared.todo.schedule_check(
+            self.shared.clock.now,
+            path,
+            if is_own { Writer::MayWrite } else { Writer::Closed(Some(by)) },
+        );
+    }
+
+    /// Sets the directories whose changes are not reported, with all their descendants. The engine scans them at intervals.
+    #[doc(hidden)]
+    pub fn set_unwatched(&mut self, directories: BTreeSet<RelPath>) {
+        self.polling.directories = directories;
+    }
+
+    /// Returns what [`Self::set_unwatched`] has set.
+    #[doc(hidden)]
+    pub const fn unwatched(&self) -> &BTreeSet<RelPath> {
+        &self.polling.directories
+    }
+
+    pub(super) fn poll_if_due(&mut self) {
+        if self.is_due(Timer::Poll) {
+            if self.shared.todo.listings().is_empty() {
+                self.poll();
+            } else {
+                self.polling.at = self.shared.clock.now + POLL_INTERVAL; // starting again would keep a slow scan from ever ending
+            }
+        }
+    }
+
+    /// Schedules a scan of the unwatched directories.
+    pub(super) fn poll(&mut self) {
+        self.scanner.unchanged.clear();
+        let now = self.shared.clock.now;
+        let paths = u32::try_from(self.shared.index.len() + self.shared.store.polled_files()).unwrap_or(u32::MAX);
+        let is_watched = self.polling.covers_all && self.polling.directories.is_empty();
+        let per_path = if is_watched { WATCHED_POLL_TIME_PER_PATH } else { POLL_TIME_PER_PATH };
+        self.polling.at = now + POLL_INTERVAL.max(per_path * paths);
+        if self.polling.covers_all {
+            return self.scan_all();
+        }
+        self.polling.directories.iter().for_each(|directory| self.shared.todo.scan(now, directory.clone()));
+    }
+
+    /// Cancels the rate limits of constantly changing files, so that these files are checked immediately.
+    pub fn hurry(&mut self) {
+        self.shared.todo.hurry(self.shared.clock.now);
+    }
+
+    /// Like [`Self::hurry`], and also stops waiting for the programs that write to published files. A new file may be a temporary one, so
+    /// it keeps its delay.
+    pub(super) fn hurry_open_files(&mut self) {
+        self.hurry();
+        self.shared.todo.end_writer_waits(self.shared.clock.now, |path| self.shared.index.get(path).is_some());
+    }
+
+    /// Lists one directory, or checks some paths that are due. Returns false if nothing is due.
+    pub(super) fn scan_some(&mut self) -> io::Result<bool> {
+        if let Some(directory) = self.shared.todo.next_listing() {
+            self.scanner.list(&mut self.shared, &directory)?;
+            return Ok(true);
+        }
+        self.scanner.has_listed = true;
+        let now = self.shared.clock.now;
+        let mut is_own_due = false;
+        for path in self.shared.troubles.take_due(now) {
+            is_own_due |= path.is_private();
+            if !path.is_private() {
+                self.shared.todo.wake(&path);
+                self.shared.todo.ensure_check(path, Check::at(now, Writer::Unknown));
+            }
+        }
+        if is_own_due {
+            self.installer.retry_unstored(&mut self.shared);
+            self.report_available();
+            // Ask the peers to resend missing events. The engine drops received events whenever it cannot write its event log.
+            let known = self.shared.history.known();
+            self.shared.peers.values_mut().for_each(|peer| peer.send(Message::Known(known.clone())));
+        }
+        let due: Vec<_> = self.shared.todo.due_checks(now).take(PATHS_PER_STEP).collect();
+        for (path, check) in &due {
+            self.shared.todo.remove_check(path);
+            match self.shared.disk.find(path) {
+                Ok(Some(stat)) => self.scanner.check_existing(&mut self.shared, path, &stat, *check)?,
+                Ok(None) => self.scanner.check_missing(&mut self.shared, path, *check),
+                Err(error) => self.shared.record_error(path.clone(), &error),
+            }
+        }
+        self.scanner.commit_deletions(&mut self.shared)?;
+        Ok(!due.is_empty())
+    }
+}

@@ -1,0 +1,305 @@
+//! Keeps, restores and removes old versions of files. This file removes the expired ones. The event log is never shortened.
+//!
+//! - `keep_copies` and `copies` keep copies of the current files, which later become old versions.
+//! - `restore` and `restorer` bring a version back, and `forget` erases it. `late` tracks the writes to replaced files.
+//! - `room` and `space` make room on a full disk.
+//! - `backup` and `retention` describe and protect the runs of a backup.
+
+mod backup;
+pub(super) mod copies;
+mod forget;
+pub(super) mod keep_copies;
+pub(super) mod late;
+mod restore;
+pub(super) mod restorer;
+pub(super) mod retention;
+mod room;
+pub(super) mod space;
+
+use std::collections::BTreeSet;
+use std::io;
+use std::time::Duration;
+
+use super::shared::Keep;
+use super::{Engine, Notice};
+use crate::folder::{FileSystem, Inventory, Item};
+use crate::merge::{ContentId, Recall, RelPath, WallTime};
+use netbelt_protocols::protocol::Time;
+use restorer::Restore;
+use retention::{Pressure, RunState, note_expiry};
+use space::Shortage;
+
+/// Maximum number of old versions that are removed before other work can run.
+const REMOVALS_PER_STEP: usize = 100;
+/// Minimum interval between two clean-ups for the size limit, because each lists the whole store.
+const LIMIT_INTERVAL: Duration = Duration::from_secs(5);
+/// Time for which a command can rely on the old versions that it has fetched or counted.
+const COMMAND_TIME: Duration = Duration::from_secs(300);
+const KEEP_NO_BYTES: Keep = Keep { age: Duration::MAX, bytes: 0 };
+
+/// Decides when new old versions may have made the store too large.
+#[derive(Clone, Copy, Default)]
+pub(super) struct SizeLimit {
+    /// The size of the store after the last clean-up.
+    left: Option<u64>,
+    /// The value of `Store::added_bytes` at the start of that clean-up.
+    added_before: u64,
+    next_at: Time,
+}
+
+impl SizeLimit {
+    pub(super) fn postpone(&mut self, now: Time) {
+        self.next_at = now + COMMAND_TIME;
+    }
+}
+
+pub(super) struct Cleaning {
+    keep: Keep,
+    is_dry: bool,
+    /// True if no notice is due unless something is removed.
+    is_quiet: bool,
+    /// True for `gc --force`. Where open files cannot be listed, no other clean-up removes anything.
+    is_forced: bool,
+    /// Set if the clean-up makes room on a full disk.
+    shortage: Option<Shortage>,
+    phase: Phase,
+    removed: usize,
+    bytes: u64,
+    total_bytes: u64,
+}
+
+enum Phase {
+    Counting(Inventory),
+    Removing(Vec<Item>),
+}
+
+impl<F: FileSystem> Engine<F> {
+    /// Starts removing the old versions that exceed the limits in `keep`. If `is_dry` is true, only counts them. The result is reported as
+    /// [`Notice::Cleaned`].
+    pub fn clean(&mut self, keep: Keep, is_dry: bool) {
+        let phase = Phase::Counting(Inventory::default());
+        (self.size_limit.left, self.size_limit.added_before) = (None, self.shared.store.added_bytes());
+        if is_dry {
+            self.size_limit.postpone(self.shared.clock.now);
+        }
+        self.cleaning = Some(Cleaning {
+            keep,
+            is_dry,
+            is_quiet: false,
+            is_forced: false,
+            shortage: None,
+            phase,
+            removed: 0,
+            bytes: 0,
+            total_bytes: 0,
+        });
+    }
+
+    /// Like [`Self::clean`], but where open files cannot be listed, all files count as closed.
+    pub(crate) fn clean_by_force(&mut self, keep: Keep, is_dry: bool) {
+        if !is_dry
+            && !self.shared.disk.finds_writers()
+            && let Err(error) = self.shared.store.remove_all_twins(&self.shared.disk)
+        {
+            self.shared.record_error(RelPath::private("chunks"), &error);
+        }
+        self.clean(keep, is_dry);
+        self.cleaning.iter_mut().for_each(|cleaning| cleaning.is_forced = true);
+    }
+
+    /// Removes the old versions beyond the size limit at once. A recovery may still need them, and then they stay.
+    pub(crate) fn clean_now(&mut self) -> io::Result<()> {
+        if !self.shared.recovery.is_active() {
+            // Only `once` ever runs on a backup. Elsewhere, its default must not undercut the age that `run` keeps.
+            let is_backup = self.shared.mirror.as_ref().is_some_and(|mirror| mirror.is_backup);
+            self.clean_quietly(Keep {
+                age: if is_backup || self.shared.disk.is_source() { self.shared.keep.age } else { Duration::MAX },
+                ..self.shared.keep
+            });
+            while self.continue_cleaning()? {}
+        }
+        Ok(())
+    }
+
+    fn clean_for(&mut self, shortage: Shortage) {
+        self.clean_quietly(KEEP_NO_BYTES);
+        if let Some(cleaning) = &mut self.cleaning {
+            cleaning.shortage = Some(shortage);
+        }
+    }
+
+    fn clean_quietly(&mut self, keep: Keep) {
+        self.clean(keep, false);
+        self.cleaning.iter_mut().for_each(|cleaning| cleaning.is_quiet = true);
+    }
+
+    /// Returns the time of the next clean-up, if the store may exceed its size limit.
+    pub(super) fn next_limit_at(&self) -> Option<Time> {
+        let (SizeLimit { left, added_before, next_at }, max) = (self.size_limit, self.shared.keep.bytes);
+        let added = self.shared.store.added_bytes() - added_before;
+        (added > 0 && max < u64::MAX && left.is_none_or(|left| left + added > max)).then_some(next_at)
+    }
+
+    /// Performs one step of the clean-up. Returns false if no clean-up is in progress.
+    pub(super) fn clean_some(&mut self) -> io::Result<bool> {
+        let now = self.shared.clock.now;
+        if self.cleaning.is_none() && self.make_room()? {
+            return Ok(true);
+        }
+        if self.cleaning.is_none() && self.next_limit_at().is_some_and(|at| now >= at) {
+            self.size_limit.next_at = now + LIMIT_INTERVAL;
+            self.clean_quietly(Keep { age: Duration::MAX, ..self.shared.keep });
+        }
+        let has_worked = self.continue_cleaning()?;
+        if std::mem::take(&mut self.shared.space.has_made_room) {
+            self.retry_lacking_room();
+        }
+        Ok(has_worked)
+    }
+
+    fn continue_cleaning(&mut self) -> io::Result<bool> {
+        let Some(mut cleaning) = self.cleaning.take() else { return Ok(false) };
+        match &mut cleaning.phase {
+            Phase::Counting(inventory) => {
+                if !inventory.work(&self.shared.disk)? {
+                    // These versions must not displace the others.
+                    let spared = self.shared.spared_versions(self.oldest_kept(cleaning.keep))?;
+                    inventory.leave_out(&spared);
+                    cleaning.total_bytes = inventory.bytes();
+                    let inventory = std::mem::take(inventory);
+                    let Some(garbage) = self.select(inventory, &cleaning, &spared)? else { return Ok(true) };
+                    if self.retention.is_some() && !cleaning.is_dry {
+                        note_expiry(&self.shared.disk, &garbage)?;
+                    }
+                    cleaning.phase = Phase::Removing(garbage);
+                }
+            }
+            Phase::Removing(garbage) => {
+                let items = garbage.split_off(garbage.len().saturating_sub(REMOVALS_PER_STEP));
+                let (store, disk) = (&self.shared.store, &self.shared.disk);
+                let are_open = match (disk.finds_writers(), cleaning.is_forced) {
+                    (true, _) => store.are_open(disk, &items)?,
+                    (false, true) => store.are_open_by(disk, &items, |files| vec![false; files.len()])?,
+                    (false, false) => vec![true; items.len()],
+                };
+                for (item, is_open) in items.into_iter().zip(are_open) {
+                    if is_open {
+                        continue; // a program is still writing the file
+                    }
+                    if !cleaning.is_dry {
+                        self.shared.store.remove(&self.shared.disk, &item)?;
+                        let is_early = self.is_early(&item, cleaning.keep) && !item.is_manifest();
+                        match (self.retention.as_mut().filter(|_| is_early), &cleaning.shortage) {
+                            (Some(retention), Some(_)) => retention.pressure.removed_for_room += item.bytes,
+                            (Some(retention), None) => retention.pressure.removed_for_size += item.bytes,
+                            (None, _) => {}
+                        }
+                    }
+                    cleaning.removed += 1;
+                    cleaning.bytes += item.bytes;
+                }
+                if garbage.is_empty() {
+                    let Cleaning { removed: contents, bytes, total_bytes, .. } = cleaning;
+                    self.shared.space.has_made_room = contents > 0 && !cleaning.is_dry || cleaning.shortage.is_some();
+                    if matches!(cleaning.shortage, Some(Shortage::Bytes { .. })) {
+                        self.shared.space.refill_reserve(&self.shared.disk);
+                    }
+                    if !cleaning.is_dry {
+                        let _ = self.shared.prune_reverted(); // on a full disk, the next clean-up does it
+                    }
+                    let (left, is_dry) = (total_bytes - bytes, cleaning.is_dry);
+                    self.size_limit.left = Some(if is_dry { total_bytes } else { left });
+                    if contents > 0 || !cleaning.is_quiet {
+                        self.shared.notices.push_back(Notice::Cleaned { contents, bytes, left, is_dry });
+                    }
+                    return Ok(true);
+                }
+            }
+        }
+        self.cleaning = Some(cleaning);
+        Ok(true)
+    }
+
+    /// Keeps the size limit and a full disk from removing the versions of these runs of a backup.
+    pub(crate) fn spare_runs(&mut self, runs: Vec<RunState>) {
+        self.retention.get_or_insert_default().runs = runs;
+    }
+
+    pub(crate) fn take_pressure(&mut self) -> Pressure {
+        self.retention.as_mut().map(|retention| std::mem::take(&mut retention.pressure)).unwrap_or_default()
+    }
+
+    /// Returns the items to remove, or `None` if they would not end the shortage.
+    fn select(
+        &mut self,
+        inventory: Inventory,
+        Cleaning { keep, shortage, .. }: &Cleaning,
+        reverted: &BTreeSet<ContentId>,
+    ) -> io::Result<Option<Vec<Item>>> {
+        let limit = if shortage.is_some() { self.shared.keep.bytes } else { keep.bytes };
+        let may_be_early = limit > 0 && inventory.bytes() > keep.bytes;
+        let spared = if may_be_early { self.items_of_runs(&inventory, *keep, reverted)? } else { BTreeSet::new() };
+        let spared_bytes: u64 = spared.iter().map(|item| item.bytes).sum();
+        // If the spared items alone exceed the limit, removing the others would not restore it.
+        let bytes = keep.bytes.checked_sub(spared_bytes).unwrap_or(keep.bytes);
+        let garbage = self.garbage(inventory.without(&spared), Keep { bytes, ..*keep }, reverted)?;
+        let pressure = self.retention.as_mut().map(|retention| &mut retention.pressure);
+        let Some(shortage) = shortage else {
+            pressure.into_iter().for_each(|it| it.beyond_size = if spared_bytes > limit { spared_bytes } else { 0 });
+            return Ok(Some(garbage));
+        };
+        if let Some(pressure) = pressure {
+            let needed = shortage.select(garbage.iter().chain(&spared).cloned().collect()).unwrap_or_default();
+            pressure.in_the_way = if needed.iter().any(|item| spared.contains(item)) { spared_bytes } else { 0 };
+        }
+        Ok(shortage.select(garbage))
+    }
+
+    /// Returns the items that the spared runs need, and that have not reached their age.
+    fn items_of_runs(
+        &mut self,
+        inventory: &Inventory,
+        keep: Keep,
+        reverted: &BTreeSet<ContentId>,
+    ) -> io::Result<BTreeSet<Item>> {
+        let Some(retention) = &self.retention else { return Ok(BTreeSet::new()) };
+        self.shared.recall(Recall::All)?;
+        let mut contents = retention.contents(&self.shared.history);
+        contents.retain(|content| self.shared.index.with_content(*content).next().is_none());
+        contents.extend(reverted);
+        let others = BTreeSet::from_iter(self.garbage(inventory.clone(), KEEP_NO_BYTES, &contents)?);
+        let removable = self.garbage(inventory.clone(), KEEP_NO_BYTES, reverted)?;
+        Ok(removable.into_iter().filter(|item| !others.contains(item) && self.is_early(item, keep)).collect())
+    }
+
+    fn is_early(&self, item: &Item, keep: Keep) -> bool {
+        item.since >= self.oldest_kept(keep).max(self.oldest_kept(self.shared.keep))
+    }
+
+    fn oldest_kept(&self, keep: Keep) -> WallTime {
+        let age = i64::try_from(keep.age.as_nanos()).unwrap_or(i64::MAX);
+        WallTime(self.shared.clock.wall.0.saturating_sub(age))
+    }
+
+    fn garbage(&self, inventory: Inventory, keep: Keep, spared: &BTreeSet<ContentId>) -> io::Result<Vec<Item>> {
+        let since = self.oldest_kept(keep);
+        if !inventory.exceeds(since, keep.bytes) {
+            return Ok(Vec::new());
+        }
+        // Keep every stored file version that the engine still has to write to the synchronised directory.
+        let lacks = |path| self.shared.index.get(path).map(|known| &known.on_disk.entry);
+        let tree = self.shared.history.tree().iter();
+        let tree = tree.filter(|(path, node)| lacks(path).is_none_or(|is| !is.is_alike(&node.entry)));
+        let restores = self.restorer.restores.values().filter_map(|restore| match restore {
+            Restore::Fetching(entry) | Restore::StoreOnly(entry) => entry.content(),
+            Restore::Installing => None,
+        });
+        let late = self.shared.late.changes.iter().filter_map(|change| change.entry.as_ref()?.content());
+        let written = self.shared.late.suspects.iter().copied().chain(late);
+        let tree = tree.filter_map(|(_, node)| node.entry.content());
+        let needed: BTreeSet<_> = tree.chain(restores).chain(written).chain(spared.iter().copied()).collect();
+        let is_in_tree =
+            |content| needed.contains(&content) || self.shared.index.with_content(content).next().is_some();
+        inventory.garbage(&self.shared.disk, &self.shared.store, since, keep.bytes, &needed, is_in_tree)
+    }
+}

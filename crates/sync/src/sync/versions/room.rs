@@ -1,0 +1,155 @@
+//! Makes room on a full disk, and retries the paths that wait for it.
+//!
+//! The log and the index get the reserve. Files get the space of old versions, but only if all missing files then fit.
+
+use std::io;
+use std::time::Duration;
+
+use super::keep_copies;
+use super::space::{Need, SPARE_INODES, Shortage, Space, in_blocks};
+use crate::folder::{FileSystem, WHOLE, is_full, reserve};
+use crate::merge::{Entry, RelPath};
+use crate::sync::in_step::agreement::Mark;
+use crate::sync::pending::Goal;
+use crate::sync::{Engine, Message};
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// A peer that keeps writing never reports the end of its scan.
+const MAX_PEER_WAIT: Duration = Duration::from_secs(300);
+/// With this much free space, a failed write of a record has another cause.
+const AMPLE_BYTES: u64 = 2 * reserve::BYTES;
+
+impl<F: FileSystem> Engine<F> {
+    /// Like [`Self::make_room`], at a time when all missing files are known. Also returns true until the clean-up has ended.
+    pub(in crate::sync) fn make_room_at_once(&mut self) -> io::Result<bool> {
+        if self.shared.troubles.lacking_room().next().is_none() {
+            return Ok(false);
+        }
+        self.shared.space.decide_at = Some(self.shared.clock.now);
+        Ok(self.cleaning.is_some() || self.make_room()?)
+    }
+
+    /// Returns true if it has created work.
+    pub(super) fn make_room(&mut self) -> io::Result<bool> {
+        let (now, shared) = (self.shared.clock.now, &mut self.shared);
+        if shared.troubles.lacking_room().next().is_none() {
+            (shared.space.poll_at, shared.space.decide_at) = (None, None);
+            if shared.todo.wanted().is_empty() && shared.space.notices > 0 && shared.disk.space()? > AMPLE_BYTES {
+                shared.space.refill_reserve(&shared.disk);
+                shared.space = Space::default();
+            }
+            return Ok(false);
+        }
+        let free = shared.disk.space()?;
+        if shared.space.poll_at.is_none_or(|at| now >= at) {
+            shared.space.poll_at = Some(now + POLL_INTERVAL);
+            let (before, room) =
+                (std::mem::replace(&mut shared.space.free, free), free.saturating_sub(shared.headroom()));
+            let has_begun_to_fit = |need: Need| need.new <= room && (need.new > before || free > before + before / 8);
+            if free > before && self.needs().any(has_begun_to_fit) {
+                self.retry_lacking_room();
+                return Ok(true);
+            }
+        }
+        let shared = &mut self.shared;
+        let free = if shared.space.is_over_quota { 0 } else { free };
+        let lacks_records = shared.space.lacks_records && free < AMPLE_BYTES;
+        if keep_copies::free_space(shared) || lacks_records && shared.space.release_reserve(&shared.disk) {
+            self.retry_lacking_room();
+            return Ok(true);
+        }
+        if shared.peers.is_empty() || !shared.troubles.hides_difference() {
+            return Ok(false);
+        }
+        // A merge of rules stores a small file at each retry, which is no new situation.
+        let situation = [shared.history.count() as u64, shared.store.added_bytes() / (2 * WHOLE)];
+        let shortage = if lacks_records {
+            // If the released reserve has not helped, fewer bytes will not either.
+            let bytes = shared.space.dropped_bytes.saturating_sub(free).max(shared.space.spent(&shared.disk));
+            shared.space.for_records.begin(situation, free).then_some(Shortage::Records(bytes))
+        } else {
+            self.shortage_of_files(free)
+        };
+        let Some(shortage) = shortage else { return Ok(false) };
+        self.clean_for(shortage);
+        // A waiting peer must not give up meanwhile.
+        self.is_idle = false;
+        for peer in self.shared.peers.values_mut() {
+            if peer.agreement.withdraw() {
+                peer.send_mark(Mark::Busy);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Returns `None` until all missing files are known, and if they have had their attempt.
+    fn shortage_of_files(&mut self, free: u64) -> Option<Shortage> {
+        let now = self.shared.clock.now;
+        let is_due = now >= *self.shared.space.decide_at.get_or_insert(now + MAX_PEER_WAIT);
+        if !(is_due || self.has_events_of_idle_peer() && self.has_reached(Goal::Drained)) {
+            return None;
+        }
+        self.shared.space.decide_at = None;
+        let needs: Vec<_> = self.needs().collect();
+        let total = needs.iter().map(|need| need.new).fold(0, u64::saturating_add);
+        if !self.shared.space.for_files.begin([total, self.shared.store.added_bytes()], free) {
+            return None;
+        }
+        if free > WHOLE && self.lacks_inodes() {
+            // A large file also has a list of chunks.
+            let inodes = |bytes: u64| u64::from(bytes > 0) + u64::from(bytes > WHOLE);
+            let needs = needs.iter().map(|need| Need { new: inodes(need.new), old: inodes(need.old) });
+            return Some(Shortage::Inodes(needs.collect()));
+        }
+        Some(Shortage::Bytes { needs, free, headroom: self.shared.headroom() })
+    }
+
+    /// Covers the paths that wait for room, and those that wait for such a directory.
+    fn needs(&self) -> impl Iterator<Item = Need> {
+        let shared = &self.shared;
+        let size = |entry: &Entry| if let Entry::File { size, .. } = entry { *size } else { 0 };
+        let follows = |path: &&RelPath| {
+            !shared.troubles.has(path) && path.ancestors().any(|directory| shared.troubles.lacks_room(&directory))
+        };
+        shared.troubles.lacking_room().chain(shared.todo.wanted().iter().filter(follows)).map(move |path| {
+            let is_missing = (!shared.is_source || self.restorer.restores.contains_key(path))
+                && shared.todo.is_wanted(path)
+                && !self.installer.staged.contains_key(path);
+            let new = shared.history.tree().at(path).filter(|_| is_missing).map_or(0, |node| size(&node.entry));
+            Need {
+                new: in_blocks(shared.space.downloads.get(path).map_or(new, |bytes| new.min(*bytes))),
+                old: shared.index.get(path).map_or(0, |known| in_blocks(size(&known.on_disk.entry))),
+            }
+        })
+    }
+
+    fn lacks_inodes(&mut self) -> bool {
+        let temps: Vec<_> = (0..SPARE_INODES).map(|_| self.shared.new_temp()).collect();
+        let lacks = temps.iter().any(|temp| self.shared.disk.create(temp).is_err_and(|error| is_full(&error)));
+        temps.iter().for_each(|temp| drop(self.shared.disk.remove_file(temp)));
+        lacks
+    }
+
+    /// Clears the errors, so that the paths count as pending work and `once` waits for them.
+    pub(super) fn retry_lacking_room(&mut self) {
+        let shared = &mut self.shared;
+        (shared.space.lacks_records, shared.space.is_over_quota) = (false, false);
+        shared.space.dropped_bytes = 0;
+        shared.space.downloads.clear();
+        if shared.drops_events() {
+            let known = shared.history.known();
+            shared.peers.values_mut().for_each(|peer| peer.send(Message::Known(known.clone())));
+        }
+        for path in shared.troubles.lacking_room().cloned().collect::<Vec<_>>() {
+            self.is_idle = false;
+            shared.save_at = shared.clock.now;
+            shared.troubles.clear(&path);
+            if !path.is_private() {
+                shared.todo.wake(&path);
+                shared.recheck(path);
+            }
+        }
+        self.installer.retry_unstored(shared);
+        self.report_available();
+    }
+}
