@@ -1,12 +1,37 @@
 //! Records the changes in a directory as events, and merges these events into a file tree. This module uses no clock, disk or network.
 //!
-//! In reading order:
+//! Peers never negotiate a result. Each keeps a set of events that only grows, and computes the tree from that set alone, so peers with
+//! the same events have the same files. In the terms of CRDTs, each path is a multi-value register: an event names the events that it
+//! replaces, as a commit in git names its parents, and the events that none replaces are the *heads* of the path.
 //!
-//! 1. ids, times, [`RelPath`] and [`Entry`]: values that all peers encode in the same way;
-//! 2. [`Event`] and [`Batch`]: the format of the log, which peers also send to each other;
-//! 3. [`History`]: the set of known events, and which of them a peer lacks;
-//! 4. [`Tree`]: the files and conflict copies that result from the events; [`Why`] explains the result for one path;
-//! 5. [`plan()`]: the steps that reconcile a disk with the tree.
+//! ```text
+//!                       ┌── b: peer 1 edits at 10:00
+//! a: notes.txt is new ◀─┤
+//!                       └── c: peer 2 edits at 10:05, without having b
+//! ```
+//!
+//! Here `b` and `c` are heads, which is a conflict. On every peer, `c` becomes `notes.txt`, and `b` a conflict copy beside it. Clocks only
+//! choose among heads: had peer 2 edited the result of `b`, then `c` would replace `b`, whatever their times.
+//!
+//! This table shows which modules answer each question, in reading order:
+//!
+//! | question | implementation |
+//! |---|---|
+//! | What is synchronised? | [`RelPath`], [`Entry`], and the ids in `id` |
+//! | How is a change recorded and signed? | [`Event`], [`Batch`] |
+//! | Which events does a peer lack? | [`Known`], [`History::missing`] |
+//! | Which head wins? | `rank` in `record`; [`Why`] explains the result to the user |
+//! | Which files and conflict copies result? | [`Tree`], `tree_update`, `copy_name` |
+//! | Which steps make a disk match the tree? | [`plan()`] |
+//!
+//! Extensions that a first reading can skip:
+//!
+//! - earlier states of the tree (`past_tree`), and the versions of a file across renames (`lineage`)
+//! - old events stay on the disk (`unload`, `outline`)
+//! - compact containers (`path_map`, `number_table`, `event_numbers`)
+//!
+//! `tests/rules.rs` has examples of conflicts, and `tests/orders.rs` checks that the order of arrival never matters. The engine in
+//! [`sync`](crate::sync) does all I/O.
 
 mod batch;
 mod copy_name;
