@@ -52,3 +52,9 @@ fn dht_tutorial_matches_real_output() {
     let varies = &[r"^hop [12] (2\^[ -~]+)"];
     runs_as_written(&Page { path: "docs/dht-in-five-minutes.md", varies, ..Page::default() });
 }
+
+#[test]
+#[ignore = "slow"]
+fn scripts_manual_matches_real_output() {
+    runs_as_written(&Page { path: "docs/scripts.md", ..Page::default() });
+}

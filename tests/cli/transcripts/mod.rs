@@ -127,7 +127,7 @@ fn runs_as_written(page: &Page) {
     }
     let dir = tempfile::tempdir().unwrap();
     if text.split_whitespace().collect::<Vec<_>>().join(" ").contains("In a checkout") {
-        for name in ["docs", "scripts"] {
+        for name in ["docs", "schemas", "scripts"] {
             symlink(root.join(name), dir.path().join(name)).unwrap();
         }
     }
