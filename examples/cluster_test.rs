@@ -104,7 +104,7 @@ impl Cluster {
     }
 
     fn leader(&self) -> String {
-        wait_until("a node leads", || self.query("leader").first()?["leader"].as_str().map(str::to_owned))
+        wait_until("a node leads", || self.query("leader").first()?["leaderId"].as_str().map(str::to_owned))
     }
 
     fn voters(&self) -> usize {

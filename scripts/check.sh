@@ -9,8 +9,8 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 cd "$root"
 PATH=$PATH:$root/target/ci-tools/bin:$root/target/ci-tools/python/bin
 
-gate='readme long exercises lints queue'
-longer='slow browser etcd interop containers packages standalone macos crates bugs load elsewhere'
+gate='readme long exercises lints queue contract'
+longer='slow browser etcd openapi interop containers packages standalone macos crates bugs load elsewhere'
 
 usage() {
     cat <<END
@@ -107,6 +107,14 @@ group_queue() {
     NETBELT_QUEUE=1 NETBELT_STANDALONE=$root/target/debug/examples scripts/test.sh --test cli -- queue:: pool::usage::
 }
 
+# Reads what the groups readme, long and queue have recorded.
+group_contract() {
+    for python in "$root/target/ci-tools/python/bin/python" python3; do
+        ! "$python" -c 'import jsonschema, referencing' 2>/dev/null || exec "$python" -B tests/contract/check.py
+    done
+    echo "SKIPPED the check of the schemas: needs Python's jsonschema 4.18" >&2
+}
+
 group_exercises() {
     build --examples
     run=scripts/checks/exercises.sh
@@ -136,6 +144,11 @@ group_browser() {
 group_etcd() {
     build
     tests/etcd/run.sh kubernetes differential services etcdctl keys import certificates command peers operation alerts
+}
+
+group_openapi() {
+    build
+    tests/contract/api.sh
 }
 
 group_interop() {

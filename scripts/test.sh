@@ -78,6 +78,8 @@ unsupported_tests() {
     sed '/^#/d' tests/gvisor.txt
 }
 
+# The records of a removed test would stay for ever (tests/cli/common/record.rs).
+[ $# -gt 0 ] || rm -rf target/tmp/contract
 long=$(sed '/^#/d' tests/long.txt)
 # shellcheck disable=SC2046,SC2086 # the names are words
 case ${1:-} in

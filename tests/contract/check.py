@@ -15,13 +15,11 @@ from jsonschema import Draft202012Validator
 
 ROOT = Path(__file__).resolve().parents[2]
 TOOLS = sorted(path.stem for path in (ROOT / "src/bin").glob("*.rs"))
-# `netbelt WORD` prints the lines of this tool.
-ALIASES = {tool: tool for tool in TOOLS} | {"etcd": "raft-node", "etcdutl": "raft-node"}
+# `netbelt WORD` prints the lines of this tool. The environment selects that of `netbelt node`.
+ALIASES = {tool: tool for tool in TOOLS} | {"node": None, "etcd": "raft-node", "etcdutl": "raft-node"}
 METHODS = ("get", "put", "post", "delete")
 ETCD_AND_PEER_PATHS = re.compile(r"/v3|/etcdserverpb\.|/grpc\.|/peer$")
 HTTP_HEADERS = re.compile(r"date|connection|content-(length|type)|transfer-encoding|cache-control|vary|x-content-type-options|access-control-.*")
-# These tests make a tool pass on the JSON of a mock, or of a user's command.
-EXEMPT_TESTS = ()
 NO_DIGITS = str.maketrans("", "", "0123456789")
 
 
@@ -126,6 +124,21 @@ class Check:
                 self.faults.setdefault(fault, f"\n    in {path.name.replace('.', '::')}: {line[:400]}")
 
 
+def check_known_drifts(directory):
+    """The check must reject each of these changes."""
+    check = Check(directory, ["raft-node"])
+    schema = check.schemas.files["raft-node.schema.json"]
+    line = '{"event":"ready","tool":"raft-node","addr":"a:1","pid":1}'
+    assert not check.check_json(schema, line)
+    for old, new in [("}", ',"new":1}'), ("pid", "process"), (":1}", ':"1"}'), (',"pid":1', ""), ("ready", "new")]:
+        assert check.check_json(schema, line.replace(old, new)), (old, new)
+    headers = [("content-type", "application/json")]
+    response = {"tool": "raft-node", "method": "GET", "path": "/livez", "status": 200, "headers": headers, "body": '{"status":"ok"}'}
+    assert not check.check_response(response)
+    for change in [{"path": "/new"}, {"status": 418}, {"body": '{"status":"ok","new":1}'}, {"headers": [*headers, ("new", "")]}]:
+        assert check.check_response(response | change), change
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("tools", nargs="*", metavar="TOOL", default=TOOLS)
@@ -135,8 +148,7 @@ def main():
     args = parser.parse_args()
     check = Check(args.schemas, args.tools)
     for path in sorted(args.records.glob("*")):
-        if path.name.replace(".", "::") not in EXEMPT_TESTS:
-            check.check_test(path)
+        check.check_test(path)
 
     fields, statuses = check.schemas.fields, check.statuses
     unobserved = sorted(fields - check.schemas.observed) + sorted(statuses - check.observed)
@@ -150,6 +162,7 @@ def main():
     faults += [f"no {what} of {tool} are recorded: run scripts/test.sh first" for tool, what in sorted(check.unrecorded)]
     if faults:
         sys.exit("\n".join(faults) + "\nDescribe what is new in schemas/. Released fields keep their names and types.")
+    check_known_drifts(args.schemas)
 
 
 if __name__ == "__main__":

@@ -40,5 +40,5 @@ pub fn counted(count: u64, what: &str) -> String {
 pub fn timestamp() -> String {
     #[expect(clippy::disallowed_methods, reason = "the time is only printed")]
     let now = std::time::SystemTime::now();
-    humantime::format_rfc3339_millis(now.max(std::time::UNIX_EPOCH)).to_string()
+    humantime::format_rfc3339_millis(now.max(UNIX_EPOCH)).to_string()
 }

@@ -79,7 +79,6 @@ pub enum Code {
     ConditionFailed,
     NoLease,
     Compacted,
-    Future,
     Locked,
     NotEmpty,
     TooFewCopies,

@@ -31,7 +31,6 @@ pub(crate) fn code_of(error: &Error) -> Option<Code> {
         Error::ConditionFailed(_) => Code::ConditionFailed,
         Error::NoLease(_) => Code::NoLease,
         Error::Compacted(_) | Error::Gone(_) => Code::Compacted,
-        Error::Future(_) => Code::Future,
         _ => return None,
     })
 }

@@ -21,7 +21,7 @@ struct Node {
 fn nodes() -> [Node; 3] {
     let start = |mut command: Command, client: fn() -> Command, id: Value| {
         let dir = data_dir();
-        command.args(["--id", "7", "--listen", "127.0.0.1:0", "--json", "--data-dir"]).arg(dir.path().join("node"));
+        command.args(["--id", "7", "--listen", "127.0.0.1:0", "--json"]).current_dir(&dir);
         Node { server: Server::start(command), id, client, _dir: dir }
     };
     [

@@ -75,7 +75,7 @@ impl Exchange {
     pub(super) fn of(addr: SocketAddr, sent: &[u8]) -> Option<Self> {
         let tool = lock(&SERVERS).get(&addr)?.clone();
         let line = str::from_utf8(&sent[..sent.iter().take(4096).position(|byte| *byte == b'\r')?]).ok()?;
-        let (method, target) = line.strip_suffix(" HTTP/1.1")?.split_once(' ')?;
+        let (method, target) = line.rsplit_once(" HTTP/1.")?.0.split_once(' ')?;
         let path = target.split('?').next().filter(|path| path.starts_with('/'))?;
         Some(Self { tool, method: method.to_owned(), path: path.to_owned() })
     }
@@ -90,9 +90,11 @@ impl Exchange {
         }
     }
 
-    /// Records a line of a streamed response, if it has an event.
+    /// Records a line of a streamed response, if it has a whole event.
     pub(super) fn record_line(&self, line: &str) {
-        if let Some(event) = line.strip_prefix("data: ").filter(|event| self.is_new(200, 0, event.len())) {
+        if let Some(event) =
+            line.strip_prefix("data: ").filter(|event| event.ends_with("}\n") && self.is_new(200, 0, event.len()))
+        {
             append(
                 &json!({ "tool": self.tool, "method": self.method, "path": self.path, "status": 200, "event": event }),
                 "",

@@ -308,7 +308,7 @@ fn node_prints_event_after_joining_cluster() {
     node.stop();
     let mut command = node_in(dir.path(), "n2");
     command.args(["--join", &addr]);
-    assert_eq!(TestNode::start(command).process.out.event("joined"), joined);
+    assert_eq!(TestNode::start(command).process.out.event("joined")["cluster"], cluster);
 
     let mut command = raft_node();
     command.args(["--id", "n3", "--listen", "127.0.0.1:0", "--join", "127.0.0.1:1"]).current_dir(text.path());

@@ -44,7 +44,7 @@ fn status_endpoint_returns_all_documented_fields() {
     assert_eq!(status.as_object_mut().unwrap().remove("lastTerm").and_then(|term| term.as_u64()), term);
     // The Raft log has six entries: the leader's first entry, the cluster ID, the switch, the limit of the history and two writes.
     let expected = json!({
-        "nodeId": "n1", "state": "leader", "leaderId": "n1", "votedFor": "n1", "logLength": 6, "firstIndex": 1,
+        "nodeId": "n1", "state": "leader", "role": "leader", "leaderId": "n1", "votedFor": "n1", "logLength": 6, "firstIndex": 1,
         "lastIndex": 6, "commitIndex": 6, "lastApplied": 6, "snapshotIndex": 0, "members": members, "health": "ok",
         "warnings": [], "keys": 2, "dataBytes": 644, "version": 2, "electionReason": "start",
         "electionTimeoutMs": [150, 300], "oldestVersion": 0, "historyBytes": 516,
