@@ -86,8 +86,8 @@ class Check:
             return []
         request = f"{method} {record['path']}"
         routes = [route[1:] for route in self.routes[record["tool"]] if route[0].fullmatch(request)]
-        # A deliberately wrong request has no route, or hyper rejects it without a body.
-        if status >= 400 and (not routes or status == 405 or not record["body"]):
+        # A deliberately wrong request has no route or a wrong method, or hyper rejects it without a body.
+        if status >= 400 and (not routes or status == 405 or status in (400, 414, 431) and not record["body"]):
             return []
         if not routes:
             return [f"{request}: the route is not described"]
@@ -130,7 +130,7 @@ def check_known_drifts(directory):
     schema = check.schemas.files["raft-node.schema.json"]
     line = '{"event":"ready","tool":"raft-node","addr":"a:1","pid":1}'
     assert not check.check_json(schema, line)
-    for old, new in [("}", ',"new":1}'), ("pid", "process"), (":1}", ':"1"}'), (',"pid":1', ""), ("ready", "new")]:
+    for old, new in [("}", ',"new":1}'), ("pid", "process"), (":1}", ':"1"}'), (":1}", ":1.0}"), (',"pid":1', ""), ("ready", "new")]:
         assert check.check_json(schema, line.replace(old, new)), (old, new)
     headers = [("content-type", "application/json")]
     response = {"tool": "raft-node", "method": "GET", "path": "/livez", "status": 200, "headers": headers, "body": '{"status":"ok"}'}

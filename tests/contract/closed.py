@@ -7,7 +7,7 @@ only values, and the branch for later events is gone. An object without `propert
 import json
 from urllib.parse import quote, unquote
 
-from jsonschema import Draft202012Validator
+from jsonschema import Draft202012Validator, validators
 from referencing import Registry
 from referencing.jsonschema import DRAFT202012
 
@@ -44,7 +44,9 @@ class Schemas:
                 elif "$ref" in part and "openapi" in file:
                     self.faults.append(f"{place}: a node serves this file alone, so it cannot refer to another")
         registry = Registry().with_resources((name, DRAFT202012.create_resource(file)) for name, file in self.files.items())
-        self.validator = Draft202012Validator({}, registry=registry)
+        # The standard takes 1.0 for an integer, which would hide a change to a float.
+        types = Draft202012Validator.TYPE_CHECKER.redefine("integer", lambda _, value: type(value) is int)
+        self.validator = validators.extend(Draft202012Validator, type_checker=types)({}, registry=registry)
 
     def target(self, part):
         """Returns the object that `part` refers to, or else `part`."""

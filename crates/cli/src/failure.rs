@@ -80,6 +80,7 @@ pub enum Code {
     NoLease,
     Compacted,
     Locked,
+    LockLost,
     NotEmpty,
     TooFewCopies,
     KeyMismatch,

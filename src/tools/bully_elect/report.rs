@@ -4,7 +4,7 @@ use netbelt_client::documents::stamped;
 use serde_json::{Value, json};
 
 use super::supervisor::{EndedBy, Report};
-use crate::bully::{Event, Id, Rule};
+use crate::bully::{Event, Id, Rule, Term};
 use crate::command::events::Events;
 use crate::command::{Failure, Output};
 use crate::pool::guard::protocol::CommandExit;
@@ -24,13 +24,14 @@ impl Reporter {
         Ok(Self { events: Events::of_node(output)?, json: output.is_json(), id, rule })
     }
 
-    pub(super) fn event(&self, event: &Event) {
+    pub(super) fn event(&self, event: &Event, last_term: Term) {
         let (id, rule) = (self.id, self.rule);
         match *event {
             Event::Election { reason } => {
                 let reason = reason.name(rule);
-                let json =
-                    json!({ "event": "election", "id": id.0, "reason": reason, "role": "candidate", "leaderId": null });
+                let json = json!({
+                    "event": "election", "id": id.0, "reason": reason, "role": "candidate", "leaderId": null, "term": last_term.0,
+                });
                 self.print(json, || format!("node {id} starts an election ({reason})"));
             }
             Event::Leader { leader, term, reason } => {

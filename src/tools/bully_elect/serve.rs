@@ -64,8 +64,8 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     };
     let standby = Standby::new(&config.machine, config.peers.clone(), site.keyring.as_ref());
     let printer = reporter.clone();
-    let on_event = Box::new(move |event: Event| {
-        printer.event(&event);
+    let on_event = Box::new(move |event: Event, last_term: Term| {
+        printer.event(&event, last_term);
         let _ = to_supervisor.send(event); // fails only if the supervisor has stopped
     });
     let (supervising, supervised) = oneshot::channel::<()>();

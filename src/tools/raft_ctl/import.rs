@@ -194,6 +194,8 @@ fn failure(error: ImportError, has_begun: bool) -> Failure {
     let code = match error {
         ImportError::NotEmpty => Some(Code::NotEmpty),
         ImportError::Locked(_) => Some(Code::Locked),
+        ImportError::Compacted(_) => Some(Code::Compacted),
+        ImportError::LeaseEnded(_) => Some(Code::NoLease),
         _ => None,
     };
     Failure::of(kind, error).code(code).remedy(remedy)

@@ -180,7 +180,7 @@ async fn hold(lock: Lock, options: &Options, signals: &mut Signals, reporter: &R
         };
         drop(tokio::time::timeout(LOST_RELEASE_TIMEOUT, lock.release()).await);
         let ended = if is_alone { "" } else { ". The command was terminated" };
-        return Err(Failure::new(Kind::Deadline, format!("lost the lock {name}: {why}{ended}")));
+        return Err(Failure::new(Kind::Deadline, format!("lost the lock {name}: {why}{ended}")).code(Code::LockLost));
     }
     match lock.release().await {
         Ok(()) => reporter.print("released", &fields, ""),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use netbelt_base::helpers::unix_time;
+use netbelt_client::documents::stamped;
 use netbelt_node::node::raft::{self, LogContents};
 use netbelt_protocols::kv::versions::skip_target;
 use netbelt_protocols::raft::Seat;
@@ -13,7 +14,7 @@ use serde_json::json;
 
 use super::args::Args;
 use super::dump;
-use crate::command::{Failure, Kind, OrFail, Output, Tool};
+use crate::command::{Code, Failure, Kind, OrFail, Output, Tool};
 use crate::node_id::NodeId;
 use crate::raft::{Checkpoint, HardState, Member, Position};
 use crate::replicated::PROTOCOL;
@@ -86,7 +87,7 @@ pub(super) async fn run(args: &Args, output: &Output) -> Result<(), Failure> {
         "through": last.index.0, "committed": committed.0, "lostMembers": others.keys().map(NodeId::as_str).collect::<Vec<_>>(),
         "kept": kept.display().to_string(),
     });
-    output.result(&done, || {
+    output.result(&stamped(id.as_str(), done), || {
         let doubt = if committed < last.index {
             format!(
                 "Kept, although not known to be committed: {}. They may contain writes that were never acknowledged, or that failed.\n",
@@ -127,9 +128,9 @@ async fn check_other_members(
         let status = match answer.await {
             Ok(Ok(status)) => status,
             Ok(Err(error)) if error.is_key_mismatch() => {
-                return Err(
-                    Failure::of(Kind::Peer, error).context(format!("{name} runs, but its data cannot be compared"))
-                );
+                return Err(Failure::of(Kind::Peer, error)
+                    .code(Code::KeyMismatch)
+                    .context(format!("{name} runs, but its data cannot be compared")));
             }
             Ok(Err(_)) | Err(_) => continue,
         };

@@ -15,7 +15,7 @@ use netbelt_node::node::raft::{self, restored};
 use netbelt_protocols::kv::versions::{LONG, skip_target};
 use serde_json::json;
 
-use crate::command::{Failure, Kind, OrFail, Output, args, signals};
+use crate::command::{Code, Failure, Kind, OrFail, Output, args, signals};
 use crate::node_id::NodeId;
 use crate::raft::{Configuration, Member, Record};
 use crate::replicated::PROTOCOL;
@@ -116,7 +116,7 @@ pub(super) async fn restore(plan: Plan, output: &Output) -> Result<(), Failure> 
             "{} is not empty, so nothing was restored. Move it away, or choose another --data-dir",
             dir.display()
         );
-        Failure::new(Kind::No, why)
+        Failure::new(Kind::No, why).code(Code::NotEmpty)
     })?;
     warn_of_other_directory(&dir);
     let founders = others.into_iter().chain([(id, addr.clone())]).map(|(id, addr)| (id.to_string(), addr)).collect();

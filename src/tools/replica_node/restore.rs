@@ -13,8 +13,9 @@ use serde_json::value::RawValue;
 
 use super::args::NAME;
 use crate::command::signals::interruptible;
-use crate::command::{Code, Failure, Kind, OrFail, Output, args, stdio};
+use crate::command::{Failure, Kind, OrFail, Output, args, stdio};
 use crate::tools::key_options::KeyFiles;
+use crate::tools::remedies::code_of;
 use crate::tools::{client, counted};
 use netbelt_client::Error;
 use netbelt_node::admin::restore::{self, OnDone};
@@ -138,9 +139,10 @@ fn unreadable(file: &Path) -> String {
 }
 
 fn failure(error: Error) -> Failure {
+    let code = code_of(&error);
     match error {
-        Error::Rejected(..) => Failure::of(Kind::No, error),
-        Error::Undecided(_) => Failure::of(Kind::Deadline, error).code(Code::OutcomeUnknown),
+        Error::Rejected(..) => Failure::of(Kind::No, error).code(code),
+        Error::Undecided(_) => Failure::of(Kind::Deadline, error).code(code),
         _ => client::status_failure(error),
     }
 }

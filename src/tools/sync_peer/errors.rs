@@ -1,4 +1,4 @@
-//! The failures that follow from the status of a peer. netbelt-cli converts the errors of the library.
+//! The failures that follow from the status of a peer. `of_sync` converts the errors of the library.
 
 use netbelt_sync::peer::home::Home;
 use netbelt_sync::peer::paths::path_and_reason;

@@ -53,6 +53,7 @@ fn status_and_events_of_all_nodes_have_the_same_names() {
         }
         for event in out.events() {
             assert_eq!(event["nodeId"], id, "{event}");
+            assert!(event["role"].is_null() || standing(&event)[3].is_u64(), "{event}");
             humantime::parse_rfc3339(event["ts"].as_str().unwrap()).unwrap();
         }
         let view = first_line(belt_view(), &["--once", &addr]);

@@ -20,14 +20,14 @@ const MAX_BYTES: usize = 256 << 10;
 /// The tool of each running server.
 static SERVERS: Mutex<BTreeMap<SocketAddr, String>> = Mutex::new(BTreeMap::new());
 
-/// The command line of a process with `--json`.
+/// The command line of a process that prints JSON: with `--json`, or with netsim's `--script`.
 #[derive(Debug)]
 pub(super) struct Invocation(Vec<String>);
 
 impl Invocation {
     pub(super) fn of(command: &Command) -> Option<Self> {
         let words = [command.get_program()].into_iter().chain(command.get_args());
-        let has_json = command.get_args().any(|word| word == "--json");
+        let has_json = command.get_args().any(|word| word == "--json" || word == "--script");
         has_json.then(|| Self(words.take(100).map(|word| word.to_string_lossy().into_owned()).collect()))
     }
 

@@ -47,10 +47,11 @@ pub struct Config {
 }
 
 /// Returns the node, its machine, and the origin of the machine's time. `on_stop` runs at the start of the shutdown.
+/// `on_event` also gets the term before the event.
 pub fn start(
     site: Site,
     config: Config,
-    mut on_event: Box<dyn FnMut(Event) + Send>,
+    mut on_event: Box<dyn FnMut(Event, Term) + Send>,
     on_stop: impl Future<Output = ()> + Send + 'static,
 ) -> Result<(Node, Handle<Bully>, Instant), Error> {
     let (mut machine, stored) = recover(&site, &config)?;
@@ -73,7 +74,7 @@ pub fn start(
         if let (Some(known), Event::Leader { term, .. }) = (&known, event) {
             known.has_seen_term(term.0);
         }
-        on_event(event);
+        on_event(event, publisher.term());
         publisher.on_event(event);
     };
     let transport = FaultyTransport::new(links.clone(), delay, loss, entropy()?);

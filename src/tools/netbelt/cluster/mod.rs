@@ -11,7 +11,7 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use crate::command::signals::interruptible;
-use crate::command::{Failure, Kind, Output};
+use crate::command::{Code, Failure, Kind, Output};
 use crate::local_cluster::directory::{Cluster, KEYS, Launcher, Node, NodeKind, names, read_list};
 use crate::local_cluster::error::{Error, cannot};
 use crate::local_cluster::process::{self, Process, Started};
@@ -74,7 +74,8 @@ impl From<Error> for Failure {
             Error::NotCut(..) => (Kind::Peer, String::new()),
             Error::Silent(..) | Error::Request(..) => (Kind::Unreachable, String::new()),
         };
-        Self::of(kind, error).remedy(remedy)
+        let code = matches!(error, Error::WrongKey(_)).then_some(Code::KeyMismatch);
+        Self::of(kind, error).code(code).remedy(remedy)
     }
 }
 

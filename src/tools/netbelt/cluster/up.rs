@@ -24,8 +24,9 @@ pub(super) async fn run(
     let choose = || Ok(Cluster { launcher, ..choose(kind, dir, up)? });
     let (cluster, leaders) = crate::local_cluster::up::run(dir, options, choose, interruption).await?;
     let (leader, addrs) = (names(&leaders).join(" "), cluster.addrs());
-    let json =
-        json!({ "event": "up", "dir": dir.to_string_lossy(), "addrs": addrs, "leader": leader, "leaderId": leader });
+    let json = json!({
+        "event": "up", "dir": dir.to_string_lossy(), "addrs": addrs, "leader": leader, "leaderId": names(&leaders).first(),
+    });
     let nodes = crate::tools::counted(cluster.size.into(), "node");
     output.result(&json, || format!("{nodes} in {}, leader {leader}", dir.display()))?;
     if !output.is_json() && tracing::enabled!(tracing::Level::INFO) {

@@ -20,6 +20,10 @@ impl Publisher {
         Self { feed, id, rule, term }
     }
 
+    pub(crate) const fn term(&self) -> Term {
+        self.term
+    }
+
     pub fn on_event(&mut self, event: Event) {
         match event {
             Event::Election { reason } => self.role(RoleName::Candidate, self.term, None, reason),
@@ -29,7 +33,7 @@ impl Publisher {
             }
             Event::StepDown { term, reason } => self.role(RoleName::Follower, term, None, reason),
             Event::PeerDown { peer } => {
-                self.feed.publish(self.id.0, &NodeEvent::PeerDown { peer: Name::Number(peer.0) })
+                self.feed.publish(self.id.0, &NodeEvent::PeerDown { peer: Name::Number(peer.0) });
             }
             Event::PeerUp { peer } => self.feed.publish(self.id.0, &NodeEvent::PeerUp { peer: Name::Number(peer.0) }),
         }
