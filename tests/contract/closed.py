@@ -2,6 +2,8 @@
 
 The files allow unknown fields, events and values. In the copy, an object has only its `properties`, the `examples` of a string are its
 only values, and the branch for later events is gone. An object without `properties` stays open: it has a user's value.
+
+If an open branch would also accept the lines of a sibling, its `propertyNames` exclude a field of that sibling.
 """
 
 import json

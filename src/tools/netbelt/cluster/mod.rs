@@ -152,7 +152,7 @@ fn no(message: String) -> Failure {
 
 fn named(cluster: &Cluster, name: &str) -> Result<Node, Failure> {
     let node = cluster.nodes().find(|node| node.to_string() == name);
-    node.ok_or_else(|| no(format!("no node '{name}' in this cluster: it has n1 to n{}", cluster.size)))
+    node.ok_or_else(|| Failure::not_found(format!("no node '{name}' in this cluster: it has n1 to n{}", cluster.size)))
 }
 
 /// Returns the named nodes. For `leader`, waits until there is one.
