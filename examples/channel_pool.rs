@@ -25,6 +25,7 @@ async fn main() {
     // A channel has one receiver. The workers share it, so each job goes to exactly one idle worker.
     let jobs = Arc::new(Mutex::new(jobs));
     for worker in 1..=WORKERS {
+        // A panic would end only this task, and lose its job. To notice that, await the handle that `spawn` returns.
         tokio::spawn(work(worker, Arc::clone(&jobs), result_sender.clone()));
     }
     // A channel closes when its last sender is dropped. Without this line, the loop over the results would never end.
@@ -48,7 +49,7 @@ async fn work(worker: usize, jobs: Arc<Mutex<mpsc::Receiver<u64>>>, results: mps
     loop {
         // This statement releases the lock at its end. `while let` would hold it during the job, so only one job would run at a time.
         let Some(job) = jobs.lock().await.recv().await else { return };
-        sleep(Duration::from_millis(200 / job)).await; // stands for a request or a command
+        sleep(Duration::from_millis(400 / (job + 1))).await; // stands for a request or a command
         results.send(Done { worker, job, result: job * 2 }).await.expect("main reads all results");
     }
 }

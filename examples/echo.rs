@@ -26,10 +26,10 @@ async fn main() -> Result<()> {
 }
 
 async fn serve(addr: &str) -> Result<()> {
-    let listener = TcpListener::bind(addr).await?;
+    let listener = TcpListener::bind(addr).await.with_context(|| format!("cannot listen on {addr}"))?;
     println!("ready on {}", listener.local_addr()?);
     loop {
-        let (socket, peer) = listener.accept().await?;
+        let (socket, peer) = listener.accept().await?; // fails without file descriptors; a real server pauses and retries
         // Each client gets a task, so a slow client delays no other, and an error ends only its own connection.
         tokio::spawn(async move { echo(socket).await.unwrap_or_else(|error| eprintln!("{peer}: {error:#}")) });
     }
@@ -38,7 +38,7 @@ async fn serve(addr: &str) -> Result<()> {
 async fn echo(socket: TcpStream) -> Result<()> {
     let mut client = Framed::new(socket, LINES);
     // `None` is the normal end: the client has closed its side. A reset or an overlong line is a `codec::Error` in `line`.
-    while let Some(line) = timeout(TIMEOUT, client.next()).await.context("no line")? {
+    while let Some(line) = timeout(TIMEOUT, client.next()).await.context("the client is idle")? {
         // `send` waits while the socket's buffer is full (backpressure). The first `?` is for the timeout, the second for the write.
         timeout(TIMEOUT, client.send(line?)).await.context("the client does not read")??;
     }
@@ -46,7 +46,8 @@ async fn echo(socket: TcpStream) -> Result<()> {
 }
 
 async fn send(addr: &str, lines: &[String]) -> Result<()> {
-    let mut server = Framed::new(TcpStream::connect(addr).await?, LINES);
+    let socket = TcpStream::connect(addr).await.with_context(|| format!("cannot connect to {addr}"))?;
+    let mut server = Framed::new(socket, LINES);
     for line in lines {
         server.send(line).await?;
         let reply = server.next().await.context("the server closed the connection")??;

@@ -21,7 +21,7 @@ async fn main() {
         // `recv` loses no message. That is not true of every future: a cancelled `read_exact` loses the bytes that it has read.
         tokio::select! {
             // Of several ready branches, take the first instead of a random one: a queued heartbeat beats the timeout, and a flood of
-            // requests cannot hide it.
+            // requests cannot delay the timeout.
             biased;
             // A closed channel returns `None`. The pattern then does not match, and `select!` waits for the other branches.
             Some(number) = heartbeats.recv() => {

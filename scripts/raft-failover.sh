@@ -44,8 +44,7 @@ step "The leader shuts down gracefully"
 ask "The leader receives SIGTERM. What can it do that a crashed leader cannot?"
 replace_leader stop stopped
 show 'netbelt cluster restart $old'
-answer "It transfers the leadership before it exits, so the followers need not detect a failure. The shutdown and the next write" \
-    "took $took ms, including the time in which the node drains its connections."
+answer "It transfers the leadership before it exits, so the followers need not detect a failure."
 
 step "Transfer the leadership"
 ask "No node fails, but you want another node to lead. Does that need an election?"

@@ -115,6 +115,6 @@ check "after kill -9 of all, n1 has $second" test "$(cat "$dir/value")" = "$seco
 prints 'no fault' "$EXAMPLES/replicated_counter" simulate
 
 step "the timeouts of echo"
-check "the server disconnects an idle client" eventually grep 'no line' "$dir/echo.log"
+check "the server disconnects an idle client" eventually grep 'is idle' "$dir/echo.log"
 check "the client gives up on a silent server" eventually grep 'no reply' "$dir/unanswered.log"
 verdict

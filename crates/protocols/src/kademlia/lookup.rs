@@ -12,7 +12,7 @@
 //!
 //! | Kademlia §2.3 | implementation |
 //! |---|---|
-//! | start with the closest nodes of the own routing table | [`Lookup::new`] |
+//! | start with the closest nodes of this node's routing table | [`Lookup::new`] |
 //! | query the closest candidates, [`ALPHA`] at a time | [`Lookup::next`] |
 //! | add the nodes of each response; if none is closer, query all of the closest `K` at once | [`Lookup::on_response`] |
 //! | skip a node that times out, but accept its late response | [`Lookup::on_timeout`] |

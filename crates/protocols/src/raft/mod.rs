@@ -1,4 +1,4 @@
-//! Raft, as a pure state machine.
+//! Raft, as a pure state machine. An elected leader copies its log to the followers, and commits a new entry once a majority stores it.
 //!
 //! Each rule cites its source. *Raft* is Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (extended version,
 //! 2014). *Thesis* is Ongaro, "Consensus: Bridging Theory and Practice" (2014).
@@ -30,7 +30,7 @@
 //!
 //! Read every `mutant!("name")` as `false`, which it is in a normal build. It marks the place of a known bug, such as `commit_old_term`:
 //! `a && !mutant!(..)` and `a || mutant!(..)` both mean `a`. `scripts/checks/mutants.sh` turns on one bug at a time, to prove that a test
-//! finds it. `mutants.rs` lists them.
+//! finds it. `../mutants.rs` lists them.
 
 #![warn(clippy::wildcard_enum_match_arm)] // inputs, messages and effects are matched exhaustively
 

@@ -25,14 +25,17 @@
 //!
 //! 1. Add a field to `Todo` in `todo.rs`, with the methods that fill and drain it, and return it from `Todo::queues`.
 //! 2. In `pending.rs`, add a kind of `Pending`, and test the queue in `Engine::has`.
-//! 3. Give the kind a row in `Pending::blocks`. If "in sync" must wait for it, it blocks `Settled`, `Complete` and the goals that include
-//!    them. A barrier follows only checks and wanted paths, so it waits for another queue only if that blocks `Listed`.
+//! 3. Give the kind a row in `Pending::blocks`. If "in sync" must wait for it, it blocks `Drained`, `Calm`, `Settled`, `Complete`,
+//!    `AtRest` and `Finished`, and `Quiet` if the peers must notice. A barrier, which can end `sync-peer wait` and `once`, follows only
+//!    checks and wanted paths, so it waits for another queue only if that blocks `Listed`.
 //! 4. Say in `Pending::trigger` what wakes the engine for it. If the work waits for a time, add a `Timer` and its deadline in `timer.rs`.
-//! 5. Drain the queue in `work_some` below, which ends the idle state, or in a `Chore` of `housekeeping.rs`, which does not.
-//! 6. To show its paths to the user, add them to `Engine::delays` in `waiting.rs`.
+//! 5. Drain the queue in `work_some` below, which ends the idle state, or in a `Chore` of `housekeeping.rs`, which does not. Code that fills it
+//!    outside `work_some` must clear `is_idle`.
+//! 6. If it holds paths, add them to `Engine::delays` in `waiting.rs` for the user, and to `is_undisturbed` in `install/move_directory.rs`.
+//! 7. Queues are not saved. Unless the first scan finds the work again, refill the queue in `open_with`.
 //!
-//! A new field of `Todo`, `Scanner`, `Shared` or [`Engine`] does not compile until steps 1 to 4 are done, or the field is listed as holding
-//! no work. Without step 5, the draining method is dead code, and the unit tests fail if the engine waits in spite of the trigger.
+//! A new field of `Todo`, `Scanner`, `Shared` or [`Engine`] does not compile until it has a kind, a row and a trigger, or is listed as
+//! holding no work. Only a test that fills the queue shows that these are right.
 //!
 //! The hash of a simulated run covers all goals and the next deadline at each step. A change that keeps the behaviour keeps this output:
 //!

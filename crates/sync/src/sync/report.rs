@@ -14,15 +14,16 @@ impl<F: FileSystem> Engine<F> {
     /// Describes the pending work, for debugging.
     pub fn state(&self) -> String {
         let Shared { todo, troubles, rules, .. } = &self.shared;
-        let Queues { checks, listings, unpublished, wanted, .. } = todo.queues();
+        let Queues { checks, listings, unpublished, wanted, moves } = todo.queues();
         let unpublished: Vec<_> = unpublished.keys().collect();
         format!(
             "looks {checks:?}, listings {listings:?}, found {unpublished:?}, {wanted:?}, gone {:?}, {:?}, \
-             {troubles:?}, pause {}, fetches {}",
+             {troubles:?}, pause {}, fetches {}, moves {}",
             self.scanner.missing,
             self.shared.guard,
             rules.has_pause(),
-            self.fetches.state()
+            self.fetches.state(),
+            moves.directories.len()
         )
     }
 
