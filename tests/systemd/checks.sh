@@ -219,18 +219,17 @@ part_upgrade_disk() {
     systemctl daemon-reload
     check "the old unit writes to its disk" start_store
     check "the new release installs" from_manual 'tar -xzf' '^$'
-    check "the node does not start without the disk" not systemctl restart raft-node
-    check "neither by itself" has raft-node SubState failed
-    check "nor at a second attempt" not systemctl start raft-node
-    drop_in raft-node DynamicUser=yes User= StartLimitInterval=0
-    ln -sT private/raft-node /var/lib/raft-node
-    check "a drop-in keeps the dynamic user" serves_value
+    drop_in raft-node DynamicUser=yes User=
     systemctl stop raft-node
+    check "a drop-in keeps the dynamic user" serves_value
     drop_in raft-node StartLimitInterval=0
-    rm /var/lib/raft-node
-    mkdir /var/lib/raft-node
+    check "otherwise the node does not start without the disk" not systemctl restart raft-node
+    check "nor at a second attempt" not systemctl restart raft-node
+    check "the journal has the reason" eventually logs err raft-node 'may still hold the data'
+    systemctl stop raft-node
     mount --bind /var/lib/private/raft-node /var/lib/raft-node
     umount /var/lib/private/raft-node
+    rmdir /var/lib/private/raft-node
     check "with the disk in the new place, the node has its data" serves_value
 }
 
