@@ -68,7 +68,7 @@ record_writes() {
 }
 
 # Prints the median and the range of each program's results, grouped by row. The ratio is the result of the row's first program, which is
-# netbelt, divided by this program's result in the same round. It is a tie if its range includes 1, or its median is within 10 % of 1.
+# netbelt, divided by this program's result in the same round. It is a tie if its range includes 1.
 report() {
     echo "$(nproc) processors, $(uname -sr): rounds, median (lowest..highest), and netbelt's ratio to the others"
     awk -F '\t' '
@@ -80,7 +80,7 @@ report() {
         }
         function median() { return (sorted[int((size + 1) / 2)] + sorted[int(size / 2) + 1]) / 2 }
         function summary() { return sprintf("%8s (%s..%s)", shown(median()), shown(sorted[1]), shown(sorted[size])) }
-        function is_tie() { return sorted[1] <= 1 && sorted[size] >= 1 || median() >= 0.9 && median() <= 1.1 }
+        function is_tie() { return sorted[1] <= 1 && sorted[size] >= 1 }
         !($1 in programs) { rows[++row_count] = $1 }
         !(($1, $2) in count) { program[$1, ++programs[$1]] = $2 }
         { result[$1, $2, ++count[$1, $2]] = $3 + 0 }

@@ -8,6 +8,9 @@ on:
 permissions:
   contents: read
 
+env:
+  REGISTRY: ${{ vars.REGISTRY }} # the host of the forge's container registry
+
 defaults:
   run:
     shell: bash
@@ -26,6 +29,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - run: chown -R root . # git rejects another user's checkout
+      - run: ': "${REGISTRY:?set this variable of the repository}"'
       - name: The tag names the version, and the changelog is complete
         run: |
           grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
@@ -88,10 +92,10 @@ jobs:
       - name: Push the images to the repository's registry
         run: |
           version=${GITHUB_REF_NAME#v}
-          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          docker login "$REGISTRY" --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
           for archive in files/*-images.tar.gz; do docker load --input "$archive"; done
           for suffix in '' -etcd; do
-            image=ghcr.io/${GITHUB_REPOSITORY,,}$suffix
+            image=$REGISTRY/${GITHUB_REPOSITORY,,}$suffix
             for tag in "$version"-{x86_64,aarch64}; do
               docker tag "netbelt$suffix:$tag" "$image:$tag"
               docker push "$image:$tag"
