@@ -18,7 +18,7 @@ unpack() { mkdir -p new && tar -xzf "$archive" -C new --strip-components 1; }
 # from_manual FIRST LAST: runs the commands of the runbook between the lines that match these patterns.
 from_manual() {
     commands=$(sed -n "/^    .*$1/,/$2/p" "$root/docs/operation.md" | sed "s/sudo //g; s|netbelt-[^ ]*tar.gz|$archive|")
-    sh -ec "${commands:-false}"
+    bash -ec "${commands:-false}"
 }
 ctl() { raft-ctl --nodes 127.0.0.1:7001 --key-file /etc/netbelt/belt.key --timeout 30s "$@"; }
 # prints TEXT COMMAND...
@@ -54,14 +54,15 @@ part_runbook() {
     systemctl stop raft-node
     tar -cf data.tar -C /var/lib raft-node
     check "tar archives its data" tar -tf data.tar raft-node/netbelt.json
-    mv /var/lib/raft-node /var/lib/raft-node.old
+    mv /var/lib/raft-node moved
     check "the node is empty after its directory was moved away" is_empty
     systemctl stop raft-node
     check "systemctl clean works" systemctl clean --what=state raft-node
     check "and deletes the data" eventually test ! -e /var/lib/raft-node
     mkdir /var/lib/raft-node
     mount -t tmpfs -o mode=755 disk /var/lib/raft-node
-    check "the runbook restores to a disk that is mounted there" from_manual 'systemd-run --pipe' 'systemctl start'
+    check "the runbook restores to a disk that is mounted there" from_manual 'systemd-run --pipe' 'today.backup'
+    check "which only its user can read" prints 700 stat -c %a /var/lib/raft-node
     check "the node serves the backup" serves_value
     raft-node --id n2 --listen 127.0.0.1:7005 --join 127.0.0.1:7001 --key-file /etc/netbelt/belt.key >/dev/null 2>&1 &
     has_two_voters() { [ "$(ctl members --json | grep -c '"voter":true')" = 2 ]; }
@@ -70,6 +71,9 @@ part_runbook() {
     systemctl stop raft-node
     check "the runbook forces a new cluster" from_manual '--unit force' force-new-cluster
     check "which has the data" serves_value
+    systemctl stop raft-node
+    check "the runbook clears the disk" from_manual 'mkdir -m 700' '^$'
+    check "so the node is empty" is_empty
     check "the package purges" dpkg --purge netbelt
     check "that stops the node" has raft-node ActiveState inactive
     check "and keeps its data and its user" prints netbelt-raft stat -c %U /var/lib/raft-node/netbelt.json
@@ -174,7 +178,13 @@ upgrade() {
     shift
     check "the new release installs" "$@"
     check "without starting or stopping a node" prints "$processes" systemctl show --property MainPID $nodes
+    check "starting raft-node is harmless, even if it runs" systemctl start raft-node
+    check "and does not give its directory to root" not prints 0 stat -L -c %u /var/lib/raft-node
+    # The loader creates a file there for each process of root that gets these settings.
+    mkdir -m 700 /run/loaded
+    printf '%s\n' LD_DEBUG=libs LD_DEBUG_OUTPUT=/run/loaded/by | tee -a /etc/netbelt/*.env >/dev/null
     check "the new units start" systemctl restart $nodes
+    check "no process of root gets their settings" rmdir /run/loaded
     for unit in $nodes; do
         check "$unit has a directory and a lasting user" prints "directory 700 netbelt-${unit%-*}" stat -c '%F %a %U' "/var/lib/$unit"
     done
@@ -210,27 +220,44 @@ part_upgrade_installer() {
     upgrade running run_installer
 }
 
-# With the units of 0.4.0, a data disk worked only below /var/lib/private, from where systemd cannot move it.
-part_upgrade_disk() {
+# upgrade_on_disk DIR: upgrades a running raft-node with a disk at DIR, from where systemd cannot move the data.
+upgrade_on_disk() {
     stage_old '' /usr/local
     configure_nodes
-    install -d -m 700 /var/lib/private /var/lib/private/raft-node
-    mount -t tmpfs -o mode=700 disk /var/lib/private/raft-node
-    systemctl daemon-reload
+    install -d -m 700 /var/lib/private "$1"
+    mount -t tmpfs -o mode=700 disk "$1"
+    drop_in raft-node StartLimitInterval=0
     check "the old unit writes to its disk" start_store
     check "the new release installs" from_manual 'tar -xzf' '^$'
-    drop_in raft-node DynamicUser=yes User=
+    systemctl kill --signal KILL raft-node
+    check "the automatic restart fails with a reason" eventually logs err netbelt-data@raft-node 'may still hold the data'
+    check "a manual start fails too" not systemctl start raft-node
+    check "neither creates an empty directory" test ! -e /var/lib/raft-node
     systemctl stop raft-node
-    check "a drop-in keeps the dynamic user" serves_value
+}
+
+part_upgrade_disk() {
+    upgrade_on_disk /var/lib/private/raft-node
+    drop_in raft-node StartLimitInterval=0 DynamicUser=yes User=
+    check "a drop-in returns to the dynamic user" serves_value
     drop_in raft-node StartLimitInterval=0
-    check "otherwise the node does not start without the disk" not systemctl restart raft-node
-    check "nor at a second attempt" not systemctl restart raft-node
-    check "the journal has the reason" eventually logs err raft-node 'may still hold the data'
+    check "without it, the node fails again" not systemctl restart raft-node
     systemctl stop raft-node
+    mkdir /var/lib/raft-node
+    check "also with an empty mount point" not systemctl start raft-node
     mount --bind /var/lib/private/raft-node /var/lib/raft-node
     umount /var/lib/private/raft-node
     rmdir /var/lib/private/raft-node
     check "with the disk in the new place, the node has its data" serves_value
+    check "and owns it" prints netbelt-raft stat -c %U /var/lib/raft-node/netbelt.json
+}
+
+part_upgrade_private() {
+    upgrade_on_disk /var/lib/private
+    mv -T /var/lib/private/raft-node /var/lib/raft-node
+    echo ARGUMENTS=--moved >>/etc/netbelt/raft-node.env
+    check "after the changelog's steps, the node has its data" serves_value
+    check "and owns it" prints netbelt-raft stat -c %U /var/lib/raft-node/netbelt.json
 }
 
 "part_$1"
