@@ -14,6 +14,9 @@ action=install_tools
 units=
 # The tools to install as separate executables. If it is empty, all tools are links to one.
 alone=
+# Lists have one item per line, because a file's name may contain spaces.
+IFS='
+'
 
 usage() {
     cat <<END
@@ -56,13 +59,13 @@ while [ $# -gt 0 ]; do
     *)
         [ -f "$root/src/bin/$1.rs" ] || fail "unknown argument '$1'. See scripts/install.sh --help" 2
         [ -f "$root/crates/standalone/examples/$1.rs" ] || fail "$1 has no separate build. Omit its name to install all tools" 2
-        alone="$alone $1"
+        alone=$alone$IFS$1
         ;;
     esac
     shift
 done
 if [ -n "$alone" ]; then
-    [ "$action$units" = install_tools ] || fail "--units and --uninstall apply to all tools. Omit$alone" 2
+    [ "$action$units" = install_tools ] || fail "--units and --uninstall apply to all tools. Omit the names of tools" 2
     profile=standalone
 fi
 [ -z "$units" ] || [ "$(uname -s)" != Darwin ] || fail "--units needs systemd, which macOS lacks" 2
@@ -133,9 +136,7 @@ stage_all() {
     done
     cp "$root"/schemas/*.json "$stage/share/netbelt/schemas"
     # Messages name these pages.
-    mkdir -p "$stage/share/doc/netbelt"
-    cp -R "$root/docs" "$root"/*.md "$root"/LICENSE-* "$stage/share/doc/netbelt"
-    chmod -R u+w "$stage/share/doc"
+    "$root/scripts/generate/manual.sh" "$stage/share/doc/netbelt" || fail "cannot copy the manual, and nothing was installed"
     [ ! -f "$bin/../netsim-play.html" ] || cp "$bin/../netsim-play.html" "$stage/share/netbelt"
     # If an earlier installation included the systemd units, install them again.
     ! grep -qs '^/lib/systemd/' "$prefix$list" || units=yes
@@ -204,6 +205,7 @@ install_tools() {
             ln -s netbelt "$prefix$file" 2>/dev/null || change install -m 755 "$prefix/bin/netbelt" "$prefix$file"
             echo "$prefix$file"
             ;;
+        *.sh) change install -m 755 "$stage$file" "$prefix$file" ;;
         *) change install -m 644 "$stage$file" "$prefix$file" ;;
         esac
     done

@@ -55,17 +55,6 @@ build() {
     echo "$root/target/${1:+$1/}$profile_dir"
 }
 
-# copy_manual DIR: copies the pages, with the examples, the exercises and every other file that the pages link to.
-copy_manual() (
-    cd "$root"
-    linked=$(grep -rHo --include '*.md' '](\([^):#]\+\)[)#]' ./*.md docs | sed 's|[^/]*:](||; s/.$//' | xargs realpath -m -s --relative-to=.)
-    # The exercises read the version from Cargo.toml.
-    printf '%s\n' *.md LICENSE-* Cargo.toml docs examples scripts systemd "$linked" | sort -u |
-        tar -cf "$work/manual.tar" --dereference --hard-dereference --exclude=belt.key --exclude=belt.curl --exclude=__pycache__ \
-            --exclude=node_modules --exclude=target --files-from=- || fail "a page links to a file that cannot be packed"
-    tar -xf "$work/manual.tar" -C "$1" --no-same-owner
-)
-
 # Fills $work/common with the files that are the same on all architectures, laid out as in /usr/local.
 stage_common() {
     to=$work/common
@@ -79,7 +68,7 @@ stage_common() {
     cp "$root"/systemd/user/*.service "$to/lib/systemd/user"
     cp -R "$root/systemd/sysusers.d" "$to/lib"
     install -D -m 644 -t "$to/share/netbelt/schemas" "$root"/schemas/*.json
-    copy_manual "$doc"
+    "$root/scripts/generate/manual.sh" "$doc"
     "$root/scripts/generate/notices.sh" netbelt >"$doc/THIRD-PARTY"
     gzip -9n "$doc/THIRD-PARTY"
     chmod -R u+w,go=rX "$to"

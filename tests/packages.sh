@@ -163,7 +163,11 @@ try_installation /usr/local
 
 step "scripts/install.sh, as an ordinary user"
 mkdir "$work/clone" "$work/home"
+mkdir -p "$work/drafts/docs"
+echo '[a dead link](nowhere)' | tee "$work/drafts/my notes.md" >"$work/drafts/docs/my draft.md"
+chmod -R a+rX "$work/drafts"
 mount --bind "$root" "$work/clone"
+mount -t overlay overlay -o "lowerdir=$work/drafts:$work/clone" "$work/clone"
 chown 65534 "$work/home"
 as_user() { setpriv --reuid 65534 --regid 65534 --clear-groups env HOME="$work/home" NETBELT_BIN=/usr/local/bin "$@"; }
 check "it installs one tool" as_user "$work/clone/scripts/install.sh" udp-send
@@ -172,6 +176,11 @@ check "it needs no option" as_user "$work/clone/scripts/install.sh"
 check "the tools are in ~/.local/bin" as_user "$work/home/.local/bin/raft-ctl" --version
 check "with all schemas" has_schemas "$work/home/.local" "$root"/schemas/*.json
 check "and the pages that messages name" has_named_pages "$work/home/.local"
+manual=$work/home/.local/share/doc/netbelt
+check "but not the user's notes" test ! -e "$manual/my notes.md"
+: >"$manual/docs/my draft.md" # without its dead link
+links_resolve "$manual"
+check "the exercises are executable" test -x "$manual/scripts/raft-basics.sh"
 check "--uninstall finds them" as_user "$work/clone/scripts/install.sh" --uninstall
 check "and leaves nothing" rmdir "$work/home"
 verdict
