@@ -89,6 +89,11 @@ jobs:
           done
           cd files
           sha256sum netbelt* >SHA256SUMS
+      - name: Only the highest version without a suffix is the latest
+        run: |
+          highest=$(git ls-remote --tags --refs origin | sed -nE 's|.*refs/tags/(v[0-9.]+)$|\1|p' | sort -V | tail -n 1)
+          if [[ $GITHUB_REF_NAME == "$highest" ]]; then echo LATEST=true; fi >>"$GITHUB_ENV"
+          if [[ $GITHUB_REF_NAME == *-* ]]; then echo PRERELEASE=true; fi >>"$GITHUB_ENV"
       - name: Push the images to the repository's registry
         run: |
           version=${GITHUB_REF_NAME#v}
@@ -100,10 +105,11 @@ jobs:
               docker tag "netbelt$suffix:$tag" "$image:$tag"
               docker push "$image:$tag"
             done
-            docker buildx imagetools create --tag "$image:$version" --tag "$image:latest" "$image:$version"-{x86_64,aarch64}
+            docker buildx imagetools create --tag "$image:$version" ${LATEST:+--tag "$image:latest"} "$image:$version"-{x86_64,aarch64}
             echo "    docker pull $image:$version" >>notes.md
           done
       - name: Publish the release
         run: |
           printf '\n[Changes and upgrade steps](%s)\n' "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md" >>notes.md
-          gh release create "$GITHUB_REF_NAME" --verify-tag --title "netbelt ${GITHUB_REF_NAME#v}" --notes-file notes.md files/*
+          gh release create "$GITHUB_REF_NAME" --verify-tag --title "netbelt ${GITHUB_REF_NAME#v}" --notes-file notes.md \
+            --latest="${LATEST:-false}" --prerelease="${PRERELEASE:-false}" files/*
