@@ -62,7 +62,7 @@ listed! {
         FirstCheck,
         /// Ignore rules must be read or applied.
         RuleNews,
-        /// Time alone will make further paths synchronised.
+        /// Paths will be synchronised once a lingering rule, or the wait for the first peer, ends.
         RuleWait,
         /// The rules of a directory are unknown.
         RulePause,
@@ -158,9 +158,10 @@ impl Pending {
                 Trigger::AtOnce
             }
             Self::Missing | Self::Check | Self::UntriedCheck | Self::FirstCheck => Trigger::Timer(Timer::Check),
-            Self::RuleWait | Self::RulePause | Self::FirstPeer => Trigger::Timer(Timer::Rules),
+            Self::RulePause | Self::FirstPeer => Trigger::Timer(Timer::Rules),
             Self::Replaced => Trigger::Timer(Timer::Replaced),
             Self::Activity
+            | Self::RuleWait
             | Self::Dormant
             | Self::Revert
             | Self::Move
