@@ -10,6 +10,7 @@
 
 x-tool: &tool
   image: netbelt
+  pull_policy: never
   read_only: true
   cap_drop: ["ALL"]
   security_opt: ["no-new-privileges:true"]
@@ -33,19 +34,16 @@ services:
     volumes: ["node1:/data"]
   node2:
     <<: *node
-    pull_policy: never
     environment: { NODE_ID: node2, PEER_IDS: "node1:3000,node3:3000", PORT: "3000", RAFT_NODES: "127.0.0.1:3000" }
     ports: ["127.0.0.1:3002:3000"]
     volumes: ["node2:/data"]
   node3:
     <<: *node
-    pull_policy: never
     environment: { NODE_ID: node3, PEER_IDS: "node1:3000,node2:3000", PORT: "3000", RAFT_NODES: "127.0.0.1:3000" }
     ports: ["127.0.0.1:3003:3000"]
     volumes: ["node3:/data"]
   view:
     <<: *tool
-    pull_policy: never
     command: ["belt-view", "--web", "--listen", "0.0.0.0:7070", "--insecure", "node1:3000", "node2:3000", "node3:3000"]
     ports: ["127.0.0.1:7070:7070"]
 

@@ -12,6 +12,7 @@ x-cluster: &cluster
 
 x-member: &member
   image: netbelt-etcd
+  pull_policy: never
   restart: unless-stopped
   healthcheck:
     test: ["CMD", "etcdctl", "endpoint", "health"]
@@ -31,7 +32,6 @@ services:
     volumes: ["etcd1:/etcd-data"]
   etcd2:
     <<: *member
-    pull_policy: never
     environment:
       <<: *cluster
       ETCD_NAME: etcd2
@@ -41,7 +41,6 @@ services:
     volumes: ["etcd2:/etcd-data"]
   etcd3:
     <<: *member
-    pull_policy: never
     environment:
       <<: *cluster
       ETCD_NAME: etcd3

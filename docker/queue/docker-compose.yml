@@ -4,7 +4,8 @@
 #   docker compose run --rm -T worker worker-pool submit nats://nats/seeds ::: 1 2 3 4 5 6
 #   docker compose run --rm -T worker worker-pool results nats://nats/seeds --follow
 #
-# For your own jobs, install the .deb or .tar.gz of netbelt in an image that has your program, and change `image` and `command`.
+# For your own jobs, install the .deb or .tar.gz of netbelt in an image that has your program. Change `image` and `command`, and delete
+# `pull_policy` and `build`.
 # The port is published on 127.0.0.1 only, because the server has no password.
 
 services:
@@ -16,6 +17,7 @@ services:
     volumes: ["queue:/data", "./nats.conf:/etc/nats/queue.conf:ro"]
   worker:
     image: netbelt
+    pull_policy: never
     build: ../..
     command: ["worker-pool", "work", "nats://nats/seeds", "-j", "1", "--timeout", "5m", "--retries", "2", "--", "netsim", "raft", "--seed", "{}"]
     deploy: { replicas: 3 }

@@ -15,7 +15,7 @@ x-key: &key
 
 x-node: &node
   image: netbelt
-  pull_policy: never # only `key` builds, because parallel builds of one image can collide
+  pull_policy: never
   command: ["raft-node"]
   depends_on: { key: { condition: service_completed_successfully } }
   restart: unless-stopped
@@ -32,7 +32,8 @@ x-node: &node
 services:
   key:
     image: netbelt
-    build: ../..
+    pull_policy: never
+    build: ../.. # only here, because parallel builds of one image can collide
     command: ["raft-node", "keygen", "--out", "/data/belt.key"]
     network_mode: none
     read_only: true

@@ -10,6 +10,7 @@
 
 x-tool: &tool
   image: netbelt
+  pull_policy: never
   read_only: true
   cap_drop: ["ALL"]
   security_opt: ["no-new-privileges:true"]
@@ -33,19 +34,16 @@ services:
     volumes: ["node1:/data"]
   node2:
     <<: *node
-    pull_policy: never
     environment: { NODE_ID: node-2, PEERS: "http://node1:4000,http://node3:4000", PORT: "4000" }
     ports: ["127.0.0.1:4002:4000"]
     volumes: ["node2:/data"]
   node3:
     <<: *node
-    pull_policy: never
     environment: { NODE_ID: node-3, PEERS: "http://node1:4000,http://node2:4000", PORT: "4000" }
     ports: ["127.0.0.1:4003:4000"]
     volumes: ["node3:/data"]
   view:
     <<: *tool
-    pull_policy: never
     command: ["belt-view", "--web", "--listen", "0.0.0.0:7071", "--insecure", "node1:4000", "node2:4000", "node3:4000"]
     ports: ["127.0.0.1:7071:7071"]
 
