@@ -28,8 +28,10 @@ serve() {
     port=$((port + 1))
 }
 own_port=$port
-serve tcp-echo "$NETBELT_BIN/tcp-echo" serve --listen "127.0.0.1:$port" --max-conns 20000
-own_pid=$!
+for build in $(builds tcp-echo); do
+    serve "$build" "$(executable "$build")" serve --listen "127.0.0.1:$port" --max-conns 20000
+    [ "$build" != tcp-echo ] || own_pid=$!
+done
 if has_program socat; then
     socat -V | grep '^socat version' | cut -d ' ' -f 1-3
     # The default of 8 KiB for each read would slow down large messages. More than a pipe holds could block socat.

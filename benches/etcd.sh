@@ -59,7 +59,7 @@ start_raft_node() {
         for other in 1 2 3; do
             [ "$other" = "$number" ] || set -- "$@" --peer "n$other=$(client_addr "$other")"
         done
-        spawn "$NETBELT_BIN/raft-node" --id "n$number" --listen "$(client_addr "$number")" "$@" --data-dir "$dir/data/n$number"
+        spawn "$(executable "$server")" --id "n$number" --listen "$(client_addr "$number")" "$@" --data-dir "$dir/data/$server-$number"
     done
     await ctl leader
     leader=$(addr_of "$(ctl leader)")
@@ -95,14 +95,14 @@ etcd_leader() {
 in_turn() {
     for pair in $leaders; do
         server=${pair%=*} leader=${pair#*=}
-        case $server,$row in raft-node,* | etcd,* | *,each | *,tls) "$@" ;; esac
+        case $server,$row in raft-node* | etcd,* | *,each | *,tls) "$@" ;; esac
     done
 }
 
 # load ROW CLIENTS KIND [KIND_FOR_ETCD]: records the rate, the p99 and the processor times, and leaves all figures in $dir/load.
 load() {
     kind=$3
-    [ "$server" = raft-node ] || kind=${4:-$3}
+    [ "${server%@*}" = raft-node ] || kind=${4:-$3}
     sync
     LOAD_PIDS=$(cat "$dir/$server.pids") "$WRITE_LOAD" "$kind" "$leader" "$2" "$seconds" "$value" >"$dir/load" || fail "$server failed: $1"
     record "$1, $2 at once: per second" "$server" "$(cut -f 1 "$dir/load")"
@@ -161,7 +161,7 @@ use_clusters() {
     for server in $(in_order "$round" $servers floor); do
         port=$((port + 10)) earlier=$pids
         nodes=$(client_addr 1),$(client_addr 2),$(client_addr 3)
-        "start_$(echo "$server" | tr - _)"
+        "start_$(echo "${server%@*}" | tr - _)"
         echo "${pids#"$earlier"}" >"$dir/$server.pids"
         leaders="$leaders $server=$leader"
     done
@@ -174,9 +174,9 @@ stop_clusters() {
     scheme=''
 }
 
-servers=raft-node scheme=''
+servers=$(builds raft-node) scheme=''
 if has_program etcd && has_program etcdctl; then
-    servers='raft-node etcd'
+    servers="$servers etcd"
     etcd --version | head -n 1
 fi
 for round in $(seq "$rounds"); do

@@ -3,6 +3,7 @@
 #
 # Environment: NETBELT_BIN, the directory of the tools (default: target/release, which is built); ROUNDS (3); BENCH_PORT, the first of 500 free
 # ports; BENCH_DIR, the directory for the data (default: target). It should be on a disk, because fdatasync costs nothing in memory.
+# In etcd.sh, replica.sh and echo.sh, OTHER_BINS lists directories with further builds, which take their turns as TOOL@1, TOOL@2 and so on.
 # shellcheck shell=sh
 export build_profile=release
 # shellcheck source=scripts/lib.sh
@@ -51,20 +52,31 @@ in_order() {
     printf '%s\n' "$@" | "$order"
 }
 
+# builds TOOL: prints the names of the tool's builds.
+builds() { echo "${OTHER_BINS:-}" | awk -v tool="$1" '{ print tool; for (n = 1; n <= NF; n++) print tool "@" n }'; }
+# executable BUILD: prints the path for such a name.
+executable() {
+    case $1 in
+    *@*) echo "$(echo "$OTHER_BINS" | awk -v n="${1#*@}" '{ print $n }')/${1%@*}" ;;
+    *) echo "$NETBELT_BIN/$1" ;;
+    esac
+}
+
 # record ROW PROGRAM VALUE: stores the result of one round.
 record() {
     [ -n "$3" ] || fail "no result from $2 for: $1"
     printf '%s\t%s\t%s\n' "$1" "$2" "$3" >>"$dir/results"
 }
 
-# record_writes ROW PROGRAM ARGUMENT...: runs benches/write_load, and records its rate and its p99.
+# record_writes ROW PROGRAM ARGUMENT...: runs benches/write_load, and records its rate, its p99 and the servers' processor time.
 record_writes() {
     row=$1 program=$2
     shift 2
     sync
-    "$WRITE_LOAD" "$@" >"$dir/load" || fail "$program failed: $row"
+    LOAD_PIDS=$pids "$WRITE_LOAD" "$@" >"$dir/load" || fail "$program failed: $row"
     record "$row: writes/s" "$program" "$(cut -f 1 "$dir/load")"
     record "$row: p99, ms" "$program" "$(awk '{ print $3 / 1000 }' "$dir/load")"
+    record "$row: processor time of the servers, us per write" "$program" "$(cut -f 5 "$dir/load")"
 }
 
 # Prints the median and the range of each program's results, grouped by row. The ratio is the result of the row's first program, which is

@@ -3,7 +3,7 @@
 # acknowledges (Redis: `appendfsync always`).
 #
 # For Redis, `async` means SET, and `semi-sync` means SET followed by WAIT 1. WAIT does not wait for the follower's disk; replica-node does.
-# Environment: see lib.sh; CLIENTS (1 64); SECONDS_EACH (6, so that each run includes a hash); VALUE, in bytes (256)
+# Environment: see lib.sh; MODES (async semi-sync); CLIENTS (1 64); SECONDS_EACH (6, so that each run includes a hash); VALUE, in bytes (256)
 set -eu
 
 name=replica.sh
@@ -21,12 +21,12 @@ has_replica() { [ "$(printf 'SET ready 1\nWAIT 1 100\n' | redis-cli -p "$port" |
 start_replica() {
     for number in 1 2; do
         other=$((3 - number))
-        spawn "$NETBELT_BIN/replica-node" --id "n$number" --listen "127.0.0.1:$((port + number - 1))" \
+        spawn "$(executable "$server")" --id "n$number" --listen "127.0.0.1:$((port + number - 1))" \
             --peer "n$other=127.0.0.1:$((port + other - 1))" --replication "$mode" --data-dir "$dir/data/$number"
     done
     await curl -sf "http://127.0.0.1:$port/leader"
     await has_follower
-    program=replica-node protocol=replica
+    program=$server protocol=replica
 }
 start_redis() {
     set -- --bind 127.0.0.1 --save '' --appendonly yes --appendfsync always --repl-diskless-sync-delay 0
@@ -38,17 +38,17 @@ start_redis() {
     [ "$mode" = async ] || protocol=redis-wait
 }
 
-servers=replica
+servers=$(builds replica-node)
 if has_program redis-server && has_program redis-cli; then
-    servers='replica redis'
+    servers="$servers redis"
     redis-server --version | cut -d ' ' -f 1-3
 fi
 for round in $(seq "$rounds"); do
-    for mode in async semi-sync; do
+    for mode in ${MODES:-async semi-sync}; do
         # shellcheck disable=SC2086  # one word for each server
         for server in $(in_order "$round" $servers); do
             mkdir -p "$dir/data/1" "$dir/data/2"
-            "start_$server"
+            if [ "$server" = redis ]; then start_redis; else start_replica; fi
             for clients in ${CLIENTS:-1 64}; do
                 record_writes "$mode, clients: $clients" "$program" \
                     "$protocol" "127.0.0.1:$port" "$clients" "${SECONDS_EACH:-6}" "${VALUE:-256}"
