@@ -13,6 +13,7 @@ usage: scripts/release.sh [DIR]
 Writes a .tar.gz, a .deb and SHA256SUMS to DIR (default: target/packages). Each has the executable 'netbelt' with the queue, a link for each
 tool, man pages, completions, JSON schemas, systemd units and the manual. They need the glibc of this machine, or a newer one.
 
+With llvm-profdata, scripts/pgo.sh builds the executable for this machine, which takes twice as long.
 With Rust's target wasm32-unknown-unknown, it also writes the page of 'netsim play' as one HTML file, and puts it into the packages.
 On x86_64, it also builds for arm64 if aarch64-linux-gnu-gcc and Rust's target aarch64-unknown-linux-gnu are installed.
 With the toolchain of scripts/macos.sh, it also writes a .tar.gz for macOS on arm64.
@@ -53,6 +54,15 @@ build() {
     cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target" --profile "$profile" --locked --features nats --bin netbelt \
         ${1:+--target "$1"} >&2 || fail "the build failed"
     echo "$root/target/${1:+$1/}$profile_dir"
+}
+
+# Builds netbelt for this machine, and prints its directory.
+build_native() {
+    if [ "$profile" = dist ]; then
+        "$root/scripts/pgo.sh" && return
+        [ $? = 3 ] || exit 1
+    fi
+    build
 }
 
 # Fills $work/common with the files that are the same on all architectures, laid out as in /usr/local.
@@ -170,7 +180,7 @@ elif ! command -v aarch64-linux-gnu-gcc >/dev/null || [ ! -d "$(rustc --print ta
     echo "no packages for arm64: install gcc-aarch64-linux-gnu, and run rustup target add $arm64" >&2
     arm64=''
 fi
-[ -n "$prebuilt" ] || NETBELT_BIN=$(build)
+[ -n "$prebuilt" ] || NETBELT_BIN=$(build_native)
 find_tools netbelt
 [ "$("$NETBELT_BIN/netbelt" --version)" = "netbelt $version" ] || fail "$NETBELT_BIN/netbelt is not version $version"
 mkdir "$work/files"

@@ -35,7 +35,7 @@ jobs:
           grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
           grep -Fx "## ${GITHUB_REF_NAME#v}" CHANGELOG.md
       - run: apt-get update && apt-get install -y --no-install-recommends etcd-client iproute2 jq lintian
-      - run: rustup target add wasm32-unknown-unknown
+      - run: rustup target add wasm32-unknown-unknown && rustup component add llvm-tools
       - run: scripts/release.sh
       - run: scripts/checks/report.sh --allow .ci/skips tests/packages.sh target/packages
       - uses: actions/upload-artifact@v4
