@@ -1,8 +1,8 @@
 #!/bin/sh
-# The training of scripts/pgo.sh: runs each tool of NETBELT_BIN under load, on loopback.
+# The training of scripts/pgo.sh: runs each tool of NETBELT_BIN under load, on loopback. Arguments select parts, such as raft.
 #
 # The compiler optimises code that never runs here for size, so a new hot path needs a load. Sizes and mixes differ from those of the
-# benchmarks, which would otherwise overstate the gain. A process writes its counts at exit, so SIGKILL loses them.
+# benchmarks, which would otherwise overstate the gain.
 set -eu
 name=pgo-load.sh
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -11,9 +11,10 @@ build_profile=release
 . "$root/scripts/lib.sh"
 need openssl
 find_load
+WRITE_LOAD=$(realpath "$WRITE_LOAD")
 begin_demo netbelt tcp-echo udp-listen udp-send worker-pool bully-elect replica-node raft-node raft-ctl belt-view \
     dht-node dht-put dht-get sync-peer netsim
-export XDG_STATE_HOME="$work/.state"
+export HOME="$work" XDG_STATE_HOME="$work/.state"
 
 addr() { echo "127.0.0.1:$((port + $1))"; }
 run() { "$@" >log 2>&1 || fail "$*: $(tail -n 3 log)"; }
@@ -23,7 +24,18 @@ serve() {
     shift
     : >"$at.log"
     "$@" --listen "$at" >>"$at.log" 2>&1 &
-    logged ready "$at.log"
+    servers="$servers $!"
+    logged '\<ready\>' "$at.log"
+}
+servers=''
+# Fails unless all servers exit normally, because only then do they write their counts.
+stop_servers() {
+    for server in $servers; do kill "$server" || true; done
+    for server in $servers; do
+        { within 600 not kill -0 "$server" && wait "$server"; } || fail "a server has not exited with 0: $(tail -n 2 ./*.log)"
+    done
+    servers=''
+    rm -f ./*.log
 }
 # serve_three COMMAND...: starts a new cluster.
 serve_three() {
@@ -51,10 +63,11 @@ certificate() {
 
 # load_raft OPTION of raft-node...
 load_raft() {
-    serve_three raft-node "$@"
+    serve_three raft-node --election-timeout 2s..4s "$@" # an election would fail a load
     run ctl set ready yes
     leader=$(addr_of "$(ctl leader)")
     run "$WRITE_LOAD" fill "$leader" 12000 100
+    timeout 1 "$WRITE_LOAD" list "$leader" 12000 100 >/dev/null || [ $? = 124 ] || fail "the list failed"
     load "$leader" etcd etcd-read-each etcd-shared etcd-read
     for at in $(addr 1) $(addr 2) $(addr 3); do
         for kind in etcd etcd-read-each; do run "$WRITE_LOAD" $kind "$at" 20 0.3 150; done
@@ -70,6 +83,7 @@ train_raft() {
     run ctl snapshot --out raft.backup
     run ctl verify raft.backup
     run ctl restore --force raft.backup
+    run ctl del --prefix bench-
     run belt-view --once "$nodes"
 }
 train_raft_with_tls() {
@@ -89,7 +103,7 @@ train_replica() {
         eventually "$WRITE_LOAD" replica "$(addr 1)" 1 0.1 10 || fail "replica-node accepts no writes with $mode"
         load "$(addr 1)" replica replica
         run replica-node dump "$(addr 2)"
-        end_servers
+        stop_servers
     done
 }
 
@@ -158,7 +172,7 @@ train_sync() {
     run sync-peer restore restored . --with backup
 
     # Running peers also encrypt, and watch their directories.
-    for side in a b; do sync-peer init $side --folder training >$side.id 2>log; done
+    for side in a b; do sync-peer init $side --folder training --quiet >$side.id; done
     run sync-peer trust a "$(cat b.id)"
     run sync-peer trust b "$(cat a.id)"
     serve 1 sync-peer run a --no-discovery
@@ -173,8 +187,9 @@ train_netsim() {
 }
 
 seq 1000000 >lines
-for subject in ${*:-raft raft_with_tls replica bully tcp udp pool dht sync netsim}; do
+[ $# -gt 0 ] || set -- raft raft_with_tls replica bully tcp udp pool dht sync netsim
+for subject; do
     echo "training: $subject"
     "train_$subject"
-    end_servers
+    stop_servers
 done

@@ -12,7 +12,7 @@ usage() {
 usage: scripts/pgo.sh
 
 Builds the profile 'dist' with counters, runs scripts/pgo-load.sh, and builds again with the counts. Writes 'netbelt' with the queue and
-a link for each tool to target/trained, and prints that directory.
+a link for each tool to target/trained, and prints that directory. Further flags for rustc come only from RUSTFLAGS.
 
 Needs Linux, openssl, and llvm-profdata with the major version of LLVM in 'rustc -vV': from 'rustup component add llvm-tools', or on the
 PATH (conda-forge: llvm-tools). Exits with 3 without them.
@@ -42,7 +42,7 @@ command -v openssl >/dev/null || lacks openssl
 build() {
     # The encoded form allows spaces in a path.
     # shellcheck disable=SC2086 # cargo also splits RUSTFLAGS at spaces
-    flags=$(printf '%s\037' ${CARGO_ENCODED_RUSTFLAGS:+"$CARGO_ENCODED_RUSTFLAGS"} ${RUSTFLAGS:-} "$1")
+    flags=$(printf '%s\037' ${RUSTFLAGS:-} "$1")
     CARGO_ENCODED_RUSTFLAGS=${flags%?} \
         cargo build --target-dir "$work" --target "$host" --profile dist --locked --features nats --bin netbelt || fail "the build failed"
     mkdir "$2"
@@ -54,9 +54,9 @@ work=$root/target/train out=$root/target/trained
 rm -rf "$work/counting" "$work/counts" "$out"
 find_load
 build -Cprofile-generate "$work/counting"
-# With %m, all processes add their counts to one file.
-LLVM_PROFILE_FILE=$work/counts/%m.profraw NETBELT_BIN=$work/counting WRITE_LOAD=$WRITE_LOAD scripts/pgo-load.sh >&2 ||
-    fail "the training failed"
+# With %m, all processes add their counts to one file. Variables such as NETBELT_PORTABLE would train other code.
+env -i PATH="$PATH" TMPDIR="${TMPDIR:-/tmp}" LLVM_PROFILE_FILE="$work/counts/%m.profraw" NETBELT_BIN="$work/counting" \
+    WRITE_LOAD="$WRITE_LOAD" scripts/pgo-load.sh >&2 || fail "the training failed"
 "$profdata" merge --output "$work/netbelt.profdata" "$work"/counts/*.profraw || fail "$profdata cannot read the counts"
 build "-Cprofile-use=$work/netbelt.profdata" "$out"
 echo "$out"

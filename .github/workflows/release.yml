@@ -36,7 +36,7 @@ jobs:
           grep -Fx "## ${GITHUB_REF_NAME#v}" CHANGELOG.md
       - run: apt-get update && apt-get install -y --no-install-recommends etcd-client iproute2 jq lintian
       - run: rustup target add wasm32-unknown-unknown && rustup component add llvm-tools
-      - run: scripts/release.sh
+      - run: scripts/release.sh && test -x target/trained/netbelt
       - run: scripts/checks/report.sh --allow .ci/skips tests/packages.sh target/packages
       - uses: actions/upload-artifact@v4
         with:
