@@ -6,7 +6,7 @@ use std::path::Path;
 use regex::bytes::{Regex, RegexBuilder};
 
 /// The scripts, by the start of their names, that are for Linux.
-const LINUX_SCRIPTS: [&str; 14] = [
+const LINUX_SCRIPTS: [&str; 15] = [
     "chaos",
     "check",
     "dht-nat",
@@ -16,6 +16,7 @@ const LINUX_SCRIPTS: [&str; 14] = [
     "macos",
     "mutants",
     "notices",
+    "pgo",
     "play",
     "portable",
     "release",
