@@ -3,8 +3,8 @@
 set -eu
 
 # Duration of the first build on two cores, without and with --fast.
-build_minutes=5
-fast_minutes=9
+build_minutes='5 to 20'
+fast_minutes='9 to 30'
 
 root=$(cd "$(dirname "$0")/.." && pwd)
 profile=release
@@ -21,7 +21,7 @@ IFS='
 usage() {
     cat <<END
 usage: scripts/install.sh [--prefix DIR]                installs the tools in DIR/bin, and completions, schemas and the manual in DIR/share
-       scripts/install.sh --fast [--prefix DIR]         the same with the fastest binaries: up to a quarter faster, and a longer build
+       scripts/install.sh --fast [--prefix DIR]         the same with link-time optimisation: up to a tenth faster, and a longer build
        scripts/install.sh --units [--prefix DIR]        also installs systemd units; for /usr and /usr/local, it creates their users
        scripts/install.sh [--prefix DIR] TOOL...        builds and installs only tcp-echo, udp-listen, udp-send or worker-pool
        scripts/install.sh --uninstall [--prefix DIR]    removes what the installation created below DIR
@@ -104,7 +104,7 @@ build() {
     # One command for several tools would give each the features of the others.
     for tool in $alone; do run_cargo --package netbelt-standalone --features "$tool" --example "$tool"; done
     [ -z "$alone" ] || return 0
-    echo "The first build takes about $build_minutes minutes on two cores."
+    echo "The first build takes $build_minutes minutes on two cores."
     run_cargo --bin netbelt
     "$root/scripts/play.sh" >/dev/null || echo "Without that file, netsim play lacks the bugs of its menu 'Break a rule'."
 }
