@@ -23,8 +23,9 @@ pub(super) fn write(command: Command, dir: &Path) -> io::Result<()> {
 
 fn write_pages(command: &Command, dir: &Path) -> io::Result<()> {
     // The tools inside `netbelt` write their own pages.
-    let is_tool =
-        |subcommand: &Command| command.get_name() == "netbelt" && !matches!(subcommand.get_name(), "cluster" | "etcd");
+    let is_tool = |subcommand: &Command| {
+        command.get_name() == "netbelt" && !matches!(subcommand.get_name(), "cluster" | "etcd" | "etcdutl")
+    };
     for subcommand in command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set() && !is_tool(subcommand)) {
         write_pages(subcommand, dir)?;
     }

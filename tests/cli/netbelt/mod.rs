@@ -249,6 +249,10 @@ fn man_page_refers_to_the_pages_of_the_tools() {
     call(&["--generate", share.path().to_str().unwrap()]).expect(0);
     let page = fs::read_to_string(share.path().join("man/man1/netbelt.1")).unwrap();
     assert!(page.contains("\ntcp\\-echo(1)\n") && page.contains("\nnetbelt\\-cluster(1)\n"), "{page}");
+    for name in page.replace(r"\-", "-").lines().filter_map(|line| line.strip_suffix("(1)")) {
+        let is_tool = netbelt::programs::ALL.iter().any(|(tool, _)| *tool == name);
+        assert!(is_tool || share.path().join(format!("man/man1/{name}.1")).is_file(), "{name} has no page");
+    }
 }
 
 #[test]
