@@ -13,7 +13,7 @@ pub enum PartnerError {
     Ssh(#[from] ssh::Error),
     #[error(transparent)]
     Mismatch(#[from] Mismatch),
-    /// The reason comes from [`Terms::decide`].
+    /// The reason comes from [`Terms::decide`](super::meeting::Terms::decide).
     #[error("{0}")]
     Refused(String),
     #[error("sync-peer for {target} is too old to {task}")]
