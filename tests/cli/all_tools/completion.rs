@@ -72,7 +72,8 @@ fn bash_completes_paths() {
 #[test]
 fn zsh_completes_paths() {
     if has(&["zsh"]) {
-        let setup = r#"PS1="ready> "; bindkey -e; fpath=($PWD/share/zsh/* $fpath); autoload -U compinit; compinit -uD"#;
+        let setup =
+            r#"PS1="ready> "; bindkey -e; fpath=($PWD/share/zsh/* $fpath); autoload -U compinit; compinit -u -D"#;
         assert_completes(&format!("echo '{setup}' >.zshrc; ZDOTDIR=$PWD exec zsh -d -i"));
     }
 }
