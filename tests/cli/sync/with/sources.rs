@@ -59,6 +59,10 @@ fn half_copied_source_needs_a_confirmation_but_a_whole_copy_does_not() {
     site.back_up("");
     site.shell("mv docs first; cp -a first docs; mv docs/d docs/renamed");
     assert_eq!(site.back_up(""), "");
+    // The portable code reads no birth times, and relies on APFS not to reuse inode numbers. The links imitate that.
+    if !netbelt_os::has_linux_calls() {
+        site.shell("mkdir held; for file in $(find docs -type f); do ln $file held/$(echo $file | tr / -); done");
+    }
     site.shell("cp -a docs second; rm -r docs/*; cp -a second/renamed docs");
     site.run("once docs --with b --send-only").expect(1).expect_stderr(&["--yes-delete 10"]);
     site.shell("mv docs third; mkdir docs; cp -a second/renamed docs");
