@@ -6,3 +6,4 @@ mod sync;
 mod tools;
 mod v0_2_0;
 mod v0_3_0;
+mod v0_5_0;
