@@ -22,6 +22,7 @@ CHANGES = {
     r"IsClientAutoTLS: true, ": "",
     r'cfg\.BasePeerScheme = "unix"': "",
     r't\.Run\("(client)?v2", func.*': r"\g<0> t.SkipNow()",
+    r'"%s removed from cluster %s"': '"%16s removed from cluster %16s"',
 }
 WITH_KEY = ("TestCtlV3MemberRemoveClientTLS",)
 PROGRAM = PACKAGE / f"{zlib.crc32(repr(CHANGES).encode()):x}.test"
@@ -77,8 +78,8 @@ TESTS = [name for name in ALL if not subject_of(name, LEFT_OUT)]
 
 
 class EndToEnd(Suite):
-    # They allow etcdctl 100 ms to start, or a watch 150 ms of delay, so they need an idle machine.
-    alone = ("TestCtlV3Elect", "TestCtlV3Lock", *(name for name in TESTS if "WatchDelay" in name))
+    # They allow etcdctl 100 ms to start, a watch 150 ms of delay, or 100 curls 3 s to connect, so they need an idle machine.
+    alone = ("TestCtlV3Elect", "TestCtlV3Lock", *(name for name in TESTS if re.search("WatchDelay|Limit_TLS_Medium", name)))
 
     def reason_for(self, store, name, _outcome):
         return subject_of(name, FAILURES[store])
