@@ -26,6 +26,8 @@
 #   0.5.0/state        state    the first that stores the ids of contacts; only state.json
 #   0.5.0/cache        cache    the same
 #   0.5.0/runs         runs     the first whose backups store limits and runs
+#   0.5.0/linked       linked   the same
+#   0.5.0/named        named    the first with `netbelt etcdutl`
 set -eu
 name=make.sh
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -223,6 +225,18 @@ added() {
     add 4 true
     call list {} | jq -c '.members[]' >"$sample/members.jsonl"
     for id in one two; do stop $id KILL; done
+    pack one.etcd two.etcd
+}
+
+# Directories from `netbelt etcdutl` that no member has opened yet: one.etcd has no name, and two.etcd is the only member.
+named() {
+    start old raft-node --id n1 --listen 127.0.0.1:21911 --data-dir old
+    raft-ctl --nodes 127.0.0.1:21911 -q --timeout 60s set saved 1
+    raft-ctl --nodes 127.0.0.1:21911 -q snapshot --out whole.backup
+    stop old
+    netbelt etcdutl snapshot restore whole.backup --data-dir one.etcd
+    netbelt etcdutl snapshot restore whole.backup --name two --initial-cluster two=http://127.0.0.1:21922 \
+        --initial-advertise-peer-urls http://127.0.0.1:21922
     pack one.etcd two.etcd
 }
 
@@ -430,7 +444,7 @@ zero_reserve() {
     for piece in "$1"/.sync/reserve/*; do dd if=/dev/zero of="$piece" bs="$(wc -c <"$piece")" count=1 conv=notrunc status=none; done
 }
 
-# A backup with stored limits and two runs, and a repository with a rule on standby. The state of the link is only a cache.
+# A backup with stored limits and two runs, and a repository with a rule on standby.
 runs() {
     mkdir -p source/.git
     echo first >source/note
@@ -443,6 +457,26 @@ runs() {
     sed -i "s|\"[^\"]*:$work|\"PLACE|" source/.sync/peers.jsonl backup/.sync/peers.jsonl backup/.sync/runs.jsonl
     for peer in source backup; do zero_reserve $peer; done
     pack source backup
+}
+
+# The state of a link, with a `forget` that the backup lacks. The second run was incomplete, because the backup's disk was full. Needs root.
+linked() {
+    mkdir source backup disk
+    echo first >source/note
+    echo secret >source/key
+    unshare -m sh -ec 'mount -t tmpfs -o size=4m tmpfs backup
+        sync-peer once source --with backup --send-only --keep 36500d
+        seq 900000 >source/note
+        sync-peer once source --with backup --send-only || cp -a backup/. disk'
+    mv -T disk backup
+    echo third >source/note
+    sync-peer forget source key
+    for state in backup netbelt/sync-peer/*; do sed -i "s|\"[^\"]*:$work|\"PLACE|" "$state/.sync/peers.jsonl" "$state/.sync/runs.jsonl"; done
+    # Paths are lists of bytes.
+    jq -c . "$state/.sync/link.json" | sed "s|$(jq -rn --arg work "$work" '$work | explode | join(",")')|WORK|g" >link.json
+    cp link.json "$state/.sync"
+    for peer in backup "$state"; do zero_reserve "$peer"; done
+    pack source backup netbelt
 }
 
 # A source and its backup, at rest and with a pinned ignore rule. The backup has a deleted file and a reverted edit.

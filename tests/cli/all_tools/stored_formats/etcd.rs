@@ -76,3 +76,15 @@ fn added_etcd_members_keep_ids_roles_and_urls() {
     let role = |member: &Value| ["ID", "name", "isLearner"].map(|field| member[field].clone());
     assert!(list(&two).iter().map(role).eq(stored.iter().map(role)));
 }
+
+#[test]
+fn restored_etcd_member_takes_from_its_start_only_what_the_restore_has_not_named() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack("0.5.0/named", dir.path());
+    let unnamed = starter(dir.path())(0);
+    assert_eq!(unnamed.request("GET", "/status", "").expect(200).json()["nodeId"], "one");
+
+    let alone = starter(dir.path())(1);
+    alone.wait_healthy();
+    assert_eq!(alone.value("saved").as_deref(), Some("1"));
+}

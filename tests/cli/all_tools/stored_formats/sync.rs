@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::Value;
@@ -160,6 +160,26 @@ fn sync_peer_keeps_limits_runs_and_rules_on_standby() {
     assert!(!dir.join("backup/notes.own").exists());
 }
 
+#[test]
+fn sync_peer_keeps_incomplete_run_and_pending_forget_of_a_link() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = &dir.path().canonicalize().unwrap();
+    unpack("0.5.0/linked", dir);
+    let link = fs::read_dir(dir.join("netbelt/sync-peer")).unwrap().next().unwrap().unwrap().path();
+    let bytes = format!("{:?}", dir.as_os_str().as_encoded_bytes());
+    edit(&link.join(".sync/link.json"), "WORK", bytes.trim_matches(['[', ']']));
+    set_place([link, dir.join("backup")], dir);
+    let sync = |words: &str| run(in_dir(sync_peer(), dir, &words.split(' ').collect::<Vec<_>>())).expect(0);
+    let runs = json_lines(&sync("runs source --json").stdout);
+    assert_eq!(runs.len(), 2);
+    sync(&format!("restore old note --with backup --at {}", runs[1]["time"].as_str().unwrap()));
+    assert_eq!(fs::read_to_string(dir.join("old/note")).unwrap(), "first\n");
+    let find_secret = || run(in_dir(Command::new("grep"), dir, &["-rl", "secret", "backup"]));
+    find_secret().expect(0);
+    sync("once source --with backup --send-only");
+    find_secret().expect(1);
+}
+
 /// A directory that counted as a copy would not publish the deletion.
 #[test]
 fn sync_peer_recognises_stored_exfat_volume() {
@@ -175,8 +195,12 @@ fn sync_peer_recognises_stored_exfat_volume() {
 
 fn unpack_pair(sample: &str, target: &str, dir: &Path) {
     unpack(sample, dir);
+    set_place([dir.join("source"), dir.join(target)], dir);
+}
+
+fn set_place(peers: [PathBuf; 2], dir: &Path) {
     let place = format!("{}:{}", netbelt_os::machine::host_name(), dir.display());
-    for peer in ["source", target] {
-        edit(&dir.join(peer).join(".sync/peers.jsonl"), "PLACE", &place);
+    for peer in peers {
+        edit(&peer.join(".sync/peers.jsonl"), "PLACE", &place);
     }
 }
