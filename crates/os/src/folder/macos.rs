@@ -12,5 +12,9 @@ pub(super) fn lacks_modes(directory: impl AsFd, _mode: u32) -> io::Result<bool> 
 
 /// A driver that ignored `RENAME_SWAP` would overwrite the user's file, so only APFS gets that flag.
 pub(super) fn may_exchange(directory: impl AsFd) -> bool {
+    is_apfs(directory)
+}
+
+pub(super) fn is_apfs(directory: impl AsFd) -> bool {
     fstatfs(directory).is_ok_and(|stat| stat.filesystem_type_name() == "apfs")
 }

@@ -32,7 +32,7 @@ pub use contents::{
     can_flush_all, copy_range, flush_all, flush_and_evict, next_data, reopen, send_to_device, share, widen_pipe,
 };
 pub use directory_watches::DirectoryWatches;
-pub use entries::{for_each_entry, open_below, rename, search_flags, short_path, status, status_at};
+pub use entries::{for_each_entry, has_unique_inode, open_below, rename, search_flags, short_path, status, status_at};
 pub use tree_watch::{Extent, TreeWatch};
 pub use types::{Event, EventKind, Interest, Status};
 pub use writers::{can_find_writers, have_writers};

@@ -138,6 +138,12 @@ pub trait FileSystem {
         None
     }
 
+    /// Returns false if a removed file may have had the same [`Stat::inode`], as on NFS 3, which reports no birth times.
+    #[doc(hidden)]
+    fn has_unique_inode(&self, _path: &RelPath) -> bool {
+        true
+    }
+
     /// Returns the path of the root, unless the disk is simulated.
     #[doc(hidden)]
     fn real_path(&self) -> Option<&Path> {

@@ -382,6 +382,10 @@ impl FileSystem for Disk {
         *self.lasting_id.get_or_init(|| if self.is_source() { None } else { volume::lasting_id(self, &self.path) })
     }
 
+    fn has_unique_inode(&self, path: &RelPath) -> bool {
+        self.open_parent(path).is_ok_and(|(directory, name)| os::has_unique_inode(&directory, name))
+    }
+
     fn real_path(&self) -> Option<&Path> {
         Some(&self.path)
     }

@@ -1,13 +1,13 @@
-//! Recognises the files and directories that the user has renamed.
+//! Recognises the files and directories that the user has renamed, or replaced with a copy.
 
 use crate::sync::index::Stamp;
 use crate::sync::shared::Shared;
 
-use crate::folder::FileSystem;
+use crate::folder::{FileSystem, Stat};
 use crate::merge::{Entry, RelPath};
 
 /// Detects a rename by inode. Returns the old path, the entry, and a flag that is true if the content is certainly unchanged. The flag
-/// is false if the file was indexed so soon after a write that the timestamp could hide a second write.
+/// is false if the file was indexed so soon after a write that the timestamp could hide a second write, or if its inode may be reused.
 pub(super) fn detect_rename<F: FileSystem>(
     shared: &Shared<F>,
     path: &RelPath,
@@ -15,14 +15,29 @@ pub(super) fn detect_rename<F: FileSystem>(
 ) -> Option<(RelPath, Entry, bool)> {
     shared.index.with_inode(stamp.inode).filter(|from| *from != path).find_map(|from| {
         let known = shared.index.get(from)?;
-        let is_moved = known.stamp.is_some_and(|before| before.equals_except_ctime(stamp));
+        let before = known.stamp.filter(|before| before.equals_except_ctime(stamp))?;
         let Entry::File { content, size, .. } = known.on_disk.entry else { return None };
         let entry = Entry::File { content, size, mode: stamp.mode, mtime: stamp.mtime };
         // A source on FAT or exFAT has no lasting id, which would show that a mount has reassigned its inodes.
         let has_lasting_inode = || !shared.disk.is_source() || shared.disk.keeps_modes(&RelPath::root());
-        (is_moved && matches!(shared.disk.find(from), Ok(None)))
-            .then(|| (from.clone(), entry, !known.is_racy && has_lasting_inode()))
+        let is_certain = || !known.is_racy && has_lasting_inode() && !may_be_reused(shared, path, &before, stamp);
+        matches!(shared.disk.find(from), Ok(None)).then(|| (from.clone(), entry, is_certain()))
     })
+}
+
+/// Returns true if another file of equal size seems to have replaced the indexed one.
+pub(super) fn is_copy<F: FileSystem>(shared: &Shared<F>, path: &RelPath, stat: &Stat) -> bool {
+    let now = Stamp::of(stat);
+    shared.index.get(path).and_then(|known| known.stamp).is_some_and(|before| {
+        // A nightly `cp -al` changes the ctime of every file too.
+        before.size == now.size
+            && (before.inode != now.inode || stat.links == 1 && may_be_reused(shared, path, &before, &now))
+    })
+}
+
+/// Returns true if two stamps with equal inodes may belong to different files.
+fn may_be_reused<F: FileSystem>(shared: &Shared<F>, path: &RelPath, before: &Stamp, now: &Stamp) -> bool {
+    before.ctime != now.ctime && !shared.disk.has_unique_inode(path)
 }
 
 /// Returns the old path of a file that has just been read, if it was renamed.

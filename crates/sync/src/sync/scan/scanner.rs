@@ -2,7 +2,7 @@
 //!
 //! - A file's timestamps are checked after each read. If the file changed during the read, it is read again later. An open file is read
 //!   after its writer has closed it or has paused, and at the latest after `MAX_WRITER_WAIT`.
-//! - A file that was only renamed is not read again.
+//! - A file that was only renamed is not read again, if its inode proves that.
 //! - After a crash, files that sync-peer itself wrote do not count as local changes.
 
 use std::collections::{BTreeSet, VecDeque};
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use rustix::io::Errno;
 
-use super::renames::{detect_rename, old_directory, old_file};
+use super::renames::{detect_rename, is_copy, old_directory, old_file};
 use crate::folder::{FileHasher, FileSystem, Kind, Manifest, Stat, WHOLE, is_absent};
 use crate::merge::path_map::PathMap;
 use crate::merge::{ContentId, Entry, OnDisk, PRIVATE, RelPath};
@@ -362,21 +362,20 @@ impl<F: FileSystem> Scanner<F> {
                 let mode = if is_closed { stamp.mode | 0o500 } else { stamp.mode };
                 self.classify(shared, path, Entry::Directory { mode }, stamp, None);
             }
-            Kind::File => self.check_file(shared, path, stamp, check)?,
+            Kind::File => self.check_file(shared, path, stat, check)?,
         }
         Ok(())
     }
 
-    fn check_file(&mut self, shared: &mut Shared<F>, path: &RelPath, stamp: Stamp, check: Check) -> io::Result<()> {
-        let (now, wall) = (shared.clock.now, shared.clock.wall);
+    fn check_file(&mut self, shared: &mut Shared<F>, path: &RelPath, stat: &Stat, check: Check) -> io::Result<()> {
+        let (now, wall, stamp) = (shared.clock.now, shared.clock.wall, Stamp::of(stat));
         // A listing can meet a file again that is not indexed yet. Without a report of a write, there is no writer to wait for.
         let is_read = shared.todo.unpublished().get(path).is_some_and(|found| found.stamp == Some(stamp))
             || self.hashing.iter().any(|hashing| hashing.path == *path && hashing.stamp == stamp);
         if is_read && check.writer == Writer::Unknown {
             return Ok(());
         }
-        let is_copy = |before: Stamp| before.inode != stamp.inode && before.size == stamp.size;
-        if shared.disk.is_source() && shared.index.get(path).and_then(|known| known.stamp).is_some_and(is_copy) {
+        if shared.disk.is_source() && is_copy(shared, path, stat) {
             shared.guard.on_copied(stamp.inode);
         }
         let rename = detect_rename(shared, path, &stamp);
