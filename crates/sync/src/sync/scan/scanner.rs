@@ -41,7 +41,8 @@ const SPELLING_LIFE: Duration = Duration::from_millis(10);
 
 pub(in crate::sync) struct Hashing<F: FileSystem> {
     path: RelPath,
-    file: F::File,
+    /// `None` while other files are ahead in the queue, which can be longer than the limit of open files.
+    file: Option<F::File>,
     hasher: FileHasher,
     pub(in crate::sync) stamp: Stamp,
     check: Check,
@@ -418,17 +419,7 @@ impl<F: FileSystem> Scanner<F> {
         if self.hashing.iter().any(|hashing| hashing.path == *path) {
             return Ok(()); // `finish_hashing` detects further changes
         }
-        let file = match shared.disk.open(path) {
-            Ok(file) => file,
-            Err(error) if is_absent(&error) || error.kind() == io::ErrorKind::InvalidInput => {
-                shared.todo.set_check(path.clone(), check); // the path was removed or changed its type
-                return Ok(());
-            }
-            Err(error) => {
-                shared.record_error(path.clone(), &error);
-                return Ok(());
-            }
-        };
+        let Some(file) = open(shared, path, check) else { return Ok(()) };
         let old = match shared.index.get(path).map(|known| &known.on_disk.entry) {
             Some(Entry::File { content, .. }) if stamp.size > MAX_ONE_STEP_SIZE => {
                 shared.store.manifest(&shared.disk, *content)?
@@ -436,13 +427,13 @@ impl<F: FileSystem> Scanner<F> {
             _ => None,
         };
         let hasher = FileHasher::new(stamp.size, &old.unwrap_or_default());
-        let mut hashing = Hashing { path: path.clone(), file, hasher, stamp, check, first_pass: None };
+        let mut hashing = Hashing { path: path.clone(), file: None, hasher, stamp, check, first_pass: None };
         if stamp.size > MAX_ONE_STEP_SIZE {
-            self.hashing.push_back(hashing);
+            self.hashing.push_back(Hashing { file: self.hashing.is_empty().then_some(file), ..hashing });
             return Ok(());
         }
         loop {
-            match hashing.hasher.work(&shared.disk, &hashing.file, &mut shared.buffer) {
+            match hashing.hasher.work(&shared.disk, &file, &mut shared.buffer) {
                 Ok(true) => {}
                 Ok(false) => break,
                 Err(error) => {
@@ -451,7 +442,7 @@ impl<F: FileSystem> Scanner<F> {
                 }
             }
         }
-        self.finish_hashing(shared, hashing)
+        self.finish_hashing(shared, hashing, file)
     }
 
     /// Decides whether a scanned entry is a change by the user, and if so queues it for sending to peers. Other entries only go into the
@@ -535,8 +526,8 @@ impl<F: FileSystem> Scanner<F> {
     }
 
     /// Checks whether a file that was just hashed is a change by the user. If the file changed during the read, schedules a retry instead.
-    fn finish_hashing(&mut self, shared: &mut Shared<F>, hashing: Hashing<F>) -> io::Result<()> {
-        let Hashing { path, file, hasher, stamp, check, first_pass } = hashing;
+    fn finish_hashing(&mut self, shared: &mut Shared<F>, hashing: Hashing<F>, file: F::File) -> io::Result<()> {
+        let Hashing { path, hasher, stamp, check, first_pass, .. } = hashing;
         // A file that is read in one step was at its path a moment ago.
         let is_same = stamp.size <= MAX_ONE_STEP_SIZE
             && first_pass.is_none()
@@ -552,6 +543,7 @@ impl<F: FileSystem> Scanner<F> {
             });
         if let Some(manifest) = manifest.as_ref().filter(|_| grows_slowly && first_pass.is_none()) {
             let (hasher, first_pass) = (FileHasher::new(stamp.size, manifest), Some(manifest.content()));
+            let file = self.hashing.is_empty().then_some(file);
             self.hashing.push_back(Hashing { path, file, hasher, stamp, check, first_pass });
             return Ok(());
         }
@@ -588,11 +580,12 @@ impl<F: FileSystem> Scanner<F> {
     /// Hashes the next part of a large file. Returns false if no file is being hashed.
     pub(in crate::sync) fn hash_some(&mut self, shared: &mut Shared<F>) -> io::Result<bool> {
         let Some(mut hashing) = self.hashing.pop_front() else { return Ok(false) };
+        let Some(file) = hashing.file.take().or_else(|| self.reopen(shared, &hashing)) else { return Ok(true) };
         for _ in 0..BYTES_PER_STEP / shared.buffer.len() {
-            match hashing.hasher.work(&shared.disk, &hashing.file, &mut shared.buffer) {
+            match hashing.hasher.work(&shared.disk, &file, &mut shared.buffer) {
                 Ok(true) => {}
                 Ok(false) => {
-                    self.finish_hashing(shared, hashing)?;
+                    self.finish_hashing(shared, hashing, file)?;
                     return Ok(true);
                 }
                 Err(error) => {
@@ -601,13 +594,35 @@ impl<F: FileSystem> Scanner<F> {
                 }
             }
         }
-        self.hashing.push_front(hashing);
+        self.hashing.push_front(Hashing { file: Some(file), ..hashing });
         Ok(true)
+    }
+
+    /// Opens a file whose turn has come. If another file has taken its path, checks that path again instead.
+    fn reopen(&mut self, shared: &mut Shared<F>, hashing: &Hashing<F>) -> Option<F::File> {
+        let file = open(shared, &hashing.path, hashing.check)?;
+        if shared.disk.stat_file(&file).is_ok_and(|stat| stat.inode != hashing.stamp.inode) {
+            self.check_later(shared, hashing.path.clone(), BUSY_DELAY, hashing.check);
+            return None;
+        }
+        Some(file)
     }
 
     pub(super) fn check_later(&mut self, shared: &mut Shared<F>, path: RelPath, after: Duration, check: Check) {
         shared.todo.set_check(path, Check { due: shared.clock.now + after, ..check });
     }
+}
+
+/// On failure, records the error or schedules another check.
+fn open<F: FileSystem>(shared: &mut Shared<F>, path: &RelPath, check: Check) -> Option<F::File> {
+    match shared.disk.open(path) {
+        Ok(file) => return Some(file),
+        Err(error) if is_absent(&error) || error.kind() == io::ErrorKind::InvalidInput => {
+            shared.todo.set_check(path.clone(), check); // the path was removed or changed its type
+        }
+        Err(error) => shared.record_error(path.clone(), &error),
+    }
+    None
 }
 
 pub(super) fn missing_sync_dir_error() -> io::Error {
