@@ -20,23 +20,28 @@ impl Mount {
 
     /// Mounts an exFAT file system, which is case-insensitive.
     pub(crate) fn exfat(path: &Path) -> Option<Self> {
-        Self::image(path, 32 << 20, "mkfs.exfat", "exfat-fuse")
+        Self::image(path, 32 << 20, &["mkfs.exfat"], "exfat-fuse")
     }
 
     /// Mounts an XFS file system, on which files can share blocks.
     pub(crate) fn xfs(path: &Path) -> Option<Self> {
-        Self::image(path, 320 << 20, "mkfs.xfs", "xfs")
+        Self::image(path, 320 << 20, &["mkfs.xfs"], "xfs")
+    }
+
+    /// Mounts an ext4 file system whose inodes have no room for a birth time. With a journal, it reuses their numbers at once.
+    pub(crate) fn without_birth_times(path: &Path) -> Option<Self> {
+        Self::image(path, 32 << 20, &["mkfs.ext4", "-j", "-I", "128"], "ext4")
     }
 
     /// Creates a file system in the image file `<path>.img` and mounts it at `path`.
-    fn image(path: &Path, bytes: u64, mkfs: &str, kind: &str) -> Option<Self> {
+    fn image(path: &Path, bytes: u64, mkfs: &[&str], kind: &str) -> Option<Self> {
         fs::create_dir_all(path).unwrap();
         let image = path.with_extension("img");
         File::create(&image).unwrap().set_len(bytes).unwrap();
-        match Command::new(mkfs).arg(&image).output() {
+        match Command::new(mkfs[0]).args(&mkfs[1..]).arg(&image).output() {
             Ok(output) if output.status.success() => {}
             Ok(_) | Err(_) => {
-                crate::common::skip(mkfs);
+                crate::common::skip(mkfs[0]);
                 return None;
             }
         }

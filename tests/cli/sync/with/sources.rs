@@ -59,10 +59,6 @@ fn half_copied_source_needs_a_confirmation_but_a_whole_copy_does_not() {
     site.back_up("");
     site.shell("mv docs first; cp -a first docs; mv docs/d docs/renamed");
     assert_eq!(site.back_up(""), "");
-    // The portable code reads no birth times, and relies on APFS not to reuse inode numbers. The links imitate that.
-    if !netbelt_os::has_linux_calls() {
-        site.shell("mkdir held; for file in $(find docs -type f); do ln $file held/$(echo $file | tr / -); done");
-    }
     site.shell("cp -a docs second; rm -r docs/*; cp -a second/renamed docs");
     site.run("once docs --with b --send-only").expect(1).expect_stderr(&["--yes-delete 10"]);
     site.shell("mv docs third; mkdir docs; cp -a second/renamed docs");
@@ -70,6 +66,47 @@ fn half_copied_source_needs_a_confirmation_but_a_whole_copy_does_not() {
     assert_eq!(tree(&site.path("b")), tree(&site.path("second")));
     site.back_up("--yes-delete 10");
     assert_eq!(site.shell("ls b; ls state/*/* | wc -l"), "renamed 1");
+}
+
+#[test]
+fn reused_inode_is_no_proof_of_a_rename() {
+    let site = Site::new();
+    let Some(_disk) = Mount::without_birth_times(&site.path("docs")) else { return };
+    // A file that was indexed within 2 s of a write would be read again in any case.
+    let inode = site.shell("echo old >docs/old; seq 200000 >docs/large; sleep 2; stat -c %i docs/old");
+    site.back_up("");
+    let large = site.shell("stat -c %i b/large");
+    site.shell("echo new >new; touch -r docs/old new; rm docs/old; cp -p new docs; mv docs/large docs/moved");
+    assert_eq!(site.shell("stat -c %i docs/new"), inode);
+    site.back_up("");
+    assert_eq!(site.shell("cat b/new"), "new");
+    assert_eq!(site.shell("stat -c %i b/moved"), large, "a real rename stays one");
+}
+
+#[test]
+fn reused_inodes_count_as_copies_but_new_hard_links_do_not() {
+    let copy = "cp -a docs/d .; for n in $(seq 10); do rm docs/d/$n; cp -p d/$n docs/d; done";
+    for (change, code) in [(copy, 1), ("cp -al docs/d docs/links", 0), (":", 0)] {
+        let site = Site::new();
+        let Some(_disk) = Mount::without_birth_times(&site.path("docs")) else { return };
+        site.shell("mkdir docs/d; for n in $(seq 10); do echo d$n >docs/d/$n; echo $n >docs/$n; done");
+        site.back_up("--ignore links");
+        let inodes = site.shell("ls -i docs/d");
+        site.shell(&format!("sleep 1; {change}; rm docs/[0-9]*")); // the disk stores whole seconds
+        assert_eq!(site.shell("ls -i docs/d"), inodes);
+        site.run("once docs --with b --send-only --ignore links").expect(code);
+        assert_eq!(site.path("b/1").exists(), code == 1, "{change}");
+    }
+}
+
+#[test]
+fn source_may_have_more_large_files_than_descriptors() {
+    let site = Site::new();
+    site.shell("mkdir docs; for n in $(seq 200); do dd if=/dev/null of=docs/$n bs=1025 seek=1024 2>&1; done");
+    site.shell("sleep 2"); // each new file would wait for its writer, so they would not queue up
+    let log = site.shell("ulimit -n 128; host/bin/sync-peer once docs --with b --send-only 2>&1");
+    assert!(!log.contains("open files"), "{log}");
+    assert_eq!(site.shell("ls b | wc -l"), "200");
 }
 
 #[test]
