@@ -90,7 +90,7 @@ impl<F: FileSystem> Engine<F> {
                 self.shared.drop_doubtful_dormant();
             }
             self.shared.recovery.on_scan_complete();
-            self.shared.index.end_recovery();
+            self.shared.index.end_recovery(&self.shared.disk);
         }
     }
 

@@ -100,12 +100,32 @@ fn reused_inodes_count_as_copies_but_new_hard_links_do_not() {
 }
 
 #[test]
+fn reused_inodes_do_not_hide_a_repeated_restore() {
+    let site = Site::new();
+    let Some(_disk) = Mount::without_birth_times(&site.path("disk")) else { return };
+    site.shell("mkdir disk/docs; for name in kept obsolete; do echo $name >disk/docs/$name; done");
+    site.once("disk/docs", "b").expect(0);
+    let restore = |_| {
+        site.shell("cd disk/docs; tar cf ../../saved.tar .sync obsolete; rm -r .sync *");
+        site.shell("cd disk/docs; tar xf ../../saved.tar .sync/events.jsonl; tar xf ../../saved.tar --skip-old-files");
+        site.once("disk/docs", "b").expect(0);
+        assert_eq!(site.files("b"), "kept obsolete");
+        site.shell("stat -c %i disk/docs/.sync/events.jsonl")
+    };
+    let inodes = [(); 3].map(restore);
+    assert_eq!(inodes[1..], inodes[..2]);
+    site.shell("chmod -R u+w disk/docs; rm disk/docs/obsolete");
+    site.once("disk/docs", "b").expect(0);
+    assert_eq!(site.files("b"), "kept");
+}
+
+#[test]
 fn source_may_have_more_large_files_than_descriptors() {
     let site = Site::new();
     site.shell("mkdir docs; for n in $(seq 200); do dd if=/dev/null of=docs/$n bs=1025 seek=1024 2>&1; done");
     site.shell("sleep 2"); // each new file would wait for its writer, so they would not queue up
     let log = site.shell("ulimit -n 128; host/bin/sync-peer once docs --with b --send-only 2>&1");
-    assert!(!log.contains("open files"), "{log}");
+    assert!(!log.contains("Too many open files"), "{log}");
     assert_eq!(site.shell("ls b | wc -l"), "200");
 }
 

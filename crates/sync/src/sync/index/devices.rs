@@ -83,12 +83,13 @@ impl<F: FileSystem> Index<F> {
         !self.was_closed && self.volume.recorded_id.is_some() && self.has_transient_inodes()
     }
 
-    /// Lets the lasting id decide whether the directory is a copy, and updates the stamps if it is not.
+    /// Lets the lasting id or the witness decide whether the directory is a copy, and updates the stamps if it is not.
     pub(super) fn follow_remount(&mut self, disk: &F) {
         /// Turns an invented inode number into one that no mount invents.
         const FOREIGN: u64 = 0x5555_5555_5555_5555;
         let Some(id) = self.volume.confirmed_id(self.recorded_log_inode) else {
-            if self.volume.id.and(self.volume.recorded_id).is_some() && !self.is_marked_copied() {
+            let is_copy = self.volume.id.and(self.volume.recorded_id).is_some() || super::witness::was_copied(disk);
+            if is_copy && !self.is_marked_copied() {
                 self.recorded_log_inode = Some(self.log_inode ^ FOREIGN);
             }
             self.volume.recorded_device = self.device;

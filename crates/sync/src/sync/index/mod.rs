@@ -16,6 +16,7 @@ pub(super) mod peek;
 mod record;
 mod transitions;
 mod unflushed;
+mod witness;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -514,7 +515,10 @@ impl<F: FileSystem> Index<F> {
     }
 
     /// Marks all interrupted changes as resolved. Called after the first full scan that follows a crash.
-    pub(super) fn end_recovery(&mut self) {
+    pub(super) fn end_recovery(&mut self, disk: &F) {
+        if self.was_copied() {
+            witness::renew(disk);
+        }
         self.recorded_log_inode = Some(self.log_inode);
         for path in std::mem::take(&mut self.unfinished) {
             self.repeat_record(&path);

@@ -1,0 +1,39 @@
+//! Recognises a repeated restore on a file system that reuses inodes.
+//!
+//! There, each `tar x` tends to give the log the same inode. So after a restore, `.sync/witness` is created anew with its own inode as its
+//! content. That inode was free after the restore, so the next restore is unlikely to give it to this file.
+
+use std::io;
+
+use crate::folder::FileSystem;
+use crate::merge::RelPath;
+
+fn path() -> RelPath {
+    RelPath::private("witness")
+}
+
+fn is_needed(disk: &impl FileSystem) -> bool {
+    disk.lasting_id().is_none() && !disk.has_unique_inode(&RelPath::private("events.jsonl"))
+}
+
+/// Returns false if the witness is missing, or if a power failure has emptied it.
+pub(super) fn was_copied(disk: &impl FileSystem) -> bool {
+    let has_other_inode = || {
+        let (file, mut inode) = (disk.open(&path())?, [0; 8]);
+        disk.read_at(&file, &mut inode, 0)?;
+        io::Result::Ok(![0, disk.stat_file(&file)?.inode].contains(&u64::from_be_bytes(inode)))
+    };
+    is_needed(disk) && has_other_inode().unwrap_or(false)
+}
+
+pub(super) fn renew(disk: &impl FileSystem) {
+    let replace = || {
+        let temporary = RelPath::private("tmp/witness");
+        let file = disk.create(&temporary)?;
+        disk.write_at(&file, &disk.stat_file(&file)?.inode.to_be_bytes(), 0)?;
+        disk.rename_over(&temporary, &path())
+    };
+    if is_needed(disk) && replace().is_err() {
+        let _ = disk.remove_file(&path()); // the old one would make each start look like a restore
+    }
+}
