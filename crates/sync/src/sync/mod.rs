@@ -269,7 +269,7 @@ impl<F: FileSystem> Engine<F> {
             next_temp: 0,
         };
         let mut engine = Self {
-            polling: Polling::new(&shared.disk),
+            polling: Polling::new(&shared.disk, clock.wall),
             kept_events: unloads.then_some(shared.index.len()),
             shared,
             scanner: Scanner::default(),

@@ -76,6 +76,15 @@ impl Barriers {
         self.own = None;
     }
 
+    /// Makes the rounds that are still reading include the changes that the next scan finds.
+    pub(in crate::sync) fn read_again(&mut self) {
+        for round in self.own.iter_mut().map(|(_, round)| round).chain(&mut self.theirs) {
+            if let Stage::Reading(changes) = &mut round.stage {
+                changes.0 = None;
+            }
+        }
+    }
+
     pub(super) fn on_reached(&mut self, number: u64, is_complete: bool) {
         if let Some((_, round)) = &mut self.own
             && round.number == number

@@ -25,7 +25,7 @@ use crate::folder::FileSystem;
 use crate::merge::{RelPath, WallTime};
 use netbelt_protocols::mutant;
 use netbelt_protocols::protocol::Time;
-use scanner::WATCHER_LATENCY;
+use scanner::{TIMESTAMP_GRANULARITY, WATCHER_LATENCY};
 
 /// Maximum number of paths that are checked before other work can run.
 const PATHS_PER_STEP: usize = 256;
@@ -34,6 +34,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(10);
 const POLL_TIME_PER_PATH: Duration = Duration::from_micros(100);
 /// The same if a scan only has to find the writes to open files.
 const WATCHED_POLL_TIME_PER_PATH: Duration = Duration::from_millis(1);
+/// Limits the scans that look for moved paths, so that `once` ends while a program keeps removing files.
+const MAX_SEARCHES: u32 = 3;
 
 pub(super) struct Polling {
     /// The tops of the trees that are not watched.
@@ -41,16 +43,31 @@ pub(super) struct Polling {
     /// True if all files are scanned, including old versions, because the watcher can miss writes.
     covers_all: bool,
     at: Time,
+    /// The scans have seen the moves up to this ctime.
+    seen_until: WallTime,
+    searches: u32,
 }
 
 impl Polling {
-    pub(super) fn new(disk: &impl FileSystem) -> Self {
-        Self { directories: BTreeSet::new(), covers_all: !disk.reports_writes(), at: Time::ZERO }
+    pub(super) fn new(disk: &impl FileSystem, now: WallTime) -> Self {
+        let seen_until = settled_before(now);
+        Self {
+            directories: BTreeSet::new(),
+            covers_all: !disk.reports_writes(),
+            at: Time::ZERO,
+            seen_until,
+            searches: 0,
+        }
     }
 
     pub(super) fn next_at(&self) -> Option<Time> {
         (self.covers_all || !self.directories.is_empty()).then_some(self.at)
     }
+}
+
+/// Returns a time that no change after `now` can get from the file system.
+const fn settled_before(now: WallTime) -> WallTime {
+    WallTime(now.0.saturating_sub(TIMESTAMP_GRANULARITY.as_nanos() as i64))
 }
 
 impl<F: FileSystem> Engine<F> {
@@ -127,6 +144,23 @@ impl<F: FileSystem> Engine<F> {
         self.polling.directories.iter().for_each(|directory| self.shared.todo.scan(now, directory.clone()));
     }
 
+    /// Scans again if the `missing` path may have moved into a directory that was already listed. Otherwise, `once` would end with only the
+    /// deletion, because it has no watcher.
+    fn search_for(&mut self, missing: &RelPath) {
+        if self.polling.directories.is_empty() || self.polling.searches == MAX_SEARCHES {
+            return;
+        }
+        let existing = |at: RelPath| Some((self.shared.disk.find(&at).ok()??.ctime, at));
+        let Some((changed, directory)) = missing.ancestors().find_map(existing) else { return };
+        let is_temporary = missing.is_in(&directory) && self.shared.index.get(missing).is_none();
+        if changed > self.polling.seen_until && !is_temporary {
+            self.polling.seen_until = changed.max(settled_before(self.shared.clock.wall));
+            self.polling.searches += 1;
+            self.shared.peers.values_mut().for_each(|peer| peer.barriers.read_again());
+            self.poll();
+        }
+    }
+
     /// Cancels the rate limits of constantly changing files, so that these files are checked immediately.
     pub fn hurry(&mut self) {
         self.shared.todo.hurry(self.shared.clock.now);
@@ -163,15 +197,21 @@ impl<F: FileSystem> Engine<F> {
             self.shared.peers.values_mut().for_each(|peer| peer.send(Message::Known(known.clone())));
         }
         let due: Vec<_> = self.shared.todo.due_checks(now).take(PATHS_PER_STEP).collect();
+        let searches = self.polling.searches;
         for (path, check) in &due {
             self.shared.todo.remove_check(path);
             match self.shared.disk.find(path) {
                 Ok(Some(stat)) => self.scanner.check_existing(&mut self.shared, path, &stat, *check)?,
-                Ok(None) => self.scanner.check_missing(&mut self.shared, path, *check),
+                Ok(None) => {
+                    self.search_for(path);
+                    self.scanner.check_missing(&mut self.shared, path, *check);
+                }
                 Err(error) => self.shared.record_error(path.clone(), &error),
             }
         }
-        self.scanner.commit_deletions(&mut self.shared)?;
+        if self.polling.searches == searches {
+            self.scanner.commit_deletions(&mut self.shared)?;
+        }
         Ok(!due.is_empty())
     }
 }

@@ -32,7 +32,7 @@ const MAX_WRITER_WAIT: Duration = Duration::from_secs(10);
 /// Time within which the file system watcher is expected to report a rename.
 pub(in crate::sync) const WATCHER_LATENCY: Duration = Duration::from_secs(1);
 /// Two writes within this time may get the same timestamp from the file system.
-const TIMESTAMP_GRANULARITY: Duration = Duration::from_secs(2);
+pub(super) const TIMESTAMP_GRANULARITY: Duration = Duration::from_secs(2);
 /// Files up to this size are hashed in one step. Larger files are hashed incrementally, between other work.
 const MAX_ONE_STEP_SIZE: u64 = 1 << 20;
 const BYTES_PER_STEP: usize = 4 << 20;

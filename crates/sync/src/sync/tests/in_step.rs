@@ -76,6 +76,22 @@ fn unwatched_directory_is_polled_and_is_scanned_for_a_status() {
 }
 
 #[test]
+fn directory_that_moves_during_an_unwatched_scan_is_not_deleted() {
+    for steps in 0..8 {
+        let mut net = Net::with_files(2, &[("a/stays", "1"), ("m/d/moves", "2")], LONG);
+        net.engine_mut(0).set_unwatched([RelPath::root()].into());
+        net.run(SHORT);
+        net.engine_mut(0).scan_all();
+        for _ in 0..steps {
+            net.step();
+        }
+        net.peers[0].disk.editor().rename_new(&path("m/d"), &path("a/d")).unwrap();
+        net.run(SHORT);
+        assert!(net.tree(1).values().any(|text| text == "2"), "after {steps} steps");
+    }
+}
+
+#[test]
 fn unreadable_file_ends_the_agreement_on_both_sides() {
     let mut net = net_with("old");
     net.peers[0].disk.set_error(path("d/a"), Some(Errno::IO));
