@@ -106,8 +106,10 @@ fn reused_inodes_do_not_hide_a_repeated_restore() {
     site.shell("mkdir disk/docs; for name in kept obsolete; do echo $name >disk/docs/$name; done");
     site.once("disk/docs", "b").expect(0);
     let restore = |_| {
-        site.shell("cd disk/docs; tar cf ../../saved.tar .sync obsolete; rm -r .sync *");
-        site.shell("cd disk/docs; tar xf ../../saved.tar .sync/events.jsonl; tar xf ../../saved.tar --skip-old-files");
+        site.shell("cd disk/docs; tar cf ../../saved.tar .sync obsolete; rm -r .sync *; sleep 2");
+        // A fixed order gives fixed inodes. The first archive has no witness.
+        site.shell("for name in events.jsonl witness key; do tar xf saved.tar -C disk/docs .sync/$name || :; done");
+        site.shell("tar xf saved.tar -C disk/docs --skip-old-files");
         site.once("disk/docs", "b").expect(0);
         assert_eq!(site.files("b"), "kept obsolete");
         site.shell("stat -c %i disk/docs/.sync/events.jsonl")

@@ -142,6 +142,7 @@ impl<F: FileSystem> Engine<F> {
                     Scan::Unwatched => self.poll(),
                     Scan::All => {
                         peer.barriers.question = Some((number, CallTime::NEXT_STEP));
+                        self.polling.searches = 0;
                         self.scan_all();
                         self.hurry();
                     }

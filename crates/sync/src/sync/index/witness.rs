@@ -21,7 +21,10 @@ pub(super) fn was_copied(disk: &impl FileSystem) -> bool {
     let has_other_inode = || {
         let (file, mut inode) = (disk.open(&path())?, [0; 8]);
         disk.read_at(&file, &mut inode, 0)?;
-        io::Result::Ok(![0, disk.stat_file(&file)?.inode].contains(&u64::from_be_bytes(inode)))
+        let stat = disk.stat_file(&file)?;
+        // FUSE can renumber a file at a rename or a mount, but that leaves the ctime near the mtime.
+        let is_made_later = stat.ctime.0.saturating_sub(stat.mtime.0) > 1_000_000_000;
+        io::Result::Ok(is_made_later && ![0, stat.inode].contains(&u64::from_be_bytes(inode)))
     };
     is_needed(disk) && has_other_inode().unwrap_or(false)
 }

@@ -45,7 +45,8 @@ pub(super) struct Polling {
     at: Time,
     /// The scans have seen the moves up to this ctime.
     seen_until: WallTime,
-    searches: u32,
+    /// The scans for moved paths since the last `once` or `wait` began.
+    pub(super) searches: u32,
 }
 
 impl Polling {
@@ -144,21 +145,21 @@ impl<F: FileSystem> Engine<F> {
         self.polling.directories.iter().for_each(|directory| self.shared.todo.scan(now, directory.clone()));
     }
 
-    /// Scans again if the `missing` path may have moved into a directory that was already listed. Otherwise, `once` would end with only the
-    /// deletion, because it has no watcher.
-    fn search_for(&mut self, missing: &RelPath) {
-        if self.polling.directories.is_empty() || self.polling.searches == MAX_SEARCHES {
-            return;
+    /// Returns true if the `missing` path may have moved into a directory that was already listed. Without another scan, `once` would end
+    /// with only the deletion, because it has no watcher.
+    fn must_search(&mut self, missing: &RelPath) -> bool {
+        if self.polling.directories.is_empty() {
+            return false;
         }
         let existing = |at: RelPath| Some((self.shared.disk.find(&at).ok()??.ctime, at));
-        let Some((changed, directory)) = missing.ancestors().find_map(existing) else { return };
-        let is_temporary = missing.is_in(&directory) && self.shared.index.get(missing).is_none();
-        if changed > self.polling.seen_until && !is_temporary {
+        let Some((changed, directory)) = missing.ancestors().find_map(existing) else { return false };
+        // Temporary files must not use up the searches.
+        let is_new = missing.is_in(&directory) && self.shared.index.get(missing).is_none();
+        let must = changed > self.polling.seen_until && self.polling.searches < if is_new { 1 } else { MAX_SEARCHES };
+        if must {
             self.polling.seen_until = changed.max(settled_before(self.shared.clock.wall));
-            self.polling.searches += 1;
-            self.shared.peers.values_mut().for_each(|peer| peer.barriers.read_again());
-            self.poll();
         }
+        must
     }
 
     /// Cancels the rate limits of constantly changing files, so that these files are checked immediately.
@@ -197,19 +198,23 @@ impl<F: FileSystem> Engine<F> {
             self.shared.peers.values_mut().for_each(|peer| peer.send(Message::Known(known.clone())));
         }
         let due: Vec<_> = self.shared.todo.due_checks(now).take(PATHS_PER_STEP).collect();
-        let searches = self.polling.searches;
+        let mut must_search = false;
         for (path, check) in &due {
             self.shared.todo.remove_check(path);
             match self.shared.disk.find(path) {
                 Ok(Some(stat)) => self.scanner.check_existing(&mut self.shared, path, &stat, *check)?,
                 Ok(None) => {
-                    self.search_for(path);
+                    must_search |= self.must_search(path);
                     self.scanner.check_missing(&mut self.shared, path, *check);
                 }
                 Err(error) => self.shared.record_error(path.clone(), &error),
             }
         }
-        if self.polling.searches == searches {
+        if must_search {
+            self.polling.searches += 1;
+            self.shared.peers.values_mut().for_each(|peer| peer.barriers.read_again());
+            self.poll();
+        } else {
             self.scanner.commit_deletions(&mut self.shared)?;
         }
         Ok(!due.is_empty())

@@ -92,6 +92,23 @@ fn directory_that_moves_during_an_unwatched_scan_is_not_deleted() {
 }
 
 #[test]
+fn barrier_waits_for_file_that_moves_while_it_is_read() {
+    let mut net = net_with("old");
+    net.engine_mut(0).set_unwatched([RelPath::root()].into());
+    net.run(SHORT);
+    write_unreported(&net, &"large".repeat(1 << 18));
+    let call = net.engine(0).next_call();
+    net.engine_mut(0).scan_all();
+    net.engine_mut(0).ask_to_scan(id(1));
+    net.run(Duration::from_millis(50));
+    net.save(0, "later", "starts the barrier");
+    assert!(net.run_until(LONG, |net| !net.engine(0).scanner.hashing.is_empty()));
+    net.peers[0].disk.editor().rename_new(&path("d"), &path("e")).unwrap();
+    assert!(net.run_until(LONG, |net| net.engine(0).has_caught_up(id(1), call)));
+    assert!(net.tree(1).contains_key("e/a"));
+}
+
+#[test]
 fn unreadable_file_ends_the_agreement_on_both_sides() {
     let mut net = net_with("old");
     net.peers[0].disk.set_error(path("d/a"), Some(Errno::IO));
