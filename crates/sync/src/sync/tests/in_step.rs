@@ -103,6 +103,7 @@ fn barrier_waits_for_file_that_moves_while_it_is_read() {
     net.run(Duration::from_millis(50));
     net.save(0, "later", "starts the barrier");
     assert!(net.run_until(LONG, |net| !net.engine(0).scanner.hashing.is_empty()));
+    write_unreported(&net, "the new path waits for this writer");
     net.peers[0].disk.editor().rename_new(&path("d"), &path("e")).unwrap();
     assert!(net.run_until(LONG, |net| net.engine(0).has_caught_up(id(1), call)));
     assert!(net.tree(1).contains_key("e/a"));
