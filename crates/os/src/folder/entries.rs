@@ -52,11 +52,7 @@ pub fn status(file: impl AsFd) -> Result<Status, Errno> {
 
 /// Returns true if no earlier file had the entry's inode number and birth time.
 pub fn has_unique_inode(directory: &OwnedFd, name: &[u8]) -> bool {
-    #[cfg(target_os = "macos")]
-    if native::is_apfs(directory) {
-        return true; // APFS never reuses inode numbers
-    }
-    status_at(directory, name).is_ok_and(|status| status.born.is_some())
+    !native::may_reuse_inodes(directory) || status_at(directory, name).is_ok_and(|status| status.born.is_some())
 }
 
 #[allow(clippy::unnecessary_cast, reason = "the types of the fields differ between systems")]

@@ -15,6 +15,10 @@ pub(super) fn may_exchange(directory: impl AsFd) -> bool {
     is_apfs(directory)
 }
 
-pub(super) fn is_apfs(directory: impl AsFd) -> bool {
+pub(super) fn may_reuse_inodes(directory: impl AsFd) -> bool {
+    !is_apfs(directory)
+}
+
+fn is_apfs(directory: impl AsFd) -> bool {
     fstatfs(directory).is_ok_and(|stat| stat.filesystem_type_name() == "apfs")
 }

@@ -53,3 +53,7 @@ pub(crate) fn lacks_modes(directory: impl AsFd, mode: u32) -> io::Result<bool> {
 pub(crate) fn may_exchange(_directory: impl AsFd) -> bool {
     true
 }
+
+pub(crate) fn may_reuse_inodes(_directory: impl AsFd) -> bool {
+    true
+}
