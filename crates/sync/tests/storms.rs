@@ -31,6 +31,11 @@ fn chosen_seeds_converge_without_loss_or_leak() {
 }
 
 #[test]
+fn source_with_a_full_disk_waits_before_it_corrects_a_directory_again() {
+    assert!(run_seeds(17_988_760_731_246..17_988_760_731_247).saved > 0);
+}
+
+#[test]
 #[ignore = "slow"]
 fn every_seed_converges_without_loss_or_leak() {
     let seeds = std::env::var("NETBELT_SEEDS").map_or(200, |text| text.parse().expect("NETBELT_SEEDS is a number"));

@@ -246,7 +246,8 @@ impl<F: FileSystem> Engine<F> {
                 && (!self.scanner.contains_unlisted(path) || gets_permissions(path))
                 && !self.scanner.is_below_unlisted(path)
                 && !self.shared.rules.is_paused(path)
-                && (!self.shared.troubles.is_backing_off(path) || gets_permissions(path))
+                // A source publishes its own permissions instead, which would fail again at once.
+                && (!self.shared.troubles.is_backing_off(path) || gets_permissions(path) && !self.shared.is_source)
         };
         // Writing a path also creates its missing parent directories. So postpone the path while one of these directories is blocked, for
         // example by a pending scan.
