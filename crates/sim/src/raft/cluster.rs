@@ -304,7 +304,9 @@ impl<L: Load> Replicas<L> {
         }
         let peers = world.peers();
         self.probes.retain(|_, probed| peers.contains(probed));
-        self.cleanup_at = Some(world.now() + CLEANUP_INTERVAL);
+        // With neither protection, a removed node can depose each leader just after its first commit, between two regular looks.
+        let interval = if self.pre_vote || self.check_quorum { CLEANUP_INTERVAL } else { Duration::from_millis(1) };
+        self.cleanup_at = Some(world.now() + interval);
     }
 
     /// Checks that all nodes agree with the committed entries of `node`. Skips the check while `node` has pending disk writes, because a

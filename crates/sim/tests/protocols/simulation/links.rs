@@ -42,6 +42,13 @@ fn failover_limit_allows_for_a_lagging_follower() {
     assert!(report.recovery > Duration::from_millis(2015), "the seed must exceed the usual limit");
 }
 
+/// The leader that commits the removal of n2 is deposed by n2 less than 50 ms later.
+#[test]
+fn operator_stops_removed_node_that_keeps_deposing_leaders() {
+    let plan = Plan { faults_for: Duration::from_secs(30), ..plan(5) };
+    assert_eq!(TypedCluster::run(17_988_760_735_551, &plan).err().map(|error| error.to_string()), None);
+}
+
 #[test]
 #[ignore = "slow"]
 fn every_seed_makes_progress() {
