@@ -8,6 +8,8 @@ use std::io;
 use crate::folder::FileSystem;
 use crate::merge::RelPath;
 
+const SKIPPED_INODES: usize = 32;
+
 fn path() -> RelPath {
     RelPath::private("witness")
 }
@@ -32,7 +34,12 @@ pub(super) fn was_copied(disk: &impl FileSystem) -> bool {
 pub(super) fn renew(disk: &impl FileSystem) {
     let replace = || {
         let temporary = RelPath::private("tmp/witness");
+        // The first free inodes lie among those of `.sync`, where `tar --sort=inode` would put the witness again.
+        let fillers: Vec<_> =
+            (0..SKIPPED_INODES).map(|number| RelPath::private(&format!("tmp/filler{number}"))).collect();
+        fillers.iter().try_for_each(|filler| disk.create(filler).map(drop))?;
         let file = disk.create(&temporary)?;
+        fillers.iter().try_for_each(|filler| disk.remove_file(filler))?;
         disk.write_at(&file, &disk.stat_file(&file)?.inode.to_be_bytes(), 0)?;
         disk.rename_over(&temporary, &path())
     };
