@@ -35,7 +35,6 @@ impl<F: FileSystem> Engine<F> {
     #[doc(hidden)]
     pub fn ask_to_scan(&mut self, peer: DeviceId) {
         self.calls.count += 1;
-        self.polling.searches = 0;
         if self.calls.since.is_none() {
             self.calls.given_up.clear();
         }

@@ -40,7 +40,7 @@ impl<F: FileSystem> Engine<F> {
     pub fn verify_steps(&mut self) {
         let peers: Vec<_> = self.shared.peers.keys().copied().filter(|peer| self.is_in_step(*peer)).collect();
         peers.into_iter().for_each(|peer| self.ask(peer, Scan::Unwatched));
-        self.poll();
+        self.poll_for_status();
     }
 
     /// Returns true if a peer has not finished a scan that it was asked for.
@@ -139,10 +139,9 @@ impl<F: FileSystem> Engine<F> {
             Mark::Question(scan, number) => {
                 self.is_idle = false;
                 match scan {
-                    Scan::Unwatched => self.poll(),
+                    Scan::Unwatched => self.poll_for_status(),
                     Scan::All => {
                         peer.barriers.question = Some((number, CallTime::NEXT_STEP));
-                        self.polling.searches = 0;
                         self.scan_all();
                         self.hurry();
                     }

@@ -1,6 +1,7 @@
 //! Finds local changes. This file turns reports of changes into scans, and polls the directories from which no reports come.
 //!
 //! - `scanner`, `missing` and `renames` compare the disk with the index, and `fingerprint` spares them unchanged directories.
+//! - `searches` repeats an unwatched scan if paths may have moved during it.
 //! - `new_files` and `fillings` delay the new files that may turn out to be ignored.
 //! - `deletions` and `guard` hold a mass deletion until the user confirms it.
 
@@ -12,6 +13,7 @@ mod missing;
 mod new_files;
 mod renames;
 pub(super) mod scanner;
+mod searches;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -25,7 +27,8 @@ use crate::folder::FileSystem;
 use crate::merge::{RelPath, WallTime};
 use netbelt_protocols::mutant;
 use netbelt_protocols::protocol::Time;
-use scanner::{TIMESTAMP_GRANULARITY, WATCHER_LATENCY};
+use scanner::WATCHER_LATENCY;
+use searches::{Need, Searches};
 
 /// Maximum number of paths that are checked before other work can run.
 const PATHS_PER_STEP: usize = 256;
@@ -34,8 +37,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(10);
 const POLL_TIME_PER_PATH: Duration = Duration::from_micros(100);
 /// The same if a scan only has to find the writes to open files.
 const WATCHED_POLL_TIME_PER_PATH: Duration = Duration::from_millis(1);
-/// Limits the scans that look for moved paths, so that `once` ends while a program keeps removing files.
-const MAX_SEARCHES: u32 = 3;
 
 pub(super) struct Polling {
     /// The tops of the trees that are not watched.
@@ -43,21 +44,16 @@ pub(super) struct Polling {
     /// True if all files are scanned, including old versions, because the watcher can miss writes.
     covers_all: bool,
     at: Time,
-    /// The scans have seen the moves up to this ctime.
-    seen_until: WallTime,
-    /// The scans for moved paths since the last `once` or `wait` began.
-    pub(super) searches: u32,
+    searches: Searches,
 }
 
 impl Polling {
     pub(super) fn new(disk: &impl FileSystem, now: WallTime) -> Self {
-        let seen_until = settled_before(now);
         Self {
             directories: BTreeSet::new(),
             covers_all: !disk.reports_writes(),
             at: Time::ZERO,
-            seen_until,
-            searches: 0,
+            searches: Searches::new(now),
         }
     }
 
@@ -66,9 +62,8 @@ impl Polling {
     }
 }
 
-/// Returns a time that no change after `now` can get from the file system.
-const fn settled_before(now: WallTime) -> WallTime {
-    WallTime(now.0.saturating_sub(TIMESTAMP_GRANULARITY.as_nanos() as i64))
+fn is_in_any(tops: &BTreeSet<RelPath>, path: &RelPath) -> bool {
+    path.ancestors().any(|at| tops.contains(&at))
 }
 
 impl<F: FileSystem> Engine<F> {
@@ -84,6 +79,11 @@ impl<F: FileSystem> Engine<F> {
 
     /// Schedules a scan of the whole directory.
     pub fn scan_all(&mut self) {
+        self.polling.searches.count = 0;
+        self.scan_with_old_versions();
+    }
+
+    fn scan_with_old_versions(&mut self) {
         self.scan(RelPath::root());
         match self.shared.store.poll(&self.shared.disk, self.shared.clock.wall) {
             Ok(written) => self.shared.late.suspects.extend(written),
@@ -112,6 +112,10 @@ impl<F: FileSystem> Engine<F> {
     /// Sets the directories whose changes are not reported, with all their descendants. The engine scans them at intervals.
     #[doc(hidden)]
     pub fn set_unwatched(&mut self, directories: BTreeSet<RelPath>) {
+        // No poll would find these deletions.
+        for path in self.polling.searches.postponed.extract_if(.., |path| !is_in_any(&directories, path)) {
+            self.shared.todo.ensure_check(path, Check::at(self.shared.clock.now, Writer::Unknown));
+        }
         self.polling.directories = directories;
     }
 
@@ -131,8 +135,17 @@ impl<F: FileSystem> Engine<F> {
         }
     }
 
+    /// Like [`Self::poll`], and postpones no earlier deletion.
+    pub(super) fn poll_for_status(&mut self) {
+        self.polling.searches.allow_one();
+        self.poll();
+    }
+
     /// Schedules a scan of the unwatched directories.
-    pub(super) fn poll(&mut self) {
+    fn poll(&mut self) {
+        if !self.polling.directories.is_empty() {
+            self.polling.searches.on_poll(&self.shared);
+        }
         self.scanner.unchanged.clear();
         let now = self.shared.clock.now;
         let paths = u32::try_from(self.shared.index.len() + self.shared.store.polled_files()).unwrap_or(u32::MAX);
@@ -140,26 +153,9 @@ impl<F: FileSystem> Engine<F> {
         let per_path = if is_watched { WATCHED_POLL_TIME_PER_PATH } else { POLL_TIME_PER_PATH };
         self.polling.at = now + POLL_INTERVAL.max(per_path * paths);
         if self.polling.covers_all {
-            return self.scan_all();
+            return self.scan_with_old_versions();
         }
         self.polling.directories.iter().for_each(|directory| self.shared.todo.scan(now, directory.clone()));
-    }
-
-    /// Returns true if the `missing` path may have moved into a directory that was already listed. Without another scan, `once` would end
-    /// with only the deletion, because it has no watcher.
-    fn must_search(&mut self, missing: &RelPath) -> bool {
-        if self.polling.directories.is_empty() {
-            return false;
-        }
-        let existing = |at: RelPath| Some((self.shared.disk.find(&at).ok()??.ctime, at));
-        let Some((changed, directory)) = missing.ancestors().find_map(existing) else { return false };
-        // Temporary files must not use up the searches.
-        let is_new = missing.is_in(&directory) && self.shared.index.get(missing).is_none();
-        let must = changed > self.polling.seen_until && self.polling.searches < if is_new { 1 } else { MAX_SEARCHES };
-        if must {
-            self.polling.seen_until = changed.max(settled_before(self.shared.clock.wall));
-        }
-        must
     }
 
     /// Cancels the rate limits of constantly changing files, so that these files are checked immediately.
@@ -203,15 +199,22 @@ impl<F: FileSystem> Engine<F> {
             self.shared.todo.remove_check(path);
             match self.shared.disk.find(path) {
                 Ok(Some(stat)) => self.scanner.check_existing(&mut self.shared, path, &stat, *check)?,
+                Ok(None) if self.polling.directories.is_empty() => {
+                    self.scanner.check_missing(&mut self.shared, path, *check)
+                }
                 Ok(None) => {
-                    must_search |= self.must_search(path);
-                    self.scanner.check_missing(&mut self.shared, path, *check);
+                    let is_polled = is_in_any(&self.polling.directories, path);
+                    let need = self.polling.searches.on_missing(&self.shared, path, *check, is_polled);
+                    must_search |= need == Need::Search;
+                    if need != Need::NextPoll {
+                        self.scanner.check_missing(&mut self.shared, path, *check);
+                    }
                 }
                 Err(error) => self.shared.record_error(path.clone(), &error),
             }
         }
         if must_search {
-            self.polling.searches += 1;
+            self.polling.searches.count += 1;
             self.shared.peers.values_mut().for_each(|peer| peer.barriers.read_again());
             self.poll();
         } else {

@@ -91,6 +91,94 @@ fn directory_that_moves_during_an_unwatched_scan_is_not_deleted() {
     }
 }
 
+/// Returns an unwatched peer whose deletions have used up the routine searches for moved paths.
+fn net_without_searches() -> Net {
+    let files = [("a/stays", "1"), ("m/d/moves", "2"), ("m/0", ""), ("m/1", ""), ("m/3", "")];
+    let mut net = Net::with_files(2, &files, LONG);
+    net.engine_mut(0).set_unwatched([RelPath::root()].into());
+    net.run(SHORT);
+    for name in ["m/0", "m/1"] {
+        assert!(publishes_deletion(&mut net, name));
+    }
+    net
+}
+
+fn publishes_deletion(net: &mut Net, name: &str) -> bool {
+    net.peers[0].disk.editor().remove_file(&path(name)).unwrap();
+    net.engine_mut(0).scan(RelPath::root());
+    net.run(SHORT);
+    !net.tree(1).contains_key(name)
+}
+
+#[test]
+fn directory_that_moves_after_the_last_search_stays_on_the_peer() {
+    for steps in 0..8 {
+        let mut net = net_without_searches();
+        net.engine_mut(0).scan(RelPath::root());
+        for _ in 0..steps {
+            net.step();
+        }
+        net.peers[0].disk.editor().rename_new(&path("m/d"), &path("a/d")).unwrap();
+        net.run(SHORT);
+        assert!(net.tree(1).values().any(|text| text == "2"), "after {steps} steps");
+        net.run(LONG);
+        assert_eq!(net.agreed()["a/d/moves"], "2");
+    }
+}
+
+#[test]
+fn postponed_deletion_arrives_with_a_poll_a_wait_a_status_or_a_watcher() {
+    let causes: [fn(&mut Net); 4] = [
+        |net| net.run(Duration::from_secs(10)),
+        |net| net.engine_mut(1).ask_to_scan(id(0)),
+        |net| net.engine_mut(1).verify_steps(),
+        |net| net.engine_mut(0).set_unwatched([].into()),
+    ];
+    for (number, cause) in causes.into_iter().enumerate() {
+        let mut net = net_without_searches();
+        assert!(!publishes_deletion(&mut net, "m/3"));
+        cause(&mut net);
+        net.run(SHORT);
+        assert!(!net.agreed().contains_key("m/3"), "{number}");
+    }
+}
+
+#[test]
+fn no_deletion_from_before_a_wait_or_a_status_is_postponed() {
+    let calls: [fn(&mut Net); 3] = [
+        |net| net.engine_mut(0).verify_steps(),
+        |net| net.engine_mut(1).ask_to_scan(id(0)),
+        |net| net.engine_mut(1).verify_steps(),
+    ];
+    for call in calls {
+        let mut net = net_without_searches();
+        // More than the engine checks between its searches.
+        let names: Vec<_> = (0..800).map(|number| format!("m/many{number}")).collect();
+        names.iter().for_each(|name| net.save(0, name, ""));
+        net.run(LONG);
+        names.iter().for_each(|name| net.peers[0].disk.editor().remove_file(&path(name)).unwrap());
+        call(&mut net);
+        net.run(SHORT);
+        assert!(net.tree(1).keys().all(|name| !name.contains("many")));
+    }
+}
+
+#[test]
+fn last_search_is_kept_for_a_file_that_moves_before_it_is_sent() {
+    let mut net = net_without_searches();
+    for (from, to, is_found) in [("m/d", "a/d", true), ("a/d", "m/d", false)] {
+        net.cut(0, 1);
+        net.save(0, &format!("{from}/moves"), to);
+        net.run(SHORT);
+        net.peers[0].disk.editor().rename_new(&path(from), &path(to)).unwrap();
+        net.connect(0, 1);
+        net.run(SHORT);
+        assert_eq!((net.tree(1).values().any(|text| text == to), in_step(&net)), (is_found, [true; 2]));
+    }
+    net.run(LONG);
+    assert_eq!(net.agreed()["m/d/moves"], "m/d");
+}
+
 #[test]
 fn barrier_waits_for_file_that_moves_while_it_is_read() {
     let mut net = net_with("old");

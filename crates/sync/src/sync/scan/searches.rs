@@ -1,0 +1,95 @@
+//! Looks for paths that move during an unwatched scan.
+//!
+//! Such a path can land in a directory that was already listed, and `once` would then end with only its deletion. So a path that has
+//! vanished recently counts as deleted only after a further scan.
+
+use std::collections::BTreeSet;
+
+use super::scanner::TIMESTAMP_GRANULARITY;
+use crate::folder::FileSystem;
+use crate::merge::{RelPath, WallTime};
+use crate::sync::shared::Shared;
+use crate::sync::todo::{Check, Writer};
+
+/// Limits the further scans, so that `once` ends while a program keeps removing files.
+const MAX_SEARCHES: u32 = 3;
+/// The limit for temporary files and for deletions that can wait. The rest is kept for a file that moves while it is read or sent.
+const MAX_ROUTINE_SEARCHES: u32 = 2;
+
+pub(super) struct Searches {
+    /// The scans have seen the moves up to this ctime.
+    seen_until: WallTime,
+    /// The missing paths that cause no further scan.
+    missed: BTreeSet<RelPath>,
+    /// The missing paths that wait for the next poll.
+    pub(super) postponed: BTreeSet<RelPath>,
+    /// The further scans since the last full scan was requested.
+    pub(super) count: u32,
+}
+
+/// What a missing path needs before it counts as deleted.
+#[derive(PartialEq, Eq)]
+pub(super) enum Need {
+    Nothing,
+    Search,
+    /// The searches are used up. The path vanished after the first scan, so peers may keep it until the next poll or run.
+    NextPoll,
+}
+
+impl Searches {
+    pub(super) const fn new(now: WallTime) -> Self {
+        Self { seen_until: settled_before(now), missed: BTreeSet::new(), postponed: BTreeSet::new(), count: 0 }
+    }
+
+    pub(super) fn allow_one(&mut self) {
+        self.count = self.count.min(MAX_ROUTINE_SEARCHES - 1);
+    }
+
+    /// Notes that a scan of the unwatched directories begins, which finds all that has moved so far.
+    pub(super) fn on_poll(&mut self, shared: &Shared<impl FileSystem>) {
+        self.seen_until = settled_before(shared.clock.wall);
+        self.missed.append(&mut self.postponed);
+        self.missed.retain(|path| shared.index.get(path).is_some());
+        self.missed.extend(shared.todo.checks().keys().cloned());
+        self.missed.retain(|path| matches!(shared.disk.find(path), Ok(None)));
+    }
+
+    pub(super) fn on_missing(
+        &mut self,
+        shared: &Shared<impl FileSystem>,
+        path: &RelPath,
+        check: Check,
+        is_polled: bool,
+    ) -> Need {
+        if !self.missed.insert(path.clone()) {
+            return Need::Nothing;
+        }
+        let existing = |at: RelPath| Some((shared.disk.find(&at).ok()??.ctime, at));
+        let changed = path.ancestors().find_map(existing).filter(|(ctime, _)| *ctime > self.seen_until);
+        let Some((_, directory)) = changed else { return Need::Nothing };
+        let is_published = shared.index.get(path).is_some();
+        let is_temporary = !is_published && path.is_in(&directory);
+        // A recovery must see all lost files, or they would count as deleted later.
+        let is_deletion = is_polled && is_published && !shared.todo.is_wanted(path) && !shared.recovery.is_active();
+        let can_wait = is_deletion && check.writer == Writer::Unknown && check.tries == 0 && check.deadline.is_none();
+        if self.count < if is_temporary || can_wait { MAX_ROUTINE_SEARCHES } else { MAX_SEARCHES } {
+            return Need::Search;
+        }
+        if can_wait {
+            self.postponed.extend(self.missed.take(path));
+            return Need::NextPoll;
+        }
+        if is_deletion && self.count == MAX_SEARCHES {
+            self.count += 1; // one warning is enough
+            tracing::warn!(
+                "files such as {path} keep vanishing while they are read or sent. If they have moved, the next run or scan sends them"
+            );
+        }
+        Need::Nothing
+    }
+}
+
+/// Returns a time that no change after `now` can get from the file system.
+const fn settled_before(now: WallTime) -> WallTime {
+    WallTime(now.0.saturating_sub(TIMESTAMP_GRANULARITY.as_nanos() as i64))
+}
