@@ -105,20 +105,45 @@ fn reused_inodes_do_not_hide_a_repeated_restore() {
     let Some(_disk) = Mount::without_birth_times(&site.path("disk")) else { return };
     site.shell("mkdir disk/docs; for name in kept obsolete; do echo $name >disk/docs/$name; done");
     site.once("disk/docs", "b").expect(0);
-    let restore = |_| {
+    let restore = |options| {
         site.shell("cd disk/docs; tar cf ../../saved.tar .sync obsolete; rm -r .sync *; sleep 2");
         // A fixed order gives fixed inodes. The first archive has no witness.
-        site.shell("for name in events.jsonl witness key; do tar xf saved.tar -C disk/docs .sync/$name || :; done");
+        site.shell(&format!(
+            "for name in events.jsonl witness key; do tar {options} saved.tar -C disk/docs .sync/$name || :; done"
+        ));
         site.shell("tar xf saved.tar -C disk/docs --skip-old-files");
         site.once("disk/docs", "b").expect(0);
         assert_eq!(site.files("b"), "kept obsolete");
         site.shell("stat -c %i disk/docs/.sync/events.jsonl")
     };
-    let inodes = [(); 3].map(restore);
+    let inodes = ["xf", "xf", "xmf"].map(restore);
     assert_eq!(inodes[1..], inodes[..2]);
     site.shell("chmod -R u+w disk/docs; rm disk/docs/obsolete");
     site.once("disk/docs", "b").expect(0);
     assert_eq!(site.files("b"), "kept");
+}
+
+#[test]
+fn restore_that_lacks_many_directories_deletes_nothing() {
+    let site = Site::new();
+    site.shell("mkdir docs; cd docs; echo kept >kept; mkdir $(seq 1100); for n in $(seq 1100); do : >$n/file; done");
+    site.once("docs", "b").expect(0);
+    site.shell("mv docs lost; mkdir docs; cp -pR lost/.sync lost/kept docs");
+    for _ in 0..2 {
+        site.once("docs", "b").expect(0);
+        assert_eq!(site.shell("ls docs/*/file b/*/file | wc -l"), "2200");
+    }
+}
+
+#[test]
+fn witness_that_cannot_be_written_gets_a_warning() {
+    let site = Site::new();
+    let Some(_disk) = Mount::without_birth_times(&site.path("disk")) else { return };
+    site.shell("mkdir disk/docs; echo kept >disk/docs/kept");
+    site.once("disk/docs", "b").expect(0);
+    site.shell("cd disk; cp -a docs copy; rm -r docs; mv copy docs; mkdir docs/.sync/witness");
+    let log = site.shell("host/bin/sync-peer once disk/docs --with b 2>&1");
+    assert!(log.contains("cannot write .sync/witness"), "{log}");
 }
 
 #[test]
