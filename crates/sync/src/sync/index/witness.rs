@@ -1,7 +1,7 @@
 //! Recognises a repeated restore on a file system that reuses inodes.
 //!
-//! There, each `tar x` tends to give the log the same inode. So after a restore, `.sync/witness` is created anew with its own inode and ctime
-//! as its content. That inode was free after the restore, so the next restore is unlikely to give it to this file.
+//! There, each `tar x` tends to give the log the same inode. So after a restore, `.sync/witness` is created anew with its own inode as its
+//! content. That inode was free after the restore, so the next restore is unlikely to give it to this file.
 
 use std::io;
 
@@ -21,12 +21,11 @@ fn is_needed(disk: &impl FileSystem) -> bool {
 /// Returns false if the witness is missing, or if a power failure has emptied it.
 pub(super) fn was_copied(disk: &impl FileSystem) -> bool {
     let has_other_inode = || {
-        let (file, mut inode, mut ctime) = (disk.open(&path())?, [0; 8], [0; 8]);
+        let (file, mut inode) = (disk.open(&path())?, [0; 8]);
         disk.read_at(&file, &mut inode, 0)?;
-        disk.read_at(&file, &mut ctime, 8)?;
         let stat = disk.stat_file(&file)?;
-        // FUSE can renumber a file at a rename or a mount, but that hardly changes its ctime.
-        let is_made_later = stat.ctime.0.saturating_sub(i64::from_be_bytes(ctime)) > 1_000_000_000;
+        // FUSE can renumber a file at a rename or a mount, but that leaves the ctime near the mtime.
+        let is_made_later = stat.ctime.0.saturating_sub(stat.mtime.0) > 1_000_000_000;
         io::Result::Ok(is_made_later && ![0, stat.inode].contains(&u64::from_be_bytes(inode)))
     };
     is_needed(disk) && has_other_inode().unwrap_or(false)
@@ -42,7 +41,6 @@ pub(super) fn renew(disk: &impl FileSystem) {
         let file = disk.create(&temporary)?;
         fillers.iter().try_for_each(|filler| disk.remove_file(filler))?;
         disk.write_at(&file, &disk.stat_file(&file)?.inode.to_be_bytes(), 0)?;
-        disk.write_at(&file, &disk.stat_file(&file)?.ctime.0.to_be_bytes(), 8)?;
         disk.rename_over(&temporary, &path())
     };
     if is_needed(disk)
