@@ -196,6 +196,8 @@ pub(super) struct Check {
     pub(super) writer: Writer,
     /// True if this check must confirm that the path is missing or renamed. Such a change counts only after two checks have seen it.
     pub(super) is_second: bool,
+    /// True if only a listing has missed the path, so nobody waits for its content.
+    pub(super) is_from_listing: bool,
     /// Number of reads that failed because the file changed during the read.
     pub(super) tries: u32,
     /// Time after which the file is read even if a program is still writing it.
@@ -204,7 +206,7 @@ pub(super) struct Check {
 
 impl Check {
     pub(super) const fn at(due: Time, writer: Writer) -> Self {
-        Self { due, writer, is_second: false, tries: 0, deadline: None }
+        Self { due, writer, is_second: false, is_from_listing: false, tries: 0, deadline: None }
     }
 }
 

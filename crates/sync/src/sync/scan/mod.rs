@@ -79,7 +79,7 @@ impl<F: FileSystem> Engine<F> {
 
     /// Schedules a scan of the whole directory.
     pub fn scan_all(&mut self) {
-        self.polling.searches.count = 0;
+        self.polling.searches.restart();
         self.scan_with_old_versions();
     }
 
@@ -137,7 +137,7 @@ impl<F: FileSystem> Engine<F> {
 
     /// Like [`Self::poll`], and postpones no earlier deletion.
     pub(super) fn poll_for_status(&mut self) {
-        self.polling.searches.allow_one();
+        self.polling.searches.restart();
         self.poll();
     }
 

@@ -152,6 +152,7 @@ impl<F: FileSystem> Scanner<F> {
         }
         let now = shared.clock.now;
         let check = Check::at(now, Writer::Unknown);
+        let missed = Check { is_from_listing: true, ..check };
         let names = match shared.disk.list(directory) {
             Ok(names) => names,
             Err(error)
@@ -161,7 +162,7 @@ impl<F: FileSystem> Scanner<F> {
                 return Err(error);
             }
             Err(error) if is_absent(&error) => {
-                shared.todo.ensure_check(directory.clone(), check);
+                shared.todo.ensure_check(directory.clone(), missed);
                 return Ok(());
             }
             Err(_) if shared.is_lost_and_found(directory) => return Ok(()),
@@ -240,7 +241,7 @@ impl<F: FileSystem> Scanner<F> {
         let known = shared.index.range(directory).map(|(path, _)| path).chain(shared.todo.queued_entries(directory));
         let missing = known.filter(|path| path.is_in(directory) && listed.get(path).is_none());
         for path in missing.cloned().collect::<Vec<_>>() {
-            shared.todo.ensure_check(path, check);
+            shared.todo.ensure_check(path, missed);
         }
         Ok(())
     }
@@ -609,7 +610,7 @@ impl<F: FileSystem> Scanner<F> {
     }
 
     pub(super) fn check_later(&mut self, shared: &mut Shared<F>, path: RelPath, after: Duration, check: Check) {
-        shared.todo.set_check(path, Check { due: shared.clock.now + after, ..check });
+        shared.todo.set_check(path, Check { due: shared.clock.now + after, is_from_listing: false, ..check });
     }
 }
 

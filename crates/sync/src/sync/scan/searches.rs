@@ -9,12 +9,10 @@ use super::scanner::TIMESTAMP_GRANULARITY;
 use crate::folder::FileSystem;
 use crate::merge::{RelPath, WallTime};
 use crate::sync::shared::Shared;
-use crate::sync::todo::{Check, Writer};
+use crate::sync::todo::Check;
 
 /// Limits the further scans, so that `once` ends while a program keeps removing files.
 const MAX_SEARCHES: u32 = 3;
-/// The limit for temporary files and for deletions that can wait. The rest is kept for a file that moves while it is read or sent.
-const MAX_ROUTINE_SEARCHES: u32 = 2;
 
 pub(super) struct Searches {
     /// The scans have seen the moves up to this ctime.
@@ -23,7 +21,7 @@ pub(super) struct Searches {
     missed: BTreeSet<RelPath>,
     /// The missing paths that wait for the next poll.
     pub(super) postponed: BTreeSet<RelPath>,
-    /// The further scans since the last full scan was requested.
+    /// The further scans since the last full scan or `status`.
     pub(super) count: u32,
 }
 
@@ -32,7 +30,7 @@ pub(super) struct Searches {
 pub(super) enum Need {
     Nothing,
     Search,
-    /// The searches are used up. The path vanished after the first scan, so peers may keep it until the next poll or run.
+    /// The path vanished after the first scan, so peers may keep it until the next poll or run.
     NextPoll,
 }
 
@@ -41,8 +39,9 @@ impl Searches {
         Self { seen_until: settled_before(now), missed: BTreeSet::new(), postponed: BTreeSet::new(), count: 0 }
     }
 
-    pub(super) fn allow_one(&mut self) {
-        self.count = self.count.min(MAX_ROUTINE_SEARCHES - 1);
+    pub(super) fn restart(&mut self) {
+        self.count = 0;
+        self.missed.clear();
     }
 
     /// Notes that a scan of the unwatched directories begins, which finds all that has moved so far.
@@ -61,23 +60,26 @@ impl Searches {
         check: Check,
         is_polled: bool,
     ) -> Need {
-        if !self.missed.insert(path.clone()) {
+        let known = shared.index.get(path);
+        let is_renamed_directory = check.is_second && known.is_some_and(|known| known.on_disk.entry.is_directory());
+        if !self.missed.insert(path.clone()) || is_renamed_directory {
             return Need::Nothing;
         }
         let existing = |at: RelPath| Some((shared.disk.find(&at).ok()??.ctime, at));
         let changed = path.ancestors().find_map(existing).filter(|(ctime, _)| *ctime > self.seen_until);
         let Some((_, directory)) = changed else { return Need::Nothing };
-        let is_published = shared.index.get(path).is_some();
+        let is_published = known.is_some();
         let is_temporary = !is_published && path.is_in(&directory);
         // A recovery must see all lost files, or they would count as deleted later.
         let is_deletion = is_polled && is_published && !shared.todo.is_wanted(path) && !shared.recovery.is_active();
-        let can_wait = is_deletion && check.writer == Writer::Unknown && check.tries == 0 && check.deadline.is_none();
-        if self.count < if is_temporary || can_wait { MAX_ROUTINE_SEARCHES } else { MAX_SEARCHES } {
-            return Need::Search;
-        }
-        if can_wait {
+        // Searches that published further deletions would also pass more of a running `rm -r` on to the peers.
+        if is_deletion && check.is_from_listing && self.count > 0 {
             self.postponed.extend(self.missed.take(path));
             return Need::NextPoll;
+        }
+        // The last search is kept for a file that moves while it is read or sent.
+        if self.count < MAX_SEARCHES - u32::from(is_temporary) {
+            return Need::Search;
         }
         if is_deletion && self.count == MAX_SEARCHES {
             self.count += 1; // one warning is enough

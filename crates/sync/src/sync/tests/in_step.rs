@@ -91,15 +91,13 @@ fn directory_that_moves_during_an_unwatched_scan_is_not_deleted() {
     }
 }
 
-/// Returns an unwatched peer whose deletions have used up the routine searches for moved paths.
-fn net_without_searches() -> Net {
-    let files = [("a/stays", "1"), ("m/d/moves", "2"), ("m/0", ""), ("m/1", ""), ("m/3", "")];
+/// Returns an unwatched peer that has searched for a deleted file.
+fn net_after_a_search() -> Net {
+    let files = [("a/stays", "1"), ("m/d/moves", "2"), ("m/0", ""), ("m/1", "")];
     let mut net = Net::with_files(2, &files, LONG);
     net.engine_mut(0).set_unwatched([RelPath::root()].into());
     net.run(SHORT);
-    for name in ["m/0", "m/1"] {
-        assert!(publishes_deletion(&mut net, name));
-    }
+    assert!(publishes_deletion(&mut net, "m/0"));
     net
 }
 
@@ -111,9 +109,9 @@ fn publishes_deletion(net: &mut Net, name: &str) -> bool {
 }
 
 #[test]
-fn directory_that_moves_after_the_last_search_stays_on_the_peer() {
+fn directory_that_moves_after_a_search_stays_on_the_peer() {
     for steps in 0..8 {
-        let mut net = net_without_searches();
+        let mut net = net_after_a_search();
         net.engine_mut(0).scan(RelPath::root());
         for _ in 0..steps {
             net.step();
@@ -135,11 +133,11 @@ fn postponed_deletion_arrives_with_a_poll_a_wait_a_status_or_a_watcher() {
         |net| net.engine_mut(0).set_unwatched([].into()),
     ];
     for (number, cause) in causes.into_iter().enumerate() {
-        let mut net = net_without_searches();
-        assert!(!publishes_deletion(&mut net, "m/3"));
+        let mut net = net_after_a_search();
+        assert!(!publishes_deletion(&mut net, "m/1"));
         cause(&mut net);
         net.run(SHORT);
-        assert!(!net.agreed().contains_key("m/3"), "{number}");
+        assert!(!net.agreed().contains_key("m/1"), "{number}");
     }
 }
 
@@ -151,7 +149,7 @@ fn no_deletion_from_before_a_wait_or_a_status_is_postponed() {
         |net| net.engine_mut(1).verify_steps(),
     ];
     for call in calls {
-        let mut net = net_without_searches();
+        let mut net = net_after_a_search();
         // More than the engine checks between its searches.
         let names: Vec<_> = (0..800).map(|number| format!("m/many{number}")).collect();
         names.iter().for_each(|name| net.save(0, name, ""));
@@ -164,9 +162,9 @@ fn no_deletion_from_before_a_wait_or_a_status_is_postponed() {
 }
 
 #[test]
-fn last_search_is_kept_for_a_file_that_moves_before_it_is_sent() {
-    let mut net = net_without_searches();
-    for (from, to, is_found) in [("m/d", "a/d", true), ("a/d", "m/d", false)] {
+fn file_that_moves_before_it_is_sent_gets_the_remaining_searches() {
+    let mut net = net_after_a_search();
+    for (from, to, is_found) in [("m/d", "a/d", true), ("a/d", "a/e", true), ("a/e", "m/d", false)] {
         net.cut(0, 1);
         net.save(0, &format!("{from}/moves"), to);
         net.run(SHORT);
@@ -177,6 +175,34 @@ fn last_search_is_kept_for_a_file_that_moves_before_it_is_sent() {
     }
     net.run(LONG);
     assert_eq!(net.agreed()["m/d/moves"], "m/d");
+}
+
+#[test]
+fn deletion_that_a_peer_waits_for_is_not_postponed() {
+    for steps in 0..12 {
+        let mut net = net_after_a_search();
+        net.cut(0, 1);
+        net.save(0, "unsent", "3");
+        net.run(SHORT);
+        net.peers[0].disk.editor().remove_file(&path("unsent")).unwrap();
+        net.connect(0, 1);
+        for _ in 0..steps {
+            net.step();
+        }
+        net.engine_mut(0).scan(RelPath::root());
+        net.run(SHORT);
+        assert_eq!(in_step(&net), [true; 2], "after {steps} steps");
+    }
+}
+
+#[test]
+fn recognised_rename_needs_no_search() {
+    let mut net = net_after_a_search();
+    net.peers[0].disk.editor().rename_new(&path("m/d"), &path("a/d")).unwrap();
+    net.engine_mut(0).scan(RelPath::root());
+    net.run(SHORT);
+    assert!(net.peers[1].disk.find(&path("m/d")).unwrap().is_none());
+    assert_eq!(net.agreed()["a/d/moves"], "2");
 }
 
 #[test]

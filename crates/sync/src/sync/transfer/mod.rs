@@ -237,6 +237,9 @@ impl<F: FileSystem> Engine<F> {
             && let Some(path) = { self.shared.index.with_content(content).next().cloned() }
             && matches!(self.shared.entry_if_unchanged(&path), Ok(None))
         {
+            if self.shared.todo.checks().get(&path).is_some_and(|check| check.is_from_listing) {
+                self.shared.todo.remove_check(&path); // it could be postponed, and the peer would keep waiting
+            }
             self.shared.touch(path);
         }
         Ok(packet)
