@@ -200,7 +200,7 @@ impl<F: FileSystem> Engine<F> {
             match self.shared.disk.find(path) {
                 Ok(Some(stat)) => self.scanner.check_existing(&mut self.shared, path, &stat, *check)?,
                 Ok(None) if self.polling.directories.is_empty() => {
-                    self.scanner.check_missing(&mut self.shared, path, *check)
+                    self.scanner.check_missing(&mut self.shared, path, *check);
                 }
                 Ok(None) => {
                     let is_polled = is_in_any(&self.polling.directories, path);
