@@ -240,7 +240,7 @@ impl<S: JsonMachine> Service<S> {
     /// Replicates a command, and returns its output.
     pub async fn apply(&self, command: &S::Command) -> Result<S::Output, CallError> {
         let command = InJson::<S>::command(&serde_json::to_vec(command).map_err(JsonError::Json)?)?;
-        // A new node knows the leader before its own link is up. It would lose a forwarded command, but it repeats a read.
+        // A new node knows the leader before its own link is up. If that link fails, a read leaves no unknown outcome.
         self.is_connected.get_or_try_init(|| self.api.reach_leader(self.timeout)).await?;
         self.call(Ask::Write(command)).await
     }

@@ -137,7 +137,7 @@ impl Pace {
             }
             Observation::RoundTrip(peer, took) => drop(self.round_trips.insert(peer, (took.min(MAX_ROUND_TRIP), now))),
             Observation::Refused(peer) => drop(self.round_trips.remove(&peer)),
-            Observation::Pulse(_) | Observation::Report(..) | Observation::Late(_) => {}
+            Observation::Pulse(_) | Observation::Report(..) | Observation::Connected(_) | Observation::Late(_) => {}
         }
     }
 

@@ -125,7 +125,7 @@ impl<P: Copy + Ord> Patience<P> {
                 link.longest_round_trip.raise(now, took.min(link.round_trips[1].unwrap_or_default()));
             }
             Observation::Refused(peer) => drop(self.links.remove(&peer)),
-            Observation::Report(..) | Observation::Late(_) => {}
+            Observation::Report(..) | Observation::Connected(_) | Observation::Late(_) => {}
         }
     }
 

@@ -38,7 +38,7 @@ impl FaultInjector {
     }
 }
 
-/// TCP relays that stand for a firewall. Once it has closed, it has ended all connections through it, and ends each new one.
+/// TCP relays that stand for a firewall. Closing it ends all connections through it, and each new one until it reopens.
 #[derive(Clone, Debug)]
 pub(crate) struct Firewall {
     streams: Arc<Mutex<Option<Vec<TcpStream>>>>,
@@ -71,6 +71,10 @@ impl Firewall {
         for stream in self.streams.lock().unwrap().take().into_iter().flatten() {
             let _ = stream.shutdown(Shutdown::Both);
         }
+    }
+
+    pub(crate) fn reopen(&self) {
+        self.streams.lock().unwrap().get_or_insert_default();
     }
 
     /// Returns an address that leads through the firewall to `to`.

@@ -161,3 +161,30 @@ fn follower_that_cannot_connect_to_its_leader_is_unhealthy() {
         other => Err(format!("{other:?}")),
     });
 }
+
+#[test]
+fn write_that_is_forwarded_while_the_link_is_down_is_applied_once() {
+    let (mut cluster, firewall) = (CabledCluster::new(), Firewall::open());
+    cluster.routes[2] = cluster.addrs.map(|addr| firewall.before(addr));
+    let [leader, _other, follower] =
+        [(0, "2s..3s"), (1, "10m..11m"), (2, "10m..11m")].map(|(number, timeout)| cluster.start(number, timeout));
+    cluster.wait_for_leader(&[0, 1, 2], &[0]);
+    let write_while_closed = |follower: &TestNode| {
+        std::thread::scope(|scope| {
+            scope.spawn(|| follower.set("k", "v"));
+            eventually("a forwarded write", || {
+                let metrics = follower.get("/metrics").text();
+                if metrics.contains("netbelt_raft_forwarded_total 1\n") { Ok(()) } else { Err(metrics) }
+            });
+            firewall.reopen();
+        });
+        leader.get("/kv/k").expect(200).json()["version"].take()
+    };
+    assert_eq!(follower.value("k"), None);
+    firewall.close();
+    assert_eq!(write_while_closed(&follower), 1, "after a lost connection");
+
+    drop(follower);
+    firewall.close();
+    assert_eq!(write_while_closed(&cluster.start(2, "10m..11m")), 2, "before the first connection");
+}

@@ -41,11 +41,7 @@ fn restore(cluster: &mut Cluster, number: usize, file: &Path) {
 #[track_caller]
 fn assert_one_cluster(cluster: &Cluster) -> (String, u64) {
     cluster.leader();
-    for number in 0..3 {
-        // A follower can know the leader before its own link is up. A read waits for that link, but a write would get 504.
-        assert_eq!(cluster.node(number).value("saved").unwrap(), "old");
-        cluster.node(number).set(&Cluster::id(number), "x");
-    }
+    (0..3).for_each(|number| cluster.node(number).set(&Cluster::id(number), "x"));
     let data = cluster.converged();
     assert_eq!((data.len(), data["saved"].0.as_str()), (4, "old"));
     let ids = [0, 1, 2].map(|number| status(cluster.addr(number)).unwrap()["clusterId"].to_string());

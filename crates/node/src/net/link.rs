@@ -153,11 +153,12 @@ where
         let connecting = connect();
         async move { connecting.await.map(|connection| connection.map(only_lane)) }
     };
-    keep_lanes_up(name, outbox, connect).await;
+    keep_lanes_up(name, outbox, connect, || ()).await;
 }
 
 /// Like [`keep_up`], for both lanes. The urgent lane is up only while the main lane is, so pulses never vouch for a broken link.
-pub(crate) async fn keep_lanes_up<F, E>(name: &str, outbox: &Outbox, connect: impl Fn(LaneKind) -> F)
+/// `on_up` runs each time the main lane begins to accept messages.
+pub(crate) async fn keep_lanes_up<F, E>(name: &str, outbox: &Outbox, connect: impl Fn(LaneKind) -> F, on_up: impl Fn())
 where
     F: Future<Output = Result<Option<Connection>, E>>,
     E: std::fmt::Display,
@@ -171,6 +172,7 @@ where
             Ok(Some(Connection { stream, session, round_trip, has_urgent_lane })) => {
                 let failed = outbox.main.connect(stream, session);
                 outbox.on_round_trip(round_trip);
+                on_up();
                 let (error, was_stable) = tokio::select! {
                     ended = run_connection(name, failed, &mut last_warning) => ended,
                     never = keep_urgent_lane_up(name, outbox, &connect), if has_urgent_lane => match never {},

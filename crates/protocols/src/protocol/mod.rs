@@ -176,6 +176,8 @@ pub enum Observation<P> {
     Receiving(P),
     /// A measured round trip to the peer, without the time for its disk.
     RoundTrip(P, Duration),
+    /// A new connection to the peer is up. Earlier messages to the peer may have been lost.
+    Connected(P),
     /// The connection to the peer has ended, and its address has refused a new one. Its process has probably ended.
     Refused(P),
     /// The earliest timer is overdue by this time, because this process did not run. Messages may be waiting.

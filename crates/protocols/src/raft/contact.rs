@@ -83,6 +83,7 @@ impl Raft {
             Observation::Pulse(peer) | Observation::Receiving(peer) => self.on_contact(now, peer, out),
             Observation::Refused(peer) => self.on_peer_gone(peer, out),
             Observation::Late(late) => self.on_late(now, late, out),
+            Observation::Connected(peer) => self.resend_read_index_requests(peer, out),
             Observation::RoundTrip(..) => {}
         }
     }

@@ -120,6 +120,17 @@ impl Raft {
         }
     }
 
+    /// Repeats all read index requests on a new connection to the leader. With a long election timeout, their retry would come too late.
+    pub(super) fn resend_read_index_requests(&self, peer: NodeId, out: &mut Effects<Self>) {
+        if let Role::Follower(Follower { leader: Some((leader, _)), reads }) = &self.role
+            && *leader == peer
+        {
+            for request in &reads.in_flight {
+                self.send(peer, Body::ReadIndex { question: request.request_id }, out);
+            }
+        }
+    }
+
     /// Repeats the read index requests that got no response in time. They keep their ids, so that a slow response still counts.
     pub(super) fn retry_read_index_requests(&mut self, now: Time, out: &mut Effects<Self>) {
         let term = self.term();

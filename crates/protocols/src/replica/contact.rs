@@ -74,7 +74,7 @@ impl Replica {
             Observation::Report(peer, report) => self.on_report(now, peer, report, out),
             Observation::Refused(peer) => self.set_last_pulse(peer, None),
             Observation::Receiving(peer) => self.prolong_contact(now, peer, out),
-            Observation::RoundTrip(..) | Observation::Late(_) => {}
+            Observation::RoundTrip(..) | Observation::Connected(_) | Observation::Late(_) => {}
         }
     }
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::application::Application;
+use super::application::{Application, Tag};
 use super::message::{Administration, Answer, Forwarding, Message, RequestError, RequestId};
 use super::node::{Origin, Replicated, Stage, Work};
 use crate::node_id::NodeId;
@@ -10,6 +10,27 @@ use crate::protocol::{Effects, Time};
 use crate::raft::Term;
 
 impl<A: Application> Replicated<A> {
+    /// Resends the forwarded requests unchanged on a new connection to `peer`, which ignores duplicates. Each is resent only once, because a
+    /// large one would block every connection of a link with a wrong MTU.
+    pub(super) fn resend_forwards(&mut self, peer: NodeId, out: &mut Effects<Self>) {
+        let for_peer = self.requests.iter().filter(|(_, request)| request.resend_to == Some(peer));
+        for id in for_peer.map(|(id, _)| *id).collect::<Vec<_>>() {
+            let Some(request) = self.requests.get_mut(&id) else { continue };
+            let Stage::Forwarded(term) = request.stage else { continue };
+            request.resend_to = None;
+            match &request.work {
+                Work::Write(write) => {
+                    let tag = Tag { boot_nonce: self.raft.config().boot_nonce, request: id.0 };
+                    let tagged = self.state.with_tag(write, tag).filter(|_| request.is_tagged);
+                    let request = tagged.unwrap_or_else(|| write.clone().into());
+                    out.send(peer, Message::Forward { id, term, request });
+                }
+                Work::Administer(what) => out.send(peer, Message::Administer { id, term, what: what.clone() }),
+                Work::Read(_) | Work::Version | Work::Probe | Work::OpenView => {}
+            }
+        }
+    }
+
     /// Handles a write that a follower forwarded. If the write may be a duplicate, it is ignored. It is not rejected, because the follower
     /// would conclude that the write had no effect, although the first copy may have been applied.
     pub(super) fn on_forward(

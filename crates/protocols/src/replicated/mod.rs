@@ -4,7 +4,7 @@
 //! the leader receives a write, it proposes the write. If a follower receives a write, it forwards the write to the leader.
 //!
 //! If the leader changes, the outcome of a write may be unknown. A write with a client session is then retried with the next leader,
-//! because the session prevents a second execution. A write without a session is never retried, and fails with `OutcomeUnknown`.
+//! because the session prevents a second execution. A write without a session is not, and fails with `OutcomeUnknown`.
 //! If the application allows it, a follower tags its writes, and finds their outcome in its own log.
 //!
 //! The first leader that commits an entry assigns the cluster id. The table shows which modules cover each topic.
@@ -105,6 +105,9 @@ impl<A: Application> Protocol for Replicated<A> {
     }
 
     fn observe(&mut self, now: Time, observation: Observation<NodeId>, out: &mut Effects<Self>) {
+        if let Observation::Connected(peer) = observation {
+            self.resend_forwards(peer, out);
+        }
         self.raft.observe(now, observation, &mut self.raft_effects);
         self.pass_on_effects(now, out);
         self.check_backlog(now, out);

@@ -70,6 +70,8 @@ pub(super) struct Request<A: Application> {
     pub(super) may_be_done: bool,
     /// True if the write was forwarded with a tag, so that this node's own log shows its outcome.
     pub(super) is_tagged: bool,
+    /// The leader of the latest attempt, until that attempt has been resent.
+    pub(super) resend_to: Option<NodeId>,
 }
 
 impl<A: Application> Request<A> {

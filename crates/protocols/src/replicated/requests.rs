@@ -53,7 +53,8 @@ impl<A: Application> Replicated<A> {
             Ask::CloseView(view) => return self.close_backup(id, view, out),
         };
         let (deadline, stage) = (now + timeout, Stage::Waiting { after: None });
-        self.requests.insert(id, Request { work, deadline, stage, may_be_done: false, is_tagged: false });
+        let request = Request { work, deadline, stage, may_be_done: false, is_tagged: false, resend_to: None };
+        self.requests.insert(id, request);
         self.deadlines.set(now, deadline, out);
         self.submit(now, id, out);
     }
@@ -73,6 +74,7 @@ impl<A: Application> Replicated<A> {
         if !matches!(request.stage, Stage::Waiting { after } if after.is_none_or(|after| term > after)) {
             return;
         }
+        request.resend_to = Some(leader);
         match &request.work {
             Work::Write(write) if leader != self.raft.config().id => {
                 let tag = Tag { boot_nonce: self.raft.config().boot_nonce, request: id.0 };

@@ -387,6 +387,8 @@ impl<P: Observable> World<P> {
         if !is_paused && !is_cut && link.silent_until <= now {
             if listens {
                 (link.is_up, link.reports_refusal) = (true, true);
+                let host = self.nodes.get_mut(&from).and_then(|node| node.host.as_mut()).expect("it is up");
+                host.observe(now, Observation::Connected(to));
                 return self.observe(from, Observation::RoundTrip(to, round_trip));
             }
             if std::mem::take(&mut link.reports_refusal) {

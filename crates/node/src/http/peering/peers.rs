@@ -135,7 +135,7 @@ pub(crate) async fn keep_up<A: Admission<Peer: Ord>, F>(
             dialled
         }
     };
-    link::keep_lanes_up(name, outbox, observed).await;
+    link::keep_lanes_up(name, outbox, observed, || node.links().observe(Observation::Connected(A::peer(peer)))).await;
 }
 
 /// The cancellation token of each peer's current incoming streams, and the parent of all these tokens.
@@ -304,7 +304,7 @@ mod tests {
             let own_addr = own_addr.clone();
             async move {
                 let dial = |lane| dial(&addr, TEST_PROTOCOL, (id, &own_addr, None), to, lane, Plain);
-                link::keep_lanes_up(&addr, &outbox, dial).await;
+                link::keep_lanes_up(&addr, &outbox, dial, || ()).await;
             }
         });
         let (sender, receiver) = mpsc::unbounded_channel();

@@ -1,6 +1,7 @@
 //! Reads (thesis §6.4).
 
 use super::*;
+use crate::protocol::Observation;
 
 fn read(node: &mut TestNode, ticket: u64) -> StepEffects {
     node.step(Input::Requested(Command::Read { ticket: Ticket(ticket) }))
@@ -101,4 +102,14 @@ fn follower_resends_unanswered_read_index_request() {
     assert_eq!(node.append(3, 2, (1, 1), &[], 0).sent.last(), Some(&again));
     let slow_answer = Body::ReadIndexIs { question: 0, index: Index(0) };
     assert_eq!(ready_tickets(&node.receive(3, 2, slow_answer)), [1]);
+}
+
+#[test]
+fn follower_resends_read_index_request_on_new_connection_to_leader() {
+    let mut node = TestNode::with_log(2, &[1]);
+    node.append(3, 2, (1, 1), &[], 0);
+    read(&mut node, 1);
+    node.fire(Timer::Flush);
+    let again = (n(3), Message { term: Term(2), body: Body::ReadIndex { question: 0 } });
+    assert_eq!([2, 3].map(|peer| node.observe(Observation::Connected(n(peer))).sent), [vec![], vec![again]]);
 }

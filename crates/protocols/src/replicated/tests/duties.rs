@@ -32,7 +32,7 @@ impl Bench<StoreNode> {
         self.step(Input::Requested(Command { id, ask: Ask::Write(request), timeout: 100 * TTL }))
     }
 
-    fn deliver(&mut self, from: usize, term: Term, body: Body) -> StepEffects<StoreNode> {
+    pub(super) fn deliver(&mut self, from: usize, term: Term, body: Body) -> StepEffects<StoreNode> {
         let message = Message::Raft(raft::Message { term, body });
         self.step(Input::Received { from: NodeId::numbered(from), message })
     }
@@ -48,7 +48,7 @@ impl Bench<StoreNode> {
     }
 
     /// Delivers a committed entry from n2, as the leader of term 3.
-    fn follow(&mut self, payload: Payload) -> StepEffects<StoreNode> {
+    pub(super) fn follow(&mut self, payload: Payload) -> StepEffects<StoreNode> {
         let prev = self.machine.raft().log().last();
         let position = Position { term: Term(3), index: prev.index.next() };
         let entries = vec![raft::Entry { position, payload }];
