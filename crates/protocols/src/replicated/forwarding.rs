@@ -9,10 +9,15 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 use crate::raft::Term;
 
+/// The most bytes of writes that are resent after a lost connection. On a slow link, a resent backlog would starve all later requests.
+const RESEND_BYTES: usize = 64 << 10;
+
 impl<A: Application> Replicated<A> {
     /// Resends the forwarded requests unchanged on a new connection to `peer`, which ignores duplicates. Each is resent only once, because a
     /// large one would block every connection of a link with a wrong MTU.
     pub(super) fn resend_forwards(&mut self, peer: NodeId, out: &mut Effects<Self>) {
+        // Before the first connection, no write has used the link.
+        let mut room = if self.ever_connected.insert(peer) { usize::MAX } else { RESEND_BYTES };
         let for_peer = self.requests.iter().filter(|(_, request)| request.resend_to == Some(peer));
         for id in for_peer.map(|(id, _)| *id).collect::<Vec<_>>() {
             let Some(request) = self.requests.get_mut(&id) else { continue };
@@ -20,10 +25,12 @@ impl<A: Application> Replicated<A> {
             request.resend_to = None;
             match &request.work {
                 Work::Write(write) => {
+                    let untagged: Bytes = write.clone().into();
+                    let Some(rest) = room.checked_sub(untagged.len()) else { continue };
+                    room = rest;
                     let tag = Tag { boot_nonce: self.raft.config().boot_nonce, request: id.0 };
                     let tagged = self.state.with_tag(write, tag).filter(|_| request.is_tagged);
-                    let request = tagged.unwrap_or_else(|| write.clone().into());
-                    out.send(peer, Message::Forward { id, term, request });
+                    out.send(peer, Message::Forward { id, term, request: tagged.unwrap_or(untagged) });
                 }
                 Work::Administer(what) => out.send(peer, Message::Administer { id, term, what: what.clone() }),
                 Work::Read(_) | Work::Version | Work::Probe | Work::OpenView => {}

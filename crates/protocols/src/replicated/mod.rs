@@ -105,11 +105,11 @@ impl<A: Application> Protocol for Replicated<A> {
     }
 
     fn observe(&mut self, now: Time, observation: Observation<NodeId>, out: &mut Effects<Self>) {
+        self.raft.observe(now, observation, &mut self.raft_effects);
+        self.pass_on_effects(now, out);
         if let Observation::Connected(peer) = observation {
             self.resend_forwards(peer, out);
         }
-        self.raft.observe(now, observation, &mut self.raft_effects);
-        self.pass_on_effects(now, out);
         self.check_backlog(now, out);
     }
 

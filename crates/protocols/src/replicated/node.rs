@@ -38,6 +38,8 @@ pub struct Replicated<A: Application> {
     /// Uncommitted writes that this node appended as the leader. A write is removed when any entry at its index is committed.
     pub(super) proposed: SerialMap<Index, (Position, Origin)>,
     pub(super) forwards: ForwardsSeen,
+    /// The peers to which this node has connected since its start.
+    pub(super) ever_connected: BTreeSet<NodeId>,
     pub(super) snapshots: Snapshots<A>,
     pub(super) deadlines: Deadlines<Timer>,
     pub(super) raft_effects: Effects<Raft>,
@@ -143,6 +145,7 @@ impl<A: Application> Replicated<A> {
             raft,
             state,
             snapshots,
+            ever_connected: BTreeSet::new(),
             requests: SerialMap::default(),
             tickets: SerialMap::default(),
             next_ticket: 0,

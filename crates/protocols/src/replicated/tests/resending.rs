@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use super::{Forwarding, Message, leader, write};
-use crate::kv::StoreNode;
 use crate::kv::request::Request;
+use crate::kv::txn::Lifetime;
+use crate::kv::{EncodedRequest, StoreNode};
 use crate::node_id::NodeId;
 use crate::protocol::testing::Bench;
 use crate::protocol::{Input, Observation};
@@ -62,4 +63,20 @@ fn forwards_that_have_timed_out_are_not_resent() {
     bench.advance_time(TIMEOUT);
     bench.fire(Timer::Deadline);
     assert_eq!(connect(&mut bench, 2), []);
+}
+
+#[test]
+fn resent_bytes_are_limited_except_on_the_first_connection() {
+    let mut bench = Bench::unstarted(leader());
+    bench.follow(Payload::Noop);
+    for (first_id, resent) in [(10, vec![0, 1, 2, 3]), (20, vec![1, 3])] {
+        let mut sent = Sent::new();
+        for (id, bytes) in (first_id..).map(RequestId).zip([100_000, 40_000, 40_000, 1]) {
+            let set = EncodedRequest::set("k".into(), "v".repeat(bytes).into(), Lifetime::Unlimited, None, None);
+            let command = Command { id, ask: Ask::Write(set.unwrap()), timeout: TIMEOUT };
+            sent.extend(bench.step(Input::Requested(command)).sent);
+        }
+        let place = |again| sent.iter().position(|first| *first == again).unwrap();
+        assert_eq!(connect(&mut bench, 2).into_iter().map(place).collect::<Vec<_>>(), resent);
+    }
 }
