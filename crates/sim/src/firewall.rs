@@ -18,6 +18,8 @@ pub(crate) const FIREWALL: Kind = Kind::Own("firewall");
 
 /// Number of liveness checks per recovery time.
 const CHECKS: u32 = 4;
+/// On links, a leader counts a follower as starved for this time (`pace`). Meanwhile, the loss of another follower can make it give way.
+const STARVATION_MEMORY: Duration = Duration::from_secs(15);
 
 /// A leader and its term.
 pub type Leadership<P> = (P, u64);
@@ -56,6 +58,9 @@ pub(crate) fn check<W: Walled>(run: &mut W, recovery: Duration) -> Result<(), St
     if moment != Moment::Recovered {
         let calm = draw_within(run.world().rng(), &(recovery / 2..=recovery));
         run.run_for(calm)?;
+    }
+    if moment == Moment::Calm && run.world().has_links() {
+        run.run_for(STARVATION_MEMORY)?;
     }
     let all = run.world().peers().to_vec();
     let before = agreed(run, &all);

@@ -220,6 +220,10 @@ impl<P: Observable> World<P> {
         self.schedule_link_event(*SILENCE_GAP.start(), LinkEvent::Silence);
     }
 
+    pub(crate) const fn has_links(&self) -> bool {
+        self.links.is_some()
+    }
+
     /// Replaces the properties of the links of `node`, for later messages.
     pub(crate) fn degrade(&mut self, node: P::Peer, network: Network) {
         self.trace.hash_in(self.now, format_args!("{node:?} has {network:?}"));
