@@ -132,14 +132,14 @@ impl Raft {
     }
 
     /// Postpones this node's own election after it has granted a pre-vote to `rival`, whose log ends at `last`. On a far link, most
-    /// elections would otherwise split the vote. It does so only once, because the rival may be unable to receive.
+    /// elections would otherwise split the vote. It does so only once per term, because the rival may be unable to receive.
     pub(super) fn give_way(&mut self, rival: NodeId, last: Position, out: &mut Effects<Self>) {
         let is_outranked = match self.role {
             Role::Follower(_) => true,
             Role::PreCandidate { .. } => (last, rival) > (self.log.last(), self.config.id),
             Role::Candidate { .. } | Role::Leader(_) => false,
         };
-        if is_outranked && self.patience.round_trip(rival).is_some() && self.timeouts.try_give_way() {
+        if is_outranked && self.patience.round_trip(rival).is_some() && self.timeouts.try_give_way(self.term()) {
             if self.leader().is_some() {
                 self.reason = Reason::HeartbeatTimeout;
             }

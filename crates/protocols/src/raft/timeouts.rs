@@ -4,6 +4,7 @@ use std::hash::{Hash, Hasher};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use super::types::Term;
 use crate::mutant;
 use crate::pace::Disk;
 
@@ -17,8 +18,8 @@ const MAX_SYNC_TIME: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct AdaptiveTimeouts {
     failed_elections: u32,
-    /// True if the node has postponed its election for a rival since it last knew a leader.
-    has_given_way: bool,
+    /// The latest term in which the node has postponed its election for a rival.
+    gave_way_in: Option<Term>,
 }
 
 /// Hashes nothing. The model checker lets timers expire at any time, so it must treat nodes that differ only in timeouts as equal.
@@ -33,12 +34,12 @@ impl AdaptiveTimeouts {
     }
 
     pub(super) const fn on_leader_known(&mut self) {
-        (self.failed_elections, self.has_given_way) = (0, false);
+        (self.failed_elections, self.gave_way_in) = (0, None);
     }
 
-    /// Returns true for the first call since the node last knew a leader.
-    pub(super) const fn try_give_way(&mut self) -> bool {
-        !std::mem::replace(&mut self.has_given_way, true)
+    /// Returns true for the first call in `term` since the node last knew a leader.
+    pub(super) fn try_give_way(&mut self, term: Term) -> bool {
+        self.gave_way_in.replace(term) != Some(term)
     }
 
     /// Returns the configured election timeout, extended for a slow disk and for failed elections.

@@ -118,13 +118,17 @@ fn paused_follower_postpones_its_election_but_not_for_ever() {
 }
 
 #[test]
-fn pre_candidate_gives_way_to_better_rival_once() {
+fn pre_candidate_gives_way_to_better_rival_once_per_term() {
     let mut node = follower();
     node.observe(Observation::RoundTrip(n(2), MS));
-    for role in [RoleName::Follower, RoleName::PreCandidate] {
-        node.fire(Timer::Election);
-        assert_eq!(node.request_vote(2, 3, Ballot::PreVote, (1, 1)).votes(), [(n(2), true)]);
-        assert_eq!(node.machine.role(), role);
+    for term in [3, 4] {
+        for role in [RoleName::Follower, RoleName::PreCandidate] {
+            node.fire(Timer::Election);
+            assert_eq!(node.request_vote(2, term, Ballot::PreVote, (1, 1)).votes(), [(n(2), true)]);
+            assert_eq!(node.machine.role(), role);
+        }
+        node.receive(2, term, Body::Vote { ballot: Ballot::PreVote, granted: true });
+        assert_eq!(node.machine.role(), RoleName::Candidate);
     }
 }
 
