@@ -171,7 +171,8 @@ impl Replica {
     /// Starts a pre-vote. A pre-vote does not raise the term, so a partitioned node cannot disrupt the cluster when it returns.
     pub(super) fn start_pre_vote(&mut self, now: Time, reason: Reason, out: &mut Effects<Self>) {
         let was_candidate = matches!(self.role, Role::Candidate(_));
-        self.role = Role::Candidate(Candidate { reason, stage: Stage::PreVote { grants: BTreeSet::new() } });
+        let stage = Stage::PreVote { grants: BTreeSet::new(), has_yielded: false };
+        self.role = Role::Candidate(Candidate { reason, stage });
         if !was_candidate {
             self.counters.elections += 1;
             self.emit_role(reason, out);
@@ -186,18 +187,35 @@ impl Replica {
             self.send_heartbeat(now, from, out);
         } else if !self.is_rejoining && !self.has_live_leader(now) && last.reach() >= self.log.last().reach() {
             self.send(from, Body::Willing, out);
+            self.yield_to(from, last);
+        }
+    }
+
+    /// Gives up a running pre-vote for a better `rival`, whose log ends at `last`. On a high-latency link, most elections would otherwise
+    /// split the vote. It does so only once per term, because the rival may be unable to receive.
+    fn yield_to(&mut self, rival: NodeId, last: Position) {
+        let is_outranked = last.reach() > self.log.last().reach() || self.config.rule.prefers(rival, self.config.id);
+        let term = self.term();
+        if is_outranked
+            && self.is_measured(rival)
+            && !self.has_pending_promotion()
+            && let Role::Candidate(Candidate { stage: Stage::PreVote { has_yielded, .. }, .. }) = &mut self.role
+            && self.yielded_in.replace(term) != Some(term)
+        {
+            *has_yielded = true;
         }
     }
 
     pub(super) fn on_pre_vote_grant(&mut self, now: Time, from: NodeId, out: &mut Effects<Self>) {
-        if let Role::Candidate(Candidate { stage: Stage::PreVote { grants }, .. }) = &mut self.role {
+        if let Role::Candidate(Candidate { stage: Stage::PreVote { grants, has_yielded: false }, .. }) = &mut self.role
+        {
             grants.insert(from);
             self.count_pre_vote_grants(now, out);
         }
     }
 
     fn count_pre_vote_grants(&mut self, now: Time, out: &mut Effects<Self>) {
-        let Role::Candidate(Candidate { stage: Stage::PreVote { grants }, reason }) = &self.role else { return };
+        let Role::Candidate(Candidate { stage: Stage::PreVote { grants, .. }, reason }) = &self.role else { return };
         let reason = *reason;
         if self.is_majority(grants.len() + 1) {
             self.request_votes(now, reason, false, out);

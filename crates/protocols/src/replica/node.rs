@@ -52,6 +52,8 @@ pub struct Replica {
     pub(super) unnamed: usize,
     pub(super) lag: Lag,
     pub(super) started_at: Time,
+    /// The latest term in which this node has given up a pre-vote for a rival.
+    pub(super) yielded_in: Option<Term>,
     pub(super) requests: BTreeMap<RequestId, Pending>,
     pub(super) deadlines: Deadlines<Timer>,
     pub(super) snapshot: OwnSnapshot,
@@ -161,6 +163,7 @@ impl Replica {
             unnamed: config.unnamed,
             lag: Lag::default(),
             started_at: Time::ZERO,
+            yielded_in: None,
             requests: BTreeMap::new(),
             deadlines: Deadlines::on(Timer::Deadline),
             snapshot: OwnSnapshot::after(&base),
@@ -210,7 +213,7 @@ impl Replica {
     pub fn tally(&self) -> Option<Tally<NodeId>> {
         let Role::Candidate(candidate) = &self.role else { return None };
         Some(match &candidate.stage {
-            Stage::PreVote { grants } => Tally::new(true, &self.config.id, grants),
+            Stage::PreVote { grants, .. } => Tally::new(true, &self.config.id, grants),
             Stage::Vote { votes } => Tally::new(false, &self.config.id, votes),
         })
     }

@@ -79,7 +79,7 @@ pub(super) struct Candidate {
 
 #[derive(Clone, Debug)]
 pub(super) enum Stage {
-    PreVote { grants: BTreeSet<NodeId> },
+    PreVote { grants: BTreeSet<NodeId>, has_yielded: bool },
     Vote { votes: BTreeSet<NodeId> },
 }
 

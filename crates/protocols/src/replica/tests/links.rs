@@ -252,3 +252,19 @@ fn bare_heartbeat_of_unknown_leader_is_ignored() {
     let effects = follower.append_in_epoch(1, at(1, 0).epoch, Position::ORIGIN, Vec::new(), 0);
     assert!(sent_to(&effects, 1).is_empty() && follower.machine.leader().is_none());
 }
+
+#[test]
+fn pre_candidate_yields_to_better_rival_once_per_term() {
+    for (rival, expected) in [(1, [0, 1, 1, 2]), (3, [1, 2, 3, 4])] {
+        let mut node = TestNode::new(Config { rule: Rule::Vote, ..config(2) });
+        node.observe(Observation::RoundTrip(n(rival), 2 * DELAY));
+        let terms = [(); 4].map(|()| {
+            let term = node.machine.term().0;
+            node.fire(Timer::Election);
+            node.receive(rival, term, Body::Canvass { last: Position::ORIGIN });
+            node.receive(rival, term, Body::Willing);
+            node.machine.term().0
+        });
+        assert_eq!(terms, expected, "against n{rival}");
+    }
+}
