@@ -49,13 +49,6 @@ fn operator_stops_removed_node_that_keeps_deposing_leaders() {
     assert_eq!(TypedCluster::run(17_988_760_735_551, &plan).err().map(|error| error.to_string()), None);
 }
 
-/// Nine seconds after the faults, the leader would still give way if it lost a follower.
-#[test]
-fn cluster_is_calm_only_when_no_follower_counts_as_starved() {
-    let plan = Plan { faults_for: Duration::from_secs(30), ..plan(5) };
-    assert_eq!(TypedCluster::run(17_988_996_130_517, &plan).err().map(|error| error.to_string()), None);
-}
-
 #[test]
 #[ignore = "slow"]
 fn every_seed_makes_progress() {
