@@ -9,8 +9,8 @@ import ssl
 import grpc
 from aetcd.rpc import kv_pb2, rpc_pb2
 from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory
+from processes import TIMEOUT
 
-TIMEOUT = 60
 BYTES = {"key", "range_end", "value", "keys", "blob"}
 METHODS = {
     "kv/range": "KV.Range",

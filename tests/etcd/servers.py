@@ -5,16 +5,13 @@ import functools
 import itertools
 import json
 import os
-import select
 import shutil
 import socket
-import ssl
-import subprocess
 import tempfile
-import time
 from pathlib import Path
 
-from api import TIMEOUT, Gateway
+from api import Gateway
+from processes import Process, run, until
 
 PORTS = itertools.count(22000)
 
@@ -27,48 +24,6 @@ def as_etcd():
     (links / "etcdutl").symlink_to(shutil.which("raft-node"))
     (links / "etcdctl").symlink_to(shutil.which("etcdctl"))
     return links
-
-
-def until(condition, seconds=TIMEOUT):
-    """Returns the first true result. A refused or broken connection counts as false."""
-    end = time.monotonic() + seconds
-    while True:
-        try:
-            if result := condition():
-                return result
-        except (ConnectionError, ssl.SSLEOFError):
-            pass
-        assert time.monotonic() < end, "the condition did not come true"
-        time.sleep(0.05)
-
-
-def run(*command, status=0, stdin="", timeout=2 * TIMEOUT, **options):
-    """Returns stdout, or both outputs after a failure. `status` is the expected exit status, or None for any."""
-    done = subprocess.run(list(map(str, command)), input=stdin, capture_output=True, errors="replace", timeout=timeout, **options)
-    assert status in (None, done.returncode), f"{command} exits with {done.returncode}: {done.stdout}{done.stderr}"
-    return done.stdout + (done.stderr if done.returncode else "")
-
-
-class Process(subprocess.Popen):
-    """A program in the background, which is killed at the end of its `with` block."""
-
-    def __init__(self, *command, log=None):
-        output = log.open("a") if log else subprocess.PIPE
-        super().__init__(list(map(str, command)), stdin=subprocess.PIPE, stdout=output, stderr=subprocess.STDOUT, bufsize=0)
-
-    def has_output(self, seconds):
-        return bool(select.select([self.stdout], [], [], seconds)[0])
-
-    def line(self):
-        assert self.has_output(TIMEOUT), f"{self.args} prints nothing"
-        return self.stdout.readline().decode().rstrip("\n")
-
-    def end(self):
-        self.kill()
-        self.wait()
-
-    def __exit__(self, *_):
-        self.end()
 
 
 class Servers:
