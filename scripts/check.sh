@@ -10,7 +10,7 @@ cd "$root"
 PATH=$PATH:$root/target/ci-tools/bin:$root/target/ci-tools/python/bin
 
 gate='readme long exercises lints queue contract'
-longer='slow browser etcd openapi interop containers packages standalone macos crates bugs load elsewhere'
+longer='slow browser etcd lives openapi interop containers packages standalone macos crates bugs load elsewhere'
 
 usage() {
     cat <<END
@@ -95,7 +95,8 @@ group_lints() {
     ! can_run actionlint || set -- "$@" 'actionlint .github/workflows/*.yml'
     ! can_run ruff || set -- "$@" 'ruff check --no-cache benches scripts tests'
     ! can_run mypy || set -- "$@" 'mypy --strict --ignore-missing-imports --cache-dir /dev/null benches/backup.py \
-        benches/libtorrent_node.py benches/memory.py benches/network.py benches/soak.py benches/store.py scripts/*.py scripts/*/*.py'
+        benches/libtorrent_node.py benches/memory.py benches/network.py benches/soak.py benches/store.py scripts/*.py scripts/*/*.py' \
+        'mypy --strict --cache-dir /dev/null tests/etcd/processes.py tests/lives/*.py'
     ! can_run cargo-deny || set -- "$@" 'cargo deny --locked check licenses bans sources'
     in_parallel "$@" 'cargo clippy --locked --features nats --all-targets --quiet -- -D warnings'
 }
@@ -144,6 +145,11 @@ group_browser() {
 group_etcd() {
     build
     tests/etcd/run.sh kubernetes differential services etcdctl keys import certificates command peers operation alerts
+}
+
+group_lives() {
+    build
+    tests/lives/run.sh "$NETBELT_BIN" --minutes 4
 }
 
 group_openapi() {

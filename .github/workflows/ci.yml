@@ -36,7 +36,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        group: [slow, browser, etcd, openapi, interop, packages, standalone, macos, crates, bugs, load, elsewhere]
+        group: [slow, browser, etcd, lives, openapi, interop, packages, standalone, macos, crates, bugs, load, elsewhere]
     steps:
       - uses: actions/checkout@v5
       - uses: mamba-org/setup-micromamba@v2
