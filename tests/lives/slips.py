@@ -174,12 +174,12 @@ def add_member_that_never_starts(cluster: Cluster) -> None:
 
 
 def start_node_of_other_cluster(cluster: Cluster) -> None:
-    """A member's command line gets the directory of a namesake from another cluster."""
+    """A namesake from another cluster starts at a member's address, with its own command line or with that of the member."""
     member, place = cluster.draw_member(), cluster.model.new_place()
     stranger = Node(member.name, place, cluster.model.new_directory("stranger"), peers={member.name: place})
     with running(cluster, {"stranger": cluster.setup.command(stranger)}):
         until(lambda: cluster.client.put(place, checks.FOREIGN_KEY), PATIENCE, "the other cluster accepts no write")
-    command = cluster.setup.command(replace(member, directory=stranger.directory, release=NEW))
+    command = cluster.setup.command(replace(cluster.random.choice([member, stranger]), place=member.place, directory=stranger.directory))
     with stopped(cluster, member), running(cluster, {"stranger": command}):
         expose_foreigners(cluster, {"stranger": member.place})
 
