@@ -21,6 +21,7 @@
 #   0.2.0/KIND         KIND     e34e3173
 #   0.3.0/KIND         KIND     763a5c1a
 #   0.4.0/KIND         KIND     3c86ff54; for backup, exfat, failing, founded and joined 384a211d, which has the same formats
+#   0.5.0/KIND         KIND     f1877c33, except for the following
 #   0.5.0/added        added    the first with etcd's `member add`
 #   0.5.0/failing      failing  the first that stores a hash of the command
 #   0.5.0/state        state    the first that stores the ids of contacts; only state.json
@@ -238,6 +239,47 @@ named() {
     netbelt etcdutl snapshot restore whole.backup --name two --initial-cluster two=http://127.0.0.1:21922 \
         --initial-advertise-peer-urls http://127.0.0.1:21922
     pack one.etcd two.etcd
+}
+
+# Directories of a `netbelt etcd` without peers. `unproven` is a copy that was killed while it listened for members, `outgrown` is a copy
+# that a member has called, and `emptied` has forgotten its only peer.
+lone() {
+    # member NAME NUMBER STATE DIRECTORY
+    member() {
+        netbelt etcd --name "$1" --listen-client-urls "http://127.0.0.1:2191$2" --listen-peer-urls "http://127.0.0.1:2192$2" \
+            --initial-cluster "one=http://127.0.0.1:21921,$1=http://127.0.0.1:2192$2" --initial-cluster-state "$3" --data-dir "$4" \
+            --log-level error >/dev/null &
+        echo "{\"pid\":$!}" >"$1.ready"
+    }
+    rctl() { raft-ctl --nodes 127.0.0.1:21911 -q --timeout 60s "$@"; }
+    member one 1 new emptied
+    within 600 rctl set saved 1
+    stop one
+    for copy in unproven outgrown; do cp -R emptied $copy; done
+    member one 1 new unproven
+    within 600 grep unproven unproven/peers.json
+    stop one KILL
+    grep unproven unproven/peers.json
+
+    member one 1 new emptied
+    within 600 rctl get saved
+    member two 2 existing two
+    # shellcheck disable=SC2317
+    has_two_voters() { http http://127.0.0.1:21911/members | jq -e '[.members[] | select(.voter)] | length == 2'; }
+    within 600 has_two_voters
+    stop one
+    member one 1 new outgrown
+    within 600 grep outgrown outgrown/peers.json
+    stop one
+
+    member one 1 new emptied
+    within 600 rctl members remove two
+    stop two KILL
+    rctl members add two=127.0.0.1:21922 # forgets the removed member of this name
+    rctl members remove two
+    stop one
+    jq -e '.emptied and .peers == {} and .begun != true' emptied/peers.json
+    pack unproven outgrown emptied
 }
 
 # One alarm in a snapshot, and one in the log after it.
@@ -479,6 +521,86 @@ linked() {
     pack source backup netbelt
 }
 
+# pack_backup [source]
+pack_backup() {
+    for peer in backup "$@"; do
+        sed -i "s|\"[^\"]*:$work|\"PLACE|" "$peer"/.sync/*.jsonl
+        zero_reserve "$peer"
+    done
+    pack backup "$@"
+}
+
+# A backup that ran out of inodes. Its second run lacks one new file, and its third lacks too many to list them. Needs root.
+partial() {
+    mkdir source backup disk
+    echo first >source/note
+    # shellcheck disable=SC2016
+    unshare -m sh -ec 'mount -t tmpfs -o nr_inodes=200 tmpfs backup
+        push() { sync-peer once source --with backup --send-only --keep 36500d; }
+        push
+        mkdir backup/.sync/fillers
+        touch $(seq -f backup/.sync/fillers/%g 200) 2>/dev/null || :
+        echo new >source/new
+        push || :
+        for n in $(seq 1100); do cp source/new source/$n; done
+        push || :
+        rm -r backup/.sync/fillers
+        cp -a backup/. disk'
+    mv -T disk backup
+    grep '"partial"' backup/.sync/runs.jsonl
+    pack_backup
+}
+
+# A backup with a run of `once`, and then states of `run`. Its own rule keeps out a file of which the log has two versions.
+continuous() {
+    mkdir source
+    echo first >source/note
+    sync-peer once source --with backup --send-only --keep 36500d
+    echo '*.own' >>backup/.sync/ignore
+    start source sync-peer run source --with backup --send-only --no-discovery
+    within 600 grep is_continuous backup/.sync/runs.jsonl
+    # shellcheck disable=SC2317
+    is_recorded() { [ "$(jq -s '.[-1].state.stored.events' backup/.sync/runs.jsonl)" = "$(sync-peer log backup --json | wc -l)" ]; }
+    for text in second third fourth; do
+        for file in note notes.own; do echo "$text $file" >$file && mv $file source; done
+        sync-peer wait source
+        within 600 is_recorded
+    done
+    stop source
+    pack_backup
+}
+
+# A backup with one recorded run, and then a run of a source that reports none. That source stands in for 0.4.0: it sends no `limits`,
+# and its report is removed.
+unreported() {
+    mkdir source bin
+    echo first >source/note
+    sync-peer once source --with backup --send-only --keep 36500d
+    cat >bin/ssh <<'END'
+#!/bin/sh
+[ "$1" != -G ] || exit 0
+for command; do :; done
+while IFS= read -r line; do
+    printf '%s\n' "$line" | sed 's/"limits":/"unknown":/'
+    case $line in *'"place":'*) exec cat ;; esac # the last line of the set-up
+done | sh -c "$command"
+END
+    chmod +x bin/ssh
+    echo second >source/note
+    PATH=$work/bin:$PATH sync-peer once source --with "host:$work/backup" --send-only --keep 36500d
+    sed -i '/"unreported"/q' backup/.sync/runs.jsonl
+    grep '"unreported"' backup/.sync/runs.jsonl
+    pack_backup
+}
+
+# The sample 0.4.0/backup after a run without --keep and --max-size, which leaves both limits unknown.
+upgraded() {
+    tar -xzpf "$root/tests/data/0.4.0/backup/data.tar.gz"
+    sed -i "s|PLACE|$(uname -n):$work|" source/.sync/peers.jsonl backup/.sync/peers.jsonl
+    sync-peer once source --with backup --send-only --ignore '*.own'
+    pack_backup source
+}
+
 # A source and its backup, at rest and with a pinned ignore rule. The backup has a deleted file and a reverted edit.
 backup() {
     push() { sync-peer once source --with backup --send-only --keep 36500d --ignore '*.own'; }
@@ -516,6 +638,43 @@ exfat() {
     for peer in ada ben; do zero_reserve disk/$peer; done
     cat /dev/zero >disk/zeros 2>/dev/null || rm disk/zeros # erases deleted files
     umount disk
+    pack image
+}
+
+# An ext4 image without birth times, with two peers that were restored and so have a witness. Then ada was restored again, without the
+# file `kept`, and its log got the same inode. Needs root.
+witness() {
+    mkdir disk
+    truncate -s 16M image
+    mkfs.ext4 -q -j -I 128 -N 1024 image # with a journal, ext4 reuses inodes at once
+    mount -o loop image disk
+    # shellcheck disable=SC2317
+    end_witness() { umount -lq disk || true; clean; }
+    end_with end_witness
+    ada=$(sync-peer init disk/ada --folder notes) ben=$(sync-peer init disk/ben --folder notes)
+    sync-peer trust disk/ada "$ben" --name ben
+    sync-peer trust disk/ben "$ada" --name ada
+    meet() {
+        start ada sync-peer run disk/ada --no-discovery --listen 127.0.0.1:21941
+        sync-peer once disk/ben --no-discovery --listen 127.0.0.1:21942 --peer 127.0.0.1:21941
+        stop ada
+    }
+    for file in kept obsolete other; do echo $file >disk/ada/$file; done
+    meet
+    # A restore gives each file a new inode. `renew FILE` does that to one file.
+    renew() { cp -p "$1" disk/new && mv disk/new "$1"; }
+    for peer in ada ben; do renew disk/$peer/.sync/events.jsonl; done
+    meet
+    sleep 2 # a witness counts only if its ctime is later than its mtime
+    renew disk/ada/.sync/witness
+    rm disk/ada/kept
+    chmod u+r disk/ben/.sync/witness
+    for peer in ada ben; do zero_reserve disk/$peer; done
+    umount disk
+    # The superblock and the journal have the mount point, and free blocks have deleted files.
+    tune2fs -O ^has_journal -M '' image
+    e2image -ra image used
+    mv used image
     pack image
 }
 

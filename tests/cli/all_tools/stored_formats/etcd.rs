@@ -1,12 +1,15 @@
 //! Data directories of `netbelt etcd`.
 
+use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::process::Command;
 
 use serde_json::{Value, json};
 
 use super::{in_dir, json_lines, sample_text, unpack};
 use crate::common::cluster::reserve_port;
-use crate::common::{TestNode, netbelt};
+use crate::common::{TestNode, netbelt, raft_node, run};
 
 /// Returns a function that starts member 0 or 1 at a new address.
 fn starter(dir: &Path) -> impl Fn(usize) -> TestNode {
@@ -18,12 +21,16 @@ fn starter(dir: &Path) -> impl Fn(usize) -> TestNode {
             "etcd --json --moved --name {name} --listen-client-urls http://127.0.0.1:0 --listen-peer-urls {url} \
              --initial-cluster one={one},two={two}"
         );
-        let mut command = in_dir(netbelt(), dir, &line.split(' ').collect::<Vec<_>>());
-        for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"ETCD_")) {
-            command.env_remove(name);
-        }
-        TestNode::start(command)
+        TestNode::start(without_etcd_variables(dir, &line))
     }
+}
+
+fn without_etcd_variables(dir: &Path, line: &str) -> Command {
+    let mut command = in_dir(netbelt(), dir, &line.split_whitespace().collect::<Vec<_>>());
+    for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"ETCD_")) {
+        command.env_remove(name);
+    }
+    command
 }
 
 #[test]
@@ -87,4 +94,46 @@ fn restored_etcd_member_takes_from_its_start_only_what_the_restore_has_not_named
     let alone = starter(dir.path())(1);
     alone.wait_healthy();
     assert_eq!(alone.value("saved").as_deref(), Some("1"));
+}
+
+fn lone_member(dir: &Path, flags: &str) -> Command {
+    let any = "http://127.0.0.1:0";
+    without_etcd_variables(
+        dir,
+        &format!("etcd --json --name one --listen-client-urls {any} --listen-peer-urls {any} {flags}"),
+    )
+}
+
+fn assert_serves_saved_key(command: Command) {
+    let node = TestNode::start(command);
+    node.wait_healthy();
+    assert_eq!(node.value("saved").as_deref(), Some("1"));
+}
+
+#[test]
+fn outgrown_copy_and_copy_of_emptied_member_need_moved() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack("0.5.0/lone", dir.path());
+    for name in ["outgrown", "emptied"] {
+        run(lone_member(dir.path(), &format!("--data-dir {name}"))).expect(6).expect_stderr(&["--moved"]);
+        assert_serves_saved_key(lone_member(dir.path(), &format!("--data-dir {name} --moved")));
+    }
+}
+
+#[test]
+fn unproven_copy_stays_a_copy_until_etcd_accepts_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    unpack("0.5.0/lone", dir);
+    // With the inode of the unpacked file, only peers.json shows the copy.
+    let path = dir.join("unproven/netbelt.json");
+    let mut identity: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    identity["file"] = json!({ "inode": path.metadata().unwrap().ino(), "born": null });
+    fs::write(&path, identity.to_string()).unwrap();
+
+    let node =
+        || in_dir(raft_node(), dir, &["--json", "--id", "one", "--listen", "127.0.0.1:0", "--data-dir", "unproven"]);
+    run(node()).expect(6).expect_stderr(&["--moved"]);
+    assert_serves_saved_key(lone_member(dir, "--data-dir unproven"));
+    assert_serves_saved_key(node());
 }

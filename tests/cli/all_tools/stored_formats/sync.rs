@@ -180,6 +180,75 @@ fn sync_peer_keeps_incomplete_run_and_pending_forget_of_a_link() {
     find_secret().expect(1);
 }
 
+#[test]
+fn sync_peer_restores_only_received_files_of_incomplete_and_partial_runs() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    unpack("0.5.0/partial", dir);
+    let runs = json_lines(&succeed(dir, "runs backup --json"));
+    assert_eq!(field_of_each(&runs, "complete"), [true, false, false]);
+    assert_eq!(field_of_each(&runs, "kept"), [true, true, false]);
+    for (old, run) in [("incomplete", &runs[1]), ("partial", &runs[2])] {
+        succeed(dir, &format!("restore {old} . --with backup --at {}", run["time"].as_str().unwrap()));
+        let names: Vec<_> = fs::read_dir(dir.join(old)).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+        assert_eq!(names, ["note"]);
+    }
+}
+
+#[test]
+fn sync_peer_spares_the_state_before_continuous_runs_and_misses_no_ignored_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    unpack("0.5.0/continuous", dir);
+    let are_kept = || field_of_each(&json_lines(&succeed(dir, "runs backup --json")), "kept");
+    assert_eq!(are_kept(), [true; 5], "no run needs a version of notes.own");
+
+    // Only the runs of the last day count, so they move into the next century.
+    edit(&dir.join("backup/.sync/runs.jsonl"), r#"{"time":"20"#, r#"{"time":"21"#);
+    succeed(dir, "gc backup --max-size 1 --force");
+    assert_eq!(are_kept(), [true, true, false, true, true]);
+}
+
+#[test]
+fn sync_peer_restores_by_the_log_after_unreported_run() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    unpack("0.5.0/unreported", dir);
+    let runs = json_lines(&succeed(dir, "runs backup --json"));
+    assert_eq!(runs.len(), 1);
+    for (at, text) in [(runs[0]["time"].as_str().unwrap(), "first\n"), ("2100-01-01T00:00:00Z", "second\n")] {
+        let old = text.trim_end();
+        succeed(dir, &format!("restore {old} note --with backup --at {at}"));
+        assert_eq!(fs::read_to_string(dir.join(old).join("note")).unwrap(), text);
+    }
+}
+
+#[test]
+fn sync_peer_replaces_unknown_limits_only_after_their_grace_period() {
+    for (century, keep_seconds) in [(21, None), (19, Some(30 * 86_400))] {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = &dir.path().canonicalize().unwrap();
+        unpack_pair("0.5.0/upgraded", "backup", dir);
+        edit(&dir.join("backup/.sync/limits.json"), r#""since":"20"#, &format!(r#""since":"{century}"#));
+        succeed(dir, "once source --with backup --send-only --ignore *.own");
+        let status = &json_lines(&succeed(dir, "status backup --json"))[0];
+        assert_eq!(status["backups"][0]["keep_seconds"].as_u64(), keep_seconds);
+    }
+}
+
+/// Only its witness shows that ada is a copy, which must get `kept` back. ben is none, and must publish its deletion.
+#[test]
+fn sync_peer_recognises_repeated_restore_by_stored_witness() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let Some(_probe) = Mount::without_birth_times(&dir.join("probe")) else { return };
+    unpack("0.5.0/witness", dir);
+    let script = r#"mkdir disk; mount -t ext4 -o loop image disk >&2; trap 'umount disk' EXIT
+        rm disk/ben/obsolete; "$0" once disk/ada --with disk/ben >&2; ls disk/ada"#;
+    let arguments = ["-m", "sh", "-ec", script, env!("CARGO_BIN_EXE_sync-peer")];
+    assert_eq!(run(in_dir(Command::new("unshare"), dir, &arguments)).expect(0).stdout, "kept\nother\n");
+}
+
 /// A directory that counted as a copy would not publish the deletion.
 #[test]
 fn sync_peer_recognises_stored_exfat_volume() {
@@ -191,6 +260,16 @@ fn sync_peer_recognises_stored_exfat_volume() {
         rm disk/ben/obsolete; "$0" once disk/ada --with disk/ben >&2; ls disk/ada"#;
     let arguments = ["-m", "sh", "-ec", script, env!("CARGO_BIN_EXE_sync-peer")];
     assert_eq!(run(in_dir(Command::new("unshare"), dir, &arguments)).expect(0).stdout, "kept\n");
+}
+
+/// Runs `sync-peer`, and returns its stdout.
+#[track_caller]
+fn succeed(dir: &Path, words: &str) -> String {
+    run(in_dir(sync_peer(), dir, &words.split(' ').collect::<Vec<_>>())).expect(0).stdout
+}
+
+fn field_of_each(runs: &[Value], field: &str) -> Vec<Value> {
+    runs.iter().map(|run| run[field].clone()).collect()
 }
 
 fn unpack_pair(sample: &str, target: &str, dir: &Path) {
