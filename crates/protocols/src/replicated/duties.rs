@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use super::application::{Agenda, Application};
-use super::message::{Message, RequestId};
-use super::node::{Origin, Replicated};
+use super::message::{Administration, Message, RequestId};
+use super::node::{Correction, Origin, Replicated};
 use crate::mutant;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
-use crate::raft::{Entry, Payload, Term};
+use crate::raft::{Change, Entry, Payload, Term};
 
 /// A follower repeats its report after this many log entries, in case the report was lost.
 const REPORT_INTERVAL: u64 = 256;
@@ -17,6 +17,13 @@ const REPORT_INTERVAL: u64 = 256;
 const ANNOUNCE_INTERVAL: Duration = Duration::from_millis(2);
 
 impl<A: Application> Replicated<A> {
+    /// Lets this node change the address of `node` at its next input, if it leads and its log still has `from`. A request could be
+    /// forwarded or delayed, and would then add a removed member again.
+    #[doc(hidden)]
+    pub fn correct_addr(&mut self, node: NodeId, from: String, to: String) {
+        self.duties.correction = Some(Correction { node, from, to });
+    }
+
     /// Runs after each input.
     pub(super) fn do_duties(&mut self, now: Time, out: &mut Effects<Self>) {
         let (standing, state) = self.standing(now);
@@ -26,6 +33,12 @@ impl<A: Application> Replicated<A> {
                 return self.forward_own_write(write, out);
             }
             self.propose(now, Origin::Internal, write, out);
+        }
+        if let Some(Correction { node, from, to }) = self.duties.correction.take()
+            && leads
+            && self.raft.configuration().members().get(&node).is_some_and(|member| member.addr == from)
+        {
+            self.administer(now, Origin::Internal, Administration::Change(Change::Add { node, addr: to }), out);
         }
         if let Some(at) = next_at {
             self.deadlines.set(now, at, out);

@@ -29,6 +29,10 @@ impl ForwardsSeen {
         term <= self.forgotten_term || (term == self.term && seen())
     }
 
+    pub(super) fn highest(&self, node: NodeId) -> Option<RequestId> {
+        self.by_node.get(&node)?.1.last().copied()
+    }
+
     pub(super) fn insert(&mut self, term: Term, node: NodeId, id: RequestId) {
         if term > self.term {
             *self = Self { forgotten_term: self.term, term, by_node: BTreeMap::new() };

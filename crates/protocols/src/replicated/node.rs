@@ -124,6 +124,14 @@ pub(super) enum Origin {
     },
 }
 
+/// A change of a member's address that applies only while the log has `from`.
+#[derive(Debug)]
+pub(super) struct Correction {
+    pub(super) node: NodeId,
+    pub(super) from: String,
+    pub(super) to: String,
+}
+
 /// The state of the module `duties`.
 #[derive(Debug, Default)]
 pub(super) struct Duties {
@@ -134,6 +142,7 @@ pub(super) struct Duties {
     /// The followers whose clients wait for the latest commit.
     pub(super) waiting: Vec<NodeId>,
     pub(super) announced_at: Time,
+    pub(super) correction: Option<Correction>,
 }
 
 impl<A: Application> Replicated<A> {

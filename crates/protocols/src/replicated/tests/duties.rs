@@ -65,6 +65,23 @@ impl Bench<StoreNode> {
 }
 
 #[test]
+fn correction_applies_only_on_the_leader_and_to_the_expected_address() {
+    let correct = |bench: &mut Bench<StoreNode>, node, from: &str, to: &str| {
+        bench.machine.correct_addr(NodeId::numbered(node), from.to_owned(), to.to_owned());
+        let sent = bench.fire(Timer::Deadline).sent;
+        assert!(sent.iter().all(|(_, message)| matches!(message, Message::Raft(_))), "it is never forwarded");
+        let members = bench.machine.raft().configuration().members();
+        members.values().map(|member| member.addr.clone()).collect::<Vec<_>>()
+    };
+    let mut bench = Bench::with_lease();
+    assert_eq!(correct(&mut bench, 4, "", "removed:1"), ["", "", ""]);
+    assert_eq!(correct(&mut bench, 3, "updated:1", "late:1"), ["", "", ""]);
+    assert_eq!(correct(&mut bench, 3, "", "new:1"), ["", "", "new:1"]);
+    bench.follow(Payload::Noop);
+    assert_eq!(correct(&mut bench, 3, "new:1", "newer:1"), ["", "", "new:1"]);
+}
+
+#[test]
 fn paused_leader_ends_no_lease_whose_keep_alive_waits() {
     let mut bench = Bench::with_lease();
     bench.advance_time(10 * TTL);
