@@ -137,13 +137,7 @@ pub(super) fn new_site(
         busy_poll: Duration::ZERO,
         keyring: None,
         certificates: None,
-        names: SettingNames {
-            peers: "--peer",
-            join: origin::name("--join", "JOIN"),
-            advertise: "--advertise",
-            peers_have_no_data: "--peers-have-no-data",
-            vote: "--rule vote",
-        },
+        names: SettingNames { join: origin::name("--join", "JOIN"), ..SettingNames::OPTIONS },
         stop: stop.clone(),
     }
 }

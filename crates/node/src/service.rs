@@ -31,9 +31,11 @@ use netbelt_client::tls::{Key, Keyring, server_addr};
 const NAMES: SettingNames = SettingNames {
     peers: "Config::peers",
     join: "Config::join",
+    join_member: "Config::join",
     advertise: "Config::advertise",
-    peers_have_no_data: "",
-    vote: "",
+    listen: "Config::listen",
+    beyond_loopback: "",
+    ..SettingNames::OPTIONS
 };
 
 /// The settings of one node. Addresses are `HOST:PORT`.
@@ -214,6 +216,7 @@ impl<S: JsonMachine> Service<S> {
             snapshot_every: config.snapshot_every,
             max_data: None,
             max_history: None,
+            token: None,
         };
         let (node, api, _) =
             raft::start(site, raft, Some(released.clone().drop_guard()), Arc::new(|_| ()), |api, _| ServiceApi(api))?;

@@ -78,6 +78,7 @@ impl Tool for Args {
             snapshot_every: self.snapshot_every.unwrap_or(SNAPSHOT_EVERY),
             max_data: self.max_data,
             max_history: self.max_history,
+            token: None,
         };
         site.given_addrs.extend(config.advertised().into_iter().chain(self.advertise_client.clone()));
         self.security.apply(&mut site)?;

@@ -5,6 +5,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 use thiserror::Error;
 
+use super::setting_names::SettingNames;
+
 /// The address of a server: either set explicitly, or derived from its listening socket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ServerAddress {
@@ -20,24 +22,34 @@ pub use ServerAddress as Place;
 
 /// The reason why a peer cannot reach this server.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[error("{}", self.message(&SettingNames::OPTIONS))]
 pub enum OutOfReach {
     /// The peer is on another host, but the server listens only on loopback.
-    #[error(
-        "{remote} is on another machine, but this node listens on {listening}, which only this machine can reach. Choose another \
-         address with --listen, and add --key-file or --insecure (in the environment: PORT, and NETBELT_KEY_FILE or INSECURE=1)"
-    )]
     OnlyHere { remote: SocketAddr, listening: SocketAddr },
     /// The peer is reached over IPv6, but the server listens only on IPv4.
-    #[error(
-        "{remote} has an IPv6 address, but this node listens on {listening}, which is only IPv4. Listen on [::]:{port}, or set \
-         --advertise HOST:PORT", port = .listening.port()
-    )]
     OtherProtocol { remote: SocketAddr, listening: SocketAddr },
     /// The connection uses a link-local address, which nodes on other links cannot use.
-    #[error(
-        "{remote} is reached from {local}, which is valid only on one link. Set --advertise to an address that the others can reach"
-    )]
     OneLink { remote: SocketAddr, local: SocketAddr },
+}
+
+impl OutOfReach {
+    pub(crate) fn message(&self, names: &SettingNames) -> String {
+        let SettingNames { listen, beyond_loopback, advertise, .. } = names;
+        match self {
+            Self::OnlyHere { remote, listening } => format!(
+                "{remote} is on another machine, but this node listens on {listening}, which only this machine can reach. Choose another \
+                 address with {listen}{beyond_loopback}"
+            ),
+            Self::OtherProtocol { remote, listening } => format!(
+                "{remote} has an IPv6 address, but this node listens on {listening}, which is only IPv4. Listen on [::]:{}, or set \
+                 {advertise}",
+                listening.port()
+            ),
+            Self::OneLink { remote, local } => format!(
+                "{remote} is reached from {local}, which is valid only on one link. Set {advertise} to an address that the others can reach"
+            ),
+        }
+    }
 }
 
 impl ServerAddress {

@@ -12,7 +12,8 @@
 //! - [`udp`]: the UDP transport, with one socket for all peers;
 //! - [`writer`]: the thread that makes records durable; [`disk`]: the durable log; [`full_disk`]: compaction on a full disk;
 //! - [`node`]: orderly shutdown of a node; `system_memory`, `budget`: the memory of the process, and the shares of its parts;
-//! - [`advertise`]: the address that a server advertises; [`peer_addrs`]: the addresses at which a node dials its peers;
+//! - [`advertise`]: the address that a server advertises; [`peer_addrs`], `member_addrs`: the addresses at which a node dials
+//!   its peers; `setting_names`: the names of options in messages;
 //! - `x509`: an operator's own certificates;
 //! - [`identity`]: the owner of a data directory, detection of copies, and the known peers; `private`: the modes of its files.
 
@@ -28,11 +29,13 @@ pub mod identity;
 pub(crate) mod lane;
 pub mod link;
 pub mod links;
+pub(crate) mod member_addrs;
 pub mod node;
 pub mod peer_addrs;
 pub(crate) mod private;
 mod pulse;
 pub mod session;
+pub(crate) mod setting_names;
 pub(crate) mod system_memory;
 pub mod transport;
 #[warn(missing_docs)]

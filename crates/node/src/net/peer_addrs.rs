@@ -1,4 +1,4 @@
-//! Chooses the address at which a node dials each peer, if several sources give an address.
+//! Chooses the address at which a node with a fixed list of peers dials each of them. Raft nodes use `member_addrs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,35 +14,13 @@ pub struct PeerAddrs<P> {
     /// The address that each peer reported when it connected. Such an address is newer than the one in the cluster configuration. This map
     /// also includes peers that are not in the configuration yet.
     reported: BTreeMap<P, String>,
-    /// Addresses from the operator that may be stale. `None` if the operator's addresses are in `given`.
-    hints: Option<BTreeMap<P, String>>,
-    /// The address at which a peer has answered, although the other sources prefer another one.
-    found: BTreeMap<P, String>,
     /// Peers that this node temporarily ignores, to demonstrate a partition.
     partitioned: BTreeSet<P>,
 }
 
 impl<P: Copy + Ord> PeerAddrs<P> {
     pub const fn given(given: BTreeMap<P, String>) -> Self {
-        Self { given, reported: BTreeMap::new(), hints: None, found: BTreeMap::new(), partitioned: BTreeSet::new() }
-    }
-
-    /// Makes the operator's addresses mere [alternatives](Self::alternatives).
-    pub(crate) fn demote_given(&mut self) {
-        self.hints = Some(std::mem::take(&mut self.given));
-    }
-
-    /// Returns the addresses to try while `peer` does not answer. `stored` is the one in the cluster configuration.
-    pub(crate) fn alternatives(&self, peer: P, stored: Option<String>) -> BTreeSet<String> {
-        if self.given.contains_key(&peer) || self.hints.is_none() && !self.found.contains_key(&peer) {
-            return BTreeSet::new();
-        }
-        let others = self.hints.iter().chain([&self.reported]).filter_map(|addrs| addrs.get(&peer).cloned());
-        others.chain(stored).filter(|addr| is_addr(addr)).collect()
-    }
-
-    pub(crate) fn set_found(&mut self, peer: P, addr: String) {
-        self.found.insert(peer, addr);
+        Self { given, reported: BTreeMap::new(), partitioned: BTreeSet::new() }
     }
 
     /// Records the address that `peer` reported for itself when it connected to this node. Returns true if the address is valid and new.
@@ -55,7 +33,6 @@ impl<P: Copy + Ord> PeerAddrs<P> {
     pub fn forget(&mut self, has_left: impl Fn(P) -> bool, has_moved: impl Fn(P) -> bool) {
         self.given.retain(|peer, _| !has_left(*peer));
         self.reported.retain(|peer, _| !has_moved(*peer));
-        self.found.retain(|peer, _| !has_moved(*peer));
     }
 
     /// Partitions this node from `peers`. Replaces any earlier partition.
@@ -72,12 +49,6 @@ impl<P: Copy + Ord> PeerAddrs<P> {
     pub fn to_dial(&self, known: BTreeMap<P, String>) -> BTreeMap<P, String> {
         let mut addrs = known;
         addrs.extend(self.reported.clone());
-        for (peer, addr) in &mut addrs {
-            let hint = self.hints.as_ref().and_then(|hints| hints.get(peer)).filter(|_| addr.is_empty());
-            if let Some(better) = self.found.get(peer).or(hint) {
-                addr.clone_from(better);
-            }
-        }
         for (peer, addr) in &self.given {
             if let Some(known) = addrs.get_mut(peer) {
                 known.clone_from(addr);

@@ -98,7 +98,7 @@ pub fn start(
     let place = ServerAddress::Listening(site.addr);
     tasks.spawn(Arc::clone(&roster).follow(place.clone()));
     tasks.spawn(Arc::clone(&roster).fetch_pings(handle.clone(), (epoch, settings.heartbeat), place.clone()));
-    tasks.spawn(warn_if_unreachable(place, peers.into_values().collect()));
+    tasks.spawn(warn_if_unreachable(place, peers.into_values().collect(), site.names));
     let (machine, failing) = (handle.clone(), tasks.clone());
     tasks.spawn(async move {
         let start_up = async {

@@ -11,5 +11,6 @@ mod storage;
 mod upkeep;
 mod waiting;
 
+pub use crate::net::setting_names::SettingNames;
 pub use error::Error;
-pub use site::{Node, SettingNames, Site};
+pub use site::{Node, Site};

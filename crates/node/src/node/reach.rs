@@ -4,6 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use super::waiting::JOIN_REMINDER;
 use crate::net::advertise::{OutOfReach, ServerAddress, local_toward};
+use crate::net::setting_names::SettingNames;
 use netbelt_base::address::resolve;
 use netbelt_base::interfaces::own_addresses;
 
@@ -20,7 +21,7 @@ pub fn guess_advertised_addr(addr: SocketAddr) -> SocketAddr {
 }
 
 /// Logs one warning if a peer cannot reach this node, because the cluster could then end up with no leader or with several leaders.
-pub(super) async fn warn_if_unreachable(place: ServerAddress, mut peers: Vec<String>) {
+pub(super) async fn warn_if_unreachable(place: ServerAddress, mut peers: Vec<String>, names: SettingNames) {
     while matches!(place, ServerAddress::Listening(_)) && !peers.is_empty() {
         let mut unresolved = Vec::new();
         for peer in peers {
@@ -29,7 +30,7 @@ pub(super) async fn warn_if_unreachable(place: ServerAddress, mut peers: Vec<Str
                 continue;
             };
             if let Some(why) = out_of_reach(&place, &found) {
-                tracing::warn!("{peer} cannot reach this node: {why}");
+                tracing::warn!("{peer} cannot reach this node: {}", why.message(&names));
                 return;
             }
         }

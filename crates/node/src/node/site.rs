@@ -21,6 +21,7 @@ use crate::net::identity::data_dir::{Claim, DataDir};
 use crate::net::identity::known_peers::KnownPeers;
 use crate::net::identity::random_id::RandomId;
 use crate::net::links::Links;
+use crate::net::setting_names::SettingNames;
 use crate::net::transport::Transport;
 use crate::net::writer::Journal;
 use crate::net::x509::Certificates;
@@ -29,16 +30,6 @@ use netbelt_client::tls::Keyring;
 
 /// A node that runs while it is polled, until it has shut down.
 pub type Node = Pin<Box<dyn Future<Output = Result<(), Error>> + Send>>;
-
-/// The caller's names of some settings, for the log.
-#[derive(Clone, Copy, Debug)]
-pub struct SettingNames {
-    pub peers: &'static str,
-    pub join: &'static str,
-    pub advertise: &'static str,
-    pub peers_have_no_data: &'static str,
-    pub vote: &'static str,
-}
 
 #[derive(Debug)]
 pub struct Site {
@@ -101,11 +92,6 @@ impl Site {
         Tasks { stop: self.stop.clone(), ended: CancellationToken::new(), error: Arc::default() }
     }
 
-    /// The stored addresses of a moved directory may be those of the cluster from which it was cloned.
-    pub(super) const fn prefers_stored_addrs(&self) -> bool {
-        self.is_etcd && !self.moved
-    }
-
     pub(super) fn credentials(&self) -> Credentials {
         Credentials { keys: self.keyring.clone(), certificates: self.certificates.clone() }
     }
@@ -126,7 +112,7 @@ impl Site {
     /// Records this start, and loads the identities of the peers.
     pub(super) fn known_peers(&self, dir: &DataDir) -> Result<KnownPeers, Error> {
         let starts = BootHistory::begin(dir.path(), RandomId(entropy()?))?;
-        Ok(KnownPeers::open(dir.path(), self.id.as_str(), dir.incarnation(), starts)?.with_etcd_flags(self.is_etcd))
+        Ok(KnownPeers::open(dir.path(), self.id.as_str(), dir.incarnation(), starts)?.with_names(self.names))
     }
 
     pub(super) fn log_needless_founding(&self) {

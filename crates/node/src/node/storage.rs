@@ -78,8 +78,7 @@ pub(super) fn set_members(
 }
 
 /// Returns the first request id for this process: the current time in nanoseconds. This exceeds all ids from before a restart, because a
-/// node uses less than one id per nanosecond. If the clock was set back, ids can repeat. At worst, a write that was forwarded to the leader
-/// then gets no response.
+/// node uses less than one id per nanosecond.
 pub(super) fn first_request() -> u64 {
     std::time::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_nanos() as u64)
 }

@@ -22,20 +22,19 @@ pub(super) async fn wait_until_admitted(roster: &Roster<impl RosterProtocol>, ti
     look_up_ahead(roster.peers().into_values(), LOOK_UP_TIMEOUT).await;
     roster.may_start(timeout).await.map_err(|reason| Error::Refused { reason })?;
     if let Some(known) = roster.known_peers() {
-        wait_for_founding(known, &[]).await;
+        wait_for_founding(known).await;
     }
     Ok(())
 }
 
 /// Waits until the node may start. A node with a new data directory must wait until its peers confirm that they have no data either.
-/// Periodically logs the reason for the wait, with the remedy for the section of the manual that it cites.
-pub(super) async fn wait_for_founding(known: &KnownPeers, remedies: &[(&str, &str)]) {
+/// Periodically logs the reason for the wait.
+pub(super) async fn wait_for_founding(known: &KnownPeers) {
     let mut progress = ProgressLog::default();
     // Log nothing at first, because the peers are probably still starting.
     if tokio::time::timeout(JOIN_PAUSE * 5, known.begins()).await.is_err() {
         loop {
-            if let Some(mut reason) = known.waits_for() {
-                reason.extend(remedies.iter().find(|(section, _)| reason.contains(section)).map(|(_, remedy)| *remedy));
+            if let Some(reason) = known.waits_for() {
                 progress.report(&reason, false);
             }
             if tokio::time::timeout(JOIN_PAUSE, known.begins()).await.is_ok() {

@@ -63,6 +63,7 @@ pub(super) const TABLE: &[Row] = &[
     value("listen-peer-urls", ["URLS", "http://localhost:2380", "Ports for peers"], ONE_PORT),
     value("initial-cluster", ["LIST", "", "All members, as NAME=PEER_URL,...; with data, only a hint"], MEMBERS),
     value("initial-cluster-state", ["STATE", "new", "With 'existing', an empty node joins the others"], MEMBERS),
+    value("initial-cluster-token", ["TOKEN", "", "A node with another token joins only after member add"], MEMBERS),
     value(
         "advertise-client-urls",
         ["URLS", "", "This member's URLs in the member list [default: its ports for clients]"],
@@ -176,8 +177,8 @@ pub(super) const TABLE: &[Row] = &[
     refused(
         "force-new-cluster",
         "false",
-        "it is a separate step here. Run raft-node --id NAME --data-dir DIR --force-new-cluster once instead, and let the \
-         others join with empty directories and --initial-cluster-state=existing",
+        "it is a separate step here. Run raft-node --id NAME --data-dir DIR --force-new-cluster once instead, with --cacert, \
+         --cert and --key if the peers have certificates, and let the others join with empty directories and --initial-cluster-state=existing",
         "",
     ),
     refused(
@@ -186,7 +187,7 @@ pub(super) const TABLE: &[Row] = &[
         "raft-node does not run Bitnami's scripts. Use etcdutl snapshot restore",
         "",
     ),
-    ignored("initial-cluster-token discovery-*", MEMBERS),
+    ignored("discovery-*", MEMBERS),
     ignored("self-signed-cert-validity client-cert-file client-key-file peer-skip-client-san-verification", KEY),
     ignored("auth-token auth-token-ttl bcrypt-cost", TOKENS),
     ignored("tls-max-version", TLS),

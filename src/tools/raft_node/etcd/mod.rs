@@ -8,8 +8,8 @@ use clap::error::ErrorKind;
 use clap::{ArgMatches, Command, FromArgMatches};
 use netbelt_node::http::server::Purpose;
 use netbelt_node::net::advertise::ServerAddress;
-use netbelt_node::node::Site;
 use netbelt_node::node::raft::{self, Config, Notice};
+use netbelt_node::node::{SettingNames, Site};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
@@ -38,6 +38,19 @@ use url::Url;
 const PROGRAM: &str = "raft-node";
 /// raft-node's default.
 const BUSY_POLL: Duration = Duration::from_micros(200);
+
+const NAMES: SettingNames = SettingNames {
+    peers: "--initial-cluster",
+    join: "--initial-cluster-state=existing",
+    join_member: "--initial-cluster-state=existing",
+    advertise: "--initial-cluster",
+    listen: "--listen-peer-urls",
+    beyond_loopback: "",
+    max_data: "--quota-backend-bytes",
+    remove_member: Some("etcdctl member remove"),
+    has_single_timeout: true,
+    ..SettingNames::OPTIONS
+};
 
 pub(super) struct Invocation {
     settings: Settings,
@@ -120,10 +133,9 @@ async fn translate(settings: &Settings, stop: &CancellationToken) -> Result<(Sit
         is_etcd: true,
         peers_have_no_data,
         busy_poll: BUSY_POLL,
+        names: NAMES,
         ..new_site(PROGRAM, (members.id, data_dir), (own.listener, addr), stop)
     };
-    (site.names.peers, site.names.advertise) = ("--initial-cluster", "--initial-cluster");
-    site.names.join = "--initial-cluster-state=existing";
     plan.protect(&mut site)?;
     if client_urls.is_empty() {
         client_urls.extend(plan.urls(Purpose::Clients).cloned());
@@ -139,6 +151,7 @@ async fn translate(settings: &Settings, stop: &CancellationToken) -> Result<(Sit
         snapshot_every: SNAPSHOT_EVERY,
         max_data,
         max_history: None,
+        token: settings.given("initial-cluster-token").map(str::to_owned),
     };
     Ok((site, config))
 }

@@ -104,7 +104,14 @@ fn refuse_plain<B>(request: &Request<B>, caller: &Caller, keyring: &Keyring) -> 
     let own = key_list(&keyring.names());
     let why = format!("it has no key, but this node has {own}. Use the same key file on both sides");
     refusal_log::log(upgrade::dialler(request), caller.ip, &why);
-    let why = format!("this port speaks https and needs {own}. Pass --key-file, or for curl use keygen --curl");
+    // A node that joins calls `/members`. Under the name `etcd`, its --key-file has another meaning.
+    let why = if matches!(request.uri().path(), upgrade::PATH | "/members") {
+        format!(
+            "this port speaks https and needs {own}. Give the same key file as NETBELT_KEY_FILE, or to raft-node and raft-ctl as --key-file"
+        )
+    } else {
+        format!("this port speaks https and needs {own}. Pass --key-file, or for curl use keygen --curl")
+    };
     if speaks_grpc(request) {
         let why = format!(
             "this port speaks https and needs {own}. If it is a peer URL, use the client URL; otherwise the files from keygen --etcd"

@@ -123,7 +123,7 @@ fn log_failure(ip: IpAddr, keys: Option<&Keyring>, greeting: Option<&Greeting>, 
     let foreign = ForeignCertificate::in_error(error);
     let why = if foreign.is_some() {
         format!(
-            "its certificate comes from a foreign CA, not from {own}. Peers need this --key-file, and clients need no certificate or one from keygen --etcd"
+            "its certificate comes from a foreign CA, not from {own}. Peers need this key file, and clients need no certificate or one from keygen --etcd"
         )
     } else if !theirs.is_empty() && !theirs.iter().any(|key| names.contains(key)) {
         format!("it has {}, but this node has {own}. Use the same key file on both sides", key_list(theirs))

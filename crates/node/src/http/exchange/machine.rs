@@ -34,21 +34,21 @@ pub(crate) struct Machine<P: Protocol, A> {
     pub(crate) handle: Handle<P>,
     pub(crate) halted: Halted,
     pending: Arc<PendingRequests<A>>,
-    next_id: AtomicU64,
+    next_id: Arc<AtomicU64>,
     disk: DiskMetrics,
 }
 
 impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
-    /// Wraps `handle`. The caller must pass the machine's responses to `pending`. `first_id` must exceed all request ids of earlier runs.
+    /// Wraps `handle`. The caller must pass the machine's responses to `pending`. `next_id` must exceed all request ids of earlier runs.
     pub(crate) fn new(
         handle: Handle<P>,
         pending: Arc<PendingRequests<A>>,
-        first_id: u64,
+        next_id: Arc<AtomicU64>,
         halted: Halted,
         disk: DiskMetrics,
     ) -> Self {
         pending.spawn_expiry_task();
-        Self { handle, halted, pending, next_id: AtomicU64::new(first_id), disk }
+        Self { handle, halted, pending, next_id, disk }
     }
 
     /// Sends a command to the state machine and waits slightly longer than `timeout` for the response. The closure `command` builds the

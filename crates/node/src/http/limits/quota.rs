@@ -23,6 +23,7 @@ use crate::http::monitoring::metrics::{Metric, gauge};
 use crate::http::reply::Refusal;
 use crate::net::budget::Budget;
 use crate::net::identity::files::LIMITS;
+use crate::net::setting_names::SettingNames;
 use crate::net::system_memory;
 use netbelt_base::atomic_file::AtomicFile;
 
@@ -70,6 +71,8 @@ pub(crate) struct Quota {
     peers: watch::Sender<BTreeMap<NodeId, Stated>>,
     file: PathBuf,
     max_history: Option<u64>,
+    /// The name of the option that sets the limit.
+    option: &'static str,
 }
 
 impl Quota {
@@ -92,7 +95,12 @@ impl Quota {
             peers: watch::Sender::new(peers),
             file,
             max_history: None,
+            option: SettingNames::OPTIONS.max_data,
         }
+    }
+
+    pub(crate) fn with_option(self, option: &'static str) -> Self {
+        Self { option, ..self }
     }
 
     pub(crate) fn data_dir(&self) -> &Path {
@@ -147,7 +155,7 @@ impl Quota {
         let members = peers.iter().filter(|(id, _)| is_member(**id)).map(|(id, limit)| (*limit, *id));
         let (stated, of) = members.fold((self.own, self.id), Ord::min);
         let (Stated::Given(max_data_bytes) | Stated::FromMemory(max_data_bytes)) = stated;
-        Usage { data_bytes, max_data_bytes, stated, of, has_alarm: false }
+        Usage { data_bytes, max_data_bytes, stated, of, option: self.option, has_alarm: false }
     }
 }
 
@@ -158,6 +166,7 @@ pub(crate) struct Usage {
     pub(crate) max_data_bytes: u64,
     stated: Stated,
     of: NodeId,
+    option: &'static str,
     has_alarm: bool,
 }
 
@@ -203,7 +212,7 @@ impl fmt::Display for Usage {
         let (data, limit, node) = (size(self.data_bytes), size(self.max_data_bytes), self.of);
         write!(f, "the data takes {data} of the {limit} that ")?;
         match self.stated {
-            Stated::Given(_) => write!(f, "--max-data of {node} allows. Delete keys, or raise it on every node"),
+            Stated::Given(_) => write!(f, "{} of {node} allows. Delete keys, or raise it on every node", self.option),
             Stated::FromMemory(_) => {
                 write!(f, "the memory of {node} allows. Delete keys, or restart {node} with more memory")
             }

@@ -154,6 +154,10 @@ impl Streams {
     }
 }
 
+pub(crate) fn is_urgent(headers: &HeaderMap) -> bool {
+    headers.get(LANE).is_some_and(|lane| lane == URGENT)
+}
+
 /// Responds to a peer's upgrade request. If the peer is accepted, forwards its messages to the state machine.
 pub(crate) fn accept<A, P>(
     request: Request<Incoming>,
@@ -167,7 +171,7 @@ where
 {
     let (policy, streams, handle) = (Arc::clone(admission), Arc::clone(streams), handle.clone());
     let limit = Stated::in_headers(request.headers());
-    let is_urgent = request.headers().get(LANE).is_some_and(|lane| lane == URGENT);
+    let is_urgent = is_urgent(request.headers());
     let lane = if is_urgent { LaneKind::Urgent } else { LaneKind::Main };
     let mut reply = upgrade::accept(request, &**admission, async move |from, stream| {
         policy.quota().inspect(|quota| quota.record(from, limit));

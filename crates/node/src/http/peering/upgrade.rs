@@ -44,6 +44,7 @@ use crate::net::advertise::ServerAddress;
 use crate::net::identity::data_dir::{FORMAT, VERSION};
 use crate::net::links::Links;
 use crate::net::session::Session;
+use crate::net::setting_names::SettingNames;
 use crate::net::x509;
 use netbelt_base::address::without_zone;
 use netbelt_client::http::NEEDS_KEY;
@@ -93,9 +94,9 @@ impl fmt::Display for PeerProtocol {
     }
 }
 
-/// Returns true if the dialler that has sent `headers` expects the node `id`.
-pub(crate) fn is_call_for(id: NodeId, headers: &HeaderMap) -> bool {
-    parse_header(headers, &TO) == Some(id)
+/// Returns the node that the sender of `headers` expects.
+pub(crate) fn callee(headers: &HeaderMap) -> Option<NodeId> {
+    parse_header(headers, &TO)
 }
 
 /// The name, address and keys of the node that dials.
@@ -130,6 +131,11 @@ pub(crate) trait Admission {
     fn id(&self) -> NodeId;
 
     fn protocol(&self) -> PeerProtocol;
+
+    /// Returns the name of the option that lists the peers.
+    fn peers_option(&self) -> &'static str {
+        SettingNames::OPTIONS.peers
+    }
 
     /// Converts the name of an accepted peer into the protocol's peer id.
     fn peer(from: NodeId) -> Self::Peer;
@@ -309,7 +315,7 @@ pub(crate) async fn send_request(
         if response.status() == StatusCode::SWITCHING_PROTOCOLS { to } else { parse_header(response.headers(), &IS) };
     match node.zip(stated) {
         Some((proved, stated)) if proved != stated => {
-            Err(key_refusal(addr, format!("the certificate of {proved} cannot act as {stated}. Check --peer")))
+            Err(key_refusal(addr, format!("the certificate of {proved} cannot act as {stated}. Check its address")))
         }
         Some(_) | None => Ok(Answered { response, advertised: own, connected_in, took: sent.elapsed() }),
     }
@@ -384,7 +390,7 @@ pub(crate) fn accept<A: Admission, T>(
 where
     T: Future<Output = ()> + Send,
 {
-    let (id, protocol) = (admission.id(), admission.protocol());
+    let (id, protocol, peers) = (admission.id(), admission.protocol(), admission.peers_option());
     if !is_from_peer(&request, protocol) {
         let offered = offered(&request);
         let what = if protocol.is_name_of(offered) {
@@ -396,7 +402,7 @@ where
             )
         } else if offered.starts_with("netbelt-") {
             format!(
-                "{id} speaks {protocol} with its peers, and was dialled by a node that speaks {offered}: check --peer of both"
+                "{id} speaks {protocol} with its peers, and was dialled by a node that speaks {offered}: check {peers} of both"
             )
         } else {
             format!("peers upgrade this connection to {protocol}")
@@ -418,14 +424,14 @@ where
         return error(StatusCode::BAD_REQUEST, "the headers netbelt-from and netbelt-to are required");
     };
     if to != id {
-        return error(StatusCode::MISDIRECTED_REQUEST, &format!("this is {id}, not {to}: check --peer of {from}"));
+        return error(StatusCode::MISDIRECTED_REQUEST, &format!("this is {id}, not {to}: check {peers} of {from}"));
     }
     let hello = match A::hello_in(request.headers()) {
         Ok(hello) => hello,
         Err(lacks) => return error(StatusCode::BAD_REQUEST, lacks),
     };
     if from == id {
-        return error(StatusCode::FORBIDDEN, &format!("{from} is not a peer of itself: check --peer of all nodes"));
+        return error(StatusCode::FORBIDDEN, &format!("{from} is not a peer of itself: check {peers} of all nodes"));
     }
     let addr = request.headers().get(ADDR).and_then(|addr| addr.to_str().ok());
     let own = match admission.admit(from, &hello, addr, Version::in_headers(request.headers())) {

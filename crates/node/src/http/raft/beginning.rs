@@ -7,6 +7,7 @@ use netbelt_protocols::node_id::NodeId;
 use crate::http::upgrade::parse_header;
 use crate::net::identity::data_dir::DataDir;
 use crate::net::identity::random_id::RandomId;
+use crate::net::setting_names::SettingNames;
 
 const HEADER: HeaderName = HeaderName::from_static("netbelt-backup");
 
@@ -41,21 +42,21 @@ impl Beginning {
 }
 
 /// Returns the reason if `restored` waits for its first leader, and must not get it from `other`.
-pub(super) fn conflict(restored: Side, other: Side) -> Option<String> {
+pub(super) fn conflict(restored: Side, other: Side, names: &SettingNames) -> Option<String> {
     let Side { id, beginning: Beginning(Some(own)), cluster: None } = restored else { return None };
-    let peer = other.id;
+    let (peer, SettingNames { peers, join, .. }) = (other.id, names);
     match (other.beginning.0, other.cluster) {
         (Some(its), _) if its == own => None,
         (_, Some(cluster)) => Some(format!(
-            "{id} was restored from a backup, and {peer} has data of cluster {cluster}. Keep the data directory of {peer}, and see \
-             docs/operation.md, 'A lost data directory'"
+            "{id} was restored from a backup, and {peer} has data of cluster {cluster}. Keep the data directory of {peer}, and {}",
+            names.lost_directory()
         )),
         (Some(_), None) => Some(format!(
             "{id} and {peer} were restored from different backups, or name different members. Restore the same file on each member, and \
-             check --peer"
+             check {peers}"
         )),
         (None, None) => Some(format!(
-            "{id} was restored from a backup, and {peer} is empty. Restore the same file on {peer}, or start it with --join"
+            "{id} was restored from a backup, and {peer} is empty. Restore the same file on {peer}, or start it with {join}"
         )),
     }
 }

@@ -24,9 +24,12 @@ impl Claims {
         Self { calls: watch::Sender::default(), is_new }
     }
 
-    /// A claim on an old copy never expires either.
-    pub(super) fn record(&self, peer: NodeId, why: &str, is_old_copy: bool) {
-        let expiry = (!self.is_new && !is_old_copy).then(|| Instant::now() + EXPIRY);
+    pub(super) const fn is_new(&self) -> bool {
+        self.is_new
+    }
+
+    pub(super) fn record(&self, peer: NodeId, why: &str, is_final: bool) {
+        let expiry = (!is_final).then(|| Instant::now() + EXPIRY);
         self.calls.send_modify(|claims| {
             if claims.len() == MAX_CLAIMS {
                 claims.pop_first();

@@ -36,6 +36,9 @@ use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{Change, Configuration, Seat};
 use netbelt_protocols::replicated::{Administration, Ask, RequestError};
 
+/// The header in which a joining node sends the hash of its cluster token. Older releases reject unknown fields in the body.
+pub(crate) const TOKEN: &str = "netbelt-cluster-token";
+
 pub(super) fn handles_path(path: &str) -> bool {
     path == "/members" || path == "/leader" || path.starts_with("/members/")
 }
@@ -101,6 +104,8 @@ async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> 
     }
     let id = node_id(&id)?;
     checked_addr(&addr)?;
+    let tokens = head.headers.get(TOKEN).zip(node.info.members.token.as_ref());
+    let is_stranger = tokens.is_some_and(|(theirs, own)| theirs != own);
     if let Some(claims) = node.info.members.claims.as_ref().filter(|_| incarnation.is_some()) {
         claims.withdraw(id);
     }
@@ -138,7 +143,7 @@ async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> 
                 (_, None) => false,
             };
             if is_other {
-                let why = known.with_replacement_advice(known.other_incarnation(id.as_str()).to_string());
+                let why = known.rejection_message(&known.other_incarnation(id.as_str()));
                 return Err(Refusal::new(StatusCode::CONFLICT, &why));
             }
             MemberAddr { addr, incarnation: incarnation.or(has.incarnation) }
@@ -146,6 +151,14 @@ async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> 
     };
     let mut at_addr = configuration.members().values().filter(|other| Seat::strip(&other.addr) == wanted.addr);
     let reserved = at_addr.find_map(|other| Seat::vacant(&other.addr)).filter(|_| member.is_none());
+    if reserved.is_none() && member.is_none() && is_stranger {
+        let why = format!(
+            "{id} has another --initial-cluster-token than {}, and was not added. Correct its --initial-cluster, or to join this \
+             cluster run etcdctl member add first",
+            node.info.id
+        );
+        return Err(Refusal::new(StatusCode::CONFLICT, &why));
+    }
     if reserved.is_none()
         && let Some(why) = address_conflict(&configuration, &rows, id, &wanted.addr)
     {

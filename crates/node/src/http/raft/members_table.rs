@@ -1,25 +1,31 @@
 //! Tracks the members of a Raft cluster, their addresses and the links to them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use hyper::HeaderMap;
 use tokio::sync::watch;
 
+use super::address_book::{AddressBook, logged};
 use super::beginning::{self, Beginning, Side};
 use super::claims::Claims;
+use super::copies::Checks;
 use super::history::Ages;
+use super::moves::Move;
 use super::readiness::Readiness;
 use crate::http::limits::quota::Quota;
 use crate::http::peering::hello::{ClientAddrs, hello_in};
 use crate::http::upgrade::{self, Version};
+use crate::net::identity::boot_history::Boot;
 use crate::net::identity::known_peers::{KnownPeers, PeerRejected};
 use crate::net::identity::random_id::{MemberAddr, RandomId};
 use crate::net::link::Outbox;
 use crate::net::links::Links;
-use crate::net::peer_addrs::PeerAddrs;
+use crate::net::member_addrs::Start;
+use crate::net::peer_addrs::is_addr;
+use crate::net::setting_names::SettingNames;
 use crate::net::x509::Certificates;
 use netbelt_client::tls::Keyring;
 use netbelt_protocols::node_id::NodeId;
@@ -30,6 +36,8 @@ use netbelt_protocols::raft::{Configuration, Member, Seat};
 const LEAVE_PAUSE: Duration = Duration::from_secs(2);
 /// How long a joining node holds a peer's dial. This is half of the peer's timeout.
 const JOIN_RESPONSE_WAIT: Duration = Duration::from_secs(1);
+/// The name of a node that was started without one. Such a node has usually not chosen its port either.
+const UNNAMED: &str = "default";
 
 #[derive(Debug)]
 pub struct Members {
@@ -56,6 +64,11 @@ pub struct Members {
     is_undecided: AtomicBool,
     /// `None` unless this node has founded its cluster alone.
     pub(crate) claims: Option<Claims>,
+    pub(super) copy_checks: Checks,
+    /// The hash of etcd's cluster token, if the operator has named one.
+    pub(crate) token: Option<String>,
+    /// The id of this node's next request.
+    pub(crate) next_request: Arc<AtomicU64>,
     pub(super) ages: Arc<Ages>,
     pub(in crate::http) readiness: Readiness,
 }
@@ -63,8 +76,9 @@ pub struct Members {
 #[derive(Clone, Debug)]
 struct View {
     configuration: Configuration,
-    /// Peer addresses that do not come from the cluster configuration. For example, they may come from the command line.
-    addrs: PeerAddrs<NodeId>,
+    addrs: AddressBook,
+    /// Peers that this node temporarily ignores, to demonstrate a partition.
+    partitioned: BTreeSet<NodeId>,
     /// Addresses of recently removed members. They stay connected briefly, so they can learn of the removal and hand over leadership.
     leaving: BTreeMap<NodeId, String>,
     /// The netbelt version of each peer that has reported one.
@@ -95,9 +109,21 @@ impl Members {
         known_peers: Arc<KnownPeers>,
         links: Links<NodeId>,
     ) -> Result<Self, PeerRejected> {
+        let addrs = AddressBook::open(known_peers.addrs(), &given, &BTreeMap::new(), &configuration, Start::default());
+        Self::with_addrs(id, configuration, addrs, known_peers, links)
+    }
+
+    pub(crate) fn with_addrs(
+        id: NodeId,
+        configuration: Configuration,
+        addrs: AddressBook,
+        known_peers: Arc<KnownPeers>,
+        links: Links<NodeId>,
+    ) -> Result<Self, PeerRejected> {
         let view = watch::Sender::new(View {
             configuration: Configuration::default(),
-            addrs: PeerAddrs::given(given),
+            addrs,
+            partitioned: BTreeSet::new(),
             leaving: BTreeMap::new(),
             versions: BTreeMap::new(),
             formats: BTreeMap::new(),
@@ -121,6 +147,9 @@ impl Members {
             restored_from: Beginning(None),
             is_undecided: AtomicBool::new(false),
             claims: None,
+            copy_checks: Checks::default(),
+            token: None,
+            next_request: Arc::default(),
             ages: Arc::default(),
             readiness: Readiness::default(),
         };
@@ -139,26 +168,15 @@ impl Members {
             self.known_peers.set_members(&voters)?;
         }
         let links = self.links.states();
-        self.view.send_modify(|view| {
+        self.change_addrs(|view| {
             let is_removed = |id: &NodeId| view.configuration.contains(*id) && !configuration.contains(*id);
-            let addr =
-                |of: &Configuration, id: &NodeId| of.members().get(id).map(|member| MemberAddr::of(&member.addr));
             let before = self.addresses(view);
             view.leaving.extend(before.into_iter().filter(|(id, _)| is_removed(id)));
             view.leaving.retain(|id, _| !configuration.contains(*id));
             view.versions.retain(|id, _| !is_removed(id));
             view.client_addrs.retain(|id, _| *id == self.id || !is_removed(id));
             view.formats.retain(|id, _| !is_removed(id));
-            let has_moved = |id: &NodeId| {
-                addr(&view.configuration, id).is_some_and(|before| addr(&configuration, id) != Some(before))
-            };
-            view.addrs.forget(|id| is_removed(&id), |id| has_moved(&id));
-            // etcd's operators update an address before they move the member, and the commit may need that member.
-            for (id, link) in links.into_iter().filter(|(id, link)| link.is_up && has_moved(id)) {
-                if configuration.members().get(&id).is_some_and(|member| Seat::of(&member.addr).is_some()) {
-                    view.addrs.set_found(id, link.addr);
-                }
-            }
+            view.addrs.on_configuration(&view.configuration, &configuration, &links);
             view.configuration = configuration;
         });
         Ok(())
@@ -173,8 +191,12 @@ impl Members {
         self.view.borrow().configuration.members().get(&id).map(|member| MemberAddr::of(&member.addr))
     }
 
+    pub(crate) fn is_alone(&self) -> bool {
+        self.view.borrow().nodes().count() == 1
+    }
+
     fn claims_while_alone(&self) -> Option<&Claims> {
-        self.claims.as_ref().filter(|_| self.view.borrow().nodes().count() == 1)
+        self.claims.as_ref().filter(|_| self.is_alone())
     }
 
     /// Returns the reason why this node must not serve, if another cluster has it as a member.
@@ -182,14 +204,25 @@ impl Members {
         self.claims_while_alone()?.reason()
     }
 
-    /// Records and returns a message if this node is alone, and the `headers` of its caller know it by another directory.
+    /// Records and returns a message if this node is alone, and the `headers` of its caller expect another directory at its address.
     pub(super) fn record_claim(&self, peer: NodeId, headers: &HeaderMap) -> Option<String> {
-        let (id, claims) = (self.id, self.claims_while_alone()?);
-        let hello = hello_in(headers).filter(|_| upgrade::is_call_for(id, headers))?;
+        let (id, own, claims) = (self.id, &self.known_peers, self.claims_while_alone()?);
+        let (hello, callee) = (hello_in(headers)?, upgrade::callee(headers)?);
         let cluster = hello.cluster?;
-        // A copy from before the cluster grew has the right incarnation, and a late member may never have met the original.
-        let own = &self.known_peers;
         let is_same_directory = hello.knows.map(|known| known.incarnation == own.incarnation());
+        if callee != id {
+            if id.as_str() != UNNAMED || hello.knows.is_none() {
+                return None;
+            }
+            let SettingNames { listen, .. } = own.names();
+            let why = format!(
+                "this node serves no clients, because {peer} expects {callee} of cluster {cluster} at its address. Stop it, and start \
+                 {callee} with its options, or choose another port with {listen}"
+            );
+            claims.record(peer, &why, claims.is_new() && own.cluster().is_none());
+            return Some(why);
+        }
+        // A copy from before the cluster grew has the right incarnation, and a late member may never have met the original.
         let is_related = own.cluster() == Some(cluster) || own.is_lone_copy() && is_same_directory == Some(true);
         let is_old_copy = self.has_client_ports && is_related && !own.has_had_peer();
         if is_old_copy {
@@ -199,10 +232,10 @@ impl Members {
         }
         let why = format!(
             "{id} serves no clients, because {peer} knows it by another data directory, in cluster {cluster}. Keep the data directory \
-             of {peer}, and see docs/operation.md, 'A lost data directory'"
+             of {peer}, and {}",
+            own.names().lost_directory()
         );
-        let why = own.with_replacement_advice(why);
-        claims.record(peer, &why, is_old_copy);
+        claims.record(peer, &why, claims.is_new() || is_old_copy);
         Some(why)
     }
 
@@ -233,7 +266,8 @@ impl Members {
         let (known, hello) = (&self.known_peers, hello_in(headers)?);
         let own = Side { id: self.id, beginning: self.beginning(), cluster: known.cluster() };
         let other = Side { id: peer, beginning: Beginning::in_headers(headers), cluster: hello.cluster };
-        let conflict = beginning::conflict(own, other).or_else(|| beginning::conflict(other, own));
+        let conflict =
+            beginning::conflict(own, other, known.names()).or_else(|| beginning::conflict(other, own, known.names()));
         if conflict.is_none() && self.is_undecided.load(Ordering::Relaxed) {
             if !known.may_take_name(peer.as_str(), hello.incarnation)
                 && let Err(error) = known.replace(peer.as_str())
@@ -242,7 +276,7 @@ impl Members {
             }
             self.is_undecided.store(hello.has_begun == Some(false), Ordering::Relaxed);
         }
-        conflict.map(|why| known.with_own_flags(why))
+        conflict
     }
 
     /// Returns the members with their addresses, if this node was restored and needs the vote of `joiner` for its first election.
@@ -263,37 +297,77 @@ impl Members {
 
     /// Disconnects this node from `peers` in both directions, and reconnects it to all other peers.
     pub(super) fn cut(&self, peers: BTreeSet<NodeId>) {
-        self.view.send_modify(|view| view.addrs.cut(peers));
+        self.view.send_modify(|view| view.partitioned = peers);
     }
 
     /// Returns true if `POST /cut` has disconnected this node from `id`.
     pub(super) fn is_cut(&self, id: NodeId) -> bool {
-        self.view.borrow().addrs.is_cut(id)
+        self.view.borrow().partitioned.contains(&id)
     }
 
     /// Waits until `POST /cut` disconnects this node from `id`.
     pub(super) async fn wait_until_cut(&self, id: NodeId) {
-        let _ = self.view.subscribe().wait_for(|view| view.addrs.is_cut(id)).await; // cannot fail: `self` owns the sender
+        let _ = self.view.subscribe().wait_for(|view| view.partitioned.contains(&id)).await; // cannot fail: `self` owns the sender
+    }
+
+    /// Stores the addresses after `change`.
+    fn change_addrs(&self, change: impl FnOnce(&mut View)) {
+        self.view.send_modify(change);
+        let stored = self.view.borrow().addrs.stored();
+        self.known_peers.set_addrs(stored);
     }
 
     /// Records the address that an accepted peer has advertised.
-    pub(super) fn record_addr(&self, from: NodeId, addr: &str) {
-        self.view.send_if_modified(|view| view.addrs.called(from, addr));
+    pub(super) fn record_addr(&self, from: NodeId, addr: &str, start: Boot) {
+        if is_addr(addr) {
+            self.change_addrs(|view| view.addrs.of(from).on_report(addr, start));
+        }
     }
 
-    /// Uses the operator's addresses only for peers that do not answer elsewhere.
-    pub(crate) fn demote_given_addrs(&self) {
-        self.view.send_modify(|view| view.addrs.demote_given());
+    /// Records that the accepted peer `from` has dialled `addr`.
+    pub(super) fn record_call(&self, from: NodeId, addr: &str, listening: &str) {
+        let start = self.known_peers.hello(from.as_str(), None).starts.latest();
+        self.change_addrs(|view| {
+            view.addrs.on_dialled(from, addr);
+            if addr == self.own_addr(listening) {
+                view.addrs.of(self.id).on_report(addr, start);
+            }
+        });
     }
 
-    pub(super) fn alternative_addrs(&self, id: NodeId) -> BTreeSet<String> {
-        let stored = self.member_addr(id).map(|stored| stored.addr);
-        self.view.borrow().addrs.alternatives(id, stored)
+    pub(super) fn record_reached(&self, id: NodeId, addr: &str, start: Boot) {
+        self.change_addrs(|view| view.addrs.of(id).on_reached(addr, start));
     }
 
     /// Moves the link to `addr`, at which `id` has proved its identity.
     pub(super) fn record_found(&self, id: NodeId, addr: String) {
-        self.view.send_modify(|view| view.addrs.set_found(id, addr));
+        self.view.send_modify(|view| view.addrs.of(id).on_found(addr));
+    }
+
+    pub(super) fn ordered_addrs(&self, id: NodeId) -> Vec<String> {
+        let view = self.view.borrow();
+        view.addrs.ordered(id, &view.configuration)
+    }
+
+    /// Returns the operator's address of `id`, and the start that this node has reached.
+    pub(super) fn preferred_addr(&self, id: NodeId) -> Option<(String, Boot)> {
+        self.view.borrow().addrs.read(id, |addrs| addrs.preferred().map(str::to_owned).zip(addrs.reached()))
+    }
+
+    pub(super) fn addrs_of_start(&self, id: NodeId, start: Boot) -> Vec<String> {
+        let view = self.view.borrow();
+        let logged = logged(&view.configuration, id);
+        view.addrs.read(id, |addrs| addrs.of_start(start, logged.as_deref()).into_iter().map(str::to_owned).collect())
+    }
+
+    pub(super) async fn wait_until_reached(&self, id: NodeId, start: Boot) {
+        let is_reached = |view: &View| view.addrs.read(id, |addrs| addrs.reached() == Some(start));
+        let _ = self.view.subscribe().wait_for(is_reached).await; // cannot fail: `self` owns the sender
+    }
+
+    pub(super) fn moves(&self) -> Vec<Move> {
+        let (links, view) = (self.links.states(), self.view.borrow());
+        view.addrs.moves(self.id, &view.configuration, &links)
     }
 
     /// Records this node's own address, as it was sent to a peer.
@@ -404,10 +478,13 @@ impl Members {
     }
 
     fn addresses(&self, view: &View) -> BTreeMap<NodeId, String> {
-        let members = view.nodes();
-        let mut known: BTreeMap<_, _> = members.map(|(id, member)| (*id, MemberAddr::of(&member.addr).addr)).collect();
-        known.extend(view.leaving.clone());
-        known.remove(&self.id);
-        view.addrs.to_dial(known)
+        let link = |id: NodeId| {
+            let logged = logged(&view.configuration, id);
+            Some((id, view.addrs.read(id, |addrs| addrs.for_link(logged.as_deref()).map(str::to_owned))?))
+        };
+        let mut addrs = view.leaving.clone();
+        addrs.extend(view.nodes().map(|(id, _)| *id).chain(view.addrs.callers()).filter_map(link));
+        addrs.retain(|id, _| *id != self.id && !view.partitioned.contains(id));
+        addrs
     }
 }

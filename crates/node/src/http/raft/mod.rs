@@ -26,11 +26,14 @@
 //! Errors have the body `{"error": ...}`. After 4xx or 503, the request had no effect. The outcome is unknown after 504, and after a 409
 //! for an `Idempotency-Key` that the cluster no longer stores. Cross-origin browser requests are rejected, see `http::access::origin`.
 
+mod address_book;
+mod admission;
 mod answers;
 pub mod backup;
 mod beginning;
 mod claims;
 mod compat;
+mod copies;
 mod cost;
 mod events;
 mod figures;
@@ -42,6 +45,7 @@ pub(super) mod locks;
 mod member_rows;
 mod members;
 mod members_table;
+mod moves;
 mod node;
 pub(super) mod outage;
 mod peers;
@@ -58,14 +62,17 @@ mod tests;
 mod versions;
 mod watch;
 
+pub(crate) use address_book::AddressBook;
 pub(crate) use beginning::Beginning;
 pub(crate) use claims::Claims;
 pub use compat::Subscribers;
 pub(crate) use figures::Served;
 pub(crate) use listeners::Listeners;
 pub(super) use member_rows::rows as member_rows;
+pub(crate) use members::TOKEN;
 pub(super) use members::{administer, remove as remove_member};
 pub use members_table::Members;
+pub(crate) use moves::log_moves;
 pub(crate) use node::RaftApi;
 pub(crate) use peers::keep_up;
 pub use peers::{Dialler, dial};

@@ -1,6 +1,7 @@
 //! State that all request handlers of a Raft node share, including the handle to the state machine.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::TryFutureExt;
@@ -9,6 +10,7 @@ use hyper::Request;
 use super::answers::RequestResult;
 use super::events;
 use super::listeners::Listeners;
+use super::peers::Dialler;
 use super::status::NodeInfo;
 use super::tally::Tally;
 use crate::http::access::origin;
@@ -19,6 +21,7 @@ use crate::http::machine::{Halted, Machine, SideEffect};
 use crate::http::peering::peers::Streams;
 use crate::http::reply::Refusal;
 use crate::http::upgrade::Admission;
+use crate::net::advertise::ServerAddress;
 use crate::net::driver::{Handle, Stopped};
 use netbelt_protocols::defaults::REQUEST_TIMEOUT;
 use netbelt_protocols::raft::RoleName;
@@ -33,6 +36,7 @@ pub(crate) struct RaftApi<A: Application> {
     pub(in crate::http) tally: Arc<Tally>,
     pub(in crate::http) memory: Memory,
     pub(super) peer_streams: Arc<Streams>,
+    pub(super) dialler: Dialler,
 }
 
 impl<A: Application> RaftApi<A> {
@@ -46,10 +50,18 @@ impl<A: Application> RaftApi<A> {
         let Listeners { requests, shutdown, feed, tally, .. } = listeners.clone();
         let events = events::publish(info.id, handle.clone(), Arc::clone(&info.members), feed.clone());
         tokio::spawn(shutdown.clone().run_until_cancelled_owned(events));
-        let machine = Arc::new(Machine::new(handle, requests, first_request, halted, info.disk.clone()));
+        let next_id = Arc::clone(&info.members.next_request);
+        next_id.fetch_max(first_request, Ordering::Relaxed);
+        let machine = Arc::new(Machine::new(handle, requests, next_id, halted, info.disk.clone()));
         let (members, reader) = (Arc::clone(&info.members), Arc::clone(&machine));
         tokio::spawn(shutdown.run_until_cancelled_owned(async move { members.readiness.measure(&reader).await }));
-        Self { machine, info, feed, tally, memory: Memory::default(), peer_streams: Arc::default() }
+        let dialler =
+            Dialler { id: info.id, place: ServerAddress::Said(info.addr.clone()), members: Arc::clone(&info.members) };
+        Self { machine, info, feed, tally, memory: Memory::default(), peer_streams: Arc::default(), dialler }
+    }
+
+    pub(crate) fn with_dialler(self, dialler: Dialler) -> Self {
+        Self { dialler, ..self }
     }
 
     /// Sends a request to the state machine at once.

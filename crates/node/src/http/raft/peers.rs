@@ -3,21 +3,25 @@
 //! Each side verifies the identity of the other before any message is exchanged. See [`handshake`].
 
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::StatusCode;
-use hyper::header::HeaderMap;
+use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use tokio::net::TcpStream;
 
+use super::copies;
 use super::members_table::Members;
 use crate::http::limits::quota::Quota;
 use crate::http::peering::handshake::{self, Handshake};
-use crate::http::peering::hello::{applied_format, hello_in};
+use crate::http::peering::hello::{applied_format, hello_in, introduce};
 use crate::http::peering::peers::{self, Call, Verdict};
 use crate::http::reply::{Reply, error};
-use crate::http::upgrade::{Admission, DialError, PeerProtocol, Revoked, Version};
+use crate::http::upgrade::{self, Admission, DialError, PeerProtocol, Revoked, Version};
 use crate::net::advertise::ServerAddress;
+use crate::net::identity::boot_history::Boot;
 use crate::net::identity::known_peers::{Hello, PeerRejected};
 use crate::net::lane::LaneKind;
 use crate::net::link::{Connection, Outbox};
@@ -26,6 +30,13 @@ use crate::net::session::Session;
 use netbelt_protocols::defaults::RECONNECT;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::replicated::PROTOCOL;
+
+/// Marks a call that only asks for the receiver's identity.
+pub(super) const QUESTION: HeaderName = HeaderName::from_static("netbelt-question");
+/// The highest id of a request that the dialler's name has forwarded to the receiver in this term.
+pub(super) const FORWARDED: HeaderName = HeaderName::from_static("netbelt-forwarded");
+/// How often a node checks whether the operator's address works again.
+const RETURN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The data that a node needs to dial its peers.
 #[derive(Clone, Debug)]
@@ -55,18 +66,57 @@ pub(crate) async fn keep_up(addr: &str, from: &Dialler, to: NodeId, outbox: &Out
     }
 }
 
-/// Tries the peer's other addresses while the link to `addr` is down. Their refusals do not count, because they may be another node's.
+/// Moves the link to another address of the peer while `addr` fails, and back once the operator's address works.
 async fn search(addr: &str, from: &Dialler, to: NodeId, outbox: &Outbox) -> Infallible {
     loop {
         tokio::time::sleep(*RECONNECT.end()).await;
-        for other in from.members.alternative_addrs(to) {
-            if other != addr && !outbox.is_up() && matches!(call(&other, from, to, LaneKind::Main).await, Ok(Some(_))) {
-                tracing::info!("{to} answers at {other} instead of {addr}");
-                from.members.record_found(to, other);
-                break;
-            }
+        let better =
+            if outbox.is_up() { working_option(addr, from, to).await } else { fallback(addr, from, to, outbox).await };
+        if let Some(other) = better {
+            tracing::info!("dialling {to} at {other} instead of {addr}");
+            from.members.record_found(to, other);
         }
     }
+}
+
+async fn working_option(addr: &str, from: &Dialler, to: NodeId) -> Option<String> {
+    let (preferred, start) = from.members.preferred_addr(to).filter(|(preferred, _)| preferred != addr)?;
+    if is_at(&preferred, from, to, start).await {
+        return Some(preferred);
+    }
+    tokio::time::sleep(RETURN_INTERVAL).await;
+    None
+}
+
+/// Refusals do not count, because they may be another node's. A call on the main lane would end the connection of a link that has
+/// just come up.
+async fn fallback(addr: &str, from: &Dialler, to: NodeId, outbox: &Outbox) -> Option<String> {
+    for other in from.members.ordered_addrs(to) {
+        if other != addr && !outbox.is_up() && matches!(call(&other, from, to, LaneKind::Urgent).await, Ok(Some(_))) {
+            // `addr` may only be slower, or the peer may have started since the link's last attempt.
+            let start = from.members.known_peers().start_of(to.as_str())?;
+            return (!is_at(addr, from, to, start).await && !outbox.is_up()).then_some(other);
+        }
+    }
+    None
+}
+
+/// Returns the identity of the node `to` at `addr`, without opening a link.
+pub(super) async fn ask(addr: &str, from: &Dialler, to: NodeId) -> Option<Hello> {
+    let question = |headers: &mut HeaderMap| {
+        // Releases before 0.6.0 ignore the mark, but they answer a new node with their identity too.
+        introduce(&Hello { has_begun: Some(false), ..from.members.known_peers().hello(to.as_str(), None) }, headers);
+        introduce_settings(from, headers);
+        headers.insert(QUESTION, HeaderValue::from(1));
+    };
+    let dialling = (from.id, &from.place, from.members.keyring.as_deref());
+    let answered = upgrade::send_request(addr, from.members.protocol(), dialling, Some(to), question).await.ok()?;
+    hello_in(answered.response.headers())
+}
+
+/// Returns true if the process `start` of the node `id` answers at `addr`.
+pub(super) async fn is_at(addr: &str, from: &Dialler, id: NodeId, start: Boot) -> bool {
+    ask(addr, from, id).await.is_some_and(|hello| hello.starts.latest() == start)
 }
 
 async fn dial_lane(addr: &str, from: &Dialler, to: NodeId, lane: LaneKind) -> Result<Option<Connection>, DialError> {
@@ -75,24 +125,40 @@ async fn dial_lane(addr: &str, from: &Dialler, to: NodeId, lane: LaneKind) -> Re
 }
 
 async fn call(addr: &str, from: &Dialler, to: NodeId, lane: LaneKind) -> Result<Option<Connection>, DialError> {
-    let call = RaftCall { from, handshake: Handshake::new(from.members.known_peers(), to), to };
-    let dialling = (from.id, &from.place, from.members.keyring.as_deref());
-    peers::dial(addr, from.members.protocol(), dialling, to, lane, call).await
+    let once = async |unchecked| {
+        let call =
+            RaftCall { from, to, addr, lane, handshake: Handshake::new(from.members.known_peers(), to), unchecked };
+        let dialling = (from.id, &from.place, from.members.keyring.as_deref());
+        peers::dial(addr, from.members.protocol(), dialling, to, lane, call).await
+    };
+    let (first, second) = (OnceLock::new(), OnceLock::new());
+    let dialled = once(&first).await;
+    let Some(hello) = first.get() else { return dialled };
+    copies::check(from, to, hello.clone(), Some(addr.to_owned())).await;
+    once(&second).await
+}
+
+fn introduce_settings(from: &Dialler, headers: &mut HeaderMap) {
+    from.members.beginning().introduce(headers);
+    from.members.quota().inspect(|quota| quota.introduce(headers));
+    from.members.client_addrs(from.id).introduce(headers);
 }
 
 /// One attempt to dial a Raft peer, including the identity handshake.
 struct RaftCall<'a> {
     from: &'a Dialler,
     to: NodeId,
+    addr: &'a str,
+    lane: LaneKind,
     handshake: Handshake<'a>,
+    /// Gets the peer's identity if it may be that of a copy.
+    unchecked: &'a OnceLock<Hello>,
 }
 
 impl Call for RaftCall<'_> {
     fn introduce(&self, headers: &mut HeaderMap) {
         self.handshake.introduce(headers);
-        self.from.members.beginning().introduce(headers);
-        self.from.members.quota().inspect(|quota| quota.introduce(headers));
-        self.from.members.client_addrs(self.from.id).introduce(headers);
+        introduce_settings(self.from, headers);
     }
 
     fn judge(&mut self, status: StatusCode, headers: &HeaderMap) -> Verdict {
@@ -101,6 +167,13 @@ impl Call for RaftCall<'_> {
         if members.check_backup(self.to, headers).is_some() {
             let own = Verdict::Reject("it has not started from the same backup");
             return if status.is_client_error() { Verdict::RejectedByPeer } else { own };
+        }
+        let hello = hello_in(headers);
+        if let Some(hello) = &hello
+            && !copies::addrs_to_ask(self.from, self.to, hello, Some(self.addr)).is_empty()
+        {
+            self.unchecked.get_or_init(|| hello.clone());
+            return Verdict::Skip;
         }
         let verdict = self.handshake.judge(status, headers, members.member_addr(self.to).as_ref());
         // While a cluster is founded, its nodes identify themselves in responses that open no link.
@@ -112,6 +185,12 @@ impl Call for RaftCall<'_> {
             members.record_version(self.to, Version::in_headers(headers));
             if format < members.required_format() {
                 return Verdict::Reject("its netbelt is too old for the log of this cluster: upgrade it");
+            }
+            if let Some(hello) = hello.filter(|_| self.lane == LaneKind::Main) {
+                members.record_reached(self.to, self.addr, hello.starts.latest());
+            }
+            if let Some(forwarded) = upgrade::parse_header::<u64>(headers, &FORWARDED).filter(|id| *id < u64::MAX / 2) {
+                members.next_request.fetch_max(forwarded + 1, Ordering::Relaxed);
             }
         }
         verdict
@@ -137,6 +216,10 @@ impl Admission for Members {
 
     fn protocol(&self) -> PeerProtocol {
         PeerProtocol { name: self.service.unwrap_or("netbelt-raft"), number: PROTOCOL }
+    }
+
+    fn peers_option(&self) -> &'static str {
+        self.known_peers().names().peers
     }
 
     fn links(&self) -> &Links<NodeId> {
@@ -170,7 +253,7 @@ impl Admission for Members {
         }
         self.record_version(from, version);
         if let Some(addr) = addr {
-            self.record_addr(from, addr);
+            self.record_addr(from, addr, hello.starts.latest());
         }
         handshake::accept(known, id, from, hello)
     }

@@ -13,14 +13,13 @@ use super::figures::Served;
 use super::listeners::Listeners;
 use super::node::RaftApi;
 use super::store::StoreApi;
-use super::{backup, keys, leases, locks, members, outage, restore, switch, versions, watch};
+use super::{admission, backup, keys, leases, locks, members, outage, restore, switch, versions, watch};
 use crate::http::etcd::{self, Etcd};
 use crate::http::exchange::request::Parameters;
 use crate::http::limits::share::{Pools, Share};
 use crate::http::monitoring::openapi::{self, Document};
 use crate::http::monitoring::{monitor, probe, welcome};
-use crate::http::peering::hello::{APPLIES, ClientAddrs, applied_format};
-use crate::http::peering::{partition, peers};
+use crate::http::peering::partition;
 use crate::http::reply::{BoxedReply, Refusal, Reply, json};
 use crate::http::server::{self, AsyncHandler};
 use crate::http::upgrade;
@@ -177,27 +176,7 @@ pub(super) async fn route(node: &RaftApi<impl Served>, request: Request<Incoming
             let source = (&node.machine.handle, &node.feed);
             monitor::get(&request, source, &node.info, node.machine.halted.get().cloned()).await
         }
-        (&Method::GET, upgrade::PATH) => {
-            let (from, format) = (upgrade::dialler(&request), applied_format(request.headers()));
-            let client_addrs = ClientAddrs::in_headers(request.headers());
-            node.info.members.wait_for_join_response().await;
-            let (members, headers) = (&node.info.members, request.headers());
-            let conflict = |from| members.record_claim(from, headers).or_else(|| members.check_backup(from, headers));
-            if let Some(why) = from.and_then(conflict) {
-                return Err(Refusal::new(StatusCode::CONFLICT, &why));
-            }
-            let mut reply = peers::accept(request, &node.info.members, &node.peer_streams, &node.machine.handle);
-            node.info.members.beginning().introduce(reply.headers_mut());
-            // A founder may have received its peers' calls without having dialled them, and can lead at once.
-            if let Some(from) =
-                from.filter(|_| !reply.status().is_client_error() && reply.headers().contains_key(APPLIES))
-            {
-                node.info.members.record_format(from, format);
-                members.known_peers().set_client_urls(from.as_str(), &client_addrs.urls);
-                node.info.members.record_client_addrs(from, client_addrs);
-            }
-            Ok(reply)
-        }
+        (&Method::GET, upgrade::PATH) => admission::answer(node, request).await,
         (_, "/cut") if node.info.may_cut => {
             Err(Refusal::method("POST", "POST /cut {\"peers\":[\"ID\"]} ignores peers"))
         }

@@ -17,6 +17,7 @@ use crate::net::disk::Reserve;
 use crate::net::identity::data_dir;
 use crate::net::identity::random_id::RandomId;
 use crate::net::link::UNREACHABLE_AFTER;
+use crate::net::setting_names::SettingNames;
 use crate::net::writer::DiskMetrics;
 use netbelt_client::documents::{Health, RaftMember, RaftStatus};
 use netbelt_protocols::node_id::NodeId;
@@ -63,7 +64,7 @@ impl<A: Served> Monitored<Replicated<A>> for NodeInfo {
                     format!("not a member of a cluster yet: {}", self.join_hint())
                 }
                 None if !configuration.contains(self.id) => format!("{} was removed from the cluster", self.id),
-                None => return Health::no_leader(timeout_warning(machine.raft())),
+                None => return Health::no_leader(timeout_warning(machine.raft(), self.members.known_peers().names())),
             },
         })
     }
@@ -220,13 +221,14 @@ impl NodeInfo {
         if let Some(failure) = self.members.join_failure.borrow().as_ref() {
             return failure.clone();
         }
+        let SettingNames { advertise, join_member, .. } = self.members.known_peers().names();
         match self.members.known_peers().cluster() {
             Some(cluster) => format!(
-                "the leader of cluster {cluster} has not connected to {}. If the others cannot reach this address, start the node \
-                 with --advertise HOST:PORT",
+                "the leader of cluster {cluster} has not connected to {}. If the others cannot reach this address, correct it \
+                 with {advertise}",
                 self.addr
             ),
-            None => "start it with --join HOST:PORT of a member".to_owned(),
+            None => format!("start it with {join_member}"),
         }
     }
 
@@ -249,7 +251,7 @@ impl NodeInfo {
         };
         let mut warnings: Vec<_> = rows(machine, &self.members, &self.addr).iter().filter_map(warning).collect();
         warnings.extend(machine.raft().laggards().filter(|id| !self.cannot_connect_to(*id)).map(lag_warning));
-        warnings.extend(timeout_warning(machine.raft()));
+        warnings.extend(timeout_warning(machine.raft(), known.names()));
         if self.reserve.bytes() == 0 {
             warnings.push("no space is reserved for a full disk: free some space".to_owned());
         } else {
@@ -277,14 +279,14 @@ impl NodeInfo {
 }
 
 /// Returns a warning if the election timeout that the user has set is too short for the link to a voter.
-pub(crate) fn timeout_warning(raft: &Raft) -> Option<String> {
+pub(crate) fn timeout_warning(raft: &Raft, names: &SettingNames) -> Option<String> {
     let advice = raft.configuration().voters().filter_map(|voter| Some((raft.patience().advice(voter)?, voter)));
     let (enough, voter) = advice.max()?;
     let ms = enough.as_millis().next_multiple_of(100);
+    let value = if names.has_single_timeout { ms.to_string() } else { format!("{ms}ms..{}ms", 2 * ms) };
     Some(format!(
-        "the election timeout of {:?} is too short for the link to {voter}. Omit --election-timeout, or raise it to {ms}ms..{}ms",
+        "the election timeout of {:?} is too short for the link to {voter}. Omit --election-timeout, or raise it to {value}",
         raft.config().election_timeout.start(),
-        2 * ms
     ))
 }
 

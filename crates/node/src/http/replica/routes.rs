@@ -42,7 +42,8 @@ impl Api {
         first_request: u64,
         halted: Halted,
     ) -> Self {
-        let machine = Machine::new(node, Arc::clone(&subscribers.requests), first_request, halted, info.disk.clone());
+        let next_id = Arc::new(first_request.into());
+        let machine = Machine::new(node, Arc::clone(&subscribers.requests), next_id, halted, info.disk.clone());
         let (memory, dumps) = (Memory::default(), Transfers::new("application/jsonl"));
         Self(Arc::new(ReplicaApi { machine, info, subscribers, memory, streams: Arc::default(), dumps }), None)
     }

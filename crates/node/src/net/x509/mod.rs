@@ -19,4 +19,6 @@ pub(crate) use certificate::fuzz;
 pub use client::keyring;
 pub use files::FileError;
 pub use server::{Certificates, Paths};
+#[doc(hidden)]
+pub use trust::is_tls_error;
 pub(crate) use trust::{problem_in, rejection_in};

@@ -118,11 +118,23 @@ fn bare_name(name: &str) -> &str {
     name.split_once('(').map_or(name, |(_, inner)| inner.trim_matches([')', '"']))
 }
 
+fn tls_error_in<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
+    // The source of an `io::Error` skips the error that it wraps.
+    let inner = |&error: &&'a (dyn Error + 'static)| match error.downcast_ref::<io::Error>() {
+        Some(error) => error.get_ref().map(|inner| inner as _),
+        None => error.source(),
+    };
+    std::iter::successors(Some(error), inner).find_map(|cause| cause.downcast_ref())
+}
+
+/// Returns true if bytes from the other side of a TLS connection have caused `error`.
+pub fn is_tls_error(error: &io::Error) -> bool {
+    tls_error_in(error).is_some()
+}
+
 /// Returns the cause if the other side has rejected this side's certificate. In TLS 1.3, a client learns that only after its handshake.
 pub(crate) fn rejection_in(error: &(dyn Error + 'static)) -> Option<String> {
-    let mut causes = std::iter::successors(Some(error), |&error| error.source());
-    let found = causes.find_map(|cause| cause.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref());
-    let rustls::Error::AlertReceived(alert) = found? else { return None };
+    let rustls::Error::AlertReceived(alert) = tls_error_in(error)? else { return None };
     let why = match *alert {
         AlertDescription::UnknownCA => "does not come from a trusted CA",
         AlertDescription::CertificateExpired => "has expired or is not valid yet",

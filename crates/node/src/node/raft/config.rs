@@ -38,6 +38,8 @@ pub struct Config {
     pub max_data: Option<u64>,
     /// Likewise for the history.
     pub max_history: Option<u64>,
+    /// etcd's `--initial-cluster-token`. A node with another one joins only if it was added.
+    pub token: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -21,8 +21,9 @@ use crate::net::driver::{Handle, Stopped};
 use crate::net::identity::data_dir::{self, STORE_FORMAT};
 use crate::net::identity::random_id::RandomId;
 use crate::net::link::Outbox;
+use crate::net::setting_names::SettingNames;
 use crate::net::x509;
-use crate::node::site::{SettingNames, Tasks};
+use crate::node::site::Tasks;
 use crate::node::waiting::{ProgressLog, wait_for_founding};
 use netbelt_client::http::connection::Client;
 use netbelt_protocols::defaults::{CONNECT_TIMEOUT, JOIN_PAUSE, RECONNECT, REQUEST_TIMEOUT};
@@ -75,23 +76,18 @@ pub(super) async fn begin(
         claims.wait_until_none().await;
     }
     members.known_peers().accept_copy();
-    let for_etcd = [
-        ("'The first start'", ". If they never had data, start the other nodes once with --peers-have-no-data"),
-        (
-            "'A lost data directory'",
-            ". If a majority still has its data, run etcdctl member remove for this node, and start it with an empty directory \
-             and --initial-cluster-state=existing",
-        ),
-    ];
-    wait_for_founding(members.known_peers(), if members.has_client_ports { &for_etcd } else { &[] }).await;
+    wait_for_founding(members.known_peers()).await;
     let _ = machine.start().await; // fails only if the driver has stopped
 }
 
 /// Logs once that the election timeout is too short, when that shows.
-pub(super) async fn warn_of_short_timeout(node: Handle<Replicated<impl Application>>) -> Result<(), Stopped> {
+pub(super) async fn warn_of_short_timeout(
+    node: Handle<Replicated<impl Application>>,
+    names: SettingNames,
+) -> Result<(), Stopped> {
     loop {
         tokio::time::sleep(WARNING_CHECK).await;
-        if let Some(warning) = node.inspect(|machine| raft::timeout_warning(machine.raft())).await? {
+        if let Some(warning) = node.inspect(move |machine| raft::timeout_warning(machine.raft(), &names)).await? {
             tracing::warn!("{warning}");
             return Ok(());
         }
@@ -140,7 +136,6 @@ pub(super) struct Joiner {
     pub(super) at: String,
     pub(super) dialler: Dialler,
     pub(super) program: &'static str,
-    pub(super) names: SettingNames,
 }
 
 impl Joiner {
@@ -148,7 +143,7 @@ impl Joiner {
     pub(super) async fn join<A: Application>(&self, node: Handle<Replicated<A>>) -> Result<Notice, Stopped> {
         let (id, known) = (self.dialler.id, self.dialler.members.known_peers());
         if !self.dialler.members.is_empty() {
-            tracing::info!("{} has no effect, because {id} already belongs to a cluster", self.names.join);
+            tracing::info!("{} has no effect, because {id} already belongs to a cluster", known.names().join);
         }
         let is_member =
             move |node: &Replicated<A>| node.raft().leader().is_some() && node.raft().configuration().contains(id);
@@ -213,7 +208,7 @@ impl Joiner {
                 if let Err(error) = known.set_cluster(cluster) {
                     tracing::error!("{error}");
                 }
-                let hint = format!("{} sets another address", self.names.advertise);
+                let hint = format!("{} sets another address", known.names().advertise);
                 let message = format!(
                     "{at} adds {id} to cluster {cluster}. Waiting for its leader to connect to {addr} ({hint})"
                 );
@@ -234,21 +229,16 @@ impl Joiner {
         let Dialler { id, place, members } = &self.dialler;
         let mut client = Client::connect_with(&self.at, self.program, members.keyring.as_deref()).await?;
         let (local, remote) = client.ends().ok_or("the connection was closed at once")?;
-        let addr = place.toward(local, remote)?;
+        let addr = place.toward(local, remote).map_err(|why| why.message(members.known_peers().names()))?;
         let mut body = json!({ "id": id.as_str(), "addr": addr, "incarnation": members.known_peers().incarnation() });
         if let Some(service) = members.service {
             body["service"] = service.into();
         }
+        let mut headers = vec![(APPLIES, STORE_FORMAT.to_string())];
+        headers.extend(members.token.clone().map(|token| (raft::TOKEN, token)));
         // Wait slightly longer than the remote node's own timeout, so that its error response can arrive.
-        let answer = client
-            .ask(
-                Method::POST,
-                "/members",
-                Bytes::from(body.to_string()),
-                &[(APPLIES, STORE_FORMAT.to_string())],
-                REQUEST_TIMEOUT + JOIN_PAUSE,
-            )
-            .await?;
+        let (body, timeout) = (Bytes::from(body.to_string()), REQUEST_TIMEOUT + JOIN_PAUSE);
+        let answer = client.ask(Method::POST, "/members", body, &headers, timeout).await?;
         let json: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
         let founders = BTreeMap::<String, String>::deserialize(&json["founders"]).ok();
         if founders.is_some() || answer.status.is_success() {

@@ -3,6 +3,7 @@
 mod config;
 mod membership;
 mod recovery;
+mod request_ids;
 #[doc(hidden)]
 pub mod restored;
 
@@ -12,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 pub use config::{Config, Notice, data_limit_of_memory, timing};
 use netbelt_protocols::raft::Record;
 use netbelt_protocols::replicated::{Event, PROTOCOL, Replicated};
-pub use recovery::{LogContents, read, write_log, write_snapshot};
+pub use recovery::{LogContents, member_addrs, read, write_log, write_snapshot};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::DropGuard;
 
@@ -24,11 +25,14 @@ use super::{loading, upkeep};
 use crate::http::limits::quota::{Quota, Usage};
 use crate::http::machine::Halted;
 use crate::http::peering::hello::ClientAddrs;
-use crate::http::raft::{Api, Beginning, Claims, Dialler, Listeners, Members, NodeInfo, RaftApi, Served, usage};
+use crate::http::raft::{
+    AddressBook, Api, Beginning, Claims, Dialler, Listeners, Members, NodeInfo, RaftApi, Served, log_moves, usage,
+};
 use crate::http::server::{AsyncHandler, Purpose};
 use crate::net::budget::Budget;
 use crate::net::driver::Driver;
 use crate::net::links::Links;
+use crate::net::member_addrs::Start;
 use crate::net::writer::RecordKind;
 use crate::net::{disk, full_disk};
 
@@ -87,9 +91,10 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     if config.has_fixed_timeout {
         machine.fix_timeouts();
     }
-    let quota = service
-        .is_none()
-        .then(|| Arc::new(Quota::open(site.id, config.max_data, dir.path()).with_max_history(config.max_history)));
+    let quota = service.is_none().then(|| {
+        let quota = Quota::open(site.id, config.max_data, dir.path());
+        Arc::new(quota.with_max_history(config.max_history).with_option(site.names.max_data))
+    });
     let own_limits = Budget::of_process().limits(u64::MAX);
     machine.set_limits(quota.as_ref().map_or(own_limits, |quota| quota.limits(usage(&machine, quota).max_data_bytes)));
     let reserve = reserve(&mut log, machine.application().snapshot_bytes());
@@ -100,22 +105,17 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     let listens_until = (is_lone_founder && may_be_known && is_unproven)
         .then(|| membership::end_of_listening(site.addr, started, was_dialled.load(Ordering::Relaxed)));
     let beginning = Beginning::of(&dir);
+    let configuration = machine.raft().configuration().clone();
+    let start = Start { is_hint: site.is_etcd, moved: site.moved, ..Start::default() };
+    let addrs = AddressBook::open(known.addrs(), &config.peers, dir.first_members(), &configuration, start);
     let (writer, disk) = start_writer(log, Some(&known), RECORDS, (dir, released))?;
     let (links, listeners, halted, tasks) = (Links::default(), Listeners::default(), Halted::default(), site.tasks());
-    let mut members = Members::new(
-        site.id,
-        machine.raft().configuration().clone(),
-        config.peers.clone(),
-        Arc::new(known),
-        links.clone(),
-    )?;
+    let mut members = Members::with_addrs(site.id, configuration, addrs, Arc::new(known), links.clone())?;
     (members.service, members.keyring, members.quota) = (service, site.keyring.clone(), quota.clone());
     members.certificates.extend(site.certificates.clone());
     members.certificates.extend(site.ports.iter().find_map(|port| port.certificates.clone()));
     members.has_client_ports = site.ports.iter().any(|port| port.purpose == Purpose::Clients);
-    if site.prefers_stored_addrs() {
-        members.demote_given_addrs();
-    }
+    members.token = config.token.as_ref().map(|token| blake3::hash(token.as_bytes()).to_string());
     members.restored_from = beginning;
     members.claims = is_lone_founder.then(|| Claims::new(listens_until.is_some()));
     members.record_client_addrs(site.id, ClientAddrs::new(config.client_addr.take(), &config.client_urls.join(",")));
@@ -144,18 +144,22 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
         stale_reads: Default::default(),
         reserve: reserve.clone(),
     };
-    tasks.spawn(warn_if_unreachable(config.place.clone(), config.peers.into_values().collect()));
+    tasks.spawn(warn_if_unreachable(config.place.clone(), config.peers.into_values().collect(), site.names));
     tasks.spawn(membership::begin(handle.clone(), Arc::clone(&members), listens_until));
     tasks.spawn(membership::learn_cluster(handle.clone(), Arc::clone(&members)));
     if config.has_fixed_timeout {
-        tasks.spawn(membership::warn_of_short_timeout(handle.clone()));
+        tasks.spawn(membership::warn_of_short_timeout(handle.clone(), site.names));
     }
     if let Some(path) = path {
         tasks.spawn(membership::record_switch(handle.clone(), path));
     }
     let dialler = Dialler { id: site.id, place: config.place, members };
     tasks.spawn(membership::follow(dialler.clone(), tasks.clone()));
-    let api = Arc::new(RaftApi::new(handle.clone(), info, &listeners, first_request(), halted.clone()));
+    tasks.spawn(log_moves(handle.clone(), dialler.clone()));
+    let first_request = first_request().max(dialler.members.known_peers().request_bound());
+    let api = RaftApi::new(handle.clone(), info, &listeners, first_request, halted.clone());
+    let api = Arc::new(api.with_dialler(dialler.clone()));
+    tasks.spawn(request_ids::store_bound(Arc::clone(&dialler.members)));
     let (machine, compacting) = (handle.clone(), Arc::clone(&api));
     let snapshot_bytes = async move || machine.inspect(|machine| machine.application().snapshot_bytes()).await;
     tasks.spawn(full_disk::compact(reserve, snapshot_bytes, async move || compacting.compact().await));
@@ -170,7 +174,7 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
         connected.disconnect_peers();
     });
     if let Some(at) = config.join {
-        let joiner = membership::Joiner { at, dialler, program: site.program, names: site.names };
+        let joiner = membership::Joiner { at, dialler, program: site.program };
         tasks.spawn(async move { joiner.join(handle).await.inspect(|joined| notify(*joined)) });
     }
 

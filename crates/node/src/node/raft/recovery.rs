@@ -12,12 +12,15 @@ use netbelt_protocols::wire::Wire;
 
 use super::config::Config;
 use super::restored;
+use crate::http::raft::AddressBook;
 use crate::net::disk::{self, Batch, Log};
 use crate::net::identity::data_dir::{DataDir, DataDirError, Named, Remains};
-use crate::net::identity::known_peers::KnownPeers;
+use crate::net::identity::known_peers::{KnownPeers, addrs_in};
 use crate::net::identity::random_id::MemberAddr;
+use crate::net::member_addrs::Start;
+use crate::net::setting_names::SettingNames;
 use crate::node::error::{Error, entropy};
-use crate::node::site::{SettingNames, Site};
+use crate::node::site::Site;
 use crate::node::storage::{open_log, replay};
 
 /// Restores the Raft log, the state machine and the list of known peers. If the node has never taken part in a cluster, the configured
@@ -118,10 +121,10 @@ fn check_members(
     for (id, given) in peers {
         let stored = configuration.members().get(id).map(|member| MemberAddr::of(&member.addr).addr);
         if let Some(stored) =
-            stored.filter(|stored| !site.prefers_stored_addrs() && !stored.is_empty() && stored != given)
+            stored.filter(|stored| (!site.is_etcd || site.moved) && !stored.is_empty() && stored != given)
         {
             tracing::warn!(
-                "{name} gives {given} as the address of {id}, and the cluster gives {stored}. Using {given}"
+                "{name} gives {given} as the address of {id}, and the cluster gives {stored}. Preferring {given}"
             );
         }
     }
@@ -192,6 +195,23 @@ pub fn read(remains: &Remains) -> Result<LogContents, Error> {
     let is_alone = raft.configuration().voters().eq([id]);
     let committed = if is_alone { raft.log().last().index } else { raft.commit_index().max(applied) };
     Ok(LogContents { machine, committed })
+}
+
+/// Returns the addresses at which the stopped node would look for each member, and those that it was last started with.
+pub fn member_addrs(
+    remains: &Remains,
+    configuration: &Configuration,
+    given: &BTreeMap<NodeId, String>,
+) -> BTreeMap<NodeId, Vec<String>> {
+    let stored = addrs_in(remains.path());
+    let book = AddressBook::open(stored.clone(), given, remains.first_members(), configuration, Start::default());
+    let addrs = |id: &NodeId| {
+        let mut addrs = book.ordered(*id, configuration);
+        let last = stored.get(id.as_str()).and_then(|stored| stored.given.clone());
+        addrs.extend(last.filter(|last| !given.contains_key(id) && !addrs.contains(last)));
+        (*id, addrs)
+    };
+    configuration.members().keys().map(addrs).collect()
 }
 
 /// Writes a new log that contains only a snapshot of `state`.

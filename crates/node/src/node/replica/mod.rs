@@ -78,7 +78,11 @@ pub fn start(site: Site, mut config: Config, print: Print) -> Result<Node, Error
     links.measure_for(&handle, config.machine.pulse_interval());
     tasks.spawn(warn_once(handle.clone(), timeout_warning));
 
-    tasks.spawn(warn_if_unreachable(place.clone(), config.named.values().chain(&config.unnamed).cloned().collect()));
+    tasks.spawn(warn_if_unreachable(
+        place.clone(),
+        config.named.values().chain(&config.unnamed).cloned().collect(),
+        site.names,
+    ));
     let times = (driver.epoch(), config.machine.heartbeat);
     tasks.spawn(Arc::clone(&roster).fetch_pings(handle.clone(), times, place.clone()));
     {

@@ -65,6 +65,10 @@ impl Remains {
         &self.identity.members
     }
 
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
     pub fn log(&self) -> PathBuf {
         self.path.join(LOG)
     }

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::hello::Hello;
-use super::peer_rejected::PeerRejected;
+use super::peer_rejected::{Membership, PeerRejected};
 use super::peers_file::PeersFile;
 use super::refusals::Rejections;
 use crate::net::identity::random_id::RandomId;
+use crate::net::setting_names::SettingNames;
 use netbelt_protocols::founding::{self, Verdict};
 
 /// Maximum number of peer names that a node remembers. This is far more than a cluster has, but limits the damage that a client with
@@ -127,7 +128,7 @@ impl Bootstrap {
     }
 
     /// Returns a message that explains what node `me` is waiting for.
-    pub(super) fn waits_for(&self, me: &str, refusals: &Rejections) -> String {
+    pub(super) fn waits_for(&self, me: &str, names: &SettingNames, refusals: &Rejections) -> String {
         let Self { peers, statuses, error, .. } = self;
         if let Some(error) = error {
             return error.clone();
@@ -138,7 +139,8 @@ impl Bootstrap {
         });
         if let Some((peer, cluster)) = with_data {
             let rejection = refusals.received().get(peer).cloned();
-            let why = || PeerRejected::Emptied { me: peer.clone(), peer: me.to_owned(), cluster }.to_string();
+            let emptied = PeerRejected::Emptied { me: peer.clone(), peer: me.to_owned(), cluster };
+            let why = || emptied.message(names, Membership::Changing);
             return format!("refused by {peer}: {}", rejection.unwrap_or_else(why));
         }
         let mut is_rejected = false;

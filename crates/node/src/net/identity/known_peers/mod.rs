@@ -19,19 +19,22 @@ use tokio::sync::watch;
 use super::boot_history::BootHistory;
 use super::files::DataDirError;
 use super::random_id::{MemberAddr, RandomId};
+use crate::net::setting_names::SettingNames;
 use crate::net::writer::DiskMetrics;
 use bootstrap::MAX_KNOWN_PEERS;
 use netbelt_protocols::founding;
 
-mod advice;
 mod bootstrap;
+mod copies;
 mod hello;
 pub(super) mod lone_copy;
+mod notes;
 mod peer_rejected;
 mod peers_file;
 mod refusals;
 
 pub use hello::{Hello, Known};
+pub(crate) use notes::addrs_in;
 pub use peer_rejected::{Membership, PeerRejected};
 
 use bootstrap::{Bootstrap, PeerStatus};
@@ -54,7 +57,7 @@ pub struct KnownPeers {
     known_boots: Mutex<BTreeMap<String, Option<u64>>>,
     rejections: Mutex<Rejections>,
     membership: Membership,
-    has_etcd_flags: bool,
+    names: SettingNames,
     /// The highest term that this node has seen, see [`KnownPeers::has_seen_term`].
     term: AtomicU64,
     disk: OnceLock<DiskMetrics>,
@@ -76,7 +79,7 @@ impl KnownPeers {
             known_boots: Mutex::default(),
             rejections: Mutex::default(),
             membership: Membership::default(),
-            has_etcd_flags: false,
+            names: SettingNames::OPTIONS,
             term: AtomicU64::new(0),
             disk: OnceLock::new(),
         })
@@ -99,9 +102,18 @@ impl KnownPeers {
     }
     netbelt_protocols::renamed!(of(self: Self, membership: Membership) -> Self => Self::with_membership);
 
+    #[must_use]
+    pub(crate) fn with_names(self, names: SettingNames) -> Self {
+        Self { names, ..self }
+    }
+
+    pub(crate) const fn names(&self) -> &SettingNames {
+        &self.names
+    }
+
     /// Returns the message to send to a rejected peer.
     pub fn rejection_message(&self, why: &PeerRejected) -> String {
-        let message = self.with_own_flags(self.membership.rejection_message(why));
+        let message = why.message(&self.names, self.membership);
         let begins_anew = matches!(why, PeerRejected::OtherIncarnation { .. } | PeerRejected::Emptied { .. });
         match self.term.load(Ordering::Relaxed) {
             term @ 1.. if self.membership == Membership::Fixed && begins_anew => {
@@ -204,14 +216,13 @@ impl KnownPeers {
         }
         let known = file.peers.get(peer);
         let same = known.filter(|known| known.incarnation == hello.incarnation && !known.removed);
-        let start = same.and_then(|known| known.start);
-        if let Some(start) = start.filter(|start| !hello.proves(*start)) {
+        if let Some(start) = same.and_then(|known| known.missing_start(hello)) {
             return Err(PeerRejected::OtherPast { me, peer: name, start: start.number });
         }
         let start = Some(hello.starts.latest());
         let is_known = same.is_some_and(|known| known.start == start);
         let met_early = member.is_none() && same.is_none_or(|known| known.met_early);
-        let entry = Peer { incarnation: hello.incarnation, start, removed: false, met_early };
+        let entry = Peer { incarnation: hello.incarnation, start, removed: false, met_early, copies: Vec::new() };
         let remembered = known.filter(|known| !known.removed).map(|known| known.incarnation.0);
         let introduction = hello.introduction();
         let is_accepted =
@@ -325,7 +336,7 @@ impl KnownPeers {
         }
         self.persist(&mut file, peer, |file| {
             if let Some(known) = file.peers.get_mut(peer) {
-                known.start = None;
+                (known.start, known.copies) = (None, Vec::new());
             }
         })?;
         Ok(true)
@@ -368,20 +379,6 @@ impl KnownPeers {
     /// Returns false if this node has never accepted a peer.
     pub(crate) fn has_had_peer(&self) -> bool {
         self.file().has_had_peer()
-    }
-
-    pub(crate) fn client_urls(&self, peer: &str) -> Vec<String> {
-        self.file().urls.get(peer).cloned().unwrap_or_default()
-    }
-
-    /// Stores the client URLs of an accepted `peer`, for the time when it is down.
-    pub(crate) fn set_client_urls(&self, peer: &str, urls: &[String]) {
-        let set = |file: &mut PeersFile| drop(file.urls.insert(peer.to_owned(), urls.to_vec()));
-        if self.client_urls(peer) != urls
-            && let Err(why) = self.persist(&mut self.file(), peer, set)
-        {
-            tracing::debug!("the client URLs stay in memory: {why}");
-        }
     }
 
     pub(crate) fn backup(&self) -> Option<RandomId> {
@@ -492,7 +489,7 @@ impl KnownPeers {
     /// Returns a message that explains which peers this new node waits for, or `None` if the node is not waiting.
     pub fn waits_for(&self) -> Option<String> {
         let slot = lock(&self.bootstrap);
-        slot.as_ref().map(|bootstrap| bootstrap.waits_for(&self.me, &lock(&self.rejections)))
+        slot.as_ref().map(|bootstrap| bootstrap.waits_for(&self.me, &self.names, &lock(&self.rejections)))
     }
 
     /// Records why `peer` rejects this node. `None` clears the rejection.

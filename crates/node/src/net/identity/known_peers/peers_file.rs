@@ -16,9 +16,11 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use super::hello::Hello;
 use crate::net::identity::boot_history::Boot;
 use crate::net::identity::files::{DataDirError, PEERS, read_json, write_durably};
 use crate::net::identity::random_id::RandomId;
+use crate::net::member_addrs::StoredAddrs;
 
 /// The newest format of the file.
 const FORMAT: u32 = 2;
@@ -45,6 +47,11 @@ pub(super) struct PeersFile {
     pub(super) urls: BTreeMap<String, Vec<String>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) copy: Option<LoneCopy>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) addrs: BTreeMap<String, StoredAddrs>,
+    /// A number above all request ids that this node has used.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) requests: Option<u64>,
 }
 
 /// The state of a copied directory that never had a peer. `--moved` and the first peer clear it.
@@ -69,6 +76,16 @@ pub(super) struct Peer {
     /// True if the peer has connected, but this node has not yet learnt that the peer is a member of the cluster.
     #[serde(rename = "unseated", default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) met_early: bool,
+    /// The starts that ran beside `start`, the latest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) copies: Vec<Boot>,
+}
+
+impl Peer {
+    /// Returns the known start, unless the sender of `hello` is that start or has succeeded it.
+    pub(super) fn missing_start(&self, hello: &Hello) -> Option<Boot> {
+        self.start.filter(|start| !hello.proves(*start) || self.copies.iter().any(|copy| hello.proves(*copy)))
+    }
 }
 
 impl PeersFile {

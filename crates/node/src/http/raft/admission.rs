@@ -1,0 +1,75 @@
+//! Answers `GET /peer`: runs the checks that precede the handshake, and records what an accepted peer has stated.
+
+use std::time::Duration;
+
+use hyper::body::Incoming;
+use hyper::header::{HOST, HeaderMap, HeaderValue};
+use hyper::{Request, StatusCode};
+use netbelt_protocols::node_id::NodeId;
+use tokio::time::timeout;
+
+use super::copies;
+use super::figures::Served;
+use super::node::RaftApi;
+use super::peers::{FORWARDED, QUESTION};
+use crate::http::peering::hello::{APPLIES, ClientAddrs, applied_format, hello_in, introduce};
+use crate::http::peering::peers;
+use crate::http::reply::{Refusal, Reply, json};
+use crate::http::upgrade::{self, Admission, parse_header};
+
+/// How long a step may hold a dial. This is half of the dialler's timeout.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+pub(super) async fn answer(node: &RaftApi<impl Served>, request: Request<Incoming>) -> Result<Reply, Refusal> {
+    let (members, headers) = (&node.info.members, request.headers());
+    let accept = |request| peers::accept(request, members, &node.peer_streams, &node.machine.handle);
+    let Some(from) = upgrade::dialler(&request) else { return Ok(accept(request)) };
+    let is_for_this =
+        upgrade::callee(headers) == Some(node.info.id) && upgrade::is_from_peer(&request, members.protocol());
+    if headers.contains_key(QUESTION) {
+        return answer_question(node, from, is_for_this);
+    }
+    members.wait_for_join_response().await;
+    if let Some(why) = members.record_claim(from, headers).or_else(|| members.check_backup(from, headers)) {
+        return Err(Refusal::new(StatusCode::CONFLICT, &why));
+    }
+    if is_for_this {
+        check_for_copy(node, from, headers).await?;
+    }
+    let (format, client_addrs) = (applied_format(headers), ClientAddrs::in_headers(headers));
+    let (is_main, dialled) = (!peers::is_urgent(headers), parse_header::<String>(headers, &HOST));
+    let mut reply = accept(request);
+    members.beginning().introduce(reply.headers_mut());
+    // A founder may have received its peers' calls without having dialled them, and can lead at once.
+    if !reply.status().is_client_error() && reply.headers().contains_key(APPLIES) {
+        members.record_format(from, format);
+        members.known_peers().set_client_urls(from.as_str(), &client_addrs.urls);
+        members.record_client_addrs(from, client_addrs);
+    }
+    if is_main && reply.status() == StatusCode::SWITCHING_PROTOCOLS {
+        dialled.inspect(|addr| members.record_call(from, addr, &node.info.addr));
+        let highest = node.machine.handle.inspect(move |machine| machine.highest_forwarded(from));
+        if let Ok(Ok(Some(id))) = timeout(PATIENCE, highest).await {
+            reply.headers_mut().insert(FORWARDED, HeaderValue::from(id.0));
+        }
+    }
+    Ok(reply)
+}
+
+/// A halted node stores nothing any more, so a copy of its directory may replace it.
+fn answer_question(node: &RaftApi<impl Served>, from: NodeId, is_for_this: bool) -> Result<Reply, Refusal> {
+    if !is_for_this || node.machine.halted.get().is_some() {
+        return Err(Refusal::new(StatusCode::MISDIRECTED_REQUEST, "that member does not run here"));
+    }
+    let mut reply = json(StatusCode::OK, &serde_json::json!({ "nodeId": node.info.id.as_str() }));
+    introduce(&node.info.members.known_peers().hello(from.as_str(), None), reply.headers_mut());
+    Ok(reply)
+}
+
+async fn check_for_copy(node: &RaftApi<impl Served>, from: NodeId, headers: &HeaderMap) -> Result<(), Refusal> {
+    let is_unchecked = |hello: &_| !copies::addrs_to_ask(&node.dialler, from, hello, None).is_empty();
+    let Some(hello) = hello_in(headers).filter(is_unchecked) else { return Ok(()) };
+    timeout(PATIENCE, copies::check(&node.dialler, from, hello, None)).await.map_err(|_| {
+        Refusal::unavailable(&format!("{} is checking that the previous process of {from} has ended", node.info.id))
+    })
+}
