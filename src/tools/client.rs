@@ -6,7 +6,9 @@ use super::key_options::KeyFiles;
 use super::remedies::code_of;
 use crate::command::{Failure, Kind};
 use netbelt_base::address::{LOOK_UP_TIMEOUT, look_up_ahead};
+use netbelt_client::http::connection::ClientError;
 use netbelt_client::{Client, Error};
+use netbelt_node::net::x509;
 
 /// Returns a client of `nodes`, which run the program `server`.
 pub(super) fn new(nodes: &[String], server: &'static str, keys: &KeyFiles) -> Result<Client, Failure> {
@@ -26,6 +28,17 @@ pub(super) async fn resolved(
     let client = new(nodes, server, keys)?;
     look_up_ahead(nodes.to_vec(), timeout.unwrap_or(LOOK_UP_TIMEOUT)).await;
     Ok(client)
+}
+
+/// Returns true if a request for the status has failed although a server has answered. A guard must not take that server for a dead node.
+pub(super) fn has_answered(error: &Error) -> bool {
+    match error {
+        Error::Connection(ClientError::Connect { source, .. } | ClientError::Lost { source, .. }) => {
+            error.is_key_mismatch() || x509::is_tls_error(source)
+        }
+        Error::Connection(ClientError::TimedOut { .. }) | Error::Silent(..) => false,
+        _ => true,
+    }
 }
 
 /// Converts the error of a request for the status or the health of a node.

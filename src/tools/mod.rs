@@ -5,6 +5,7 @@ mod backup_target;
 pub mod belt_view;
 pub mod bully_elect;
 mod client;
+mod client_certificates;
 mod default_nodes;
 mod dht;
 pub mod dht_get;

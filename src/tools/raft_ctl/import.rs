@@ -40,10 +40,10 @@ pub(super) struct Options {
     #[arg(long, env = "ETCDCTL_INSECURE_SKIP_TLS_VERIFY", value_parser = crate::command::args::switch)]
     insecure_skip_tls_verify: bool,
     /// Client certificate for etcd
-    #[arg(long, env = "ETCDCTL_CERT", value_name = "FILE", requires = "key")]
+    #[arg(long, env = "ETCDCTL_CERT", value_name = "FILE", requires = "cert_key")]
     cert: Option<PathBuf>,
     /// Private key of the client certificate
-    #[arg(long, env = "ETCDCTL_KEY", value_name = "FILE", requires = "cert")]
+    #[arg(id = "cert_key", long = "key", env = "ETCDCTL_KEY", value_name = "FILE", requires = "cert")]
     key: Option<PathBuf>,
     /// User of etcd that can read all keys
     #[arg(long, env = "ETCDCTL_USER", value_name = "NAME[:PASSWORD]", hide_env_values = true)]

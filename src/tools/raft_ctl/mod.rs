@@ -10,6 +10,7 @@ use crate::command::{COMMON_OPTIONS, Common, Failure, Output, Tool, args, raise_
 use crate::defaults::{REQUEST_TIMEOUT, STATUS_TIMEOUT};
 use crate::local_cluster::directory::NodeKind;
 use crate::pool::guard::watchdog::{GUARD, LAUNCH};
+use crate::tools::client_certificates::ClientCertificates;
 use crate::tools::key_options::KeyFiles;
 use crate::tools::{client, default_nodes, guard, keygen, user_dir};
 
@@ -33,7 +34,10 @@ mod watch;
     name = "raft-ctl",
     version,
     propagate_version = true,
-    mut_arg("key_file", |option| option.global(true).help_heading(COMMON_OPTIONS)),
+    mut_args(|option| {
+        let is_common = option.get_id() == "key_file" || ClientCertificates::IDS.contains(&option.get_id().as_str());
+        if is_common { option.global(true).help_heading(COMMON_OPTIONS) } else { option }
+    }),
     after_help = "Examples:\n  \
         raft-ctl set colour green\n  \
         raft-ctl --nodes 127.0.0.1:7001,127.0.0.1:7002 get colour\n  \
@@ -67,6 +71,8 @@ pub struct Args {
     timeout: Option<Duration>,
     #[command(flatten)]
     keys: KeyFiles,
+    #[command(flatten)]
+    certificates: ClientCertificates,
     #[command(subcommand)]
     command: Command,
     #[command(flatten)]
@@ -186,6 +192,10 @@ impl Tool for Args {
         }
         let nodes = if self.nodes.is_empty() { self.command.default_nodes() } else { self.nodes };
         let mut client = client::resolved(&nodes, "raft-node", &self.keys, self.timeout).await?;
+        // The options of `import` with these names apply to etcd.
+        if !matches!(self.command, Command::Import(_)) {
+            client.keyring = self.certificates.keyring()?.or(client.keyring);
+        }
         client.timeout = self.timeout.unwrap_or(REQUEST_TIMEOUT);
         client.status_timeout = self.timeout.unwrap_or(STATUS_TIMEOUT);
         client.state_dir = user_dir("XDG_STATE_HOME", ".local/state").map(|dir| dir.join("netbelt/raft-ctl"));

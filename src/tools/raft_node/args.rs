@@ -13,6 +13,7 @@ use crate::command::{Common, Failure, Kind, args, origin};
 use crate::defaults::{ELECTION_TIMEOUT, MIN_SNAPSHOT_EVERY};
 use crate::node_id::NodeId;
 use crate::raft::{Config, ConfigError};
+use crate::tools::client_certificates::ClientCertificates;
 use crate::tools::key_options::Security;
 use crate::tools::node;
 
@@ -25,6 +26,10 @@ use crate::tools::node;
 #[command(
     name = "raft-node",
     version,
+    mut_args(|option| {
+        let is_for_force = ClientCertificates::IDS.contains(&option.get_id().as_str());
+        if is_for_force { option.requires("force_new_cluster").help_heading("With --force-new-cluster") } else { option }
+    }),
     after_help = "Examples:\n  \
         raft-node --id n1\n  \
         raft-node --id n1 --listen 127.0.0.1:7001 \\\n    \
@@ -55,8 +60,8 @@ pub struct Args {
     pub(super) port: Option<u16>,
     /// Another node of a new cluster; repeat the option for each node
     ///
-    /// After the first start, the option only sets that member's address. HOST:PORT without a name uses the host as the name. This node's
-    /// own entry is its advertised address.
+    /// After the first start, the option only sets that member's preferred address. HOST:PORT without a name uses the host as the name.
+    /// This node's own entry is its advertised address.
     #[arg(
         long = "peer",
         env = "PEER_IDS",
@@ -88,6 +93,8 @@ pub struct Args {
     /// The command prints what may be lost, and keeps a copy of the old directory. See docs/operation.md, 'When the majority is lost'.
     #[arg(long, conflicts_with = "join")]
     pub(super) force_new_cluster: bool,
+    #[command(flatten)]
+    pub(super) peer_certificates: ClientCertificates,
     /// Interval between two heartbeats of the leader
     #[arg(long, value_name = "DURATION", default_value = "50ms", value_parser = args::duration)]
     pub(super) heartbeat: Duration,

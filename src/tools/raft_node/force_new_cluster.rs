@@ -18,8 +18,8 @@ use crate::command::{Code, Failure, Kind, OrFail, Output, Tool};
 use crate::node_id::NodeId;
 use crate::raft::{Checkpoint, HardState, Member, Position};
 use crate::replicated::PROTOCOL;
-use crate::tools::entropy;
 use crate::tools::node::{data_dir_failure, node_failure};
+use crate::tools::{client, entropy};
 use netbelt_client::Client;
 use netbelt_client::tls::Keyring;
 use netbelt_node::net::identity::data_dir::Remains;
@@ -30,11 +30,14 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Converts the data directory to that of a new single-node cluster.
 pub(super) async fn run(args: &Args, output: &Output) -> Result<(), Failure> {
-    let (id, dir, keyring) = (args.id(), args.data_dir(), args.security.keys.keyring()?);
+    let (id, dir) = (args.id(), args.data_dir());
+    let keyring = args.peer_certificates.keyring()?.or(args.security.keys.keyring()?);
     let remains = Remains::take(&dir, Args::NAME, id.as_str()).map_err(data_dir_failure)?;
     let LogContents { machine, committed } = raft::read(&remains).map_err(node_failure)?;
     let raft = machine.raft();
     let (last, hard_state) = (raft.log().last(), raft.hard_state());
+    let given = args.others().map(|peer| (peer.id, peer.addr.clone())).collect();
+    let mut others = raft::member_addrs(&remains, raft.configuration(), &given);
     let mut members = raft.configuration().members().clone();
     members.retain(|_, member| Seat::vacant(&member.addr).is_none());
     let state = machine.into_state(last.index).or_fail(Kind::Local)?;
@@ -53,14 +56,7 @@ pub(super) async fn run(args: &Args, output: &Output) -> Result<(), Failure> {
     if !members.contains_key(&id) {
         tracing::warn!("{id} was removed from its cluster, so later writes are missing");
     }
-    let others: BTreeMap<_, _> = members
-        .iter()
-        .filter(|(name, _)| **name != id)
-        .map(|(name, member)| {
-            let given = args.others().find(|peer| peer.id == *name);
-            (*name, given.map_or_else(|| MemberAddr::of(&member.addr).addr, |peer| peer.addr.clone()))
-        })
-        .collect();
+    others.retain(|name, _| *name != id && members.contains_key(name));
     check_other_members(id, cluster, last, &others, keyring.as_ref()).await?;
 
     let (new_cluster, incarnation) = (RandomId(entropy()?), RandomId(entropy()?));
@@ -111,26 +107,32 @@ pub(super) async fn run(args: &Args, output: &Output) -> Result<(), Failure> {
     })
 }
 
-/// Fails if another member of the old cluster responds and reports a leader or newer data.
+/// Fails if another member of the old cluster responds and reports a leader or newer data, or if its response shows neither.
 async fn check_other_members(
     id: NodeId,
     cluster: RandomId,
     last: Position,
-    others: &BTreeMap<NodeId, String>,
+    others: &BTreeMap<NodeId, Vec<String>>,
     keyring: Option<&Arc<Keyring>>,
 ) -> Result<(), Failure> {
-    let requests = others.iter().filter(|(_, addr)| !addr.is_empty()).map(|(name, addr)| {
-        let (name, addr, mut client) = (*name, addr.clone(), Client::new([addr]));
-        (client.status_timeout, client.keyring) = (STATUS_TIMEOUT, keyring.cloned());
-        (name, addr.clone(), tokio::spawn(async move { client.status(&addr).await }))
-    });
+    let requests =
+        others.iter().flat_map(|(name, addrs)| addrs.iter().map(move |addr| (name, addr))).map(|(name, addr)| {
+            let (name, addr, mut client) = (*name, addr.clone(), Client::new([addr]));
+            (client.status_timeout, client.keyring) = (STATUS_TIMEOUT, keyring.cloned());
+            (name, addr.clone(), tokio::spawn(async move { client.status(&addr).await }))
+        });
     for (name, addr, answer) in requests.collect::<Vec<_>>() {
         let status = match answer.await {
             Ok(Ok(status)) => status,
-            Ok(Err(error)) if error.is_key_mismatch() => {
+            Ok(Err(error)) if client::has_answered(&error) => {
+                let code = error.is_key_mismatch().then_some(Code::KeyMismatch);
                 return Err(Failure::of(Kind::Peer, error)
-                    .code(Code::KeyMismatch)
-                    .context(format!("{name} runs, but its data cannot be compared")));
+                    .code(code)
+                    .context(format!("{name} or another server runs, but its data cannot be compared"))
+                    .remedy(format!(
+                        ". If the members have certificates, pass --cacert, --cert and --key. Otherwise stop {name}, or if its address \
+                         belongs to another server, replace it with --peer {name}=HOST:PORT"
+                    )));
             }
             Ok(Err(_)) | Err(_) => continue,
         };

@@ -10,6 +10,7 @@ use netbelt_node::net::identity::data_dir::Remains;
 use super::args::{Args, NAME};
 use crate::command::Failure;
 use crate::replica::Rule;
+use crate::tools::client;
 
 /// Fails if a node without an ID has the directory of a member.
 pub(super) fn check_bare(args: &Args) -> Result<(), Failure> {
@@ -37,12 +38,18 @@ pub(super) async fn check_member(args: &Args, keyring: Option<Arc<Keyring>>) -> 
         let mut client = Client::new(peers.values());
         (client.server, client.keyring) = (NAME, keyring);
         for (addr, status) in client.statuses().await {
-            if status.is_ok_and(|status| status.peers.iter().any(|peer| peer.id.as_deref() == Some(id.as_str()))) {
-                return Err(Failure::usage(format!(
-                    "{id} has no peers, and would be a second leader of its cluster, which runs at {addr}. Pass --peer and the \
-                     cluster's options, or --change-settings to leave the cluster"
-                )));
-            }
+            let why = match status {
+                Ok(status) if status.peers.iter().any(|peer| peer.id.as_deref() == Some(id.as_str())) => {
+                    format!("would be a second leader of its cluster, which runs at {addr}")
+                }
+                Err(error) if client::has_answered(&error) => {
+                    format!("its cluster may still run at {addr}, which cannot be asked ({error})")
+                }
+                Ok(_) | Err(_) => continue,
+            };
+            return Err(Failure::usage(format!(
+                "{id} has no peers, and {why}. Pass --peer and the cluster's options, or --change-settings to leave the cluster"
+            )));
         }
     }
     tracing::warn!(

@@ -4,11 +4,12 @@ use std::fs;
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use super::etcd_command::{ANY, etcd, reserved, tool};
-use crate::common::{TestNode, data_dir, eventually, has, http, run};
+use crate::common::{TestNode, data_dir, eventually, has, http, run, throughout};
 
 const EXISTING: &str = "--initial-cluster-state=existing";
 
@@ -162,9 +163,65 @@ fn moved_members_do_not_dial_their_stored_addresses() {
     drop(nodes);
     let original = TcpListener::bind(b.1).unwrap();
     original.set_nonblocking(true).unwrap();
-    let nodes = moved.map(|member| start(dir, member, &moved, "--moved"));
-    assert_eq!(read(&nodes[1]), "1");
+    for flags in ["--moved", ""] {
+        let nodes = moved.map(|member| start(dir, member, &moved, flags));
+        assert_eq!(read(&nodes[1]), "1");
+    }
     assert!(original.accept().is_err());
+}
+
+#[test]
+fn node_with_another_token_joins_only_after_member_add() {
+    let (home, [a, b, c, d]) = (data_dir(), named(["a", "b", "c", "d"]));
+    let dir = home.path();
+    let joining =
+        |member, token| start(dir, member, &[a, member], &format!("{EXISTING} --initial-cluster-token={token}"));
+    let first = start(dir, a, &[a], "--initial-cluster-token=production");
+    write(&first, "1");
+    let trial = joining(b, "trial");
+    trial.process.err.line_with("another --initial-cluster-token");
+    assert_eq!(members(&first).len(), 1);
+    succeed(&first, "POST", "/v3/cluster/member/add", &json!({ "peerURLs": [format!("http://{}", b.1)] }).to_string());
+    assert_eq!(read(&trial), "1");
+    let _others = [joining(c, "production"), joining(d, "")];
+    wait_for_voters(&first, 4);
+}
+
+#[test]
+fn log_gets_the_address_of_a_moved_member_but_an_update_is_not_undone() {
+    let (home, [a, b, c, planned, actual]) = (data_dir(), named(["a", "b", "c", "c", "c"]));
+    let dir = home.path();
+    let [first, _second, third] = [a, b, c].map(|member| start(dir, member, &[a, b, c], ""));
+    write(&first, "1");
+    wait_for_voters(&first, 3);
+    let urls = |(_, addr): Member| json!([format!("http://{addr}")]);
+    let update = json!({ "ID": members(&first)[2]["ID"], "peerURLs": urls(planned) });
+    succeed(&first, "POST", "/v3/cluster/member/update", &update.to_string());
+    drop(third);
+    let third = start(dir, c, &[a, b, c], "");
+    write(&third, "2");
+    throughout(Duration::from_millis(1200), || assert_eq!(members(&first)[2]["peerURLs"], urls(planned)));
+    drop(third);
+    let _third = start(dir, actual, &[a, b, actual], "");
+    eventually("the new address", || {
+        let member = members(&first).remove(2);
+        (member["peerURLs"] == urls(actual) && member["ID"] == update["ID"]).then_some(()).ok_or(member)
+    });
+}
+
+#[test]
+fn advice_names_the_flags_of_etcd() {
+    let (home, [a, b, c]) = (data_dir(), named(["a", "b", "c"]));
+    let dir = home.path();
+    let _other = start(dir, ("c", b.1), &[], "");
+    let founder = start(dir, a, &[a, b], "");
+    founder.process.err.line_with("this is c, not b: check --initial-cluster of a");
+    let joiner = start(dir, ("d", c.1), &[("d", c.1), ("e", reserved())], EXISTING);
+    joiner.process.err.line_with("cannot join");
+    for node in [founder, joiner] {
+        let text = node.process.err.text() + &node.get("/status").text();
+        assert!(["--peer ", "--join", "--advertise "].iter().all(|flag| !text.contains(flag)), "{text}");
+    }
 }
 
 #[test]
@@ -270,9 +327,25 @@ fn peer_certificate_admits_a_member_and_client_certificate_does_not() {
     let status = run(tool("raft-ctl", dir, &format!("--nodes {} --timeout=60s status", first.addr))).expect(0).stdout;
     assert!(status.lines().count() == 2 && !status.contains("https"), "{status}");
 
+    let tls = "--cacert ca --key key --cert serverAuth";
+    let ctl = |line: &str| run(tool("raft-ctl", dir, &format!("--nodes {} --timeout=60s {line}", a.1)));
+    assert_eq!(ctl("--cacert ca members --key key --cert serverAuth").expect(0).stdout.lines().count(), 2);
+    ctl("members --cert serverAuth --key key").expect(2).expect_stderr(&["--cacert"]);
+    drop(second);
+    let force = |flags| run(tool("raft-node", dir, &format!("--id b --data-dir b.etcd --force-new-cluster {flags}")));
+    for flags in ["", "--cacert ca", "--cacert ca --key key --cert wrong"] {
+        force(flags).expect(5).expect_stderr(&["a or another server runs", "--cacert"]);
+    }
+    copy(dir, "b.etcd", "kept");
+    let forced = run(tool("raft-node", dir, &format!("--id b --data-dir kept --force-new-cluster {tls}")));
+    assert!(
+        matches!(forced.code, Some(0 | 1)) && forced.stderr.contains(&format!("a at {}", a.1)),
+        "{}",
+        forced.stderr
+    );
+
     copy(dir, "wrong", "serverAuth");
     first.process.err.line_with("keeps the old certificates");
-    drop(second);
     write(&start(dir, b, &[a, b], &format!("{flags} clientAuth")), "2");
 }
 

@@ -10,7 +10,7 @@ use crate::common::http::{Http, request};
 use crate::common::{TestNode, eventually, raft_ctl, run};
 
 /// Copies a directory. Retries if `cp` fails, because a running node may remove a temporary file during the copy.
-fn copy(from: &Path, to: &Path) {
+pub(super) fn copy(from: &Path, to: &Path) {
     eventually("a whole copy", || {
         let copied = Command::new("cp").arg("-a").arg(from).arg(to).status().expect("there is cp");
         if copied.success() {

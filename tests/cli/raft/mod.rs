@@ -28,6 +28,7 @@ mod probes;
 mod progress;
 mod restore;
 mod restored_members;
+mod slips;
 mod store;
 mod switch;
 mod upgrades;

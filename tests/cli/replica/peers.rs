@@ -158,6 +158,22 @@ fn member_with_omitted_peers_is_refused_and_can_rejoin() {
 }
 
 #[test]
+fn member_without_peers_and_key_is_refused_beside_cluster_with_key() {
+    let home = data_dir();
+    let (key, mut keygen) = (home.path().join("belt.key"), replica_node());
+    keygen.args(["keygen", "--out"]).arg(&key);
+    run(keygen).expect(0);
+    let mut replicas = Replicas::not_started(2, &["--key-file", key.to_str().unwrap()], false);
+    (0..2).for_each(|number| replicas.start(number));
+    replicas.kill(0);
+    run(first_node_with(&replicas, &[])).expect(2).expect_stderr(&[
+        "cannot be asked",
+        "--key-file",
+        "--change-settings",
+    ]);
+}
+
+#[test]
 fn member_may_leave_running_cluster_on_request() {
     for flag in ["--change-settings", "--moved"] {
         let mut replicas = Replicas::of_three(&[]);
