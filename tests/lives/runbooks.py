@@ -56,8 +56,8 @@ def replace_at_new_address(cluster: Cluster) -> None:
     cluster.correct_peers()
 
 
-def move(cluster: Cluster, member: Node) -> None:
-    """Restarts the member at a new address, and leaves all lists of peers unchanged."""
+def stop_for_move(cluster: Cluster, member: Node) -> None:
+    """Stops the member, and gives it a new address. All lists of peers stay unchanged."""
     place = cluster.model.new_place()
     if cluster.setup.is_etcd and cluster.chance():
         contact = cluster.draw_member()
@@ -65,18 +65,22 @@ def move(cluster: Cluster, member: Node) -> None:
         cluster.request(contact, "/v3/cluster/member/update", update)
     cluster.stop(member)
     member.place = place
+
+
+def move_and_correct_peers(cluster: Cluster, member: Node) -> None:
+    stop_for_move(cluster, member)
+    member.peers = {name: place for name, place in cluster.model.places().items() if name in member.peers}
     cluster.start(member)
+    cluster.correct_peers()
 
 
 def move_member(cluster: Cluster) -> None:
-    move(cluster, cluster.draw_member())
-    cluster.correct_peers()
+    move_and_correct_peers(cluster, cluster.draw_member())
 
 
 def move_all_in_turn(cluster: Cluster) -> None:
     for member in cluster.shuffled(cluster.members):
-        move(cluster, member)
-        cluster.correct_peers()
+        move_and_correct_peers(cluster, member)
         checks.check(cluster)
 
 

@@ -104,7 +104,8 @@ def start_with_empty_directory(cluster: Cluster) -> None:
 
 def move_with_stale_peers(cluster: Cluster) -> None:
     for member in cluster.shuffled(cluster.members)[: cluster.random.choice([1, cluster.model.size])]:
-        runbooks.move(cluster, member)
+        runbooks.stop_for_move(cluster, member)
+        cluster.start(member)
         checks.check(cluster)
 
 
