@@ -3,6 +3,7 @@
 import random
 import socket
 import sys
+import time
 import traceback
 from pathlib import Path
 
@@ -33,8 +34,10 @@ def live(cluster: Cluster, release: str) -> None:
     for number in range(1, STEPS + 1):
         step = draw_step(cluster)
         print(f"\n{STEP_MARK}{step.run.__name__}")
+        began = time.monotonic()
         step.run(cluster)
         checks.check(cluster)
+        shell.comment(f"passed in {time.monotonic() - began:.1f} s")
         if number == STEPS or cluster.chance(RESTART_CHANCE):
             checks.check_after_restart(cluster)
     checks.check_logs()

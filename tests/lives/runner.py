@@ -17,8 +17,8 @@ from typing import NamedTuple
 
 HERE = Path(__file__).resolve().parent
 APART = ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
-# The data is in memory, because a busy disk causes time-outs.
-PREPARE = 'ip link set lo up && mount -t tmpfs none "$HOME" && cd "$HOME" && exec "$@"'
+# The data is in memory, because a busy disk causes time-outs. faketime names files in /dev/shm by process ids, which lives share.
+PREPARE = 'ip link set lo up && mount -t tmpfs none "$HOME" && cd "$HOME" && mount -t tmpfs none /dev/shm && exec "$@"'
 STEP_MARK = "## "
 
 
