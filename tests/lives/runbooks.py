@@ -138,6 +138,9 @@ def back_up(cluster: Cluster) -> list[str]:
 
 def roll_back(cluster: Cluster) -> None:
     saved = back_up(cluster)
+    if not cluster.ctl_command(cluster.members):
+        shell.comment("the raft-ctl of 0.5.0 takes no certificates, so it cannot restore")
+        return
     with cluster.writer.rolling_back(saved):
         cluster.ctl(cluster.members, "restore", "--force", BACKUP)
 
@@ -210,7 +213,7 @@ STEPS = [
     Step(move_all_at_once, needs_upgrade=True),
     Step(move_directory),
     Step(compact_logs),
-    Step(roll_back, condition=lambda model: credentials.client_options(model.setup) is not None),
+    Step(roll_back),
     Step(restore_all, needs_upgrade=True),
     Step(recover_lost_majority, at_least(2), needs_upgrade=True),
     Step(renew_certificates, condition=lambda model: model.setup.security == "certificates"),
