@@ -150,10 +150,12 @@ fn stale_options_hide_neither_a_moved_nor_a_replaced_member() {
     fs::remove_dir_all(three.dir.path().join("n2.raft")).unwrap();
     three.move_node(2, &format!("--join {}", three.addrs[0]));
     (0..3).for_each(|number| three.wait_for_members(number));
-    three.nodes = [None, None, None];
-    (0..3).for_each(|number| three.start(number, &stale));
-    (0..3).for_each(|number| three.wait_for_members(number));
-    three.write_everywhere();
+    for more in [stale.clone(), format!("{stale} --moved")] {
+        three.nodes = [None, None, None];
+        (0..3).for_each(|number| three.start(number, &more));
+        (0..3).for_each(|number| three.wait_for_members(number));
+        three.write_everywhere();
+    }
 }
 
 #[test]
@@ -204,11 +206,13 @@ fn restarted_node_asks_for_the_member_before_it_accepts_a_copy_at_a_stale_addres
     three.move_node(2, &stale);
     (0..3).for_each(|number| three.wait_for_members(number));
     let mut clone = three.copied();
-    three.nodes[0] = None;
+    three.nodes = [None, None, None];
+    three.start(2, &stale);
     clone.addrs[2] = old;
     clone.start(2, &format!("--moved {}", clone.peers()));
     three.start(0, &stale);
     three.node(0).process.err.line_with("refused n2: n2 runs on another copy");
+    three.start(1, &stale);
     three.wait_for_members(0);
     three.write_everywhere();
 }
@@ -223,7 +227,7 @@ fn moved_member_is_accepted_although_its_old_address_is_silent() {
 }
 
 #[test]
-fn clone_remembers_its_addresses_and_never_dials_the_original() {
+fn clone_and_its_new_member_never_dial_the_original() {
     let mut three = Three::grown();
     three.write_everywhere();
     three.nodes = [None, None, None];
@@ -234,6 +238,8 @@ fn clone_remembers_its_addresses_and_never_dials_the_original() {
         (0..2).for_each(|number| clone.start(number, &more));
         clone.write_everywhere();
     }
+    let line = format!("--id n3 --listen {} --join {}", reserved(), clone.addrs[0]);
+    succeed(&TestNode::start(tool("raft-node", clone.dir.path(), &line)), "POST", "/kv", &http::set_body("k", "v"));
     originals.iter().for_each(|original| original.set_nonblocking(true).unwrap());
     throughout(SEARCH, || assert!(originals.iter().all(|original| original.accept().is_err())));
 }

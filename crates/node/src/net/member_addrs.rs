@@ -19,7 +19,7 @@ pub(crate) struct StoredAddrs {
     moved: bool,
     /// The address that the member has reported for itself most recently.
     #[serde(skip_serializing_if = "Option::is_none")]
-    reported: Option<String>,
+    pub(crate) reported: Option<String>,
     /// The address that the member reported while it answered at `given`. Dialling it would bypass a tunnel.
     #[serde(skip_serializing_if = "Option::is_none")]
     behind: Option<String>,
@@ -39,6 +39,8 @@ pub(crate) struct Start<'a> {
     /// True if `given` is only a last resort, like etcd's `--initial-cluster`.
     pub(crate) is_hint: bool,
     pub(crate) moved: bool,
+    /// True if this node has kept its own address.
+    pub(crate) is_at_same_addr: bool,
     /// The address at the founding of the cluster.
     pub(crate) first: Option<&'a str>,
     pub(crate) logged: Option<&'a str>,
@@ -68,13 +70,14 @@ impl<S> Default for MemberAddrs<S> {
 }
 
 impl<S: Copy + Eq> MemberAddrs<S> {
-    pub(crate) fn new(mut stored: StoredAddrs, Start { given, is_hint, moved, first, logged }: Start<'_>) -> Self {
+    pub(crate) fn new(mut stored: StoredAddrs, start: Start<'_>) -> Self {
+        let Start { given, is_hint, moved, is_at_same_addr, first, logged } = start;
         let owned = given.map(str::to_owned);
         let (preferred, hint) = if is_hint { (None, owned.clone()) } else { (owned.clone(), None) };
         let is_new = preferred.is_some() && given != stored.given.as_deref().or(first);
-        if is_new || moved && given.is_some() {
+        if is_new || moved && !is_at_same_addr && given.is_some() {
             let earlier = [first, logged.filter(|_| logged != first)].into_iter().filter(|addr| *addr != given);
-            let replaced = earlier.flatten().map(str::to_owned).collect();
+            let replaced = earlier.flatten().filter(|_| logged.is_some()).map(str::to_owned).collect();
             stored = StoredAddrs { given: owned, replaced, moved: moved || stored.moved, ..StoredAddrs::default() };
         } else if preferred.is_some() {
             stored.given = owned;
@@ -87,12 +90,14 @@ impl<S: Copy + Eq> MemberAddrs<S> {
     /// Returns the addresses at which the member may be dialled, the best first.
     pub(crate) fn ordered<'a>(&'a self, logged: Option<&'a str>) -> Vec<&'a str> {
         let StoredAddrs { given, reported, behind, .. } = &self.stored;
-        let is_direct = |addr: &&str| self.preferred.is_none() || behind.as_deref() != Some(addr);
-        let reported = reported.as_deref().filter(is_direct);
+        let reported = reported.as_deref();
+        if let Some(tunnel) = self.preferred().filter(|_| behind.is_some() && behind.as_deref() == reported) {
+            return vec![tunnel];
+        }
         let sources = [
             self.preferred.as_deref(),
             reported.filter(|_| self.has_reported()),
-            logged.filter(|logged| is_direct(logged) && !self.is_replaced(logged)),
+            logged.filter(|logged| !self.is_replaced(logged)),
             given.as_deref(),
             reported,
             self.hint.as_deref(),
@@ -110,11 +115,15 @@ impl<S: Copy + Eq> MemberAddrs<S> {
         self.found.as_deref().or_else(|| self.ordered(logged).first().copied())
     }
 
-    /// Returns the addresses at which the process `start` of the member may run.
+    /// Returns the addresses at which the process `start` of the member may run. The operator's address comes last, because it may be stale.
     pub(crate) fn of_start<'a>(&'a self, start: S, logged: Option<&'a str>) -> Vec<&'a str> {
         match &self.reached {
             Some((addr, reached)) if *reached == start => vec![addr],
-            Some(_) | None => self.ordered(logged),
+            Some(_) | None => {
+                let mut addrs = self.ordered(logged);
+                addrs.sort_by_key(|addr| Some(*addr) == self.preferred() && Some(*addr) != logged);
+                addrs
+            }
         }
     }
 
@@ -138,17 +147,28 @@ impl<S: Copy + Eq> MemberAddrs<S> {
         self.stored.replaced.iter().any(|replaced| replaced == logged)
     }
 
+    pub(crate) fn replaced_by_move(&self) -> Option<&[String]> {
+        Some(&self.stored.replaced[..]).filter(|replaced| self.stored.moved && !replaced.is_empty())
+    }
+
+    pub(crate) fn avoid(&mut self, replaced: Vec<String>) {
+        (self.stored.replaced, self.stored.moved) = (replaced, true);
+    }
+
     /// Returns the address that the log should get if `logged` fails. `may_be_ahead` means that the operator may have set `logged` for a
     /// move that has yet to happen.
     pub(crate) fn correction(&self, logged: &str, may_be_ahead: bool) -> Option<String> {
         let is_news = !may_be_ahead || self.has_moved || self.is_replaced(logged);
-        let reported = self.stored.reported.as_deref().filter(|_| is_news)?;
-        let is_name = |addr: &str| addr.parse::<SocketAddr>().is_err();
-        let wanted = match (logged.rsplit_once(':'), reported.parse::<SocketAddr>()) {
-            (Some((host, _)), Ok(reported)) if is_name(logged) => format!("{host}:{}", reported.port()),
+        let reported = self.stored.reported.as_deref().filter(|reported| is_news && *reported != logged)?;
+        // The host of a replaced address may be the original's.
+        let old = if self.is_replaced(logged) { self.stored.given.as_deref().unwrap_or(reported) } else { logged };
+        let wanted = match (old.rsplit_once(':'), reported.parse::<SocketAddr>()) {
+            (Some((host, _)), Ok(reported)) if old.parse::<SocketAddr>().is_err() => {
+                format!("{host}:{}", reported.port())
+            }
             _ => reported.to_owned(),
         };
-        (wanted != logged && (is_loopback(logged) || !is_loopback(&wanted))).then_some(wanted)
+        (wanted != logged && (is_loopback(old) || !is_loopback(&wanted))).then_some(wanted)
     }
 
     pub(crate) fn on_report(&mut self, addr: &str, start: S) {
@@ -187,10 +207,10 @@ impl<S: Copy + Eq> MemberAddrs<S> {
         (self.reporter, self.has_moved, self.found) = (None, false, working);
     }
 
-    /// Handles the removal of the member, whose name may return at another address.
+    /// Handles the removal of the member, whose name may return at any address.
     pub(crate) fn on_removed(&mut self) {
         self.on_logged(None);
-        (self.stored.reported, self.reached) = (None, None);
+        (self.stored, self.reached) = (StoredAddrs { given: self.preferred.clone(), ..StoredAddrs::default() }, None);
     }
 }
 
@@ -202,8 +222,14 @@ fn is_loopback(addr: &str) -> bool {
 mod tests {
     use super::*;
 
-    const FOUNDED: Start =
-        Start { given: Some("old:1"), is_hint: false, moved: false, first: Some("old:1"), logged: Some("old:1") };
+    const FOUNDED: Start = Start {
+        given: Some("old:1"),
+        is_hint: false,
+        moved: false,
+        is_at_same_addr: false,
+        first: Some("old:1"),
+        logged: Some("old:1"),
+    };
 
     fn start(before: &MemberAddrs<u8>, start: Start) -> MemberAddrs<u8> {
         MemberAddrs::new(serde_json::from_value(serde_json::json!(before.stored)).unwrap(), start)
@@ -224,7 +250,7 @@ mod tests {
         let mut addrs = start(&MemberAddrs::default(), FOUNDED);
         addrs.on_report("direct:1", 1);
         addrs.on_reached("old:1", 1);
-        assert_eq!(start(&addrs, FOUNDED).ordered(Some("direct:1")), ["old:1"]);
+        assert_eq!(start(&addrs, FOUNDED).ordered(Some("alias:1")), ["old:1"]);
         assert_eq!(start(&addrs, Start { given: None, ..FOUNDED }).ordered(Some("old:1")), ["old:1", "direct:1"]);
     }
 
@@ -242,6 +268,26 @@ mod tests {
                 assert!(addrs.ordered(Some("later:1")).contains(&"later:1"));
             }
         }
+    }
+
+    #[test]
+    fn move_to_another_disk_keeps_the_addresses_behind_a_stale_option() {
+        let moved = Start { moved: true, is_at_same_addr: true, logged: Some("new:1"), ..FOUNDED };
+        assert_eq!(start(&MemberAddrs::default(), moved).ordered(Some("new:1")), ["old:1", "new:1"]);
+    }
+
+    #[test]
+    fn successor_of_a_removed_member_may_use_a_replaced_address() {
+        let mut addrs = start(&MemberAddrs::default(), Start { given: Some("new:1"), ..FOUNDED });
+        addrs.on_removed();
+        assert_eq!(addrs.ordered(Some("old:1")), ["new:1", "old:1"]);
+    }
+
+    #[test]
+    fn correction_in_a_clone_takes_the_host_of_the_clone() {
+        let mut addrs = start(&MemberAddrs::default(), Start { given: Some("clone:2"), moved: true, ..FOUNDED });
+        addrs.on_report("10.0.0.2:2", 1);
+        assert_eq!(addrs.correction("old:1", true).unwrap(), "clone:2");
     }
 
     #[test]

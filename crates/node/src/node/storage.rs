@@ -77,8 +77,8 @@ pub(super) fn set_members(
     }
 }
 
-/// Returns the first request id for this process: the current time in nanoseconds. This exceeds all ids from before a restart, because a
-/// node uses less than one id per nanosecond.
+/// Returns the current time in nanoseconds. A node uses less than one request id per nanosecond, so this exceeds all ids from before a
+/// restart, unless the clock was set back.
 pub(super) fn first_request() -> u64 {
     std::time::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_nanos() as u64)
 }

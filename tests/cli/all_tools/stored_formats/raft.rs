@@ -137,7 +137,8 @@ fn assert_raft_node_opens(sample: &str, format: u64) {
 
     node.set("new", "1");
     assert_eq!(listing(node.addr, "").unwrap()["new"], ("1".to_owned(), 11), "the versions go on");
-    assert_eq!(file("peers.json"), peers);
+    // `--moved` at another address appends that address.
+    assert!(file("peers.json").starts_with(&format!(r#"{},"addrs":"#, peers.strip_suffix("}\n").unwrap())));
     assert!(file("starts.json").contains(r#""number":2"#), "{}", file("starts.json"));
 }
 

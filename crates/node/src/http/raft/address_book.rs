@@ -5,11 +5,23 @@ use std::collections::BTreeMap;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{Configuration, Seat};
 
-use super::moves::Move;
 use crate::net::identity::boot_history::Boot;
 use crate::net::identity::random_id::MemberAddr;
 use crate::net::links::LinkState;
 use crate::net::member_addrs::{MemberAddrs, Start, StoredAddrs};
+
+/// A member that reports another address than the log has.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Move {
+    pub(super) id: NodeId,
+    /// The member's whole entry in the configuration.
+    pub(super) entry: String,
+    pub(super) to: String,
+    /// The start that this node is connected to. `None` for this node itself.
+    pub(super) start: Option<Boot>,
+    /// True if the logged address must not be dialled, or is known to be unused.
+    pub(super) is_abandoned: bool,
+}
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AddressBook {
@@ -43,6 +55,14 @@ impl AddressBook {
         book
     }
 
+    /// Returns the addresses that a joining node must not dial, because this cluster may be a clone.
+    pub(super) fn replaced_by_move(&self) -> BTreeMap<String, Vec<String>> {
+        self.members
+            .iter()
+            .filter_map(|(id, addrs)| Some((id.to_string(), addrs.replaced_by_move()?.to_vec())))
+            .collect()
+    }
+
     pub(super) fn stored(&self) -> BTreeMap<String, StoredAddrs> {
         self.members.iter().map(|(id, addrs)| (id.to_string(), addrs.stored().clone())).collect()
     }
@@ -55,9 +75,8 @@ impl AddressBook {
         self.members.entry(id).or_default()
     }
 
-    pub(crate) fn ordered(&self, id: NodeId, configuration: &Configuration) -> Vec<String> {
-        let logged = logged(configuration, id);
-        self.read(id, |addrs| addrs.ordered(logged.as_deref()).into_iter().map(str::to_owned).collect())
+    pub(crate) fn ordered(&self, id: NodeId, logged: Option<&str>) -> Vec<String> {
+        self.read(id, |addrs| addrs.ordered(logged).into_iter().map(str::to_owned).collect())
     }
 
     /// Returns the peers that have called. The configuration may not have them yet.
@@ -103,7 +122,10 @@ impl AddressBook {
             let to = addrs.correction(&logged, Seat::of(entry).is_some())?;
             let start = if id == own {
                 // A node cannot test its own addresses from the outside.
-                (!self.dialled.is_empty() && self.dialled.values().all(|addr| *addr == to)).then_some(None)?
+                let mut others = configuration.voters().filter(|voter| *voter != own);
+                let is_agreed = others.all(|voter| self.dialled.contains_key(&voter))
+                    && self.dialled.values().all(|addr| *addr == to);
+                (is_agreed && !self.dialled.is_empty()).then_some(None)?
             } else {
                 links.get(&id).filter(|link| link.is_up && link.addr != logged)?;
                 Some(addrs.reached()?)

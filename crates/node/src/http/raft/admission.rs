@@ -9,9 +9,10 @@ use netbelt_protocols::node_id::NodeId;
 use tokio::time::timeout;
 
 use super::copies;
+use super::dialler::QUESTION;
 use super::figures::Served;
 use super::node::RaftApi;
-use super::peers::{FORWARDED, QUESTION};
+use super::peers::FORWARDED;
 use crate::http::peering::hello::{APPLIES, ClientAddrs, applied_format, hello_in, introduce};
 use crate::http::peering::peers;
 use crate::http::reply::{Refusal, Reply, json};
@@ -67,7 +68,7 @@ fn answer_question(node: &RaftApi<impl Served>, from: NodeId, is_for_this: bool)
 }
 
 async fn check_for_copy(node: &RaftApi<impl Served>, from: NodeId, headers: &HeaderMap) -> Result<(), Refusal> {
-    let is_unchecked = |hello: &_| !copies::addrs_to_ask(&node.dialler, from, hello, None).is_empty();
+    let is_unchecked = |hello: &_| !copies::addrs_to_ask(&node.dialler, from, hello).is_empty();
     let Some(hello) = hello_in(headers).filter(is_unchecked) else { return Ok(()) };
     timeout(PATIENCE, copies::check(&node.dialler, from, hello, None)).await.map_err(|_| {
         Refusal::unavailable(&format!("{} is checking that the previous process of {from} has ended", node.info.id))

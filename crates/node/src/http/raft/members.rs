@@ -15,6 +15,7 @@
 //! These changes fail with 409: adding a node at the address of another member, changing the address of a connected member, and removing a
 //! voter if the remaining connected voters would not be a majority.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -172,7 +173,8 @@ async fn add_member(node: &RaftApi<impl Served>, request: Request<Incoming>) -> 
     {
         return Err(Refusal::new(StatusCode::CONFLICT, &why));
     }
-    let added = Added { id: id.as_str(), addr: &wanted.addr, voter, cluster, backup };
+    let replaced = incarnation.map(|_| node.info.members.replaced_addrs()).unwrap_or_default();
+    let added = Added { id: id.as_str(), addr: &wanted.addr, voter, cluster, backup, replaced };
     if has.as_ref() == Some(&wanted) {
         return Ok(json(StatusCode::OK, &added));
     }
@@ -301,6 +303,8 @@ struct Added<'a> {
     cluster: Option<RandomId>,
     #[serde(skip_serializing_if = "Option::is_none")]
     backup: Option<RandomId>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    replaced: BTreeMap<String, Vec<String>>,
 }
 
 /// Returns an error message if another member has the address `addr`, or if `id` is a connected member at a different address.

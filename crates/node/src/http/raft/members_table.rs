@@ -8,12 +8,10 @@ use std::time::Duration;
 use hyper::HeaderMap;
 use tokio::sync::watch;
 
-use super::address_book::{AddressBook, logged};
+use super::address_book::{AddressBook, Move, logged};
 use super::beginning::{self, Beginning, Side};
 use super::claims::Claims;
-use super::copies::Checks;
 use super::history::Ages;
-use super::moves::Move;
 use super::readiness::Readiness;
 use crate::http::limits::quota::Quota;
 use crate::http::peering::hello::{ClientAddrs, hello_in};
@@ -64,7 +62,8 @@ pub struct Members {
     is_undecided: AtomicBool,
     /// `None` unless this node has founded its cluster alone.
     pub(crate) claims: Option<Claims>,
-    pub(super) copy_checks: Checks,
+    /// Allows one check for a copy at a time for each member.
+    pub(super) copy_checks: Mutex<BTreeMap<NodeId, Arc<tokio::sync::Mutex<()>>>>,
     /// The hash of etcd's cluster token, if the operator has named one.
     pub(crate) token: Option<String>,
     /// The id of this node's next request.
@@ -77,6 +76,8 @@ pub struct Members {
 struct View {
     configuration: Configuration,
     addrs: AddressBook,
+    /// True until the log reaches the addition of this node. The addresses in earlier configurations may be those of another cluster.
+    is_catching_up: bool,
     /// Peers that this node temporarily ignores, to demonstrate a partition.
     partitioned: BTreeSet<NodeId>,
     /// Addresses of recently removed members. They stay connected briefly, so they can learn of the removal and hand over leadership.
@@ -91,6 +92,10 @@ struct View {
 }
 
 impl View {
+    fn logged(&self, id: NodeId) -> Option<String> {
+        logged(&self.configuration, id).filter(|_| !self.is_catching_up)
+    }
+
     /// Returns the members, without the vacant seats.
     fn nodes(&self) -> impl Iterator<Item = (&NodeId, &Member)> {
         self.configuration.members().iter().filter(|(_, member)| Seat::vacant(&member.addr).is_none())
@@ -102,6 +107,7 @@ impl Members {
     ///
     /// # Errors
     /// Fails if `configuration` shows that a member was removed, and this removal cannot be saved to disk.
+    #[expect(clippy::needless_pass_by_value, reason = "the signature is released")]
     pub fn new(
         id: NodeId,
         configuration: Configuration,
@@ -123,6 +129,7 @@ impl Members {
         let view = watch::Sender::new(View {
             configuration: Configuration::default(),
             addrs,
+            is_catching_up: configuration.members().is_empty(),
             partitioned: BTreeSet::new(),
             leaving: BTreeMap::new(),
             versions: BTreeMap::new(),
@@ -147,7 +154,7 @@ impl Members {
             restored_from: Beginning(None),
             is_undecided: AtomicBool::new(false),
             claims: None,
-            copy_checks: Checks::default(),
+            copy_checks: Mutex::default(),
             token: None,
             next_request: Arc::default(),
             ages: Arc::default(),
@@ -176,7 +183,11 @@ impl Members {
             view.versions.retain(|id, _| !is_removed(id));
             view.client_addrs.retain(|id, _| *id == self.id || !is_removed(id));
             view.formats.retain(|id, _| !is_removed(id));
-            view.addrs.on_configuration(&view.configuration, &configuration, &links);
+            if !view.is_catching_up {
+                view.addrs.on_configuration(&view.configuration, &configuration, &links);
+            }
+            let own = configuration.members().get(&self.id).and_then(|own| MemberAddr::of(&own.addr).incarnation);
+            view.is_catching_up &= own != Some(self.known_peers.incarnation());
             view.configuration = configuration;
         });
         Ok(())
@@ -214,12 +225,12 @@ impl Members {
             if id.as_str() != UNNAMED || hello.knows.is_none() {
                 return None;
             }
-            let SettingNames { listen, .. } = own.names();
+            let SettingNames { listen, peers, .. } = own.names();
             let why = format!(
-                "this node serves no clients, because {peer} expects {callee} of cluster {cluster} at its address. Stop it, and start \
-                 {callee} with its options, or choose another port with {listen}"
+                "this node serves no clients, because {peer} expects {callee} of cluster {cluster} at its address. Start {callee} here with its \
+                 options, choose another port with {listen}, or correct {peers} of {peer}"
             );
-            claims.record(peer, &why, claims.is_new() && own.cluster().is_none());
+            claims.record(peer, &why, claims.is_new() && (own.cluster().is_none() || own.is_lone_copy()));
             return Some(why);
         }
         // A copy from before the cluster grew has the right incarnation, and a late member may never have met the original.
@@ -258,6 +269,7 @@ impl Members {
         let founders = founders.unwrap_or_default();
         self.known_peers.join_restored(backup, founders.members().keys().map(NodeId::to_string))?;
         self.is_undecided.store(!founders.members().is_empty(), Ordering::Relaxed);
+        self.view.send_modify(|view| view.is_catching_up &= founders.members().is_empty());
         self.set_configuration(founders)
     }
 
@@ -335,6 +347,16 @@ impl Members {
         });
     }
 
+    pub(super) fn replaced_addrs(&self) -> BTreeMap<String, Vec<String>> {
+        self.view.borrow().addrs.replaced_by_move()
+    }
+
+    /// Adopts the result of [`Self::replaced_addrs`] from the node that this one joins.
+    pub(crate) fn avoid_addrs(&self, replaced: BTreeMap<String, Vec<String>>) {
+        let named = replaced.into_iter().filter_map(|(name, addrs)| Some((name.parse().ok()?, addrs)));
+        self.change_addrs(|view| named.for_each(|(id, addrs)| view.addrs.of(id).avoid(addrs)));
+    }
+
     pub(super) fn record_reached(&self, id: NodeId, addr: &str, start: Boot) {
         self.change_addrs(|view| view.addrs.of(id).on_reached(addr, start));
     }
@@ -346,7 +368,7 @@ impl Members {
 
     pub(super) fn ordered_addrs(&self, id: NodeId) -> Vec<String> {
         let view = self.view.borrow();
-        view.addrs.ordered(id, &view.configuration)
+        view.addrs.ordered(id, view.logged(id).as_deref())
     }
 
     /// Returns the operator's address of `id`, and the start that this node has reached.
@@ -356,7 +378,7 @@ impl Members {
 
     pub(super) fn addrs_of_start(&self, id: NodeId, start: Boot) -> Vec<String> {
         let view = self.view.borrow();
-        let logged = logged(&view.configuration, id);
+        let logged = view.logged(id);
         view.addrs.read(id, |addrs| addrs.of_start(start, logged.as_deref()).into_iter().map(str::to_owned).collect())
     }
 
@@ -479,7 +501,7 @@ impl Members {
 
     fn addresses(&self, view: &View) -> BTreeMap<NodeId, String> {
         let link = |id: NodeId| {
-            let logged = logged(&view.configuration, id);
+            let logged = view.logged(id);
             Some((id, view.addrs.read(id, |addrs| addrs.for_link(logged.as_deref()).map(str::to_owned))?))
         };
         let mut addrs = view.leaving.clone();

@@ -3,41 +3,31 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{RoleName, Seat};
 use netbelt_protocols::replicated::{Application, Replicated};
 
-use super::peers::{Dialler, is_at};
+use super::address_book::Move;
+use super::dialler::{Dialler, is_at};
 use crate::net::driver::{Handle, Stopped};
-use crate::net::identity::boot_history::Boot;
 use crate::net::identity::random_id::MemberAddr;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-
-/// A member that reports another address than the log has.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Move {
-    pub(super) id: NodeId,
-    /// The member's whole entry in the configuration.
-    pub(super) entry: String,
-    pub(super) to: String,
-    /// The start that this node is connected to. `None` for this node itself.
-    pub(super) start: Option<Boot>,
-    /// True if the logged address must not be dialled, or is known to be unused.
-    pub(super) is_abandoned: bool,
-}
+/// One timeout must not cancel a correction, but the far end of a tunnel never answers.
+const ATTEMPTS: u32 = 3;
 
 pub(crate) async fn log_moves<A: Application>(node: Handle<Replicated<A>>, from: Dialler) -> Result<(), Stopped> {
-    let mut dismissed = BTreeMap::new();
+    let mut dismissed = BTreeMap::<_, (Move, u32)>::new();
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         for found in from.members.moves() {
             let leads = || node.inspect(|machine| machine.raft().role() == RoleName::Leader);
-            if dismissed.get(&found.id) == Some(&found) || !leads().await? {
+            let attempts =
+                dismissed.get(&found.id).filter(|(before, _)| *before == found).map_or(0, |(_, count)| *count);
+            if attempts == ATTEMPTS || !leads().await? {
                 continue;
             }
             if !is_real(&found, &from).await {
-                dismissed.insert(found.id, found);
+                dismissed.insert(found.id, (found, attempts + 1));
                 continue;
             }
             let Move { id, entry, to, .. } = found;

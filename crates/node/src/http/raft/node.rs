@@ -8,9 +8,9 @@ use futures_util::TryFutureExt;
 use hyper::Request;
 
 use super::answers::RequestResult;
+use super::dialler::Dialler;
 use super::events;
 use super::listeners::Listeners;
-use super::peers::Dialler;
 use super::status::NodeInfo;
 use super::tally::Tally;
 use crate::http::access::origin;

@@ -3,25 +3,24 @@
 //! Each side verifies the identity of the other before any message is exchanged. See [`handshake`].
 
 use std::convert::Infallible;
+use std::sync::OnceLock;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::StatusCode;
-use hyper::header::{HeaderMap, HeaderName, HeaderValue};
+use hyper::header::{HeaderMap, HeaderName};
 use tokio::net::TcpStream;
 
 use super::copies;
+use super::dialler::{Dialler, introduce_settings, is_at};
 use super::members_table::Members;
 use crate::http::limits::quota::Quota;
 use crate::http::peering::handshake::{self, Handshake};
-use crate::http::peering::hello::{applied_format, hello_in, introduce};
+use crate::http::peering::hello::{applied_format, hello_in};
 use crate::http::peering::peers::{self, Call, Verdict};
 use crate::http::reply::{Reply, error};
 use crate::http::upgrade::{self, Admission, DialError, PeerProtocol, Revoked, Version};
-use crate::net::advertise::ServerAddress;
-use crate::net::identity::boot_history::Boot;
 use crate::net::identity::known_peers::{Hello, PeerRejected};
 use crate::net::lane::LaneKind;
 use crate::net::link::{Connection, Outbox};
@@ -31,21 +30,10 @@ use netbelt_protocols::defaults::RECONNECT;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::replicated::PROTOCOL;
 
-/// Marks a call that only asks for the receiver's identity.
-pub(super) const QUESTION: HeaderName = HeaderName::from_static("netbelt-question");
 /// The highest id of a request that the dialler's name has forwarded to the receiver in this term.
 pub(super) const FORWARDED: HeaderName = HeaderName::from_static("netbelt-forwarded");
 /// How often a node checks whether the operator's address works again.
 const RETURN_INTERVAL: Duration = Duration::from_secs(1);
-
-/// The data that a node needs to dial its peers.
-#[derive(Clone, Debug)]
-pub struct Dialler {
-    pub id: NodeId,
-    /// The address at which peers can dial this node.
-    pub place: ServerAddress,
-    pub members: Arc<Members>,
-}
 
 /// Connects to the peer with the id `to` at `addr`. In two cases, returns `None` instead of an error: the data directory of either node is
 /// still new, or the peer's identity has changed. This function logs the second case itself.
@@ -101,24 +89,6 @@ async fn fallback(addr: &str, from: &Dialler, to: NodeId, outbox: &Outbox) -> Op
     None
 }
 
-/// Returns the identity of the node `to` at `addr`, without opening a link.
-pub(super) async fn ask(addr: &str, from: &Dialler, to: NodeId) -> Option<Hello> {
-    let question = |headers: &mut HeaderMap| {
-        // Releases before 0.6.0 ignore the mark, but they answer a new node with their identity too.
-        introduce(&Hello { has_begun: Some(false), ..from.members.known_peers().hello(to.as_str(), None) }, headers);
-        introduce_settings(from, headers);
-        headers.insert(QUESTION, HeaderValue::from(1));
-    };
-    let dialling = (from.id, &from.place, from.members.keyring.as_deref());
-    let answered = upgrade::send_request(addr, from.members.protocol(), dialling, Some(to), question).await.ok()?;
-    hello_in(answered.response.headers())
-}
-
-/// Returns true if the process `start` of the node `id` answers at `addr`.
-pub(super) async fn is_at(addr: &str, from: &Dialler, id: NodeId, start: Boot) -> bool {
-    ask(addr, from, id).await.is_some_and(|hello| hello.starts.latest() == start)
-}
-
 async fn dial_lane(addr: &str, from: &Dialler, to: NodeId, lane: LaneKind) -> Result<Option<Connection>, DialError> {
     let dialled = call(addr, from, to, lane).await;
     if handshake::record_dial(from.members.known_peers(), to, &dialled) { Ok(None) } else { dialled }
@@ -136,12 +106,6 @@ async fn call(addr: &str, from: &Dialler, to: NodeId, lane: LaneKind) -> Result<
     let Some(hello) = first.get() else { return dialled };
     copies::check(from, to, hello.clone(), Some(addr.to_owned())).await;
     once(&second).await
-}
-
-fn introduce_settings(from: &Dialler, headers: &mut HeaderMap) {
-    from.members.beginning().introduce(headers);
-    from.members.quota().inspect(|quota| quota.introduce(headers));
-    from.members.client_addrs(from.id).introduce(headers);
 }
 
 /// One attempt to dial a Raft peer, including the identity handshake.
@@ -170,7 +134,7 @@ impl Call for RaftCall<'_> {
         }
         let hello = hello_in(headers);
         if let Some(hello) = &hello
-            && !copies::addrs_to_ask(self.from, self.to, hello, Some(self.addr)).is_empty()
+            && copies::addrs_to_ask(self.from, self.to, hello).iter().any(|addr| addr != self.addr)
         {
             self.unchecked.get_or_init(|| hello.clone());
             return Verdict::Skip;

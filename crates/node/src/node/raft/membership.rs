@@ -251,6 +251,7 @@ impl Joiner {
         let cluster =
             json["cluster"].as_str().and_then(|cluster| cluster.parse().ok()).ok_or("its cluster has no leader yet")?;
         members.reached_at(addr.clone());
+        members.avoid_addrs(BTreeMap::deserialize(&json["replaced"]).unwrap_or_default());
         Ok(Accepted { cluster, addr, is_committed: answer.status == StatusCode::CREATED })
     }
 }

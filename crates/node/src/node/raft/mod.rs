@@ -26,13 +26,12 @@ use crate::http::limits::quota::{Quota, Usage};
 use crate::http::machine::Halted;
 use crate::http::peering::hello::ClientAddrs;
 use crate::http::raft::{
-    AddressBook, Api, Beginning, Claims, Dialler, Listeners, Members, NodeInfo, RaftApi, Served, log_moves, usage,
+    Api, Beginning, Claims, Dialler, Listeners, Members, NodeInfo, RaftApi, Served, log_moves, usage,
 };
 use crate::http::server::{AsyncHandler, Purpose};
 use crate::net::budget::Budget;
 use crate::net::driver::Driver;
 use crate::net::links::Links;
-use crate::net::member_addrs::Start;
 use crate::net::writer::RecordKind;
 use crate::net::{disk, full_disk};
 
@@ -106,8 +105,7 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
         .then(|| membership::end_of_listening(site.addr, started, was_dialled.load(Ordering::Relaxed)));
     let beginning = Beginning::of(&dir);
     let configuration = machine.raft().configuration().clone();
-    let start = Start { is_hint: site.is_etcd, moved: site.moved, ..Start::default() };
-    let addrs = AddressBook::open(known.addrs(), &config.peers, dir.first_members(), &configuration, start);
+    let addrs = recovery::open_addrs(&site, &config, &dir, &known, &configuration);
     let (writer, disk) = start_writer(log, Some(&known), RECORDS, (dir, released))?;
     let (links, listeners, halted, tasks) = (Links::default(), Listeners::default(), Halted::default(), site.tasks());
     let mut members = Members::with_addrs(site.id, configuration, addrs, Arc::new(known), links.clone())?;

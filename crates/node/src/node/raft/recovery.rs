@@ -66,6 +66,29 @@ pub(super) fn recover<A: Application>(
     Ok((log, machine, known))
 }
 
+/// Combines the stored addresses with those of this start.
+pub(super) fn open_addrs(
+    site: &Site,
+    config: &Config,
+    dir: &DataDir,
+    known: &KnownPeers,
+    configuration: &Configuration,
+) -> AddressBook {
+    let (stored, own, mut given) = (known.addrs(), config.advertised().unwrap_or_default(), config.peers.clone());
+    // A directory that has only changed its disk is no clone, and its options may be stale.
+    let is_at_same_addr = !own.is_empty()
+        && match stored.get(site.id.as_str()).and_then(|own| own.reported.as_ref()) {
+            Some(last) => *last == own,
+            None => {
+                let logged = configuration.members().get(&site.id).map(|own| MemberAddr::of(&own.addr).addr);
+                logged.iter().chain(dir.first_members().get(site.id.as_str())).all(|addr| *addr == own)
+            }
+        };
+    let start = Start { is_hint: site.is_etcd, moved: site.moved, is_at_same_addr, ..Start::default() };
+    given.extend(site.moved.then_some((site.id, own)).filter(|_| !is_at_same_addr));
+    AddressBook::open(stored, &given, dir.first_members(), configuration, start)
+}
+
 /// Returns true if the node is a first member, and has taken part in no election.
 pub(super) fn is_untouched(dir: &DataDir, raft: &Raft) -> bool {
     if dir.backup().is_some() {
@@ -205,13 +228,13 @@ pub fn member_addrs(
 ) -> BTreeMap<NodeId, Vec<String>> {
     let stored = addrs_in(remains.path());
     let book = AddressBook::open(stored.clone(), given, remains.first_members(), configuration, Start::default());
-    let addrs = |id: &NodeId| {
-        let mut addrs = book.ordered(*id, configuration);
+    let addrs = |(id, member): (&NodeId, &Member)| {
+        let mut addrs = book.ordered(*id, Some(&MemberAddr::of(&member.addr).addr));
         let last = stored.get(id.as_str()).and_then(|stored| stored.given.clone());
         addrs.extend(last.filter(|last| !given.contains_key(id) && !addrs.contains(last)));
         (*id, addrs)
     };
-    configuration.members().keys().map(addrs).collect()
+    configuration.members().iter().map(addrs).collect()
 }
 
 /// Writes a new log that contains only a snapshot of `state`.
