@@ -28,7 +28,7 @@ use crate::tools::node;
     version,
     mut_args(|option| {
         let is_for_force = ClientCertificates::IDS.contains(&option.get_id().as_str());
-        if is_for_force { option.requires("force_new_cluster").help_heading("With --force-new-cluster") } else { option }
+        if is_for_force { option.requires("force_new_cluster").conflicts_with("join").help_heading("With --force-new-cluster") } else { option }
     }),
     after_help = "Examples:\n  \
         raft-node --id n1\n  \

@@ -20,8 +20,8 @@ use crate::raft::{Checkpoint, HardState, Member, Position};
 use crate::replicated::PROTOCOL;
 use crate::tools::node::{data_dir_failure, node_failure};
 use crate::tools::{client, entropy};
-use netbelt_client::Client;
 use netbelt_client::tls::Keyring;
+use netbelt_client::{Client, Error};
 use netbelt_node::net::identity::data_dir::Remains;
 use netbelt_node::net::identity::random_id::{MemberAddr, RandomId};
 
@@ -99,7 +99,8 @@ pub(super) async fn run(args: &Args, output: &Output) -> Result<(), Failure> {
              It has {keys} keys, version {version}, and all entries of the old cluster {cluster} up to {last}.\n{doubt}\
              Lost: all writes after entry {last}, if there were any. Only {names} could have them.\n\
              The old content of {} is in {}.\n\
-             Next: start {id} as usual, and let the others join with empty directories: raft-node --id {} --listen HOST:PORT --join {at}",
+             Next: start {id} as usual, and let the others join with empty directories: raft-node --id {} --listen HOST:PORT --join {at}, or with \
+             netbelt etcd --initial-cluster-state=existing",
             dir.display(),
             kept.display(),
             others.keys().next().map_or("n2", NodeId::as_str),
@@ -134,6 +135,10 @@ async fn check_other_members(
                          belongs to another server, replace it with --peer {name}=HOST:PORT"
                     )));
             }
+            Ok(Err(error @ Error::Silent(..))) => {
+                tracing::warn!("{error}. If {name} is only frozen or cut off, it must never run on its old data again");
+                continue;
+            }
             Ok(Err(_)) | Err(_) => continue,
         };
         if status.cluster_id != Some(cluster.to_string()) {
@@ -142,7 +147,7 @@ async fn check_other_members(
         if let Some(leader) = &status.leader {
             return Err(rejection(format!(
                 "the cluster has a leader, {leader}, so nothing is lost ({name} at {addr} reports it). To replace a lost member ID: \
-                 raft-ctl members remove ID, then raft-node --id ID --join {addr} with an empty --data-dir"
+                 raft-ctl members remove ID, then raft-node --id ID --join {addr} with an empty --data-dir (netbelt etcd: --initial-cluster-state=existing)"
             )));
         }
         // Older netbelt versions do not report `lastTerm`.

@@ -20,6 +20,9 @@ use crate::common::{TestNode, data_dir, eventually, run, skip, throughout};
 /// Longer than a search for another address, and than the leader's check for moves.
 const SEARCH: Duration = Duration::from_millis(1200);
 
+/// Keeps the first node the leader.
+const ONE_TERM: &str = "--election-timeout 300s..400s";
+
 /// The nodes n0, n1 and n2, whose command lines change.
 struct Three {
     nodes: [Option<TestNode>; 3],
@@ -42,9 +45,13 @@ impl Three {
     }
 
     fn grown() -> Self {
+        Self::grown_with("")
+    }
+
+    fn grown_with(more: &str) -> Self {
         let mut three = Self::new();
-        three.start(0, "");
-        (1..3).for_each(|number| three.start(number, &format!("--join {}", three.addrs[0])));
+        three.start(0, more);
+        (1..3).for_each(|number| three.start(number, &format!("{more} --join {}", three.addrs[0])));
         (0..3).for_each(|number| three.wait_for_members(number));
         three
     }
@@ -218,6 +225,17 @@ fn restarted_node_asks_for_the_member_before_it_accepts_a_copy_at_a_stale_addres
 }
 
 #[test]
+fn member_on_an_older_copy_catches_up_without_an_election() {
+    let mut three = Three::grown_with(ONE_TERM);
+    let mut clone = three.copied();
+    three.write_everywhere();
+    three.write_everywhere();
+    three.nodes[2] = None;
+    clone.start(2, &format!("{ONE_TERM} --moved"));
+    clone.write_everywhere();
+}
+
+#[test]
 fn moved_member_is_accepted_although_its_old_address_is_silent() {
     let three = Three::grown();
     three.node(2).process.signal("STOP");
@@ -305,13 +323,9 @@ fn follower_forwards_writes_after_a_restart_or_a_replacement_with_an_earlier_clo
     if !Path::new(&library).exists() {
         return skip("faketime");
     }
-    let mut three = Three::new();
-    let timeout = "--election-timeout 30s..40s"; // another term would forget the ids
-    let join = format!("{timeout} --join {}", three.addrs[0]);
-    let earlier = format!("{join} LD_PRELOAD={library} FAKETIME=-1h FAKETIME_DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1");
-    three.start(0, timeout);
-    (1..3).for_each(|number| three.start(number, &join));
-    (0..3).for_each(|number| three.wait_for_members(number));
+    let mut three = Three::grown_with(ONE_TERM); // another term would forget the ids
+    let faked = format!("LD_PRELOAD={library} FAKETIME=-1h FAKETIME_DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1");
+    let earlier = format!("{ONE_TERM} --join {} {faked}", three.addrs[0]);
     forward_many(three.addrs[1]);
 
     // This write precedes the handshake, so it needs the stored bound.

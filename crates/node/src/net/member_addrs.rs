@@ -115,13 +115,16 @@ impl<S: Copy + Eq> MemberAddrs<S> {
         self.found.as_deref().or_else(|| self.ordered(logged).first().copied())
     }
 
-    /// Returns the addresses at which the process `start` of the member may run. The operator's address comes last, because it may be stale.
+    /// Returns the addresses at which the process `start` of the member may run. The member's own report comes first, and the
+    /// operator's address last, because that may be stale.
     pub(crate) fn of_start<'a>(&'a self, start: S, logged: Option<&'a str>) -> Vec<&'a str> {
         match &self.reached {
             Some((addr, reached)) if *reached == start => vec![addr],
             Some(_) | None => {
                 let mut addrs = self.ordered(logged);
-                addrs.sort_by_key(|addr| Some(*addr) == self.preferred() && Some(*addr) != logged);
+                addrs.sort_by_key(|addr| {
+                    (Some(*addr) != self.stored.reported.as_deref(), Some(*addr) == self.preferred())
+                });
                 addrs
             }
         }

@@ -25,6 +25,7 @@ impl Raft {
         let last = self.log.last();
         let noop = Entry { position: Position { term: self.term(), index: last.index.next() }, payload: Payload::Noop };
         self.role = Role::Leader(Leader {
+            reconnected: BTreeSet::new(),
             progress: self.peers().into_iter().map(|peer| (peer, Progress::new(last, now))).collect(),
             pipelines: BTreeMap::new(),
             first_of_term: noop.position.index,
@@ -268,6 +269,9 @@ impl Raft {
                 }
             }
             AppendOutcome::Conflict { prev, first, term } => {
+                if prev.index <= progress.match_index && leader.reconnected.remove(&from) {
+                    progress.match_index = Index(0);
+                }
                 // Back off by a whole term (Raft §5.3). If the leader has entries of the conflicting term, retry after the last of them.
                 // Otherwise retry at the follower's first entry of that term.
                 let own_last_of_term = term.and_then(|term| self.log.last_index_of(term));
@@ -279,6 +283,16 @@ impl Raft {
         self.send_entries(from, out);
         self.promote(now, from, out);
         self.continue_transfer(from, out);
+    }
+
+    /// Lets the next rejection of `peer` count, even if it contradicts an acknowledgement. Otherwise a follower that the operator has
+    /// started on an older copy of its directory would lag until the next election.
+    pub(crate) fn doubt_progress(&mut self, peer: NodeId) {
+        if let Role::Leader(leader) = &mut self.role
+            && leader.progress.contains_key(&peer)
+        {
+            leader.reconnected.insert(peer);
+        }
     }
 
     /// Commits the entries that a majority has stored, if the last of them is from the current term. Entries of older terms are committed

@@ -39,6 +39,8 @@ pub(super) struct Leader {
     pub(super) batch_since: Option<Time>,
     pub(super) reads: LeaderReads,
     pub(super) transfer: Option<Transfer>,
+    /// The followers that may have returned on an older copy of their directory.
+    pub(super) reconnected: BTreeSet<NodeId>,
 }
 
 /// The part of a snapshot transfer that follows its oldest unacknowledged chunk.

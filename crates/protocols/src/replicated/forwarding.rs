@@ -13,12 +13,6 @@ use crate::raft::Term;
 const RESEND_BYTES: usize = 64 << 10;
 
 impl<A: Application> Replicated<A> {
-    /// Returns the highest id of the requests that `node` has forwarded in the latest term that this node has led.
-    #[doc(hidden)]
-    pub fn highest_forwarded(&self, node: NodeId) -> Option<RequestId> {
-        self.forwards.highest(node)
-    }
-
     /// Resends the forwarded requests unchanged on a new connection to `peer`, which ignores duplicates. Each is resent only once, because a
     /// large one would block every connection of a link with a wrong MTU.
     pub(super) fn resend_forwards(&mut self, peer: NodeId, out: &mut Effects<Self>) {

@@ -178,6 +178,14 @@ impl<A: Application> Replicated<A> {
         self.raft.fix_timeouts();
     }
 
+    /// Prepares for a new connection from `peer`, which may run on another directory or with another clock. Returns the highest id of the
+    /// requests that `peer` has forwarded in the latest term that this node has led.
+    #[doc(hidden)]
+    pub fn on_peer_accepted(&mut self, peer: NodeId) -> Option<RequestId> {
+        self.raft.doubt_progress(peer);
+        self.forwards.highest(peer)
+    }
+
     pub const fn application(&self) -> &A {
         &self.state
     }

@@ -66,7 +66,10 @@ pub(crate) fn refuse_plain<B>(request: &Request<B>, ip: IpAddr) -> Box<Reply> {
     if let Some(peer) = upgrade::dialler(request) {
         refusal_log::log(Some(peer), ip, "it does not speak https. Use certificates on both sides");
     }
-    closing_error(StatusCode::BAD_REQUEST, "this port speaks only https")
+    closing_error(
+        StatusCode::BAD_REQUEST,
+        "this port speaks only https. A peer needs certificates, and raft-ctl needs --cacert (for the target of import, --dest-cacert)",
+    )
 }
 
 /// Returns the error response if the request belongs to etcd's peer protocol.

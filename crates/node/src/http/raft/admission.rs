@@ -49,7 +49,7 @@ pub(super) async fn answer(node: &RaftApi<impl Served>, request: Request<Incomin
     }
     if is_main && reply.status() == StatusCode::SWITCHING_PROTOCOLS {
         dialled.inspect(|addr| members.record_call(from, addr, &node.info.addr));
-        let highest = node.machine.handle.inspect(move |machine| machine.highest_forwarded(from));
+        let highest = node.machine.handle.configure(move |machine| machine.on_peer_accepted(from));
         if let Ok(Ok(Some(id))) = timeout(PATIENCE, highest).await {
             reply.headers_mut().insert(FORWARDED, HeaderValue::from(id.0));
         }
