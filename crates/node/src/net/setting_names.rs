@@ -15,6 +15,8 @@ pub struct SettingNames {
     pub vote: &'static str,
     /// The command that removes a member, if the manual's runbooks name another one.
     pub remove_member: Option<&'static str>,
+    /// Likewise, the advice for a founder whose peers cannot start.
+    pub first_start: &'static str,
     /// True if the election timeout is one number of milliseconds instead of a range.
     pub has_single_timeout: bool,
 }
@@ -32,6 +34,7 @@ impl SettingNames {
         peers_have_no_data: "--peers-have-no-data",
         vote: "--rule vote",
         remove_member: None,
+        first_start: "",
         has_single_timeout: false,
     };
 

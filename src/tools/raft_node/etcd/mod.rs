@@ -48,6 +48,7 @@ const NAMES: SettingNames = SettingNames {
     beyond_loopback: "",
     max_data: "--quota-backend-bytes",
     remove_member: Some("etcdctl member remove"),
+    first_start: ". If they never had data, start the other nodes once with --peers-have-no-data",
     has_single_timeout: true,
     ..SettingNames::OPTIONS
 };

@@ -167,7 +167,10 @@ impl Bootstrap {
         if is_rejected {
             message
         } else {
-            format!("{message}. Start these nodes; if that is impossible, see docs/operation.md, 'The first start'")
+            format!(
+                "{message}. Start these nodes; if that is impossible, see docs/operation.md, 'The first start'{}",
+                names.first_start
+            )
         }
     }
 }
