@@ -52,8 +52,10 @@ pub(crate) struct MemberAddrs<S> {
     stored: StoredAddrs,
     preferred: Option<String>,
     hint: Option<String>,
-    /// The start that has sent `stored.reported`, unless the report may be older than the log's address.
+    /// The start that has sent `stored.reported`.
     reporter: Option<S>,
+    /// False if the report may be older than the log's address.
+    has_reported: bool,
     /// True if the report has changed more recently than the log's address.
     has_moved: bool,
     /// The address of the link, if that is not the first in the order.
@@ -65,7 +67,16 @@ pub(crate) struct MemberAddrs<S> {
 impl<S> Default for MemberAddrs<S> {
     fn default() -> Self {
         let stored = StoredAddrs::default();
-        Self { stored, preferred: None, hint: None, reporter: None, has_moved: false, found: None, reached: None }
+        Self {
+            stored,
+            preferred: None,
+            hint: None,
+            reporter: None,
+            has_reported: false,
+            has_moved: false,
+            found: None,
+            reached: None,
+        }
     }
 }
 
@@ -143,7 +154,7 @@ impl<S: Copy + Eq> MemberAddrs<S> {
     }
 
     pub(crate) const fn has_reported(&self) -> bool {
-        self.reporter.is_some()
+        self.has_reported
     }
 
     pub(crate) fn is_replaced(&self, logged: &str) -> bool {
@@ -178,10 +189,12 @@ impl<S: Copy + Eq> MemberAddrs<S> {
         let before = self.stored.reported.replace(addr.to_owned());
         let has_changed = before.is_some_and(|before| before != addr);
         self.has_moved |= has_changed;
+        // A member with a full disk keeps its start when it moves.
+        self.reached.take_if(|_| has_changed && self.reporter == Some(start));
         if has_changed && self.reached() != Some(start) {
             self.found = None;
         }
-        self.reporter = Some(start);
+        (self.reporter, self.has_reported) = (Some(start), true);
         self.detect_tunnel();
     }
 
@@ -207,7 +220,7 @@ impl<S: Copy + Eq> MemberAddrs<S> {
     /// Handles a change of the log's address. A `working` link stays, because etcd's operators update an address before they move the
     /// member, and the commit may need that member.
     pub(crate) fn on_logged(&mut self, working: Option<String>) {
-        (self.reporter, self.has_moved, self.found) = (None, false, working);
+        (self.has_reported, self.has_moved, self.found) = (false, false, working);
     }
 
     /// Handles the removal of the member, whose name may return at any address.
@@ -255,6 +268,15 @@ mod tests {
         addrs.on_reached("old:1", 1);
         assert_eq!(start(&addrs, FOUNDED).ordered(Some("alias:1")), ["old:1"]);
         assert_eq!(start(&addrs, Start { given: None, ..FOUNDED }).ordered(Some("old:1")), ["old:1", "direct:1"]);
+    }
+
+    #[test]
+    fn move_without_a_new_start_is_no_tunnel() {
+        let mut addrs = start(&MemberAddrs::default(), FOUNDED);
+        addrs.on_report("old:1", 1);
+        addrs.on_reached("old:1", 1);
+        addrs.on_report("new:1", 1);
+        assert_eq!(addrs.ordered(Some("old:1")), ["old:1", "new:1"]);
     }
 
     #[test]

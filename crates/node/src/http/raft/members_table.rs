@@ -371,9 +371,8 @@ impl Members {
         view.addrs.ordered(id, view.logged(id).as_deref())
     }
 
-    /// Returns the operator's address of `id`, and the start that this node has reached.
-    pub(super) fn preferred_addr(&self, id: NodeId) -> Option<(String, Boot)> {
-        self.view.borrow().addrs.read(id, |addrs| addrs.preferred().map(str::to_owned).zip(addrs.reached()))
+    pub(super) fn preferred_addr(&self, id: NodeId) -> Option<String> {
+        self.view.borrow().addrs.read(id, |addrs| addrs.preferred().map(str::to_owned))
     }
 
     pub(super) fn addrs_of_start(&self, id: NodeId, start: Boot) -> Vec<String> {

@@ -68,7 +68,8 @@ async fn search(addr: &str, from: &Dialler, to: NodeId, outbox: &Outbox) -> Infa
 }
 
 async fn working_option(addr: &str, from: &Dialler, to: NodeId) -> Option<String> {
-    let (preferred, start) = from.members.preferred_addr(to).filter(|(preferred, _)| preferred != addr)?;
+    let preferred = from.members.preferred_addr(to).filter(|preferred| preferred != addr)?;
+    let start = from.members.known_peers().start_of(to.as_str())?;
     if is_at(&preferred, from, to, start).await {
         return Some(preferred);
     }
