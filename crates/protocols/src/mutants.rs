@@ -155,6 +155,9 @@ pub const NAMES: &[&str] = &[
     "sync_installed_before_durable",
     "sync_missing_rules_end_at_once",
     "sync_no_look_after_exchange",
+    "sync_rename_hides_edit",
+    "sync_restore_reads_cut_run",
+    "sync_run_drops_vanished_files",
     "sync_sends_before_rules_arrive",
     "sync_sequence_used_twice",
     "sync_temporary_file_sent",
@@ -162,6 +165,7 @@ pub const NAMES: &[&str] = &[
     "sync_trusts_syncfs",
     "sync_trusts_the_index_after_a_kill",
     "sync_unclosed_file_not_read",
+    "sync_wait_loses_moved_file",
     "sync_winner_by_local_clock",
 ];
 

@@ -5,9 +5,11 @@ use crate::sync::shared::Shared;
 
 use crate::folder::{FileSystem, Stat};
 use crate::merge::{Entry, RelPath};
+use netbelt_protocols::mutant;
 
 /// Detects a rename by inode. Returns the old path, the entry, and a flag that is true if the content is certainly unchanged. The flag
-/// is false if the file was indexed so soon after a write that the timestamp could hide a second write, or if its inode may be reused.
+/// is false if the file was indexed so soon after a write that the timestamp could hide a second write. It is also false after any change
+/// of the ctime, which alone shows an edit that keeps size and date. So only the files below a renamed directory need not be read.
 pub(super) fn detect_rename<F: FileSystem>(
     shared: &Shared<F>,
     path: &RelPath,
@@ -20,7 +22,8 @@ pub(super) fn detect_rename<F: FileSystem>(
         let entry = Entry::File { content, size, mode: stamp.mode, mtime: stamp.mtime };
         // A source on FAT or exFAT has no lasting id, which would show that a mount has reassigned its inodes.
         let has_lasting_inode = || !shared.disk.is_source() || shared.disk.keeps_modes(&RelPath::root());
-        let is_certain = || !known.is_racy && has_lasting_inode() && !may_be_reused(shared, path, &before, stamp);
+        let is_untouched = before.ctime == stamp.ctime || mutant!("sync_rename_hides_edit");
+        let is_certain = || is_untouched && !known.is_racy && has_lasting_inode();
         matches!(shared.disk.find(from), Ok(None)).then(|| (from.clone(), entry, is_certain()))
     })
 }
@@ -30,14 +33,9 @@ pub(super) fn is_copy<F: FileSystem>(shared: &Shared<F>, path: &RelPath, stat: &
     let now = Stamp::of(stat);
     shared.index.get(path).and_then(|known| known.stamp).is_some_and(|before| {
         // A nightly `cp -al` changes the ctime of every file too.
-        before.size == now.size
-            && (before.inode != now.inode || stat.links == 1 && may_be_reused(shared, path, &before, &now))
+        let may_be_reused = || stat.links == 1 && before.ctime != now.ctime && !shared.disk.has_unique_inode(path);
+        before.size == now.size && (before.inode != now.inode || may_be_reused())
     })
-}
-
-/// Returns true if two stamps with equal inodes may belong to different files.
-fn may_be_reused<F: FileSystem>(shared: &Shared<F>, path: &RelPath, before: &Stamp, now: &Stamp) -> bool {
-    before.ctime != now.ctime && !shared.disk.has_unique_inode(path)
 }
 
 /// Returns the old path of a file that has just been read, if it was renamed.

@@ -2,7 +2,7 @@
 //!
 //! - A file's timestamps are checked after each read. If the file changed during the read, it is read again later. An open file is read
 //!   after its writer has closed it or has paused, and at the latest after `MAX_WRITER_WAIT`.
-//! - A file that was only renamed is not read again, if its inode proves that.
+//! - A file below a renamed directory is not read again, if its inode and ctime prove that it is unchanged.
 //! - After a crash, files that sync-peer itself wrote do not count as local changes.
 
 use std::collections::{BTreeSet, VecDeque};

@@ -151,3 +151,21 @@ fn wait_for_renamed_directory_grows_with_its_files() {
     net.run(LONG);
     assert_eq!((net.agreed().len(), inode(&net, "e")), (2409, before));
 }
+
+#[test]
+fn renamed_file_is_read_but_not_sent_again_and_files_below_a_renamed_directory_are_not_read() {
+    let mut net = Net::with_files(2, &[("d/edited", "1"), ("d/same", "2"), ("edited", "3"), ("same", "4")], LONG);
+    net.engine_mut(0).scan_all(); // so that no file must be read again
+    net.run(LONG);
+    let (disk, sent) = (net.peers[0].disk.editor(), net.bytes);
+    for name in ["d/edited", "edited"] {
+        let date = disk.stat(&path(name)).unwrap().mtime;
+        disk.write_at(&disk.open(&path(name)).unwrap(), &name.as_bytes()[..1], 0).unwrap();
+        disk.set_mtime(&path(name), date).unwrap();
+    }
+    disk.damage(&path("d/same")); // only a read would find this
+    [("d", "e"), ("edited", "title"), ("same", "moved")].iter().for_each(|(from, to)| net.rename(0, from, to));
+    net.run(LONG);
+    let expected = [("e", "/"), ("e/edited", "d"), ("e/same", "2"), ("moved", "4"), ("title", "e")];
+    assert_eq!((net.tree(1), net.bytes - sent), (files(&expected), 2));
+}
