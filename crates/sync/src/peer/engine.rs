@@ -331,6 +331,7 @@ pub(super) fn run(
                             let now = current_status(engine, outboxes.keys(), has_watcher, &mut left, 0);
                             recorder.on_note(engine, &now, (peer, &note))
                         }
+                        (_, Some(recorder)) if recorder.has_ended_run(peer) => Ok(Ok(())),
                         (packet, _) => engine.receive_packet(peer, packet),
                     };
                     if outboxes.get(&peer).is_some_and(|outbox| outbox.connection == connection)

@@ -1,17 +1,24 @@
 //! Checks that the files of a directory match its event log.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::io;
 
-use super::backup::kept::{self, Present};
+use super::backup::kept;
+use super::backup::runs::{self, Ledger};
 use super::error::Error;
 use super::home::Home;
 use super::status::Amount;
 use crate::folder::{Disk, FileHasher, FileSystem, IgnoreRules, Kind as Is, Manifest, Stat, is_left_behind};
 use crate::merge::{Entry, PRIVATE, RelPath, Tree};
+use crate::sync::{Present, read_index};
 
 /// Tolerance for modification times, in nanoseconds. The coarsest file systems have a resolution of two seconds.
 const MTIME_TOLERANCE: u64 = 2_000_000_000;
+const MISSING: &str = "it is missing";
+const UNRECEIVED: &str = "its last version has not arrived";
+const OTHER_TARGET: &str = "the link has another target";
+const OTHER_TYPE: &str = "it has another file type";
 const DAMAGED: &str = "it has another content, though its size and time are as they were: it may be damaged";
 
 /// Compares the files in `tree` with the disk, without reading their contents. Returns the number and the total size of the files that are
@@ -40,6 +47,26 @@ pub fn verify<E: From<Error>>(
     let (history, disk) = (home.read_log(true)?, home.disk()?);
     let (rules, _) = IgnoreRules::read(&disk).map_err(home.read_error())?;
     let present = home.source()?.map(|_| Present::read(&disk)).transpose().map_err(home.read_error())?;
+    // If a source keeps changing, or a run is cut, the log is ahead of the files. That is no fault, unless the last run needs them.
+    let last = present.as_ref().and_then(|_| Ledger::read(home).ok()?.last).filter(|run| run.is_complete);
+    let is_cut = runs::is_cut(home);
+    let run = last.and_then(|run| run.stored()).filter(|run| run.is_latest(&history, is_cut));
+    if run.is_some() && is_cut {
+        tracing::warn!("the last run was cut or is still running: sync-peer runs lists those that have ended");
+    }
+    let index = LazyCell::new(|| read_index(&disk).unwrap_or_default());
+    let needed = LazyCell::new(|| {
+        Some((run.as_ref()?.files(&history, &RelPath::root()).stored, kept::open(&disk, &history).ok()?))
+    });
+    let is_ahead = |path: &RelPath, entry: &Entry| {
+        let Some((files, contents)) = &*needed else { return false };
+        let is_needed = files.binary_search_by_key(&path, |(at, _)| at).is_ok_and(|at| files[at].1 == *entry);
+        let is_restorable = || match *entry {
+            Entry::File { content, size, .. } => contents.check(content, size, &mut BTreeSet::new()).unwrap_or(false),
+            Entry::Directory { .. } | Entry::Symlink { .. } => true,
+        };
+        index.get(path).is_none_or(|known| !known.on_disk().entry.is_alike(entry)) && (!is_needed || is_restorable())
+    };
     let (mut amount, mut is_damaged) = (Amount::default(), false);
     for (path, node) in history.tree().iter().filter(|(path, node)| !rules.is_ignored(path, node.entry.is_directory()))
     {
@@ -49,11 +76,12 @@ pub fn verify<E: From<Error>>(
         // After an incomplete run, a backup has the only copy of the previous version.
         let older = present.as_ref().and_then(|present| present.at(path)).filter(|older| !older.is_alike(&node.entry));
         let found = difference(&disk, path, &node.entry).and_then(|found| match found.and(older) {
-            Some(older) => Ok(difference(&disk, path, older)?.or(Some("its last version has not arrived"))),
+            Some(older) => Ok(difference(&disk, path, older)?.or(Some(UNRECEIVED))),
             None => Ok(found),
         });
         match found {
             Ok(None) => {}
+            Ok(Some(MISSING | UNRECEIVED | OTHER_TARGET | OTHER_TYPE)) if is_ahead(path, &node.entry) => {}
             Ok(Some(what)) => {
                 is_damaged |= what == DAMAGED;
                 differs(path, what)?;
@@ -71,7 +99,8 @@ pub fn verify<E: From<Error>>(
                 continue;
             }
             if !known.contains(&path) {
-                if *name != *b"lost+found" && !is_left_behind(&disk, &rules, &path, &stat) {
+                let awaits_removal = run.is_some() && index.contains_key(&path);
+                if *name != *b"lost+found" && !awaits_removal && !is_left_behind(&disk, &rules, &path, &stat) {
                     differs(&path, "it is not in the log")?;
                 }
             } else if stat.kind == Is::Directory {
@@ -87,12 +116,10 @@ pub fn verify<E: From<Error>>(
 
 /// Describes how the file at `path` differs from `entry`. Returns `None` if they match.
 fn difference(disk: &Disk, path: &RelPath, entry: &Entry) -> io::Result<Option<&'static str>> {
-    let Some(stat) = disk.find(path)? else { return Ok(Some("it is missing")) };
+    let Some(stat) = disk.find(path)? else { return Ok(Some(MISSING)) };
     Ok(match (entry, stat.kind) {
         (Entry::Directory { .. }, Is::Directory) => None,
-        (Entry::Symlink { target }, Is::Symlink) => {
-            (disk.read_link(path)? != *target).then_some("the link has another target")
-        }
+        (Entry::Symlink { target }, Is::Symlink) => (disk.read_link(path)? != *target).then_some(OTHER_TARGET),
         (Entry::File { size, .. }, Is::File) if stat.size != *size => Some("it has another size"),
         (Entry::File { content, size, mtime, .. }, Is::File) => {
             let (file, mut buffer) = (disk.open(path)?, vec![0; 1 << 20]);
@@ -102,6 +129,6 @@ fn difference(disk: &Disk, path: &RelPath, entry: &Entry) -> io::Result<Option<&
             let what = if stat.mtime == *mtime { DAMAGED } else { "it has another content" };
             (!is_same).then_some(what)
         }
-        _ => Some("it has another file type"),
+        _ => Some(OTHER_TYPE),
     })
 }

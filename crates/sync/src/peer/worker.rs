@@ -147,6 +147,9 @@ impl Worker {
                 if let Some((id, lines)) = mirror {
                     engine.expect_mirror(id, lines, true);
                 }
+                if own.is_link() && config.verifies_peers {
+                    engine.begin_run(census.as_ref().map_or(started, |census| census.began));
+                }
                 census.into_iter().for_each(|census| engine.rely_on(&census.walk));
                 if is_backup {
                     engine.receive_backups();

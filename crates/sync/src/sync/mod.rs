@@ -90,6 +90,7 @@ pub use log::{LogError, log_bytes, read_log};
 use netbelt_protocols::protocol::Time;
 pub use notice::Notice;
 use publish::modes::Modes;
+pub(crate) use recovery::RUN_MARK;
 pub(crate) use recovery::flush::Flush;
 pub(crate) use recovery::state::Past;
 use recovery::state::{Recovery, has_only_other_incarnations};
@@ -101,6 +102,7 @@ use scan::fillings::NewFiles;
 pub(crate) use scan::fingerprint::{Fingerprint, Walk};
 use scan::guard::Guard;
 use scan::scanner::{Scanner, WATCHER_LATENCY};
+use scan::vanished::Vanished;
 pub use shared::Keep;
 use shared::{SAVE_INTERVAL, Shared};
 use todo::{InstallQueue, Todo};
@@ -116,9 +118,11 @@ use troubles::Troubles;
 pub use versions::copies::Copies;
 use versions::copies::OwnCopies;
 use versions::late::LateWrites;
+pub(crate) use versions::present::{Present, ROUNDING};
 use versions::restorer::Restorer;
 use versions::retention::Retention;
-pub(crate) use versions::retention::{Pressure, RunState, begin_to_note_expiry, expired_until};
+pub(crate) use versions::retention::{Pressure, begin_to_note_expiry, expired_until};
+pub(crate) use versions::run::{Held, RunFiles, RunState};
 use versions::space::Space;
 use versions::{Cleaning, SizeLimit, keep_copies};
 
@@ -257,6 +261,8 @@ impl<F: FileSystem> Engine<F> {
             notices: VecDeque::new(),
             todo: Todo::new(wanted),
             guard: Guard::default(),
+            vanished: Vanished::default(),
+            deletions: 0,
             keep: Keep { age: Duration::MAX, bytes: u64::MAX },
             space: Space::default(),
             modes: Modes::default(),

@@ -82,3 +82,102 @@ fn quiet_once_keeps_its_json_events_and_ready_file() {
     assert!(["ready", "warning", "summary"].iter().all(|event| result.stdout.contains(event)), "{result:?}");
     assert!(site.path("ready").exists());
 }
+
+impl Site {
+    /// Replaces `docs/monday`, and kills the next run once `note` has arrived. The new dump would take minutes.
+    fn cut_run(&self) {
+        self.shell("rm -f docs/monday; echo new >docs/note; head -c 5000000 /dev/urandom >docs/tuesday");
+        let mut source = self.start("once docs --with b --send-only --rate 50KiB");
+        self.wait_for("b/note");
+        eventually("the events", || {
+            let is_logged = self.run("ls b").stdout.contains("tuesday") && !self.path("b/monday").exists();
+            is_logged.then_some(()).ok_or("they have not arrived")
+        });
+        source.kill();
+        eventually("the end of the agent", || {
+            let status = self.run("status b").stdout;
+            if status.contains("is not running") { Ok(()) } else { Err(status) }
+        });
+    }
+}
+
+#[test]
+fn restore_after_a_cut_run_gives_the_last_one_that_ended() {
+    let site = Site::new();
+    site.shell("mkdir docs; echo dump >docs/monday; echo 1 >docs/old");
+    site.back_up("");
+    site.shell("rm docs/old");
+    site.back_up("");
+    site.cut_run();
+    site.run("gc b").expect(0);
+    let result = site.run("restore whole . --with b").expect(0).expect_stderr(&["a later one was cut"]);
+    assert_eq!(site.files("whole"), "monday");
+    site.run("verify b").expect(0).expect_stderr(&["was cut"]);
+
+    let advice = result.stderr.split_once("add --at ").unwrap().1.split_whitespace().next().unwrap();
+    site.run(&format!("restore later . --with b --at {advice}")).expect(1).expect_stderr(&["tuesday"]);
+    ["note", "old"].iter().for_each(|name| drop(site.run(&format!("restore named {name} --with b")).expect(0)));
+    assert_eq!([site.files("later"), site.files("named")], ["note", "note old"]);
+
+    // An earlier release removes the mark when it receives data.
+    site.shell("mv b/.sync/tmp/run-* .");
+    site.run("restore unmarked . --with b").expect(1);
+    assert_eq!(site.files("unmarked"), "note");
+    site.shell("mv run-* b/.sync/tmp");
+    if can_remove_old_versions() {
+        site.run("gc b --keep 0s").expect(0);
+        site.run("restore expired . --with b").expect(1).expect_stderr(&["has expired"]);
+        assert_eq!(site.files("expired"), "note");
+    }
+    site.shell("rm docs/tuesday");
+    site.back_up("");
+    assert_eq!(site.run("restore next . --with b").expect(0).stderr, "");
+}
+
+#[test]
+fn files_of_a_cut_first_run_can_be_restored() {
+    let site = Site::new();
+    site.shell("mkdir docs");
+    site.cut_run();
+    site.run("restore out . --with b").expect(1).expect_stderr(&["tuesday"]);
+    assert_eq!(site.files("out"), "note");
+}
+
+#[test]
+fn run_with_a_clock_in_the_past_hides_no_other_and_at_names_its_choice() {
+    let site = Site::new();
+    site.shell("mkdir docs; echo 1 >docs/a");
+    site.back_up("");
+    site.shell("echo 2 >docs/a");
+    site.back_up("");
+    let (times, file) = (site.runs("b", 0), site.path("b/.sync/runs.jsonl"));
+    fs::write(&file, fs::read_to_string(&file).unwrap().replace(&times[1], "2001-02-03T04:05:06Z")).unwrap();
+    site.run(&format!("restore first . --with b --at {}", times[0])).expect(0).expect_stderr(&[&times[0][..19]]);
+    site.run("restore past . --with b --at 2001-02-03").expect(0).expect_stderr(&["run of 2001-02-03T04:05:06Z (UTC)"]);
+    site.run("restore last . --with b").expect(0);
+    assert_eq!(site.shell("cat first/a past/a last/a"), "1 2 2");
+}
+
+#[test]
+#[ignore = "slow"]
+fn file_that_vanishes_during_a_run_stays_in_that_run_unless_it_is_forgotten() {
+    let site = Site::new();
+    site.shell("mkdir -p docs/d docs/e docs/f; echo 1 >docs/d/a; echo 2 >docs/e/secret; echo 3 >docs/f/earlier");
+    site.back_up("");
+    site.shell("rm docs/f/earlier; echo 4 >docs/f/note; head -c 600000 /dev/urandom >docs/video");
+    let mut source = site.start("once docs --with b --send-only --rate 100KiB --keep 0s");
+    site.wait_for("b/f/note");
+    site.shell("mv docs/d docs/e/secret .");
+    site.run("wait docs").expect(0); // makes the source scan
+    assert!(source.wait_for_exit().success());
+    site.run("restore out . --with b").expect(0);
+    site.run("verify b").expect(0);
+    assert_eq!([site.files("b"), site.files("out")], ["f/note video", "d/a e/secret f/note video"]);
+    let first = site.runs("b", 0).pop().unwrap();
+
+    site.run("forget docs e/secret").expect(0);
+    site.back_up("");
+    site.run("restore next . --with b").expect(0);
+    site.run(&format!("restore again . --with b --at {first}")).expect(0);
+    assert_eq!([site.files("next"), site.files("again")], ["f/note video", "d/a f/note video"]);
+}

@@ -657,7 +657,7 @@ fn read<F: FileSystem>(disk: &F, path: &RelPath) -> io::Result<Option<Vec<u8>>> 
     Ok(Some(bytes))
 }
 
-pub(super) fn hash<F: FileSystem>(disk: &F, path: &RelPath, size: u64) -> io::Result<Manifest> {
+pub(crate) fn hash<F: FileSystem>(disk: &F, path: &RelPath, size: u64) -> io::Result<Manifest> {
     let (file, mut buffer) = (disk.open(path)?, vec![0; size.min(MAX_CHUNK.into()) as usize]);
     let mut hasher = FileHasher::new(size, &Manifest::default());
     while hasher.work(disk, &file, &mut buffer)? {}

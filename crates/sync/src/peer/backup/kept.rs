@@ -4,64 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use super::runs::{self, Run, State};
-use crate::folder::{Contents, Disk, FileSystem, IgnoreRules};
+use crate::folder::{Contents, Disk, IgnoreRules};
 use crate::merge::{ContentId, Entry, History, RelPath, WallTime};
 use crate::peer::device_names::format_time;
 use crate::peer::error::Error;
 use crate::peer::home::Home;
-use crate::sync::{expired_until, read_index};
-
-/// How much a file system may round a date, in nanoseconds.
-const ROUNDING: i64 = 2_000_000_000;
-
-/// The versions that the files of a directory have.
-pub(in crate::peer) struct Present {
-    /// The files of the index, sorted by path.
-    indexed: Vec<(RelPath, Entry)>,
-    /// The positions of the files that have changed since, and whose content another file has too.
-    changed: BTreeSet<usize>,
-}
-
-impl Present {
-    /// Read this before the log, so that the whole index is not in memory beside it.
-    pub(in crate::peer) fn read(disk: &Disk) -> io::Result<Self> {
-        let index = read_index(disk)?;
-        let mut contents: Vec<_> =
-            index.values().filter_map(|it| Some(it.on_disk().entry.content()?.prefix())).collect();
-        contents.sort_unstable();
-        let shared: BTreeSet<_> = contents.windows(2).filter(|pair| pair[0] == pair[1]).map(|pair| pair[0]).collect();
-        let mut present = Self { indexed: Vec::with_capacity(contents.len()), changed: BTreeSet::new() };
-        for (path, known) in index {
-            let Some(content) = known.on_disk().entry.content() else { continue };
-            if shared.contains(&content.prefix()) && !disk.stat(&path).is_ok_and(|stat| known.has_attributes(&stat)) {
-                present.changed.insert(present.indexed.len());
-            }
-            present.indexed.push((path, known.on_disk().entry.clone()));
-        }
-        Ok(present)
-    }
-
-    pub(in crate::peer) fn at(&self, path: &RelPath) -> Option<&Entry> {
-        self.indexed.binary_search_by_key(&path, |(path, _)| path).ok().map(|at| &self.indexed[at].1)
-    }
-
-    /// After a kill, the index can lack files of the log.
-    pub(in crate::peer) fn unindexed(&self, history: &History) -> Vec<(RelPath, Entry)> {
-        let logged = history.tree().iter().filter(|(path, _)| self.at(path).is_none());
-        logged.map(|(path, node)| (path.clone(), node.entry.clone())).collect()
-    }
-
-    /// Of the files with one content, the most probable one is read.
-    pub(in crate::peer) fn contents<'a>(
-        &self,
-        disk: &'a Disk,
-        unindexed: &[(RelPath, Entry)],
-    ) -> io::Result<Contents<'a, Disk>> {
-        let unchanged = (0..self.indexed.len()).filter(|at| !self.changed.contains(at));
-        let indexed = self.changed.iter().copied().chain(unchanged).map(|at| &self.indexed[at]);
-        Contents::new(disk, unindexed.iter().chain(indexed).map(|(path, entry)| (path, entry)))
-    }
-}
+use crate::sync::{Present, ROUNDING, expired_until};
 
 /// A version that a later event has replaced.
 struct Old {
@@ -82,24 +30,23 @@ fn old_versions<'a>(history: &'a History, runs: &'a [Run], rules: &'a IgnoreRule
         }
     }
     let mut ends = BTreeSet::new();
-    let mut behind = BTreeMap::<_, BTreeMap<_, _>>::new();
+    let (mut behind, mut holders) = (BTreeSet::new(), BTreeMap::<_, Vec<_>>::new());
     for (position, run) in runs.iter().enumerate() {
         let State::Stored { events, held, .. } = &run.state else { continue };
         ends.insert((*events, position));
         for (path, older) in held {
-            behind.entry(&path.0).or_default().insert(position, older.as_ref().and_then(|older| older.0.content()));
+            behind.insert((path.0.clone(), position));
+            holders.entry(older.as_ref().and_then(|older| older.0.content())).or_default().push(position);
         }
     }
     let forgotten = history.forgotten();
     history.events().enumerate().filter_map(move |(number, event)| {
         let (path, end) = (event.change.path, *replaced_at.get(&event.id)?);
         let Entry::File { content, size, .. } = event.change.entry? else { return None };
-        let behind = behind.get(&path);
         let logged = ends.range((number + 1, 0)..=(end, usize::MAX)).map(|(_, position)| *position);
-        let arrived = logged.filter(|position| behind.is_none_or(|runs| !runs.contains_key(position)));
-        let held = behind.into_iter().flatten().filter(|(_, older)| **older == Some(content));
+        let arrived = logged.filter(|position| !behind.contains(&(path.clone(), *position)));
         let is_ignored = rules.is_ignored(&path, false);
-        let all = arrived.chain(held.map(|(position, _)| *position));
+        let all = arrived.chain(holders.get(&Some(content)).into_iter().flatten().copied());
         let runs = all.filter(|position| !(is_ignored && runs[*position].lacks_ignored)).collect();
         (!forgotten.contains(&content)).then_some(Old { path, time: event.time, content, size, runs })
     })
@@ -129,10 +76,7 @@ pub(in crate::peer) fn faults(
 ) -> Result<Vec<(RelPath, String)>, Error> {
     let (runs, disk) = (runs::all(home)?, home.disk()?);
     let contents = open(&disk, history).map_err(home.read_error())?;
-    let is_due = |run: &usize| match (&runs[*run].state, expired_until(&disk)) {
-        (State::Stored { current_at, .. }, Some(expired)) => expired.0.saturating_add(ROUNDING) < current_at.0,
-        _ => false,
-    };
+    let is_due = |run: &usize| !may_have_expired(&disk, &runs[*run]);
     let mut intact = BTreeSet::new();
     let fault = |old: Old| {
         let what = match contents.has(old.content, old.size) {
@@ -149,7 +93,15 @@ pub(in crate::peer) fn faults(
     Ok(old_versions(history, &runs, rules).filter_map(fault).collect())
 }
 
-fn open<'a>(disk: &'a Disk, history: &History) -> io::Result<Contents<'a, Disk>> {
+/// Returns false if no limit has removed a version of `run`.
+pub(in crate::peer) fn may_have_expired(disk: &Disk, run: &Run) -> bool {
+    match (&run.state, expired_until(disk)) {
+        (State::Stored { current_at, .. }, Some(expired)) => expired.0.saturating_add(ROUNDING) >= current_at.0,
+        _ => true,
+    }
+}
+
+pub(in crate::peer) fn open<'a>(disk: &'a Disk, history: &History) -> io::Result<Contents<'a, Disk>> {
     let present = Present::read(disk)?;
-    present.contents(disk, &present.unindexed(history))
+    present.contents(disk, &present.unindexed(disk, history))
 }

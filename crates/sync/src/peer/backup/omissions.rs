@@ -5,7 +5,8 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use crate::merge::RelPath;
+use crate::merge::{RelPath, WallTime};
+use crate::peer::clock::wall_time;
 use crate::peer::error::Error;
 use crate::peer::home::{EDITOR_RULES, Home};
 use crate::sync::Walk;
@@ -67,13 +68,14 @@ pub(super) fn shortened(text: &str) -> &str {
 /// The result of one pass over a source or a backup.
 #[derive(Clone)]
 pub struct Census {
+    pub(in crate::peer) began: WallTime,
     pub(in crate::peer) walk: Walk,
     pub(in crate::peer) omissions: Omissions,
 }
 
 impl Census {
     pub(in crate::peer) fn of(home: &Home, pinned: &[String]) -> Result<Self, Error> {
-        let mut omissions = Omissions::default();
+        let (began, mut omissions) = (wall_time(), Omissions::default());
         let walk = Walk::of(&home.disk()?, pinned, |path, rule, file| {
             let is_default = file == Path::new(".git")
                 || file.ends_with(".sync/ignore") && EDITOR_RULES.lines().any(|it| it == rule);
@@ -84,6 +86,6 @@ impl Census {
             }
         });
         omissions.hash_of_rules = walk.hash_of_rules();
-        Ok(Self { walk, omissions })
+        Ok(Self { began, walk, omissions })
     }
 }

@@ -23,7 +23,7 @@ use crate::peer::home::Home;
 use crate::peer::paths::{Name, path_and_reason};
 use crate::peer::status::SyncStatus;
 use crate::peer::survey::Version;
-use crate::sync::{Engine, Keep, Pressure, RunState, begin_to_note_expiry};
+use crate::sync::{Engine, Held, Keep, Pressure, RunState, begin_to_note_expiry};
 use netbelt_base::helpers::counted;
 
 /// While files keep changing, the two sides are never in sync, and `sync-peer run` ends a run at this interval.
@@ -58,6 +58,8 @@ pub(in crate::peer) struct Recorder {
     peer: Option<DeviceId>,
     /// True if the other side accepts notes.
     takes_notes: bool,
+    /// True if the backup has recorded the run of `once` on this connection.
+    has_ended_run: bool,
     /// The warnings for the user of this side.
     pub(in crate::peer) warnings: Vec<String>,
     role: Role,
@@ -104,7 +106,13 @@ impl Recorder {
             }),
         };
         let ledger = Ledger::read(home)?;
-        Ok(Some(Self { home: home.clone(), ledger, peer: None, takes_notes: false, warnings: Vec::new(), role }))
+        let (home, warnings) = (home.clone(), Vec::new());
+        Ok(Some(Self { home, ledger, peer: None, takes_notes: false, has_ended_run: false, warnings, role }))
+    }
+
+    /// Returns true if further changes of `peer` belong to its next run. In the log, they would hide the last run from `restore`.
+    pub(in crate::peer) fn has_ended_run(&self, peer: DeviceId) -> bool {
+        self.has_ended_run && self.peer == Some(peer)
     }
 
     /// Until the next run begins, the runs stay that the last one has spared.
@@ -132,9 +140,9 @@ impl Recorder {
             }
             Role::Backup(_) if self.home.source().ok().flatten() != Some(peer.to_string()) => return,
             Role::Backup(warned_at) => {
-                (*warned_at, self.takes_notes) = Default::default();
+                (*warned_at, self.takes_notes, self.has_ended_run) = Default::default();
                 let spared = self.ledger.spared_by_next();
-                let present = RunState { events: engine.history().count(), older: Vec::new() };
+                let present = RunState { events: engine.history().count(), held: Held::new() };
                 engine.spare_runs(if spared.is_empty() { vec![present] } else { spared });
             }
         }
@@ -205,6 +213,7 @@ impl Recorder {
         }
         add_skipped(&mut run, status);
         if self.takes_notes {
+            run.vanished = engine.vanished().iter().cloned().map(Name).collect();
             return Note::End(run).send(engine, peer);
         }
         self.on_answer(Ok(run));
@@ -248,7 +257,7 @@ impl Recorder {
     }
 
     fn record(&mut self, engine: &mut Engine<Disk>, status: &SyncStatus, mut run: Run) -> Result<Note, Error> {
-        let mut held = Vec::new();
+        let mut held = Held::new();
         for (path, older) in engine.unreceived() {
             let why = engine.ignore_rules().0.why(&path, false);
             run.lacks_ignored |= why.is_some();
@@ -257,23 +266,28 @@ impl Recorder {
                     run.omissions.get_or_insert_default().add(&path, rule, "the backup's .sync/ignore");
                 }
                 Some(_) => {}
-                None => held.push((Name(path), older.map(Version))),
+                None => drop(held.insert(path, older)),
             }
         }
         add_skipped(&mut run, status);
         let is_continuous = run.is_continuous;
         run.is_complete &= !is_continuous || held.is_empty();
+        let is_listed = run.is_complete || held.len() <= MAX_HELD;
+        let vanished = std::mem::take(&mut run.vanished).into_iter().map(|Name(path)| path).collect();
         if !is_continuous {
+            let since = self.ledger.last_stored().map_or(0, |previous| previous.events);
+            engine.add_stand_ins(&mut held, since, &vanished).map_err(self.home.read_error())?;
             let flushed = match self.ledger.last.as_ref().filter(|last| !last.is_continuous).map(|last| &last.state) {
                 Some(State::Stored { current_at, .. }) => *current_at,
                 Some(_) | None => WallTime(i64::MIN),
             };
             engine.flush_store(flushed).map_err(cannot("flush", &self.home.root))?;
         }
-        let mut warnings = store(&self.home, &mut self.ledger, &run, engine.history().count(), held)?;
-        if is_continuous {
-            self.on_start(engine);
-        } else if let Err(error) = engine.clean_now() {
+        let state = is_listed.then(|| RunState { events: engine.history().count(), held });
+        let mut warnings = store(&self.home, &mut self.ledger, &run, state)?;
+        self.has_ended_run = !is_continuous;
+        self.on_start(engine);
+        if !is_continuous && let Err(error) = engine.clean_now() {
             warnings.push(format!("cannot remove old versions: {error}"));
         }
         warnings.extend(self.warnings_of_limits(engine, status));
@@ -313,24 +327,28 @@ fn add_skipped(run: &mut Run, status: &SyncStatus) {
     run.is_complete &= run.skipped.is_empty();
 }
 
-/// Records `run` in the backup, whose files must be durable. Returns the warnings for the user.
+/// Records `run` in the backup, whose files must be durable. Without `state`, the run is partial. Returns the warnings for the user.
 pub(in crate::peer) fn store(
     home: &Home,
     ledger: &mut Ledger,
     run: &Run,
-    events: usize,
-    held: Vec<(Name, Option<Version>)>,
+    state: Option<RunState>,
 ) -> Result<Vec<String>, Error> {
     let disk = home.disk()?;
     if ledger.last.is_none() {
         let _ = begin_to_note_expiry(&disk); // without it, `verify` takes each missing version for expired
     }
-    let current_at = disk.stat(&RelPath::private("index")).map_err(home.read_error())?.ctime;
-    let state = if run.is_complete || held.len() <= MAX_HELD {
+    let now = disk.stat(&RelPath::private("index")).map_err(home.read_error())?.ctime;
+    let state = state.map_or(State::Partial, |RunState { events, held }| {
+        // A stand-in has become an old version during the run.
+        let current_at = match ledger.last.as_ref().map(|last| &last.state) {
+            _ if held.values().all(Option::is_none) => now,
+            Some(State::Stored { current_at, .. }) => *current_at,
+            Some(_) | None => WallTime(i64::MIN),
+        };
+        let held = held.into_iter().map(|(path, entry)| (Name(path), entry.map(Version))).collect();
         State::Stored { events, held, current_at }
-    } else {
-        State::Partial
-    };
+    });
     let is_first = !run.is_continuous || !ledger.last.as_ref().is_some_and(|last| last.is_continuous);
     let mut warnings = ledger.append(home, Run { state, ..run.clone() })?;
     warnings.extend(is_first.then(|| warning_of_defaults(home)).flatten());

@@ -1,6 +1,9 @@
 //! The record of a backup's runs, in its `.sync/runs.jsonl`. The link keeps a copy for the commands on the source.
 //!
 //! The log says what the source has had, and a run says what the backup has stored.
+//!
+//! A run that is cut gets no record, but leaves a mark in `.sync/tmp`. Its name has the length of the file of runs, so the next record
+//! invalidates it. Earlier releases remove it, so the data that they receive is never taken for that of a cut run.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fs::{File, OpenOptions};
@@ -12,15 +15,15 @@ use netbelt_os::disk::flush;
 use serde::{Deserialize, Serialize};
 
 use super::omissions::Omissions;
-use crate::folder::{is_absent, is_full, reserve};
-use crate::merge::{History, Moment, WallTime};
+use crate::folder::{FileSystem, is_absent, is_full, reserve};
+use crate::merge::{History, Moment, RelPath, WallTime};
 use crate::peer::clock::{ago, wall_time};
 use crate::peer::device_names::format_time;
 use crate::peer::error::{Error, cannot};
 use crate::peer::home::Home;
 use crate::peer::paths::Name;
 use crate::peer::survey::Version;
-use crate::sync::RunState;
+use crate::sync::{RUN_MARK, RunState};
 
 pub(in crate::peer) const FILE: &str = "runs.jsonl";
 /// `sync-peer run` ends a run after each change, so the state of this long ago stands in for its previous run.
@@ -50,6 +53,9 @@ pub struct Run {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(in crate::peer) omissions: Option<Omissions>,
     pub(in crate::peer) state: State,
+    /// Only in the message that ends the run: the paths that were deleted, or moved, during the run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(in crate::peer) vanished: Vec<Name>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -58,7 +64,7 @@ pub(in crate::peer) enum State {
     Stored {
         /// The number of events in the log of the backup.
         events: usize,
-        /// The files whose last version had not arrived, each with the version that the backup had.
+        /// The files whose last version had not arrived, or that had vanished during the run, each with its stored version.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         held: Vec<(Name, Option<Version>)>,
         /// By the clock of the disk, the files of this run have become old versions only after this time.
@@ -93,13 +99,46 @@ impl Run {
             is_continuous: false,
             omissions,
             state,
+            vanished: Vec::new(),
         }
     }
 
-    fn stored(&self) -> Option<RunState> {
+    pub(in crate::peer) fn stored(&self) -> Option<RunState> {
         let State::Stored { events, held, .. } = &self.state else { return None };
-        Some(RunState { events: *events, older: held.iter().filter_map(|(_, it)| it.as_ref()?.0.content()).collect() })
+        let held = held.iter().map(|(Name(path), older)| (path.clone(), older.clone().map(|older| older.0)));
+        Some(RunState { events: *events, held: held.collect() })
     }
+
+    pub(in crate::peer) fn warn_if_skipped(&self) {
+        if !self.is_complete {
+            tracing::warn!("the run of {} has skipped files, which sync-peer runs lists", format_time(self.time));
+        }
+    }
+}
+
+fn mark(home: &Home) -> RelPath {
+    let length = home.file(FILE).metadata().map_or(0, |found| found.len());
+    RelPath::private(&format!("tmp/{RUN_MARK}{length}"))
+}
+
+/// Notes in the backup that a run begins whose source will report its end.
+pub(in crate::peer) fn begin(home: &Home) -> io::Result<()> {
+    let (disk, mark) = (home.disk().map_err(io::Error::other)?, mark(home));
+    let directory = mark.parent().unwrap_or_default();
+    if disk.find(&mark)?.is_some() {
+        return Ok(());
+    }
+    match disk.names(&directory)?.iter().find(|name| name.starts_with(RUN_MARK.as_bytes())) {
+        // A rename also works on a full disk.
+        Some(old) => disk.rename_over(&RelPath::private(&format!("tmp/{}", String::from_utf8_lossy(old))), &mark)?,
+        None => drop(disk.create(&mark)?),
+    }
+    disk.sync_directory(&directory)
+}
+
+/// Returns true if a run has begun after the last recorded one.
+pub(in crate::peer) fn is_cut(home: &Home) -> bool {
+    home.disk().is_ok_and(|disk| disk.stat(&mark(home)).is_ok())
 }
 
 /// Visits the records, the oldest first. Skips a line that a power failure or a full disk has cut.
@@ -121,21 +160,21 @@ pub fn all(home: &Home) -> Result<Vec<Run>, Error> {
     Ok(runs)
 }
 
-/// Replaces a time by the end of the last run that had begun by then, and returns that run. Without one, the log decides.
+/// Replaces a time by the end of the run that had begun last by then, and returns that run. Without one, the log decides.
 pub(in crate::peer) fn select(home: &Home, history: &History, moment: Moment) -> Result<(Moment, Option<Run>), Error> {
-    let mut last = None;
+    let mut last: Option<Run> = None;
     if let Moment::At(time) = moment
         && (home.is_link() || home.source()?.is_some())
     {
         for_each(home, |run| {
-            if run.time <= time && !matches!(run.state, State::Partial) {
+            // The clock of a source can go back, so the order of the records does not decide.
+            let is_later = last.as_ref().is_none_or(|last| last.time <= run.time);
+            if run.time <= time && is_later && !matches!(run.state, State::Partial) {
                 last = Some(run);
             }
         })?;
     }
-    if let Some(run) = last.as_ref().filter(|run| !run.is_complete) {
-        tracing::warn!("the run of {} has skipped files, which sync-peer runs lists", format_time(run.time));
-    }
+    last.iter().for_each(Run::warn_if_skipped);
     Ok(match last.as_ref().map(|run| &run.state) {
         Some(State::Stored { events, .. }) => {
             let next = history.events_from(*events).next();
@@ -167,11 +206,15 @@ impl Ledger {
         Ok(ledger)
     }
 
-    /// Returns the runs whose versions the next run must not remove early.
+    pub(super) fn last_stored(&self) -> Option<&RunState> {
+        self.recent.back().map(|(_, state)| state)
+    }
+
+    /// Returns the runs whose versions the next run must not remove early. The latest comes last.
     pub(super) fn spared_by_next(&self) -> Vec<RunState> {
-        let recent = self.recent.front().into_iter().chain(self.recent.back()).map(|(_, state)| state.clone());
-        let mut states: Vec<_> = recent.chain(self.last_success.as_ref().and_then(Run::stored)).collect();
-        states.dedup_by(|a, b| (a.events, &a.older) == (b.events, &b.older));
+        let recent = self.recent.front().map(|(_, state)| state).into_iter().chain(self.last_stored()).cloned();
+        let mut states: Vec<_> = self.last_success.iter().filter_map(Run::stored).chain(recent).collect();
+        states.dedup();
         states
     }
 
@@ -244,4 +287,55 @@ fn append_line(home: &Home, line: &str) -> io::Result<()> {
         let _ = File::open(directory).and_then(flush);
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn backup() -> (tempfile::TempDir, Home) {
+        let dir = tempfile::tempdir().unwrap();
+        let home = Home::init(dir.path(), None, false).unwrap();
+        std::fs::create_dir_all(home.file("tmp")).unwrap();
+        (dir, home)
+    }
+
+    fn append(home: &Home, events: usize, is_complete: bool) {
+        let state = State::Stored { events, held: Vec::new(), current_at: WallTime(0) };
+        let run = Run { state, is_complete, ..Run::new(home, wall_time(), String::new(), 0, None) };
+        Ledger::read(home).unwrap().append(home, run).unwrap();
+    }
+
+    #[test]
+    fn run_is_cut_from_its_start_until_any_record() {
+        let (_dir, home) = backup();
+        for events in 0..2 {
+            assert!(!is_cut(&home));
+            (0..2).for_each(|_| begin(&home).unwrap());
+            assert!(is_cut(&home));
+            append(&home, events, false);
+        }
+        assert_eq!(std::fs::read_dir(home.file("tmp")).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn limits_spare_the_last_success_and_end_with_the_last_run() {
+        let (_dir, home) = backup();
+        let spared = || Vec::from_iter(Ledger::read(&home).unwrap().spared_by_next().iter().map(|run| run.events));
+        for (events, is_complete, expected) in
+            [(1, true, &[1][..]), (2, false, &[1, 2]), (3, false, &[1, 3]), (4, true, &[4])]
+        {
+            append(&home, events, is_complete);
+            assert_eq!(spared(), expected);
+        }
+    }
+
+    #[test]
+    fn torn_record_hides_no_other() {
+        let (_dir, home) = backup();
+        append(&home, 1, true);
+        OpenOptions::new().append(true).open(home.file(FILE)).unwrap().write_all(b"{\"time\":").unwrap();
+        append(&home, 2, true);
+        assert_eq!(Vec::from_iter(all(&home).unwrap().iter().map(|run| run.stored().unwrap().events)), [1, 2]);
+    }
 }

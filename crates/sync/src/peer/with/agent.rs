@@ -23,7 +23,7 @@ use super::{AGENT, meeting, queries, target};
 use crate::merge::DeviceId;
 use crate::peer::add_rules::{pin, pinned, put_on_standby, standby};
 use crate::peer::backup::omissions::Census;
-use crate::peer::backup::runs::Ledger;
+use crate::peer::backup::runs::{self, Ledger};
 use crate::peer::compare::Direction;
 use crate::peer::control::{self, START_TIMEOUT};
 use crate::peer::engine::{Config, Event};
@@ -166,6 +166,7 @@ async fn set_up(Stdio { input, output }: &mut Stdio) -> Result<Call, Error> {
             version: AGENT.version.to_owned(),
             answers_queries: true,
             separates_links: true,
+            names_runs: true,
         },
     )
     .await
@@ -190,8 +191,9 @@ async fn set_up(Stdio { input, output }: &mut Stdio) -> Result<Call, Error> {
         };
         let answered = match query {
             Query::Compare { rules } => queries::compare(&root, &rules, input, output).await,
-            Query::Retrieve { path: Name(path), at, reverted, with_parents } => {
-                queries::retrieve(&root, &Selection { path, at, reverted }, with_parents, input, output).await
+            Query::Retrieve { path: Name(path), at, reverted, with_parents, with_run } => {
+                let extras = queries::Extras { parents: with_parents, run: with_run };
+                queries::retrieve(&root, &Selection { path, at, reverted }, extras, input, output).await
             }
             Query::AtRest { settings } => {
                 let (found, record) = queries::at_rest(Home::open(&root)?, settings).await?;
@@ -219,6 +221,8 @@ async fn set_up(Stdio { input, output }: &mut Stdio) -> Result<Call, Error> {
         home.set_source(Some(id.clone()))?;
         if settings.limits.is_none() || side.has_old_process {
             Ledger::read(&home)?.suspend(&home)?;
+        } else if side.last_run.is_some() {
+            let _ = runs::begin(&home); // without the mark, `restore` reads the head of the log
         }
     }
     meeting::apply(&home, &local_rules, &losers)?;

@@ -44,6 +44,9 @@ pub(super) struct Greeting {
     /// False before 0.5.0. Such an agent has no rules on standby, no `--include` and no record of runs.
     #[serde(default)]
     pub(super) separates_links: bool,
+    /// False before 0.6.0. Such an agent ignores `with_run` in `Query::Retrieve`.
+    #[serde(default)]
+    pub(super) names_runs: bool,
 }
 
 #[derive(Deserialize)]
@@ -67,6 +70,9 @@ pub(super) enum Query {
         /// Also asks for the directories above the path.
         #[serde(default)]
         with_parents: bool,
+        /// Also asks for the time of the chosen run, which then comes first.
+        #[serde(default)]
+        with_run: bool,
     },
     /// The agent sets a list of paths aside at its start.
     SetAside,

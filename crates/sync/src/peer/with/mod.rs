@@ -5,7 +5,7 @@
 //! - `messages` has the JSON lines that both exchange before the usual handshake. The path is in them, so no shell ever sees it.
 //! - `side` decides whether two directories belong together before either is changed, and sets them up.
 //! - `meeting` compares their files before the first synchronisation, and `retrieve` copies old versions out of the other directory. Both
-//!   send `queries`, which the agent answers without an engine.
+//!   send `queries`, which the agent answers without an engine. `selection` finds the versions for a restore.
 //!
 //! The agent logs to stderr. At the end of its input, it closes its engine, and its exit code is the result.
 
@@ -17,6 +17,7 @@ mod messages;
 mod partner;
 mod queries;
 mod retrieve;
+mod selection;
 mod side;
 mod target;
 

@@ -9,12 +9,13 @@ use std::path::Path;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::timeout;
 
-use super::messages::{LONG_TIMEOUT, Query, QueryError, in_thread, receive_list, send, send_list};
+use super::messages::{LONG_TIMEOUT, Query, QueryError, in_thread, receive_list, receive_within, send, send_list};
 use super::side;
 use crate::folder::{Disk, FileSystem, Hasher, IgnoreRules, Kind, MAX_CHUNK, Stat, is_absent};
-use crate::merge::{ContentId, Entry, MAX_NAME, RelPath};
+use crate::merge::{ContentId, Entry, MAX_NAME, RelPath, WallTime};
 use crate::peer::add_rules::pinned;
 use crate::peer::backup::link::Link;
+use crate::peer::device_names::format_time;
 use crate::peer::error::cannot;
 use crate::peer::past::size_of;
 use crate::peer::paths::Name;
@@ -66,10 +67,16 @@ pub(super) async fn retrieve(
     ssh: &mut Ssh,
     (root, mode): (&Path, Option<u32>),
     Selection { path, at, reverted }: Selection,
+    with_run: bool,
     mut report: impl FnMut(&RelPath, Outcome),
 ) -> Result<(), QueryError> {
     let (to, from) = (&mut ssh.input, &mut ssh.output.0);
-    send(to, &Query::Retrieve { path: Name(path.clone()), at, reverted, with_parents: true }).await?;
+    let has_moment = at.is_some();
+    send(to, &Query::Retrieve { path: Name(path.clone()), at, reverted, with_parents: true, with_run }).await?;
+    let run: Option<WallTime> = if with_run { receive_within(LONG_TIMEOUT, from).await? } else { None };
+    if let Some(time) = run.filter(|_| has_moment) {
+        tracing::info!("restoring the run of {} (UTC)", format_time(time));
+    }
     let versions: Vec<(Name, Version)> = receive_list(from).await?;
     let outdated: Vec<Name> = receive_list(from).await?;
     let is_selected = |(Name(at), Version(entry)): &(Name, Version)| {

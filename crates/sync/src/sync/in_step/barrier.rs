@@ -10,11 +10,12 @@
 //! | `Asking` | waits for `Mark::Reached` | |
 //! | `Installing` | installs all events that it has, and flushes | the same, and then sends `Mark::Reached` |
 //!
-//! Each stage covers only the work that was pending at its start, so later changes cannot prolong it.
+//! Each stage covers only the work that was pending at its start, so later changes cannot prolong it. But a move must not make
+//! a peer lose a file: `Installing` follows an awaited content to its new path, and a round with a deletion is repeated.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::merge::{RelPath, WallTime};
+use crate::merge::{ContentId, RelPath, WallTime};
 use crate::sync::index::Stamp;
 use netbelt_protocols::protocol::Time;
 
@@ -57,14 +58,15 @@ pub(in crate::sync) struct Barriers {
     /// Numbers of the last call that waits for the peer, and of the last call that has passed a barrier.
     pub(super) requested: u64,
     pub(super) passed: u64,
-    /// This engine's round, with the last call that it covers.
-    pub(super) own: Option<(u64, Round)>,
+    pub(super) own: Option<OwnRound>,
     /// Number of this engine's last round.
     pub(super) rounds: u64,
     /// The end of the last round, if it found files that cannot be synchronised.
     pub(super) failed_at: Option<Time>,
     /// Number of such rounds since the last call.
     pub(super) failures: u32,
+    /// Number of rounds since the last call that were repeated because of a deletion.
+    pub(super) repeats: u32,
     pub(super) theirs: Option<Round>,
     /// The peer's last request to scan, until the peer has learnt of a later write.
     pub(super) question: Option<(u64, CallTime)>,
@@ -78,7 +80,7 @@ impl Barriers {
 
     /// Makes the rounds that are still reading include the changes that the next scan finds.
     pub(in crate::sync) fn read_again(&mut self) {
-        for round in self.own.iter_mut().map(|(_, round)| round).chain(&mut self.theirs) {
+        for round in self.own.iter_mut().map(|own| &mut own.round).chain(&mut self.theirs) {
             if let Stage::Reading(changes) = &mut round.stage {
                 changes.0 = None;
             }
@@ -86,13 +88,21 @@ impl Barriers {
     }
 
     pub(super) fn on_reached(&mut self, number: u64, is_complete: bool) {
-        if let Some((_, round)) = &mut self.own
+        if let Some(OwnRound { round, .. }) = &mut self.own
             && round.number == number
             && matches!(round.stage, Stage::Asking)
         {
             round.on_answer(is_complete);
         }
     }
+}
+
+pub(super) struct OwnRound {
+    /// The last call that the round covers.
+    pub(super) call: u64,
+    /// The value of `Shared::deletions` at its start.
+    pub(super) deletions: usize,
+    pub(super) round: Round,
 }
 
 pub(super) struct Round {
@@ -120,8 +130,13 @@ pub(super) enum Stage {
     /// The peer must get this many batches of the log.
     Sending(usize),
     Asking,
-    /// The paths that are left, once they are listed.
-    Installing(Option<Vec<RelPath>>),
+    Installing(Option<Awaited>),
+}
+
+/// The installs that were pending at the start of the last stage.
+pub(super) struct Awaited {
+    pub(super) left: Vec<RelPath>,
+    pub(super) contents: BTreeSet<ContentId>,
 }
 
 /// The local changes that were pending at the end of a scan, once they are listed.

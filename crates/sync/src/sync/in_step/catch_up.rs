@@ -4,7 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use super::agreement::{Mark, Scan};
-use super::barrier::{CallTime, EarlierChange, EarlierChanges, Obstacle, Round, Stage};
+use super::barrier::{Awaited, CallTime, EarlierChange, EarlierChanges, Obstacle, OwnRound, Round, Stage};
 use crate::folder::FileSystem;
 use crate::merge::{DeviceId, RelPath};
 use crate::sync::index::Stamp;
@@ -12,6 +12,7 @@ use crate::sync::pending::Goal;
 use crate::sync::scan::scanner::Hashing;
 use crate::sync::transfer::peer::Peer;
 use crate::sync::{Engine, Work};
+use netbelt_protocols::mutant;
 use netbelt_protocols::protocol::Time;
 
 /// Pause after a round that found files which cannot be synchronised.
@@ -20,6 +21,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 const FAILURE_LIFETIME: Duration = Duration::from_secs(2);
 /// After this many such rounds, the result counts for good, because a large file that keeps changing makes each round long.
 const MAX_FAILURES: u32 = 3;
+/// A file that was moved and edited looks deleted, and its new path comes later. The limit ends a wait among short-lived files.
+const MAX_REPEATS: u32 = 2;
 /// A round gives up on a file that has changed during this many reads.
 const MAX_READS: u32 = 4;
 
@@ -40,7 +43,7 @@ impl<F: FileSystem> Engine<F> {
         }
         self.calls.since.get_or_insert(CallTime::NEXT_STEP);
         if let Some(peer) = self.shared.peers.get_mut(&peer) {
-            (peer.barriers.requested, peer.barriers.failures) = (self.calls.count, 0);
+            (peer.barriers.requested, peer.barriers.failures, peer.barriers.repeats) = (self.calls.count, 0, 0);
         }
         self.ask(peer, Scan::All);
     }
@@ -124,24 +127,30 @@ impl<F: FileSystem> Engine<F> {
     fn advance_own_round(&mut self, id: DeviceId) -> io::Result<()> {
         let (now, rules_version, is_overtaken) =
             (self.shared.clock.now, self.shared.rules.version(), self.calls.is_overtaken);
+        let deletions = self.shared.deletions;
         let barriers = &mut self.peer(id).barriers;
         let is_due = is_overtaken
             && barriers.passed < barriers.requested
             && barriers.failed_at.is_none_or(|at| now >= at + RETRY_DELAY);
-        let (call, mut round) = match barriers.own.take() {
-            Some((call, round)) if round.rules_version == rules_version => (call, round),
+        let mut own = match barriers.own.take() {
+            Some(own) if own.round.rules_version == rules_version => own,
             Some(_) | None if is_due => {
                 barriers.rounds += 1;
-                (barriers.requested, Round::new(barriers.rounds, rules_version))
+                OwnRound { call: barriers.requested, deletions, round: Round::new(barriers.rounds, rules_version) }
             }
             Some(_) | None => return Ok(()),
         };
-        let has_ended = self.advance_round(id, &mut round, Role::Asks)?;
+        let has_ended = self.advance_round(id, &mut own.round, Role::Asks)?;
         let barriers = &mut self.peer(id).barriers;
         if !has_ended {
-            barriers.own = Some((call, round));
-        } else if round.is_complete {
-            (barriers.passed, barriers.failed_at) = (call, None);
+            barriers.own = Some(own);
+        } else if own.round.is_complete {
+            barriers.failed_at = None;
+            if own.deletions != deletions && barriers.repeats < MAX_REPEATS && !mutant!("sync_wait_loses_moved_file") {
+                barriers.repeats += 1;
+            } else {
+                barriers.passed = own.call;
+            }
             return self.advance_own_round(id); // a later call needs its own round
         } else {
             (barriers.failed_at, barriers.failures) = (Some(now), barriers.failures + 1);
@@ -193,8 +202,8 @@ impl<F: FileSystem> Engine<F> {
                 Stage::Asking if self.is_incomplete(&self.shared.peers[&id]) => round.on_answer(false),
                 Stage::Asking => return Ok(false),
                 Stage::Installing(None) if !self.shared.drops_events() && self.on_scanned_peer() => return Ok(false),
-                Stage::Installing(left) => {
-                    let Some(is_installed) = self.install_earlier(left) else { return Ok(false) };
+                Stage::Installing(awaited) => {
+                    let Some(is_installed) = self.install_earlier(awaited) else { return Ok(false) };
                     if self.make_room_at_once()? {
                         return Ok(false);
                     }
@@ -271,19 +280,30 @@ impl<F: FileSystem> Engine<F> {
         self.shared.index.get(path)?.stamp
     }
 
-    /// Returns whether all of `left` are installed, or `None` while some can still make progress.
-    fn install_earlier(&mut self, left: &mut Option<Vec<RelPath>>) -> Option<bool> {
-        if left.is_none() && !self.shared.todo.has_moves() {
-            self.queue_tree_changes();
-            *left = Some(self.shared.todo.wanted().iter().cloned().collect());
+    /// Returns whether all of `awaited` are installed, or `None` while some can still make progress.
+    fn install_earlier(&mut self, awaited: &mut Option<Awaited>) -> Option<bool> {
+        if self.shared.todo.has_moves() {
+            return None;
         }
-        let (left, shared) = (left.as_mut()?, &self.shared);
+        self.queue_tree_changes();
+        let (shared, wanted) = (&self.shared, self.shared.todo.wanted());
+        let content_of = |path: &RelPath| shared.history.tree().at(path)?.entry.content();
+        let Awaited { left, contents } = awaited.get_or_insert_with(|| Awaited {
+            left: wanted.iter().cloned().collect(),
+            contents: wanted.iter().filter_map(content_of).collect(),
+        });
         let is_installed =
             |path: &RelPath| !shared.todo.is_wanted(path) || shared.index.matches(shared.history.tree(), path);
         while left.pop_if(|path| is_installed(path)).is_some() {}
+        if left.is_empty() && !mutant!("sync_wait_loses_moved_file") {
+            let has_moved_to = |path: &&RelPath| {
+                content_of(path)
+                    .is_some_and(|it| contents.contains(&it) && shared.index.with_content(it).next().is_none())
+            };
+            left.extend(wanted.iter().filter(has_moved_to).cloned());
+        }
         let is_lacking = |path: &RelPath| {
-            let content = shared.history.tree().at(path).and_then(|node| node.entry.content());
-            content.is_some_and(|content| {
+            content_of(path).is_some_and(|content| {
                 self.fetches.waits_for(content) && shared.peers.values().all(|peer| peer.lacks(&content))
             })
         };

@@ -17,6 +17,9 @@ use crate::folder::{FileSystem, Kind, Stat, WHOLE, is_absent};
 use crate::merge::{Change, Entry, Event, OnDisk, Recall, RelPath};
 use netbelt_protocols::mutant;
 
+/// The start of the name of a temporary file that marks an unfinished run of a backup, and so outlasts the engine.
+pub(crate) const RUN_MARK: &str = "run-";
+
 /// Rescues a user's file that a crash left in the temporary directory. If its content was already published, the file is saved as an old
 /// version. Otherwise the file holds an unpublished change, and is renamed to `rescued-N`.
 fn rescue<F: FileSystem>(shared: &mut Shared<F>, aside: &RelPath) -> io::Result<()> {
@@ -53,7 +56,7 @@ pub(super) fn sweep_temps<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<(
                     && shared.index.get(path).is_none_or(|known| !known.on_disk.entry.is_alike(&node.entry))
             })
         };
-        if !text.parse().is_ok_and(is_needed) {
+        if !text.starts_with(RUN_MARK) && !text.parse().is_ok_and(is_needed) {
             let path = RelPath::private(&format!("tmp/{text}"));
             let removal = match stat.kind {
                 Kind::Directory if text.starts_with('t') => new_directory::remove_tree(&shared.disk, &path),

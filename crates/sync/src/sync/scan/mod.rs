@@ -1,7 +1,7 @@
 //! Finds local changes. This file turns reports of changes into scans, and polls the directories from which no reports come.
 //!
 //! - `scanner`, `missing` and `renames` compare the disk with the index, and `fingerprint` spares them unchanged directories.
-//! - `searches` repeats an unwatched scan if paths may have moved during it.
+//! - `searches` repeats an unwatched scan if paths may have moved during it, and `vanished` lists those that may have escaped.
 //! - `new_files` and `fillings` delay the new files that may turn out to be ignored.
 //! - `deletions` and `guard` hold a mass deletion until the user confirms it.
 
@@ -14,6 +14,7 @@ mod new_files;
 mod renames;
 pub(super) mod scanner;
 mod searches;
+pub(super) mod vanished;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -117,6 +118,17 @@ impl<F: FileSystem> Engine<F> {
             self.shared.todo.ensure_check(path, Check::at(self.shared.clock.now, Writer::Unknown));
         }
         self.polling.directories = directories;
+    }
+
+    /// Makes the engine the source of one run, whose first look at the disk was at the time `began`.
+    pub(crate) fn begin_run(&mut self, began: WallTime) {
+        self.polling.searches = Searches::new(began);
+        self.shared.vanished.since = Some(began);
+    }
+
+    /// Returns the tops of the deleted trees that may have existed at the start of the run.
+    pub(crate) const fn vanished(&self) -> &BTreeSet<RelPath> {
+        &self.shared.vanished.paths
     }
 
     /// Returns what [`Self::set_unwatched`] has set.

@@ -1,13 +1,14 @@
 //! Looks for paths that move during an unwatched scan.
 //!
 //! Such a path can land in a directory that was already listed, and `once` would then end with only its deletion. So a path that has
-//! vanished recently counts as deleted only after a further scan.
+//! vanished recently counts as deleted only after a further scan. So does any deletion if a directory has changed during the first scan,
+//! because the file may have moved there earlier, and on again.
 
 use std::collections::BTreeSet;
 
 use super::scanner::TIMESTAMP_GRANULARITY;
 use crate::folder::FileSystem;
-use crate::merge::{RelPath, WallTime};
+use crate::merge::{Entry, RelPath, WallTime};
 use crate::sync::shared::Shared;
 use crate::sync::todo::Check;
 
@@ -23,6 +24,8 @@ pub(super) struct Searches {
     pub(super) postponed: BTreeSet<RelPath>,
     /// The further scans since the last full scan or `status`.
     pub(super) count: u32,
+    /// Whether any directory has changed since `seen_until`, once a deletion has asked.
+    is_busy: Option<bool>,
 }
 
 /// What a missing path needs before it counts as deleted.
@@ -35,18 +38,19 @@ pub(super) enum Need {
 }
 
 impl Searches {
-    pub(super) const fn new(now: WallTime) -> Self {
-        Self { seen_until: settled_before(now), missed: BTreeSet::new(), postponed: BTreeSet::new(), count: 0 }
+    pub(super) fn new(now: WallTime) -> Self {
+        let (missed, postponed) = (BTreeSet::new(), BTreeSet::new());
+        Self { seen_until: settled_before(now), missed, postponed, count: 0, is_busy: None }
     }
 
     pub(super) fn restart(&mut self) {
-        self.count = 0;
+        (self.count, self.is_busy) = (0, None);
         self.missed.clear();
     }
 
     /// Notes that a scan of the unwatched directories begins, which finds all that has moved so far.
     pub(super) fn on_poll(&mut self, shared: &Shared<impl FileSystem>) {
-        self.seen_until = settled_before(shared.clock.wall);
+        (self.seen_until, self.is_busy) = (settled_before(shared.clock.wall), None);
         self.missed.append(&mut self.postponed);
         self.missed.retain(|path| shared.index.get(path).is_some());
         self.missed.extend(shared.todo.checks().keys().cloned());
@@ -67,8 +71,13 @@ impl Searches {
         }
         let existing = |at: RelPath| Some((shared.disk.find(&at).ok()??.ctime, at));
         let changed = path.ancestors().find_map(existing).filter(|(ctime, _)| *ctime > self.seen_until);
-        let Some((_, directory)) = changed else { return Need::Nothing };
         let is_published = known.is_some();
+        let Some((_, directory)) = changed else {
+            let may_have_escaped = is_published
+                && self.count == 0
+                && *self.is_busy.get_or_insert_with(|| has_changed_directory(shared, self.seen_until));
+            return if may_have_escaped { Need::Search } else { Need::Nothing };
+        };
         let is_temporary = !is_published && path.is_in(&directory);
         // A recovery must see all lost files, or they would count as deleted later.
         let is_deletion = is_polled && is_published && !shared.todo.is_wanted(path) && !shared.recovery.is_active();
@@ -89,6 +98,14 @@ impl Searches {
         }
         Need::Nothing
     }
+}
+
+fn has_changed_directory(shared: &Shared<impl FileSystem>, since: WallTime) -> bool {
+    let root = RelPath::root();
+    let indexed = shared.index.range(&root).map(|(path, known)| (path, Some(&known.on_disk.entry)));
+    let new = shared.todo.unpublished().iter().map(|(path, found)| (path, found.entry.as_ref()));
+    let directories = indexed.chain(new).filter(|(_, entry)| entry.is_some_and(Entry::is_directory));
+    directories.map(|(path, _)| path).chain([&root]).any(|path| shared.disk.stat(path).is_ok_and(|it| it.ctime > since))
 }
 
 /// Returns a time that no change after `now` can get from the file system.

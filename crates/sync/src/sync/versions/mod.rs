@@ -3,18 +3,21 @@
 //! - `keep_copies` and `copies` keep copies of the current files, which later become old versions.
 //! - `restore` and `restorer` bring a version back, and `forget` erases it. `late` tracks the writes to replaced files.
 //! - `room` and `space` make room on a full disk.
-//! - `backup` and `retention` describe and protect the runs of a backup.
+//! - `backup` and `stand_ins` find the files of a backup's `run`, `retention` protects them, and `present` finds their contents.
 
 mod backup;
 pub(super) mod copies;
 mod forget;
 pub(super) mod keep_copies;
 pub(super) mod late;
+pub(super) mod present;
 mod restore;
 pub(super) mod restorer;
 pub(super) mod retention;
 mod room;
+pub(super) mod run;
 pub(super) mod space;
+mod stand_ins;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -26,7 +29,8 @@ use crate::folder::{FileSystem, Inventory, Item};
 use crate::merge::{ContentId, Recall, RelPath, WallTime};
 use netbelt_protocols::protocol::Time;
 use restorer::Restore;
-use retention::{Pressure, RunState, note_expiry};
+use retention::{Pressure, Retention, note_expiry};
+use run::RunState;
 use space::Shortage;
 
 /// Maximum number of old versions that are removed before other work can run.
@@ -297,7 +301,8 @@ impl<F: FileSystem> Engine<F> {
         let late = self.shared.late.changes.iter().filter_map(|change| change.entry.as_ref()?.content());
         let written = self.shared.late.suspects.iter().copied().chain(late);
         let tree = tree.filter_map(|(_, node)| node.entry.content());
-        let needed: BTreeSet<_> = tree.chain(restores).chain(written).chain(spared.iter().copied()).collect();
+        let current = tree.chain(self.retention.iter().flat_map(Retention::stand_ins));
+        let needed: BTreeSet<_> = current.chain(restores).chain(written).chain(spared.iter().copied()).collect();
         let is_in_tree =
             |content| needed.contains(&content) || self.shared.index.with_content(content).next().is_some();
         inventory.garbage(&self.shared.disk, &self.shared.store, since, keep.bytes, &needed, is_in_tree)

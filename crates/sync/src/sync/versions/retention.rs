@@ -3,18 +3,12 @@
 use std::collections::BTreeSet;
 use std::io;
 
+use super::run::RunState;
 use crate::folder::{FileSystem, Item};
 use crate::merge::{ContentId, History, RelPath, WallTime};
 
 /// The date of this empty file is that of the newest item that was removed. A date can be written to a full disk.
 const EXPIRED: &str = "expired";
-
-/// The files of one run: those of the first `events` events, and older ones in place of those that had not arrived.
-#[derive(Clone)]
-pub(crate) struct RunState {
-    pub(crate) events: usize,
-    pub(crate) older: Vec<ContentId>,
-}
 
 /// The effects of the size limit and of a full disk, in bytes.
 #[derive(Default)]
@@ -29,6 +23,7 @@ pub(crate) struct Pressure {
 
 #[derive(Default)]
 pub(in crate::sync) struct Retention {
+    /// The latest run comes last.
     pub(super) runs: Vec<RunState>,
     pub(super) pressure: Pressure,
 }
@@ -37,14 +32,19 @@ impl Retention {
     /// Returns the contents of the runs that later events have replaced. `history` must be whole.
     pub(super) fn contents(&self, history: &History) -> BTreeSet<ContentId> {
         let mut contents = BTreeSet::new();
-        for RunState { events, older } in &self.runs {
+        for run @ RunState { events, .. } in &self.runs {
             let later: BTreeSet<_> = history.events_from(*events).map(|event| event.id).collect();
             let replaced = history.events_from(*events).flat_map(|event| event.change.replaces);
             let replaced = replaced.filter(|id| !later.contains(id));
             contents.extend(replaced.filter_map(|id| history.get(&id)?.change.entry?.content()));
-            contents.extend(older);
+            contents.extend(run.held_contents());
         }
         contents
+    }
+
+    /// Returns the contents that the last run has in place of newer ones. No limit applies to them, because they are its current files.
+    pub(super) fn stand_ins(&self) -> impl Iterator<Item = ContentId> {
+        self.runs.last().into_iter().flat_map(RunState::held_contents)
     }
 }
 

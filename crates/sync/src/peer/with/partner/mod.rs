@@ -59,6 +59,8 @@ pub struct Partner {
     answers_queries: bool,
     /// False if it was of a release before 0.5.0.
     separates_links: bool,
+    /// False if it was of a release before 0.6.0.
+    names_runs: bool,
     /// `None` if the directory is on this machine.
     login: Option<Login>,
     on_stderr: OnStderr,
@@ -120,6 +122,7 @@ impl Partner {
             has_started: false,
             answers_queries: true,
             separates_links: true,
+            names_runs: true,
             login,
             on_stderr,
             stderr,
@@ -196,8 +199,8 @@ impl Partner {
             return Err(Mismatch::Unusable { place: self.target.to_string(), why, is_here: false }.into());
         }
         self.require_queries("restore files")?;
-        let done =
-            retrieve(&mut ssh, (&self.dir, sides.there.source_mode.or(sides.there.mode)), selection, report).await;
+        let mode = sides.there.source_mode.or(sides.there.mode);
+        let done = retrieve(&mut ssh, (&self.dir, mode), selection, self.names_runs, report).await;
         self.answered(ssh, done).await?.0.close().await;
         Ok(())
     }
@@ -461,7 +464,7 @@ impl Partner {
             return Err(login.other_version(format!("version {}", greeting.version)).into());
         }
         self.answers_queries = greeting.answers_queries;
-        self.separates_links = greeting.separates_links;
+        (self.separates_links, self.names_runs) = (greeting.separates_links, greeting.names_runs);
         Ok(ssh)
     }
 

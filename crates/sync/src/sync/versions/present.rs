@@ -1,0 +1,80 @@
+//! Finds the contents of a directory without an engine.
+
+use std::collections::BTreeSet;
+use std::io;
+
+use crate::folder::{Contents, FileSystem, Stat, hash};
+use crate::merge::{Entry, History, RelPath};
+use crate::sync::index::peek::read_index;
+
+/// How much a file system may round a date, in nanoseconds.
+pub(crate) const ROUNDING: i64 = 2_000_000_000;
+
+/// The versions that the files of a directory have.
+pub(crate) struct Present {
+    /// The files of the index, sorted by path.
+    indexed: Vec<(RelPath, Entry)>,
+    /// The positions of the files that have changed since, and whose content another file has too.
+    changed: BTreeSet<usize>,
+}
+
+impl Present {
+    /// Read this before the log, so that the whole index is not in memory beside it.
+    pub(crate) fn read(disk: &impl FileSystem) -> io::Result<Self> {
+        let index = read_index(disk)?;
+        let mut contents: Vec<_> =
+            index.values().filter_map(|it| Some(it.on_disk().entry.content()?.prefix())).collect();
+        contents.sort_unstable();
+        let shared: BTreeSet<_> = contents.windows(2).filter(|pair| pair[0] == pair[1]).map(|pair| pair[0]).collect();
+        let mut present = Self { indexed: Vec::with_capacity(contents.len()), changed: BTreeSet::new() };
+        for (path, known) in index {
+            let Some(content) = known.on_disk().entry.content() else { continue };
+            if shared.contains(&content.prefix()) && !disk.stat(&path).is_ok_and(|stat| known.has_attributes(&stat)) {
+                present.changed.insert(present.indexed.len());
+            }
+            present.indexed.push((path, known.on_disk().entry.clone()));
+        }
+        Ok(present)
+    }
+
+    pub(crate) fn at(&self, path: &RelPath) -> Option<&Entry> {
+        self.indexed.binary_search_by_key(&path, |(path, _)| path).ok().map(|at| &self.indexed[at].1)
+    }
+
+    /// Returns the files that a kill has kept out of the index: those that were just installed or moved, and those that were set aside.
+    pub(crate) fn unindexed(&self, disk: &impl FileSystem, history: &History) -> Vec<(RelPath, Entry)> {
+        let is_installed = |path: &RelPath, entry: &Entry| {
+            let Entry::File { size, mtime, .. } = *entry else { return false };
+            let is_it = |found: Stat| found.size == size && found.mtime.0.abs_diff(mtime.0) <= ROUNDING.unsigned_abs();
+            // An edit can keep both size and date.
+            let has_replaced = |known: &Entry| {
+                !known.is_alike(entry)
+                    && disk.stat(path).is_ok_and(is_it)
+                    && read(disk, path).is_some_and(|found| found.is_alike(entry))
+            };
+            self.at(path).map_or_else(|| disk.stat(path).is_ok_and(is_it), has_replaced)
+        };
+        let installed = history.tree().iter().filter(|(path, node)| is_installed(path, &node.entry));
+        let tmp = RelPath::private("tmp");
+        let aside = disk.names(&tmp).unwrap_or_default().into_iter().filter(|name| name.starts_with(b"x"));
+        let aside = aside.map(|name| tmp.with_suffix(&[b"/", &name[..]].concat()));
+        let aside = aside.filter_map(|path| Some((path.clone(), read(disk, &path)?)));
+        installed.map(|(path, node)| (path.clone(), node.entry.clone())).chain(aside).collect()
+    }
+
+    /// Of the files with one content, the most probable one is read.
+    pub(crate) fn contents<'a, F: FileSystem>(
+        &self,
+        disk: &'a F,
+        unindexed: &[(RelPath, Entry)],
+    ) -> io::Result<Contents<'a, F>> {
+        let unchanged = (0..self.indexed.len()).filter(|at| !self.changed.contains(at));
+        let indexed = self.changed.iter().copied().chain(unchanged).map(|at| &self.indexed[at]);
+        Contents::new(disk, indexed.chain(unindexed).map(|(path, entry)| (path, entry)))
+    }
+}
+
+fn read(disk: &impl FileSystem, path: &RelPath) -> Option<Entry> {
+    let Stat { size, mode, mtime, .. } = disk.stat(path).ok()?;
+    Some(Entry::File { content: hash(disk, path, size).ok()?.content(), size, mode, mtime })
+}
