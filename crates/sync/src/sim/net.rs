@@ -25,6 +25,8 @@ const LIVELOCK_STEPS: u64 = 20_000;
 const PACK_THRESHOLD: u64 = 4 << 10;
 /// The maximum number of messages that a peer sends to another peer in one step.
 const MAX_MESSAGES_PER_STEP: usize = 20;
+/// A sender waits while its link needs this long for the queued messages.
+const SEND_BUFFER: Duration = Duration::from_millis(100);
 
 pub struct Net {
     /// The peers, indexed from 0. Traces number them from 1.
@@ -40,11 +42,21 @@ pub struct Net {
     pub(super) has_cut_recovery: bool,
     /// True if peer 0 starts as a source, and the others as mirrors.
     pub(crate) is_one_way: bool,
+    /// False if the engines get no reports of their users' changes.
+    pub(super) is_watched: bool,
+    /// The speed of each link. Without it, messages take no time.
+    pub(super) bytes_per_second: Option<u64>,
     /// The messages in flight on each connection, by sender and receiver.
-    links: BTreeMap<(usize, usize), VecDeque<(u64, Packet)>>,
+    links: BTreeMap<(usize, usize), VecDeque<InFlight>>,
     last_message_id: u64,
     last_incarnation: u64,
     unloads: bool,
+}
+
+struct InFlight {
+    id: u64,
+    arrives_at: Duration,
+    packet: Packet,
 }
 
 pub struct Peer {
@@ -111,6 +123,8 @@ impl Net {
             secrets: BTreeSet::new(),
             has_cut_recovery: false,
             is_one_way: false,
+            is_watched: true,
+            bytes_per_second: None,
             links: BTreeMap::new(),
             last_message_id: 0,
             last_incarnation: 0,
@@ -145,7 +159,7 @@ impl Net {
         self.links.keys().copied()
     }
 
-    fn clock(&self, peer: usize) -> Clock {
+    pub(super) fn clock(&self, peer: usize) -> Clock {
         let wall = WALL_EPOCH + self.now.as_nanos() as i64 + self.peers[peer].is_ahead;
         Clock { now: Time::after_epoch(self.now), wall: WallTime(wall) }
     }
@@ -224,8 +238,8 @@ impl Net {
         for (a, b) in [(a, b), (b, a)] {
             let Some(lost) = self.links.remove(&(a, b)) else { continue };
             self.record(|| What::Cut { from: a + 1, to: b + 1 });
-            for (flight, message) in lost {
-                self.record(|| What::Lost(flight_of(flight, a, b, &message), Loss::Cut));
+            for message in lost {
+                self.record(|| What::Lost(flight_of(message.id, a, b, &message.packet), Loss::Cut));
             }
             if let Some(engine) = &mut self.peers[a].engine {
                 engine.leave(id(b));
@@ -315,7 +329,9 @@ impl Net {
 
     /// Advances the time until an engine has work, but at most until `end`.
     fn sleep(&mut self, end: Duration) {
-        let next = self.peers.iter().filter_map(|peer| peer.next_at).min().unwrap_or(end);
+        let arrivals =
+            self.links.values().filter_map(|link| Some(link.front()?.arrives_at)).filter(|at| *at > self.now);
+        let next = self.peers.iter().filter_map(|peer| peer.next_at).chain(arrivals).min().unwrap_or(end);
         self.advance_time(next.max(self.now + Duration::from_millis(1)).min(end) - self.now);
     }
 
@@ -345,6 +361,9 @@ impl Net {
             let others: Vec<_> = self.links.keys().filter(|(from, _)| *from == peer).map(|(_, to)| *to).collect();
             for other in others {
                 for _ in 0..MAX_MESSAGES_PER_STEP {
+                    if self.free_at(peer, other) > self.now + SEND_BUFFER {
+                        break;
+                    }
                     let Some(Some(message)) = self.with_engine(peer, |engine| engine.next_packet(id(other))) else {
                         break;
                     };
@@ -355,6 +374,11 @@ impl Net {
             self.collect_notices(peer);
         }
         is_busy
+    }
+
+    /// Returns the time at which a link has carried all its messages.
+    fn free_at(&self, from: usize, to: usize) -> Duration {
+        self.links.get(&(from, to)).and_then(VecDeque::back).map_or(self.now, |last| last.arrives_at.max(self.now))
     }
 
     fn send(&mut self, from: usize, to: usize, message: Packet) {
@@ -371,7 +395,9 @@ impl Net {
         self.last_message_id += 1;
         let flight = self.last_message_id;
         self.record(|| What::Sent(flight_of(flight, from, to, &message)));
-        self.links.entry((from, to)).or_default().push_back((flight, message));
+        let micros = self.bytes_per_second.map_or(0, |rate| message.size() as u64 * 1_000_000 / rate);
+        let arrives_at = self.free_at(from, to) + Duration::from_micros(micros);
+        self.links.entry((from, to)).or_default().push_back(InFlight { id: flight, arrives_at, packet: message });
     }
 
     /// Delivers the messages in flight, except those for paused peers. Returns true if any message was delivered.
@@ -381,7 +407,10 @@ impl Net {
             if self.now < self.peers[to].sleeps_until {
                 continue;
             }
-            while let Some((flight, message)) = self.links.get_mut(&(from, to)).and_then(VecDeque::pop_front) {
+            let now = self.now;
+            while let Some(InFlight { id: flight, packet: message, .. }) =
+                self.links.get_mut(&(from, to)).and_then(|link| link.pop_front_if(|first| first.arrives_at <= now))
+            {
                 has_delivered = true;
                 self.record(|| What::Delivered(flight_of(flight, from, to, &message)));
                 let result = self.with_engine(to, |engine| engine.receive_packet(id(from), message));

@@ -177,7 +177,7 @@ impl Net {
     /// Reports a changed path to the engine, as the watcher would.
     pub(super) fn touch(&mut self, peer: usize, at: &RelPath) {
         let disk = self.peers[peer].disk.editor();
-        if let Some(engine) = &mut self.peers[peer].engine {
+        if let Some(engine) = self.peers[peer].engine.as_mut().filter(|_| self.is_watched) {
             at.ancestors().filter(|at| !at.is_root()).for_each(|at| engine.touch(at, false));
             engine.touch(at.clone(), true);
             // A directory may have been moved here with its children, so it needs a scan.

@@ -1,9 +1,11 @@
-//! A second storm, in which the first peer only sends and the others are its mirrors.
+//! A second storm, in which the first peer only sends and the others are its mirrors, and the start of the [nights](super::nights).
 
 use std::time::Duration;
 
-use super::{BACKUP, FAULTS, Storm};
+use super::nights::Nights;
+use super::{BACKUP, FAULTS, RUNS, Storm};
 use crate::merge::RelPath;
+use netbelt_sim::scenario::{Plan, catch_panic};
 
 impl Storm {
     /// Checks that the source never changes, and that the mirrors end with its files.
@@ -31,6 +33,18 @@ impl Storm {
             storm.must_survive.clear(); // the mirrors revert the work of their users
             storm.check()
         })
+    }
+
+    /// Counts a fault for each run that succeeded although its source changed.
+    pub(super) fn run_nights(&mut self, seed: u64, plan: &Plan) -> Result<(), String> {
+        if !plan.has(RUNS) || plan.has(BACKUP) && seed % 3 != 1 {
+            return Ok(());
+        }
+        let mut nights = Nights::after(&mut self.net, seed);
+        let busy_runs = catch_panic(|| nights.run_and_check());
+        self.net = nights.net;
+        (0..busy_runs?).for_each(|_| self.tally.count(RUNS));
+        Ok(())
     }
 
     fn check_source(&mut self, run: impl FnOnce(&mut Self) -> Result<(), String>) -> Result<(), String> {

@@ -5,8 +5,10 @@
 
 mod backup;
 mod in_sync;
+mod nights;
 mod restarts;
 mod rules;
+mod user;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -51,6 +53,8 @@ const COPY: Kind = Kind::Own("copy");
 const SYNCFS: Kind = Kind::Own("syncfs");
 /// After the storm, a peer begins to send only.
 const BACKUP: Kind = Kind::Own("backup");
+/// After the storm, `once` sends a folder that changes meanwhile.
+const RUNS: Kind = Kind::Own("runs");
 
 const FAULTS: [Kind; 9] = [Kind::Partition, Kind::Crash, Kind::Pause, POWER, FULL, ERROR, MOUNT, CLOCK, RESTORE];
 /// These have random numbers of their own, so that a run without them is the same whether or not they are drawn.
@@ -162,7 +166,7 @@ impl Experiment for Storm {
     const DONE: &'static str = "had the same files";
 
     fn faults() -> Vec<Kind> {
-        [&FAULTS[..], &HABITS, &RESTARTS, &[BACKUP]].concat()
+        [&FAULTS[..], &HABITS, &RESTARTS, &[BACKUP, RUNS]].concat()
     }
 
     fn draws(seed: u64, plan: &Plan) -> String {
@@ -175,6 +179,7 @@ impl Experiment for Storm {
         let most = plan.choice("steps").and_then(|steps| steps.parse().ok()).unwrap_or(u64::MAX);
         let began = storm.net.now;
         catch_panic(|| storm.run_and_check(began + plan.faults_for, most, plan.has(BACKUP) && seed.is_multiple_of(3)))
+            .and_then(|recovery| storm.run_nights(seed, plan).map(|()| recovery))
             .map(|recovery| Report {
                 faults: storm.tally.clone(),
                 recovery,

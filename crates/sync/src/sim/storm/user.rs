@@ -1,0 +1,189 @@
+//! The user of the folder in [nights](super::nights), and what a run must have of that user's files.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::{Rng, SeedableRng};
+
+use crate::folder::FileSystem;
+use crate::merge::RelPath;
+use crate::sim::net::{Net, path, text_of};
+
+/// The content at each path of a file.
+pub(super) type Files = BTreeMap<String, String>;
+
+/// A scan lists them in this order, so a move from the last to the first can escape it.
+const TOPS: [&str; 3] = ["a", "m", "z"];
+const SIZES: [usize; 4] = [50, 50, 20_000, 70_000];
+const LOG: &str = "m/log";
+const NO_FAULT: &str = "the disk has no fault";
+
+pub(super) struct User {
+    rng: ChaCha8Rng,
+    last_name: usize,
+    /// For each content, the first content of its file. It identifies the file under any name.
+    identities: BTreeMap<String, String>,
+    /// True if a program appends to a log during this run.
+    has_logger: bool,
+    /// The files that were changed or moved during this run.
+    touched: BTreeSet<String>,
+    deleted: BTreeSet<String>,
+    /// Number of renames and deletions during this run.
+    departures: usize,
+    /// True if a file was created during this run.
+    has_created: bool,
+}
+
+impl User {
+    pub(super) fn new(seed: u64) -> Self {
+        let (identities, touched, deleted) = Default::default();
+        let rng = ChaCha8Rng::seed_from_u64(seed);
+        Self { rng, last_name: 0, identities, has_logger: false, touched, deleted, departures: 0, has_created: false }
+    }
+
+    pub(super) fn files(net: &Net, peer: usize) -> Files {
+        net.tree(peer).into_iter().filter(|(_, text)| text != "/").collect()
+    }
+
+    /// Returns the files at the start of the run.
+    pub(super) fn begin_run(&mut self, net: &Net) -> Files {
+        (self.touched, self.deleted, self.departures, self.has_created) = Default::default();
+        self.has_logger = self.below(2) == 0;
+        Self::files(net, 0)
+    }
+
+    fn below(&mut self, end: usize) -> usize {
+        self.rng.next_u32() as usize % end
+    }
+
+    fn bytes(&mut self, size: usize) -> Vec<u8> {
+        let mut bytes = vec![0; size];
+        self.rng.fill_bytes(&mut bytes);
+        bytes.iter_mut().take(100).for_each(|byte| *byte = b'a' + *byte % 26); // a short content is printed
+        bytes
+    }
+
+    /// No name is used twice, because a file that takes the name of another cannot be told from an edit.
+    fn new_path(&mut self, directory: &str) -> RelPath {
+        self.last_name += 1;
+        path(&format!("{directory}/{}", self.last_name))
+    }
+
+    fn directories(net: &Net) -> Vec<String> {
+        net.tree(0).into_iter().filter(|(at, text)| text == "/" && at.contains('/')).map(|(at, _)| at).collect()
+    }
+
+    fn any_directory(&mut self, net: &mut Net) -> String {
+        let (top, all) = (TOPS[self.below(TOPS.len())], Self::directories(net));
+        if net.kind(0, &path(top)).is_none() {
+            net.peers[0].disk.editor().make_directory(&path(top), 0o755).expect(NO_FAULT);
+        }
+        if all.is_empty() || self.below(2) == 0 { top.to_owned() } else { all[self.below(all.len())].clone() }
+    }
+
+    pub(super) fn create(&mut self, net: &mut Net) {
+        let mut directory = self.any_directory(net);
+        if self.below(3) == 0 && TOPS.contains(&&*directory) {
+            directory = self.new_path(&directory).to_string();
+        }
+        let (at, size) = (self.new_path(&directory), SIZES[self.below(SIZES.len())]);
+        let bytes = self.bytes(size);
+        net.save_bytes(0, &at, &bytes).expect(NO_FAULT);
+        self.has_created = true;
+        self.identities.insert(text_of(&bytes), text_of(&bytes));
+    }
+
+    /// Applies `change` to the file `at`, which keeps its identity.
+    fn edit(&mut self, net: &mut Net, at: &RelPath, change: impl FnOnce(&mut Net, &[u8])) {
+        let before = net.peers[0].disk.contents(at);
+        let identity = self.identities[&text_of(&before)].clone();
+        change(net, &self.bytes(before.len()));
+        self.identities.insert(text_of(&net.peers[0].disk.contents(at)), identity.clone());
+        self.touched.insert(identity);
+    }
+
+    pub(super) fn write_logs(&mut self, net: &mut Net) {
+        let log = path(LOG);
+        if self.has_logger && net.kind(0, &log).is_none() {
+            net.save_bytes(0, &log, b"log").expect(NO_FAULT);
+            self.has_created = true;
+            self.identities.insert("log".to_owned(), "log".to_owned());
+        } else if self.has_logger {
+            self.edit(net, &log, |net, old| net.write_bytes(0, &log, b".", old.len() as u64).expect(NO_FAULT));
+        }
+    }
+
+    /// Returns the identities of the files at and below `top`, which is about to be moved or deleted.
+    fn depart(&mut self, net: &Net, top: &RelPath) -> Vec<String> {
+        self.departures += 1;
+        net.peers[0].tree(top).values().filter_map(|(text, _)| self.identities.get(text).cloned()).collect()
+    }
+
+    fn rename(&mut self, net: &mut Net, from: &RelPath, directory: &str) {
+        let (moved, to) = (self.depart(net, from), self.new_path(directory));
+        self.touched.extend(moved);
+        net.rename_over(0, from, &to).expect(NO_FAULT);
+    }
+
+    pub(super) fn work(&mut self, net: &mut Net) {
+        let files = Vec::from_iter(Self::files(net, 0).into_keys().filter(|at| at != LOG));
+        if files.is_empty() {
+            return self.create(net);
+        }
+        let (at, directory) = (path(&files[self.below(files.len())]), self.any_directory(net));
+        let folder = at.parent().filter(|parent| !TOPS.contains(&&*parent.to_string()));
+        match (self.below(12), folder) {
+            (0 | 1, _) => self.edit(net, &at, |net, bytes| net.save_bytes(0, &at, bytes).expect(NO_FAULT)),
+            (2 | 3, _) => self.edit(net, &at, |net, bytes| net.write_bytes(0, &at, bytes, 0).expect(NO_FAULT)),
+            // Tag editors and encrypted containers keep the size and the date.
+            (kind @ (4 | 5), _) => {
+                self.edit(net, &at, |net, bytes| {
+                    let disk = net.peers[0].disk.editor();
+                    let date = disk.stat(&at).expect(NO_FAULT).mtime;
+                    net.write_bytes(0, &at, bytes, 0).and_then(|()| disk.set_mtime(&at, date)).expect(NO_FAULT);
+                });
+                if kind == 5 {
+                    self.rename(net, &at, &directory);
+                }
+            }
+            (6..=8, Some(folder)) => self.rename(net, &folder, directory.split('/').next().unwrap_or_default()),
+            (6..=9, _) => self.rename(net, &at, &directory),
+            (10, _) => {
+                let deleted = self.depart(net, &at);
+                self.deleted.extend(deleted);
+                net.remove_all(0, &at).expect(NO_FAULT);
+            }
+            _ => self.create(net),
+        }
+    }
+
+    /// Checks the `result` of a successful run. `before` has the files at its start, and `stored` those of the previous run.
+    pub(super) fn check(&self, before: &Files, stored: &Files, result: &Files) -> Result<(), String> {
+        let identity = |(at, text): (&String, &String)| {
+            self.identities
+                .get(text)
+                .ok_or_else(|| format!("integrity: a run has {at} with a content that no file had"))
+        };
+        let found = result.iter().map(identity).collect::<Result<BTreeSet<_>, _>>()?;
+        for (at, text) in before {
+            let file = &self.identities[text];
+            if !self.touched.contains(file) && !self.deleted.contains(file) && result.get(at) != Some(text) {
+                return Err(format!("runs: {at} did not change during the run, but is {:?} in it", result.get(at)));
+            }
+            // A file that was moved and edited between two runs is a new one. Many moves can hide a new file from all scans.
+            let was_stored = stored.iter().any(|(old_at, old)| old == text || old_at == at);
+            if !found.contains(file) && !self.deleted.contains(file) && (was_stored || self.departures <= 2) {
+                return Err(format!("runs: {at} was only edited or moved during the run, which has it under no name"));
+            }
+        }
+        let is_quiet = self.departures == 0 && !self.has_created && self.touched.iter().all(|file| file == "log");
+        let existed = |file: &String| before.values().any(|text| self.identities[text] == *file);
+        match result
+            .iter()
+            .find(|(_, text)| stored.values().any(|old| old == *text) && !existed(&self.identities[*text]))
+        {
+            Some((at, _)) if is_quiet => Err(format!("runs: {at} was deleted before the run, which has it")),
+            Some(_) | None => Ok(()),
+        }
+    }
+}
