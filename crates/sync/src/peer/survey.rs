@@ -39,6 +39,9 @@ pub(super) struct PathState {
     pub(super) was_current: bool,
     /// The last events, each with the hash of its author and its sequence number.
     pub(super) heads: Vec<(u64, u64)>,
+    /// Known only for a path on this machine.
+    #[serde(skip)]
+    pub(super) ctime: Option<WallTime>,
 }
 
 impl PathState {
@@ -142,6 +145,7 @@ impl Surveyor {
                 on_disk: on_disk.map(Version),
                 was_current: before == logged,
                 heads: heads.iter().filter_map(position).collect(),
+                ctime: stat.map(|stat| stat.ctime),
             };
             survey.paths.insert(path, state);
         }

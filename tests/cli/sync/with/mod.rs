@@ -3,6 +3,7 @@
 mod backup;
 mod combined;
 mod git;
+mod guards;
 mod limits;
 mod link_rules;
 mod login;
@@ -96,12 +97,13 @@ impl Site {
         process
     }
 
-    /// Backs up `docs` to `b` as cron would, and returns the warnings. The run must succeed.
+    /// Backs up `docs` to `b` as cron would, and returns the warnings, without that of a new backup. The run must succeed.
     #[track_caller]
     fn back_up(&self, options: &str) -> String {
+        let is_new = !self.path("b/.sync/limits.json").exists();
         let result = self.run(&format!("once docs --with b --send-only --quiet {options}")).expect(0);
         assert_eq!(result.stdout, "");
-        result.stderr
+        result.stderr.split_inclusive('\n').filter(|line| !(is_new && line.contains("starting a new backup"))).collect()
     }
 
     /// Logs the changes in `docs` without a peer. `forget` finishes a scan before it looks for its path.

@@ -22,6 +22,7 @@ use super::side::{self, Side};
 use super::{AGENT, meeting, queries, target};
 use crate::merge::DeviceId;
 use crate::peer::add_rules::{pin, pinned, put_on_standby, standby};
+use crate::peer::backup::identity::Identity;
 use crate::peer::backup::omissions::Census;
 use crate::peer::backup::runs::{self, Ledger};
 use crate::peer::compare::Direction;
@@ -179,12 +180,14 @@ async fn set_up(Stdio { input, output }: &mut Stdio) -> Result<Call, Error> {
         side.has_old_process = home.is_running() && control::status(&home).await.is_some_and(|now| !now.records_runs);
         // A restore must not depend on this file.
         let last = Ledger::read(&home).unwrap_or_default().last;
+        side.last_run_is_exact = last.as_ref().is_some_and(|run| run.is_complete && !run.is_continuous);
+        side.source_identity = Identity::stored(&home);
         (side.last_run, side.source_mode) = last.map_or((None, None), |run| (Some(run.time), run.mode));
     }
     messages::send(output, &side).await.map_err(broken)?;
     let mut losers = Vec::new();
     let (mut census, mut at_rest) = (None, None);
-    let Start { folder, mode, id, place, settings, local_rules, standby_rules } = loop {
+    let Start { folder, mode, id, place, settings, local_rules, standby_rules, identity } = loop {
         let query = match messages::receive_within(LONG_TIMEOUT, input).await.map_err(broken)? {
             Order::Start(start) => break *start,
             Order::Query(query) => *query,
@@ -219,6 +222,7 @@ async fn set_up(Stdio { input, output }: &mut Stdio) -> Result<Call, Error> {
     if settings.direction == Some(Direction::SendOnly) {
         settings.named_limits().store(&home)?;
         home.set_source(Some(id.clone()))?;
+        identity.into_iter().for_each(|identity| identity.store(&home, &id));
         if settings.limits.is_none() || side.has_old_process {
             Ledger::read(&home)?.suspend(&home)?;
         } else if side.last_run.is_some() {

@@ -1,46 +1,63 @@
 //! Counts how much of its backup a source has.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::folder::IgnoreRules;
-use crate::merge::{Entry, RelPath};
-use crate::peer::survey::Survey;
+use crate::merge::{Entry, RelPath, WallTime};
+use crate::peer::survey::{Survey, UNREAD};
 
-/// A renamed file is neither `lacking` nor `added`.
+/// A renamed file is neither `lacking`, `changed` nor `added`.
 #[derive(Clone, Default)]
 pub(super) struct Coverage {
     /// The number of files in the backup.
     pub(super) files: usize,
     pub(super) lacking: usize,
+    /// The files with another size, date or content than in the backup.
+    pub(super) changed: usize,
     pub(super) added: usize,
+    /// The `changed` files whose ctime precedes the last run. That run would have stored them, had it read this directory.
+    pub(super) diverged: usize,
+    /// The unchanged files whose ctime follows the last run, like that of a restored file.
+    pub(super) copied: usize,
     /// The empty directory of the source that has most files in the backup, with their number.
     pub(super) emptied: Option<(usize, RelPath)>,
+    /// The same for the paths that the source lacks.
+    pub(super) missing: Option<(usize, RelPath)>,
 }
 
 impl Coverage {
-    pub(super) fn of(source: &Survey, backup: &Survey, rules: &IgnoreRules) -> Self {
-        let stamp =
-            |entry: &Entry| if let Entry::File { size, mtime, .. } = *entry { Some((size, mtime)) } else { None };
+    pub(super) fn of(source: &Survey, backup: &Survey, rules: &IgnoreRules, last_run: Option<WallTime>) -> Self {
         let on_disk = |path: &RelPath| source.paths.get(path)?.on_disk();
-        let backed_up = |path: &RelPath| stamp(backup.paths.get(path)?.logged()?);
+        let backed_up = |path: &RelPath| backup.paths.get(path)?.logged();
         let mut new = BTreeMap::<_, usize>::new();
-        for found in
-            source.paths.keys().filter(|path| backed_up(path).is_none()).filter_map(|path| stamp(on_disk(path)?))
-        {
+        let is_new = |path: &&RelPath| backed_up(path).and_then(stamp).is_none();
+        for found in source.paths.keys().filter(is_new).filter_map(|path| stamp(on_disk(path)?)) {
             *new.entry(found).or_default() += 1;
         }
+        let stored: BTreeSet<_> = backup.paths.values().filter_map(|state| stamp(state.logged()?)).collect();
         let mut coverage = Self::default();
-        let mut by_directory = BTreeMap::<_, usize>::new();
+        let (mut by_directory, mut by_missing) = (BTreeMap::<_, usize>::new(), BTreeMap::<_, usize>::new());
         for path in backup.paths.keys().filter(|path| !rules.is_ignored(path, false)) {
-            let Some(before) = backed_up(path) else { continue };
+            let Some(before) = backed_up(path).and_then(stamp) else { continue };
             coverage.files += 1;
-            match new.get_mut(&before) {
-                _ if on_disk(path).and_then(stamp).is_some() => {}
-                Some(count @ 1..) => *count -= 1,
-                Some(_) | None => {
-                    coverage.lacking += 1;
-                    *by_directory.entry(path.ancestors().find(|at| on_disk(at).is_some())).or_default() += 1;
+            if let Some(found) = on_disk(path).and_then(stamp) {
+                let is_recent = source.paths[path].ctime.zip(last_run).map(|(ctime, run)| ctime >= run);
+                let contents = [on_disk(path), backed_up(path)].map(|entry| entry.and_then(Entry::content));
+                if found == before && (contents[0] == contents[1] || contents.contains(&Some(UNREAD))) {
+                    coverage.copied += usize::from(is_recent == Some(true));
+                } else {
+                    coverage.changed += 1;
+                    // A file keeps its ctime if its directory takes the name of another.
+                    let may_be_moved = found != before && stored.contains(&found);
+                    coverage.diverged += usize::from(is_recent == Some(false) && !may_be_moved);
                 }
+            } else if let Some(count @ 1..) = new.get_mut(&before) {
+                *count -= 1;
+            } else {
+                coverage.lacking += 1;
+                *by_directory.entry(path.ancestors().find(|at| on_disk(at).is_some())).or_default() += 1;
+                let top = path.ancestors().take_while(|at| *at != RelPath::root() && on_disk(at).is_none()).last();
+                *by_missing.entry(top.unwrap_or_else(|| path.clone())).or_default() += 1;
             }
         }
         let is_empty = |directory: &RelPath| {
@@ -48,6 +65,16 @@ impl Coverage {
             below.all(|(_, state)| state.on_disk().is_none())
         };
         coverage.emptied = by_directory.into_iter().filter_map(|(at, count)| Some((count, at.filter(is_empty)?))).max();
+        coverage.missing = by_missing.into_iter().map(|(at, count)| (count, at)).max();
         Self { added: new.values().sum(), ..coverage }
     }
+
+    /// Returns the number of stored files that the source has unchanged.
+    pub(super) const fn matching(&self) -> usize {
+        self.files - self.lacking - self.changed
+    }
+}
+
+const fn stamp(entry: &Entry) -> Option<(u64, WallTime)> {
+    if let Entry::File { size, mtime, .. } = *entry { Some((size, mtime)) } else { None }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::coverage::Coverage;
 use super::messages::{Query, QueryError, in_thread, receive_list, send, send_list};
 use crate::folder::{Disk, FileSystem, IgnoreRules};
-use crate::merge::{ContentId, Entry, RelPath};
+use crate::merge::{ContentId, Entry, RelPath, WallTime};
 use crate::peer::add_rules::add_rules;
 use crate::peer::clock::wall_time;
 use crate::peer::compare::{Action, Role, Where, compare, undecided};
@@ -136,6 +136,7 @@ pub(super) async fn meet(
     (rules, state): (Vec<String>, Option<Home>),
     [own_role, other_role]: [Role; 2],
     preferred: Option<Where>,
+    last_run: Option<WallTime>,
 ) -> Result<Meeting, QueryError> {
     let (to, from, root) = (&mut ssh.input, &mut ssh.output.0, root.to_owned());
     send(to, &Query::Compare { rules: rules.clone() }).await?;
@@ -176,7 +177,8 @@ pub(super) async fn meet(
         .filter(|_| are_strangers)
         .filter_map(RelPath::parent)
         .collect();
-    let coverage = Coverage::of(&here, &there, &own_rules);
+    // A run in the future says nothing about the age of a file.
+    let coverage = Coverage::of(&here, &there, &own_rules, last_run.filter(|time| *time <= wall_time()));
     let is_mutual = [own_role, other_role] == [Role::Peer; 2];
     Ok(Meeting { actions, is_mutual, repositories, changed_rules, coverage })
 }

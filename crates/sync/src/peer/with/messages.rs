@@ -11,6 +11,7 @@ use tokio::io::{AsyncBufRead, AsyncWrite, AsyncWriteExt, BufWriter};
 use tokio::time::timeout;
 
 use super::side::Place;
+use crate::peer::backup::identity::Identity;
 use crate::peer::backup::limits::{self, Limits};
 use crate::peer::backup::runs::Run;
 use crate::peer::compare::Direction;
@@ -96,6 +97,9 @@ pub(super) struct Start {
     pub(super) local_rules: Vec<String>,
     #[serde(default)]
     pub(super) standby_rules: Vec<String>,
+    /// That of the caller's directory, for a backup to store.
+    #[serde(default)]
+    pub(super) identity: Option<Identity>,
 }
 
 /// The options that also apply to the other directory.

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::folder::{Disk, FileSystem};
 use crate::merge::{DeviceId, RelPath, WallTime};
 use crate::peer::at_rest;
+use crate::peer::backup::identity::Identity;
 use crate::peer::compare::Direction;
 use crate::peer::error::{Error, cannot};
 use crate::peer::home::{self, Home};
@@ -39,9 +40,14 @@ pub(super) struct Side {
     /// The time of a backup's last run.
     #[serde(default)]
     pub(super) last_run: Option<WallTime>,
+    /// True if that run has stored every change from before its time.
+    #[serde(default)]
+    pub(super) last_run_is_exact: bool,
     /// The permissions of the source in that run.
     #[serde(default)]
     pub(super) source_mode: Option<u32>,
+    #[serde(default)]
+    pub(super) source_identity: Option<Identity>,
     /// True if a process of 0.4.0 runs in this backup, and will take the connection.
     #[serde(default)]
     pub(super) has_old_process: bool,
@@ -200,7 +206,9 @@ impl Side {
             source: None,
             was_at_rest: at_rest::has_record(root),
             last_run: None,
+            last_run_is_exact: false,
             source_mode: None,
+            source_identity: None,
             has_old_process: false,
         }
     }
@@ -220,6 +228,17 @@ impl Side {
 
     pub(super) const fn is_backup(&self) -> bool {
         self.source.is_some()
+    }
+
+    /// Returns the last place of a backup's source.
+    pub(super) fn place_of_source(&self) -> Option<&String> {
+        let State::Prepared { peers, .. } = &self.state else { return None };
+        peers.get(self.source.as_ref()?)?.last()
+    }
+
+    /// Returns true if `place` has the path of this directory, on any machine.
+    pub(super) fn has_path_of(&self, place: &str) -> bool {
+        place.find(":/").is_some_and(|colon| place[colon + 1..] == self.path)
     }
 
     /// Returns true if `--with` has synchronised the two directories before, and `direction` changes the role of neither.
@@ -277,8 +296,8 @@ impl Located<'_> {
 
     /// Returns true if this side is a backup, and `other` has the id or the last place of its source.
     pub(super) fn is_backup_of(self, other: Self) -> bool {
-        let (State::Prepared { peers, .. }, Some(source)) = (&self.side.state, &self.side.source) else { return false };
-        other.side.id() == Some(source) || peers.get(source).and_then(|places| places.last()) == Some(&other.place())
+        self.side.is_backup() && other.side.id() == self.side.source.as_ref()
+            || self.side.place_of_source() == Some(&other.place())
     }
 
     /// Returns the id of the peer that this side has met at the place of `other`.

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use crate::folder::{FileSystem, IgnoreRules, Stat};
-use crate::merge::RelPath;
+use crate::folder::{FileSystem, IgnoreRules, Kind, Stat};
+use crate::merge::{RelPath, WallTime};
 use crate::sync::Engine;
 use crate::sync::index::Stamp;
 use crate::sync::pending::Goal;
@@ -27,6 +27,8 @@ pub(crate) struct Walk {
     /// The entries of each directory.
     directories: BTreeMap<RelPath, Fingerprint>,
     rules: Fingerprint,
+    /// The ctime of each file.
+    pub(crate) ctimes: Vec<WallTime>,
 }
 
 impl Walk {
@@ -37,12 +39,16 @@ impl Walk {
         mut on_ignored: impl FnMut(&RelPath, &str, &Path),
     ) -> Self {
         let mut sums = ByDirectory::default();
+        let mut ctimes = Vec::new();
         let walked = IgnoreRules::walk(disk, Some(pinned), |path, stat, why| match why {
             Some((rule, file)) => on_ignored(path, rule, file),
-            None => sums.around(path).add_stat(path, stat),
+            None => {
+                ctimes.extend((stat.kind == Kind::File).then_some(stat.ctime));
+                sums.around(path).add_stat(path, stat);
+            }
         });
         let (rules, is_complete) = walked.unwrap_or_default();
-        let mut walk = Self { is_complete, directories: sums.finish(), rules: Fingerprint::default() };
+        let mut walk = Self { is_complete, directories: sums.finish(), rules: Fingerprint::default(), ctimes };
         rules.texts().for_each(|(level, text)| walk.rules.add(level, text));
         walk
     }

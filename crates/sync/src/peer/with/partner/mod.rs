@@ -20,6 +20,7 @@ use super::side::{self, Mismatch, Place, Side, Sides};
 use super::target::Target;
 use crate::merge::RelPath;
 use crate::peer::add_rules::{add_rules, are_local, is_in_work_tree, put_on_standby};
+use crate::peer::backup::identity::Identity;
 use crate::peer::backup::link::{Route, Source};
 use crate::peer::backup::omissions::Census;
 use crate::peer::backup::origin::Origin;
@@ -320,7 +321,8 @@ impl Partner {
             Direction::SendOnly => [Role::Source, Role::Mirror],
             Direction::ReceiveOnly => [Role::Mirror, other],
         };
-        let meeting = meeting::meet(&mut ssh, &self.dir, (self.settings.rules.clone(), state), roles, preferred).await;
+        let own = (self.settings.rules.clone(), state);
+        let meeting = meeting::meet(&mut ssh, &self.dir, own, roles, preferred, sides.there.last_run).await;
         self.answered(ssh, meeting).await
     }
 
@@ -405,6 +407,7 @@ impl Partner {
             settings: self.settings.clone(),
             local_rules,
             standby_rules,
+            identity: Identity::of(&self.dir),
         };
         let _ = messages::send(&mut ssh.input, &start).await; // reading the answer then fails too
         // The option confirms only deletions from before the first start.

@@ -1,5 +1,7 @@
 //! The set-up of `--send-only`: finds or creates the state of the link, and checks that the source is the right one.
 
+use std::fmt::Display;
+use std::path::Path;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -9,6 +11,7 @@ use crate::folder::IgnoreRules;
 use crate::merge::DeviceId;
 use crate::peer::add_rules::pinned;
 use crate::peer::at_rest;
+use crate::peer::backup::identity::Identity;
 use crate::peer::backup::limits;
 use crate::peer::backup::link::{self, Link, Record, Source};
 use crate::peer::backup::recorder::copy_to_link;
@@ -18,14 +21,12 @@ use crate::peer::error::Error;
 use crate::peer::home::Home;
 use crate::peer::with::coverage::Coverage;
 use crate::peer::with::error::PartnerError;
+use crate::peer::with::judgement::{Doubt, Facts, Standing, Verdict, judge};
 use crate::peer::with::meeting::Meeting;
 use crate::peer::with::messages::{self, LONG_TIMEOUT, Query, QueryError};
 use crate::peer::with::side::{self, Mismatch, Sides};
 use crate::sync::Copies;
 use netbelt_base::ssh::Ssh;
-
-/// From this number of missing files, a third of all is suspicious. Below it, only more than half is.
-const MANY_FILES: usize = 10;
 
 #[derive(Clone, Copy)]
 pub struct Unchanged {
@@ -35,22 +36,9 @@ pub struct Unchanged {
     pub took: Duration,
 }
 
-/// What is known about the source.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Standing {
-    /// The link has its index, so the engine notices a mass deletion.
-    Indexed,
-    /// 0.4.0 has left that index in the source.
-    IndexedInside,
-    /// The backup belongs to its place. But the state is lost, or another directory is at that place, such as a snapshot or a bare
-    /// mount point.
-    Expected,
-    New,
-}
-
 struct Plan {
     source: Source,
-    standing: Standing,
+    facts: Facts,
     folder: String,
     /// The link to the backup, which may be that of another source.
     link: Option<Link>,
@@ -79,19 +67,20 @@ impl Partner {
         let plan = self.plan(sides)?;
         let (ssh, meeting) = self.meet(ssh, sides, plan.state(), None).await?;
         ssh.close().await;
-        Ok((meeting, plan.standing == Standing::New))
+        let verdict = judge(&plan.facts, Some(&meeting.coverage));
+        Ok((meeting, matches!(verdict, Verdict::Accept { is_first_meeting: true, .. })))
     }
 
     /// Like [`Self::open`]. Returns the state of the link.
     pub(super) async fn open_backup(&mut self, mut ssh: Ssh, sides: &Sides) -> Result<Home, PartnerError> {
-        let plan = self.plan(sides)?;
+        let mut plan = self.plan(sides)?;
         let is_this_link = |state: &Home| {
             plan.link
                 .as_ref()
                 .is_some_and(|link| link.home.base == state.base && link.record.source.inode == plan.source.inode)
         };
         match &self.state {
-            Some(state) if plan.standing == Standing::New || !is_this_link(state) => {
+            Some(state) if !plan.facts.standing.is_known() || !is_this_link(state) => {
                 return Err(Mismatch::Untrusted { place: sides.located()[1].place() }.into());
             }
             Some(_) => {}
@@ -101,9 +90,11 @@ impl Partner {
             None => ssh = self.check_source(ssh, sides, &plan).await?,
         }
         let link = self.prepare_link(sides, &plan)?;
-        if self.state.is_none() && self.settings.is_once && plan.standing == Standing::Indexed {
+        if self.state.is_none() && self.settings.is_once && plan.facts.standing == Standing::Indexed {
             let unchanged = self.compare_at_rest(&mut ssh, sides, &link).await;
             (ssh, self.unchanged) = self.answered(ssh, unchanged).await?;
+            plan.facts.looks_restored = self.looks_restored(sides, &link);
+            ssh = self.check_source(ssh, sides, &plan).await?;
         }
         match self.unchanged {
             Some(_) => drop(ssh.close().await),
@@ -123,14 +114,14 @@ impl Partner {
             });
         }
         let [ours, theirs] = sides.located();
-        let (source, place) = (Source::at(&self.dir), theirs.place());
+        let source = Source::at(&self.dir);
         let backup: Option<DeviceId> = sides.there.id().and_then(|id| id.parse().ok());
         let (mut others, foreign): (Vec<_>, Vec<_>) =
             Link::all().into_iter().partition(|it| it.record.source.is(&source));
-        let was_there = |link: &Link| link.places().contains(&place);
+        let was_there = |link: &Link| self.was_there(link, sides);
         let are_both_deleted = |old: &Record| old.source.inode != source.inode && old.device == sides.there.device();
         if backup.is_none() && others.iter().any(|link| was_there(link) && !are_both_deleted(&link.record)) {
-            return Err(Mismatch::GoneBackup { place, path: sides.there.path.clone() }.into());
+            return Err(Mismatch::GoneBackup { place: theirs.place(), path: sides.there.path.clone() }.into());
         }
         let folder = side::folder_of_backup(ours, theirs)?;
         let link = others.extract_if(.., |link| link.backup() == backup).next();
@@ -153,47 +144,75 @@ impl Partner {
             Some(link) if is_its_source(&link.home) => Standing::Expected,
             None if sides.there.last_run.is_none() && own.as_ref().is_some_and(has_index) => Standing::IndexedInside,
             _ if theirs.is_backup_of(ours) => Standing::Expected,
+            _ if sides.there.place_of_source().is_some_and(|last| sides.here.has_path_of(last)) => Standing::OtherHost,
             _ => Standing::New,
         };
-        let may_be_empty =
-            standing == Standing::Indexed || sides.there.is_empty() || self.settings.yes_delete.is_some();
-        if source.inode.is_none() || sides.here.is_empty() && !may_be_empty {
+        let facts = Facts {
+            standing,
+            source_exists: source.inode.is_some(),
+            source_is_empty: sides.here.is_empty(),
+            target_is_empty: sides.there.is_empty(),
+            target_is_backup: sides.there.is_backup(),
+            is_same_directory: sides.there.source_identity.map(|stored| Identity::of(&self.dir) == Some(stored)),
+            last_run_is_exact: sides.there.last_run_is_exact,
+            looks_restored: false,
+            is_namesake: side::is_namesake(&sides.here, &sides.there, &folder),
+            has_preference: self.terms.preference.is_some(),
+            yes_delete: self.settings.yes_delete,
+            has_guard: self.settings.has_guard,
+        };
+        if judge(&facts, None) == Verdict::RefuseEmpty {
             return Err(Mismatch::EmptySource { place: sides.here.path.clone() }.into());
         }
         let link = link.or_else(|| foreign.into_iter().find(|link| link.backup() == backup && was_there(link)));
-        Ok(Plan { source, standing, folder, link, others, own })
+        Ok(Plan { source, facts, folder, link, others, own })
+    }
+
+    /// Returns true if the backup of `link` has been at the target. A local one stays there if the host name changes.
+    fn was_there(&self, link: &Link, sides: &Sides) -> bool {
+        let are_local = self.target.machine().is_none() && Path::new(&link.record.route.with).is_absolute();
+        let place = sides.located()[1].place();
+        link.places().iter().any(|old| *old == place || are_local && sides.there.has_path_of(old))
     }
 
     const fn records_runs(&self, sides: &Sides) -> bool {
         self.separates_links && !sides.there.has_old_process
     }
 
-    /// Without an index, compares the source with the backup before anything changes.
+    /// Returns [`Facts::looks_restored`] for the walk of [`Self::compare_at_rest`].
+    fn looks_restored(&self, sides: &Sides, link: &Link) -> bool {
+        let (Some(census), Some(last_run)) = (&self.census, sides.there.last_run) else { return false };
+        let ctimes = &census.walk.ctimes;
+        2 * ctimes.iter().filter(|ctime| **ctime >= last_run).count() > ctimes.len()
+            && Ledger::read(&link.home).unwrap_or_default().last.is_some_and(|run| run.files > ctimes.len())
+    }
+
+    /// Compares the source with the backup if the verdict needs that. No file has changed yet.
     async fn check_source(&mut self, ssh: Ssh, sides: &Sides, plan: &Plan) -> Result<Ssh, PartnerError> {
-        if matches!(plan.standing, Standing::Indexed | Standing::IndexedInside) || sides.there.is_empty() {
+        if judge(&plan.facts, None) != Verdict::Compare {
             return Ok(ssh);
         }
         let (ssh, meeting) = self.meet(ssh, sides, plan.state(), None).await?;
-        let Coverage { files, lacking, added, emptied } = meeting.coverage.clone();
-        let is_confirmed = !self.settings.has_guard || self.settings.yes_delete >= Some(lacking);
-        let lacks_many = lacking >= MANY_FILES && 3 * lacking > files;
-        let is_partial = if plan.standing == Standing::New {
-            self.decide(meeting).await?;
-            // A script for snapshots with changing names always has `--prefer here`. A half-copied one adds hardly any files.
-            let is_doubtful =
-                MANY_FILES * added <= lacking || !side::is_namesake(&sides.here, &sides.there, &plan.folder);
-            lacks_many && is_doubtful && sides.there.is_backup() && self.terms.preference.is_some()
-        } else {
-            lacks_many || 2 * lacking > files
+        let (Coverage { files, lacking, .. }, place) = (meeting.coverage.clone(), sides.here.path.clone());
+        let Verdict::Accept { is_first_meeting, doubt } = judge(&plan.facts, Some(&meeting.coverage)) else {
+            return Err(Mismatch::PartialSource { place, lacking, files }.into());
         };
-        if is_partial && !is_confirmed {
-            return Err(Mismatch::PartialSource { place: sides.here.path.clone(), lacking, files }.into());
+        if is_first_meeting {
+            self.decide(meeting).await?;
         }
-        if let Some((count, path)) = emptied.filter(|(count, _)| *count >= MANY_FILES && !is_confirmed) {
-            self.warnings.push(format!(
-                "{path} is empty, so its {count} files become old versions: check that no disk is missing there"
-            ));
-        }
+        let quoted = |word: &dyn Display| format!("'{}'", word.to_string().replace('\'', r"'\''"));
+        self.warnings.extend(doubt.map(|doubt| match doubt {
+            Doubt::Emptied { path, files } => {
+                format!("{path} is empty, so its {files} files become old versions: check that no disk is missing there")
+            }
+            Doubt::Incomplete(path) => format!(
+                "{place} is a copy that lacks {lacking} of the {files} files in its backup, so they become old versions. \
+                 If it is incomplete, restore the missing paths, as in sync-peer restore {} {} --with {}",
+                quoted(&place),
+                quoted(&path),
+                quoted(&self.target)
+            ),
+        }));
         Ok(ssh)
     }
 
@@ -216,7 +235,7 @@ impl Partner {
                 let twin = plan.state().or_else(|| Some(others.first()?.home.clone()));
                 let name = format!("{} {:?} {} {:?}", sides.here.path, source.inode, theirs.place(), sides.there.id());
                 let state = Link::create(&name, folder.clone(), twin.as_ref())?;
-                if let Some(own) = own.as_ref().filter(|_| plan.standing == Standing::IndexedInside) {
+                if let Some(own) = own.as_ref().filter(|_| plan.facts.standing == Standing::IndexedInside) {
                     link::adopt(own, &state)?;
                 }
                 link.iter().try_for_each(|old| old.replace_by(&state))?;
@@ -226,9 +245,17 @@ impl Partner {
         if let Some(id) = sides.there.id() {
             side::trust(&state, id, &theirs.seen_from(ours), Some(true))?;
         }
-        for old in others.iter().filter(|old| sides.there.id().is_none() && old.places().contains(&theirs.place())) {
+        let gone: Vec<_> =
+            others.iter().filter(|old| sides.there.id().is_none() && self.was_there(old, sides)).collect();
+        gone.iter().try_for_each(|old| old.remove())?;
+        if !gone.is_empty() {
             self.warnings.push(format!("the earlier backup in {} is gone, so a new one begins", self.target));
-            old.remove()?;
+        } else if !sides.there.is_backup() {
+            // Without the cache, an unmounted disk looks like a first run.
+            self.warnings.push(format!(
+                "starting a new backup in {}: if one exists, check that its disk is mounted",
+                self.target
+            ));
         }
         let record = Record {
             source: source.clone(),
