@@ -147,6 +147,7 @@ pub fn main<T: Tool>() -> ExitCode {
         tip: T::tip,
         complete: T::complete,
         common: T::common,
+        has_plain_log: |_| false,
     };
     crate::main_with(&traits, |runtime, tool, output| {
         runtime.block_on(tool.run(&Output(output))).map_err(Failure::chained)

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::builder::{ArgPredicate, OsStringValueParser, TypedValueParser};
 use clap::{Args as Arguments, Parser, Subcommand, ValueEnum};
 use netbelt_base::ssh::Program;
-use netbelt_sync::peer::backup::limits::{self, Limits};
+use netbelt_sync::peer::backup::limits::{self, Limits, Months};
 use netbelt_sync::peer::compare::{Direction, Where};
 use netbelt_sync::peer::with::{Preference, Target};
 
@@ -96,6 +96,11 @@ pub(super) enum Command {
     /// Keep a directory synchronised until a signal stops the process
     Run(Run),
     /// Synchronise once, with a running peer or --with a directory, then exit
+    #[command(after_help = "Examples:\n  \
+        # Synchronise in both directions, through ssh\n  \
+        sync-peer once notes --with server:notes\n  \
+        # Make a backup that keeps old versions for 90 days\n  \
+        sync-peer once docs --with nas:docs --send-only --keep 90d")]
     Once {
         #[command(flatten)]
         run: Run,
@@ -331,16 +336,32 @@ pub(super) struct Pair {
 #[derive(Clone, Copy, Debug, Arguments)]
 pub(super) struct History {
     /// Keep old versions for this time after they were replaced or deleted [default: 30d; for a backup, its last value]
-    #[arg(long, value_name = "DURATION", value_parser = args::duration_or_zero)]
-    keep: Option<Duration>,
+    #[arg(long, value_name = "DURATION", value_parser = age)]
+    keep: Option<Age>,
     /// Keep at most this much of old versions; the oldest are removed first [default: 10GiB; for a backup, its last value]
     #[arg(long, value_name = "SIZE", value_parser = args::size)]
     max_size: Option<usize>,
 }
 
+#[derive(Clone, Copy, Debug)]
+struct Age {
+    duration: Duration,
+    months: Option<Months>,
+}
+
+fn age(text: &str) -> Result<Age, String> {
+    args::duration_or_zero(text).map(|duration| Age { duration, months: Months::of(text, duration) })
+}
+
+impl History {
+    pub(super) fn months(self) -> Option<Months> {
+        self.keep?.months
+    }
+}
+
 impl From<History> for Limits {
     fn from(History { keep, max_size }: History) -> Self {
-        Self { keep, max_size: max_size.map(|bytes| bytes as u64) }
+        Self { keep: keep.map(|age| age.duration), max_size: max_size.map(|bytes| bytes as u64) }
     }
 }
 

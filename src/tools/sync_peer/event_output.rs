@@ -6,13 +6,18 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::first_meeting::warn_always;
+use super::tally::Tally;
 use crate::command::{Failure, Output, escape};
+use crate::merge::DeviceId;
 use crate::sync::Notice;
 use crate::tools::counted;
 
 /// Maximum number of file changes that are logged at info level. The limit exists because a first synchronisation can have thousands of
 /// changes. Counting restarts whenever the directory is up to date.
 const MAX_LOGGED_CHANGES: usize = 100;
+/// Numbers of digits for the id of a peer. Commands accept the short form.
+const SHORT_ID: usize = 8;
+const WHOLE_ID: usize = 64;
 
 /// The default printer logs only warnings, for commands that print their own result.
 #[derive(Default)]
@@ -32,6 +37,12 @@ pub(super) struct EventPrinter {
     conflicts: u64,
     /// Cancelled by a signal.
     stop: CancellationToken,
+    /// True until `once` has a peer. Without one, an idle directory is not up to date.
+    awaits_peer: bool,
+    /// The line about an idle directory that waits for the peer.
+    held: Option<String>,
+    /// Set if `once` prints for a terminal, and so ends with a result of its own.
+    tally: Option<Tally>,
 }
 
 impl EventPrinter {
@@ -43,6 +54,15 @@ impl EventPrinter {
     /// Makes the summary report an interruption if `stop` is cancelled.
     pub(super) fn with_stop(self, stop: CancellationToken) -> Self {
         Self { stop, ..self }
+    }
+
+    pub(super) fn for_once(self, tally: Option<Tally>) -> Self {
+        Self { awaits_peer: true, tally, ..self }
+    }
+
+    /// Returns the prefix of a result, which names the directory if there are several.
+    pub(super) fn label(&self) -> String {
+        self.dir.as_ref().map(|dir| format!("{dir}: ")).unwrap_or_default()
     }
 
     /// Prints a JSON `error` event when this directory fails but the process keeps synchronising other directories.
@@ -62,8 +82,20 @@ impl EventPrinter {
     }
 
     pub(super) fn print(&mut self, event: &Event<'_>) {
+        self.tally.iter().for_each(|tally| tally.count(event));
+        match event {
+            Event::Joined(_) => {
+                self.awaits_peer = false;
+                self.held.take().into_iter().for_each(|line| tracing::info!("{line}"));
+            }
+            Event::Stopped(_) if self.tally.is_some() => {
+                self.take_unlisted().into_iter().for_each(|line| tracing::info!("{line}"));
+            }
+            _ => {}
+        }
         match event {
             Event::Notice(notice) => self.notice(notice),
+            Event::Pushed(_) => {}
             Event::Warning(message) => match &self.output {
                 Some(output) => warn_always(&escape::harmless(message), output),
                 None => tracing::warn!("{}", escape::harmless(message)),
@@ -83,6 +115,12 @@ impl EventPrinter {
         }
     }
 
+    /// Restarts the count of changes, and returns a remark on those that were not logged.
+    fn take_unlisted(&mut self) -> Option<String> {
+        let more = std::mem::take(&mut self.changes).saturating_sub(MAX_LOGGED_CHANGES);
+        (more > 0).then(|| format!("not listed above: {} (-v lists them)", counted(more as u64, "change")))
+    }
+
     fn notice(&mut self, notice: &Notice) {
         match notice {
             Notice::Sent { .. } => self.sent += 1,
@@ -96,6 +134,8 @@ impl EventPrinter {
         if self.output.as_ref().is_some_and(Output::is_json) {
             return self.print_json(|| json(notice));
         }
+        let digits = if self.tally.is_some() { SHORT_ID } else { WHOLE_ID };
+        let text = |notice| text(notice, digits);
         if matches!(notice, Notice::Sent { .. } | Notice::Received { .. }) {
             self.changes += 1;
             return match self.changes {
@@ -107,13 +147,11 @@ impl EventPrinter {
         match (text(notice), notice) {
             ((true, text), _) => tracing::warn!("{text}"),
             _ if self.output.is_none() => {}
-            ((_, text), Notice::Idle { .. }) => match std::mem::take(&mut self.changes) {
-                0..=MAX_LOGGED_CHANGES => tracing::info!("{text}"),
-                all => {
-                    let more = counted((all - MAX_LOGGED_CHANGES) as u64, "change");
-                    tracing::info!("{text}; not listed above: {more} (-v lists them)");
-                }
-            },
+            (_, Notice::Idle { .. }) if self.tally.is_some() => {}
+            ((_, text), Notice::Idle { .. }) => {
+                let line = text + &self.take_unlisted().map(|more| format!("; {more}")).unwrap_or_default();
+                if self.awaits_peer { self.held = Some(line) } else { tracing::info!("{line}") }
+            }
             ((_, text), _) => tracing::info!("{text}"),
         }
     }
@@ -121,12 +159,13 @@ impl EventPrinter {
 
 /// Formats a notice for `top`.
 pub(super) fn describe(notice: &Notice) -> Value {
-    let (must, text) = text(notice);
+    let (must, text) = text(notice, WHOLE_ID);
     json!({ "must": must, "text": text, "event": json(notice) })
 }
 
-/// Returns the log message for `notice`, with a flag that is true for a warning.
-fn text(notice: &Notice) -> (bool, String) {
+/// Returns the log message for `notice`, with a flag that is true for a warning. Ids of peers have `digits` digits.
+fn text(notice: &Notice, digits: usize) -> (bool, String) {
+    let id = |device: &DeviceId| format!("{:.digits$}", device.to_string());
     let (warning, info) = (|text| (true, text), |text| (false, text));
     match notice {
         Notice::Sent { path, bytes: Some(bytes) } => {
@@ -152,16 +191,16 @@ fn text(notice: &Notice) -> (bool, String) {
             "the deletion of {} out of {of} is held back: to confirm it, use sync-peer wait DIR --yes-delete",
             counted(*files as u64, "file")
         )),
-        Notice::Offence { peer, what } => warning(format!("peer {peer} breaks the protocol: {what}")),
+        Notice::Offence { peer, what } => warning(format!("peer {} breaks the protocol: {what}", id(peer))),
         Notice::Refused { device } => {
-            warning(format!("ignored a change by peer {device}, which is read-only"))
+            warning(format!("ignored a change by peer {}, which is read-only", id(device)))
         }
         Notice::ReadOnly { peer } => {
-            info(format!("peer {peer} ignores changes that are made here, because it trusts this directory as read-only"))
+            info(format!("peer {} ignores changes that are made here, because it trusts this directory as read-only", id(peer)))
         }
         Notice::BadRule { why } => warning(why.clone()),
         Notice::Forked { device } => {
-            warning(format!("peer {device} continued from a copy or backup of its directory: the changes of both are kept"))
+            warning(format!("peer {} continued from a copy or backup of its directory: the changes of both are kept", id(device)))
         }
         Notice::Rescued { path } => warning(format!(
             "a file that was saved while sync-peer was killed has lost its name: it is {path}, please rename it"

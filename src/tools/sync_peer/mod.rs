@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::io::IsTerminal;
+use std::path::Path;
 use std::time::Duration;
 
 use netbelt_sync::peer::backup::limits::Limits;
@@ -25,6 +26,7 @@ use crate::tools::counted;
 use crate::tools::remedies::of_sync;
 use crate::wire::hex;
 
+mod advice;
 mod args;
 mod backups;
 mod dry_run;
@@ -40,11 +42,12 @@ mod report;
 mod restore_with;
 mod stop;
 mod synchronise;
+mod tally;
 mod top;
 mod with;
 
 pub use args::Args;
-use args::Command;
+use args::{Command, History};
 use errors::{blocked_error, deadline_error, fail_if_skipped, not_running_error};
 use event_output::EventPrinter;
 use path_args::{find_peer, home_of_peer, is_logged};
@@ -66,6 +69,14 @@ impl Tool for Args {
         path_args::add_directory(mistakes::add_subcommand(arguments))
     }
 
+    /// True for `once` on a terminal, unless the user has chosen a format or a level for the log.
+    fn has_plain_log(&self) -> bool {
+        let Common { json, quiet, verbose, .. } = self.common;
+        let is_default = !json && !quiet && verbose == 0 && std::env::var_os("RUST_LOG").is_none();
+        let is_terminal = std::io::stdout().is_terminal() && std::io::stderr().is_terminal();
+        matches!(self.what, Command::Once { .. }) && is_default && is_terminal
+    }
+
     async fn run(self, output: &Output) -> Result<(), Failure> {
         mistakes::check(&self.what)?;
         let (dir, below) = (&self.what.dir().clone(), self.below.as_deref());
@@ -73,6 +84,7 @@ impl Tool for Args {
         let home = || origin().map(|origin| origin.home().clone());
         let path_in = |path: &OsStr| path_args::path_in(dir, below, path);
         let shows_progress = std::io::stderr().is_terminal() && !output.is_json() && !self.common.quiet;
+        let is_plain = self.has_plain_log();
         match self.what {
             Command::Init { folder, new_id, .. } => {
                 print_id(&Home::init(dir, folder, new_id).map_err(of_sync)?, output)
@@ -102,7 +114,7 @@ impl Tool for Args {
             Command::Untrust { id, .. } => untrust(&origin().map_err(of_sync)?, &id).await,
             Command::Run(run) => {
                 until_signal(false, |stop| {
-                    synchronise(run, Mode { once: None, stop, shows_progress, shows_ready: true }, output)
+                    synchronise(run, Mode { once: None, stop, shows_progress, shows_ready: true, is_plain }, output)
                 })
                 .await
             }
@@ -111,10 +123,12 @@ impl Tool for Args {
             }
             // For `sync-peer once`, a signal is an error, because the synchronisation is then incomplete.
             Command::Once { run, timeout, dry_run: false, .. } => {
-                let shows_ready = !self.common.quiet;
+                let shows_ready = !self.common.quiet && !is_plain;
                 let once = Some(timeout.unwrap_or(NO_TIME_LIMIT));
-                until_signal(true, |stop| synchronise(run, Mode { once, stop, shows_progress, shows_ready }, output))
-                    .await
+                until_signal(true, |stop| {
+                    synchronise(run, Mode { once, stop, shows_progress, shows_ready, is_plain }, output)
+                })
+                .await
             }
             Command::Wait { peer, reachable, yes_delete, timeout, .. } => {
                 let origin = origin().map_err(of_sync)?;
@@ -180,6 +194,7 @@ impl Tool for Args {
                     return within(timeout, restore_with::restore_source(link, selection, output)).await;
                 }
                 interruptible(restore(
+                    dir,
                     &home().map_err(of_sync)?,
                     &path_in(&path)?,
                     at,
@@ -193,7 +208,7 @@ impl Tool for Args {
             Command::Gc { keep, dry_run, force, .. } => {
                 let home = origin().map_err(of_sync)?.own.map_or_else(home, Ok).map_err(of_sync)?;
                 let keep = match home.source().map_err(of_sync)? {
-                    Some(_) => Limits::from(keep).or(Limits::default().in_force(&home).map_err(of_sync)?),
+                    Some(_) => limits_for_backup(&home, keep).map_err(of_sync)?,
                     None => keep.into(),
                 };
                 interruptible(clean(&home, keep, dry_run, force, output)).await
@@ -355,6 +370,7 @@ async fn request_or_run(home: &Home, request: Request, keep: Keep) -> Result<Val
 }
 
 async fn restore(
+    dir: &Path,
     home: &Home,
     path: &RelPath,
     at: Option<String>,
@@ -369,7 +385,11 @@ async fn restore(
     for one in done["restored"].as_array().into_iter().flatten() {
         output.result(one, || display_path(one))?;
     }
-    fail_if_skipped(done["not"].as_array().map_or(&[], Vec::as_slice))
+    let result = fail_if_skipped(done["not"].as_array().map_or(&[], Vec::as_slice));
+    if done["needs_peer"] != true {
+        return result;
+    }
+    result.map_err(|failure| failure.remedy(format!("\n{}", advice::restore(dir, home, path, done["at"].as_str()))))
 }
 
 /// Forgets the path in the directory, and in all backups of it that this user makes.
@@ -419,6 +439,17 @@ async fn forget(origin: &Origin, path: &RelPath, time: Duration, output: &Output
         }
     }
     Ok(())
+}
+
+/// Returns the limits with which `gc` cleans the backup `home`.
+fn limits_for_backup(home: &Home, options: History) -> Result<Keep, Error> {
+    let (mut named, stored) = (Limits::from(options), Limits::stored(home)?.keep);
+    if let Some(objection) = options.months().and_then(|months| months.objection(stored)) {
+        // The JSON of `gc` is one object, so the warning goes only to stderr.
+        first_meeting::warn_always(&objection, &Output::new(false));
+        named.keep = None;
+    }
+    Ok(named.or(Limits::default().in_force(home)?))
 }
 
 async fn clean(home: &Home, keep: Keep, is_dry: bool, is_forced: bool, output: &Output) -> Result<(), Failure> {

@@ -10,6 +10,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use netbelt_sync::peer::Error;
 use netbelt_sync::peer::add_rules::{add_rules, check_lines, is_in_work_tree, put_on_standby};
 use netbelt_sync::peer::connect::{Connections, Miss};
+use netbelt_sync::peer::device_names::DeviceNames;
 use netbelt_sync::peer::discover::discover;
 use netbelt_sync::peer::engine::{Config, Event};
 use netbelt_sync::peer::home::{Home, is_locked};
@@ -26,8 +27,9 @@ use tokio_util::sync::CancellationToken;
 use super::args::Run;
 use super::errors::{blocked_error, deadline_error, fail_if_skipped};
 use super::event_output::{EventPrinter, describe};
-use super::with;
-use crate::command::{Failure, Kind, OrFail, Output, bar, ready};
+use super::tally::Tally;
+use super::{advice, with};
+use crate::command::{Failure, Kind, OrFail, Output, bar, escape, ready};
 use crate::sync::{Copies, Keep, Notice};
 use crate::tools::remedies::of_sync;
 use crate::tools::{bind_failure, counted, resolve};
@@ -75,8 +77,10 @@ pub(super) struct Mode {
     pub(super) once: Option<Duration>,
     pub(super) stop: CancellationToken,
     pub(super) shows_progress: bool,
-    /// False for `once --quiet`, because cron mails any output.
+    /// False for `once --quiet`, because cron mails any output, and with `is_plain`.
     pub(super) shows_ready: bool,
+    /// True if `once` prints for a person: the changes, the warnings and a result.
+    pub(super) is_plain: bool,
 }
 
 /// Synchronises one or more directories. If there are several, each gets its own thread, and a failure in one does not stop the others.
@@ -138,7 +142,7 @@ fn nth_port(listen: &str, number: u16) -> Result<String, Failure> {
 /// Synchronises one directory until `stop` is cancelled. `sync-peer once` also ends when a peer is in sync or its time limit expires.
 async fn synchronise_one(
     run: Run,
-    Mode { once, stop, shows_progress, shows_ready }: Mode,
+    Mode { once, stop, shows_progress, shows_ready, is_plain }: Mode,
     rates: Arc<[RateLimiter; 2]>,
     mut printer: EventPrinter,
     output: &Output,
@@ -174,17 +178,32 @@ async fn synchronise_one(
         },
     };
     let ready_output = &if shows_ready { output.clone() } else { output.beside(true) };
+    let (tally, label) = (is_plain.then(Tally::default), printer.label());
+    let print_result = |peer: String| match &tally {
+        Some(tally) => output.line(&escape::harmless(&format!("{label}{}", tally.line(&peer)))),
+        None => Ok(()),
+    };
+    if once.is_some() {
+        printer = printer.for_once(tally.clone());
+    }
     let warnings = partner.as_mut().map(|partner| std::mem::take(&mut partner.warnings)).unwrap_or_default();
     warnings.iter().for_each(|text| printer.print(&Event::Warning(text)));
     if let Some(unchanged) = partner.as_ref().and_then(|partner| partner.unchanged) {
-        return report_unchanged(&run, &home, unchanged, printer, ready_output);
+        announce(&run, &home, None, is_plain, ready_output)?;
+        report_unchanged(unchanged, printer);
+        return print_result(name_of_peers(&run, &home, &SyncStatus::default()));
     }
+    // Only the user decides to log in to a host, so the command is named, and not run.
+    let commands = (once.is_some() && partner.is_none() && run.peer.is_empty()).then(|| advice::once(&run, &home));
+    let with_remedy = commands.flatten().map(|commands| format!("To synchronise through --with again, run {commands}"));
     let can_reach_peers =
         partner.is_some() || !run.no_discovery || !run.peer.is_empty() || !home.addrs().map_err(of_sync)?.is_empty();
     if once.is_some() && !can_reach_peers {
-        return Err(Failure::usage(
-            "--no-discovery leaves no peer to synchronise with: pass --peer HOST:PORT, or record the address with sync-peer pair DIR HOST:PORT",
-        ));
+        let remedy = with_remedy.map_or_else(
+            || ": pass --peer HOST:PORT, or record the address with sync-peer pair DIR HOST:PORT".to_owned(),
+            |remedy| format!(". {remedy}"),
+        );
+        return Err(Failure::usage("--no-discovery leaves no peer to synchronise with").remedy(remedy));
     }
     let port = if partner.is_some() { None } else { Some(open_port(&run).await?) };
     let has_peers = partner.is_some() || !home.trusted().map_err(of_sync)?.is_empty();
@@ -232,20 +251,18 @@ async fn synchronise_one(
         }
         opened = &mut worker.opened => if opened.is_err() { return Err(of_sync(worker.failed().await)) },
     }
-    let id = Some(home.id().to_string());
-    let addr = port.as_ref().map(|(_, addr)| addr.to_string()).or_else(|| run.with.as_ref().map(ToString::to_string));
-    if let Err(failure) =
-        ready::announce(ready_output, "sync-peer", id, addr.unwrap_or_default(), run.ready_file.as_deref())
-    {
+    if let Err(failure) = announce(&run, &home, port.as_ref().map(|(_, addr)| *addr), is_plain, ready_output) {
         worker.stop().await;
         return Err(failure);
     }
-    tracing::info!("folder '{}', id {}", home.folder, home.id());
+    if let Some(remedy) = &with_remedy {
+        tracing::info!("waiting for a running peer. {remedy}");
+    }
     let connections = port.map(|port| connect(&worker, port, &run, rates));
 
     let (mut status_receiver, last) = (worker.status.clone(), worker.status.clone());
     let mut progress = None;
-    let mut has_link_failed = false;
+    let (mut has_link_failed, mut peers) = (false, String::new());
     let is_done = |now: &SyncStatus| {
         if shows_progress {
             show_progress(&mut progress, now.left);
@@ -256,13 +273,18 @@ async fn synchronise_one(
         () = stop.cancelled() => Ok(()),
         error = worker.failed() => return Err(of_sync(error)),
         // `wait_for` fails if the engine thread has exited, which must not count as success.
-        Ok(now) = status_receiver.wait_for(is_done) => fail_if_skipped(&now.skipped),
+        Ok(now) = status_receiver.wait_for(is_done) => {
+            peers = name_of_peers(&run, &home, &now);
+            fail_if_skipped(&now.skipped)
+        }
         () = wait_until_all_blocked(last.clone()), if once.is_some() => Err(blocked_error(&last.borrow())),
         failure = &mut link_failure => {
             has_link_failed = true;
             Err(failure)
         }
-        () = crate::tools::at(deadline) => Err(timeout_error(&last.borrow(), &home, connections.as_deref(), !run.no_discovery)),
+        () = crate::tools::at(deadline) => {
+            Err(timeout_error(&last.borrow(), &home, connections.as_deref(), !run.no_discovery, with_remedy))
+        }
         () = home.displaced() => Err(Failure::local(format!(
             "{} was moved, unmounted or replaced, or its .sync was removed: put it back, and start sync-peer again",
             run.dir.display()
@@ -298,7 +320,30 @@ async fn synchronise_one(
         }
     };
     let (closed, ()) = tokio::join!(closed, worker.stop());
-    closed.and(result)
+    closed.and(result)?;
+    if stop.is_cancelled() { Ok(()) } else { print_result(peers) }
+}
+
+/// Prints the ready line. Without a port, its address is the directory of `--with`.
+fn announce(run: &Run, home: &Home, port: Option<SocketAddr>, is_plain: bool, output: &Output) -> Result<(), Failure> {
+    let addr = port.map(|addr| addr.to_string()).or_else(|| run.with.as_ref().map(ToString::to_string));
+    let id = Some(home.id().to_string());
+    ready::announce(output, "sync-peer", id, addr.unwrap_or_default(), run.ready_file.as_deref())?;
+    if !is_plain {
+        tracing::info!("folder '{}', id {}", home.folder, home.id());
+    }
+    Ok(())
+}
+
+/// Returns the directory of `--with`, or else the names of the peers that are in sync.
+fn name_of_peers(run: &Run, home: &Home, now: &SyncStatus) -> String {
+    if let Some(target) = &run.with {
+        return target.to_string();
+    }
+    let names = DeviceNames::of(home).ok();
+    let name = |id: &String| Some(names.as_ref()?.name(&id.parse().ok()?));
+    let reached = now.peers.keys().filter(|id| now.has_reached(id));
+    reached.map(|id| name(id).unwrap_or_else(|| format!("{id:.8}"))).collect::<Vec<_>>().join(" and ")
 }
 
 async fn end_run(worker: &Worker, is_complete: bool) -> Result<(), Failure> {
@@ -309,21 +354,11 @@ async fn end_run(worker: &Worker, is_complete: bool) -> Result<(), Failure> {
 }
 
 /// Prints what an engine prints if it finds no change.
-fn report_unchanged(
-    run: &Run,
-    home: &Home,
-    Unchanged { peer, files, paths, took }: Unchanged,
-    mut printer: EventPrinter,
-    output: &Output,
-) -> Result<(), Failure> {
-    let addr = run.with.as_ref().map(ToString::to_string).unwrap_or_default();
-    ready::announce(output, "sync-peer", Some(home.id().to_string()), addr, run.ready_file.as_deref())?;
-    tracing::info!("folder '{}', id {}", home.folder, home.id());
+fn report_unchanged(Unchanged { peer, files, paths, took }: Unchanged, mut printer: EventPrinter) {
     let idle = Notice::Idle { files, paths };
     for event in [Event::Joined(peer), Event::Scanned { files, took }, Event::Notice(&idle), Event::Stopped(took)] {
         printer.print(&event);
     }
-    Ok(())
 }
 
 async fn open_port(run: &Run) -> Result<(TcpListener, SocketAddr), Failure> {
@@ -355,21 +390,30 @@ fn connect(
     connections
 }
 
-fn timeout_error(now: &SyncStatus, home: &Home, connections: Option<&Connections>, used_discovery: bool) -> Failure {
+fn timeout_error(
+    now: &SyncStatus,
+    home: &Home,
+    connections: Option<&Connections>,
+    used_discovery: bool,
+    with_remedy: Option<String>,
+) -> Failure {
     let Some(connections) = connections.filter(|_| now.peers.is_empty()) else { return deadline_error(LATE, now) };
     let Some(misses) = connections.misses() else {
         let why = "the connection was lost before everything was synchronised, and no peer connected again in time";
         return Failure::new(Kind::Unreachable, why).remedy(": check that sync-peer run is still running there");
     };
     let mut tried: Vec<_> = misses.iter().map(|(addr, why)| format!("{addr}: {why}")).collect();
-    if used_discovery {
+    if used_discovery && with_remedy.is_some() {
+        tried.push("no trusted peer runs on the local network".to_owned());
+    } else if used_discovery {
         tried.push(format!("the local network has no peer that this directory trusts and that trusts {}", home.id()));
     }
     let why = format!("no peer was reached in time: {}", tried.join("; "));
     if misses.values().any(|miss| matches!(miss, Miss::Rejected(_))) {
         return Failure::new(Kind::Peer, why);
     }
-    Failure::new(Kind::Unreachable, why).remedy(". Check that sync-peer run is running on the other side")
+    let remedy = with_remedy.as_deref().unwrap_or("Check that sync-peer run is running on the other side");
+    Failure::new(Kind::Unreachable, why).remedy(format!(". {remedy}"))
 }
 
 /// Updates the progress bar, which is visible only while downloads are pending.

@@ -31,7 +31,10 @@ pub(super) async fn partner_of(
     output: &Output,
 ) -> Result<Partner, Failure> {
     let settings = Settings::of(config, is_once, run.direction(), run.rules.lines(), run.history.into());
-    run.remote.partner(&run.dir, target, settings, FirstMeeting::of(run, target, output).terms(), output).await
+    let terms = FirstMeeting::of(run, target, output).terms();
+    let mut partner = run.remote.partner(&run.dir, target, settings, terms, output).await?;
+    partner.months = run.history.months();
+    Ok(partner)
 }
 
 impl RemoteProgram {

@@ -121,7 +121,9 @@ fn one_time_sync_reports_why_connection_failed() {
         "sync-peer trust",
     ]);
     first.stop();
-    run(unreachable_peer).expect(3).expect_stderr(&["no peer was reached", &format!("{}: cannot connect", first.addr)]);
+    let alone = run(unreachable_peer).expect(3);
+    assert!(!alone.stderr.contains("up to date"), "{alone:?}");
+    alone.expect_stderr(&["no peer was reached", &format!("{}: cannot connect", first.addr)]);
 }
 
 #[test]

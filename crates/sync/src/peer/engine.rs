@@ -26,7 +26,7 @@ use super::rules_channel::RulesSender;
 use super::status::{Amount, SyncStatus};
 use crate::folder::{Change, Disk, IgnoreRules, is_in_repository};
 use crate::merge::{DeviceId, RelPath, WallTime};
-use crate::sync::{BUNDLE_BYTES, Clock, Copies, Engine, Keep, Notice, Packet, Work};
+use crate::sync::{BUNDLE_BYTES, Clock, Copies, Engine, Keep, Message, Notice, Packet, Work};
 use netbelt_base::helpers::counted;
 use netbelt_protocols::protocol::Time;
 
@@ -133,6 +133,8 @@ pub enum Event<'a> {
     Warning(&'a str),
     Joined(DeviceId),
     Left(DeviceId),
+    /// The text of a batch of events goes to a peer that lacks it.
+    Pushed(&'a [u8]),
     /// A scan of all files in the directory has finished.
     Scanned {
         files: usize,
@@ -220,7 +222,12 @@ pub(super) fn run(
             wait = Some(Duration::ZERO);
         }
         for (peer, outbox) in &outboxes {
-            if outbox.fill(max_queue, || engine.next_packet(*peer))? {
+            let mut report = |packet: &Option<Packet>| {
+                if let Some(Packet::Plain(Message::Batch { text, .. })) = packet {
+                    on_event(&Event::Pushed(text));
+                }
+            };
+            if outbox.fill(max_queue, || engine.next_packet(*peer).inspect(&mut report))? {
                 wait = Some(Duration::ZERO);
             }
         }

@@ -1,6 +1,7 @@
 //! The files in `.sync` that describe this device: its key, its trusted peers and its settings.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
@@ -104,6 +105,17 @@ pub struct Peer {
     /// True if `--send-only` has made the peer a mirror of this directory.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub backup: bool,
+    /// The last `--with` for the peer. Messages name it, but nothing connects to it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub route: Option<Route>,
+}
+
+/// The options that lead to a peer or a backup from any working directory.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Route {
+    pub with: OsString,
+    pub bring: bool,
+    pub remote_path: Option<String>,
 }
 
 /// An exclusive lock on the directory, held until this value is dropped.

@@ -8,11 +8,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
+use super::device_names::short_id;
 use super::error::Error;
 use super::paths::{path_event, path_of};
 use super::status::SyncStatus;
 use crate::folder::{Disk, IgnoreRules};
-use crate::merge::{ContentId, Entry, EventId, History, Moment, RelPath, WallTime};
+use crate::merge::{ContentId, Entry, Event, EventId, History, Moment, RelPath, WallTime};
 use crate::sync::{EarlierChanges, Engine, Keep, Notice};
 
 /// A request that a command sends to the running `sync-peer` over the control socket. That process may be an older release.
@@ -120,8 +121,8 @@ enum RequestState {
     Forgetting(Vec<RelPath>),
     /// Waits until these contents are fetched.
     Fetching(BTreeSet<ContentId>),
-    /// Waits until the paths in `left` are restored.
-    Restoring { left: BTreeSet<RelPath>, done: Vec<Value>, failed: Vec<Value> },
+    /// Waits until the paths in `left` are restored. `at` selects the same versions on a peer.
+    Restoring { left: BTreeSet<RelPath>, done: Vec<Value>, failed: Vec<Value>, at: Option<String> },
     /// Waits until the removal of old versions has finished.
     Cleaning,
     /// The response is ready to be sent.
@@ -243,12 +244,12 @@ impl PendingRequest {
                     _ => Vec::new(),
                 };
                 if unlogged.is_empty() {
-                    engine
-                        .whole_history()
-                        .map_err(|error| error.to_string())
-                        .and_then(|all| versions(all, &rules, path, at.as_deref()))
+                    engine.whole_history().map_err(|error| error.to_string()).and_then(|all| {
+                        let versions = versions(all, &rules, path, at.as_deref())?;
+                        Ok((at.clone().or_else(|| undo_point(all, &path_of(path).ok()?, &versions)), versions))
+                    })
                 } else {
-                    Ok(unlogged)
+                    Ok((None, unlogged))
                 }
             }
             RequestState::ToForget { path } => {
@@ -266,9 +267,9 @@ impl PendingRequest {
         };
         match versions {
             Err(why) => self.state = RequestState::Done(Err(why)),
-            Ok(versions) => {
+            Ok((at, versions)) => {
                 let left = versions.iter().map(|(path, _)| path.clone()).collect();
-                self.state = RequestState::Restoring { left, done: Vec::new(), failed: Vec::new() };
+                self.state = RequestState::Restoring { left, done: Vec::new(), failed: Vec::new(), at };
                 for (path, entry) in versions {
                     engine.restore(path, entry)?;
                 }
@@ -303,8 +304,9 @@ impl PendingRequest {
         }
         let answer = match &mut self.state {
             RequestState::Done(answer) => std::mem::replace(answer, Ok(Value::Null)),
-            RequestState::Restoring { left, done, failed } if left.is_empty() => {
-                Ok(json!({ "restored": done, "not": failed }))
+            RequestState::Restoring { left, done, failed, at } if left.is_empty() => {
+                let needs_peer = failed.iter().any(|one| one["why"] == Notice::NEEDS_PEER);
+                Ok(json!({ "restored": done, "not": failed, "needs_peer": needs_peer, "at": at }))
             }
             RequestState::Fetching(left) if left.is_empty() => Ok(Value::Null),
             RequestState::Peers { peers, call } => {
@@ -365,6 +367,22 @@ fn versions(
     // Older rules would release ignored files, so a current file with rules is restored only if it is named.
     versions.retain(|(at, _)| *at == path || rules.levels_of(at).is_empty() || history.tree().at(at).is_none());
     Ok(versions)
+}
+
+/// Returns the value of `--at` for `versions`, which `path` had before its last change. A file gets the event of its version, which no
+/// wrong clock affects. A directory gets a time, because each log has its own order of concurrent events.
+fn undo_point(history: &History, path: &RelPath, versions: &[(RelPath, Entry)]) -> Option<String> {
+    if let [(only, entry)] = versions
+        && only == path
+    {
+        let has_entry = |event: &Event| event.change.entry.as_ref() == Some(entry);
+        let under_former_path = || history.events().find(has_entry);
+        return history.events_of(path).filter(has_entry).last().or_else(under_former_path).map(|it| short_id(&it.id));
+    }
+    let Moment::Before(change) = history.before_last_change(path)? else { return None };
+    let earlier = history.events().take_while(|event| event.id != change);
+    let inside = earlier.filter(|event| event.change.path == *path || event.change.path.is_below(path));
+    inside.map(|event| event.time).max().map(|time| time.to_string())
 }
 
 /// Like [`versions`], with the files that have rules.

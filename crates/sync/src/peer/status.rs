@@ -68,7 +68,7 @@ impl SyncStatus {
         self.peers.keys().any(|peer| self.has_reached(peer))
     }
 
-    fn has_reached(&self, peer: &str) -> bool {
+    pub fn has_reached(&self, peer: &str) -> bool {
         self.settled && self.is_in_step(peer) || self.caught_up.contains(peer)
     }
 

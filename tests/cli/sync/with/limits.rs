@@ -63,6 +63,21 @@ fn keep_of_zero_removes_all_versions_once() {
 }
 
 #[test]
+fn keep_in_m_never_shortens_a_limit_of_days() {
+    let site = Site::new();
+    site.shell("mkdir docs; echo 1 >docs/a");
+    let keep = || site.run("status b --json").json()["backups"][0]["keep_seconds"].clone();
+    let advice = "write 6min for minutes, or 180d for months";
+    site.back_up("--keep 90d");
+    assert!(site.back_up("--keep 6m").contains(advice), "a run without changes");
+    site.shell("rm docs/a; echo 2 >docs/b");
+    assert!(site.back_up("--keep 6m").contains(advice));
+    assert_eq!(keep(), 90 * 86_400);
+    site.run("gc b --keep 6m --dry-run -q").expect(0).expect_stderr(&[advice]);
+    assert_eq!((site.back_up("--keep 6min"), keep()), (String::new(), 360.into()));
+}
+
+#[test]
 fn previous_run_may_exceed_the_size_limit_until_the_next() {
     if !can_remove_old_versions() {
         return;

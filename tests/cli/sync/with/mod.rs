@@ -8,6 +8,7 @@ mod limits;
 mod link_rules;
 mod login;
 mod meeting;
+mod messages;
 mod runs;
 mod sources;
 

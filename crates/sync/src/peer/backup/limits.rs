@@ -14,6 +14,7 @@ use crate::sync::Keep;
 
 const FILE: &str = "limits.json";
 pub const DEFAULT: Keep = Keep { age: Duration::from_secs(30 * 24 * 3600), bytes: 10 << 30 };
+const DAY: Duration = Duration::from_secs(24 * 3600);
 const UNLIMITED: Keep = Keep { age: Duration::MAX, bytes: u64::MAX };
 
 /// The values of `--keep` and `--max-size`, as far as they are known.
@@ -58,6 +59,37 @@ impl Limits {
     }
 }
 
+/// A value of `--keep` whose `m` may be meant as months, as in restic.
+#[derive(Clone, Copy, Debug)]
+pub struct Months {
+    /// The number before `m`.
+    count: f64,
+    /// The whole value, with `m` as minutes.
+    age: Duration,
+}
+
+impl Months {
+    /// Returns `None` unless `text`, which means `age`, has an `m` alone or beside years and days.
+    pub fn of(text: &str, age: Duration) -> Option<Self> {
+        let text = text.replace(char::is_whitespace, "");
+        let mut units = text.split(|letter: char| !letter.is_alphabetic());
+        let number = text.split_once('m')?.0.rsplit(char::is_alphabetic).next()?;
+        let count = number.parse().ok().filter(|count| *count > 0.0)?;
+        units.all(|unit| ["", "y", "m", "d"].contains(&unit)).then_some(Self { count, age })
+    }
+
+    /// Returns a warning if the value must not replace the `stored` limit of a backup, which is `None` if it is unknown.
+    pub fn objection(self, stored: Option<Duration>) -> Option<String> {
+        let is_harmful = stored.is_none_or(|stored| stored >= DAY && self.age < stored);
+        is_harmful.then(|| self.warning("the backup keeps its limit"))
+    }
+
+    pub(in crate::peer) fn warning(self, effect: &str) -> String {
+        let (count, days) = (self.count, self.count * 30.0);
+        format!("in --keep, {count}m means minutes, so {effect}: write {count}min for minutes, or {days}d for months")
+    }
+}
+
 /// Returns a warning if the default of an unknown limit would remove versions.
 pub(super) fn warning_of_defaults(home: &Home) -> Option<String> {
     let Stored { limits, since } = read_json(&home.file(FILE)).ok()??;
@@ -75,4 +107,33 @@ pub(super) fn warning_of_defaults(home: &Home) -> Option<String> {
     Some(format!(
         "the backup has no stored {option}, and its versions beyond {default} expire after {end}: pass {option} once"
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn months_object_only_to_shortening_a_day_or_more() {
+        let age = |text| netbelt_base::duration::parse(text);
+        for (given, stored, advice) in [
+            ("6m", "90d", Some("6min for minutes, or 180d")),
+            ("6 m", "1d", Some("6min for minutes, or 180d")),
+            ("1.5m", "unknown", Some("1.5min for minutes, or 45d")),
+            ("1y6m2d", "2y", Some("6min for minutes, or 180d")),
+            ("1y6m", "1y", None),
+            ("6m", "23h", None),
+            ("1440m", "1d", None),
+            ("6min", "90d", None),
+            ("6ms", "90d", None),
+            ("6months", "1y", None),
+            ("1h30m", "90d", None),
+            ("0m", "90d", None),
+            ("0s", "90d", None),
+        ] {
+            let warning = Months::of(given, age(given).unwrap()).and_then(|months| months.objection(age(stored)));
+            let found = warning.as_deref().and_then(|text| text.split_once("write ")?.1.strip_suffix(" for months"));
+            assert_eq!(found, advice, "{given} after {stored}");
+        }
+    }
 }

@@ -17,6 +17,7 @@ use super::runs;
 use crate::folder::{Disk, FileSystem, is_absent};
 use crate::merge::{DeviceId, RelPath};
 use crate::peer::error::{Error, cannot};
+pub use crate::peer::home::Route;
 use crate::peer::home::{self, Home, read_json, write_json};
 
 const FILE: &str = "link.json";
@@ -50,14 +51,6 @@ impl Source {
     pub(in crate::peer) fn is(&self, other: &Self) -> bool {
         self.path == other.path || self.inode.is_some() && (self.inode, self.device) == (other.inode, other.device)
     }
-}
-
-/// The options that lead to the backup from any working directory.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Route {
-    pub with: OsString,
-    pub bring: bool,
-    pub remote_path: Option<String>,
 }
 
 /// The content of `link.json`, as of the last connection.

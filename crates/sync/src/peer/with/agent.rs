@@ -23,6 +23,7 @@ use super::{AGENT, meeting, queries, target};
 use crate::merge::DeviceId;
 use crate::peer::add_rules::{pin, pinned, put_on_standby, standby};
 use crate::peer::backup::identity::Identity;
+use crate::peer::backup::limits::Limits;
 use crate::peer::backup::omissions::Census;
 use crate::peer::backup::runs::{self, Ledger};
 use crate::peer::compare::Direction;
@@ -178,7 +179,8 @@ async fn set_up(Stdio { input, output }: &mut Stdio) -> Result<Call, Error> {
     if side.is_backup() {
         let home = Home::open(&root)?;
         side.has_old_process = home.is_running() && control::status(&home).await.is_some_and(|now| !now.records_runs);
-        // A restore must not depend on this file.
+        // A restore must not depend on these files.
+        side.keep = Limits::stored(&home).unwrap_or_default().keep;
         let last = Ledger::read(&home).unwrap_or_default().last;
         side.last_run_is_exact = last.as_ref().is_some_and(|run| run.is_complete && !run.is_continuous);
         side.source_identity = Identity::stored(&home);

@@ -155,6 +155,12 @@ impl Settings {
         Config { rate, keep, copies, yes_delete, has_guard, compresses, expects_peer: true, ..config }
     }
 
+    /// Withdraws `--keep`. An agent of 0.4.0 has no stored limit to fall back on, so it must remove nothing for its age.
+    pub(super) fn withdraw_keep(&mut self) {
+        self.keep = netbelt_base::duration::LONGEST;
+        self.limits = self.limits.map(|limits| Limits { keep: None, ..limits });
+    }
+
     const fn keep(&self) -> Keep {
         Keep { age: self.keep, bytes: self.max_size }
     }

@@ -51,6 +51,9 @@ pub(super) struct Side {
     /// True if a process of 0.4.0 runs in this backup, and will take the connection.
     #[serde(default)]
     pub(super) has_old_process: bool,
+    /// The stored `--keep` of a backup. `None` up to 0.5.0.
+    #[serde(default)]
+    pub(super) keep: Option<std::time::Duration>,
 }
 
 /// Shows whether two directories contain each other. Their paths cannot, because ssh may lead to this machine.
@@ -210,6 +213,7 @@ impl Side {
             source_mode: None,
             source_identity: None,
             has_old_process: false,
+            keep: None,
         }
     }
 

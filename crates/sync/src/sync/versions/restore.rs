@@ -14,6 +14,11 @@ use crate::sync::{Engine, Notice};
 /// Number of replaced files that the engine checks per step for writes after the replacement. Other work runs between the steps.
 const LATE_CHECKS_PER_STEP: usize = 100;
 
+impl Notice {
+    /// The reason for [`Self::NotRestored`] that a peer can remove.
+    pub(crate) const NEEDS_PEER: &str = "this directory does not have that version, and no peer is connected";
+}
+
 impl<F: FileSystem> Engine<F> {
     /// Starts restoring `path` to the old version `entry`. The result is reported as [`Notice::Restored`] or [`Notice::NotRestored`].
     pub fn restore(&mut self, path: RelPath, entry: Entry) -> io::Result<()> {
@@ -175,8 +180,7 @@ impl<F: FileSystem> Engine<F> {
                     if self.fetches.waits_for(*content) =>
                 {
                     if self.shared.peers.is_empty() {
-                        let why = "this directory does not have that version, and no peer is connected: add --with BACKUP, or start sync-peer run";
-                        ended.push((path.clone(), Some(why.to_owned())));
+                        ended.push((path.clone(), Some(Notice::NEEDS_PEER.to_owned())));
                     } else if self.shared.peers.values().all(|peer| peer.lacks(content)) {
                         ended.push((path.clone(), Some("no connected peer has that version".to_owned())));
                     }

@@ -21,6 +21,7 @@ use super::target::Target;
 use crate::merge::RelPath;
 use crate::peer::add_rules::{add_rules, are_local, is_in_work_tree, put_on_standby};
 use crate::peer::backup::identity::Identity;
+use crate::peer::backup::limits::Months;
 use crate::peer::backup::link::{Route, Source};
 use crate::peer::backup::omissions::Census;
 use crate::peer::backup::origin::Origin;
@@ -77,6 +78,8 @@ pub struct Partner {
     pub census: Option<Census>,
     /// The warnings of the set-up that even a quiet command must print.
     pub warnings: Vec<String>,
+    /// The value of `--keep`, if it is ambiguous, until the limit of the backup is known.
+    pub months: Option<Months>,
     route: Route,
     /// The state of a backup's link, once its engine may run.
     state: Option<Home>,
@@ -133,6 +136,7 @@ impl Partner {
             unchanged: None,
             census: None,
             warnings: Vec::new(),
+            months: None,
             route,
             state: None,
         })
@@ -373,6 +377,7 @@ impl Partner {
     async fn open(&mut self) -> Result<Home, PartnerError> {
         let (ssh, sides) = self.greet().await?;
         if self.direction() == Direction::SendOnly {
+            self.review_keep(&sides.there);
             return self.open_backup(ssh, &sides).await;
         }
         let folder = self.check(&sides)?;
@@ -388,6 +393,20 @@ impl Partner {
         add_rules(&home.root, &shared_rules, false)?;
         self.start(ssh, &sides, &home, [local_rules, standby_rules]).await;
         Ok(home)
+    }
+
+    /// Keeps an ambiguous `--keep` from erasing the history of a backup.
+    fn review_keep(&mut self, there: &Side) {
+        let Some(months) = self.months.take() else { return };
+        let warning = if there.is_backup() {
+            let Some(objection) = months.objection(there.keep) else { return };
+            self.settings.withdraw_keep();
+            objection
+        } else {
+            months.warning("the new backup has that limit")
+        };
+        // If `run` has started while the host was down, the warnings of its set-up are already printed.
+        if self.state.is_some() { tracing::error!("{warning}") } else { self.warnings.push(warning) }
     }
 
     async fn start(
@@ -479,7 +498,10 @@ impl Partner {
             Ok(id) if let Err(error) = side::trust(&connections.home, &id, &link.place, is_backup) => {
                 return error.into();
             }
-            Ok(_) => connections.run_tunnel(&mut link.ssh.output.0, &mut link.ssh.input, End::Dials).await,
+            Ok(id) => {
+                let _ = remember(&connections.home, &id, &self.route); // only messages need it
+                connections.run_tunnel(&mut link.ssh.output.0, &mut link.ssh.input, End::Dials).await
+            }
             Err(error) => Err(error.into()),
         };
         let Link { ssh, .. } = self.link.take().expect("`open` has succeeded");
@@ -510,6 +532,15 @@ impl Partner {
 
     fn lost(&self, why: &str) -> PartnerError {
         PartnerError::Lost { target: self.target.clone(), why: why.to_owned() }
+    }
+}
+
+/// Records the options that have led to the peer `id`. The link of a backup has its own record of them.
+fn remember(home: &Home, id: &str, route: &Route) -> Result<(), Error> {
+    let is_news = |(known, peer): &(_, Peer)| id.parse().ok() == Some(*known) && peer.route.as_ref() != Some(route);
+    match home.peers()?.into_iter().find(is_news) {
+        Some((id, _)) if !home.is_link() => home.trust(id, |peer| peer.route = Some(route.clone())),
+        Some(_) | None => Ok(()),
     }
 }
 

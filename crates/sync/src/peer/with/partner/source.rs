@@ -287,7 +287,7 @@ impl Partner {
         let run = Run::new(&link.home, time, ours.place(), record.files, Some(census.omissions));
         if link.record.records_runs {
             messages::send(&mut ssh.input, &Query::Record { run: run.clone() }).await?;
-            self.warnings = messages::receive_within(LONG_TIMEOUT, &mut ssh.output.0).await?;
+            self.warnings.extend(messages::receive_within::<Vec<String>>(LONG_TIMEOUT, &mut ssh.output.0).await?);
         }
         copy_to_link(&link.home, &mut Ledger::read(&link.home)?, run)
             .map(|warnings| self.warnings.extend(warnings.into_iter().filter(|_| !link.record.records_runs)))?;
