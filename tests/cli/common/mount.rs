@@ -18,6 +18,13 @@ impl Mount {
         Self::run_mount(path, Command::new("mount").arg("--bind").arg(from))
     }
 
+    /// Covers a file or directory with a FUSE mount whose server has ended, so that `stat` fails with `ENOTCONN`.
+    pub(crate) fn dead(path: &Path) -> Option<Self> {
+        let kind = if path.is_dir() { "40000" } else { "100000" };
+        let script = format!(r#"mount -i -t fuse -o fd=3,rootmode={kind},user_id=0,group_id=0 dead "$0" 3<>/dev/fuse"#);
+        Self::run_mount(path, Command::new("sh").args(["-c", &script]))
+    }
+
     /// Mounts an exFAT file system, which is case-insensitive.
     pub(crate) fn exfat(path: &Path) -> Option<Self> {
         Self::image(path, 32 << 20, &["mkfs.exfat"], "exfat-fuse")

@@ -27,7 +27,13 @@ pub trait FileSystem {
     /// Returns `NotFound` unless `directory` matches the names on the disk exactly, including case.
     fn list(&self, directory: &RelPath) -> io::Result<Vec<(Box<[u8]>, Stat)>>;
 
-    /// Returns only the names that [`Self::list`] would return, in any order.
+    /// Like [`Self::list`], but an entry whose metadata cannot be read fails only itself.
+    #[doc(hidden)]
+    fn list_each(&self, directory: &RelPath) -> io::Result<Listing> {
+        Ok(Listing { readable: self.list(directory)?, failed: Vec::new() })
+    }
+
+    /// Returns the names of all entries, in any order.
     #[doc(hidden)]
     fn names(&self, directory: &RelPath) -> io::Result<Vec<Box<[u8]>>> {
         Ok(self.list(directory)?.into_iter().map(|(name, _)| name).collect())
@@ -296,6 +302,24 @@ pub(super) fn read_pieces<F: FileSystem + ?Sized>(
         at += read as u64;
     }
     Ok(())
+}
+
+/// The entries of a directory.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct Listing {
+    /// Sorted by name.
+    pub(crate) readable: Vec<(Box<[u8]>, Stat)>,
+    pub(crate) failed: Vec<FailedEntry>,
+}
+
+/// An entry that exists, but whose metadata cannot be read, such as a dead FUSE mount.
+#[derive(Debug)]
+pub(crate) struct FailedEntry {
+    pub(crate) path: RelPath,
+    /// False if the directory itself records another type.
+    pub(crate) may_be_directory: bool,
+    pub(crate) error: io::Error,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! Recognises the directories that exist only for ignored files.
 
-use super::file_system::{FileSystem, Kind, Stat};
+use super::file_system::{FileSystem, Kind, Listing, Stat};
 use super::ignore::IgnoreRules;
 use crate::merge::RelPath;
 
@@ -12,8 +12,9 @@ pub(crate) fn is_left_behind(disk: &impl FileSystem, rules: &IgnoreRules, direct
             || is_left_behind(disk, rules, &path, stat)
     };
     stat.kind == Kind::Directory
-        && disk.list(directory).is_ok_and(|names| {
-            !names.is_empty()
-                && names.iter().all(|(name, stat)| directory.join(name).is_ok_and(|path| stays(path, stat)))
+        && disk.list_each(directory).is_ok_and(|Listing { readable, failed }| {
+            readable.len() + failed.len() > 0
+                && failed.iter().all(|entry| entry.is_ignored(rules))
+                && readable.iter().all(|(name, stat)| directory.join(name).is_ok_and(|path| stays(path, stat)))
         })
 }

@@ -27,7 +27,9 @@ pub use contents::Contents;
 pub use copies::{COPIES, copied, copy_of};
 pub use disk::Disk;
 pub use file_hasher::FileHasher;
-pub(crate) use file_system::not_a_file;
+#[doc(hidden)]
+pub use file_system::Listing;
+pub(crate) use file_system::{FailedEntry, not_a_file};
 pub use file_system::{FileSystem, Kind, Stat, is_absent};
 pub use ignore::IgnoreRules;
 pub(crate) use ignore::{Level, LinkRules, RuleFile, Unreadable, is_in_repository, remember, remembered};

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::error::{Error, cannot};
 use super::home::Home;
-use crate::folder::{Disk, FileHasher, FileSystem, IgnoreRules, Kind, Manifest, Stat, is_left_behind};
+use crate::folder::{Disk, FileHasher, FileSystem, IgnoreRules, Kind, Listing, Manifest, Stat, is_left_behind};
 use crate::merge::{Author, ContentId, Entry, EventId, History, RelPath, WallTime};
 use crate::sync::{Indexed, read_index};
 
@@ -62,6 +62,23 @@ pub(super) struct Survey {
     pub(super) tips: BTreeMap<u64, u64>,
     /// Each `.git`, even if it is ignored.
     pub(super) repositories: BTreeSet<RelPath>,
+    /// The directories that cannot be listed, and the entries without metadata.
+    pub(super) unreadable: BTreeSet<RelPath>,
+}
+
+impl Survey {
+    /// Takes the paths that this side cannot read out of both surveys, because a run changes them on neither side.
+    pub(super) fn leave_out_unreadable(&mut self, other: &mut Self) {
+        let is_found = |path: &RelPath| self.paths.get(path).is_some_and(|state| state.on_disk().is_some());
+        let found: BTreeSet<_> = self.unreadable.iter().filter(|path| is_found(path)).cloned().collect();
+        for paths in [&mut self.paths, &mut other.paths] {
+            paths.retain(|path, _| !is_within(&self.unreadable, path) || found.contains(path));
+        }
+    }
+}
+
+fn is_within(tops: &BTreeSet<RelPath>, path: &RelPath) -> bool {
+    !tops.is_empty() && (tops.contains(path) || path.ancestors().any(|at| tops.contains(&at)))
 }
 
 /// A directory with the rules that a run would apply.
@@ -102,11 +119,13 @@ impl Surveyor {
         let (mut survey, tree) = (Survey::default(), self.history.tree());
         let Some(disk) = &self.disk else { return Ok(survey) };
         survey.tips.extend(self.history.events().map(|event| (hash(event.author), event.seq)));
-        let (index, mut unreadable) = (read_index(disk)?, BTreeSet::new());
+        let index = read_index(disk)?;
         let (mut found, mut open) = (BTreeMap::new(), vec![RelPath::root()]);
         while let Some(directory) = open.pop() {
-            let names = disk.list(&directory).inspect_err(|_| unreadable.extend([directory.clone()]));
-            for (name, stat) in names.unwrap_or_default() {
+            let listing = disk.list_each(&directory).inspect_err(|_| survey.unreadable.extend([directory.clone()]));
+            let Listing { readable, failed } = listing.unwrap_or_default();
+            survey.unreadable.extend(failed.into_iter().map(|entry| entry.path));
+            for (name, stat) in readable {
                 let Ok(path) = directory.join(&name) else { continue };
                 if *name == *b"lost+found"
                     && tree.at(&path).is_none()
@@ -134,9 +153,9 @@ impl Surveyor {
                 {
                     None
                 }
-                Some(stat) => Some(entry_of(disk, &path, stat, indexed)?),
+                Some(stat) => entry_of(disk, &path, stat, indexed).ok().or_else(|| before.or(logged).cloned()),
                 None if self.rules.is_ignored(&path, logged.is_some_and(Entry::is_directory)) => continue,
-                None => before.filter(|_| path.ancestors().any(|at| unreadable.contains(&at))).cloned(),
+                None => before.or(logged).filter(|_| is_within(&survey.unreadable, &path)).cloned(),
             };
             let position = |id: &EventId| self.history.get(id).map(|event| (hash(event.author), event.seq));
             let state = PathState {

@@ -92,8 +92,11 @@ pub fn verify<E: From<Error>>(
     let known: BTreeSet<_> = history.tree().iter().map(|(path, _)| path).collect();
     let mut open = vec![RelPath::root()];
     while let Some(directory) = open.pop() {
-        let Ok(names) = disk.list(&directory) else { continue }; // the loop above has already reported unreadable synchronised files
-        for (name, stat) in names.into_iter().filter(|(name, _)| !name.eq_ignore_ascii_case(PRIVATE)) {
+        let Ok(listing) = disk.list_each(&directory) else { continue }; // the loop above has already reported unreadable synchronised files
+        for entry in listing.failed.iter().filter(|entry| !entry.is_ignored(&rules) && !known.contains(&entry.path)) {
+            differs(&entry.path, &format!("it cannot be read: {}", entry.error))?;
+        }
+        for (name, stat) in listing.readable.into_iter().filter(|(name, _)| !name.eq_ignore_ascii_case(PRIVATE)) {
             let Ok(path) = directory.join(&name) else { continue }; // `sync-peer status` reports invalid names
             if rules.is_ignored(&path, stat.kind == Is::Directory) || matches!(stat.kind, Is::Other(_)) {
                 continue;

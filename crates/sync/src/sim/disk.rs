@@ -12,7 +12,7 @@ use rustix::io::Errno;
 use super::inodes::{Inode, Inodes};
 pub use super::state::Quirks;
 use super::state::{Rename, ScheduledSave, State};
-use crate::folder::{FileSystem, Kind, Stat, not_a_file};
+use crate::folder::{FailedEntry, FileSystem, Kind, Listing, Stat, not_a_file};
 use crate::merge::{RelPath, WallTime};
 
 /// The block size. Holes start and end at multiples of this size.
@@ -85,6 +85,7 @@ impl SimDisk {
     }
 
     /// Makes the sync engine's calls at or below `path` fail with `error`, such as `EIO`, `EACCES` or `ESTALE`. `None` removes the error.
+    /// `ENOTCONN` simulates a dead mount, for which the listing of its parent has no metadata either.
     pub fn set_error(&self, path: RelPath, error: Option<Errno>) {
         let errors = &mut self.state.borrow_mut().errors;
         match error {
@@ -294,6 +295,19 @@ impl FileSystem for SimDisk {
             }
             Kind::File | Kind::Symlink | Kind::Other(_) => Err(Errno::NOTDIR.into()),
         }
+    }
+
+    /// The other injected errors leave the metadata in a listing, as for an inode that is still cached.
+    fn list_each(&self, directory: &RelPath) -> io::Result<Listing> {
+        let (mut readable, mut failed) = (self.list(directory)?, Vec::new());
+        let state = self.state.borrow();
+        for (path, error) in state.errors.iter().filter(|(_, error)| self.is_peer && **error == Errno::NOTCONN) {
+            for (_, stat) in readable.extract_if(.., |(name, _)| path.is_in(directory) && **name == *path.name()) {
+                let may_be_directory = stat.kind == Kind::Directory;
+                failed.push(FailedEntry { path: path.clone(), may_be_directory, error: (*error).into() });
+            }
+        }
+        Ok(Listing { readable, failed })
     }
 
     fn stat(&self, path: &RelPath) -> io::Result<Stat> {

@@ -1,6 +1,7 @@
 //! Tests of `--with`.
 
 mod backup;
+mod bad_entries;
 mod combined;
 mod git;
 mod guards;

@@ -30,7 +30,9 @@ use flusher::Flusher;
 use spelling::Spelling;
 use trail::Trail;
 
-use super::file_system::{FileSystem, Kind, Stat, copy_with_buffer, is_absent, not_a_file, read_pieces};
+use super::file_system::{
+    FailedEntry, FileSystem, Kind, Listing, Stat, copy_with_buffer, is_absent, not_a_file, read_pieces,
+};
 use crate::merge::{PRIVATE, RelPath, WallTime};
 
 /// The maximum path length that a system call accepts, in bytes.
@@ -222,17 +224,27 @@ impl FileSystem for Disk {
     type File = File;
 
     fn list(&self, directory: &RelPath) -> io::Result<Vec<(Box<[u8]>, Stat)>> {
+        let Listing { readable, mut failed } = self.list_each(directory)?;
+        failed.pop().map_or(Ok(readable), |entry| Err(entry.error))
+    }
+
+    fn list_each(&self, directory: &RelPath) -> io::Result<Listing> {
         if !self.has_spelling(directory)? {
             return Err(Errno::NOENT.into());
         }
         self.spelling.forget_names_in(directory);
         let opened = self.open_at(directory, OFlags::RDONLY | OFlags::DIRECTORY)?;
-        let mut all = Vec::<(Box<[u8]>, Stat)>::new();
-        os::for_each_entry(&opened, |name, _| {
+        let (mut all, mut failed) = (Vec::<(Box<[u8]>, Stat)>::new(), Vec::new());
+        os::for_each_entry(&opened, |name, kind| {
             match os::status_at(&opened, name) {
                 Ok(status) => all.push((name.to_bytes().into(), stat_of(status))),
                 Err(Errno::NOENT) => {} // the entry was removed during the listing
-                Err(error) => return Err(error.into()),
+                Err(error) => {
+                    os::status_at(&opened, c".")?; // a directory that cannot be searched fails as a whole
+                    let path = directory.join(name.to_bytes()).map_err(|_| error)?; // `.sync` and its files are essential
+                    let may_be_directory = matches!(kind, FileType::Directory | FileType::Unknown);
+                    failed.push(FailedEntry { path, may_be_directory, error: error.into() });
+                }
             }
             Ok(())
         })?;
@@ -244,7 +256,7 @@ impl FileSystem for Disk {
             }
         }
         all.sort_unstable_by(|(a, _), (b, _)| a.cmp(b));
-        Ok(all)
+        Ok(Listing { readable: all, failed })
     }
 
     fn names(&self, directory: &RelPath) -> io::Result<Vec<Box<[u8]>>> {

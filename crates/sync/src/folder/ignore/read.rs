@@ -12,7 +12,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use super::foreign;
 use super::matching::{IgnoreRules, Level, RuleFile};
 use super::text::{self, MAX_FILE_BYTES};
-use crate::folder::{FileSystem, Kind, Stat, is_absent};
+use crate::folder::{FailedEntry, FileSystem, Kind, Listing, Stat, is_absent};
 use crate::merge::{PRIVATE, RelPath, original_of};
 use netbelt_protocols::wire::{put_sized, take_sized};
 
@@ -39,33 +39,34 @@ impl IgnoreRules {
 
     /// Like [`Self::read`], as if these lines were `pinned`.
     pub(crate) fn read_with<F: FileSystem>(disk: &F, pinned: Option<&[String]>) -> io::Result<Self> {
-        Ok(Self::walk(disk, pinned, |_, _, _| {})?.0)
+        Ok(Self::walk(disk, pinned, |_, _| {})?.0)
     }
 
-    /// Like [`Self::read_with`], and visits each path outside the ignored directories, with the result of [`Self::why`]. Also returns
-    /// false if a directory or a name was unusable.
+    /// Like [`Self::read_with`], and visits each path outside the ignored directories, with its metadata or else with the rule that
+    /// ignores it. Also returns false if a directory, an entry or a name was unusable.
     pub(crate) fn walk<F: FileSystem>(
         disk: &F,
         pinned: Option<&[String]>,
-        mut visit: impl FnMut(&RelPath, &Stat, Option<(&str, &Path)>),
+        mut visit: impl FnMut(&RelPath, Result<&Stat, (&str, &Path)>),
     ) -> io::Result<(Self, bool)> {
         let mut is_complete = true;
         let (mut rules, remembered) = (Self::default(), remembered(disk)?);
         let mut open = vec![RelPath::root(), Self::local_level()];
         while let Some(directory) = open.pop() {
-            let names = if directory.is_private() { Ok(Vec::new()) } else { disk.list(&directory) };
-            let mut names = names.inspect_err(|_| is_complete = false).unwrap_or_default();
+            let listing = if directory.is_private() { Ok(Listing::default()) } else { disk.list_each(&directory) };
+            let Listing { readable: mut names, failed } =
+                listing.inspect_err(|_| is_complete = false).unwrap_or_default();
             let hides_private = directory.is_root() || disk.is_source();
-            for (_, stat) in names.extract_if(.., |(name, _)| hides_private && **name == *PRIVATE) {
+            for _ in names.extract_if(.., |(name, _)| hides_private && **name == *PRIVATE) {
                 let path = directory.with_suffix(if directory.is_root() { b".sync" } else { b"/.sync" });
                 if disk.is_source() && is_of_other_program(disk, &path) {
-                    visit(&path, &stat, Some((".sync", Path::new("sync-peer itself"))));
+                    visit(&path, Err((".sync", Path::new("sync-peer itself"))));
                 }
             }
             let paths = names.iter().filter_map(|(name, stat)| Some((directory.join(name).ok()?, stat)));
             let paths: Vec<_> = paths.collect();
             is_complete &= paths.len() == names.len();
-            if directory.is_private() || !paths.is_empty() {
+            if directory.is_private() || !paths.is_empty() || directory.is_root() && !failed.is_empty() {
                 let candidates = paths.iter().map(|(path, _)| path);
                 let (mut level, unreadable) = rules.read_level(disk, &directory, candidates, pinned);
                 if let Some(unreadable) = unreadable {
@@ -78,8 +79,14 @@ impl IgnoreRules {
             for (path, stat) in paths {
                 let is_directory = stat.kind == Kind::Directory;
                 let why = rules.why(&path, is_directory);
-                visit(&path, stat, why);
+                visit(&path, why.map_or(Ok(stat), Err));
                 open.extend((is_directory && why.is_none()).then_some(path));
+            }
+            for FailedEntry { path, may_be_directory, .. } in failed {
+                match rules.why(&path, may_be_directory) {
+                    Some(why) => visit(&path, Err(why)),
+                    None => is_complete = false,
+                }
             }
         }
         Ok((rules, is_complete))
@@ -165,6 +172,12 @@ impl IgnoreRules {
             unreadable = unreadable.or(follow_with_copies(disk, &git, candidates, &mut level));
         }
         (level, unreadable)
+    }
+}
+
+impl FailedEntry {
+    pub(crate) fn is_ignored(&self, rules: &IgnoreRules) -> bool {
+        rules.is_ignored(&self.path, self.may_be_directory)
     }
 }
 

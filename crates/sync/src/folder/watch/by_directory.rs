@@ -15,7 +15,7 @@ use rustix::io::Errno;
 
 use super::change::Change;
 use crate::folder::disk::Disk;
-use crate::folder::file_system::{FileSystem, Kind};
+use crate::folder::file_system::{FileSystem, Kind, is_absent};
 use crate::folder::ignore::IgnoreRules;
 use crate::folder::store;
 use crate::merge::{PRIVATE, RelPath};
@@ -31,19 +31,21 @@ pub(super) struct ByDirectory {
     /// The tops of the trees for which the system has no watch left.
     unwatched: BTreeSet<RelPath>,
     is_complete: bool,
+    /// True if a directory could not be opened, and no event will report the end of that error.
+    has_failed: bool,
 }
 
 impl ByDirectory {
     pub(super) fn new(disk: &Disk, is_ignored: impl Fn(&RelPath) -> bool) -> io::Result<Self> {
         let inotify = DirectoryWatches::new()?;
         let (watches, directories, unwatched) = Default::default();
-        let mut watcher = Self { inotify, watches, directories, unwatched, is_complete: true };
+        let mut watcher = Self { inotify, watches, directories, unwatched, is_complete: true, has_failed: false };
         watcher.watch(disk, RelPath::root(), &is_ignored)?;
         Ok(watcher)
     }
 
     pub(super) const fn is_complete(&self) -> bool {
-        self.is_complete
+        self.is_complete && !self.has_failed
     }
 
     pub(super) const fn unwatched(&self) -> &BTreeSet<RelPath> {
@@ -60,6 +62,7 @@ impl ByDirectory {
         ignored.iter().for_each(|path| self.unwatch(path));
         let before: BTreeSet<_> = self.watches.keys().cloned().collect();
         self.unwatched.clear();
+        self.has_failed = false;
         self.watch(disk, RelPath::root(), &is_ignored)?;
         let is_new =
             |path: &&RelPath| !before.contains(*path) && path.parent().is_none_or(|parent| before.contains(&parent));
@@ -145,7 +148,11 @@ impl ByDirectory {
                 {
                     return Err(error);
                 }
-                Err(_) => continue, // the directory was removed or cannot be opened; the next scan reports any error
+                // The next scan reports the error.
+                Err(error) => {
+                    self.has_failed |= !is_absent(&error) && error.kind() != io::ErrorKind::PermissionDenied;
+                    continue;
+                }
             };
             // Add the watch through the open file descriptor, because `path` may already refer to another directory.
             match self.inotify.add(&directory, interest) {
@@ -173,7 +180,7 @@ impl ByDirectory {
                 let Ok(path) = path.join(name.to_bytes()) else { return Ok(()) };
                 let is_directory = match kind {
                     FileType::Directory => true,
-                    FileType::Unknown => disk.stat(&path).is_ok_and(|stat| stat.kind == Kind::Directory),
+                    FileType::Unknown => !disk.stat(&path).is_ok_and(|stat| stat.kind != Kind::Directory),
                     _ => false,
                 };
                 if is_directory && !is_ignored(&path) {

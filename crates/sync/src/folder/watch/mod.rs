@@ -56,7 +56,7 @@ impl Watcher {
 
     /// Returns a warning for the user if some directories cannot be watched. Returns the warning only once.
     pub fn warning(&mut self) -> Option<&'static str> {
-        let is_new = !self.is_complete() && !std::mem::replace(&mut self.has_warned, true);
+        let is_new = !self.unwatched().is_empty() && !std::mem::replace(&mut self.has_warned, true);
         is_new.then_some(
             "the system cannot watch more directories, so some are scanned at intervals: raise sysctl fs.inotify.max_user_watches",
         )

@@ -65,8 +65,9 @@ impl Origin {
         }
         lines.retain(|line| !line.starts_with(IgnoreRules::FORCE) && !line.starts_with('!'));
         let disk = home.disk()?;
-        let walked = IgnoreRules::walk(&disk, Some(&lines), |path, stat, why| {
-            paths.extend((why.is_none() && (path == top || path.is_below(top))).then(|| (path.clone(), stat.kind)));
+        let walked = IgnoreRules::walk(&disk, Some(&lines), |path, found| {
+            paths
+                .extend(found.ok().filter(|_| path == top || path.is_below(top)).map(|stat| (path.clone(), stat.kind)));
         });
         walked.map_err(home.read_error())?;
         for (path, kind) in paths.iter().rev() {

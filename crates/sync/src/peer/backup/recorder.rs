@@ -82,6 +82,8 @@ struct Sender {
     reported: Option<(usize, bool)>,
     reported_at: Instant,
     reply: Option<Reply>,
+    /// False if the index would not show that the disk of an unreadable directory is unmounted later.
+    has_scanned: bool,
 }
 
 impl Recorder {
@@ -103,6 +105,7 @@ impl Recorder {
                 reported: None,
                 reported_at: Instant::now(),
                 reply: None,
+                has_scanned: false,
             }),
         };
         let ledger = Ledger::read(home)?;
@@ -212,6 +215,7 @@ impl Recorder {
             run.time = last.map_or(wall_time(), |event| event.time.max(run.time));
         }
         add_skipped(&mut run, status);
+        sender.has_scanned = !engine.has_unscanned_paths();
         if self.takes_notes {
             run.vanished = engine.vanished().iter().cloned().map(Name).collect();
             return Note::End(run).send(engine, peer);
@@ -246,8 +250,10 @@ impl Recorder {
     }
 
     fn on_answer(&mut self, answer: Result<Run, String>) {
-        let copied =
-            answer.and_then(|run| copy_to_link(&self.home, &mut self.ledger, run).map_err(|it| it.to_string()));
+        let has_scanned = matches!(self.role, Role::Source(Sender { has_scanned: true, .. }));
+        let mark = || if has_scanned { Link::mark_scanned(&self.home) } else { Ok(()) };
+        let copy = |run| mark().and_then(|()| copy_to_link(&self.home, &mut self.ledger, run));
+        let copied = answer.map(copy).and_then(|copied| copied.map_err(|it| it.to_string()));
         let result = copied.map(|warnings| self.warnings.extend(warnings.into_iter().filter(|_| !self.takes_notes)));
         let reply = if let Role::Source(sender) = &mut self.role { sender.reply.take() } else { None };
         match reply {
@@ -357,6 +363,5 @@ pub(in crate::peer) fn store(
 
 /// Records `run` in its link. Returns the warnings that a backup of 0.4.0 has not given.
 pub(in crate::peer) fn copy_to_link(home: &Home, ledger: &mut Ledger, run: Run) -> Result<Vec<String>, Error> {
-    Link::mark_scanned(home)?;
     ledger.append(home, run)
 }

@@ -152,7 +152,9 @@ pub(super) async fn meet(
         paths: receive_list(from).await?.into_iter().map(|(Name(path), state)| (path, state)).collect(),
         tips: receive_list(from).await?.into_iter().collect(),
         repositories: receive_list(from).await?.into_iter().map(|Name(path)| path).collect(),
+        ..Survey::default()
     };
+    here.leave_out_unreadable(&mut there);
 
     let (own_files, other_files) = (undecided(&here, &there), undecided(&there, &here));
     send_list(to, other_files.iter().cloned().map(Name)).await?;

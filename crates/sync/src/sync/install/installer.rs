@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::Duration;
 
-use crate::folder::{FileSystem, Kind, Stat, is_absent, is_left_behind};
+use crate::folder::{FileSystem, Kind, Listing, Stat, is_absent, is_left_behind};
 use crate::merge::{ContentId, Entry, EventId, OnDisk, RelPath, Step};
 use crate::sync::Notice;
 use crate::sync::index::{IndexEntry, Placement, Stamp};
@@ -244,7 +244,7 @@ impl Installer {
         {
             let fold = |name: &[u8]| String::from_utf8_lossy(name).to_lowercase();
             let parent = path.parent().unwrap_or_default();
-            let names = shared.disk.list(&parent)?;
+            let names = shared.disk.list_each(&parent)?.readable;
             let by_case = names.iter().find(|(name, _)| fold(name) == fold(path.name()));
             let by_inode = || names.iter().find(|(_, stat)| stat.inode == found.inode);
             let other = by_case.or_else(by_inode).and_then(|(name, _)| parent.join(name).ok());
@@ -355,10 +355,11 @@ impl Installer {
     /// Handles a non-empty directory that a peer has deleted. If it contains new files, the files are published and all peers keep the
     /// directory. If it contains only ignored files, only this peer keeps the directory.
     fn keep_directory<F: FileSystem>(&mut self, shared: &mut Shared<F>, path: &RelPath) -> io::Result<StepOutcome> {
-        let names = shared.disk.list(path)?;
+        let Listing { readable: names, failed } = shared.disk.list_each(path)?;
         // The Finder's settings for a window are no reason to keep its directory.
         if let [(name, Stat { kind: Kind::File, .. })] = &names[..]
             && **name == *b".DS_Store"
+            && failed.is_empty()
             && let Ok(file) = path.join(name)
             && shared.rules.is_ignored(&file, false)
         {
@@ -376,7 +377,7 @@ impl Installer {
             !matches!(stat.kind, Kind::Other(_))
                 && path.join(name).is_ok_and(|path| !shared.rules.is_ignored(&path, is_directory) && !stays_too(&path))
         };
-        if names.iter().any(is_synchronised) {
+        if names.iter().any(is_synchronised) || !failed.iter().all(|entry| entry.is_ignored(shared.rules.in_force())) {
             shared.todo.list(path.clone()); // scan the new files first; the deletion is retried later
             return Ok(StepOutcome::Deferred);
         }

@@ -122,7 +122,7 @@ impl<F: FileSystem> Shared<F> {
         let mut emptied: BTreeSet<_> =
             lost.iter().filter_map(|path| path.as_bytes().split(|byte| *byte == b'/').next()).collect();
         let mut survivors = 0;
-        for (name, stat) in self.disk.list(&RelPath::root()).unwrap_or_default() {
+        for (name, stat) in self.disk.list_each(&RelPath::root()).unwrap_or_default().readable {
             if self.has_visible_file(&RelPath::root(), &name, &stat) {
                 survivors += 1;
                 emptied.remove(&*name);
@@ -141,7 +141,7 @@ impl<F: FileSystem> Shared<F> {
         !name.starts_with(b".")
             && !self.rules.is_ignored(&path, is_directory)
             && (stat.kind == Kind::File
-                || is_directory && self.disk.list(&path).is_ok_and(|all| all.iter().any(is_in_it)))
+                || is_directory && self.disk.list_each(&path).is_ok_and(|all| all.readable.iter().any(is_in_it)))
     }
 
     /// Decides whether losing these files needs confirmation. If so, sets `is_held` in their index entries and notifies the user.

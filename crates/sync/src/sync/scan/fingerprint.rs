@@ -40,9 +40,9 @@ impl Walk {
     ) -> Self {
         let mut sums = ByDirectory::default();
         let mut ctimes = Vec::new();
-        let walked = IgnoreRules::walk(disk, Some(pinned), |path, stat, why| match why {
-            Some((rule, file)) => on_ignored(path, rule, file),
-            None => {
+        let walked = IgnoreRules::walk(disk, Some(pinned), |path, found| match found {
+            Err((rule, file)) => on_ignored(path, rule, file),
+            Ok(stat) => {
                 ctimes.extend((stat.kind == Kind::File).then_some(stat.ctime));
                 sums.around(path).add_stat(path, stat);
             }

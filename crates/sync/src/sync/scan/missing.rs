@@ -101,10 +101,7 @@ impl<F: FileSystem> Scanner<F> {
                 continue;
             }
             let names = lists.entry(parent.clone()).or_insert_with(|| {
-                let names = shared
-                    .disk
-                    .list(&parent)
-                    .map(|names| names.into_iter().map(|(name, _)| name).collect::<BTreeSet<_>>());
+                let names = shared.disk.names(&parent).map(BTreeSet::from_iter);
                 names.map_err(|error| (is_absent(&error), error.to_string()))
             });
             match names {

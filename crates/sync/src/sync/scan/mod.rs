@@ -137,6 +137,12 @@ impl<F: FileSystem> Engine<F> {
         &self.polling.directories
     }
 
+    /// Returns true if the log has paths that the index lacks, in a place that cannot be read.
+    pub(crate) fn has_unscanned_paths(&self) -> bool {
+        let mut hidden = self.scanner.unlisted.iter().flat_map(|top| self.shared.history.tree().below(top));
+        hidden.any(|(path, _)| self.shared.index.get(path).is_none())
+    }
+
     pub(super) fn poll_if_due(&mut self) {
         if self.is_due(Timer::Poll) {
             if self.shared.todo.listings().is_empty() {
@@ -222,7 +228,7 @@ impl<F: FileSystem> Engine<F> {
                         self.scanner.check_missing(&mut self.shared, path, *check);
                     }
                 }
-                Err(error) => self.shared.record_error(path.clone(), &error),
+                Err(error) => self.scanner.check_failed(&mut self.shared, path, &error),
             }
         }
         if must_search {

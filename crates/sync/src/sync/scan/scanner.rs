@@ -13,7 +13,7 @@ use std::time::Duration;
 use rustix::io::Errno;
 
 use super::renames::{detect_rename, is_copy, old_directory, old_file};
-use crate::folder::{FileHasher, FileSystem, Kind, Manifest, Stat, WHOLE, is_absent};
+use crate::folder::{FailedEntry, FileHasher, FileSystem, Kind, Listing, Manifest, Stat, WHOLE, is_absent};
 use crate::merge::path_map::PathMap;
 use crate::merge::{ContentId, Entry, OnDisk, PRIVATE, RelPath};
 use crate::sync::Notice;
@@ -51,7 +51,7 @@ pub(in crate::sync) struct Hashing<F: FileSystem> {
 }
 
 pub(in crate::sync) struct Scanner<F: FileSystem> {
-    /// Directories that cannot be listed, so their contents are unknown.
+    /// Directories that cannot be listed, and entries without metadata. Their contents are unknown.
     pub(in crate::sync) unlisted: BTreeSet<RelPath>,
     pub(in crate::sync) hashing: VecDeque<Hashing<F>>,
     /// Missing paths that are not treated as deleted yet.
@@ -153,8 +153,8 @@ impl<F: FileSystem> Scanner<F> {
         let now = shared.clock.now;
         let check = Check::at(now, Writer::Unknown);
         let missed = Check { is_from_listing: true, ..check };
-        let names = match shared.disk.list(directory) {
-            Ok(names) => names,
+        let Listing { readable: names, failed } = match shared.disk.list_each(directory) {
+            Ok(listing) => listing,
             Err(error)
                 if directory.is_root()
                     && !matches!(Errno::from_io_error(&error), Some(Errno::MFILE | Errno::NFILE)) =>
@@ -185,6 +185,9 @@ impl<F: FileSystem> Scanner<F> {
             names.iter().filter(|(name, _)| name.starts_with(b".")).filter_map(|(name, _)| directory.join(name).ok())
         {
             shared.rules.touch(&path, Editor::User);
+        }
+        for entry in &failed {
+            shared.rules.touch(&entry.path, Editor::User);
         }
         if directory.is_root() {
             shared.rules.touch_top();
@@ -231,6 +234,13 @@ impl<F: FileSystem> Scanner<F> {
                 Err(why) => bad = Some(why),
             }
         }
+        for FailedEntry { path, may_be_directory, error } in failed {
+            listed.get_or_insert_with(path.clone(), || ());
+            if !self.skips_failed(shared, &path, may_be_directory) {
+                self.unlisted.insert(path.clone());
+                shared.record_error(path, &error);
+            }
+        }
         match bad {
             Some(why) => {
                 let why = format!("a path in it cannot be synchronised: {why}");
@@ -244,6 +254,28 @@ impl<F: FileSystem> Scanner<F> {
             shared.todo.ensure_check(path, missed);
         }
         Ok(())
+    }
+
+    /// Checks a path whose metadata cannot be read. Its type is unknown, unless the index has it or a listing has reported the error.
+    pub(super) fn check_failed(&mut self, shared: &mut Shared<F>, path: &RelPath, error: &io::Error) {
+        let may_be_directory = shared.index.get(path).is_none_or(|known| known.on_disk.entry.is_directory());
+        if shared.troubles.has(path) || !self.skips_failed(shared, path, may_be_directory) {
+            shared.record_error(path.clone(), error);
+        }
+    }
+
+    /// Returns true if a rule excludes a path whose metadata cannot be read.
+    fn skips_failed(&mut self, shared: &mut Shared<F>, path: &RelPath, is_directory: bool) -> bool {
+        self.note_rule(shared, path, is_directory);
+        shared.rules.skips(path, is_directory) || shared.is_left_for_later(path, is_directory)
+    }
+
+    fn note_rule(&mut self, shared: &Shared<F>, path: &RelPath, is_directory: bool) {
+        if shared.is_source
+            && let Some((rule, file)) = shared.rules.in_force().why(path, is_directory)
+        {
+            self.applied_rules.insert((rule.to_owned(), file.to_owned()));
+        }
     }
 
     /// Publishes a directory before its files. The directory may have replaced a file of the same name.
@@ -288,11 +320,7 @@ impl<F: FileSystem> Scanner<F> {
         let is_excluded = shared.is_excluded(path, is_directory) || shared.is_left_for_later(path, is_directory);
         shared.note_entry(path, stat, is_excluded);
         if is_excluded {
-            if shared.is_source
-                && let Some((rule, file)) = shared.rules.in_force().why(path, is_directory)
-            {
-                self.applied_rules.insert((rule.to_owned(), file.to_owned()));
-            }
+            self.note_rule(shared, path, is_directory);
             // A rule can match only directories, or only files. If such an entry has replaced the other kind, that one is deleted.
             let is_replaced =
                 shared.index.get(path).is_some_and(|known| known.on_disk.entry.is_directory() != is_directory);
@@ -360,7 +388,7 @@ impl<F: FileSystem> Scanner<F> {
                 }
                 // With the mode of an unreadable directory, the backup could not read the files that it has there.
                 let is_closed =
-                    shared.disk.is_source() && stamp.mode & 0o500 != 0o500 && shared.disk.list(path).is_err();
+                    shared.disk.is_source() && stamp.mode & 0o500 != 0o500 && shared.disk.list_each(path).is_err();
                 let mode = if is_closed { stamp.mode | 0o500 } else { stamp.mode };
                 self.classify(shared, path, Entry::Directory { mode }, stamp, None);
             }

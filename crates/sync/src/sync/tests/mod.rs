@@ -1,6 +1,7 @@
 //! Tests that run engines on simulated disks, change files as a user would, and check the result on all peers.
 
 mod apfs;
+mod bad_entries;
 mod busy;
 mod full_disk;
 mod ignoring;

@@ -110,7 +110,7 @@ fn remove_if_unchanged<F: FileSystem>(shared: &mut Shared<F>, path: &RelPath, en
             stat.size == *size && shared.has_content(path, *size, *content)?
         }
         (Entry::Symlink { target }, Kind::Symlink) => shared.disk.read_link(path)? == *target,
-        (Entry::Directory { .. }, Kind::Directory) => shared.disk.list(path)?.is_empty(),
+        (Entry::Directory { .. }, Kind::Directory) => shared.disk.names(path)?.is_empty(),
         _ => false,
     };
     if is_unchanged {
