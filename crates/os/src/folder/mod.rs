@@ -3,6 +3,7 @@
 //! - `entries`: open, list, describe and rename the entries of a directory, without following links.
 //! - `contents`: copy and flush files.
 //! - `attributes`: permissions, owners and extended attributes.
+//! - `owner`: gives what root creates to the owner of its directory.
 //! - `writers`: find the files that are open for writing.
 //! - [`DirectoryWatches`] on Linux, and [`TreeWatch`] elsewhere, report changes.
 
@@ -17,6 +18,7 @@ mod entries;
 mod linux;
 #[cfg(target_os = "macos")]
 mod macos;
+mod owner;
 mod tree_watch;
 mod types;
 mod writers;
@@ -33,6 +35,7 @@ pub use contents::{
 };
 pub use directory_watches::DirectoryWatches;
 pub use entries::{for_each_entry, has_unique_inode, open_below, rename, search_flags, short_path, status, status_at};
+pub use owner::{Owner, give_new_file, give_new_socket, open_or_create};
 pub use tree_watch::{Extent, TreeWatch};
 pub use types::{Event, EventKind, Interest, Status};
 pub use writers::{can_find_writers, have_writers};

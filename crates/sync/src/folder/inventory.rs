@@ -135,7 +135,8 @@ impl Store {
         let (mut files, mut places) = (Vec::new(), Vec::new());
         for (number, item) in items.iter().enumerate().filter(|(_, item)| item.kind != MANIFESTS) {
             match disk.open(&item_path(item.kind, item.content)) {
-                Err(error) if is_absent(&error) => {}
+                // An old version keeps its owner, who may be root.
+                Err(error) if is_absent(&error) || error.kind() == io::ErrorKind::PermissionDenied => {}
                 file => {
                     files.push(file?);
                     places.push(number);

@@ -82,7 +82,7 @@ pub fn add_rules(root: &Path, lines: &[String], is_local: bool) -> Result<(), Er
     if addition.is_empty() {
         return Ok(());
     }
-    let appended = OpenOptions::new().append(true).create(true).open(&path).and_then(|mut file| {
+    let appended = netbelt_os::folder::open_or_create(&path, OpenOptions::new().append(true)).and_then(|mut file| {
         file.write_all(&addition)?;
         flush(file)?;
         flush(File::open(path.parent().unwrap_or(root))?)

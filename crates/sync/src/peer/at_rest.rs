@@ -2,7 +2,8 @@
 //!
 //! An engine that stops with nothing to do writes `.sync/at-rest`. It needs no flush: a lost, torn or outdated record does not match.
 
-use std::fs;
+use std::fs::{self, OpenOptions};
+use std::io::Write;
 use std::path::Path;
 use std::time::Duration;
 
@@ -52,7 +53,8 @@ pub(super) fn record(home: &Home, engine: &Engine<Disk>, started: WallTime, keep
         events: engine.history().count(),
         digest: engine.history().digest().0,
     };
-    fs::write(home.base.join(FILE), serde_json::to_vec(&record).ok()?).ok()
+    let file = netbelt_os::folder::open_or_create(&home.base.join(FILE), OpenOptions::new().write(true).truncate(true));
+    file.ok()?.write_all(&serde_json::to_vec(&record).ok()?).ok()
 }
 
 /// Walks the directory. Also returns the record if an engine with these options would find nothing to do.

@@ -98,7 +98,8 @@ impl Listener {
             return Err(error);
         }
         // Some disks reject or ignore a change of permissions.
-        let file = fs::set_permissions(&path, Permissions::from_mode(0o600)).and_then(|()| fs::metadata(&path));
+        let file = path.make_private().and_then(|()| fs::symlink_metadata(&path));
+        netbelt_os::folder::give_new_socket(path.as_ref());
         OutsideSocket::remove(dir); // the directory may have been on another disk
         Self::listen(socket, file.is_ok_and(|file| file.mode() & 0o077 == 0 && file.uid() == own_uid()))
     }
@@ -215,6 +216,8 @@ async fn connect(dir: &Path) -> io::Result<Option<Result<UnixStream, Obstacle>>>
     let path = SocketPath::of(dir)?;
     let error = match UnixStream::connect(&path).await {
         Ok(stream) => return Ok(Some(Ok(stream))),
+        // The socket outlives its process, which may have been root's.
+        Err(error) if error.kind() == ErrorKind::PermissionDenied && !home::is_locked(dir) => return Ok(None),
         Err(error) => error,
     };
     let text = match fs::read(OutsideSocket::file(dir)) {

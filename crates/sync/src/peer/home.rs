@@ -21,6 +21,7 @@ use crate::merge::{DeviceId, History};
 use crate::sync::{self, Access, Keep, Life, LogError, Past};
 use netbelt_base::atomic_file::AtomicFile;
 use netbelt_base::file_lock::LockedFile;
+use netbelt_os::folder::{give_new_file, open_or_create};
 use netbelt_protocols::wire::hex;
 
 /// Version of the format of all files in `.sync`.
@@ -226,7 +227,7 @@ impl Home {
     pub fn disk(&self) -> Result<Disk, Error> {
         let disk =
             if self.is_link() { Disk::open_source(&self.root, Some(&self.base)) } else { Disk::open(&self.root) };
-        disk.map_err(self.read_error())
+        disk.map(Disk::for_owner).map_err(self.read_error())
     }
 
     pub fn is_link(&self) -> bool {
@@ -428,7 +429,7 @@ impl DirLock {
 /// Locks the directory against other processes until the returned file is dropped.
 pub(super) fn lock(root: &Path) -> Result<LockedFile, Error> {
     let path = root.join(".sync/lock");
-    let lock = OpenOptions::new().create(true).truncate(false).write(true).mode(0o600).open(&path);
+    let lock = open_or_create(&path, OpenOptions::new().write(true).mode(0o600));
     let lock = lock.map_err(cannot("open", &path))?;
     let mut retries = 0..LOCK_RETRIES;
     while flock(&lock, FlockOperation::NonBlockingLockExclusive).is_err() {
@@ -511,6 +512,7 @@ pub(super) fn write_json(path: &Path, value: &impl Serialize) -> Result<(), Erro
 /// Replaces the file atomically and durably.
 pub(super) fn write(path: &Path, bytes: &[u8]) -> Result<(), Error> {
     let written = AtomicFile::in_own_directory(path, 0o600).and_then(|mut file| {
+        give_new_file(&path.with_added_extension("tmp"), file.file());
         file.write_all(bytes)?;
         file.commit()
     });

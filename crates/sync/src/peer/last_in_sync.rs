@@ -33,7 +33,7 @@ pub(super) struct LastInSync {
 
 impl LastInSync {
     pub(super) fn open(home: &Home) -> Self {
-        let file = OpenOptions::new().create(true).truncate(false).write(true).mode(0o600).open(path(home));
+        let file = netbelt_os::folder::open_or_create(&path(home), OpenOptions::new().write(true).mode(0o600));
         Self { file: file.inspect_err(log_failure).ok(), events: read(home) }
     }
 

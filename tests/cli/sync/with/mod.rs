@@ -12,6 +12,7 @@ mod meeting;
 mod messages;
 mod runs;
 mod sources;
+mod sudo;
 
 use super::*;
 use crate::common::{Process, has, signal, skip, write_script};

@@ -22,7 +22,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use netbelt_base::helpers::unix_time;
-use netbelt_os::folder::{self as os, Status, search_flags};
+use netbelt_os::folder::{self as os, Owner, Status, search_flags};
 use rustix::fs::{self, AtFlags, FileType, Mode, OFlags, RenameFlags, Timespec, Timestamps};
 use rustix::io::Errno;
 
@@ -56,6 +56,8 @@ pub struct Disk {
     spelling: Spelling,
     flusher: Flusher,
     lasting_id: OnceLock<Option<u64>>,
+    /// The user who gets the new entries, if root works in the directory of that user.
+    owner: Option<Owner>,
 }
 
 impl Disk {
@@ -74,14 +76,26 @@ impl Disk {
 
     /// Opens `directory` as a root, so that its entries need no further lookup.
     pub(crate) fn open_below(&self, directory: &RelPath) -> io::Result<Self> {
-        Ok(Self::at(self.open_directory(directory)?, self.path.join(OsStr::from_bytes(directory.as_bytes()))))
+        let path = self.path.join(OsStr::from_bytes(directory.as_bytes()));
+        Ok(Self { owner: self.owner, ..Self::at(self.open_directory(directory)?, path) })
+    }
+
+    /// Gives all that root creates to the owner of `.sync`. That includes the user's files, or the owner could not update them.
+    pub(crate) fn for_owner(self) -> Self {
+        Self { owner: self.base.as_ref().and_then(|base| Owner::of(base, PRIVATE)), ..self }
+    }
+
+    /// Like [`Self::for_owner`], for a directory that need not be synchronised. In a shared one, any user could have made the `.sync`.
+    pub(crate) fn for_sole_owner(self) -> Self {
+        let of = |name: &[u8]| Owner::of(&self.root, name);
+        Self { owner: of(PRIVATE).filter(|owner| of(b".").is_some_and(|top| top.user == owner.user)), ..self }
     }
 
     fn at(root: Arc<OwnedFd>, path: PathBuf) -> Self {
         let has_openat2 = os::open_below(&root, b".", search_flags() | OFlags::CLOEXEC).is_ok();
         let (directory_cache, trail, spelling, flusher, lasting_id) = Default::default();
         let base = Some(Arc::clone(&root));
-        Self { root, path, base, has_openat2, directory_cache, trail, spelling, flusher, lasting_id }
+        Self { root, path, base, has_openat2, directory_cache, trail, spelling, flusher, lasting_id, owner: None }
     }
 
     /// Returns the directory to which `path` is relative.
@@ -299,7 +313,9 @@ impl FileSystem for Disk {
     fn create(&self, path: &RelPath) -> io::Result<File> {
         let (directory, name) = self.open_parent(path)?;
         let flags = OFlags::CREATE | OFlags::EXCL | OFlags::RDWR | OFlags::CLOEXEC;
-        Ok(fs::openat(directory, name, flags, Mode::RUSR | Mode::WUSR)?.into())
+        let file = fs::openat(directory, name, flags, Mode::RUSR | Mode::WUSR)?;
+        self.owner.inspect(|owner| owner.take_file(&file));
+        Ok(file.into())
     }
 
     fn open_to_write(&self, path: &RelPath) -> io::Result<File> {
@@ -472,14 +488,17 @@ impl FileSystem for Disk {
     fn make_directory(&self, path: &RelPath, mode: u32) -> io::Result<()> {
         let (directory, name) = self.open_parent(path)?;
         self.spelling.check_parent(self, path);
-        fs::mkdirat(directory, name, Mode::RWXU)?;
+        fs::mkdirat(&directory, name, Mode::RWXU)?;
+        self.owner.inspect(|owner| owner.take_directory(&directory, name));
         self.spelling.record(self, None, Some(path));
         self.set_mode(path, mode)
     }
 
     fn make_symlink(&self, path: &RelPath, target: &[u8]) -> io::Result<()> {
         let (directory, name) = self.open_parent(path)?;
-        Ok(fs::symlinkat(target, directory, name)?)
+        fs::symlinkat(target, &directory, name)?;
+        self.owner.inspect(|owner| owner.take_special(&directory, name));
+        Ok(())
     }
 
     fn exchange(&self, a: &RelPath, b: &RelPath) -> io::Result<()> {

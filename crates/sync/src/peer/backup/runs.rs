@@ -276,7 +276,8 @@ impl Ledger {
 }
 
 fn append_line(home: &Home, line: &str) -> io::Result<()> {
-    let mut file = OpenOptions::new().read(true).append(true).create(true).mode(0o600).open(home.file(FILE))?;
+    let mut file =
+        netbelt_os::folder::open_or_create(&home.file(FILE), OpenOptions::new().read(true).append(true).mode(0o600))?;
     let length = file.metadata()?.len();
     let mut last = *b"\n";
     file.read_at(&mut last, length.saturating_sub(1))?;

@@ -1,0 +1,49 @@
+//! Tests in which root works in the directories of another user.
+
+use super::*;
+use crate::common::copy_program;
+
+const AS_OWNER: &str = "setpriv --reuid=65534 --regid=65534 --clear-groups env XDG_STATE_HOME=$PWD/own";
+
+/// Returns a site of the user `nobody`, who may have no access to the build directory.
+fn site_of_other_user() -> Option<Site> {
+    if !rustix::process::geteuid().is_root() {
+        skip("root");
+        return None;
+    }
+    let site = has(&["setpriv"]).then(Site::new)?;
+    copy_program(Path::new(env!("CARGO_BIN_EXE_sync-peer")), &site.path("sync-peer"));
+    site.shell("mkdir docs state; echo 1 >docs/a; echo 2 >docs/gone; chown 65534:65534 . docs docs/*");
+    Some(site)
+}
+
+#[test]
+fn run_as_root_leaves_everything_to_the_owner() {
+    for direction in ["", "--send-only"] {
+        let Some(site) = site_of_other_user() else { return };
+        let once = format!("./sync-peer once docs --with b -q {direction}");
+        site.shell(&format!("{AS_OWNER} sh -ec './sync-peer init b --folder docs; mkdir docs/d; ln -s a docs/d/link'"));
+        site.shell(&format!("chmod 600 docs/a; {once} --ignore x; rm docs/gone; {once} --ignore x; ./sync-peer gc b"));
+        assert_eq!(site.shell("find b ! -user 65534 -o ! -group 65534; stat -c %a b/a b/.sync/lock"), "600 600");
+        site.shell("chown -R 65534 docs; echo 3 >docs/a; touch docs/d/new");
+        assert_eq!(site.shell(&format!("{AS_OWNER} {once}; ls b/d; cat b/a")), "link new 3");
+    }
+}
+
+#[test]
+fn killed_root_process_does_not_lock_the_owner_out() {
+    let Some(site) = site_of_other_user() else { return };
+    site.shell(&format!("{AS_OWNER} ./sync-peer init docs"));
+    drop(site.start("run docs --listen 127.0.0.1:0 --no-discovery --json"));
+    assert_eq!(site.shell("find docs ! -user 65534"), "");
+    site.shell(&format!("{AS_OWNER} sh -ec './sync-peer status docs; ./sync-peer once docs --with b'"));
+}
+
+#[test]
+fn root_gives_away_no_linked_file() {
+    let Some(site) = site_of_other_user() else { return };
+    site.shell(&format!("{AS_OWNER} ./sync-peer init docs; echo secret >victim"));
+    site.shell("cd docs/.sync; ln ../../victim lock; ln ../../victim peers.jsonl.tmp; ln -s ../../victim in-sync");
+    site.run("once docs --with b").expect(0);
+    assert_eq!(site.shell("stat -c %u victim; cat victim"), "0 secret");
+}
