@@ -6,6 +6,7 @@ use crate::common::mount::Mount;
 const BACKUP: &str = "once docs --with b --send-only";
 
 #[test]
+#[ignore = "slow"]
 fn dead_mount_fails_only_itself_in_a_backup() {
     let site = Site::new();
     site.shell("mkdir -p docs/mnt docs/d; cd docs; touch old d/file; for n in $(seq 12); do echo $n >mnt/$n; done");

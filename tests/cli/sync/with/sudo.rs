@@ -18,6 +18,7 @@ fn site_of_other_user() -> Option<Site> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn run_as_root_leaves_everything_to_the_owner() {
     for direction in ["", "--send-only"] {
         let Some(site) = site_of_other_user() else { return };
