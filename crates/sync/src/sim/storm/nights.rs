@@ -26,7 +26,7 @@ use netbelt_sim::trace;
 const SOURCE: usize = 0;
 const TARGET: usize = 1;
 const NIGHTS: usize = 5;
-const BYTES_PER_SECOND: [u64; 3] = [20_000, 100_000, 5_000_000];
+const BYTES_PER_SECOND: [u64; 3] = [5000, 20_000, 5_000_000];
 const TIME_LIMIT: Duration = Duration::from_secs(300);
 /// As in `once`, a run fails if it has been stuck for this long.
 const BLOCKED_TIMEOUT: Duration = Duration::from_secs(3);
@@ -71,7 +71,7 @@ impl Nights {
     /// Returns the number of runs that succeeded although the user worked.
     pub(super) fn run_and_check(&mut self) -> Result<u64, String> {
         let mut busy_runs = 0;
-        (0..10).for_each(|_| self.user.create(&mut self.net));
+        (0..6).for_each(|_| self.user.create(&mut self.net));
         for night in 1..=NIGHTS {
             (0..self.below(8)).for_each(|_| self.user.work(&mut self.net));
             let pause = [Duration::from_millis(1), Duration::from_secs(10)][self.below(2)];

@@ -14,7 +14,7 @@ pub(super) type Files = BTreeMap<String, String>;
 
 /// A scan lists them in this order, so a move from the last to the first can escape it.
 const TOPS: [&str; 3] = ["a", "m", "z"];
-const SIZES: [usize; 4] = [50, 50, 20_000, 70_000];
+const SIZES: [usize; 4] = [50, 50, 5000, 70_000];
 const LOG: &str = "m/log";
 const NO_FAULT: &str = "the disk has no fault";
 
@@ -23,6 +23,8 @@ pub(super) struct User {
     last_name: usize,
     /// For each content, the first content of its file. It identifies the file under any name.
     identities: BTreeMap<String, String>,
+    /// The identities of the files that were changed or moved last, whose transfers are most probably pending.
+    recent: Vec<String>,
     /// True if a program appends to a log during this run.
     has_logger: bool,
     /// The files that were changed or moved during this run.
@@ -36,9 +38,19 @@ pub(super) struct User {
 
 impl User {
     pub(super) fn new(seed: u64) -> Self {
-        let (identities, touched, deleted) = Default::default();
+        let (identities, recent, touched, deleted) = Default::default();
         let rng = ChaCha8Rng::seed_from_u64(seed);
-        Self { rng, last_name: 0, identities, has_logger: false, touched, deleted, departures: 0, has_created: false }
+        Self {
+            rng,
+            last_name: 0,
+            identities,
+            recent,
+            has_logger: false,
+            touched,
+            deleted,
+            departures: 0,
+            has_created: false,
+        }
     }
 
     pub(super) fn files(net: &Net, peer: usize) -> Files {
@@ -48,7 +60,7 @@ impl User {
     /// Returns the files at the start of the run.
     pub(super) fn begin_run(&mut self, net: &Net) -> Files {
         (self.touched, self.deleted, self.departures, self.has_created) = Default::default();
-        self.has_logger = self.below(2) == 0;
+        self.has_logger = self.below(3) > 0;
         Self::files(net, 0)
     }
 
@@ -91,6 +103,7 @@ impl User {
         net.save_bytes(0, &at, &bytes).expect(NO_FAULT);
         self.has_created = true;
         self.identities.insert(text_of(&bytes), text_of(&bytes));
+        self.recent.push(text_of(&bytes));
     }
 
     /// Applies `change` to the file `at`, which keeps its identity.
@@ -99,6 +112,7 @@ impl User {
         let identity = self.identities[&text_of(&before)].clone();
         change(net, &self.bytes(before.len()));
         self.identities.insert(text_of(&net.peers[0].disk.contents(at)), identity.clone());
+        self.recent.push(identity.clone());
         self.touched.insert(identity);
     }
 
@@ -121,12 +135,18 @@ impl User {
 
     fn rename(&mut self, net: &mut Net, from: &RelPath, directory: &str) {
         let (moved, to) = (self.depart(net, from), self.new_path(directory));
+        self.recent.extend(moved.first().cloned());
         self.touched.extend(moved);
         net.rename_over(0, from, &to).expect(NO_FAULT);
     }
 
     pub(super) fn work(&mut self, net: &mut Net) {
-        let files = Vec::from_iter(Self::files(net, 0).into_keys().filter(|at| at != LOG));
+        let mut files = Self::files(net, 0);
+        files.remove(LOG);
+        self.recent.retain(|file| file != "log");
+        let is_recent = |text: &String| self.recent.iter().rev().take(3).any(|file| *file == self.identities[text]);
+        let recent = Vec::from_iter(files.iter().filter(|(_, text)| is_recent(text)).map(|(at, _)| at.clone()));
+        let files = if recent.is_empty() || self.below(2) == 0 { files.into_keys().collect() } else { recent };
         if files.is_empty() {
             return self.create(net);
         }
