@@ -212,7 +212,7 @@ impl<F: FileSystem> Engine<F> {
             self.shared.peers.values_mut().for_each(|peer| peer.send(Message::Known(known.clone())));
         }
         let due: Vec<_> = self.shared.todo.due_checks(now).take(PATHS_PER_STEP).collect();
-        let mut must_search = false;
+        let mut must_search = self.polling.searches.on_listed(&self.shared, !self.polling.directories.is_empty());
         for (path, check) in &due {
             self.shared.todo.remove_check(path);
             match self.shared.disk.find(path) {
@@ -238,6 +238,6 @@ impl<F: FileSystem> Engine<F> {
         } else {
             self.scanner.commit_deletions(&mut self.shared)?;
         }
-        Ok(!due.is_empty())
+        Ok(!due.is_empty() || must_search)
     }
 }

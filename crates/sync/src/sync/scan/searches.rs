@@ -1,8 +1,8 @@
 //! Looks for paths that move during an unwatched scan.
 //!
 //! Such a path can land in a directory that was already listed, and `once` would then end with only its deletion. So a path that has
-//! vanished recently counts as deleted only after a further scan. So does any deletion if a directory has changed during the first scan,
-//! because the file may have moved there earlier, and on again.
+//! vanished recently counts as deleted only after a further scan. A path that the index lacks vanishes unnoticed, so the first scan is
+//! also repeated if any directory has changed during it.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,12 @@ use crate::sync::todo::Check;
 /// Limits the further scans, so that `once` ends while a program keeps removing files.
 const MAX_SEARCHES: u32 = 3;
 
+/// A ctime can be this far behind the clock, in nanoseconds, unless the file system stores whole seconds.
+const KERNEL_TICK: i64 = 20_000_000;
+
 pub(super) struct Searches {
+    /// The start of the first scan, until that has ended.
+    began: Option<WallTime>,
     /// The scans have seen the moves up to this ctime.
     seen_until: WallTime,
     /// The missing paths that cause no further scan.
@@ -24,8 +29,6 @@ pub(super) struct Searches {
     pub(super) postponed: BTreeSet<RelPath>,
     /// The further scans since the last full scan or `status`.
     pub(super) count: u32,
-    /// Whether any directory has changed since `seen_until`, once a deletion has asked.
-    is_busy: Option<bool>,
 }
 
 /// What a missing path needs before it counts as deleted.
@@ -39,18 +42,31 @@ pub(super) enum Need {
 
 impl Searches {
     pub(super) fn new(now: WallTime) -> Self {
-        let (missed, postponed) = (BTreeSet::new(), BTreeSet::new());
-        Self { seen_until: settled_before(now), missed, postponed, count: 0, is_busy: None }
+        let (missed, postponed) = Default::default();
+        Self { began: Some(now), seen_until: settled_before(now), missed, postponed, count: 0 }
+    }
+
+    /// Call this when all directories are listed. Returns true if that ends the first scan, and a path may have escaped it.
+    pub(super) fn on_listed(&mut self, shared: &Shared<impl FileSystem>, is_polled: bool) -> bool {
+        let Some(began) = self.began.take().filter(|_| is_polled && shared.mirror.is_none()) else { return false };
+        let root = RelPath::root();
+        let indexed = shared.index.range(&root).map(|(path, known)| (path, Some(&known.on_disk.entry)));
+        let new = shared.todo.unpublished().iter().map(|(path, found)| (path, found.entry.as_ref()));
+        let directories = indexed.chain(new).filter(|(_, entry)| entry.is_some_and(Entry::is_directory));
+        let stats = directories.map(|(path, _)| path).chain([&root]).filter_map(|path| shared.disk.stat(path).ok());
+        stats.map(|stat| stat.ctime).any(|ctime| {
+            if ctime.0 % 1_000_000_000 == 0 { ctime > settled_before(began) } else { ctime.0 > began.0 - KERNEL_TICK }
+        })
     }
 
     pub(super) fn restart(&mut self) {
-        (self.count, self.is_busy) = (0, None);
+        self.count = 0;
         self.missed.clear();
     }
 
     /// Notes that a scan of the unwatched directories begins, which finds all that has moved so far.
     pub(super) fn on_poll(&mut self, shared: &Shared<impl FileSystem>) {
-        (self.seen_until, self.is_busy) = (settled_before(shared.clock.wall), None);
+        self.seen_until = settled_before(shared.clock.wall);
         self.missed.append(&mut self.postponed);
         self.missed.retain(|path| shared.index.get(path).is_some());
         self.missed.extend(shared.todo.checks().keys().cloned());
@@ -71,13 +87,8 @@ impl Searches {
         }
         let existing = |at: RelPath| Some((shared.disk.find(&at).ok()??.ctime, at));
         let changed = path.ancestors().find_map(existing).filter(|(ctime, _)| *ctime > self.seen_until);
+        let Some((_, directory)) = changed else { return Need::Nothing };
         let is_published = known.is_some();
-        let Some((_, directory)) = changed else {
-            let may_have_escaped = is_published
-                && self.count == 0
-                && *self.is_busy.get_or_insert_with(|| has_changed_directory(shared, self.seen_until));
-            return if may_have_escaped { Need::Search } else { Need::Nothing };
-        };
         let is_temporary = !is_published && path.is_in(&directory);
         // A recovery must see all lost files, or they would count as deleted later.
         let is_deletion = is_polled && is_published && !shared.todo.is_wanted(path) && !shared.recovery.is_active();
@@ -98,14 +109,6 @@ impl Searches {
         }
         Need::Nothing
     }
-}
-
-fn has_changed_directory(shared: &Shared<impl FileSystem>, since: WallTime) -> bool {
-    let root = RelPath::root();
-    let indexed = shared.index.range(&root).map(|(path, known)| (path, Some(&known.on_disk.entry)));
-    let new = shared.todo.unpublished().iter().map(|(path, found)| (path, found.entry.as_ref()));
-    let directories = indexed.chain(new).filter(|(_, entry)| entry.is_some_and(Entry::is_directory));
-    directories.map(|(path, _)| path).chain([&root]).any(|path| shared.disk.stat(path).is_ok_and(|it| it.ctime > since))
 }
 
 /// Returns a time that no change after `now` can get from the file system.
