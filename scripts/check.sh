@@ -130,8 +130,9 @@ group_exercises() {
 browser_tests='netsim::course:: netsim::play:: view::page:: browser_reads real_browser'
 
 group_slow() {
+    # The group lives builds the previous release.
     # shellcheck disable=SC2046,SC2086 # the names are words
-    scripts/test.sh --slow $(printf -- '--skip %s ' $browser_tests)
+    scripts/test.sh --slow $(printf -- '--skip %s ' $browser_tests nights::previous_release)
     scripts/test.sh --features nats --no-fail-fast --package netbelt --package netbelt-pool --package netbelt-pool-tool \
         --lib --test cli -- queue:: --ignored
 }
@@ -147,9 +148,28 @@ group_etcd() {
     tests/etcd/run.sh kubernetes differential services etcdctl keys import certificates command peers operation alerts
 }
 
+# Exports NETBELT_PREVIOUS, unless it is set: a directory with sync-peer as it was before the commit that started this version.
+build_previous() {
+    [ -z "${NETBELT_PREVIOUS:-}" ] || return 0
+    start=$(git log -1 --format=%H -G '^version = "' -- Cargo.toml 2>/dev/null) || return 0
+    commit=$(git rev-parse --quiet --verify --short "$start^") || return 0 # a shallow clone, whose tests report a skip
+    export NETBELT_PREVIOUS="$root/target/previous/$commit"
+    [ ! -x "$NETBELT_PREVIOUS/sync-peer" ] || return 0
+    mkdir -p "$work/previous" "$NETBELT_PREVIOUS"
+    git archive "$commit" | tar -x -C "$work/previous"
+    (cd "$work/previous" && cargo build --locked --bin sync-peer --target-dir target)
+    cp "$work/previous/target/debug/sync-peer" "$NETBELT_PREVIOUS"
+}
+
 group_lives() {
     build
-    tests/lives/run.sh "$NETBELT_BIN" --minutes 4
+    build_previous
+    failed=0
+    tests/lives/run.sh "$NETBELT_BIN" --minutes 4 || failed=1
+    # No seed starts after these minutes, and a seed takes about one.
+    NETBELT_SEED=${NETBELT_SEED:-$(date +%s)} NETBELT_MINUTES=${NETBELT_MINUTES:-2.5} \
+        scripts/test.sh --test cli -- --ignored sync::with::combined:: || failed=1
+    return $failed
 }
 
 group_openapi() {

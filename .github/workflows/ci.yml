@@ -39,6 +39,8 @@ jobs:
         group: [slow, browser, etcd, lives, openapi, interop, packages, standalone, macos, crates, bugs, load, elsewhere]
     steps:
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the group lives builds the previous release
       - uses: mamba-org/setup-micromamba@v2
       - run: chown -R root .
       - run: .ci/run ${{ matrix.group }}

@@ -1,12 +1,7 @@
 //! A two-way link, a mirror and two backups on one tree, under edits, kills and a full disk.
 
-use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{Rng, SeedableRng};
-
 use super::*;
 use crate::common::mount::Mount;
-
-type Tree = BTreeMap<String, String>;
 
 const TWO_WAY: &str = "work --with server --ignore *.o";
 const MIRROR: &str = "once mirror --with work --receive-only --ignore *.raw --max-size 1";
@@ -42,7 +37,7 @@ struct Days {
 
 impl Days {
     fn below(&mut self, limit: usize) -> usize {
-        self.rng.next_u32() as usize % limit
+        below(&mut self.rng, limit)
     }
 
     fn name(&mut self, directory: &str) -> String {
@@ -167,6 +162,6 @@ fn combine(seed: u64, count: usize) {
 #[test]
 #[ignore = "slow"]
 fn each_kept_run_restores_and_no_link_affects_another() {
-    let first = std::env::var("NETBELT_SEED").map_or(1, |seed| seed.parse().unwrap());
-    (first..first + 2).for_each(|seed| combine(seed, 7));
+    let seeds = Vec::from_iter(seeds(2).inspect(|seed| combine(*seed, 7)));
+    report(&format!("{} seeds from {}", seeds.len(), seeds[0]));
 }
