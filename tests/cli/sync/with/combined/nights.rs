@@ -214,15 +214,17 @@ impl<'a> Life<'a> {
         // Each change waits until this many photos have arrived.
         let count = if step == Step::Busy { 8 } else { below(&mut self.rng, 3) };
         let mut plan = Vec::from_iter((0..count).map(|_| (below(&mut self.rng, PHOTOS + 1), Step::Busy)));
-        plan.extend((step != Step::Busy).then(|| (2 + below(&mut self.rng, PHOTOS / 2), Step::MovedFolder)));
+        // The folder moves after the other side has begun to wait for its files, and before it requests them.
+        plan.extend((step != Step::Busy).then(|| (4 + below(&mut self.rng, 4), Step::MovedFolder)));
         plan.sort_by_key(|(photos, _)| *photos);
         plan.reverse();
         let mut hidden = (below(&mut self.rng, 2) == 0).then_some(hidden);
-        let has_log = below(&mut self.rng, 4) > 0;
+        let has_log = below(&mut self.rng, 8) > 0;
 
         let (start, copy) = (self.source.now(), self.site.path(copy));
         self.source.phase = self.source.phase.replace("before", "during");
-        let mut process = self.start(self.caller, &format!("{line} --rate 300KiB"));
+        let rate = if step == Step::Busy { "200KiB" } else { "100KiB" };
+        let mut process = self.start(self.caller, &format!("{line} --rate {rate}"));
         let (mut polls, mut is_busy) = (0, false);
         eventually("the end of a busy run", || {
             let has_exited = process.has_exited();

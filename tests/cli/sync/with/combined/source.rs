@@ -9,7 +9,9 @@ use super::*;
 pub(super) const PHOTOS: usize = 10;
 /// A file above 64 KiB waits for a request, and the receiver requests the smallest first.
 const PHOTO_SIZE: usize = 70_000;
-const REPORT_SIZE: usize = 200_000;
+const REPORT_SIZE: usize = 80_000;
+/// Exceeds what is in flight when the last photo arrives, so it cannot arrive by chance while a run ends.
+const BOOK_SIZE: usize = 300_000;
 const DUMP_SIZE: usize = 1_000_000;
 const SHELVES: [&str; 2] = ["texts/inbox", "texts/archive"];
 const LOG: &str = "logs/app.log";
@@ -117,13 +119,14 @@ impl Source {
         id
     }
 
-    /// Edits the photos, and a folder whose files a receiver requests after them. Returns one of these files.
+    /// Edits the photos, and a folder whose files a receiver requests after them. Returns the largest file.
     pub(super) fn load_link(&mut self) -> Id {
         self.ids(|path| path.starts_with("photos/")).into_iter().for_each(|id| self.edit(id, PHOTO_SIZE));
         let first = self.pick();
         let folder = parent(&self.path(first)).to_owned();
         let others = self.ids(|path| parent(path) == folder).into_iter().filter(|id| *id != first);
-        others.take(2).chain([first]).for_each(|id| self.edit(id, REPORT_SIZE));
+        others.take(2).for_each(|id| self.edit(id, REPORT_SIZE));
+        self.edit(first, BOOK_SIZE);
         first
     }
 
