@@ -166,7 +166,7 @@ group_lives() {
     build_previous
     failed=0
     tests/lives/run.sh "$NETBELT_BIN" --minutes 4 || failed=1
-    # No seed starts after these minutes, and a seed takes about one.
+    # No seed starts after these minutes, and a seed takes up to two more.
     NETBELT_SEED=${NETBELT_SEED:-$(date +%s)} NETBELT_MINUTES=${NETBELT_MINUTES:-2} \
         scripts/test.sh --test cli -- --ignored sync::with::combined:: || failed=1
     return $failed

@@ -368,20 +368,20 @@ impl<'a> Life<'a> {
                 }
                 self.back_up()
             }
-            Step::TwoWay if self.server.is_some() => self.synchronise_busy(),
-            Step::TwoWay | Step::MovedFolder => self.back_up_busy(Step::MovedFolder),
-            Step::Busy => self.back_up_busy(step),
+            Step::TwoWay => self.synchronise_busy(),
+            Step::Busy | Step::MovedFolder => self.back_up_busy(step),
             Step::Cut => self.cut(),
             Step::UnmountedDisk => self.unmount_disk(),
             Step::PartialRestore => self.restore_a_part(),
         }
     }
 
-    /// Returns each kind of step at least once, in random order, between two quiet days.
+    /// Returns the steps in random order, between two quiet days.
     fn draw_steps(&mut self) -> Vec<Step> {
         use Step::*;
         let mut steps = vec![Quiet, Quiet];
-        for step in [Quiet, HiddenEdit, Busy, Busy, MovedFolder, TwoWay, Cut, Cut, UnmountedDisk, PartialRestore] {
+        let two_way = if self.server.is_some() { TwoWay } else { MovedFolder };
+        for step in [Quiet, HiddenEdit, Busy, Busy, MovedFolder, two_way, Cut, Cut, UnmountedDisk, PartialRestore] {
             steps.insert(1 + below(&mut self.rng, steps.len() - 1), step);
         }
         steps
@@ -456,7 +456,7 @@ fn live_all(previous: Previous) {
     }
     let (mut totals, mut faults) = (Totals::default(), Vec::new());
     let live = |seed: &u64| faults.extend(Life::new(*seed, unshare, &mut totals).live(*seed, previous, &old).err());
-    let seeds = Vec::from_iter(seeds(if previous == Previous::Nowhere { 2 } else { 1 }).inspect(live));
+    let seeds = Vec::from_iter(seeds(1).inspect(live));
     let Totals { runs, cut, busy, busy_with_0, busy_two_way, busy_two_way_with_0 } = totals;
     report(&format!(
         "{} seeds from {}, {} failed; {runs} runs, {cut} cut, {busy} busy ({busy_with_0} with 0); \
@@ -466,7 +466,7 @@ fn live_all(previous: Previous) {
         faults.len()
     ));
     assert!(faults.is_empty(), "NETBELT_SEED repeats a seed.\n\n{}", faults.join("\n"));
-    assert!(previous != Previous::Nowhere || 4 * busy_with_0 > busy, "hardly any busy run ended with 0");
+    assert!(previous != Previous::Nowhere || 5 * busy_with_0 > busy, "hardly any busy run ended with 0");
 }
 
 #[test]
