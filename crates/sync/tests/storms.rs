@@ -6,6 +6,7 @@ use std::num::NonZeroUsize;
 use std::ops::Range;
 use std::thread::available_parallelism;
 
+use netbelt_sim::faults::Kind;
 use netbelt_sim::scenario::{Experiment, Plan};
 use netbelt_sim::sweep::sweep;
 use netbelt_sync::sim::storm::{Figures, Storm};
@@ -28,6 +29,29 @@ fn run_seeds(seeds: Range<u64>) -> Figures {
 fn chosen_seeds_converge_without_loss_or_leak() {
     let saved = [0, 3, 4, 5, 11, 16, 27, 59, 66, 105, 184].map(|seed| run_seeds(seed..seed + 1).saved);
     assert!(saved.iter().sum::<u64>() > 20, "the runs must do something: {saved:?}");
+}
+
+/// Returns the number of runs that succeeded although their source changed.
+fn run_nights(seeds: impl IntoIterator<Item = u64>) -> u64 {
+    let runs = Kind::Own("runs");
+    let plan =
+        Plan { nodes: 2, faults: Some(vec![runs]), choices: [("steps", "1".to_owned())].into(), ..Plan::default() };
+    let run = |seed| {
+        Storm::run(seed, &plan)
+            .unwrap_or_else(|e| panic!("{e} (netsim sync --seed {seed} --peers 2 --faults runs --steps 1)"))
+    };
+    seeds.into_iter().map(|seed| run(seed).faults.of(runs)).sum()
+}
+
+#[test]
+fn chosen_seeds_restore_every_kept_run() {
+    assert!(run_nights([0, 2]) > 0, "the sources must change");
+}
+
+#[test]
+#[ignore = "slow"]
+fn every_seed_restores_every_kept_run() {
+    assert!(run_nights(0..200) > 300, "most runs must succeed");
 }
 
 #[test]

@@ -12,17 +12,20 @@ use crate::merge::{Entry, RelPath, WallTime};
 use crate::sync::shared::Shared;
 use crate::sync::todo::Check;
 
-/// Limits the further scans, so that `once` ends while a program keeps removing files.
-const MAX_SEARCHES: u32 = 3;
-
+/// The limits of further scans, so that `once` ends while a program keeps removing files. Short-lived files must not use up the scans
+/// for a file that moves while it is read or sent, least of all for one that is older than the run.
+const MAX_FOR_TEMPORARY: u32 = 2;
+const MAX_FOR_NEW: u32 = 3;
+const MAX_FOR_OLD: u32 = 6;
 /// A ctime can be this far behind the clock, in nanoseconds, unless the file system stores whole seconds.
 const KERNEL_TICK: i64 = 20_000_000;
 
 pub(super) struct Searches {
-    /// The start of the first scan, until that has ended.
-    began: Option<WallTime>,
-    /// The scans have seen the moves up to this ctime.
-    seen_until: WallTime,
+    /// The start of the first scan, and of the last one.
+    began: WallTime,
+    polled_at: WallTime,
+    has_listed: bool,
+    has_warned: bool,
     /// The missing paths that cause no further scan.
     missed: BTreeSet<RelPath>,
     /// The missing paths that wait for the next poll.
@@ -43,30 +46,30 @@ pub(super) enum Need {
 impl Searches {
     pub(super) fn new(now: WallTime) -> Self {
         let (missed, postponed) = Default::default();
-        Self { began: Some(now), seen_until: settled_before(now), missed, postponed, count: 0 }
+        Self { began: now, polled_at: now, has_listed: false, has_warned: false, missed, postponed, count: 0 }
     }
 
     /// Call this when all directories are listed. Returns true if that ends the first scan, and a path may have escaped it.
     pub(super) fn on_listed(&mut self, shared: &Shared<impl FileSystem>, is_polled: bool) -> bool {
-        let Some(began) = self.began.take().filter(|_| is_polled && shared.mirror.is_none()) else { return false };
+        if std::mem::replace(&mut self.has_listed, true) || !is_polled || shared.mirror.is_some() {
+            return false;
+        }
         let root = RelPath::root();
         let indexed = shared.index.range(&root).map(|(path, known)| (path, Some(&known.on_disk.entry)));
         let new = shared.todo.unpublished().iter().map(|(path, found)| (path, found.entry.as_ref()));
         let directories = indexed.chain(new).filter(|(_, entry)| entry.is_some_and(Entry::is_directory));
-        let stats = directories.map(|(path, _)| path).chain([&root]).filter_map(|path| shared.disk.stat(path).ok());
-        stats.map(|stat| stat.ctime).any(|ctime| {
-            if ctime.0 % 1_000_000_000 == 0 { ctime > settled_before(began) } else { ctime.0 > began.0 - KERNEL_TICK }
-        })
+        let mut stats = directories.map(|(path, _)| path).chain([&root]).filter_map(|path| shared.disk.stat(path).ok());
+        stats.any(|stat| may_follow(stat.ctime, self.began))
     }
 
     pub(super) fn restart(&mut self) {
-        self.count = 0;
+        (self.count, self.has_warned) = (0, false);
         self.missed.clear();
     }
 
     /// Notes that a scan of the unwatched directories begins, which finds all that has moved so far.
     pub(super) fn on_poll(&mut self, shared: &Shared<impl FileSystem>) {
-        self.seen_until = settled_before(shared.clock.wall);
+        self.polled_at = shared.clock.wall;
         self.missed.append(&mut self.postponed);
         self.missed.retain(|path| shared.index.get(path).is_some());
         self.missed.extend(shared.todo.checks().keys().cloned());
@@ -86,10 +89,11 @@ impl Searches {
             return Need::Nothing;
         }
         let existing = |at: RelPath| Some((shared.disk.find(&at).ok()??.ctime, at));
-        let changed = path.ancestors().find_map(existing).filter(|(ctime, _)| *ctime > self.seen_until);
+        // The first search also allows for the clock of a file server.
+        let since = if self.count == 0 { settled_before(self.polled_at) } else { self.polled_at };
+        let changed = path.ancestors().find_map(existing).filter(|(ctime, _)| may_follow(*ctime, since));
         let Some((_, directory)) = changed else { return Need::Nothing };
         let is_published = known.is_some();
-        let is_temporary = !is_published && path.is_in(&directory);
         // A recovery must see all lost files, or they would count as deleted later.
         let is_deletion = is_polled && is_published && !shared.todo.is_wanted(path) && !shared.recovery.is_active();
         // Searches that published further deletions would also pass more of a running `rm -r` on to the peers.
@@ -97,18 +101,26 @@ impl Searches {
             self.postponed.extend(self.missed.take(path));
             return Need::NextPoll;
         }
-        // The last search is kept for a file that moves while it is read or sent.
-        if self.count < MAX_SEARCHES - u32::from(is_temporary) {
+        let limit = match known {
+            None if path.is_in(&directory) => MAX_FOR_TEMPORARY,
+            Some(known) if known.stamp.is_none_or(|stamp| stamp.mtime >= self.began) => MAX_FOR_NEW,
+            None | Some(_) => MAX_FOR_OLD,
+        };
+        if self.count < limit {
             return Need::Search;
         }
-        if is_deletion && self.count == MAX_SEARCHES {
-            self.count += 1; // one warning is enough
+        if is_deletion && !std::mem::replace(&mut self.has_warned, true) {
             tracing::warn!(
                 "files such as {path} keep vanishing while they are read or sent. If they have moved, the next run or scan sends them"
             );
         }
         Need::Nothing
     }
+}
+
+/// Returns true if a change with this `ctime` may have happened after `time`.
+const fn may_follow(ctime: WallTime, time: WallTime) -> bool {
+    if ctime.0 % 1_000_000_000 == 0 { ctime.0 > settled_before(time).0 } else { ctime.0 > time.0 - KERNEL_TICK }
 }
 
 /// Returns a time that no change after `now` can get from the file system.
