@@ -101,10 +101,10 @@ impl Searches {
             self.postponed.extend(self.missed.take(path));
             return Need::NextPoll;
         }
-        let limit = match known {
-            None if path.is_in(&directory) => MAX_FOR_TEMPORARY,
-            Some(known) if known.stamp.is_none_or(|stamp| stamp.mtime >= self.began) => MAX_FOR_NEW,
-            None | Some(_) => MAX_FOR_OLD,
+        let limit = match check.mtime.or_else(|| Some(known?.stamp?.mtime)) {
+            Some(mtime) if mtime < self.began => MAX_FOR_OLD,
+            Some(_) | None if !is_published && path.is_in(&directory) => MAX_FOR_TEMPORARY,
+            Some(_) | None => MAX_FOR_NEW,
         };
         if self.count < limit {
             return Need::Search;
