@@ -262,7 +262,7 @@ impl<F: FileSystem> Engine<F> {
             todo: Todo::new(wanted),
             guard: Guard::default(),
             vanished: Vanished::default(),
-            deletions: 0,
+            departures: 0,
             keep: Keep { age: Duration::MAX, bytes: u64::MAX },
             space: Space::default(),
             modes: Modes::default(),

@@ -67,8 +67,8 @@ pub(super) struct Shared<F: FileSystem> {
     pub(super) todo: Todo,
     pub(super) guard: Guard,
     pub(super) vanished: Vanished,
-    /// Number of deletions that were added to the history since the start.
-    pub(super) deletions: usize,
+    /// Grows whenever a file leaves its path, because it is deleted or replaced. It may have moved.
+    pub(super) departures: usize,
     pub(super) keep: Keep,
     pub(super) recovery: Recovery,
     /// Set if the directory only receives.
@@ -344,7 +344,7 @@ impl<F: FileSystem> Shared<F> {
     pub(super) fn add_to_history(&mut self, batch: Batch) -> io::Result<Added> {
         self.recall(Recall::For(&batch))?;
         let paths: Vec<_> = batch.events.iter().map(|event| event.change.path.clone()).collect();
-        self.deletions += batch.events.iter().filter(|event| event.change.entry.is_none()).count();
+        self.departures += batch.events.iter().filter(|event| event.change.entry.is_none()).count();
         let done = self.history.changes();
         let added = self.history.add(batch).expect("the log takes only batches that continue the history");
         self.recall(Recall::ChangedHeads(done))?;

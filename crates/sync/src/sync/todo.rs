@@ -202,13 +202,13 @@ pub(super) struct Check {
     pub(super) tries: u32,
     /// Time after which the file is read even if a program is still writing it.
     pub(super) deadline: Option<Time>,
-    /// The modification time of the file at the previous check.
-    pub(super) mtime: Option<WallTime>,
+    /// The inode and the modification time of the file at the previous check.
+    pub(super) seen: Option<(u64, WallTime)>,
 }
 
 impl Check {
     pub(super) const fn at(due: Time, writer: Writer) -> Self {
-        Self { due, writer, is_second: false, is_from_listing: false, tries: 0, deadline: None, mtime: None }
+        Self { due, writer, is_second: false, is_from_listing: false, tries: 0, deadline: None, seen: None }
     }
 }
 

@@ -223,7 +223,7 @@ async fn set_up(Stdio { input, output }: &mut Stdio) -> Result<Call, Error> {
     let home = side::prepare(&root, &side, folder, mode)?;
     if settings.direction == Some(Direction::SendOnly) {
         settings.named_limits().store(&home)?;
-        home.set_source(Some(id.clone()))?;
+        side::set_source(&home, &id)?;
         identity.into_iter().for_each(|identity| identity.store(&home, &id));
         if settings.limits.is_none() || side.has_old_process {
             Ledger::read(&home)?.suspend(&home)?;

@@ -30,6 +30,8 @@ pub(super) struct User {
     /// The files that were changed or moved during this run.
     touched: BTreeSet<String>,
     deleted: BTreeSet<String>,
+    /// Those whose name another file has taken, so that no stored version can stand in for them.
+    rotated: BTreeSet<String>,
     /// Number of renames and deletions during this run.
     departures: usize,
     /// True if a file was created during this run.
@@ -38,7 +40,7 @@ pub(super) struct User {
 
 impl User {
     pub(super) fn new(seed: u64) -> Self {
-        let (identities, recent, touched, deleted) = Default::default();
+        let (identities, recent, touched, deleted, rotated) = Default::default();
         let rng = ChaCha8Rng::seed_from_u64(seed);
         Self {
             rng,
@@ -48,6 +50,7 @@ impl User {
             has_logger: false,
             touched,
             deleted,
+            rotated,
             departures: 0,
             has_created: false,
         }
@@ -59,7 +62,7 @@ impl User {
 
     /// Returns the files at the start of the run.
     pub(super) fn begin_run(&mut self, net: &Net) -> Files {
-        (self.touched, self.deleted, self.departures, self.has_created) = Default::default();
+        (self.touched, self.deleted, self.rotated, self.departures, self.has_created) = Default::default();
         self.has_logger = self.below(3) > 0;
         Self::files(net, 0)
     }
@@ -75,7 +78,6 @@ impl User {
         bytes
     }
 
-    /// No name is used twice, because a file that takes the name of another cannot be told from an edit.
     fn new_path(&mut self, directory: &str) -> RelPath {
         self.last_name += 1;
         path(&format!("{directory}/{}", self.last_name))
@@ -98,9 +100,14 @@ impl User {
         if self.below(3) == 0 && TOPS.contains(&&*directory) {
             directory = self.new_path(&directory).to_string();
         }
-        let (at, size) = (self.new_path(&directory), SIZES[self.below(SIZES.len())]);
+        let at = self.new_path(&directory);
+        self.create_at(net, &at);
+    }
+
+    fn create_at(&mut self, net: &mut Net, at: &RelPath) {
+        let size = SIZES[self.below(SIZES.len())];
         let bytes = self.bytes(size);
-        net.save_bytes(0, &at, &bytes).expect(NO_FAULT);
+        net.save_bytes(0, at, &bytes).expect(NO_FAULT);
         self.has_created = true;
         self.identities.insert(text_of(&bytes), text_of(&bytes));
         self.recent.push(text_of(&bytes));
@@ -152,7 +159,7 @@ impl User {
         }
         let (at, directory) = (path(&files[self.below(files.len())]), self.any_directory(net));
         let folder = at.parent().filter(|parent| !TOPS.contains(&&*parent.to_string()));
-        match (self.below(12), folder) {
+        match (self.below(13), folder) {
             (0 | 1, _) => self.edit(net, &at, |net, bytes| net.save_bytes(0, &at, bytes).expect(NO_FAULT)),
             (2 | 3, _) => self.edit(net, &at, |net, bytes| net.write_bytes(0, &at, bytes, 0).expect(NO_FAULT)),
             // Tag editors and encrypted containers keep the size and the date.
@@ -173,6 +180,11 @@ impl User {
                 self.deleted.extend(deleted);
                 net.remove_all(0, &at).expect(NO_FAULT);
             }
+            (11, _) => {
+                self.rotated.insert(self.identities[&text_of(&net.peers[0].disk.contents(&at))].clone());
+                self.rename(net, &at, &at.parent().unwrap_or_default().to_string());
+                self.create_at(net, &at);
+            }
             _ => self.create(net),
         }
     }
@@ -191,7 +203,9 @@ impl User {
                 return Err(format!("runs: {at} did not change during the run, but is {:?} in it", result.get(at)));
             }
             // A file that was moved and edited between two runs is a new one. Many moves can hide a new file from all scans.
-            let was_stored = stored.iter().any(|(old_at, old)| old == text || old_at == at);
+            let is_it =
+                |(old_at, old): (&String, &String)| old == text || old_at == at && self.identities[old] == *file;
+            let was_stored = stored.iter().any(is_it) && !self.rotated.contains(file);
             if !found.contains(file) && !self.deleted.contains(file) && (was_stored || self.departures <= 2) {
                 return Err(format!("runs: {at} was only edited or moved during the run, which has it under no name"));
             }

@@ -11,7 +11,7 @@
 //! | `Installing` | installs all events that it has, and flushes | the same, and then sends `Mark::Reached` |
 //!
 //! Each stage covers only the work that was pending at its start, so later changes cannot prolong it. But a move must not make
-//! a peer lose a file: `Installing` follows an awaited content to its new path, and a round with a deletion is repeated.
+//! a peer lose a file: `Installing` follows an awaited content to its new path, and a round in which a file left its path is repeated.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -65,7 +65,7 @@ pub(in crate::sync) struct Barriers {
     pub(super) failed_at: Option<Time>,
     /// Number of such rounds since the last call.
     pub(super) failures: u32,
-    /// Number of rounds since the last call that were repeated because of a deletion.
+    /// Number of rounds since the last call that were repeated because a file left its path.
     pub(super) repeats: u32,
     pub(super) theirs: Option<Round>,
     /// The peer's last request to scan, until the peer has learnt of a later write.
@@ -100,8 +100,8 @@ impl Barriers {
 pub(super) struct OwnRound {
     /// The last call that the round covers.
     pub(super) call: u64,
-    /// The value of `Shared::deletions` at its start.
-    pub(super) deletions: usize,
+    /// The value of `Shared::departures` at its start.
+    pub(super) departures: usize,
     pub(super) round: Round,
 }
 

@@ -127,7 +127,7 @@ impl<F: FileSystem> Engine<F> {
     fn advance_own_round(&mut self, id: DeviceId) -> io::Result<()> {
         let (now, rules_version, is_overtaken) =
             (self.shared.clock.now, self.shared.rules.version(), self.calls.is_overtaken);
-        let deletions = self.shared.deletions;
+        let departures = self.shared.departures;
         let barriers = &mut self.peer(id).barriers;
         let is_due = is_overtaken
             && barriers.passed < barriers.requested
@@ -136,7 +136,7 @@ impl<F: FileSystem> Engine<F> {
             Some(own) if own.round.rules_version == rules_version => own,
             Some(_) | None if is_due => {
                 barriers.rounds += 1;
-                OwnRound { call: barriers.requested, deletions, round: Round::new(barriers.rounds, rules_version) }
+                OwnRound { call: barriers.requested, departures, round: Round::new(barriers.rounds, rules_version) }
             }
             Some(_) | None => return Ok(()),
         };
@@ -146,7 +146,8 @@ impl<F: FileSystem> Engine<F> {
             barriers.own = Some(own);
         } else if own.round.is_complete {
             barriers.failed_at = None;
-            if own.deletions != deletions && barriers.repeats < MAX_REPEATS && !mutant!("sync_wait_loses_moved_file") {
+            if own.departures != departures && barriers.repeats < MAX_REPEATS && !mutant!("sync_wait_loses_moved_file")
+            {
                 barriers.repeats += 1;
             } else {
                 barriers.passed = own.call;

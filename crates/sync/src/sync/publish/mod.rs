@@ -154,6 +154,8 @@ fn index_batch<F: FileSystem>(
             let is_new = shared.index.with_content(*content).next().is_none();
             contents.extend((is_new && *size > 0 && *size <= crate::folder::WHOLE).then_some(*content));
         }
+        let before = shared.index.get(path).and_then(|known| known.stamp);
+        shared.departures += usize::from(before.zip(found.stamp).is_some_and(|(old, new)| old.inode != new.inode));
         shared.guard.on_return(path); // a later deletion needs a new confirmation
         // The event can differ from the local file, because it may include permissions that a peer has changed. Schedule an update of the
         // file in that case.

@@ -216,7 +216,11 @@ impl<F: FileSystem> Engine<F> {
         for (path, check) in &due {
             self.shared.todo.remove_check(path);
             match self.shared.disk.find(path) {
-                Ok(Some(stat)) => self.scanner.check_existing(&mut self.shared, path, &stat, *check)?,
+                Ok(Some(stat)) => {
+                    must_search |= is_in_any(&self.polling.directories, path)
+                        && self.polling.searches.on_found(&self.shared, path, *check, &stat);
+                    self.scanner.check_existing(&mut self.shared, path, &stat, *check)?;
+                }
                 Ok(None) if self.polling.directories.is_empty() => {
                     self.scanner.check_missing(&mut self.shared, path, *check);
                 }
@@ -233,6 +237,7 @@ impl<F: FileSystem> Engine<F> {
         }
         if must_search {
             self.polling.searches.count += 1;
+            self.shared.departures += 1;
             self.shared.peers.values_mut().for_each(|peer| peer.barriers.read_again());
             self.poll();
         } else {

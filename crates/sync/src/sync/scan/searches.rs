@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use super::scanner::TIMESTAMP_GRANULARITY;
-use crate::folder::FileSystem;
+use crate::folder::{FileSystem, Stat};
 use crate::merge::{Entry, RelPath, WallTime};
 use crate::sync::shared::Shared;
 use crate::sync::todo::Check;
@@ -76,6 +76,18 @@ impl Searches {
         self.missed.retain(|path| matches!(shared.disk.find(path), Ok(None)));
     }
 
+    /// Returns true if a further scan must look for the file that `path` had before `found`, as after the rotation of a log.
+    pub(super) fn on_found(
+        &mut self,
+        shared: &Shared<impl FileSystem>,
+        path: &RelPath,
+        check: Check,
+        found: &Stat,
+    ) -> bool {
+        last_seen(shared, path, check).is_some_and(|(inode, _)| inode != found.inode)
+            && self.on_missing(shared, path, check, false) == Need::Search
+    }
+
     pub(super) fn on_missing(
         &mut self,
         shared: &Shared<impl FileSystem>,
@@ -101,8 +113,8 @@ impl Searches {
             self.postponed.extend(self.missed.take(path));
             return Need::NextPoll;
         }
-        let limit = match check.mtime.or_else(|| Some(known?.stamp?.mtime)) {
-            Some(mtime) if mtime < self.began => MAX_FOR_OLD,
+        let limit = match last_seen(shared, path, check) {
+            Some((_, mtime)) if mtime < self.began => MAX_FOR_OLD,
             Some(_) | None if !is_published && path.is_in(&directory) => MAX_FOR_TEMPORARY,
             Some(_) | None => MAX_FOR_NEW,
         };
@@ -116,6 +128,11 @@ impl Searches {
         }
         Need::Nothing
     }
+}
+
+/// Returns the inode and the modification time that `path` had before this check.
+fn last_seen(shared: &Shared<impl FileSystem>, path: &RelPath, check: Check) -> Option<(u64, WallTime)> {
+    check.seen.or_else(|| shared.index.get(path)?.stamp.map(|stamp| (stamp.inode, stamp.mtime)))
 }
 
 /// Returns true if a change with this `ctime` may have happened after `time`.
