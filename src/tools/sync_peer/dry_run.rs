@@ -25,6 +25,7 @@ pub(super) async fn dry_run(run: &Run, output: &Output) -> Result<(), Failure> {
         match partner.preview().await {
             Ok((meeting, is_first)) => {
                 print(&meeting.actions, None, output)?;
+                partner.warnings.iter().for_each(|text| warn_always(text, output));
                 let [here, there] = [Where::Here, Where::There].map(|at| total(&meeting.actions, at));
                 tracing::info!("{} would get {here}; {target} would get {there}", run.dir.display());
                 if let Some(why) = FirstMeeting::of(run, target, output).refusal(&meeting).filter(|_| is_first) {

@@ -1,5 +1,6 @@
 //! Reconstructs the tree as it was at an earlier point in the history.
 
+use super::entry::Entry;
 use super::event::Event;
 use super::history::History;
 use super::id::{EventId, WallTime};
@@ -17,6 +18,24 @@ pub enum Moment {
     After(EventId),
     /// Includes the events that arrived at this peer before this event.
     Before(EventId),
+}
+
+impl Tree {
+    /// Gives `path` another entry, or none, without an event. Call [`Self::update`] afterwards.
+    fn overrule(&mut self, path: &RelPath, entry: Option<Entry>) {
+        let Some(last) = self.records.latest_first().next() else { return };
+        let node = entry.map(|entry| super::Node { entry, copy_of: None });
+        let record = Record { path: path.clone(), node, moved_from: None, status: EventStatus::Head, ..last.clone() };
+        let heads: Vec<_> = self.path_states.get(path).iter().flat_map(|it| it.live_events.iter().copied()).collect();
+        self.add(record, &heads);
+    }
+
+    /// Returns the tree with these entries in place of its own. Only its paths and entries are meaningful.
+    pub(crate) fn overruled(mut self, entries: impl IntoIterator<Item = (RelPath, Option<Entry>)>) -> Self {
+        entries.into_iter().for_each(|(path, entry)| self.overrule(&path, entry));
+        self.update();
+        self
+    }
 }
 
 impl History {

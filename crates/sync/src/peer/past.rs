@@ -27,8 +27,9 @@ const FETCH_BATCH: usize = 1000;
 /// Returns the directory tree as of `at`, which is a time or an event id. Returns the current tree if `at` is `None`.
 pub fn tree_at(home: &Home, history: &History, at: Option<&str>) -> Result<Tree, Error> {
     let Some(at) = at else { return Ok(history.tree().clone()) };
-    let (moment, _) = runs::select(home, history, parse_moment(history, at).map_err(Error::Rejected)?)?;
-    history.past(moment).ok_or_else(|| Error::Rejected(format!("the log has no event '{at}'")))
+    let (moment, run) = runs::select(home, history, parse_moment(history, at).map_err(Error::Rejected)?)?;
+    let tree = history.past(moment).ok_or_else(|| Error::Rejected(format!("the log has no event '{at}'")))?;
+    Ok(tree.overruled(run.and_then(|run| run.stored()).unwrap_or_default().held))
 }
 
 /// Returns the last known files of `device`, or `None` if it was never in sync and never changed a file.

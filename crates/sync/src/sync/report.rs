@@ -9,6 +9,8 @@ use crate::folder::{FileSystem, Kind};
 use crate::merge::{Entry, History, RelPath};
 
 const LACKING: &str = "no connected peer can send this version, usually because the file keeps changing there";
+const ESCAPED: &str =
+    "it was moved or deleted while it was read or sent. If it was moved, the next run or scan sends it";
 
 impl<F: FileSystem> Engine<F> {
     /// Describes the pending work, for debugging.
@@ -52,6 +54,7 @@ impl<F: FileSystem> Engine<F> {
             .chain(self.shared.rules.unreadable())
             .chain(unavailable.map(|path| (path, fetch::UNAVAILABLE)))
             .chain(given_up)
+            .chain(self.escaped().map(|path| (path, ESCAPED)))
     }
 
     /// Returns true if one of [`Self::troubles`] is a socket, FIFO or device that is in no file's way.

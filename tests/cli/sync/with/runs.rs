@@ -174,6 +174,8 @@ fn file_that_vanishes_during_a_run_stays_in_that_run_unless_it_is_forgotten() {
     site.run("verify b").expect(0);
     assert_eq!([site.files("b"), site.files("out")], ["f/note video", "d/a e/secret f/note video"]);
     let first = site.runs("b", 0).pop().unwrap();
+    site.run(&format!("checkout b past --at {first}")).expect(0);
+    assert_eq!(tree(&site.path("past")), tree(&site.path("out")));
 
     site.run("forget docs e/secret").expect(0);
     site.back_up("");

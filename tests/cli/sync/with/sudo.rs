@@ -48,3 +48,12 @@ fn root_gives_away_no_linked_file() {
     site.run("once docs --with b").expect(0);
     assert_eq!(site.shell("stat -c %u victim; cat victim"), "0 secret");
 }
+
+#[test]
+fn root_keeps_its_files_in_a_shared_directory_and_in_a_restore() {
+    let Some(site) = site_of_other_user() else { return };
+    site.shell(&format!("mkdir -m 1777 b; {AS_OWNER} sh -ec './sync-peer init b; ./sync-peer init out'"));
+    site.back_up("");
+    site.run("restore out a --with b").expect(0);
+    assert_eq!(site.shell("stat -c %u b/a out/a b/.sync/index b/.sync/events.jsonl"), "0 0 65534 65534");
+}

@@ -58,6 +58,8 @@ pub struct Disk {
     lasting_id: OnceLock<Option<u64>>,
     /// The user who gets the new entries, if root works in the directory of that user.
     owner: Option<Owner>,
+    /// True if that user owns only `.sync`, and not the directory around it.
+    is_shared: bool,
 }
 
 impl Disk {
@@ -77,25 +79,42 @@ impl Disk {
     /// Opens `directory` as a root, so that its entries need no further lookup.
     pub(crate) fn open_below(&self, directory: &RelPath) -> io::Result<Self> {
         let path = self.path.join(OsStr::from_bytes(directory.as_bytes()));
-        Ok(Self { owner: self.owner, ..Self::at(self.open_directory(directory)?, path) })
+        Ok(Self::at(self.open_directory(directory)?, path))
     }
 
     /// Gives all that root creates to the owner of `.sync`. That includes the user's files, or the owner could not update them.
     pub(crate) fn for_owner(self) -> Self {
-        Self { owner: self.base.as_ref().and_then(|base| Owner::of(base, PRIVATE)), ..self }
+        let of = |name: &[u8]| Owner::of(self.base.as_ref()?, name);
+        let owner = of(PRIVATE);
+        let is_shared = owner.is_some_and(|owner| of(b".").is_none_or(|top| top.user != owner.user));
+        Self { owner, is_shared, ..self }
     }
 
-    /// Like [`Self::for_owner`], for a directory that need not be synchronised. In a shared one, any user could have made the `.sync`.
-    pub(crate) fn for_sole_owner(self) -> Self {
-        let of = |name: &[u8]| Owner::of(&self.root, name);
-        Self { owner: of(PRIVATE).filter(|owner| of(b".").is_some_and(|top| top.user == owner.user)), ..self }
+    /// In a shared directory, any user could have made the `.sync`, so root keeps the contents of its files.
+    fn owner_of(&self, path: &RelPath, is_directory: bool) -> Option<Owner> {
+        self.owner.filter(|_| {
+            let is_record = || is_directory || path.parent() == RelPath::private("tmp").parent();
+            !self.is_shared || path.is_private() && !path.is_below(&RelPath::private("tmp")) && is_record()
+        })
     }
 
     fn at(root: Arc<OwnedFd>, path: PathBuf) -> Self {
         let has_openat2 = os::open_below(&root, b".", search_flags() | OFlags::CLOEXEC).is_ok();
         let (directory_cache, trail, spelling, flusher, lasting_id) = Default::default();
         let base = Some(Arc::clone(&root));
-        Self { root, path, base, has_openat2, directory_cache, trail, spelling, flusher, lasting_id, owner: None }
+        Self {
+            root,
+            path,
+            base,
+            has_openat2,
+            directory_cache,
+            trail,
+            spelling,
+            flusher,
+            lasting_id,
+            owner: None,
+            is_shared: false,
+        }
     }
 
     /// Returns the directory to which `path` is relative.
@@ -314,7 +333,7 @@ impl FileSystem for Disk {
         let (directory, name) = self.open_parent(path)?;
         let flags = OFlags::CREATE | OFlags::EXCL | OFlags::RDWR | OFlags::CLOEXEC;
         let file = fs::openat(directory, name, flags, Mode::RUSR | Mode::WUSR)?;
-        self.owner.inspect(|owner| owner.take_file(&file));
+        self.owner_of(path, false).inspect(|owner| owner.take_file(&file));
         Ok(file.into())
     }
 
@@ -489,7 +508,7 @@ impl FileSystem for Disk {
         let (directory, name) = self.open_parent(path)?;
         self.spelling.check_parent(self, path);
         fs::mkdirat(&directory, name, Mode::RWXU)?;
-        self.owner.inspect(|owner| owner.take_directory(&directory, name));
+        self.owner_of(path, true).inspect(|owner| owner.take_directory(&directory, name));
         self.spelling.record(self, None, Some(path));
         self.set_mode(path, mode)
     }
@@ -497,7 +516,7 @@ impl FileSystem for Disk {
     fn make_symlink(&self, path: &RelPath, target: &[u8]) -> io::Result<()> {
         let (directory, name) = self.open_parent(path)?;
         fs::symlinkat(target, &directory, name)?;
-        self.owner.inspect(|owner| owner.take_special(&directory, name));
+        self.owner_of(path, false).inspect(|owner| owner.take_special(&directory, name));
         Ok(())
     }
 

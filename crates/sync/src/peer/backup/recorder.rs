@@ -283,10 +283,8 @@ impl Recorder {
         if !is_continuous {
             let since = self.ledger.last_stored().map_or(0, |previous| previous.events);
             engine.add_stand_ins(&mut held, since, &vanished).map_err(self.home.read_error())?;
-            let flushed = match self.ledger.last.as_ref().filter(|last| !last.is_continuous).map(|last| &last.state) {
-                Some(State::Stored { current_at, .. }) => *current_at,
-                Some(_) | None => WallTime(i64::MIN),
-            };
+            let previous = self.ledger.last.as_ref().filter(|last| !last.is_continuous);
+            let flushed = previous.and_then(Run::ended_at).unwrap_or(WallTime(i64::MIN));
             engine.flush_store(flushed).map_err(cannot("flush", &self.home.root))?;
         }
         let state = is_listed.then(|| RunState { events: engine.history().count(), held });
@@ -347,13 +345,11 @@ pub(in crate::peer) fn store(
     let now = disk.stat(&RelPath::private("index")).map_err(home.read_error())?.ctime;
     let state = state.map_or(State::Partial, |RunState { events, held }| {
         // A stand-in has become an old version during the run.
-        let current_at = match ledger.last.as_ref().map(|last| &last.state) {
-            _ if held.values().all(Option::is_none) => now,
-            Some(State::Stored { current_at, .. }) => *current_at,
-            Some(_) | None => WallTime(i64::MIN),
-        };
+        let ended_at = held.values().any(Option::is_some).then_some(now);
+        let previous = || ledger.last.as_ref().and_then(Run::ended_at).unwrap_or(WallTime(i64::MIN));
+        let current_at = if ended_at.is_some() { previous() } else { now };
         let held = held.into_iter().map(|(path, entry)| (Name(path), entry.map(Version))).collect();
-        State::Stored { events, held, current_at }
+        State::Stored { events, held, current_at, ended_at }
     });
     let is_first = !run.is_continuous || !ledger.last.as_ref().is_some_and(|last| last.is_continuous);
     let mut warnings = ledger.append(home, Run { state, ..run.clone() })?;

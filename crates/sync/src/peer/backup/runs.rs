@@ -69,6 +69,9 @@ pub(in crate::peer) enum State {
         held: Vec<(Name, Option<Version>)>,
         /// By the clock of the disk, the files of this run have become old versions only after this time.
         current_at: WallTime,
+        /// The time of the record by that clock, if it is later than `current_at`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        ended_at: Option<WallTime>,
     },
     /// The backup lacked too many files to list them.
     Partial,
@@ -107,6 +110,11 @@ impl Run {
         let State::Stored { events, held, .. } = &self.state else { return None };
         let held = held.iter().map(|(Name(path), older)| (path.clone(), older.clone().map(|older| older.0)));
         Some(RunState { events: *events, held: held.collect() })
+    }
+
+    /// Returns the time of the record, by the clock of the backup's disk.
+    pub(super) fn ended_at(&self) -> Option<WallTime> {
+        if let State::Stored { current_at, ended_at, .. } = self.state { ended_at.or(Some(current_at)) } else { None }
     }
 
     pub(in crate::peer) fn warn_if_skipped(&self) {
@@ -190,6 +198,8 @@ pub(in crate::peer) fn select(home: &Home, history: &History, moment: Moment) ->
 pub struct Ledger {
     pub last: Option<Run>,
     pub last_success: Option<Run>,
+    /// Like `last`, but leaves out the records that `sync-peer run` makes in the middle of a transfer.
+    pub(in crate::peer) last_ended: Option<Run>,
     pub omissions: Omissions,
     /// The rules that a warning has named since the rules last changed, each with its file.
     named: BTreeSet<(String, String)>,
@@ -250,6 +260,9 @@ impl Ledger {
         if run.is_complete {
             self.last_success = Some(run.clone());
         }
+        if run.is_complete || !run.is_continuous || !run.skipped.is_empty() {
+            self.last_ended = Some(run.clone());
+        }
         self.last = Some(run);
         warnings
     }
@@ -302,7 +315,7 @@ mod tests {
     }
 
     fn append(home: &Home, events: usize, is_complete: bool) {
-        let state = State::Stored { events, held: Vec::new(), current_at: WallTime(0) };
+        let state = State::Stored { events, held: Vec::new(), current_at: WallTime(0), ended_at: None };
         let run = Run { state, is_complete, ..Run::new(home, wall_time(), String::new(), 0, None) };
         Ledger::read(home).unwrap().append(home, run).unwrap();
     }

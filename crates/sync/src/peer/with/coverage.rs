@@ -19,6 +19,8 @@ pub(super) struct Coverage {
     pub(super) diverged: usize,
     /// The unchanged files whose ctime follows the last run, like that of a restored file.
     pub(super) copied: usize,
+    /// True if a `changed` file is one in which `/etc` identifies its machine.
+    pub(super) names_other_machine: bool,
     /// The empty directory of the source that has most files in the backup, with their number.
     pub(super) emptied: Option<(usize, RelPath)>,
     /// The same for the paths that the source lacks.
@@ -47,6 +49,7 @@ impl Coverage {
                     coverage.copied += usize::from(is_recent == Some(true));
                 } else {
                     coverage.changed += 1;
+                    coverage.names_other_machine |= matches!(path.name(), b"hostname" | b"machine-id");
                     // A file keeps its ctime if its directory takes the name of another.
                     let may_be_moved = found != before && stored.contains(&found);
                     coverage.diverged += usize::from(is_recent == Some(false) && !may_be_moved);

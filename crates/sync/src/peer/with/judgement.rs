@@ -86,7 +86,9 @@ pub(super) fn judge(facts: &Facts, coverage: Option<&Coverage>) -> Verdict {
     };
 
     // Servers from one disk image share the identity and most of `/etc`. A single file may have changed just as the last run began.
-    let is_other_server = facts.last_run_is_exact && diverged > 1 && 2 * diverged > changed;
+    let has_diverged = diverged > 1 && 2 * diverged > changed;
+    let is_other_server = coverage.names_other_machine
+        || has_diverged && (facts.last_run_is_exact || facts.is_same_directory != Some(true));
     let is_recognised = facts.is_same_directory.is_some_and(|is_same| is_same || 10 * coverage.matching() >= 9 * files);
     let continues = standing == Standing::OtherHost && is_recognised && !is_other_server && !has_preference;
     let is_first_meeting = !standing.is_known() && !continues;
@@ -112,7 +114,9 @@ pub(super) fn judge(facts: &Facts, coverage: Option<&Coverage>) -> Verdict {
     let doubt = match (coverage.emptied.clone(), coverage.missing.clone()) {
         (Some((files @ MANY_FILES.., path)), _) => Some(Doubt::Emptied { path, files }),
         // The square root lets "a few" grow with the source: 7 of 50 files, and 316 of 100,000.
-        (_, Some((count, path))) if is_copy && (count >= MANY_FILES || lacking > files.isqrt()) => {
+        (_, Some((count, path)))
+            if is_copy && 2 * added < lacking && (count >= MANY_FILES || lacking > files.isqrt()) =>
+        {
             Some(Doubt::Incomplete(path))
         }
         _ => None,
@@ -208,6 +212,7 @@ mod tests {
             ("stray file in a mount point", COPY, dump(), "partial"),
             ("next dump without identity", UNIDENTIFIED, dump(), "partial"),
             ("snapshot", COPY, lacks(7, 55), "go"),
+            ("renewed cache", COPY, Coverage { added: 10, missing: at(10), ..lacks(10, 510) }, "go"),
             ("small snapshot", COPY, lacks(1, 2), "go"),
             ("large snapshot", COPY, lacks(300, 100_000), "go"),
             ("partial restore", COPY, lacks(8, 55), "go, incomplete"),
@@ -226,6 +231,8 @@ mod tests {
             ("snapshot in a container", ELSEWHERE, differs(10, 0), "go"),
             ("other server", ELSEWHERE, differs(11, 0), "ask"),
             ("similar server", ELSEWHERE, differs(3, 2), "ask"),
+            ("after skipped files", Facts { last_run_is_exact: false, ..ELSEWHERE }, differs(3, 2), "ask"),
+            ("new server", ELSEWHERE, Coverage { names_other_machine: true, ..differs(1, 0) }, "ask"),
             ("cloned server", CONTAINER, differs(3, 2), "ask"),
             ("edit as the last run began", CONTAINER, differs(1, 1), "go"),
             ("files that it skipped", Facts { last_run_is_exact: false, ..CONTAINER }, differs(2, 2), "go"),

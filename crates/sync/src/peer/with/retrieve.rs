@@ -87,7 +87,7 @@ pub(super) async fn retrieve(
     }
     let mode = mode.filter(|_| !root.exists());
     side::create(root, mode)?;
-    let disk = Disk::open(root).map_err(cannot("open", root))?.for_sole_owner();
+    let disk = Disk::open(root).map_err(cannot("open", root))?;
     if let Some(mode) = mode {
         let _ = disk.set_mode(&RelPath::root(), mode | 0o700); // undoes the umask, unless the disk has no modes
     }

@@ -78,7 +78,8 @@ fn head(history: &History, path: &RelPath) -> Result<Selected, Error> {
 /// Returns `None` if the last recorded run lacks `path` or has expired, or if newer data came without a record.
 fn last_run(home: &Home, history: &History, present: &Present, path: &RelPath) -> Option<Selected> {
     // A restore must not depend on the record.
-    let run = Ledger::read(home).ok()?.last?;
+    let Ledger { last, last_ended, .. } = Ledger::read(home).ok()?;
+    let (is_continuous, run) = (last?.is_continuous, last_ended?);
     let (state, disk) = (run.stored()?, home.disk().ok()?);
     let contents = LazyCell::new(|| present.contents(&disk, &present.unindexed(&disk, history)));
     let lacks_any = |versions: &[(RelPath, Entry)]| {
@@ -90,7 +91,7 @@ fn last_run(home: &Home, history: &History, present: &Present, path: &RelPath) -
     let end = state.end(history);
     // `sync-peer run` records a run only a moment after each change, and rarely while files keep changing.
     let is_cut = runs::is_cut(home)
-        || run.is_continuous && end.is_some() && head(history, path).is_ok_and(|head| lacks_any(&head.versions));
+        || is_continuous && end.is_some() && head(history, path).is_ok_and(|head| lacks_any(&head.versions));
     if !state.is_latest(history, is_cut) {
         return None;
     }

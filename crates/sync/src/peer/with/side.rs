@@ -495,7 +495,8 @@ mod tests {
         let home = Home::init(dir.path(), None, false).unwrap();
         let ids: Vec<_> = (0..=MAX_REMEMBERED + 1).map(crate::sim::net::id).collect();
         let places = Vec::from_iter((0..=MAX_REMEMBERED).map(|number| format!("host{number}:/src")));
-        let peer = |id: &DeviceId| json!({ "id": id.to_string(), "places": places }).to_string() + "\n";
+        let peer =
+            |id: &DeviceId| json!({ "id": id.to_string(), "read_only": false, "places": places }).to_string() + "\n";
         fs::write(home.file("peers.jsonl"), String::from_iter(ids[1..].iter().map(peer))).unwrap();
         for id in [ids[1], ids[0]].map(|id| id.to_string()) {
             set_source(&home, &id).unwrap();

@@ -235,7 +235,8 @@ fn outcome(net: &Net) -> Option<End> {
     };
     let target = id(TARGET);
     if source.is_settled() && source.is_in_step(target) || source.has_passed_barrier(target) {
-        return Some(End::Complete);
+        let has_skipped = net.peers.iter().flat_map(|peer| &peer.engine).any(|it| it.troubles().next().is_some());
+        return Some(if has_skipped { End::Skipped } else { End::Complete });
     }
     (source.is_settled() && source.is_lacking(target) || source.has_failed_barrier(target)).then_some(End::Skipped)
 }

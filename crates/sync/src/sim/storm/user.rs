@@ -206,7 +206,7 @@ impl User {
             let is_it =
                 |(old_at, old): (&String, &String)| old == text || old_at == at && self.identities[old] == *file;
             let was_stored = stored.iter().any(is_it) && !self.rotated.contains(file);
-            if !found.contains(file) && !self.deleted.contains(file) && (was_stored || self.departures <= 2) {
+            if !found.contains(file) && !self.deleted.contains(file) && (was_stored || self.departures <= 1) {
                 return Err(format!("runs: {at} was only edited or moved during the run, which has it under no name"));
             }
         }

@@ -78,13 +78,10 @@ impl Barriers {
         self.own = None;
     }
 
-    /// Makes the rounds that are still reading include the changes that the next scan finds.
+    /// Makes the rounds include the changes that the next scan finds.
     pub(in crate::sync) fn read_again(&mut self) {
-        for round in self.own.iter_mut().map(|own| &mut own.round).chain(&mut self.theirs) {
-            if let Stage::Reading(changes) = &mut round.stage {
-                changes.0 = None;
-            }
-        }
+        self.own = None;
+        self.theirs.iter_mut().for_each(|round| round.stage = Stage::Reading(EarlierChanges::default()));
     }
 
     pub(super) fn on_reached(&mut self, number: u64, is_complete: bool) {

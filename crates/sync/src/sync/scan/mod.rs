@@ -131,6 +131,11 @@ impl<F: FileSystem> Engine<F> {
         &self.shared.vanished.paths
     }
 
+    /// Returns a path whose file may have moved to a place that no scan has listed since.
+    pub(super) const fn escaped(&self) -> Option<&RelPath> {
+        self.polling.searches.escaped.as_ref()
+    }
+
     /// Returns what [`Self::set_unwatched`] has set.
     #[doc(hidden)]
     pub const fn unwatched(&self) -> &BTreeSet<RelPath> {
@@ -237,7 +242,6 @@ impl<F: FileSystem> Engine<F> {
         }
         if must_search {
             self.polling.searches.count += 1;
-            self.shared.departures += 1;
             self.shared.peers.values_mut().for_each(|peer| peer.barriers.read_again());
             self.poll();
         } else {

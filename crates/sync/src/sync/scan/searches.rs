@@ -30,6 +30,10 @@ pub(super) struct Searches {
     missed: BTreeSet<RelPath>,
     /// The missing paths that wait for the next poll.
     pub(super) postponed: BTreeSet<RelPath>,
+    /// The inodes of the files from before the run that have left their paths. They stay old even if they are edited.
+    old: BTreeSet<u64>,
+    /// A path that such a file has left when no search remained, until the next poll.
+    pub(super) escaped: Option<RelPath>,
     /// The further scans since the last full scan or `status`.
     pub(super) count: u32,
 }
@@ -45,8 +49,18 @@ pub(super) enum Need {
 
 impl Searches {
     pub(super) fn new(now: WallTime) -> Self {
-        let (missed, postponed) = Default::default();
-        Self { began: now, polled_at: now, has_listed: false, has_warned: false, missed, postponed, count: 0 }
+        let (missed, postponed, old, escaped) = Default::default();
+        Self {
+            began: now,
+            polled_at: now,
+            has_listed: false,
+            has_warned: false,
+            missed,
+            postponed,
+            old,
+            escaped,
+            count: 0,
+        }
     }
 
     /// Call this when all directories are listed. Returns true if that ends the first scan, and a path may have escaped it.
@@ -63,13 +77,14 @@ impl Searches {
     }
 
     pub(super) fn restart(&mut self) {
-        (self.count, self.has_warned) = (0, false);
+        (self.count, self.has_warned, self.escaped) = (0, false, None);
+        self.old.clear();
         self.missed.clear();
     }
 
     /// Notes that a scan of the unwatched directories begins, which finds all that has moved so far.
     pub(super) fn on_poll(&mut self, shared: &Shared<impl FileSystem>) {
-        self.polled_at = shared.clock.wall;
+        (self.polled_at, self.escaped) = (shared.clock.wall, None);
         self.missed.append(&mut self.postponed);
         self.missed.retain(|path| shared.index.get(path).is_some());
         self.missed.extend(shared.todo.checks().keys().cloned());
@@ -114,7 +129,14 @@ impl Searches {
             return Need::NextPoll;
         }
         let limit = match last_seen(shared, path, check) {
-            Some((_, mtime)) if mtime < self.began => MAX_FOR_OLD,
+            Some((inode, mtime)) if mtime < self.began || self.old.contains(&inode) => {
+                if self.count < MAX_FOR_OLD {
+                    self.old.insert(inode);
+                } else if !shared.is_source {
+                    self.escaped = Some(path.clone()); // a backup keeps the stored version instead
+                }
+                MAX_FOR_OLD
+            }
             Some(_) | None if !is_published && path.is_in(&directory) => MAX_FOR_TEMPORARY,
             Some(_) | None => MAX_FOR_NEW,
         };
@@ -132,7 +154,8 @@ impl Searches {
 
 /// Returns the inode and the modification time that `path` had before this check.
 fn last_seen(shared: &Shared<impl FileSystem>, path: &RelPath, check: Check) -> Option<(u64, WallTime)> {
-    check.seen.or_else(|| shared.index.get(path)?.stamp.map(|stamp| (stamp.inode, stamp.mtime)))
+    let queued = shared.todo.unpublished().get(path).and_then(|found| found.stamp);
+    check.seen.or_else(|| queued.or_else(|| shared.index.get(path)?.stamp).map(|stamp| (stamp.inode, stamp.mtime)))
 }
 
 /// Returns true if a change with this `ctime` may have happened after `time`.

@@ -6,7 +6,7 @@ use rustix::io::Errno;
 
 use super::{LONG, SHORT};
 use crate::folder::FileSystem;
-use crate::merge::RelPath;
+use crate::merge::{RelPath, WallTime};
 use crate::sim::net::{Net, id, path};
 
 fn in_step(net: &Net) -> [bool; 2] {
@@ -164,9 +164,9 @@ fn no_deletion_from_before_a_wait_or_a_status_is_postponed() {
 #[test]
 fn file_that_moves_before_it_is_sent_gets_the_remaining_searches() {
     let mut net = net_after_a_search();
-    for (from, to, is_found) in [("m/d", "a/d", true), ("a/d", "a/e", true), ("a/e", "m/d", false)] {
+    for (from, to, is_found) in [("m/d", "a/d", true), ("a/d", "a/e", true), ("a/e", "m/f", false)] {
         net.cut(0, 1);
-        net.save(0, &format!("{from}/moves"), to);
+        net.save(0, &format!("{from}/{}", &to[2..]), to);
         net.run(SHORT);
         net.peers[0].disk.editor().rename_new(&path(from), &path(to)).unwrap();
         net.connect(0, 1);
@@ -174,7 +174,29 @@ fn file_that_moves_before_it_is_sent_gets_the_remaining_searches() {
         assert_eq!((net.tree(1).values().any(|text| text == to), in_step(&net)), (is_found, [true; 2]));
     }
     net.run(LONG);
-    assert_eq!(net.agreed()["m/d/moves"], "m/d");
+    assert_eq!(net.agreed()["m/f/f"], "m/f");
+}
+
+#[test]
+fn old_file_that_keeps_moving_is_reported_until_the_next_poll() {
+    let mut net = net_after_a_search();
+    let (disk, mut at) = (net.peers[0].disk.editor(), path("m/old"));
+    net.cut(0, 1);
+    net.save_bytes(0, &at, b"old").and_then(|()| disk.set_mtime(&at, WallTime(0))).unwrap();
+    net.run(SHORT);
+    let mut moves = 0;
+    while net.engine(0).troubles().next().is_none() {
+        moves += 1;
+        let to = path(&format!("a/{moves}"));
+        disk.rename_new(&at, &to).unwrap();
+        net.engine_mut(0).touch(std::mem::replace(&mut at, to), true); // as the request of a peer does
+        net.run(SHORT);
+        assert!(moves < 10);
+    }
+    assert!(moves > 3, "only {moves} moves were followed");
+    net.connect(0, 1);
+    net.run(LONG);
+    assert_eq!((net.engine(0).troubles().count(), &*net.agreed()[&at.to_string()]), (0, "old"));
 }
 
 #[test]

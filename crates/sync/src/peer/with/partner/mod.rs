@@ -177,6 +177,7 @@ impl Partner {
     pub async fn preview(&mut self) -> Result<(Meeting, bool), PartnerError> {
         let (ssh, sides) = self.greet().await?;
         if self.direction() == Direction::SendOnly {
+            self.review_keep(&sides.there);
             return self.preview_backup(ssh, &sides).await;
         }
         self.check(&sides)?;

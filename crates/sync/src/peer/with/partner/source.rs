@@ -201,13 +201,17 @@ impl Partner {
             self.decide(meeting).await?;
         }
         let quoted = |word: &dyn Display| format!("'{}'", word.to_string().replace('\'', r"'\''"));
+        let program = match &self.route.remote_path {
+            Some(path) => format!(" --remote-path {}", quoted(path)),
+            None => String::from(if self.route.bring { " --bring" } else { "" }),
+        };
         self.warnings.extend(doubt.map(|doubt| match doubt {
             Doubt::Emptied { path, files } => {
                 format!("{path} is empty, so its {files} files become old versions: check that no disk is missing there")
             }
             Doubt::Incomplete(path) => format!(
                 "{place} is a copy that lacks {lacking} of the {files} files in its backup, so they become old versions. \
-                 If it is incomplete, restore the missing paths, as in sync-peer restore {} {} --with {}",
+                 If it is incomplete, restore the missing paths, as in sync-peer restore {} {} --with {}{program}",
                 quoted(&place),
                 quoted(&path),
                 quoted(&self.target)
