@@ -76,7 +76,7 @@ impl Nights {
             (0..self.below(8)).for_each(|_| self.user.work(&mut self.net));
             let pause = [Duration::from_millis(1), Duration::from_secs(10)][self.below(2)];
             self.net.advance_time(pause);
-            let (actions, is_cut) = if night == NIGHTS { (0, false) } else { (self.below(6), self.below(4) == 0) };
+            let (actions, is_cut) = if night == NIGHTS { (0, false) } else { (self.below(8), self.below(4) == 0) };
             let end = self.night(actions, is_cut).map_err(|what| format!("{what}, in night {night}"))?;
             busy_runs += u64::from(end == End::Complete && actions > 0);
         }
@@ -111,9 +111,7 @@ impl Nights {
             None => User::files(&self.net, TARGET),
         };
         if end == End::Complete {
-            // Only a backup keeps a file that has escaped all scans.
-            let stored = if self.net.is_one_way { &self.previous } else { &Files::new() };
-            self.user.check(&before, stored, &files)?;
+            self.user.check(&before, &self.previous, &files)?;
         } else if end == End::Skipped && actions == 0 {
             return Err(format!("liveness: a run without changes fails: {:?}", self.net.troubles()));
         }

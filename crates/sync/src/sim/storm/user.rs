@@ -21,6 +21,8 @@ const NO_FAULT: &str = "the disk has no fault";
 pub(super) struct User {
     rng: ChaCha8Rng,
     last_name: usize,
+    /// The old and the new path of the last rename.
+    last_move: Option<(RelPath, RelPath)>,
     /// For each content, the first content of its file. It identifies the file under any name.
     identities: BTreeMap<String, String>,
     /// The identities of the files that were changed or moved last, whose transfers are most probably pending.
@@ -45,6 +47,7 @@ impl User {
         Self {
             rng,
             last_name: 0,
+            last_move: None,
             identities,
             recent,
             has_logger: false,
@@ -141,13 +144,27 @@ impl User {
     }
 
     fn rename(&mut self, net: &mut Net, from: &RelPath, directory: &str) {
-        let (moved, to) = (self.depart(net, from), self.new_path(directory));
+        let to = self.new_path(directory);
+        self.rename_to(net, from, to);
+    }
+
+    fn rename_to(&mut self, net: &mut Net, from: &RelPath, to: RelPath) {
+        let moved = self.depart(net, from);
         self.recent.extend(moved.first().cloned());
         self.touched.extend(moved);
         net.rename_over(0, from, &to).expect(NO_FAULT);
+        self.last_move = Some((from.clone(), to));
     }
 
     pub(super) fn work(&mut self, net: &mut Net) {
+        let exists = |at: &RelPath| net.kind(0, at).is_some();
+        let can_return =
+            |(from, to): &(RelPath, RelPath)| exists(to) && !exists(from) && from.parent().iter().all(exists);
+        if let Some((from, to)) = self.last_move.clone().filter(can_return)
+            && self.below(4) == 0
+        {
+            return self.rename_to(net, &to, from);
+        }
         let mut files = Self::files(net, 0);
         files.remove(LOG);
         self.recent.retain(|file| file != "log");
@@ -202,7 +219,7 @@ impl User {
             if !self.touched.contains(file) && !self.deleted.contains(file) && result.get(at) != Some(text) {
                 return Err(format!("runs: {at} did not change during the run, but is {:?} in it", result.get(at)));
             }
-            // A file that was moved and edited between two runs is a new one. Many moves can hide a new file from all scans.
+            // A file that was moved and edited between two runs is a new one. Two moves can hide a new file from all scans.
             let is_it =
                 |(old_at, old): (&String, &String)| old == text || old_at == at && self.identities[old] == *file;
             let was_stored = stored.iter().any(is_it) && !self.rotated.contains(file);

@@ -99,6 +99,11 @@ impl Searches {
         check: Check,
         found: &Stat,
     ) -> bool {
+        // A path that has returned can vanish again.
+        let returned = self.missed.range(path..).take_while(|at| *at == path || at.is_below(path));
+        for at in Vec::from_iter(returned.filter(|at| matches!(shared.disk.find(at), Ok(Some(_)))).cloned()) {
+            self.missed.remove(&at);
+        }
         last_seen(shared, path, check).is_some_and(|(inode, _)| inode != found.inode)
             && self.on_missing(shared, path, check, false) == Need::Search
     }
