@@ -26,7 +26,7 @@ pub(super) struct Searches {
     polled_at: WallTime,
     has_listed: bool,
     has_warned: bool,
-    /// The missing paths that cause no further scan.
+    /// The missing paths whose pending checks cause no further scan. After these checks, a path can return and vanish again.
     missed: BTreeSet<RelPath>,
     /// The missing paths that wait for the next poll.
     pub(super) postponed: BTreeSet<RelPath>,
@@ -99,13 +99,10 @@ impl Searches {
         check: Check,
         found: &Stat,
     ) -> bool {
-        // A path that has returned can vanish again.
-        let returned = self.missed.range(path..).take_while(|at| *at == path || at.is_below(path));
-        for at in Vec::from_iter(returned.filter(|at| matches!(shared.disk.find(at), Ok(Some(_)))).cloned()) {
-            self.missed.remove(&at);
-        }
-        last_seen(shared, path, check).is_some_and(|(inode, _)| inode != found.inode)
-            && self.on_missing(shared, path, check, false) == Need::Search
+        let is_replaced = last_seen(shared, path, check).is_some_and(|(inode, _)| inode != found.inode);
+        let must_search = is_replaced && self.on_missing(shared, path, check, false) == Need::Search;
+        self.missed.remove(path);
+        must_search
     }
 
     pub(super) fn on_missing(
@@ -117,7 +114,9 @@ impl Searches {
     ) -> Need {
         let known = shared.index.get(path);
         let is_renamed_directory = check.is_second && known.is_some_and(|known| known.on_disk.entry.is_directory());
-        if !self.missed.insert(path.clone()) || is_renamed_directory {
+        let is_last_check = check.is_second || known.is_none();
+        let was_missed = if is_last_check { self.missed.remove(path) } else { !self.missed.insert(path.clone()) };
+        if was_missed || is_renamed_directory {
             return Need::Nothing;
         }
         let existing = |at: RelPath| Some((shared.disk.find(&at).ok()??.ctime, at));
@@ -130,7 +129,8 @@ impl Searches {
         let is_deletion = is_polled && is_published && !shared.todo.is_wanted(path) && !shared.recovery.is_active();
         // Searches that published further deletions would also pass more of a running `rm -r` on to the peers.
         if is_deletion && check.is_from_listing && self.count > 0 {
-            self.postponed.extend(self.missed.take(path));
+            self.missed.remove(path);
+            self.postponed.insert(path.clone());
             return Need::NextPoll;
         }
         let limit = match last_seen(shared, path, check) {
