@@ -26,6 +26,8 @@ use netbelt_sim::trace;
 const SOURCE: usize = 0;
 const TARGET: usize = 1;
 const NIGHTS: usize = 5;
+/// The numbers of changes during a run.
+const ACTIONS: [usize; 6] = [0, 1, 2, 4, 7, 40];
 const BYTES_PER_SECOND: [u64; 3] = [5000, 20_000, 5_000_000];
 const TIME_LIMIT: Duration = Duration::from_secs(300);
 /// As in `once`, a run fails if it has been stuck for this long.
@@ -76,7 +78,8 @@ impl Nights {
             (0..self.below(8)).for_each(|_| self.user.work(&mut self.net));
             let pause = [Duration::from_millis(1), Duration::from_secs(10)][self.below(2)];
             self.net.advance_time(pause);
-            let (actions, is_cut) = if night == NIGHTS { (0, false) } else { (self.below(8), self.below(4) == 0) };
+            let (actions, is_cut) =
+                if night == NIGHTS { (0, false) } else { (ACTIONS[self.below(ACTIONS.len())], self.below(4) == 0) };
             let end = self.night(actions, is_cut).map_err(|what| format!("{what}, in night {night}"))?;
             busy_runs += u64::from(end == End::Complete && actions > 0);
         }

@@ -157,11 +157,12 @@ impl User {
     }
 
     pub(super) fn work(&mut self, net: &mut Net) {
+        // A path that keeps moving back and forth uses up the searches.
         let exists = |at: &RelPath| net.kind(0, at).is_some();
         let can_return =
             |(from, to): &(RelPath, RelPath)| exists(to) && !exists(from) && from.parent().iter().all(exists);
         if let Some((from, to)) = self.last_move.clone().filter(can_return)
-            && self.below(4) == 0
+            && (self.departures > 2 || self.below(4) == 0)
         {
             return self.rename_to(net, &to, from);
         }
