@@ -495,6 +495,8 @@ impl<F: FileSystem> Fetches<F> {
             let mut assembly = self.large.remove(&content).expect("it is there");
             if !self.is_needed_elsewhere(&shared.history, &RelPath::root(), content) && !sought.contains(&content) {
                 self.abandon_outdated(shared, content, &assembly.temp)?;
+                // Otherwise it would be requested as a small file, and the refusal be taken for the answer to a chunk.
+                self.waiting.remove(&content);
                 continue;
             }
             let done = self.advance_assembly(shared, content, &mut assembly).and_then(|did_something| {
