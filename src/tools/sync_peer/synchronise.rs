@@ -283,7 +283,7 @@ async fn synchronise_one(
             Err(failure)
         }
         () = crate::tools::at(deadline) => {
-            Err(timeout_error(&last.borrow(), &home, connections.as_deref(), !run.no_discovery, with_remedy))
+            Err(timeout_error(&last.borrow(), &home, connections.as_deref(), !run.no_discovery, with_remedy.as_deref()))
         }
         () = home.displaced() => Err(Failure::local(format!(
             "{} was moved, unmounted or replaced, or its .sync was removed: put it back, and start sync-peer again",
@@ -395,7 +395,7 @@ fn timeout_error(
     home: &Home,
     connections: Option<&Connections>,
     used_discovery: bool,
-    with_remedy: Option<String>,
+    with_remedy: Option<&str>,
 ) -> Failure {
     let Some(connections) = connections.filter(|_| now.peers.is_empty()) else { return deadline_error(LATE, now) };
     let Some(misses) = connections.misses() else {
@@ -412,7 +412,7 @@ fn timeout_error(
     if misses.values().any(|miss| matches!(miss, Miss::Rejected(_))) {
         return Failure::new(Kind::Peer, why);
     }
-    let remedy = with_remedy.as_deref().unwrap_or("Check that sync-peer run is running on the other side");
+    let remedy = with_remedy.unwrap_or("Check that sync-peer run is running on the other side");
     Failure::new(Kind::Unreachable, why).remedy(format!(". {remedy}"))
 }
 

@@ -234,9 +234,9 @@ impl<'a> Life<'a> {
             while let Some((_, change)) = plan.pop_if(|(photos, _)| is_ready && *photos <= arrived) {
                 hidden.take().into_iter().for_each(|id| self.source.move_file(id));
                 if change == Step::Busy {
-                    self.source.change_anything()
+                    self.source.change_anything();
                 } else {
-                    self.source.move_folder_of(waiting)
+                    self.source.move_folder_of(waiting);
                 }
                 is_busy |= !has_exited;
             }
