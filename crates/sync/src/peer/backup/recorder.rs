@@ -217,7 +217,7 @@ impl Recorder {
         add_skipped(&mut run, status);
         sender.has_scanned = !engine.has_unscanned_paths();
         if self.takes_notes {
-            run.vanished = engine.vanished().iter().cloned().map(Name).collect();
+            run.vanished = engine.vanished().into_iter().map(Name).collect();
             return Note::End(run).send(engine, peer);
         }
         self.on_answer(Ok(run));

@@ -181,7 +181,7 @@ impl Nights {
 
     /// Does what the backup does with the message that ends a run.
     fn record(&mut self, end: End) -> Result<RunState, String> {
-        let vanished = self.engine(SOURCE).expect("the run was not cut").vanished().clone();
+        let vanished = self.engine(SOURCE).expect("the run was not cut").vanished();
         let (since, mut spared) = (self.runs.last().map_or(0, |run| run.state.events), self.spared());
         let backup = self.engine(TARGET).expect("the run was not cut");
         let mut held = Held::from_iter(backup.unreceived());

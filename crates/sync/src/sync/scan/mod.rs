@@ -126,14 +126,18 @@ impl<F: FileSystem> Engine<F> {
         self.shared.vanished.since = Some(began);
     }
 
-    /// Returns the tops of the deleted trees that may have existed at the start of the run.
-    pub(crate) const fn vanished(&self) -> &BTreeSet<RelPath> {
-        &self.shared.vanished.paths
+    /// Returns the tops of the deleted trees that may have existed at the start of the run. A file that has escaped may have been stored
+    /// under any path.
+    pub(crate) fn vanished(&self) -> BTreeSet<RelPath> {
+        match self.polling.searches.escaped {
+            Some(_) => BTreeSet::from([RelPath::root()]),
+            None => self.shared.vanished.paths.clone(),
+        }
     }
 
-    /// Returns a path whose file may have moved to a place that no scan has listed since.
-    pub(super) const fn escaped(&self) -> Option<&RelPath> {
-        self.polling.searches.escaped.as_ref()
+    /// Returns a path whose file may have moved to a place that no scan has listed since. A backup keeps the stored version instead.
+    pub(super) fn escaped(&self) -> Option<&RelPath> {
+        self.polling.searches.escaped.as_ref().filter(|_| !self.shared.is_source)
     }
 
     /// Returns what [`Self::set_unwatched`] has set.

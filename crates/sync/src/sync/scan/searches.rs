@@ -133,20 +133,23 @@ impl Searches {
             self.postponed.insert(path.clone());
             return Need::NextPoll;
         }
-        let limit = match last_seen(shared, path, check) {
-            Some((inode, mtime)) if mtime < self.began || self.old.contains(&inode) => {
-                if self.count < MAX_FOR_OLD {
-                    self.old.insert(inode);
-                } else if !shared.is_source {
-                    self.escaped = Some(path.clone()); // a backup keeps the stored version instead
-                }
-                MAX_FOR_OLD
-            }
-            Some(_) | None if !is_published && path.is_in(&directory) => MAX_FOR_TEMPORARY,
-            Some(_) | None => MAX_FOR_NEW,
+        let old =
+            last_seen(shared, path, check).filter(|(inode, mtime)| *mtime < self.began || self.old.contains(inode));
+        // A save changes the inode, so any published file may be an old one that has left its path.
+        let may_be_old = old.is_some() || is_published && !self.old.is_empty();
+        let limit = if may_be_old {
+            MAX_FOR_OLD
+        } else if !is_published && path.is_in(&directory) {
+            MAX_FOR_TEMPORARY
+        } else {
+            MAX_FOR_NEW
         };
         if self.count < limit {
+            self.old.extend(old.map(|(inode, _)| inode));
             return Need::Search;
+        }
+        if may_be_old {
+            self.escaped = Some(path.clone());
         }
         if is_deletion && !std::mem::replace(&mut self.has_warned, true) {
             tracing::warn!(
