@@ -29,6 +29,7 @@
 #   0.5.0/runs         runs     the first whose backups store limits and runs
 #   0.5.0/linked       linked   the same
 #   0.5.0/named        named    the first with `netbelt etcdutl`
+#   0.6.0/marked       marked   the first whose backups store the identity of their source, and mark a cut run
 set -eu
 name=make.sh
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -736,6 +737,22 @@ capture() {
 }
 
 # A script of netsim, and its trace.
+marked() {
+    mkdir source
+    for file in note $(seq 30); do echo first >"source/$file"; done
+    sync-peer once source --with backup --send-only --keep 36500d
+    seq 900000 >source/large
+    sync-peer once source --with backup --send-only --rate 10KiB &
+    within 600 grep -q large backup/.sync/events.jsonl
+    kill -KILL $!
+    within 600 sh -c 'sync-peer status backup | grep -q "is not running"'
+    rm source/large
+    sed -i "s|\"[^\"]*:$work|\"PLACE|" backup/.sync/peers.jsonl backup/.sync/runs.jsonl
+    # The mark's name has the length of this file.
+    mv backup/.sync/tmp/run-* "backup/.sync/tmp/run-$(wc -c <backup/.sync/runs.jsonl)"
+    zero_reserve backup
+    pack source backup
+}
 trace() {
     printf '%s\n' 'nodes 3 prevote=off' 'fire n1 election' 'deliver all' 'crash n3' 'propose n1 tea' 'deliver all' \
         'expect n1 state=leader term=1 commit=2' >"$sample/script.netsim"

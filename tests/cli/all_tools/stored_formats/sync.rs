@@ -161,6 +161,20 @@ fn sync_peer_keeps_limits_runs_and_rules_on_standby() {
 }
 
 #[test]
+fn sync_peer_keeps_mark_of_a_cut_run_and_identity_of_the_source() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = &dir.path().canonicalize().unwrap();
+    unpack("0.6.0/marked", dir);
+    edit(&dir.join("backup/.sync/peers.jsonl"), "PLACE", &format!("another-host:{}", dir.display()));
+    let sync = |words: &str| run(in_dir(sync_peer(), dir, &words.split(' ').collect::<Vec<_>>())).expect(0);
+    sync("restore old . --with backup").expect_stderr(&["a later one was cut"]);
+    assert_eq!(fs::read_to_string(dir.join("old/note")).unwrap(), "first\n");
+    // Without the identity, another host would need --prefer here.
+    fs::write(dir.join("source/note"), "second\n").unwrap();
+    sync("once source --with backup --send-only");
+}
+
+#[test]
 fn sync_peer_keeps_incomplete_run_and_pending_forget_of_a_link() {
     let dir = tempfile::tempdir().unwrap();
     let dir = &dir.path().canonicalize().unwrap();
