@@ -110,6 +110,7 @@ jobs:
           done
       - name: Publish the release
         run: |
-          printf '\n[Changes and upgrade steps](%s)\n' "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md" >>notes.md
+          pages=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME
+          printf '\n[Changes](%s) and [upgrade steps](%s)\n' "$pages/CHANGELOG.md" "$pages/docs/upgrading.md" >>notes.md
           gh release create "$GITHUB_REF_NAME" --verify-tag --title "netbelt ${GITHUB_REF_NAME#v}" --notes-file notes.md \
             --latest="${LATEST:-false}" --prerelease="${PRERELEASE:-false}" files/*

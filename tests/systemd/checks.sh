@@ -256,7 +256,7 @@ part_upgrade_private() {
     upgrade_on_disk /var/lib/private
     mv -T /var/lib/private/raft-node /var/lib/raft-node
     echo ARGUMENTS=--moved >>/etc/netbelt/raft-node.env
-    check "after the changelog's steps, the node has its data" serves_value
+    check "after the upgrade steps, the node has its data" serves_value
     check "and owns it" prints netbelt-raft stat -c %U /var/lib/raft-node/netbelt.json
 }
 
