@@ -14,7 +14,7 @@ usage: scripts/test.sh [--portable] [--long]
        scripts/test.sh [--portable] [--all | --slow] [NAME...]
        scripts/test.sh [--portable] OPTION of cargo test...
 
-Runs the default tests, and ends with the skipped tests, the failed tests and the totals.
+Runs the default tests, and ends with the failed tests and the totals.
 
   --portable  with the implementation that macOS uses (scripts/portable.sh)
   --long      only the rest of 'cargo test': the tests in tests/long.txt, tests/tidy and the doc-tests
@@ -22,7 +22,7 @@ Runs the default tests, and ends with the skipped tests, the failed tests and th
   --all       the default, long and slow tests
   NAME        the default and long tests whose names contain it, such as sync::
 
-Without a NAME or an OPTION, cargo's output goes to target/test.log. NETBELT_VERBOSE=1 prints it instead.
+Without a NAME or an OPTION, cargo's output and the list of skipped tests go to target/test.log. NETBELT_VERBOSE=1 prints them instead.
 FEATURES=nats adds the tests of worker-pool's queue, which need nats-server.
 END
     exit
@@ -36,7 +36,7 @@ if [ -z "${NETBELT_REPORTED:-}" ]; then
     done
     [ -z "$is_verbose" ] || exec scripts/checks/report.sh scripts/test.sh "$@"
     echo "$name: this takes a few minutes; cargo's output is in target/test.log"
-    exec scripts/checks/report.sh --log "$root/target/test.log" scripts/test.sh "$@"
+    exec scripts/checks/report.sh --log target/test.log scripts/test.sh "$@"
 fi
 runner='' portable=''
 if [ "${1:-}" = --portable ]; then

@@ -2,7 +2,7 @@
 # Runs a command, and then lists the skipped tests, the failed tests and the totals: report.sh [--allow FILE | --log FILE] COMMAND...
 #
 # A test or script reports a skip with the line `SKIPPED NAME: needs WHAT`. With --allow, a skip is a failure, unless `NAME: needs WHAT`
-# matches one of the extended regular expressions in FILE. With --log, the output goes to FILE, and only progress and failures are shown.
+# matches one of the extended regular expressions in FILE. With --log, the output and the list of skips go to FILE.
 set -eu
 name=report.sh
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -64,7 +64,8 @@ if [ -s "$work/skips" ]; then
     tab=$(printf '\t')
     sed "s/: needs /$tab/" "$work/skips" | sort -s -t "$tab" -k 2 |
         awk -F '\t' '$2 != last { print last = $2 } { print "    " $1 }'
-fi
+fi >&4
+[ -z "$log" ] || [ ! -s "$work/skips" ] || echo "The end of $log lists the skipped tests, and what they need."
 if [ -e "$work/allowed" ]; then
     # grep exits with 1 only if it has understood all expressions and every skip matches one.
     found=0

@@ -110,22 +110,33 @@ fn name_that_matches_no_test_fails() {
     assert_eq!(run(None, output, 0), (1, "FAIL: 0 passed, 0 failed, 0 skipped. No test ran.\n".to_owned()));
 }
 
-/// Prints `output` and exits with `code` under `--log`. Returns what is shown before the totals, without the progress.
-fn run_logged(output: &str, code: i32) -> String {
+/// Prints `output` and exits with `code` under `--log`. Returns what is shown without the progress and the time, and the log.
+fn run_logged(output: &str, code: i32) -> (String, String) {
     let dir = tempfile::tempdir().unwrap();
     let mut command = Command::new(crate::root().join("scripts/checks/report.sh"));
     command.args(["--log", "log", "sh", "-c", &format!("printf %s \"$0\"; exit {code}"), output]).current_dir(&dir);
     let ran = command.output().unwrap();
     assert_eq!(ran.status.code(), Some(code));
-    assert_eq!(std::fs::read_to_string(dir.path().join("log")).unwrap(), output);
-    let noise = regex::Regex::new("(?m)^( *[0-9]+ s  |PASS: |FAIL: )[ -~]*\n").unwrap();
-    noise.replace_all(&String::from_utf8(ran.stdout).unwrap(), "").into_owned()
+    let noise = regex::Regex::new("(?m)^ *[0-9]+ s  [ -~]*\n| in [0-9]+ s").unwrap();
+    let shown = noise.replace_all(&String::from_utf8(ran.stdout).unwrap(), "").into_owned();
+    (shown, std::fs::read_to_string(dir.path().join("log")).unwrap())
+}
+
+/// `.ci/run` reads the `SKIPPED` lines of the log.
+#[test]
+fn log_takes_passed_and_skipped_tests_but_errors_are_shown() {
+    let list = "\n== Skipped tests, by what they need\njq\n    a\n    c::d\nroot\n    b\n";
+    let hint = "The end of log lists the skipped tests, and what they need.\n\n";
+    let totals = "1 passed, 0 failed, 3 skipped.";
+    assert_eq!(run_logged(SKIPS, 0), (format!("{hint}PASS: {totals}\n"), format!("{SKIPS}{list}")));
+    let error = "---- e stdout ----\nassertion failed\nerror: could not compile\n";
+    let output = format!("   Compiling x v1\n{SKIPS}{error}");
+    let shown = format!("{error}{hint}FAIL: {totals} The error is above.\n");
+    assert_eq!(run_logged(&output, 101), (shown, format!("{output}{list}")));
 }
 
 #[test]
-fn log_hides_passed_tests_but_no_skip_or_error() {
-    let end = "\n== Skipped tests, by what they need\njq\n    a\n    c::d\nroot\n    b\n\n";
-    assert_eq!(run_logged(SKIPS, 0), end);
-    let error = "---- e stdout ----\nassertion failed\nerror: could not compile\n";
-    assert_eq!(run_logged(&format!("   Compiling x v1\n{SKIPS}{error}"), 101), format!("{error}{end}"));
+fn log_without_skips_leaves_only_the_totals() {
+    let output = "test a ... ok\ntest result: ok. 1 passed; 0 failed; 0 ignored\n";
+    assert_eq!(run_logged(output, 0), ("\nPASS: 1 passed, 0 failed, 0 skipped.\n".to_owned(), output.to_owned()));
 }
