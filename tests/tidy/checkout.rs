@@ -7,7 +7,7 @@ use std::process::Command;
 use crate::{files, root, skip};
 
 /// Returns the entries of `git ls-files`, or none if the test must be skipped.
-fn listed(options: &[&str]) -> Vec<String> {
+pub(crate) fn listed(options: &[&str]) -> Vec<String> {
     let mut git = Command::new("git");
     git.args(["-c", "safe.directory=*", "ls-files", "-z"]).args(options).current_dir(root());
     let Some(listed) = git.output().ok().filter(|_| root().join(".git").exists()) else {

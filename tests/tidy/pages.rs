@@ -11,6 +11,9 @@ use crate::{exported_library, files, root};
 /// A word in the documentation that starts with one of these folders is a path relative to the repository's root.
 const FOLDERS: &[&str] = &["benches/", "crates/", "docs/", "scripts/", "src/", "tests/"];
 
+/// The folders whose README lists their entries.
+const LISTED: [&str; 3] = ["crates", "scripts", "tests"];
+
 /// Splits `text` into words, and strips Markdown syntax and punctuation.
 fn words(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|char: char| char.is_whitespace() || "`()[]<>{}\"'|,;".contains(char));
@@ -62,6 +65,7 @@ fn pages() -> Vec<PathBuf> {
     let mut pages = files(&root().join("docs"), "md");
     let top = ["README.md", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"];
     pages.extend(top.map(|page| root().join(page)));
+    pages.extend(LISTED.map(|folder| root().join(folder).join("README.md")));
     pages
 }
 
@@ -160,6 +164,20 @@ fn documentation_has_no_broken_links_or_paths() {
         }
     }
     assert!(wrong.is_empty(), "named and not there: {wrong:#?}");
+}
+
+#[test]
+fn readme_of_a_folder_names_each_entry() {
+    for folder in LISTED {
+        let page = fs::read_to_string(root().join(folder).join("README.md")).unwrap();
+        let named: BTreeSet<_> = quoted(&page).flat_map(words).collect();
+        let mut entries = crate::checkout::listed(&[folder]);
+        entries.retain(|file| {
+            let entry = file.split('/').nth(1).unwrap();
+            entry != "README.md" && !named.contains(entry) && !named.contains(format!("{folder}/{entry}").as_str())
+        });
+        assert_eq!(entries, [""; 0], "{folder}/README.md lacks these");
+    }
 }
 
 #[test]
