@@ -171,5 +171,6 @@ fn wrong_number_in_documented_output_is_detected() {
 #[ignore = "slow"]
 fn readme_matches_real_output() {
     let waits = &[("9000 hello", Until::JobEnded)];
-    runs_as_written(&Page { path: "README.md", waits, ..Page::default() });
+    // Any idle worker can take a job.
+    runs_as_written(&Page { path: "README.md", varies: &["^worker ([12]):"], waits });
 }
