@@ -10,6 +10,8 @@ use memchr::memmem::{self, Finder};
 const MAX_GROWTH: usize = 256 << 20;
 /// Size of a read while the end of a record is missing.
 const CHUNK: usize = 64 << 10;
+/// Memory that is reserved for a block before its input arrives. A short input needs no more, whatever the size of a block.
+const FIRST_RESERVE: usize = 16 << 20;
 
 /// The place between two records: the end of one, directly followed by the start of the next.
 #[derive(Clone, Debug)]
@@ -77,29 +79,30 @@ impl<R: Read> Blocks<R> {
     fn block(&mut self) -> io::Result<Vec<u8>> {
         if self.cut.has_header && self.header.is_none() {
             let length = self.length_of_lines(1, &Boundary::newline())?;
-            self.header = Some(self.take(length));
+            self.header = Some(self.take(length)?);
         }
         let boundary = self.cut.boundary.clone();
         let length = match self.cut.records {
             Some(records) => self.length_of_lines(records.saturating_mul(self.cut.lines).get(), &boundary)?,
             None => self.length_within_size(&boundary)?,
         };
-        let block = self.take(length);
-        Ok(match &self.header {
-            Some(header) if length > 0 => [&header[..], &block].concat(),
-            Some(_) | None => block,
-        })
+        let block = self.take(length)?;
+        match &self.header {
+            Some(header) if length > 0 => try_concat(&[header, &block]),
+            Some(_) | None => Ok(block),
+        }
     }
 
     /// Returns the length of the records that fit into a block, or of the first record if none fits.
     fn length_within_size(&mut self, boundary: &Boundary) -> io::Result<usize> {
         let size = self.cut.bytes.get();
-        if let missing @ 1.. = size.saturating_sub(self.unread().len())
+        while let missing @ 1.. = size.saturating_sub(self.unread().len())
             && !self.is_at_end
         {
             self.compact();
-            self.buffer.reserve_exact(missing.min(MAX_GROWTH));
-            self.is_at_end = (&mut self.from).take(missing as u64).read_to_end(&mut self.buffer)? < missing;
+            let step = missing.min(self.buffer.len().max(FIRST_RESERVE));
+            self.buffer.try_reserve_exact(step).map_err(|_| out_of_memory(self.buffer.len()))?;
+            self.is_at_end = (&mut self.from).take(step as u64).read_to_end(&mut self.buffer)? < step;
         }
         let unread = self.unread();
         let Some(block) = unread.get(..size) else { return Ok(unread.len()) };
@@ -129,7 +132,8 @@ impl<R: Read> Blocks<R> {
                 return Err(io::Error::new(ErrorKind::InvalidData, why));
             }
             self.compact();
-            self.buffer.resize(searched + CHUNK, 0);
+            self.buffer.try_reserve(CHUNK).map_err(|_| out_of_memory(searched))?;
+            self.buffer.extend_from_slice(&[0; CHUNK]);
             let read = self.from.read(&mut self.buffer[searched..]);
             self.buffer.truncate(searched + read.as_ref().map_or(0, |length| *length));
             match read {
@@ -148,14 +152,29 @@ impl<R: Read> Blocks<R> {
     }
 
     /// Removes `length` bytes from the buffer. Copies the block or the rest, whichever is shorter.
-    fn take(&mut self, length: usize) -> Vec<u8> {
+    fn take(&mut self, length: usize) -> io::Result<Vec<u8>> {
         if self.start == 0 && length >= self.buffer.len() / 2 {
-            let rest = self.buffer.split_off(length);
-            return mem::replace(&mut self.buffer, rest);
+            let rest = try_concat(&[&self.buffer[length..]])?;
+            self.buffer.truncate(length);
+            return Ok(mem::replace(&mut self.buffer, rest));
         }
         self.start += length;
-        self.buffer[self.start - length..self.start].to_vec()
+        try_concat(&[&self.buffer[self.start - length..self.start]])
     }
+}
+
+/// Like `concat`, which would abort the process at a memory limit.
+fn try_concat(parts: &[&[u8]]) -> io::Result<Vec<u8>> {
+    let length = parts.iter().map(|part| part.len()).sum();
+    let mut joined = Vec::new();
+    joined.try_reserve_exact(length).map_err(|_| out_of_memory(length))?;
+    parts.iter().for_each(|part| joined.extend_from_slice(part));
+    Ok(joined)
+}
+
+fn out_of_memory(bytes: usize) -> io::Error {
+    let why = format!("the records of one job do not fit into memory after {bytes} bytes (raise the memory limit)");
+    io::Error::new(ErrorKind::OutOfMemory, why)
 }
 
 impl<R: Read> Iterator for Blocks<R> {

@@ -1,7 +1,7 @@
 //! Tests `--pipe`. `gnu` compares the sizes of its blocks with GNU parallel.
 
 use super::*;
-use crate::common::{Process, has};
+use crate::common::{Process, has, inside, with_128_mib};
 
 #[test]
 fn blocks_arrive_whole_and_in_order() {
@@ -40,6 +40,33 @@ fn memory_does_not_grow_with_the_input() {
     assert!(peak < 48 << 20, "{peak} bytes");
     drop(stdin);
     assert_eq!(process.wait_for_exit().code(), Some(0));
+}
+
+/// Runs `--pipe wc -c` with 128 MiB of memory. The input is a line `h`, and `mebibytes` without a newline.
+fn count_with_128_mib(mebibytes: u64, options: &[&str]) -> Option<ProcessResult> {
+    let mut input = tempfile::NamedTempFile::new().unwrap();
+    input.write_all(b"h\n").unwrap();
+    input.as_file().set_len(2 + (mebibytes << 20)).unwrap();
+    let mut shell = Command::new("sh");
+    shell.args(["-c", r#"exec "$@" <"$0""#]).arg(input.path());
+    let command = inside(shell, &pool(&[&["-j1", "--pipe"], options, &["wc", "-c"]].concat()));
+    Some(run_with(with_128_mib(&command)?, ""))
+}
+
+#[test]
+fn record_beyond_the_memory_limit_is_refused() {
+    for (mebibytes, options) in [(400, &[][..]), (400, &["--block", "1G"]), (63, &["--header"])] {
+        let Some(result) = count_with_128_mib(mebibytes, options) else { return };
+        result.expect(6).expect_stderr(&["do not fit into memory"]);
+    }
+}
+
+#[test]
+fn record_within_the_memory_limit_runs() {
+    for (options, wanted) in [(&[][..], &["2", "20971520"][..]), (&["--block", "1G"], &["20971522"])] {
+        let Some(result) = count_with_128_mib(20, options) else { return };
+        assert_eq!(result.expect(0).stdout.split_whitespace().collect::<Vec<_>>(), wanted);
+    }
 }
 
 #[test]
