@@ -109,7 +109,7 @@ impl Payloads {
 
 /// Starts a thread that reads the lines of stdin. The thread blocks while its queue is full.
 ///
-/// A line is an error if it has more than `longest` bytes, or if `is_hex` is true and the line is not hexadecimal.
+/// A line is an error if it has more than `longest` bytes, or if `is_hex` is true and the line is not hexadecimal or has a lone CR.
 pub fn stdin_lines(longest: usize, is_hex: bool) -> io::Result<Feeder> {
     let (lines, queue) = mpsc::channel(4 * UDP_SEND_BATCH);
     threads::spawn("stdin", move || {
@@ -117,6 +117,12 @@ pub fn stdin_lines(longest: usize, is_hex: bool) -> io::Result<Feeder> {
         for (number, line) in (1..).zip(LineReader::new(stdio::stdin(), if is_hex { 3 * longest } else { longest })) {
             let too_long = || format!("it is too long: a datagram to this address can have at most {longest} bytes");
             let parse = |line| match line {
+                // `hex::parse` skips a CR, and would join the lines of a file that has no LF.
+                Line::Whole(line) | Line::Unterminated(line) | Line::TooLong(line)
+                    if is_hex && line.trim_ascii().contains(&b'\r') =>
+                {
+                    Err(r"it contains a carriage return: convert the line ends with tr -s '\r' '\n'".to_owned())
+                }
                 Line::Whole(line) | Line::Unterminated(line) => {
                     let line = if is_hex { hex::parse(&line)? } else { line };
                     if line.len() > longest { Err(too_long()) } else { Ok(line) }

@@ -61,6 +61,26 @@ fn sender_fails_if_input_line_is_too_long() {
 }
 
 #[test]
+fn lone_carriage_return_does_not_join_lines_of_hex() {
+    let receiver = client("127.0.0.1:0");
+    let addr = receiver.local_addr().unwrap().to_string();
+    let from_stdin = |options: &[&str], input: &str| {
+        let mut command = udp_send();
+        command.arg(&addr).args(options);
+        run_with(command, input)
+    };
+    for input in ["aa\rbb", "aa \r bb\r\n", &"aa\r".repeat(70_000)] {
+        from_stdin(&["--hex"], input).expect(2).expect_stderr(&["line 1", "carriage return"]);
+    }
+    from_stdin(&["--hex"], "61\r\n62\r\r\n\r63\n64\r").expect(0);
+    from_stdin(&["--hex", "--file", "-"], "65\r66\r").expect(0);
+    from_stdin(&[], "g\rh\r\n").expect(0);
+    for wanted in ["a", "b", "c", "d", "ef", "g\rh\r"] {
+        assert_eq!(next_datagram(&receiver), wanted.as_bytes());
+    }
+}
+
+#[test]
 fn empty_input_is_an_error() {
     let mut empty = udp_send();
     empty.arg("127.0.0.1:9");
