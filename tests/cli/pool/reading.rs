@@ -190,6 +190,8 @@ fn text_that_gnu_parallel_would_interpret_gets_a_warning() {
         "ls,{}?.txt",
         "cat,<{}>out",
         "cd,{}",
+        "echo,a;,gzip,{}",
+        "mkdir,-p,out;,sed,p",
     ] {
         assert!(stderr(words).contains("use --shell=bash"), "{words}");
     }
@@ -204,6 +206,16 @@ fn text_that_gnu_parallel_would_interpret_gets_a_warning() {
         "find,{},-exec,true,;",
         "grep,a|b.*",
         "sed,s/a/&&/",
+        "echo,{},a;",
+        "sort,-t;,{}",
+        "psql,-c,select 1;,{}",
+        "sed,1d;,{}",
+        "nice,/bin/gawk,n++;,{}",
+        "jq,--arg,end,a;,.",
+        "perl,-ne,print;,{}",
+        r"find,{},-exec,true,\;,-print",
+        "ssh,h,uptime;,df",
+        "--,echo,a;,b",
     ] {
         assert_eq!(stderr(words), "", "{words}");
     }
