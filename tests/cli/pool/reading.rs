@@ -258,6 +258,40 @@ fn regex_tool_decides_only_for_its_own_arguments() {
 }
 
 #[test]
+fn number_in_a_bare_word_is_judged_by_its_own_command() {
+    for script in [
+        "grep -s x {} | echo chr{1}.out",
+        "echo chr{1}.out; : awk {}",
+        r#": sed {}; echo "chr"{1}.out"#,
+        ": grep {}; env A=b echo of=chr{1}.out",
+        r#": grep {}; a="$(echo chr{1}.out)"; echo $a"#,
+        ": python3 '{0}' {}; echo chr{1}.out",
+        "sh -c ': grep {}; echo chr{1}.out'",
+        "sh <<E\n: grep {}\necho chr{1}.out\nE",
+    ] {
+        let result = run_pool("7", &[script]).expect(0).expect_stderr(&["{1} is replaced"]);
+        assert!(result.stdout.ends_with("chr7.out\n"), "{script}: {}", result.stdout);
+    }
+    assert_eq!(run_pool("7", &[": git {}; echo me@{1}"]).expect(0).stdout, "me@7\n");
+    run_pool("7", &[": grep {}; echo out_{2}"]).expect(2).expect_stderr(&["uses {2}"]);
+}
+
+#[test]
+fn number_in_quotes_or_an_assignment_can_be_for_any_command() {
+    for start in [
+        "echo 'ab{1}'",
+        "p=ab{1}; echo $p",
+        "p=(x ab{1}); echo ${p[1]}",
+        "declare -x o=x p=ab{1}; echo $p",
+        "env p=ab{1} printenv p",
+        "cat <<E\nab{1}\nE",
+        r#"sh -c 'echo "ab{1}"'"#,
+    ] {
+        assert_eq!(run_pool("7", &[&format!("{start}\n: grep {{}}")]).expect(0).stdout, "ab{1}\n", "{start}");
+    }
+}
+
+#[test]
 fn only_bash_opens_single_quotes() {
     run_pool("1", &["--shell=sh", "awk 'BEGIN{print {}}'"]).expect(2).expect_stderr(&["single quotes"]);
 }

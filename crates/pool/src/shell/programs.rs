@@ -58,7 +58,7 @@ impl Word {
         self.name().iter().any(|byte| [EXPANSION, PLACEHOLDER].contains(byte))
     }
 
-    fn is_option(&self) -> bool {
+    pub(super) fn is_option(&self) -> bool {
         matches!(self.text[..], [b'-' | b'+', _, ..])
     }
 
