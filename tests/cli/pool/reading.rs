@@ -273,7 +273,7 @@ fn number_in_a_bare_word_is_judged_by_its_own_command() {
         assert!(result.stdout.ends_with("chr7.out\n"), "{script}: {}", result.stdout);
     }
     assert_eq!(run_pool("7", &[": git {}; echo me@{1}"]).expect(0).stdout, "me@7\n");
-    run_pool("7", &[": grep {}; echo out_{2}"]).expect(2).expect_stderr(&["uses {2}"]);
+    assert_eq!(run_pool("7", &["echo s/_{2}/_/; : grep {}"]).expect(0).stdout, "s/_{2}/_/\n");
 }
 
 #[test]
