@@ -65,6 +65,18 @@ fn status_and_events_of_all_nodes_have_the_same_names() {
 }
 
 #[test]
+fn request_under_raft_is_told_first_that_peers_use_their_own_protocol() {
+    for Node { server, _dir, .. } in nodes() {
+        for (method, path) in [("POST", "/raft/request-vote"), ("GET", "/raft/append-entries"), ("PUT", "/raft")] {
+            let reply = http::send_request(server.addr, method, path, "").unwrap().expect(421);
+            assert!(reply.error().starts_with("peers use netbelt's own protocol"), "{}", reply.error());
+        }
+        server.process.err.line_with("refused a client at 127.0.0.1: peers use");
+        http::get(server.addr, "/rafts").unwrap().expect(404);
+    }
+}
+
+#[test]
 fn node_serves_its_openapi_document_under_the_rules_of_status() {
     for Node { server, _dir, .. } in nodes() {
         let file =

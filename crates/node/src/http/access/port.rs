@@ -72,11 +72,11 @@ pub(crate) fn refuse_plain<B>(request: &Request<B>, ip: IpAddr) -> Box<Reply> {
     )
 }
 
-/// Returns the error response if the request belongs to etcd's peer protocol.
+/// Returns the error response for a path under `/raft`. etcd's members use these paths, and so do people who look for Raft's RPCs.
 pub(crate) fn refuse_etcd_peer<B>(request: &Request<B>, ip: IpAddr) -> Option<Box<Reply>> {
-    const WHY: &str = "members of etcd and of netbelt cannot be mixed in one cluster. Start a separate cluster, and copy etcd into it \
-        with raft-ctl import";
+    const WHY: &str = "peers use netbelt's own protocol, and there are no routes under /raft. Members of etcd and of netbelt \
+        cannot be mixed: to leave etcd, copy it into a separate cluster with raft-ctl import";
     request.uri().path().strip_prefix("/raft").filter(|rest| rest.is_empty() || rest.starts_with('/'))?;
-    refusal_log::log_as("a member of etcd", ip, WHY);
+    refusal_log::log(None, ip, WHY);
     Some(closing_error(StatusCode::MISDIRECTED_REQUEST, WHY))
 }
