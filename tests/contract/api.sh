@@ -86,7 +86,7 @@ fuzz() {
 
 generated_client() {
     start https raft-node
-    echo '{"post_hooks": [], "content_type_overrides": {"application/openmetrics-text": "text/plain"}}' >generator.json
+    echo '{"post_hooks": [], "content_type_overrides": {"application/openmetrics-text": "application/octet-stream"}}' >generator.json
     openapi-python-client generate --path openapi.json --config generator.json --meta none --output-path raft_client --fail-on-warning
     PYTHONPATH=. python "$here/api_client.py" "$url" belt.key "$(raft-node keygen --token belt.key)" || fail "the generated client"
     pass "the generated client writes, reads, runs a transaction and handles errors"

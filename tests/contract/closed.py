@@ -31,6 +31,11 @@ def without_duplicates(pairs):
     return dict(pairs)
 
 
+def is_typed(field):
+    """A field for a user's value has no type, because generators of clients mishandle a list of all types."""
+    return bool(field.keys() & {"type", "$ref", "anyOf"}) or field["description"].startswith("Any JSON")
+
+
 class Schemas:
     def __init__(self, directory):
         paths = sorted(directory.glob("*.json"))
@@ -98,7 +103,7 @@ class Schemas:
                     self.close(child, name)
             for key, field in part.get("properties", {}).items():
                 self.fields.add(self.places[id(field)])
-                if key != "event" and not (field.get("description") and field.keys() & {"type", "$ref", "anyOf"}):
+                if key != "event" and not (field.get("description") and is_typed(field)):
                     self.faults.append(f"{self.places[id(field)]}: needs a type and a description")
                 self.close(field, key)
 

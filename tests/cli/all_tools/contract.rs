@@ -76,6 +76,20 @@ fn request_under_raft_is_told_first_that_peers_use_their_own_protocol() {
     }
 }
 
+/// Checks `part` of an OpenAPI document against what openapi-generator needs. `tests/contract/api.sh` runs its clients.
+fn assert_fits_typed_clients(part: &Value) {
+    let types = part["type"].as_array().map_or(std::slice::from_ref(&part["type"]), Vec::as_slice);
+    let types: Vec<&str> = types.iter().filter_map(Value::as_str).filter(|name| *name != "null").collect();
+    assert!(types.len() <= 1, "a list of types loses objects and formats. Use anyOf, or no type for any JSON: {part}");
+    assert!(types != ["integer"] || part["format"] == "int64", "without int64, an integer has 32 bits: {part}");
+    assert!(types != ["number"] || part["format"] == "double", "without double, a number has 32 bits: {part}");
+    match part {
+        Value::Array(items) => items.iter().for_each(assert_fits_typed_clients),
+        Value::Object(fields) => fields.values().for_each(assert_fits_typed_clients),
+        _ => {}
+    }
+}
+
 #[test]
 fn node_serves_its_openapi_document_under_the_rules_of_status() {
     for Node { server, _dir, .. } in nodes() {
@@ -83,7 +97,16 @@ fn node_serves_its_openapi_document_under_the_rules_of_status() {
             format!("{}/schemas/{}.openapi.json", env!("CARGO_MANIFEST_DIR"), server.ready["tool"].as_str().unwrap());
         let served = http::get(server.addr, "/openapi.json").unwrap().expect(200);
         assert!(served.body == std::fs::read(&file).unwrap(), "{file}");
-        assert_eq!(served.json()["info"]["version"], env!("CARGO_PKG_VERSION"), "{file}");
+        let document = served.json();
+        assert_eq!(document["info"]["version"], env!("CARGO_PKG_VERSION"), "{file}");
+        assert_fits_typed_clients(&document);
+        let schemas = document["components"]["schemas"].as_object().unwrap();
+        for name in schemas.keys() {
+            assert!(
+                !schemas.contains_key(&format!("New{name}")),
+                "{file}: in Go, New{name} is the constructor of {name}"
+            );
+        }
         for (method, headers) in [("POST", &[][..]), ("HEAD", &[]), ("GET", &["origin: http://other.example"])] {
             let status = |path| Http::connect(server.addr).unwrap().request(method, path, headers, b"").unwrap().status;
             assert_eq!(status("/openapi.json"), status("/status"), "{method} {headers:?}");
