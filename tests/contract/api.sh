@@ -1,7 +1,7 @@
 #!/bin/sh
-# Tests the nodes against their OpenAPI documents, with schemathesis and with a generated client.
+# Tests the nodes against their OpenAPI documents, with schemathesis and with generated clients.
 #
-# usage: tests/contract/api.sh [client | raft-node | replica-node | bully-elect]...
+# usage: tests/contract/api.sh [client | typed | raft-node | replica-node | bully-elect]...
 #
 #   NETBELT_BIN     directory with the nodes
 #   OPENAPI_TOOLS   venv with the Python tools [default: target/ci-tools/openapi, from .ci/install --all]
@@ -14,19 +14,20 @@ root=$(cd "$(dirname "$0")/../.." && pwd)
 . "$root/scripts/lib.sh"
 here=$root/tests/contract
 venv=${OPENAPI_TOOLS:-$root/target/ci-tools/openapi}
+PATH=$root/target/ci-tools/go/bin:$PATH
 
 skip() { echo "SKIPPED $name: needs $1" >&2 && exit; }
 
 # POST /members makes a node dial a generated address, so everything runs in a namespace without a network.
 if [ "${1:-}" != --isolated ]; then
-    for program in schemathesis openapi-python-client openapi-spec-validator; do
+    for program in schemathesis openapi-generator-cli openapi-python-client openapi-spec-validator; do
         [ -x "$venv/bin/$program" ] || skip "$program in $venv"
     done
-    for program in curl ip jq unshare; do command -v $program >/dev/null || skip $program; done
+    for program in curl go ip java jq unshare; do command -v $program >/dev/null || skip $program; done
     options=-n
     unshare $options ip link set lo up 2>/dev/null || options=-rn
     unshare $options ip link set lo up 2>/dev/null || skip "root or user namespaces"
-    find_tools raft-node replica-node bully-elect
+    find_tools raft-ctl raft-node replica-node bully-elect
     exec unshare $options "$here/api.sh" --isolated "$@"
 fi
 shift
@@ -37,7 +38,7 @@ ip link set lo up
 PATH=$(realpath "$venv")/bin:$PATH
 schemas=${SCHEMAS:+$(realpath "$SCHEMAS")}
 export PYTHONDONTWRITEBYTECODE=1
-begin_demo raft-node replica-node bully-elect
+begin_demo raft-ctl raft-node replica-node bully-elect
 
 # start SCHEME TOOL OPTION...: starts a node in a new directory, sets `url`, and validates the node's document in openapi.json.
 # The node is the only voter, so that no request can take its majority, and turn the remaining cases into 503s.
@@ -93,15 +94,67 @@ generated_client() {
     stop
 }
 
-[ $# -gt 0 ] || set -- client raft-node replica-node bully-elect
+# generate LANGUAGE DIRECTORY OPTION...
+generate() {
+    language=$1 directory=$2
+    shift 2
+    # Such a short run takes longer with Java's optimising compiler.
+    JAVA_OPTS=-XX:TieredStopAtLevel=1 openapi-generator-cli generate -i openapi.json -g "$language" -o "$directory" "$@" >generator.log 2>&1 ||
+        fail "openapi-generator has made no $language client for $node: $(tail generator.log)"
+}
+
+# build_go_client PROGRAM OPTION of the generator...: the generated code needs only the standard library.
+build_go_client() {
+    program=$1
+    shift
+    generate go "$program.src/client" -p withGoMod=false "$@"
+    cp "$here/clients/common.go" "$here/clients/$node.go" "$program.src"
+    printf 'module contract\ngo 1.23\n' >"$program.src/go.mod"
+    GOCACHE=$root/target/go-cache GOPROXY=off GOTOOLCHAIN=local go build -C "$program.src" -trimpath -o "../$program" ||
+        fail "the Go client of $node does not compile"
+}
+
+# run_typed_clients WHEN MIN_VERSION
+run_typed_clients() {
+    for program in strict tolerant; do "./$program" "$url" "$2" || fail "the $program Go client of $node, $1"; done
+    PYTHONPATH=python python "$here/clients/typed.py" "$node" "$url" "$2" || fail "the Python client of $node, $1"
+    pass "the Go and Python clients of $node work $1"
+}
+
+# typed_clients TOOL OPTION...: tests openapi-generator's clients. A restore raises the versions beyond 32 bits.
+typed_clients() {
+    start http "$@"
+    build_go_client strict
+    build_go_client tolerant -p disallowAdditionalPropertiesIfNotPresent=false
+    generate python python
+    if [ "$node" = replica-node ]; then
+        mkdir -p n1.replica/rejected
+        echo '{"term":1,"offset":2,"history":"00000000000000ab","key":"k","value":{"a":[1]},"acknowledged":true}' >n1.replica/rejected/1-2.jsonl
+    fi
+    run_typed_clients "on a new node" 0
+    addr=${url#http://}
+    case $node in
+    raft-node) raft-ctl --nodes "$addr" snapshot --out backup && raft-ctl --nodes "$addr" restore --force backup ;;
+    replica-node) replica-node dump "$addr" >backup && replica-node restore "$addr" backup --force ;;
+    esac || fail "the restore of $node"
+    [ ! -e backup ] || run_typed_clients "after a restore" $((1 << 32))
+    stop
+}
+
+[ $# -gt 0 ] || set -- client typed raft-node replica-node bully-elect
 for part; do
     step "$part"
     case $part in
     client) generated_client ;;
+    typed)
+        typed_clients raft-node --id n1
+        typed_clients replica-node --id n1
+        typed_clients bully-elect --id 5000000000 --quorum
+        ;;
     raft-node) fuzz raft-node --id n1 ;;
     replica-node) fuzz replica-node --id n1 --rule vote ;;
     bully-elect) fuzz bully-elect --id 1 --quorum ;;
-    *) fail "there is no part '$part': name client, or a node" ;;
+    *) fail "there is no part '$part': name client, typed, or a node" ;;
     esac
 done
 verdict
