@@ -281,8 +281,7 @@ impl Recorder {
         let is_listed = run.is_complete || held.len() <= MAX_HELD;
         let vanished = std::mem::take(&mut run.vanished).into_iter().map(|Name(path)| path).collect();
         if !is_continuous {
-            let since = self.ledger.last_stored().map_or(0, |previous| previous.events);
-            engine.add_stand_ins(&mut held, since, &vanished).map_err(self.home.read_error())?;
+            engine.add_stand_ins(&mut held, self.ledger.last_stored(), &vanished).map_err(self.home.read_error())?;
             let previous = self.ledger.last.as_ref().filter(|last| !last.is_continuous);
             let flushed = previous.and_then(Run::ended_at).unwrap_or(WallTime(i64::MIN));
             engine.flush_store(flushed).map_err(cannot("flush", &self.home.root))?;

@@ -182,10 +182,10 @@ impl Nights {
     /// Does what the backup does with the message that ends a run.
     fn record(&mut self, end: End) -> Result<RunState, String> {
         let vanished = self.engine(SOURCE).expect("the run was not cut").vanished();
-        let (since, mut spared) = (self.runs.last().map_or(0, |run| run.state.events), self.spared());
+        let (previous, mut spared) = (self.runs.last().map(|run| run.state.clone()), self.spared());
         let backup = self.engine(TARGET).expect("the run was not cut");
         let mut held = Held::from_iter(backup.unreceived());
-        let recorded = backup.flush().and_then(|()| backup.add_stand_ins(&mut held, since, &vanished));
+        let recorded = backup.flush().and_then(|()| backup.add_stand_ins(&mut held, previous.as_ref(), &vanished));
         let state = RunState { events: backup.history().count(), held };
         spared.push(state.clone());
         backup.spare_runs(spared);

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use super::scanner::TIMESTAMP_GRANULARITY;
-use crate::folder::{FileSystem, Stat};
+use crate::folder::{FileSystem, Kind, Stat};
 use crate::merge::{Entry, RelPath, WallTime};
 use crate::sync::shared::Shared;
 use crate::sync::todo::Check;
@@ -26,6 +26,8 @@ pub(super) struct Searches {
     polled_at: WallTime,
     has_listed: bool,
     has_warned: bool,
+    /// True if a further scan has found a new file. Until then, files were only deleted.
+    has_found: bool,
     /// The missing paths whose pending checks cause no further scan. After these checks, a path can return and vanish again.
     missed: BTreeSet<RelPath>,
     /// The missing paths that wait for the next poll.
@@ -36,6 +38,8 @@ pub(super) struct Searches {
     pub(super) escaped: Option<RelPath>,
     /// The further scans since the last full scan or `status`.
     pub(super) count: u32,
+    /// Those of them that the limits do not count.
+    free: u32,
 }
 
 /// What a missing path needs before it counts as deleted.
@@ -55,11 +59,13 @@ impl Searches {
             polled_at: now,
             has_listed: false,
             has_warned: false,
+            has_found: false,
             missed,
             postponed,
             old,
             escaped,
             count: 0,
+            free: 0,
         }
     }
 
@@ -77,7 +83,8 @@ impl Searches {
     }
 
     pub(super) fn restart(&mut self) {
-        (self.count, self.has_warned, self.escaped) = (0, false, None);
+        (self.count, self.has_warned, self.has_found, self.escaped) = (0, false, false, None);
+        self.free = 0;
         self.old.clear();
         self.missed.clear();
     }
@@ -99,7 +106,9 @@ impl Searches {
         check: Check,
         found: &Stat,
     ) -> bool {
-        let is_replaced = last_seen(shared, path, check).is_some_and(|(inode, _)| inode != found.inode);
+        let inode = last_seen(shared, path, check).map(|(inode, _)| inode);
+        self.has_found |= self.count > 0 && found.kind != Kind::Directory && inode != Some(found.inode);
+        let is_replaced = inode.is_some_and(|inode| inode != found.inode);
         let must_search = is_replaced && self.on_missing(shared, path, check, false) == Need::Search;
         self.missed.remove(path);
         must_search
@@ -144,7 +153,12 @@ impl Searches {
         } else {
             MAX_FOR_NEW
         };
-        if self.count < limit {
+        // Deletions alone use up no search: without new files, the old ones run out.
+        if self.count > 0 && !self.has_found && old.is_some_and(|(inode, _)| self.old.insert(inode)) {
+            self.free += 1;
+            return Need::Search;
+        }
+        if self.count.saturating_sub(self.free) < limit {
             self.old.extend(old.map(|(inode, _)| inode));
             return Need::Search;
         }

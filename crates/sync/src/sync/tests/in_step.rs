@@ -8,6 +8,7 @@ use super::{LONG, SHORT};
 use crate::folder::FileSystem;
 use crate::merge::{RelPath, WallTime};
 use crate::sim::net::{Net, id, path};
+use crate::sync::{Held, RunState};
 
 fn in_step(net: &Net) -> [bool; 2] {
     [0, 1].map(|peer| net.engine(peer).is_in_step(id(1 - peer)))
@@ -197,6 +198,44 @@ fn old_file_that_keeps_moving_is_reported_until_the_next_poll() {
     net.connect(0, 1);
     net.run(LONG);
     assert_eq!((net.engine(0).troubles().count(), &*net.agreed()[&at.to_string()]), (0, "old"));
+}
+
+#[test]
+fn deletions_of_unsent_old_files_use_up_no_search() {
+    let mut net = net_after_a_search();
+    let (disk, files) = (net.peers[0].disk.editor(), Vec::from_iter((0..12).map(|at| path(&format!("m/old{at}")))));
+    net.cut(0, 1);
+    for file in &files {
+        net.save_bytes(0, file, file.as_bytes()).and_then(|()| disk.set_mtime(file, WallTime(0))).unwrap();
+    }
+    net.run(SHORT);
+    for file in files {
+        disk.remove_file(&file).unwrap();
+        net.engine_mut(0).touch(file, true); // as the request of a peer does
+        net.run(SHORT);
+        assert_eq!(net.engine(0).troubles().count(), 0);
+    }
+}
+
+#[test]
+fn file_that_escapes_two_runs_has_its_stored_version_in_both() {
+    let mut net = net_with("stored");
+    let stored = net.engine(1).history().tree().at(&path("d/a")).unwrap().entry.clone();
+    let mut run = RunState { events: net.engine(1).history().count(), held: Held::new() };
+    for name in ["d/a", "d/b"] {
+        net.cut(0, 1);
+        let (disk, at) = (net.peers[0].disk.editor(), path(name));
+        net.save_bytes(0, &at, b"unsent").and_then(|()| disk.set_mtime(&at, WallTime(0))).unwrap();
+        net.run(LONG);
+        net.remove_all(0, &at).unwrap();
+        net.run(LONG);
+        net.connect(0, 1);
+        net.run(LONG);
+        let mut held = Held::new();
+        net.engine_mut(1).add_stand_ins(&mut held, Some(&run), &[at].into()).unwrap();
+        assert_eq!(held, Held::from([(path("d/a"), Some(stored.clone()))]), "{name}");
+        run = RunState { events: net.engine(1).history().count(), held };
+    }
 }
 
 #[test]

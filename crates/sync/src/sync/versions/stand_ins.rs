@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use super::run::Held;
+use super::run::{Held, RunState};
 use crate::folder::{Contents, FileSystem};
 use crate::merge::{ContentId, Entry, Event, EventId, History, Recall, RelPath, WallTime};
 use crate::sync::Engine;
@@ -41,13 +41,17 @@ struct Moves {
 }
 
 impl Moves {
-    fn since(history: &History, first: usize) -> Self {
+    /// Renames count from the event `first`, and deletions from `since`.
+    fn new(history: &History, first: usize, since: usize) -> Self {
         let (mut moves, mut versions) = (Self::default(), BTreeMap::<_, Vec<_>>::new());
-        for deletion in history.events_from(first).filter(|event| event.change.entry.is_none()) {
+        for (number, deletion) in (first..).zip(history.events_from(first)).filter(|(_, it)| it.change.entry.is_none())
+        {
             let replaced = deletion.change.replaces.iter().filter_map(|id| history.get(id));
             for version in replaced.filter(|version| version.change.entry.is_some()) {
                 Identity::of(&version).into_iter().for_each(|it| versions.entry(it).or_default().push(version.clone()));
-                moves.deleted.insert(deletion.change.path.clone(), version);
+                if number >= since {
+                    moves.deleted.insert(deletion.change.path.clone(), version);
+                }
             }
         }
         // A version can only be the origin of a later one.
@@ -93,12 +97,11 @@ impl Moves {
 }
 
 impl<F: FileSystem> Engine<F> {
-    /// Adds the stand-ins to `held`, which has the files that have not arrived. The previous run had the first `since` events.
-    /// `vanished` comes from [`Self::vanished`] of the source.
+    /// Adds the stand-ins to `held`, which has the files that have not arrived. `vanished` comes from [`Self::vanished`] of the source.
     pub(crate) fn add_stand_ins(
         &mut self,
         held: &mut Held,
-        since: usize,
+        previous: Option<&RunState>,
         vanished: &BTreeSet<RelPath>,
     ) -> io::Result<()> {
         if held.is_empty() && vanished.is_empty() || mutant!("sync_run_drops_vanished_files") {
@@ -106,7 +109,10 @@ impl<F: FileSystem> Engine<F> {
         }
         self.shared.recall(Recall::All)?;
         let (shared, root) = (&self.shared, RelPath::root());
-        let (history, moves) = (&shared.history, Moves::since(&shared.history, since));
+        let since = previous.map_or(0, |run| run.events);
+        // The file of an earlier stand-in may still be moving.
+        let first = if previous.is_some_and(|run| run.held.is_empty()) { since } else { 0 };
+        let (history, moves) = (&shared.history, Moves::new(&shared.history, first, since));
         if moves.deleted.is_empty() {
             return Ok(());
         }
