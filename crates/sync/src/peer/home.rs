@@ -147,6 +147,9 @@ impl Home {
     ) -> Result<Self, Error> {
         fs::create_dir_all(root).map_err(cannot("create", root))?;
         let own = root.join(".sync");
+        if own.is_symlink() {
+            return Err(Error::Foreign(root.to_owned()));
+        }
         let is_ready = own.join("folder.json").exists();
         if let (true, false, Some(folder)) = (is_ready, new_id, &folder) {
             let _lock = lock(root)?;

@@ -57,3 +57,21 @@ fn root_keeps_its_files_in_a_shared_directory_and_in_a_restore() {
     site.run("restore out a --with b").expect(0);
     assert_eq!(site.shell("stat -c %u b/a out/a b/.sync/index b/.sync/events.jsonl"), "0 0 65534 65534");
 }
+
+#[test]
+fn owner_continues_a_backup_in_a_shared_directory_after_a_run_by_root() {
+    let Some(site) = site_of_other_user() else { return };
+    let as_owner = format!("{AS_OWNER} ./sync-peer once docs --with b --send-only");
+    site.shell(&format!("mkdir -m 777 b; {as_owner}; seq 99999 >docs/large"));
+    site.back_up("");
+    assert_eq!(site.shell("find b/.sync -uid 0 ! -path '*/tmp/*'"), "");
+    site.shell(&as_owner);
+}
+
+#[test]
+fn linked_private_directory_is_refused_before_a_write() {
+    let site = Site::new();
+    site.shell("mkdir docs b victim; echo 1 >docs/a; echo precious >victim/key; ln -s ../victim b/.sync");
+    site.run("once docs --with b --send-only").expect(5).expect_stderr(&["belongs to another program"]);
+    assert_eq!(site.shell("ls victim; cat victim/key"), "key precious");
+}

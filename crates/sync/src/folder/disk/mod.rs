@@ -92,10 +92,15 @@ impl Disk {
 
     /// In a shared directory, any user could have made the `.sync`, so root keeps the contents of its files.
     fn owner_of(&self, path: &RelPath, is_directory: bool) -> Option<Owner> {
-        self.owner.filter(|_| {
-            let is_record = || is_directory || path.parent() == RelPath::private("tmp").parent();
-            !self.is_shared || path.is_private() && !path.is_below(&RelPath::private("tmp")) && is_record()
-        })
+        let is_record = || {
+            let is_below = |name| path.is_below(&RelPath::private(name));
+            if is_below("tmp") {
+                *path == RelPath::private("tmp/rules") || *path == RelPath::private("tmp/witness")
+            } else {
+                is_directory || is_below("manifests") || path.parent() == RelPath::private("tmp").parent()
+            }
+        };
+        self.owner.filter(|_| !self.is_shared || path.is_private() && is_record())
     }
 
     fn at(root: Arc<OwnedFd>, path: PathBuf) -> Self {
