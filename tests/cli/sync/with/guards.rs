@@ -67,6 +67,25 @@ fn other_server_with_equal_names_is_refused() {
 }
 
 #[test]
+fn hostname_shows_another_server_only_at_the_top_or_in_etc() {
+    let Some(site) = Site::with_first_night() else { return };
+    site.night("first", "mkdir docs/etc; echo a | tee docs/etc/hostname >docs/texts/hostname").expect(0);
+    site.night("second", "echo b >>docs/texts/hostname").expect(0);
+    site.night("third", "echo b >>docs/etc/hostname").expect(5);
+}
+
+#[test]
+fn new_files_excuse_a_missing_directory_only_if_they_replace_it() {
+    let Some(site) = Site::with_first_night() else { return };
+    let night = |to: &str, lost: &str| {
+        let new = format!("mkdir -p docs/{to}; for n in $(seq 15); do mktemp -u >docs/{to}/new$n; done");
+        site.night("first", &format!("rm -rf old; mv docs old; cp -a old docs; rm -r docs/{lost}; {new}")).expect(0)
+    };
+    assert_eq!(night("renewed", "photos").stderr, "");
+    night("texts", "renewed").expect_stderr(&["lacks 15 of the 55 files"]);
+}
+
+#[test]
 fn unmounted_disk_is_refused_with_the_cache_and_named_without_it() {
     let Some(site) = Site::with_first_night() else { return };
     site.shell("mv mnt disk; mkdir mnt");

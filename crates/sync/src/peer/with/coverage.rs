@@ -25,6 +25,8 @@ pub(super) struct Coverage {
     pub(super) emptied: Option<(usize, RelPath)>,
     /// The same for the paths that the source lacks.
     pub(super) missing: Option<(usize, RelPath)>,
+    /// The files in new directories beside that path, as after the renewal of a cache.
+    pub(super) replacing: usize,
 }
 
 impl Coverage {
@@ -49,7 +51,8 @@ impl Coverage {
                     coverage.copied += usize::from(is_recent == Some(true));
                 } else {
                     coverage.changed += 1;
-                    coverage.names_other_machine |= matches!(path.name(), b"hostname" | b"machine-id");
+                    coverage.names_other_machine |= matches!(path.name(), b"hostname" | b"machine-id")
+                        && path.parent().is_some_and(|parent| parent.is_root() || parent.name() == b"etc");
                     // A file keeps its ctime if its directory takes the name of another.
                     let may_be_moved = found != before && stored.contains(&found);
                     coverage.diverged += usize::from(is_recent == Some(false) && !may_be_moved);
@@ -69,6 +72,11 @@ impl Coverage {
         };
         coverage.emptied = by_directory.into_iter().filter_map(|(at, count)| Some((count, at.filter(is_empty)?))).max();
         coverage.missing = by_missing.into_iter().map(|(at, count)| (count, at)).max();
+        if let Some(parent) = coverage.missing.as_ref().and_then(|(_, path)| path.parent()) {
+            let is_beside = |at: RelPath| at.parent().as_ref() == Some(&parent) && backed_up(&at).is_none();
+            let files = source.paths.keys().filter(|path| on_disk(path).and_then(stamp).is_some());
+            coverage.replacing = files.filter(|path| path.ancestors().any(is_beside)).count();
+        }
         Self { added: new.values().sum(), ..coverage }
     }
 

@@ -115,7 +115,9 @@ pub(super) fn judge(facts: &Facts, coverage: Option<&Coverage>) -> Verdict {
         (Some((files @ MANY_FILES.., path)), _) => Some(Doubt::Emptied { path, files }),
         // The square root lets "a few" grow with the source: 7 of 50 files, and 316 of 100,000.
         (_, Some((count, path)))
-            if is_copy && 2 * added < lacking && (count >= MANY_FILES || lacking > files.isqrt()) =>
+            if is_copy
+                && (count >= MANY_FILES && 2 * coverage.replacing < count
+                    || 2 * added < lacking && lacking > files.isqrt()) =>
         {
             Some(Doubt::Incomplete(path))
         }
@@ -212,7 +214,8 @@ mod tests {
             ("stray file in a mount point", COPY, dump(), "partial"),
             ("next dump without identity", UNIDENTIFIED, dump(), "partial"),
             ("snapshot", COPY, lacks(7, 55), "go"),
-            ("renewed cache", COPY, Coverage { added: 10, missing: at(10), ..lacks(10, 510) }, "go"),
+            ("renewed cache", COPY, Coverage { added: 10, replacing: 10, missing: at(10), ..lacks(10, 510) }, "go"),
+            ("restore and work", COPY, Coverage { added: 10, missing: at(10), ..lacks(10, 510) }, "go, incomplete"),
             ("small snapshot", COPY, lacks(1, 2), "go"),
             ("large snapshot", COPY, lacks(300, 100_000), "go"),
             ("partial restore", COPY, lacks(8, 55), "go, incomplete"),
