@@ -1,4 +1,12 @@
-//! The library that netbelt's tools are made of.
+//! The library that netbelt's tools are made of. The tools share three parts:
+//!
+//! | part | what it does | start at |
+//! |---|---|---|
+//! | **framing** | cuts a stream into lines or length-prefixed frames of limited size | [`codec::FrameCodec`] |
+//! | **time-outs** | parses `--timeout 5s`, and connects within that time | [`tool::duration`], [`tool::connect`] |
+//! | **errors** | turns a failure into a message, a JSON line and an exit code | [`tool::Failure`], [`tool::Kind`] |
+//!
+//! `examples/new_tool.rs` builds a whole tool from these three. The rest of the library is for larger programs:
 //!
 //! | to build | start at | run |
 //! |---|---|---|
@@ -8,7 +16,6 @@
 //! | a protocol of your own, as a state machine without I/O | [`protocol`] | `gossip` |
 //! | a test of your state machine or protocol under faults, with seeds | [`sim`] | `replicated_counter simulate` |
 //! | a bounded pool of workers with ordered results | [`pool`] | `pool` |
-//! | lines or length-prefixed frames on a stream | [`codec`] | `echo` |
 //!
 //! Run an example with `cargo run --example NAME`; the top of its file in `examples/` has the arguments. The library needs Linux and a
 //! tokio runtime, and logs through `tracing`. A program that only needs the client can depend on the crate `netbelt-client`.
@@ -24,6 +31,7 @@ mod local_cluster;
 pub mod programs;
 pub mod service;
 pub mod sim;
+pub mod tool;
 #[doc(hidden)]
 pub mod tools;
 

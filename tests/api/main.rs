@@ -20,3 +20,5 @@
 mod released;
 
 mod prelude;
+#[expect(dead_code, reason = "these checks are only compiled")]
+mod tool;

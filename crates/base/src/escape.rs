@@ -22,7 +22,7 @@ pub fn push_escaped(text: &str, out: &mut String) {
     }
 }
 
-/// Returns `text` escaped as by [`push_escaped`].
+/// Escapes control characters and backslashes, so that `text` is one line that cannot act on a terminal.
 pub fn escaped(text: &str) -> Cow<'_, str> {
     if !text.chars().any(|character| character == '\\' || is_hidden(character)) {
         return Cow::Borrowed(text);

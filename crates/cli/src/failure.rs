@@ -29,14 +29,21 @@ pub enum Kind {
     /// A timeout expired.
     Deadline,
     /// A signal interrupted a one-shot command.
-    Interrupted { signal: u8 },
+    Interrupted {
+        /// The number of the signal.
+        signal: u8,
+    },
     /// A child process exited with an error.
-    Command { code: u8 },
+    Command {
+        /// The exit code of the child, and of the tool.
+        code: u8,
+    },
     /// The reader of stdout has closed the pipe.
     ClosedPipe,
 }
 
 impl Kind {
+    /// Returns the exit code.
     pub const fn code(self) -> u8 {
         match self {
             Self::ClosedPipe => 0,
@@ -90,13 +97,16 @@ pub enum Code {
 /// An error that ends a tool: an exit code, a chain of causes, and an action for the user.
 #[derive(Debug)]
 pub struct Failure {
+    /// Determines the exit code, and the field `kind` of the JSON line.
     pub kind: Kind,
+    #[doc(hidden)]
     pub error: anyhow::Error,
     code: Option<Code>,
     remedy: String,
 }
 
 impl Failure {
+    /// Returns a failure whose message is `error`, followed by its causes.
     pub fn of(kind: Kind, error: impl Into<anyhow::Error>) -> Self {
         Self { kind, error: error.into(), code: None, remedy: String::new() }
     }
@@ -106,23 +116,28 @@ impl Failure {
         Self::of(kind, anyhow::Error::msg(message.into()))
     }
 
+    #[doc(hidden)]
     pub fn usage(message: impl Into<String>) -> Self {
         Self::new(Kind::Usage, message)
     }
 
+    #[doc(hidden)]
     pub fn local(message: impl Into<String>) -> Self {
         Self::new(Kind::Local, message)
     }
 
+    #[doc(hidden)]
     pub fn not_found(message: impl Into<String>) -> Self {
         Self::new(Kind::No, message).code(Code::NotFound)
     }
 
+    #[doc(hidden)]
     pub fn code(self, code: impl Into<Option<Code>>) -> Self {
         Self { code: code.into(), ..self }
     }
 
     /// Returns the `error` event.
+    #[doc(hidden)]
     pub fn json(&self) -> Value {
         let mut event = json!({ "event": "error", "kind": self.kind.as_str(), "message": self.to_string() });
         if let Some(code) = self.code {
@@ -131,7 +146,7 @@ impl Failure {
         event
     }
 
-    /// Puts `what` before the causes.
+    /// Puts `what` and a colon before the message.
     pub fn context(self, what: impl Into<String>) -> Self {
         Self { error: self.error.context(what.into()), ..self }
     }

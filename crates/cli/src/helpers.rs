@@ -2,10 +2,13 @@
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use netbelt_base::address::{self, ResolveError};
 use netbelt_base::bind::BindError;
+use netbelt_base::tcp::{self, ConnectError};
 use netbelt_base::threads;
+use tokio::net::TcpStream;
 
 use crate::{Failure, Kind, OrFail};
 
@@ -31,6 +34,25 @@ pub fn resolve_kind(error: &ResolveError) -> Kind {
 /// Resolves `addr` to socket addresses, in the order in which to try them.
 pub async fn resolve(addr: &str) -> Result<Vec<SocketAddr>, Failure> {
     address::resolve(addr).await.map_err(|error| Failure::of(resolve_kind(&error), error))
+}
+
+/// Returns the exit code for a failed connection attempt.
+pub fn connect_kind(error: &ConnectError) -> Kind {
+    match error {
+        ConnectError::Resolve(error) => resolve_kind(error),
+        ConnectError::Refused { .. } => Kind::Refused,
+        ConnectError::TimedOut { .. } => Kind::Deadline,
+        ConnectError::Local { .. } => Kind::Local,
+        ConnectError::Unreachable { .. } => Kind::Unreachable,
+    }
+}
+
+/// Connects to the first reachable address of `HOST:PORT`, and sets `TCP_NODELAY`. `timeout` covers the name's look-up and all attempts.
+///
+/// # Errors
+/// The failure names the address, and its [`Kind`] gives the cause, such as [`Kind::Refused`] or [`Kind::Deadline`].
+pub async fn connect(addr: &str, timeout: Duration) -> Result<TcpStream, Failure> {
+    tcp::connect(addr, timeout).await.map_err(|error| Failure::of(connect_kind(&error), error))
 }
 
 /// `port_option` ends the remedy for a port in use, and `end` the other remedies.

@@ -11,6 +11,7 @@ use super::{Failure, Kind, escape, journal};
 /// Number of bytes that `Output::results` collects before it writes them.
 const BATCH_BYTES: usize = 64 << 10;
 
+/// Prints results to stdout: as text, or as JSON lines with `--json`.
 #[derive(Clone, Debug)]
 pub struct Output {
     json: bool,
@@ -28,6 +29,7 @@ pub enum Stream {
 }
 
 impl Output {
+    #[doc(hidden)]
     pub const fn new(json: bool) -> Self {
         Self { json, stream: Stream::Stdout }
     }
@@ -35,6 +37,7 @@ impl Output {
     /// Returns an `Output` that keeps stdout free for a child process. Text goes to stderr, or is discarded if `quiet` is true. JSON lines
     /// still go to stdout.
     #[must_use]
+    #[doc(hidden)]
     pub const fn beside(&self, quiet: bool) -> Self {
         let stream = match (self.json, quiet) {
             (true, _) => Stream::Stdout,
@@ -44,15 +47,23 @@ impl Output {
         Self { json: self.json, stream }
     }
 
+    #[doc(hidden)]
     pub const fn stream(&self) -> Stream {
         self.stream
     }
 
+    #[doc(hidden)]
     pub const fn is_json(&self) -> bool {
         self.json
     }
 
-    /// Prints one result, as JSON or as text.
+    /// Prints one result and a newline, as JSON or as text, and flushes it.
+    ///
+    /// # Errors
+    /// Fails if stdout cannot be written. For a closed pipe, the failure ends the tool quietly.
+    ///
+    /// # Panics
+    /// Panics if `json` cannot be serialised, such as a map whose keys are tuples.
     pub fn result(&self, json: &impl Serialize, text: impl FnOnce() -> String) -> Result<(), Failure> {
         if self.json {
             self.line(&serde_json::to_string(json).expect("results have string keys"))
@@ -62,6 +73,7 @@ impl Output {
     }
 
     /// Prints a collection of results, with many lines per write.
+    #[doc(hidden)]
     pub fn results<R>(
         &self,
         results: impl IntoIterator<Item = R>,
@@ -81,6 +93,7 @@ impl Output {
     }
 
     /// Prints `line` unchanged, followed by a newline.
+    #[doc(hidden)]
     pub fn line(&self, line: &str) -> Result<(), Failure> {
         match self.stream {
             Stream::Stdout => self.bytes(format!("{line}\n").as_bytes()),
@@ -93,11 +106,13 @@ impl Output {
     }
 
     /// Writes `bytes` to stdout unchanged.
+    #[doc(hidden)]
     pub fn bytes(&self, bytes: &[u8]) -> Result<(), Failure> {
         self.write_with(|stdout| stdout.write_all(bytes))
     }
 
     /// Locks stdout, calls `write` with it, and flushes it.
+    #[doc(hidden)]
     pub fn write_with(
         &self,
         write: impl FnOnce(&mut stdio::Blocking<StdoutLock<'_>>) -> io::Result<()>,

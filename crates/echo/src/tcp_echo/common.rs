@@ -16,7 +16,7 @@ use crate::workers::FILES_PER_WORKER;
 use netbelt_base::address::{ResolveError, resolve};
 use netbelt_base::tcp::ConnectError;
 use netbelt_base::unix;
-use netbelt_cli::helpers::resolve_kind;
+use netbelt_cli::helpers::connect_kind;
 use netbelt_cli::{Failure, Kind, args, escape};
 use netbelt_wire::defaults::MAX_HELD;
 use netbelt_wire::frame::Framing;
@@ -147,16 +147,6 @@ pub(super) fn unreachable(error: ConnectError, time_limit: &str) -> Failure {
         ConnectError::Resolve(_) | ConnectError::Local { .. } | ConnectError::Unreachable { .. } => "",
     };
     Failure::of(connect_kind(&error), error).remedy(hint)
-}
-
-pub(super) fn connect_kind(error: &ConnectError) -> Kind {
-    match error {
-        ConnectError::Resolve(error) => resolve_kind(error),
-        ConnectError::Refused { .. } => Kind::Refused,
-        ConnectError::TimedOut { .. } => Kind::Deadline,
-        ConnectError::Local { .. } => Kind::Local,
-        ConnectError::Unreachable { .. } => Kind::Unreachable,
-    }
 }
 
 /// Returns the data of a peer unchanged, or with its control characters escaped if stdout is a terminal.

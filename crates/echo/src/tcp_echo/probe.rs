@@ -14,9 +14,10 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::common::{Remote, connect_kind, limit, place};
+use super::common::{Remote, limit, place};
 use crate::probe::{self, Opened, ProbeError, Target};
 use netbelt_base::tcp::{self, ConnectError};
+use netbelt_cli::helpers::connect_kind;
 use netbelt_cli::helpers::interrupted;
 use netbelt_cli::measure::{self, microseconds, rounded_seconds};
 use netbelt_cli::signals::{Signal, Signals};

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::capture;
-use super::common::{Frame, connect_kind, default_workers, keep_alive, max_frame, place, too_many_threads, unix_path};
+use super::common::{Frame, default_workers, keep_alive, max_frame, place, too_many_threads, unix_path};
 use super::faults::Faults;
 use crate::relay::{self, Target};
 use crate::route::Listener;
@@ -24,6 +24,7 @@ use netbelt_base::helpers::counted;
 use netbelt_base::tcp::{self, ConnectError};
 use netbelt_base::{address, unix};
 use netbelt_cli::events::Events;
+use netbelt_cli::helpers::connect_kind;
 use netbelt_cli::helpers::{bind_failure, resolve};
 use netbelt_cli::measure::rounded_seconds;
 use netbelt_cli::signals::{Signal, Signals};
