@@ -19,7 +19,8 @@ use crate::sim::draw::{self, Axis, Theme, Trace, TraceError};
     netsim draw f8.jsonl > f8.svg\n  \
     netsim draw f8.jsonl --html > f8.html         # forward, back, click a message\n  \
     netsim draw f8.jsonl --from 18 --to 31 > part.svg      # lines of the script\n  \
-    netsim raft --seed 28 --nodes 3 --faults crash,delay --trace - | netsim draw - > run.svg\n  \
+    netsim raft --seed 28 --nodes 3 --faults crash,delay --trace - |\n    \
+    netsim draw - > run.svg\n  \
     belt-view --json --duration 30s 127.0.0.1:7001 | netsim draw - > cluster.svg\n  \
     dht-get NAME --trace --json | netsim draw - > lookup.svg\n\n\
 A picture has room for a few hundred arrows. It says what it leaves out.")]

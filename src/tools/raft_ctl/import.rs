@@ -20,9 +20,10 @@ const ADD_AUTHORITY: &str =
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
-    raft-ctl import 10.0.0.1:2379\n  \
-    raft-ctl import 10.0.0.1:2379,10.0.0.2:2379 --follow    # stop the clients, then press Ctrl-C\n  \
-    raft-ctl import https://etcd:2379 --cacert ca.crt --cert client.crt --key client.key")]
+    raft-ctl import 10.0.0.1:2379,10.0.0.2:2379\n  \
+    raft-ctl import 10.0.0.1:2379 --follow    # stop the clients, then Ctrl-C\n  \
+    raft-ctl import https://etcd:2379 \\\n    \
+    --cacert ca.crt --cert client.crt --key client.key")]
 pub(super) struct Options {
     /// Members of etcd, as HOST:PORT or URLs
     #[arg(required = true, value_name = "HOST:PORT,...", value_delimiter = ',')]

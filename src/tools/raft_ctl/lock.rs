@@ -28,7 +28,7 @@ const LOST_RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
     raft-ctl lock backup -- ./backup.sh\n  \
-    raft-ctl lock backup --no-wait -E 0 -- ./backup.sh    # skips the run if another holds the lock\n  \
+    raft-ctl lock backup --no-wait -E 0 -- ./backup.sh    # skipped if locked\n  \
     raft-ctl lock db --value 10.0.0.7:5432 -- ./serve     # an election\n  \
     raft-ctl lock db --show --json | jq -r .holder.value\n\n\
     CMD gets $RAFT_LOCK_TOKEN, which grows with each holder, $RAFT_LOCK_KEY and $RAFT_LOCK_LEASE.\n\

@@ -15,7 +15,7 @@ use netbelt_client::{Added, Client, Error, Request};
     after_help = "Examples:\n  \
         raft-ctl members\n  \
         raft-ctl members --json | jq -r .addr\n  \
-        raft-node --id n4 --listen 127.0.0.1:7004 --join 127.0.0.1:7001    # a new member adds itself\n  \
+        raft-node --id n4 --listen 127.0.0.1:7004 --join 127.0.0.1:7001  # adds n4\n  \
         raft-ctl members remove n4"
 )]
 pub(super) struct Options {
@@ -34,7 +34,7 @@ enum Change {
     /// empty --data-dir, too. Without --join, it would be a cluster of its own. It votes as soon as it has caught up.
     #[command(after_help = "Examples:\n  \
         raft-ctl members add n4=127.0.0.1:7004\n  \
-        raft-node --id n4 --listen 127.0.0.1:7004 --join 127.0.0.1:7001    # then start it")]
+        raft-node --id n4 --listen 127.0.0.1:7004 --join 127.0.0.1:7001  # start it")]
     Add {
         /// Name and address
         #[arg(value_name = "ID=HOST:PORT", value_parser = member)]

@@ -16,14 +16,16 @@ use netbelt_client::{Client, OpResult};
   SPAN     "key":K, "prefix":P, or "from":K with an optional "to":K (exclusive)
   COMPARE  {SPAN, FIELD}, with an optional "is": "=", "!=", "<" or ">"
   FIELD    "exists", "value", "version", "created", "writes" or "lease"
-  OP       {"put":{"key":K, "value":V}}, with an optional "ttl" or "lease", and "previous":true
+  OP       {"put":{"key":K, "value":V}}, with an optional "ttl" or "lease",
+             and "previous":true
            {"delete":{SPAN}}, with an optional "previous":true
            {"get":{SPAN}}, with an optional "version" and "limit"
            {"txn":{..}}
 Binary data goes into "key_base64", "value_base64" and so on.
 
 Examples:
-  raft-ctl txn '{"then":[{"put":{"key":"a","value":"1"}},{"delete":{"prefix":"old/"}}]}'
+  raft-ctl txn \
+    '{"then":[{"put":{"key":"a","value":"1"}},{"delete":{"prefix":"old/"}}]}'
   raft-ctl txn --json < change.json | jq .results"#)]
 pub(super) struct Options {
     /// The transaction, or a file that contains it; - reads it from stdin

@@ -38,7 +38,8 @@ use crate::tools::node;
         curl -d '{\"key\":\"a\",\"value\":\"1\"}' 127.0.0.1:7001/kv\n\n\
         On several machines, with one key file for all:\n  \
         raft-node keygen > belt.key\n  \
-        raft-node --id n1 --listen 10.0.0.1:7001 --peer n2=10.0.0.2:7001 --key-file belt.key\n\n\
+        raft-node --id n1 --listen 10.0.0.1:7001 --peer n2=10.0.0.2:7001 \\\n    \
+        --key-file belt.key\n\n\
         In a container:\n  \
         NODE_ID=node1 PORT=3000 PEER_IDS=node2:3000,node3:3000 \\\n    \
         NETBELT_KEY_FILE=/run/secrets/belt.key raft-node\n\n\

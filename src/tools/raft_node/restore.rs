@@ -33,7 +33,8 @@ const CHUNKS_AHEAD: usize = 16;
     See docs/operation.md, 'Backups', before clients connect.\n\n\
     Examples:\n  \
     raft-node restore today.backup --id n1\n  \
-    zstd -dc today.backup.zst | raft-node restore - --id n1 --data-dir /var/lib/netbelt\n\n\
+    zstd -dc today.backup.zst |\n    \
+    raft-node restore - --id n1 --data-dir /var/lib/netbelt\n\n\
     Exit codes: 0 done, 1 the backup is damaged or the directory has data, 2 wrong command line,\n\
     6 trouble on this machine")]
 pub(crate) struct Options {

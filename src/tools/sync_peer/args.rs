@@ -25,11 +25,11 @@ use crate::sync::{Copies, Keep};
     version,
     propagate_version = true,
     after_help = "Examples:\n  \
-        # Through ssh: keep code the same on a server, make a backup, and bring a file back\n  \
+        # Through ssh: synchronise code, make a backup, and restore a file\n  \
         sync-peer run app --with server:app --gitignore --ignore .git\n  \
         sync-peer once docs --with nas:docs --send-only\n  \
         sync-peer restore docs thesis.tex --with nas:docs\n  \
-        # Without ssh, on both machines: prepare a directory, compare a code, synchronise\n  \
+        # Without ssh, on both machines: prepare, compare a code, synchronise\n  \
         sync-peer init notes\n  \
         sync-peer pair notes\n  \
         sync-peer run notes\n  \

@@ -7,7 +7,7 @@ use std::process::Command;
 use super::conventions::subcommands;
 use super::usage::every_tool;
 use crate::common::system::{can_show_proc, with_proc};
-use crate::common::{executable, has, run, skip};
+use crate::common::{executable, has, netbelt, run, skip};
 
 const NAMESPACES: [&str; 6] = ["--map-root-user", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"];
 const SMALL_TOOLS: [&str; 4] = ["tcp-echo", "udp-listen", "udp-send", "worker-pool"];
@@ -43,6 +43,39 @@ fn lists(words: &[&str]) -> Vec<Vec<String>> {
     assert!(!own.is_empty() || words.len() > 1 && !help.contains("\nExample"), "no example found in:\n{help}");
     let below = subcommands(&help).filter(|name| !tools().iter().any(|tool| tool == name));
     [own].into_iter().chain(below.flat_map(|name| lists(&[words, &[name]].concat()))).collect()
+}
+
+/// Returns the examples and tables in `help`: the indented lines, except for the lists of commands, arguments and options.
+fn verbatim_lines(help: &str) -> Vec<&str> {
+    let lines: Vec<_> = help.lines().filter(|line| !line.is_empty()).collect();
+    let is_list = |section: &[&str]| {
+        ["Commands:", "Arguments:"].contains(&section[0])
+            || section[0].starts_with("Usage:")
+            || section.get(1).is_some_and(|row| row.starts_with("  -") || row.starts_with("      --"))
+    };
+    let sections = lines.chunk_by(|_, next| next.starts_with(' '));
+    sections.filter(|section| !is_list(section)).flat_map(|section| &section[1..]).copied().collect()
+}
+
+/// clap wraps a long line with a newline, which ends a pasted command.
+#[test]
+fn examples_are_not_wrapped_at_80_columns() {
+    let mut pending: Vec<Vec<String>> = vec![vec![], vec!["etcd".to_owned()], vec!["etcdutl".to_owned()]];
+    let (mut count, mut wrapped) = (0, BTreeSet::new());
+    while let Some(words) = pending.pop() {
+        let [wide, narrow] = ["1000", "80"].map(|columns| {
+            let mut command = netbelt();
+            command.args(&words).arg("--help").env("COLUMNS", columns);
+            run(command).expect(0).stdout
+        });
+        let lines = verbatim_lines(&wide);
+        assert!(examples_in(&wide).len() <= lines.len(), "an example is not checked in:\n{wide}");
+        count += lines.len();
+        wrapped.extend(lines.into_iter().filter(|line| !narrow.lines().any(|kept| kept == *line)).map(str::to_owned));
+        pending.extend(subcommands(&wide).map(|name| [&words[..], &[name.to_owned()]].concat()));
+    }
+    assert!(count > 200, "only {count} lines were found");
+    assert!(wrapped.is_empty(), "shorten these lines, or continue them after a backslash: {wrapped:#?}");
 }
 
 fn can_isolate() -> bool {

@@ -40,7 +40,8 @@ const STALL_KEEP_ALIVE: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
         tcp-echo serve\n  \
-        tcp-echo serve --forward localhost:6379 --delay 50ms --jitter 20ms --bandwidth 10Mbit\n  \
+        tcp-echo serve --forward localhost:6379 \\\n    \
+        --delay 50ms --jitter 20ms --bandwidth 10Mbit\n  \
         tcp-echo serve --forward localhost:6379 --reset-after 0\n  \
         tcp-echo serve --forward localhost:8080 --stall-after 1KiB\n  \
         tcp-echo serve --discard --out - --count 1\n  \

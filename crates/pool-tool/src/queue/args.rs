@@ -52,7 +52,8 @@ pub(crate) enum Command {
     /// WORKER_POOL_JOB is the same in each attempt, so that CMD can detect a repetition. A job whose last attempt fails goes to the
     /// dead jobs. The placeholders in CMD are those of worker-pool.
     #[command(after_help = "Example:\n  \
-        worker-pool work nats://127.0.0.1/resize -j 8 --timeout 5m --retries 2 -- ./resize {}\n\n\
+        worker-pool work nats://127.0.0.1/resize -j 8 --timeout 5m --retries 2 \\\n    \
+        -- ./resize {}\n\n\
         After Ctrl-C, the running jobs finish. A second Ctrl-C ends them, and returns them to the queue.\n\n\
         Exit codes: 0 stopped by a signal, 2 wrong command line, 3 no server or no JetStream at the start, 5 login or permission refused, 6 the \
         server or this machine is full, or CMD cannot start here")]
@@ -60,7 +61,8 @@ pub(crate) enum Command {
     /// Print the results of a run in a NATS queue, once for each job
     #[command(after_help = "Examples:\n  \
         worker-pool results nats://127.0.0.1/resize --follow\n  \
-        worker-pool results nats://127.0.0.1/resize --run monday --json | jq 'select(.status == \"failed\")'\n\n\
+        worker-pool results nats://127.0.0.1/resize --run monday --json |\n    \
+        jq 'select(.status == \"failed\")'\n\n\
         Exit codes: 0 no job has failed so far, 1 a job failed, or the run is unknown or cancelled, 3 no server or no JetStream, \
         5 login or permission refused, 6 a long output cannot be read on this machine")]
     Results(Results),
