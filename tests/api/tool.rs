@@ -46,7 +46,7 @@ fn failure(
     message: impl Into<String>,
     context: impl Into<String>,
     remedy: impl AsRef<str>,
-) -> impl Debug + Display + Send + Sync + Unpin {
+) -> impl Auto + Debug + Display {
     let kind: tool::Kind = Failure::of(tool::Kind::Peer, error).kind;
     Failure::new(kind, message).context(context).remedy(remedy)
 }
