@@ -159,7 +159,7 @@ fn examples_in_netsim_help_produce_pictures() {
     for arguments in [&["--help"][..], &["raft", "--help"], &["draw", "--help"]] {
         let mut command = netsim();
         command.args(arguments);
-        let help = run(command).expect(0).stdout;
+        let help = run(command).expect(0).stdout.replace("|\n", "|");
         for line in help.lines().map(str::trim).filter(|line| line.contains("raft --seed ") && line.contains('|')) {
             let mut command = shell(place.path());
             command.args(["-c", line]);
