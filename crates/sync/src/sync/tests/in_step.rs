@@ -208,6 +208,7 @@ fn deletions_of_unsent_old_files_use_up_no_search() {
     for file in &files {
         net.save_bytes(0, file, file.as_bytes()).and_then(|()| disk.set_mtime(file, WallTime(0))).unwrap();
     }
+    net.engine_mut(0).scan_all();
     net.run(SHORT);
     for file in files {
         disk.remove_file(&file).unwrap();
