@@ -72,5 +72,7 @@ jobs:
       - uses: actions/checkout@v5
       - run: ./scripts/demo.sh
       - run: ./scripts/test.sh
+      - name: the skipped tests
+        run: sed -n '/Skipped tests, by/,$p' target/test.log
       - name: the long tests
-        run: ./scripts/test.sh --long
+        run: ./scripts/test.sh --long && sed -n '/Skipped tests, by/,$p' target/test.log

@@ -126,6 +126,7 @@ home=$ELSEWHERE_HOME
 ip link set lo up
 step "$setting, with $(login nproc) processors"
 # shellcheck disable=SC2016
-[ $# -gt 0 ] || set -- sh -exc './scripts/demo.sh; ./scripts/test.sh; ./scripts/test.sh --long
+[ $# -gt 0 ] || set -- sh -exc 'skips() { sed -n "/Skipped tests, by/,\$p" target/test.log; }
+    ./scripts/demo.sh; ./scripts/test.sh; skips; ./scripts/test.sh --long; skips
     for lesson in bully replica raft; do ./scripts/demo.sh $lesson >/dev/null; done'
 "on_$setting" "$@" </dev/null
