@@ -36,17 +36,12 @@ client_addr() { echo "127.0.0.1:$((port + $1))"; }
 peer_addr() { echo "127.0.0.1:$((port + 3 + $1))"; }
 gateway_addr() { echo "127.0.0.1:$((port + 6 + $1))"; }
 
-certificate() { # NAME OPTION...
-    subject=$1
-    shift
-    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj "/CN=$subject" -keyout "$dir/$subject.key" \
-        -out "$dir/$subject.crt" "$@" 2>>"$dir/log" || fail "openssl failed: $(tail -n 3 "$dir/log")"
-}
 make_certificates() {
     need openssl
-    certificate ca
+    set -- -newkey ec -pkeyopt ec_paramgen_curve:P-256
+    certificate ca "$@"
     for leaf in server client; do
-        certificate $leaf -CA "$dir/ca.crt" -CAkey "$dir/ca.key" -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1
+        certificate $leaf "$@" -CA "$dir/ca.crt" -CAkey "$dir/ca.key" -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1
     done
     "$NETBELT_BIN/raft-node" keygen --out "$dir/belt.key" >>"$dir/log" 2>&1
 }

@@ -3,7 +3,7 @@
 #
 # Environment: NETBELT_BIN, the directory of the tools (default: target/release, which is built); ROUNDS (3); BENCH_PORT, the first of 500 free
 # ports; BENCH_DIR, the directory for the data (default: target). It should be on a disk, because fdatasync costs nothing in memory.
-# In etcd.sh, replica.sh and echo.sh, OTHER_BINS lists directories with further builds, which take their turns as TOOL@1, TOOL@2 and so on.
+# In etcd.sh, scale.sh, replica.sh and echo.sh, OTHER_BINS lists directories with further builds, which run as TOOL@1, TOOL@2 and so on.
 # shellcheck shell=sh
 export build_profile=release
 # shellcheck source=scripts/lib.sh
@@ -45,6 +45,14 @@ has_program() {
     return 1
 }
 
+# certificate NAME OPTION...: creates $dir/NAME.key and $dir/NAME.crt.
+certificate() {
+    subject=$1
+    shift
+    openssl req -x509 -nodes -subj "/CN=$subject" -keyout "$dir/$subject.key" -out "$dir/$subject.crt" "$@" 2>>"$dir/log" ||
+        fail "openssl failed: $(tail -n 3 "$dir/log")"
+}
+
 # in_order ROUND PROGRAM...: prints the programs, in even rounds backwards, because a program can disturb the next one.
 in_order() {
     if [ $(($1 % 2)) = 0 ]; then order=tac; else order='cat'; fi
@@ -81,9 +89,11 @@ record_writes() {
 
 # Prints the median and the range of each program's results, grouped by row. The ratio is the result of the row's first program, which is
 # netbelt, divided by this program's result in the same round. It is a tie if its range includes 1.
+# If `ratio_base` names a program, each result is divided by that program's instead. A script whose results can be missing adds the round
+# to each line of $dir/results.
 report() {
-    echo "$(nproc) processors, $(uname -sr): rounds, median (lowest..highest), and netbelt's ratio to the others"
-    awk -F '\t' '
+    echo "$(nproc) processors, $(uname -sr): rounds, median (lowest..highest), and netbelt's ratio to ${ratio_base:-the others}"
+    awk -F '\t' -v base="${ratio_base:-}" '
         function shown(value) { return sprintf(value >= 100 ? "%.0f" : "%.3g", value) }
         # Inserts a value into `sorted`, which has `size` values.
         function insert(value,    i) {
@@ -95,18 +105,25 @@ report() {
         function is_tie() { return sorted[1] <= 1 && sorted[size] >= 1 }
         !($1 in programs) { rows[++row_count] = $1 }
         !(($1, $2) in count) { program[$1, ++programs[$1]] = $2 }
-        { result[$1, $2, ++count[$1, $2]] = $3 + 0 }
+        {
+            result[$1, $2, ++count[$1, $2]] = $3 + 0
+            round = $4 ? $4 : count[$1, $2]
+            in_round[$1, $2, round] = $3 + 0
+            if (round > rounds) rounds = round
+        }
         END {
             for (r = 1; r <= row_count; r++) {
                 print rows[r]
-                own = rows[r] SUBSEP program[rows[r], 1]
                 for (p = 1; p <= programs[rows[r]]; p++) {
                     key = rows[r] SUBSEP program[rows[r], p]
                     for (size = 0; size < count[key];) insert(result[key, size + 1])
                     printf "  %-24s %2d %-28s", program[rows[r], p], size, summary()
                     size = 0
-                    for (n = 1; p > 1 && n <= count[key] && n <= count[own]; n++) {
-                        if (result[key, n]) insert(result[own, n] / result[key, n])
+                    own = base ? key : rows[r] SUBSEP program[rows[r], 1]
+                    other = base ? rows[r] SUBSEP base : key
+                    for (n = 1; own != other && n <= rounds; n++) {
+                        if (!((own, n) in in_round && (other, n) in in_round)) continue
+                        if (in_round[other, n]) insert(in_round[own, n] / in_round[other, n])
                     }
                     print size ? "ratio " summary() (is_tie() ? " tie" : "") : ""
                 }
