@@ -80,6 +80,7 @@ pub const NAMES: &[&str] = &[
     "watch_of_future_gets_progress",
     "watch_cursor_rewinds",
     "watch_skips_lost_changes",
+    "watch_search_skips_earlier_steps",
     "watch_outlives_leader",
     "watch_wakes_all_watchers",
     "watch_streams_unlimited",

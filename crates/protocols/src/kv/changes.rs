@@ -295,6 +295,12 @@ impl Changes {
         low
     }
 
+    /// Returns the number of steps after the version `after`, up to the version `through`.
+    #[doc(hidden)]
+    pub fn count_steps(&self, after: u64, through: u64) -> u64 {
+        self.position_after(through).saturating_sub(self.position_after(after))
+    }
+
     /// Returns the position of the next step.
     pub(super) const fn end(&self) -> Position {
         self.end

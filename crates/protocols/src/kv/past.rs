@@ -126,9 +126,7 @@ impl Store {
             None if after >= self.deletions.since() && !past.may_have_lost_key(span, after) => span.clone(),
             Some(_) | None => return Err(gone),
         };
-        let live = range(&self.map, &rest).map(|(key, slot)| (key, Some(&slot.record), slot.step));
-        let deleted = range(&self.deleted, &rest).map(|(key, step)| (key, None, *step));
-        for (key, record, step) in merge(live, deleted, |live, deleted| live < deleted) {
+        for (key, record, step) in latest_steps(self, &rest) {
             if past.trace_back(record, step).is_some_and(|record| record.current.version > after) {
                 return Err(gone);
             }
@@ -175,6 +173,13 @@ fn holds(compare: &Compare, record: Option<&Record>) -> bool {
         Relation::Greater => order.is_gt(),
         Relation::Less => order.is_lt(),
     }
+}
+
+/// Returns the keys of `span` in order, including the deleted ones that still have a step.
+pub(super) fn latest_steps<'a>(store: &'a Store, span: &Span) -> impl Iterator<Item = Latest<'a>> + use<'a> {
+    let live = range(&store.map, span).map(|(key, slot)| (key, Some(&slot.record), slot.step));
+    let deleted = range(&store.deleted, span).map(|(key, step)| (key, None, *step));
+    merge(live, deleted, |live, deleted| live < deleted)
 }
 
 fn range<'a, T>(

@@ -60,6 +60,14 @@ impl Cursor {
     }
 }
 
+/// The versions that a page can include.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Versions<'a> {
+    pub(super) through: u64,
+    /// If set, no other version matches. The first one directly follows the page's cursor.
+    pub(super) only: Option<&'a [u64]>,
+}
+
 /// One or more encoded events, or a piece of one large event.
 #[derive(Clone, Debug)]
 pub(super) struct Page {
@@ -70,13 +78,31 @@ pub(super) struct Page {
 }
 
 impl Page {
-    /// Encodes the changes that pass `filter` as one page. The page starts at the position `from`, and includes no version newer than
-    /// `through`.
-    fn encode(changes: &Changes, through: u64, filter: &Filter, from: Cursor) -> Result<Self, Gone> {
+    /// Encodes the changes that pass `filter` as one page, which starts at the position `from`.
+    fn encode(changes: &Changes, versions: Versions<'_>, filter: &Filter, from: Cursor) -> Result<Self, Gone> {
+        let Versions { through, only } = versions;
+        let steps = changes.steps_from(from.after, from.steps)?;
+        let Some(only) = only else {
+            return Self::encode_steps(changes, steps, through, filter, from);
+        };
+        let steps = only.iter().flat_map(|&version| {
+            let skip = if version == from.after + 1 { from.steps } else { 0 };
+            let steps = changes.steps_from(version - 1, skip).expect("the cursor is in the history");
+            steps.take_while(move |step| step.version() == version)
+        });
+        Self::encode_steps(changes, steps, through, filter, from)
+    }
+
+    fn encode_steps<'a>(
+        changes: &Changes,
+        steps: impl Iterator<Item = Step<'a>>,
+        through: u64,
+        filter: &Filter,
+        from: Cursor,
+    ) -> Result<Self, Gone> {
         let (mut out, mut end) = (BytesMut::new(), from);
         let is_match = |step: Step<'_>| step.key().starts_with(&filter.prefix);
-        let mut steps =
-            changes.steps_from(from.after, from.steps)?.take_while(|step| step.version() <= through).peekable();
+        let mut steps = steps.take_while(|step| step.version() <= through).peekable();
         for _ in 0..WATCH_SCAN_LIMIT {
             let Some(step) = steps.next() else {
                 end = end.max(Cursor::after(through));
@@ -133,19 +159,19 @@ impl Pages {
     pub(super) fn next(
         &mut self,
         changes: &Changes,
-        through: u64,
+        versions: Versions<'_>,
         filter: &Filter,
         from: Cursor,
         shared: bool,
     ) -> Result<Page, Gone> {
         if !shared {
-            return Page::encode(changes, through, filter, from);
+            return Page::encode(changes, versions, filter, from);
         }
         let key = (from, filter.clone());
         if let Some(page) = self.pages.get(&key) {
             return Ok(page.clone());
         }
-        let page = Page::encode(changes, through, filter, from)?;
+        let page = Page::encode(changes, versions, filter, from)?;
         if !page.bytes.is_empty() {
             self.bytes += page.bytes.len();
             self.oldest_first.push_back(key.clone());
@@ -260,6 +286,10 @@ mod tests {
 
     type Write = (String, Option<Vec<u8>>);
 
+    const fn up_to(through: u64) -> Versions<'static> {
+        Versions { through, only: None }
+    }
+
     /// Applies each list of writes as one transaction.
     fn state_after(txns: &[BTreeMap<String, Option<Vec<u8>>>]) -> State {
         let op = |(key, value): Write| match value {
@@ -309,7 +339,7 @@ mod tests {
             let (mut pages, mut at, mut parser) = (Pages::default(), Cursor::after(from.min(through)), Parser::new(1 << 20));
             let mut received = Vec::new();
             while at.after < through {
-                let page = pages.next(changes, through, &filter, at, shared).unwrap();
+                let page = pages.next(changes, up_to(through), &filter, at, shared).unwrap();
                 prop_assert!(page.bytes.len() <= WATCH_PAGE_BYTES && at < page.end);
                 at = page.end;
                 parser.push(&page.bytes);
@@ -340,7 +370,7 @@ mod tests {
             state.apply_entry(Entry::Request(None, request), false);
         }
         let filter = Filter { prefix: Bytes::new(), previous: false };
-        let page = Page::encode(state.store().changes(), 10, &filter, Cursor::after(0)).unwrap();
+        let page = Page::encode(state.store().changes(), up_to(10), &filter, Cursor::after(0)).unwrap();
         assert_eq!((page.end.after, page.end.steps), (9, 1));
     }
 
@@ -352,7 +382,7 @@ mod tests {
         let mut places_from = |after| {
             let (mut at, mut places) = (Cursor::after(after), Vec::new());
             while at.after < 1000 {
-                at = pages.next(&changes, 1000, &prefix, at, true).unwrap().end;
+                at = pages.next(&changes, up_to(1000), &prefix, at, true).unwrap().end;
                 places.push(at);
             }
             places.retain(|at| at.after >= WATCH_BLOCK);
@@ -360,7 +390,8 @@ mod tests {
         };
         let places = places_from(3);
         assert!(places.len() > 3 && [40, 77, 255].map(&mut places_from).iter().all(|others| *others == places));
-        let [first, second] = [(); 2].map(|()| pages.next(&changes, 1000, &prefix, places[0], true).unwrap().bytes);
+        let [first, second] =
+            [(); 2].map(|()| pages.next(&changes, up_to(1000), &prefix, places[0], true).unwrap().bytes);
         assert!(!first.is_empty() && std::ptr::eq(first.as_ptr(), second.as_ptr()));
     }
 }

@@ -10,13 +10,13 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::pages::{Cursor, Filter, Pages};
+use super::pages::{Cursor, Filter, Pages, Versions};
 use crate::http::exchange::events::{self, WATCH_KEEP_ALIVE};
 use crate::http::reply::BrokenOff;
-use crate::http::watch::{Hub, Next, ROUND_WORK, Registry, Served, Stream, Turn};
+use crate::http::watch::{CatchUp, Hub, Next, ROUND_WORK, Registry, Served, Stream, Turn};
 use netbelt_protocols::defaults::CLIENT_STALL;
+use netbelt_protocols::kv::Gone;
 use netbelt_protocols::kv::txn::Span;
-use netbelt_protocols::kv::{Gone, Proof};
 use netbelt_protocols::mutant;
 use netbelt_protocols::wire::sse;
 
@@ -46,7 +46,7 @@ pub(super) struct Watcher {
     span: Span,
     /// The position up to which this watcher has been served. It is up to date only while the watcher is queued.
     cursor: Cursor,
-    proof: Option<Proof>,
+    catch_up: CatchUp,
     /// False while the watcher is idle in its group.
     is_queued: bool,
     connection: Connection,
@@ -83,7 +83,7 @@ impl Hub<Watcher> {
             filter,
             span,
             cursor,
-            proof: None,
+            catch_up: CatchUp::default(),
             is_queued: true,
             connection,
             last_send: None,
@@ -240,10 +240,11 @@ impl Watcher {
     fn encode(&mut self, turn: &mut Turn<'_, Shared>) -> Result<Bytes, Gone> {
         let Some(last_send) = self.last_send else { return Ok(events::keep_alive(self.cursor.after)) };
         let (scanned, group) = (turn.registry.scanned, turn.registry.index.group(&self.span));
+        let mut versions = Versions { through: scanned, only: None };
         match group.next(
             (turn.store, scanned),
             (&self.span, self.cursor.after),
-            &mut self.proof,
+            &mut self.catch_up,
             &mut turn.allowance.work,
         ) {
             Next::Idle => {
@@ -254,11 +255,15 @@ impl Watcher {
                 return Ok(if is_due { events::keep_alive(self.cursor.after) } else { Bytes::new() });
             }
             Next::Run(first, _) => self.cursor = self.cursor.max(Cursor::after(first - 1)),
-            Next::Unproven => return Ok(Bytes::new()),
+            Next::Only(only, through) => {
+                self.cursor = self.cursor.max(Cursor::after(only.first().map_or(through, |first| first - 1)));
+                versions = Versions { through, only: Some(only) };
+            }
+            Next::Pending => return Ok(Bytes::new()),
             Next::Gone(_) => {} // the cache can still have the page
         }
         let page =
-            turn.shared.pages.next(turn.store.changes(), scanned, &self.filter, self.cursor, group.is_shared())?;
+            turn.shared.pages.next(turn.store.changes(), versions, &self.filter, self.cursor, group.is_shared())?;
         self.cursor = page.end;
         Ok(page.bytes)
     }
@@ -269,7 +274,10 @@ mod tests {
     use super::*;
     use crate::http::kv::pages::WATCH_SCAN_LIMIT;
     use netbelt_protocols::kv::entry::Entry;
+    use netbelt_protocols::kv::request::Request;
+    use netbelt_protocols::kv::txn::{Delete, Op, Put, Txn};
     use netbelt_protocols::kv::{Operation, SessionRequest, State};
+    use proptest::prelude::*;
 
     fn changes(keys: &[&str]) -> State {
         let mut state = State::default();
@@ -348,6 +356,67 @@ mod tests {
         let (mut receiver, _) = join(&mut hub, "mine", 0, 0);
         assert_eq!(ids(&run_until_idle(&mut hub, &mut [&mut receiver], &all, 0)[0]), ["0"]);
         assert_eq!(ids(&run_until_idle(&mut hub, &mut [&mut receiver], &all, through)[0]), [through.to_string()]);
+    }
+
+    #[test]
+    fn resuming_watcher_gets_its_scattered_changes_in_one_page() {
+        let keys = [vec!["mine"], vec!["other"; WATCH_SCAN_LIMIT]].concat().repeat(8);
+        let (mut hub, mut all) = (Hub::for_events(), changes(&[]));
+        all.keep_history(1 << 30);
+        set(&mut all, &keys);
+        let through = all.store().version();
+        let (mut receiver, _) = join(&mut hub, "mine", 0, through);
+        let mut pages = Vec::new();
+        while hub.has_work(through) {
+            hub.round(all.store(), through, Instant::now());
+            pages.push(receiver.try_recv().map_or(0, |page| ids(str::from_utf8(&page.unwrap()).unwrap()).len()));
+        }
+        assert_eq!(pages, [1, 8, 0], "its position, the events, and the turn in which it becomes idle");
+    }
+
+    /// Generates a transaction: some keys of `a` or `b`, whose values can exceed a page, between many others.
+    fn txn() -> impl Strategy<Value = Vec<Op>> {
+        let put = |key: String, size| Op::Put(Put::new(key.into(), vec![b'v'; size].into()));
+        let own = prop::collection::btree_map("[ab][0-3]", prop::sample::select(vec![0, 1, 1, 1, 9000, 20_000]), 0..4);
+        let puts = (own, 0..60_usize).prop_map(move |(own, count)| {
+            let others = (0..count).map(|number| put(format!("z{number}"), 0));
+            let mut ops: Vec<_> = own.into_iter().map(|(key, size)| put(key, size)).chain(others).collect();
+            ops.rotate_right(count / 2);
+            ops
+        });
+        let delete = |key: String| vec![Op::Delete(Delete { span: Span::prefix(key.into()), previous: false })];
+        prop_oneof![5 => puts, 1 => "[ab][0-3]?".prop_map(delete)]
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(16))]
+        #[test]
+        fn resuming_watchers_get_the_bytes_of_a_plain_scan(
+            txns in prop::collection::vec(txn(), 20..50),
+            watchers in prop::collection::vec(("[ab][01]?", any::<bool>(), 0..10_u64), 1..5),
+        ) {
+            let (mut hub, mut state) = (Hub::for_events(), State::default());
+            let txns = txns.into_iter().map(|success| Request::Txn(Txn { success, ..Txn::default() }));
+            for request in [Request::Switch].into_iter().chain(txns) {
+                state.apply_entry(Entry::Request(None, request), false);
+            }
+            let (through, mut receivers, mut expected) = (state.store().version(), Vec::new(), Vec::new());
+            for (prefix, previous, after) in watchers {
+                let (filter, (parts, receiver)) = (Filter { prefix: prefix.into(), previous }, mpsc::channel(1));
+                let (mut cursor, mut bytes) = (Cursor::after(after), events::keep_alive(after).to_vec());
+                while cursor.after < through {
+                    let all = Versions { through, only: None };
+                    let page = Pages::default().next(state.store().changes(), all, &filter, cursor, false).unwrap();
+                    bytes.extend_from_slice(&page.bytes);
+                    cursor = page.end;
+                }
+                expected.push(String::from_utf8(bytes).unwrap());
+                hub.join(filter, after, Connection { parts, abort: CancellationToken::new() }, through).unwrap();
+                receivers.push(receiver);
+            }
+            let received = run_until_idle(&mut hub, &mut receivers.iter_mut().collect::<Vec<_>>(), &state, through);
+            prop_assert!(received == expected);
+        }
     }
 
     #[test]

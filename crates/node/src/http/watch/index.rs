@@ -7,11 +7,13 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::mem;
 
 use bytes::Bytes;
+use netbelt_protocols::kv::Store;
 use netbelt_protocols::kv::txn::Span;
-use netbelt_protocols::kv::{Gone, Proof, Store};
 use netbelt_protocols::mutant;
 
-/// A group remembers this many runs of versions. Older runs are merged, so a watcher that is further behind reads steps that do not match.
+use super::catch_up::{CatchUp, Next, Slots};
+
+/// A group remembers this many runs of versions. Older runs are merged, so a watcher that is further behind must search them.
 const MAX_RUNS: usize = 16;
 
 /// The id of a stream, and the id of a watcher on it.
@@ -22,6 +24,7 @@ pub(in crate::http) struct Index {
     anchors: HashMap<Bytes, BTreeMap<Span, Group>>,
     /// The number of anchors of each length.
     lengths: BTreeMap<usize, usize>,
+    slots: Slots,
 }
 
 #[derive(Debug)]
@@ -31,17 +34,9 @@ pub(in crate::http) struct Group {
     pub(in crate::http) idle: BTreeSet<Address>,
     /// Ascending, inclusive ranges of versions. No scanned version outside them has changed a key of the span.
     runs: VecDeque<(u64, u64)>,
-}
-
-/// What a member of a group does next.
-pub(in crate::http) enum Next {
-    /// It reads this inclusive range of versions.
-    Run(u64, u64),
-    /// It has all scanned changes.
-    Idle,
-    /// It is below the history, and needs more work to prove that it has missed nothing.
-    Unproven,
-    Gone(Gone),
+    /// The first run includes all versions up to this one, whether they have changed the span or not.
+    unknown_through: u64,
+    slots: Slots,
 }
 
 impl Group {
@@ -50,21 +45,26 @@ impl Group {
     }
 
     /// Returns what a member of `span` does next, if it has all changes up to `after`.
-    pub(in crate::http) fn next(
+    pub(in crate::http) fn next<'a>(
         &self,
         (store, scanned): (&Store, u64),
         (span, after): (&Span, u64),
-        proof: &mut Option<Proof>,
+        catch_up: &'a mut CatchUp,
         work: &mut usize,
-    ) -> Next {
+    ) -> Next<'a> {
         let (mut run, kept) = (self.run_from(after.saturating_add(1)), store.changes().kept_version());
         if let Some((first, _)) = run.filter(|(first, _)| *first <= kept) {
-            match store.prove_unchanged(span, first - 1, proof, work) {
-                Ok(None) => return Next::Unproven,
+            match store.prove_unchanged(span, first - 1, &mut catch_up.proof, work) {
+                Ok(None) => return Next::Pending,
                 Err(gone) if !mutant!("watch_skips_lost_changes") => return Next::Gone(gone),
                 Ok(Some(_)) | Err(_) => run = self.run_from(kept.min(scanned) + 1),
             }
         }
+        let unknown_through = self.unknown_through.min(scanned);
+        if let Some((first, _)) = run.filter(|(first, _)| *first <= unknown_through) {
+            return catch_up.next((store, &self.slots), span, (first, unknown_through), work);
+        }
+        catch_up.end_search();
         run.map_or(Next::Idle, |(first, last)| Next::Run(first, last))
     }
 
@@ -80,7 +80,7 @@ impl Group {
         }
         if self.runs.len() > MAX_RUNS {
             self.runs.pop_front();
-            self.runs[0].0 = 0;
+            self.unknown_through = mem::take(&mut self.runs[0].0) - 1;
         }
         woken.extend(mem::take(&mut self.idle).into_iter().map(|address| (address, first)));
     }
@@ -98,7 +98,13 @@ impl Index {
         if groups.is_empty() {
             *self.lengths.entry(anchor.len()).or_default() += 1;
         }
-        let new = || Group { members: 0, idle: BTreeSet::new(), runs: [(0, scanned)].into() };
+        let new = || Group {
+            members: 0,
+            idle: BTreeSet::new(),
+            runs: [(0, scanned)].into(),
+            unknown_through: scanned,
+            slots: self.slots.clone(),
+        };
         groups.entry(span.clone()).or_insert_with(new).members += 1;
     }
 

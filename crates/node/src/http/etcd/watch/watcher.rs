@@ -4,9 +4,9 @@ use std::mem;
 
 use bytes::Bytes;
 use netbelt_protocols::defaults::MAX_KEY_BYTES;
+use netbelt_protocols::kv::Store;
 use netbelt_protocols::kv::changes::Step;
 use netbelt_protocols::kv::txn::Span;
-use netbelt_protocols::kv::{Proof, Store};
 use netbelt_protocols::mutant;
 
 use super::page::{Page, Piece};
@@ -15,7 +15,7 @@ use crate::http::etcd::messages::{
     Event, EventType, FilterType, KeyValue, ResponseHeader, WatchCreateRequest, WatchResponse,
 };
 use crate::http::etcd::wire::Message;
-use crate::http::watch::{Allowance, Group, Next, ROUND_WORK};
+use crate::http::watch::{Allowance, CatchUp, Group, Next, ROUND_WORK};
 
 /// Memory of a watcher with a group of its own, without its keys.
 const WATCHER_MEMORY: usize = 1536;
@@ -27,6 +27,8 @@ pub(super) const LARGE_BYTES: usize = 6 << 20;
 const MAX_MESSAGE_BYTES: usize = (2 << 30) - 1024;
 /// Making an event and sending it takes about as long as reading this many steps.
 const EVENT_WORK: usize = 8;
+/// Likewise for finding a version in the history.
+const SEEK_WORK: usize = 16;
 /// Likewise for a response.
 pub(super) const RESPONSE_WORK: usize = 32;
 
@@ -39,7 +41,7 @@ pub(super) struct Watcher {
     next: u64,
     /// True until the first turn of a watcher that has named its revision.
     may_be_compacted: bool,
-    proof: Option<Proof>,
+    catch_up: CatchUp,
     /// Set if the version `next` is large.
     large: Option<Large>,
     wants_puts: bool,
@@ -111,7 +113,7 @@ impl Watcher {
             after,
             next: after + 1,
             may_be_compacted: request.start_revision != 0,
-            proof: None,
+            catch_up: CatchUp::default(),
             large: None,
             wants_puts: !request.filters.contains(&FilterType::NoPut),
             wants_deletes: !request.filters.contains(&FilterType::NoDelete),
@@ -192,13 +194,25 @@ impl Watcher {
     ) -> Position {
         loop {
             allowance.charge(EVENT_WORK);
-            let (first, last) =
-                match group.next((store, scanned), (&self.span, self.next - 1), &mut self.proof, &mut allowance.work) {
-                    Next::Run(first, last) => (first, last),
-                    Next::Idle => return Position::Idle,
-                    Next::Unproven => return Position::Behind,
-                    Next::Gone(gone) => return Position::Compacted(gone.oldest),
-                };
+            let (first, last) = match group.next(
+                (store, scanned),
+                (&self.span, self.next - 1),
+                &mut self.catch_up,
+                &mut allowance.work,
+            ) {
+                Next::Run(first, last) => (first, last),
+                Next::Only(&[version, ..], _) => {
+                    allowance.charge(SEEK_WORK);
+                    (version, version)
+                }
+                Next::Only([], through) => {
+                    self.next = through + 1;
+                    continue;
+                }
+                Next::Idle => return Position::Idle,
+                Next::Pending => return Position::Behind,
+                Next::Gone(gone) => return Position::Compacted(gone.oldest),
+            };
             self.next = first;
             if first > limit {
                 return Position::AtLimit;
@@ -233,6 +247,7 @@ impl Watcher {
             }
             let Some((next, _)) = group.run_from(last + 1) else {
                 self.next = last + 1;
+                self.catch_up.end_search();
                 return Position::Idle;
             };
             self.next = next;

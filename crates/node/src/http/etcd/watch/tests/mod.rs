@@ -1,3 +1,5 @@
+mod resuming;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -483,6 +485,25 @@ enum Action {
     Read,
 }
 
+impl Node {
+    /// Returns the responses that the action has read.
+    fn perform(&mut self, action: Action) -> Vec<WatchResponse> {
+        match action {
+            Action::Write(ops) => self.write(ops),
+            Action::Create(..) => unreachable!("each test records its watchers"),
+            Action::Compact(back) => self.apply(Request::Compact(self.version().saturating_sub(back))),
+            Action::Limit(history, data) => {
+                self.state.allow_holds(data);
+                self.state.apply_entry(Entry::LimitHistory(history), false);
+            }
+            Action::Progress => self.request_progress(),
+            Action::Round => self.round(),
+            Action::Read => return self.page(1),
+        }
+        Vec::new()
+    }
+}
+
 fn action() -> impl Strategy<Value = Action> {
     let key = || prop::sample::select(vec!["a", "ab", "b", "c"]);
     let puts = prop::collection::btree_set(key(), 1..3).prop_map(|keys| keys.iter().map(|key| put(key, "v")).collect());
@@ -509,20 +530,12 @@ proptest! {
         for action in actions {
             let before = node.version();
             match action {
-                Action::Write(ops) => node.write(ops),
                 Action::Create(request, start) => {
                     let start_revision = (revision(before) + start).max(2);
                     watchers.push((span(request.key.clone(), request.range_end.clone()), start_revision));
                     node.create(1, WatchCreateRequest { start_revision, ..request });
                 }
-                Action::Compact(back) => node.apply(Request::Compact(before.saturating_sub(back))),
-                Action::Limit(history, data) => {
-                    node.state.allow_holds(data);
-                    node.state.apply_entry(Entry::LimitHistory(history), false);
-                }
-                Action::Progress => node.request_progress(),
-                Action::Round => node.round(),
-                Action::Read => responses.extend(node.page(1)),
+                other => responses.extend(node.perform(other)),
             }
             let changes = node.state.store().changes().after(before).unwrap();
             history.extend(changes.map(|change| (revision(change.version), change.key.clone())));
