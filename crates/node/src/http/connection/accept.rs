@@ -6,10 +6,12 @@ use std::sync::Arc;
 
 use rustls::server::Acceptor;
 use tokio::io::AsyncWriteExt;
+use tokio::time::{Instant, timeout_at};
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
 
+use super::handshakes::{Handshakes, Priority};
 use super::hangup::HangupAware;
 use crate::http::access::gate::Caller;
 use crate::http::access::refusal_log;
@@ -23,6 +25,18 @@ pub(crate) const TLS_HANDSHAKE: u8 = 22;
 
 /// The start of HTTP/2 without TLS (RFC 9113 §3.4).
 const HTTP2_PREFACE: &[u8; 4] = b"PRI ";
+
+static HANDSHAKES: Handshakes = Handshakes::new();
+
+/// How the server admits one connection.
+#[derive(Clone, Copy)]
+pub(super) struct Terms {
+    pub(super) allows_http2: bool,
+    /// A peer is urgent at every listener.
+    pub(super) priority: Priority,
+    /// The end of the client's time, if the handshake need not queue.
+    pub(super) deadline: Instant,
+}
 
 pub(crate) struct Accepted {
     pub(crate) stream: ServerStream,
@@ -38,24 +52,26 @@ pub(crate) struct Credentials {
 }
 
 /// Returns the stream for HTTP, and what the handshake has proved about the caller at `ip`. Returns `None` if the handshake fails.
-pub(crate) async fn accept(
+pub(super) async fn accept(
     mut stream: HangupAware,
     ip: IpAddr,
     credentials: &Credentials,
-    allows_http2: bool,
+    terms: Terms,
 ) -> Option<Accepted> {
-    if !stream.starts_with(&[TLS_HANDSHAKE]).await.ok()? {
-        let is_http2 = allows_http2 && stream.starts_with(HTTP2_PREFACE).await.ok()?;
+    let Terms { allows_http2, deadline, .. } = terms;
+    if !timeout_at(deadline, stream.starts_with(&[TLS_HANDSHAKE])).await.ok()?.ok()? {
+        let is_http2 = allows_http2 && timeout_at(deadline, stream.starts_with(HTTP2_PREFACE)).await.ok()?.ok()?;
         let caller = Caller { ip, is_encrypted: false, certificate: None, client_key: None, is_certified: false };
         return Some(Accepted { stream: Either::Left(stream), caller, is_http2 });
     }
     stream.set_encrypted();
-    Box::pin(handshake(stream, ip, credentials, allows_http2)).await
+    Box::pin(handshake(stream, ip, credentials, terms)).await
 }
 
-async fn handshake(stream: HangupAware, ip: IpAddr, credentials: &Credentials, allows_http2: bool) -> Option<Accepted> {
+async fn handshake(stream: HangupAware, ip: IpAddr, credentials: &Credentials, terms: Terms) -> Option<Accepted> {
+    let Terms { allows_http2, priority, deadline } = terms;
     let keys = credentials.keys.as_deref();
-    let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await;
+    let start = timeout_at(deadline, LazyConfigAcceptor::new(Acceptor::default(), stream)).await.ok()?;
     let mut start = start.inspect_err(|error| log_failure(ip, keys, None, error)).ok()?;
     let greeting = Greeting::of(&start.client_hello());
     let is_http2 = allows_http2 && greeting.offers_http2;
@@ -74,7 +90,8 @@ async fn handshake(stream: HangupAware, ip: IpAddr, credentials: &Credentials, a
             &format!("it {has}, but this node has no key. Use the same key file on both sides"),
         );
         // Answer as a release without TLS does. The client detects from this answer that the node has no key.
-        let _ = start.io.write_all(b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-length: 0\r\n\r\n").await;
+        let answer = b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
+        let _ = timeout_at(deadline, start.io.write_all(answer)).await;
         return None;
     };
     let log = |error: &io::Error| match &operator {
@@ -82,7 +99,16 @@ async fn handshake(stream: HangupAware, ip: IpAddr, credentials: &Credentials, a
         Some(_) if ForeignCertificate::in_error(error).is_none() => log_client_failure(ip, error),
         Some(_) | None => log_failure(ip, keys, Some(&greeting), error),
     };
-    let stream = start.into_stream(config).await.inspect_err(log).ok()?;
+    let is_peer = greeting.node.is_some() || operator.as_ref().is_some_and(|operator| operator.is_for_peers());
+    let priority = if is_peer { Priority::Urgent } else { priority };
+    let compute = async move {
+        // Clients that give up and reconnect would otherwise keep the queue full.
+        if start.io.has_ended().await {
+            return Err(ErrorKind::UnexpectedEof.into());
+        }
+        start.into_stream(config).await.map(Box::new)
+    };
+    let stream = HANDSHAKES.run(priority, deadline, compute).await.inspect_err(log).ok()?;
     let (socket, session) = stream.get_ref();
     let leaf = session.peer_certificates().and_then(<[_]>::first);
     let signer = leaf.and_then(|leaf| keys?.signer_of(leaf));
@@ -93,7 +119,7 @@ async fn handshake(stream: HangupAware, ip: IpAddr, credentials: &Credentials, a
     if let Some(certifier) = certifier {
         socket.tether.tie_to_authorities(certifier.distrusted);
     }
-    Some(Accepted { stream: Either::Right(Box::new(stream)), caller, is_http2 })
+    Some(Accepted { stream: Either::Right(stream), caller, is_http2 })
 }
 
 /// Logs the failure of a handshake with the operator's certificate.

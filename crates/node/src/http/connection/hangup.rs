@@ -10,6 +10,7 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use futures_util::future::poll_immediate;
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
@@ -157,6 +158,11 @@ impl HangupAware {
             }
             tokio::time::sleep(PEEK_PAUSE).await;
         }
+    }
+
+    /// Returns true if the client has closed the connection, and all its bytes are read.
+    pub(crate) async fn has_ended(&self) -> bool {
+        matches!(poll_immediate(self.stream.peek(&mut [0])).await, Some(Ok(0) | Err(_)))
     }
 
     pub(crate) const fn set_encrypted(&mut self) {

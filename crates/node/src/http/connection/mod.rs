@@ -2,6 +2,7 @@
 //!
 //! - [`server`]: accepts connections and limits their number, duration and header size.
 //! - `accept`: starts TLS on incoming connections.
+//! - `handshakes`: computes TLS handshakes on a thread of their own.
 //! - `http2`, `paced`: serve HTTP/2, and limit the time that one connection takes.
 //! - `inline`: saves the task of a stream.
 //! - `authority`: admits gRPC clients that name several hosts.
@@ -9,6 +10,7 @@
 
 mod accept;
 pub(super) mod authority;
+mod handshakes;
 pub(super) mod hangup;
 mod http2;
 mod inline;

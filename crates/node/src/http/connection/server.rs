@@ -22,10 +22,12 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use super::accept::Credentials;
-use super::accept::{Accepted, TLS_HANDSHAKE, accept};
+use super::accept::{Accepted, TLS_HANDSHAKE, Terms, accept};
+use super::handshakes::Priority;
 use super::hangup::{EventStream, HangupAware, StreamSlot};
 use super::http2;
 use crate::http::access::gate::{self, Caller};
@@ -291,9 +293,11 @@ async fn serve_connection<H: AsyncHandler>(
     // Without HTTP/2, a probe that offers both protocols gets HTTP/1.
     let pools =
         policy.pools.clone().filter(|pools| !limits.is_priority_only && !pools.is_closed.load(Ordering::Relaxed));
-    let accepted = accept(stream, remote.ip().to_canonical(), &policy.credentials, pools.is_some());
-    let accepted = stop.run_until_cancelled(tokio::time::timeout(limits.header_timeout, accepted)).await;
-    let Some(Ok(Some(Accepted { stream, caller, is_http2 }))) = accepted else { return };
+    let priority = if policy.purpose == Purpose::Probes { Priority::Urgent } else { Priority::Regular };
+    let terms = Terms { allows_http2: pools.is_some(), priority, deadline: Instant::now() + limits.header_timeout };
+    let accepted =
+        stop.run_until_cancelled(accept(stream, remote.ip().to_canonical(), &policy.credentials, terms)).await;
+    let Some(Some(Accepted { stream, caller, is_http2 })) = accepted else { return };
     // HTTP/1 closes the connection after its refusal.
     if let Some(pools) = pools.filter(|_| is_http2 && (policy.allows_plain || caller.is_encrypted)) {
         let refuse = move |request: &mut _| policy.apply(request, &caller, &tether);
