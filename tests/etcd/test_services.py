@@ -1,6 +1,7 @@
 """What random requests do not reach. Tests with the fixture `server` also run on etcd, which shows that they expect the right answers."""
 
 import hashlib
+import json
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -185,6 +186,44 @@ def test_lock_passes_in_order(client):
     client.ok("lease/revoke", ID=leases[1])
     assert error(expired.result()) == (2, "mutex: session is expired")
     assert list(client.items()) == [last.result()["key"]]
+
+
+class SmallNode(Cluster):
+    """Its memory allows 1,120 waiters."""
+
+    def command(self, name):
+        return ["prlimit", f"--data={400 << 20}", *super().command(name)]
+
+
+def test_waiters_beyond_the_limit_get_the_reason_and_the_others_their_locks():
+    with SmallNode(size=1) as node:
+        clients = [Grpc(node.addr) for _ in range(10)]
+        first = clients[0]
+        holder, leases = first.grant(), [first.grant() for _ in range(113)]
+        waiters = []
+        for number, client in enumerate(clients):
+            path, name = ["lock/lock", "election/campaign"][number % 2], b"%d" % number
+            client.ok(path, name=name, lease=holder)
+            call = client.method(client.channel.unary_unary, path)
+            waiters += [call.future({"name": name, "lease": lease}, **client.options) for lease in leases]
+        until(lambda: sum(waiter.done() for waiter in waiters) >= 10)
+        assert [waiter.code().value[0] for waiter in waiters if waiter.done()] == [8] * 10
+        waiters = [waiter for waiter in waiters if not waiter.done()]
+        extra = first.grant()
+        for path in "lock/lock", "election/campaign":
+            code, message = error(first.call(path, {"name": b"0", "lease": extra}))
+            assert code == 8 and "wait for locks: this node allows 1120" in message
+            until(lambda: len(first.items()) == 1130)
+        own = Gateway(node.addr).connect()
+        own.request("POST", "/locks/0", json.dumps({"lease": f"{int(extra):016x}"}))
+        assert json.load(own.getresponse())["code"] == "too_many_waiters"
+        first.ok("lock/lock", name=b"free", lease=extra)
+        first.ok("lease/revoke", ID=holder)
+        until(lambda: sum(waiter.done() for waiter in waiters) == 10)
+        assert all(waiter.exception() is None for waiter in waiters if waiter.done())
+        for lease in leases:
+            first.ok("lease/revoke", ID=lease)
+        assert all(not waiter.exception() or waiter.details() == "mutex: session is expired" for waiter in waiters)
 
 
 def test_lock_without_a_lease_gets_one(client):

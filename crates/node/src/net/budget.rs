@@ -104,6 +104,11 @@ impl Budget {
     pub(crate) fn connections(self) -> usize {
         saturated(self.0 / PER_CONNECTION)
     }
+
+    /// The number of requests that wait for locks. Each takes a connection or a stream, and the holders need some of those to release.
+    pub(crate) fn lock_waiters(self) -> usize {
+        (self.connections() / 6 * 5).clamp(1000, 10_000)
+    }
 }
 
 fn saturated(number: u64) -> usize {
@@ -117,6 +122,14 @@ mod tests {
     #[test]
     fn default_limit_is_a_quarter_of_what_remains_after_the_base() {
         assert_eq!([48, 256, 4096].map(|mib| Budget::of(mib << 20).data() >> 20), [3, 48, 1008]);
+    }
+
+    #[test]
+    fn waiters_for_locks_grow_with_the_memory() {
+        assert_eq!(
+            [256, 1024, 3072, 65_536].map(|mib| Budget::of(mib << 20).lock_waiters()),
+            [1000, 3200, 10_000, 10_000]
+        );
     }
 
     #[test]

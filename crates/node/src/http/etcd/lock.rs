@@ -22,7 +22,7 @@ use super::messages::{
 };
 use super::status::{Code, Status};
 use super::{lease, operations};
-use crate::http::raft::locks::{Acquired, acquire, contenders, stop_waiting};
+use crate::http::raft::locks::{Acquired, acquire, contenders, stop_waiting, too_many_waiters};
 use crate::http::raft::outage::Kind;
 use crate::http::reply::Refusal;
 
@@ -33,6 +33,10 @@ const MAX_SEARCHED_STEPS: usize = 4096;
 
 fn failed(message: &'static str) -> Status {
     Status::new(Code::Unknown, message)
+}
+
+fn no_room() -> Status {
+    Status::new(Code::ResourceExhausted, format!("{}. Try again later, or at another member", too_many_waiters()))
 }
 
 pub(super) async fn lock(context: &Context, request: LockRequest) -> Result<LockResponse, Status> {
@@ -143,6 +147,7 @@ async fn contend(context: &Context, name: &Bytes, lease: i64, value: Option<Byte
         Acquired::Held { item, version } => (item, Some(version)),
         Acquired::Waiting { item, .. } => (item, None),
         Acquired::LeaseEnded => return Err(Status { code: Code::Unknown, ..Rejection::NoLease.into() }),
+        Acquired::TooManyWaiters => return Err(no_room()),
     };
     if let Some(value) = value.clone().filter(|value| *value != item.record.current.value) {
         proclaim(context, ProclaimRequest { leader: Some(leader_key(name.clone(), &item)), value }).await?;
@@ -158,6 +163,7 @@ async fn contend(context: &Context, name: &Bytes, lease: i64, value: Option<Byte
         }
         Acquired::Waiting { .. } => Err(Status::new(Code::DeadlineExceeded, "context deadline exceeded")),
         Acquired::LeaseEnded => Err(failed("mutex: session is expired")),
+        Acquired::TooManyWaiters => Err(no_room()),
     }
 }
 

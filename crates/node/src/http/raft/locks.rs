@@ -18,12 +18,14 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until};
 
 use super::answers::Accepted;
+use super::lock_queues::OpenQueue;
 use super::outage::Kind;
 use super::store::{Call, StoreApi};
 use crate::http::exchange::request::{Parameters, from_json_like, percent_bytes};
 use crate::http::kv::binary;
 use crate::http::kv::keys::lease_id;
 use crate::http::reply::{self, Refusal};
+use crate::net::budget::Budget;
 use crate::net::driver::Stopped;
 use netbelt_base::helpers::or_never;
 use netbelt_client::binary::with_bytes;
@@ -34,7 +36,10 @@ use netbelt_protocols::kv::lock::{self, MAX_NAME_BYTES, Place};
 use netbelt_protocols::kv::record::Item;
 use netbelt_protocols::kv::request::{OpResult, Rejection, Reply, Request as StoreRequest};
 use netbelt_protocols::kv::txn::{Compare, Delete, Get, Op, Relation, Span, Target, Txn};
-use netbelt_protocols::replicated::Application;
+
+/// The number of earlier keys that a look returns. A longer reply would have to wait for a turn among the wide requests.
+const LOOK_LIMIT: u64 = 100;
+const KEEPS_PLACE: &str = "The lease keeps its place: repeat the request at any node";
 
 /// `item` is the contender's own key, and `version` that of the store.
 pub(in crate::http) enum Acquired {
@@ -49,6 +54,13 @@ pub(in crate::http) enum Acquired {
     },
     /// The lease has ended, or the key was deleted.
     LeaseEnded,
+    /// The lock is held, and this node has no room for another waiter. The key stays in the queue.
+    TooManyWaiters,
+}
+
+/// Returns the reason for [`Acquired::TooManyWaiters`].
+pub(in crate::http) fn too_many_waiters() -> String {
+    format!("too many requests wait for locks: this node allows {}", Budget::of_process().lock_waiters())
 }
 
 /// Joins the queue unless `lease` is in it, and waits for the lock. Cancelling the future leaves the key in the queue.
@@ -59,6 +71,7 @@ pub(in crate::http) async fn acquire(
     value: Bytes,
     wait: Option<Duration>,
 ) -> Result<Acquired, Refusal> {
+    let queue = node.lock_queues.open(name);
     let end = wait.and_then(|wait| Instant::now().checked_add(wait));
     let execute = |txn| node.execute(StoreRequest::Txn(txn), Call::within(REQUEST_TIMEOUT));
     // A repeated request needs no log entry, and so also works if the store is full.
@@ -77,8 +90,9 @@ pub(in crate::http) async fn acquire(
         return Err(Refusal::with_code(StatusCode::BAD_REQUEST, "key_exists", why));
     }
     let waited = async {
+        let mut slot = None;
         loop {
-            let (place, version) = place(node, name, lease, &item).await?;
+            let (place, version) = place(node, &queue, lease, &item).await?;
             let behind = match place {
                 Place::Holds => return Ok(Acquired::Held { item, version }),
                 Place::Lost => return Ok(Acquired::LeaseEnded),
@@ -87,22 +101,22 @@ pub(in crate::http) async fn acquire(
             if wait == Some(Duration::ZERO) {
                 return Ok(Acquired::Waiting { item, behind });
             }
-            let _slot = node
-                .lock_waiters
-                .try_acquire()
-                .map_err(|_| Refusal::unavailable("too many requests wait for locks"))?;
+            slot = slot.or_else(|| node.lock_waiters.try_acquire().ok());
+            if slot.is_none() {
+                return Ok(Acquired::TooManyWaiters);
+            }
             tokio::select! {
                 biased;
                 () = node.shutdown.cancelled() => return Err(Stopped.into()),
                 outage = node.outages.next(Kind::Starting) => return Err(Refusal::unavailable(&outage.why)),
-                ended = until_either_ends(node, [&behind, &item]) => ended?,
+                ended = queue.until_either_leaves([&behind, &item]) => ended?,
                 () = or_never(end.map(sleep_until)) => return Ok(Acquired::Waiting { item, behind }),
             }
         }
     };
     // A 503 would promise that nothing has changed.
     waited.await.map_err(|refusal: Refusal| {
-        let why = format!("{}. The lease keeps its place: repeat the request at any node", refusal.into_parts().1);
+        let why = format!("{}. {KEEPS_PLACE}", refusal.into_parts().1);
         Refusal::new(StatusCode::GATEWAY_TIMEOUT, &why)
     })
 }
@@ -110,7 +124,7 @@ pub(in crate::http) async fn acquire(
 /// Leaves the queue unless `lease` holds the lock, because its client may have repeated the request at another node.
 pub(in crate::http) async fn stop_waiting(node: &StoreApi, name: &[u8], lease: LeaseId) -> Result<(), Refusal> {
     let execute = |txn| node.execute(StoreRequest::Txn(txn), Call::within(REQUEST_TIMEOUT));
-    let span = Span::Key(lock::key(name, lease));
+    let (queue, span) = (node.lock_queues.open(name), Span::Key(lock::key(name, lease)));
     let own = lock::entered(&execute(Op::Get(Get::new(span.clone())).into()).await?);
     let Some(own) = own.filter(|own| own.record.lease == Some(lease)) else { return Ok(()) };
     let delete = Op::Delete(Delete { span, previous: false });
@@ -118,16 +132,23 @@ pub(in crate::http) async fn stop_waiting(node: &StoreApi, name: &[u8], lease: L
         let target = Target::Created(record.created.cast_signed());
         Compare { span: Span::Key(key.clone()), relation: Relation::Equal, target }
     };
-    while let (Place::Behind(rival), _) = place(node, name, lease, &own).await? {
+    while let (Place::Behind(rival), _) = place(node, &queue, lease, &own).await? {
         execute(Txn { compares: vec![exists(&own), exists(&rival)], ..delete.clone().into() }).await?.accepted()?;
     }
     Ok(())
 }
 
 /// Returns the place of the contender `own`, and the version of the store.
-async fn place(node: &StoreApi, name: &[u8], lease: LeaseId, own: &Item) -> Result<(Place, u64), Refusal> {
-    let look = StoreRequest::Txn(lock::look(name, lease, own.record.created));
-    let reply = node.execute(look, Call::within(REQUEST_TIMEOUT)).await?.accepted()?;
+async fn place(node: &StoreApi, queue: &OpenQueue<'_>, lease: LeaseId, own: &Item) -> Result<(Place, u64), Refusal> {
+    if let Some(found) = queue.place(own).await? {
+        return Ok(found);
+    }
+    let name = queue.name;
+    let mut look = lock::look(name, lease, own.record.created);
+    if let Some(Op::Get(before)) = look.success.last_mut() {
+        before.limit = LOOK_LIMIT;
+    }
+    let reply = node.execute(StoreRequest::Txn(look), Call::within(REQUEST_TIMEOUT)).await?.accepted()?;
     let is_rival = |Item { key, record }: &Item| lock::name_of(key) == Some(name) && lock::is_attached(key, record);
     let is_attached = lock::gets(&reply).next().is_some_and(|(own, _)| own.iter().all(is_rival));
     match lock::place(&reply, own.record.created) {
@@ -153,21 +174,6 @@ pub(in crate::http) async fn contenders(
         (version, machine.state().contenders(&name, version))
     };
     node.inspect_whole(list).await
-}
-
-/// Waits until one of `items`, which this node has read, has left the queue.
-async fn until_either_ends(node: &StoreApi, items: [&Item; 2]) -> Result<(), Stopped> {
-    let (keys, mut checked) = (items.map(|item| (item.key.clone(), item.record.created)), None);
-    let has_ended = move |machine: &StoreNode| {
-        let (state, store) = (machine.state(), machine.store());
-        let is_gone = |(key, created): &(Bytes, u64)| {
-            store.record(key).is_none_or(|record| record.created != *created || !state.is_contender(key, record))
-        };
-        // The end of a lease without keys takes no version.
-        let now = (machine.application().version(), store.leases().clock());
-        (checked.replace(now) != checked && keys.iter().any(is_gone)).then_some(())
-    };
-    node.machine.handle.until(has_ended).await
 }
 
 async fn read(node: &StoreApi, get: Get, call: Call) -> Result<Reply, Refusal> {
@@ -222,6 +228,10 @@ async fn take(node: &StoreApi, request: Request<Incoming>, name: &[u8]) -> Resul
             let why = "the lock is held. The lease keeps its place: repeat the request, or DELETE /locks/NAME?lease=";
             let body = json!({ "error": why, "code": "waiting", "behind": contender(&behind) });
             Err(Refusal::with_body(StatusCode::LOCKED, &with_bytes(body, "key", &item.key)))
+        }
+        Acquired::TooManyWaiters => {
+            let why = format!("{}. {KEEPS_PLACE}", too_many_waiters());
+            Err(Refusal::with_code(StatusCode::GATEWAY_TIMEOUT, "too_many_waiters", &why))
         }
         Acquired::LeaseEnded => {
             let why = "the lease does not exist, or has left the queue";

@@ -42,6 +42,7 @@ mod history;
 mod keys;
 mod leases;
 mod listeners;
+mod lock_queues;
 pub(super) mod locks;
 mod member_rows;
 mod members;

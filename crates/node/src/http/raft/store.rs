@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::cost::{MAX_SCANNED_KEYS, collect_scans, has_too_many_keys, is_wide};
 use super::listeners::Listeners;
+use super::lock_queues::LockQueues;
 use super::node::{RaftApi, is_stale};
 use super::outage::{Kind, Outage, Outages};
 use super::{history, switch};
@@ -29,8 +30,6 @@ use crate::net::budget::Budget;
 
 /// How long the response to a rejected write can wait for the exact reason.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(500);
-/// Maximum number of requests that wait for locks at a node. Each costs two lookups per batch of changes.
-const MAX_LOCK_WAITERS: usize = 1000;
 
 /// Returns the error for reading the local store of a node that has never joined a cluster. An empty result would be misleading.
 pub(super) fn no_data_error() -> Refusal {
@@ -43,6 +42,7 @@ pub(in crate::http) struct StoreApi {
     pub(in crate::http) watchers: Watchers,
     pub(in crate::http) outages: Outages,
     pub(super) backups: Transfers,
+    pub(super) lock_queues: LockQueues,
     pub(super) lock_waiters: Semaphore,
     pub(in crate::http) shutdown: CancellationToken,
     wide_requests: Semaphore,
@@ -63,11 +63,12 @@ impl StoreApi {
         tokio::spawn(shutdown.clone().run_until_cancelled_owned(recording));
         let watchers = Watchers::new(node.machine.handle.clone(), published, shutdown);
         Self {
+            lock_queues: LockQueues::start(node.machine.handle.clone()),
             node,
             watchers,
             outages: Outages::default(),
             backups: Transfers::new("application/octet-stream"),
-            lock_waiters: Semaphore::new(MAX_LOCK_WAITERS),
+            lock_waiters: Semaphore::new(Budget::of_process().lock_waiters()),
             shutdown: listeners.shutdown.clone(),
             wide_requests: Semaphore::new(Budget::of_process().wide_requests()),
         }
