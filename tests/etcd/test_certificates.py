@@ -3,7 +3,9 @@
 import contextlib
 import http.client
 import json
+import select
 import shutil
+import socket
 import ssl
 import time
 from pathlib import Path
@@ -225,3 +227,28 @@ def test_import_takes_what_etcdctl_takes():
         assert "1 keys" in copy("--cacert=server.crt")
         issue("server", "ca", SERVER, clock="-2d")
         assert "has expired" in copy("--cacert=ca.crt", 3)
+
+
+def test_burst_of_handshakes_delays_neither_a_connected_client_nor_a_peer():
+    issue("server", "ca", SERVER, kind="rsa:4096")
+    with Node() as node, contextlib.ExitStack() as sockets:
+
+        def prepare(protocol):
+            """Returns a connection, and its ClientHello."""
+            context, hello = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), ssl.MemoryBIO()
+            context.set_alpn_protocols([protocol])
+            with pytest.raises(ssl.SSLWantReadError):
+                context.wrap_bio(ssl.MemoryBIO(), hello, server_hostname="127.0.0.1").do_handshake()
+            return sockets.enter_context(socket.create_connection(node.addr.split(":"), TIMEOUT)), hello.read()
+
+        clients = [prepare("http/1.1") for _ in range(400)]
+        peer, peer_hello = prepare("netbelt-node/n2")
+        connected = node.client(issue("user", "ca", "extendedKeyUsage=clientAuth"))
+        connected.put(b"a")
+        for link, hello in clients:
+            link.sendall(hello)
+        peer.sendall(peer_hello)
+        connected.put(b"a")
+        assert peer.recv(1) == b"\x16"
+        assert len(select.select([link for link, _ in clients], [], [], 0)[0]) < 300
+        assert all(link.recv(1) == b"\x16" for link, _ in clients), "no client has to finish before the next one is served"
