@@ -195,35 +195,36 @@ class SmallNode(Cluster):
         return ["prlimit", f"--data={400 << 20}", *super().command(name)]
 
 
+def start_call(client, path, **request):
+    return client.method(client.channel.unary_unary, path).future(request, **client.options)
+
+
 def test_waiters_beyond_the_limit_get_the_reason_and_the_others_their_locks():
     with SmallNode(size=1) as node:
-        clients = [Grpc(node.addr) for _ in range(10)]
-        first = clients[0]
-        holder, leases = first.grant(), [first.grant() for _ in range(113)]
-        waiters = []
-        for number, client in enumerate(clients):
-            path, name = ["lock/lock", "election/campaign"][number % 2], b"%d" % number
+        client, leases, waiters = Grpc(node.addr), range(1, 114), []
+        holder, extra = client.grant(), client.grant()
+        for grant in [start_call(client, "lease/grant", ID=lease, TTL=600) for lease in leases]:
+            grant.result()
+        for number, path in enumerate(["lock/lock", "election/campaign"] * 5):
+            connection, name = Grpc(node.addr), b"%d" % number
             client.ok(path, name=name, lease=holder)
-            call = client.method(client.channel.unary_unary, path)
-            waiters += [call.future({"name": name, "lease": lease}, **client.options) for lease in leases]
+            waiters += [start_call(connection, path, name=name, lease=lease) for lease in leases]
         until(lambda: sum(waiter.done() for waiter in waiters) >= 10)
-        assert [waiter.code().value[0] for waiter in waiters if waiter.done()] == [8] * 10
+        assert [waiter.code().name for waiter in waiters if waiter.done()] == ["RESOURCE_EXHAUSTED"] * 10
         waiters = [waiter for waiter in waiters if not waiter.done()]
-        extra = first.grant()
         for path in "lock/lock", "election/campaign":
-            code, message = error(first.call(path, {"name": b"0", "lease": extra}))
-            assert code == 8 and "wait for locks: this node allows 1120" in message
-            until(lambda: len(first.items()) == 1130)
+            assert "wait for locks: this node allows 1120" in client.call(path, {"name": b"0", "lease": extra})["message"]
+            until(lambda: client.ok("kv/range", key=b"0", range_end=b":", count_only=True)["count"] == "1130")
         own = Gateway(node.addr).connect()
         own.request("POST", "/locks/0", json.dumps({"lease": f"{int(extra):016x}"}))
         assert json.load(own.getresponse())["code"] == "too_many_waiters"
-        first.ok("lock/lock", name=b"free", lease=extra)
-        first.ok("lease/revoke", ID=holder)
-        until(lambda: sum(waiter.done() for waiter in waiters) == 10)
-        assert all(waiter.exception() is None for waiter in waiters if waiter.done())
-        for lease in leases:
-            first.ok("lease/revoke", ID=lease)
-        assert all(not waiter.exception() or waiter.details() == "mutex: session is expired" for waiter in waiters)
+        client.ok("lock/lock", name=b"free", lease=extra)
+        client.ok("lease/revoke", ID=holder)
+        until(lambda: sum(waiter.done() for waiter in waiters) >= 10)
+        assert [waiter.code().name for waiter in waiters if waiter.done()] == ["OK"] * 10
+        for revoke in [start_call(client, "lease/revoke", ID=lease) for lease in leases]:
+            revoke.result()
+        assert {waiter.details() for waiter in waiters if waiter.exception()} <= {"mutex: session is expired"}
 
 
 def test_lock_without_a_lease_gets_one(client):

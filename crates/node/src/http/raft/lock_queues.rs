@@ -11,22 +11,26 @@ use netbelt_protocols::kv::record::{Item, Record};
 use netbelt_protocols::kv::state::State;
 use netbelt_protocols::kv::{KeyValue, StoreNode};
 use netbelt_protocols::replicated::Application;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
 
 use crate::net::driver::{Handle, Stopped};
 
 /// A few milliseconds of work. After more steps, all waiters look again.
 const MAX_SCANNED_STEPS: usize = 65_536;
+/// The end of one lease can wake all waiters. Only this many look at once, so that their reads neither time out nor keep others out.
+const MAX_WOKEN: usize = 256;
 
 pub(super) struct LockQueues {
     machine: Handle<StoreNode>,
     table: Arc<Mutex<Table>>,
+    turns: Semaphore,
 }
 
 impl LockQueues {
     /// Follows `machine` until its driver stops.
     pub(super) fn start(machine: Handle<StoreNode>) -> Self {
-        let queues = Self { machine: machine.clone(), table: Arc::default() };
+        let queues = Self { machine: machine.clone(), table: Arc::default(), turns: Semaphore::new(MAX_WOKEN) };
         let table = Arc::clone(&queues.table);
         let follow = move |machine: &StoreNode| {
             locked(&table).follow(machine.application());
@@ -63,14 +67,14 @@ impl OpenQueue<'_> {
         self.queues.with_table(move |table, store| Some((table.place(store, &own)?, store.version()))).await
     }
 
-    /// Waits until one of `items`, which this node has read, may have left the queue.
-    pub(super) async fn until_either_leaves(&self, items: [&Item; 2]) -> Result<(), Stopped> {
+    /// Waits until one of `items`, which this node has read, may have left the queue. Returns the turn to look again.
+    pub(super) async fn until_either_leaves(&self, items: [&Item; 2]) -> Result<SemaphorePermit<'_>, Stopped> {
         let contenders = items.map(Contender::of);
         let watch = move |table: &mut Table, store: &KeyValue| contenders.map(|one| table.watch(store, &one));
         if let [Some(first), Some(second)] = self.queues.with_table(watch).await? {
             first.run_until_cancelled(second.cancelled()).await;
         }
-        Ok(())
+        Ok(self.queues.turns.acquire().await.expect("the semaphore is never closed"))
     }
 }
 

@@ -91,8 +91,10 @@ pub(in crate::http) async fn acquire(
     }
     let waited = async {
         let mut slot = None;
+        let mut turn = None;
         loop {
             let (place, version) = place(node, &queue, lease, &item).await?;
+            drop(turn.take());
             let behind = match place {
                 Place::Holds => return Ok(Acquired::Held { item, version }),
                 Place::Lost => return Ok(Acquired::LeaseEnded),
@@ -109,7 +111,7 @@ pub(in crate::http) async fn acquire(
                 biased;
                 () = node.shutdown.cancelled() => return Err(Stopped.into()),
                 outage = node.outages.next(Kind::Starting) => return Err(Refusal::unavailable(&outage.why)),
-                ended = queue.until_either_leaves([&behind, &item]) => ended?,
+                woken = queue.until_either_leaves([&behind, &item]) => turn = Some(woken?),
                 () = or_never(end.map(sleep_until)) => return Ok(Acquired::Waiting { item, behind }),
             }
         }
