@@ -51,6 +51,8 @@ pub struct Config {
     pub retained_bytes: usize,
     /// Memory limit for the log. Above the limit, the node removes applied entries from memory without waiting for a snapshot. It keeps the
     /// entries that a reachable follower still needs. A follower that needs a removed entry receives a snapshot.
+    ///
+    /// For an absent member, a node of a store or a service may exceed the limit, up to half the size of its state.
     pub memory_bytes: usize,
     /// Maximum number of entries that are applied in one step.
     pub apply_batch: u64,

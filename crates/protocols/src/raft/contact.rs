@@ -81,10 +81,13 @@ impl Raft {
         match observation {
             Observation::Report(peer, report) => self.on_report(now, peer, report),
             Observation::Pulse(peer) | Observation::Receiving(peer) => self.on_contact(now, peer, out),
-            Observation::Refused(peer) => self.on_peer_gone(peer, out),
+            Observation::Refused(peer) => {
+                self.note_absence(peer);
+                self.on_peer_gone(peer, out);
+            }
             Observation::Late(late) => self.on_late(now, late, out),
             Observation::Connected(peer) => self.resend_read_index_requests(peer, out),
-            Observation::RoundTrip(..) => {}
+            Observation::RoundTrip(peer, _) => self.on_round_trip(now, peer, out),
         }
     }
 

@@ -24,6 +24,7 @@
 //! - the leader writes to its disk in parallel with its followers (thesis §10.2.1)
 //! - learners, which become voters when they have caught up (thesis §4.2.1)
 //! - timeouts that follow the network ([`contact`](self)) and the disk ([`timeouts`](self))
+//! - the log is kept for an absent member ([`absence`](self))
 //! - a leader without progress gives way ([`resignation`](self))
 //!
 //! Client sessions (thesis §6.3) are implemented by the application, in [`kv`](crate::kv).
@@ -38,6 +39,7 @@ use crate::mutant;
 use crate::node_id::NodeId;
 use crate::protocol::{Audience, Effects, Input, Observation, Protocol, Report, Time};
 
+mod absence;
 mod commit;
 mod config;
 pub mod configuration;

@@ -14,7 +14,7 @@ use super::message::{AppendOutcome, Body, Event, InstallSnapshot, Message, Round
 use super::progress::{Flow, Install};
 use super::record::{Checkpoint, Record};
 use super::replication::split_by_size;
-use super::state::{PendingSnapshot, Raft, Source};
+use super::state::{LogMemory, PendingSnapshot, Raft, Source};
 use super::types::{Index, Position, Term};
 use crate::mutant;
 use crate::node_id::NodeId;
@@ -96,11 +96,13 @@ impl Raft {
         let obsolete = if retains { self.limit_to_followers(self.last_obsolete) } else { self.last_obsolete };
         let through = self.limit_to_installs(obsolete);
         let (base, batch) = (self.log.base().index, self.config.apply_batch.min(COMPACT_BATCH));
-        let part = through.min(Index(base.0 + batch));
+        let end_of_batch = Index(base.0 + batch);
+        let part = through.min(end_of_batch);
+        let part = if retains { self.limit_to_absent(part) } else { part };
         if part > base {
             self.log.compact(part);
         }
-        if part < through {
+        if part == end_of_batch && part < through {
             let pause = COMPACT_PAUSE_PER_ENTRY * batch as u32;
             out.set_timer(Timer::Compact, pause..=pause);
         }
@@ -110,13 +112,15 @@ impl Raft {
     /// entries, because they stay on disk until the next snapshot.
     pub(super) fn trim(&mut self, out: &mut Effects<Self>) {
         let (mut bytes, mut memory) = (self.log.bytes(), self.log.memory());
-        let (max_bytes, usual) = (self.config.memory_bytes, self.log_memory.usual);
-        let misses_follower = self.progress().is_some_and(|all| all.values().any(|progress| !progress.reachable));
-        let kept = if misses_follower { u64::MAX } else { self.log_memory.spare_entries };
+        let max_bytes = self.config.memory_bytes;
+        let stored_by_absent = self.stored_by_absent();
+        let kept = if stored_by_absent.is_some() { u64::MAX } else { self.log_memory.spare_entries };
         let surplus = Index(self.last_applied.0.saturating_sub(kept));
-        let spare_bytes = self.log_memory.spare_bytes;
-        let is_excess =
-            |bytes, memory, base| bytes > max_bytes || memory > usual || base < surplus && bytes > spare_bytes;
+        let LogMemory { usual, absent, spare_bytes, .. } = self.log_memory;
+        let is_excess = |bytes, memory, base| {
+            let is_awaited = memory <= absent && stored_by_absent.is_some_and(|stored| base >= stored);
+            !is_awaited && (bytes > max_bytes || memory > usual || base < surplus && bytes > spare_bytes)
+        };
         if !is_excess(bytes, memory, self.log.base().index) {
             return;
         }
@@ -156,6 +160,19 @@ impl Raft {
         let followers = self.progress().into_iter().flat_map(BTreeMap::values);
         let catching_up = followers.filter(|known| known.reachable && !matches!(known.flow, Flow::Snapshot(_)));
         catching_up.map(|progress| progress.match_index).fold(through, Index::min)
+    }
+
+    /// Limits `through`, the last index to compact, so that the entries that absent members need stay as far as they fit.
+    fn limit_to_absent(&self, through: Index) -> Index {
+        let Some(stored) = self.stored_by_absent() else { return through };
+        let (mut base, mut memory) = (self.log.base().index, self.log.memory());
+        while base < through
+            && (base < stored || memory > self.log_memory.absent)
+            && let Some(entry) = self.log.get(base.next())
+        {
+            (base, memory) = (base.next(), memory - entry.size() - ENTRY_MEMORY);
+        }
+        base
     }
 
     /// Limits `through`, the last index to compact. A follower that is receiving a snapshot will need all entries after that snapshot.

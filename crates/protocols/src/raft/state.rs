@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
+use super::absence::Presence;
 use super::config::{Config, ConfigError};
 use super::log::Log;
 use super::message::{Body, Message, RoleName, Ticket, Timer};
@@ -44,6 +45,8 @@ pub struct Raft {
     pub(super) timeouts: AdaptiveTimeouts,
     pub(super) patience: Patience<NodeId>,
     pub(super) pace: Pace,
+    /// Empty if the driver measures no round trips.
+    pub(super) presence: BTreeMap<NodeId, Presence>,
     pub(crate) log_memory: LogMemory,
     pub(super) counters: Counters,
 }
@@ -55,7 +58,9 @@ pub(crate) struct LogMemory {
     pub(crate) usual: usize,
     /// Above this, they are freed in any case, and snapshot transfers start again.
     pub(crate) most: usize,
-    /// Above both of these, entries are freed as above `usual`, except at a leader that misses a follower.
+    /// Up to this, the entries that an absent member needs outlast snapshots and [`Config::memory_bytes`]. At most `usual`.
+    pub(crate) absent: usize,
+    /// Above both of these, entries are freed as above `usual`, unless a member is absent.
     pub(crate) spare_entries: u64,
     pub(crate) spare_bytes: usize,
 }
@@ -132,7 +137,14 @@ impl Raft {
             pending_reads: Vec::new(),
             next_read_request_id,
             timeouts: AdaptiveTimeouts::default(),
-            log_memory: LogMemory { usual: usize::MAX, most: usize::MAX, spare_entries: u64::MAX, spare_bytes: 0 },
+            presence: BTreeMap::new(),
+            log_memory: LogMemory {
+                usual: usize::MAX,
+                most: usize::MAX,
+                absent: 0,
+                spare_entries: u64::MAX,
+                spare_bytes: 0,
+            },
             counters,
         })
     }

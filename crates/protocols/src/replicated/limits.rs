@@ -11,6 +11,8 @@ const MIN_LOG_MEMORY: u64 = 8 << 20;
 const SPARE_ENTRIES: u64 = 5000;
 /// A large state takes long to send, so those entries may also take this fraction of its size.
 const SPARE_DIVISOR: u64 = 64;
+/// An absent member may miss this fraction of the state. After more entries, it would write a snapshot of its own anyway.
+const ABSENT_DIVISOR: u64 = 2;
 
 impl<A: Application> Replicated<A> {
     /// Returns true if the state has room for `write`, which must then be the next proposal.
@@ -38,6 +40,7 @@ impl<A: Application> Replicated<A> {
         let usual = state.max(MIN_LOG_MEMORY).min(self.limits.log / 4);
         let size = |bytes| usize::try_from(bytes).unwrap_or(usize::MAX);
         (self.raft.log_memory.usual, self.raft.log_memory.most) = (size(usual), size(self.limits.log));
+        self.raft.log_memory.absent = size(usual.min(state / ABSENT_DIVISOR));
         self.raft.log_memory.spare_entries = SPARE_ENTRIES;
         self.raft.log_memory.spare_bytes = size(state / SPARE_DIVISOR).max(self.raft.config().retained_bytes);
     }

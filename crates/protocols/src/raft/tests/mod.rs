@@ -2,6 +2,7 @@
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "each helper picks one kind of effect out of many")]
 
+mod absence;
 mod applying;
 mod configuration;
 mod contact;

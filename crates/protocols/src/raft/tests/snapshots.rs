@@ -11,7 +11,7 @@ fn follower_with_applied(through: u64) -> TestNode {
 }
 
 impl TestNode {
-    fn snapshot(&mut self) -> Vec<Record> {
+    pub(super) fn snapshot(&mut self) -> Vec<Record> {
         let mut records = self.step(Input::Requested(Command::BeginSnapshot)).persisted;
         records.extend(self.step(Input::Requested(Command::SnapshotChunk(Bytes::from_static(b"all")))).persisted);
         records.extend(self.step(Input::Requested(Command::EndSnapshot)).persisted);
@@ -43,7 +43,7 @@ impl StepEffects {
         self.sent.iter().filter_map(number).collect()
     }
 
-    fn chunks_wanted(&self) -> Vec<u64> {
+    pub(super) fn chunks_wanted(&self) -> Vec<u64> {
         let wanted = |event: &Event| if let Event::ChunkWanted { number, .. } = event { Some(*number) } else { None };
         self.events.iter().filter_map(wanted).collect()
     }

@@ -1,6 +1,7 @@
 //! Tests of the node, with the key-value store as its state.
 
 mod duties;
+mod limits;
 mod resending;
 
 use std::time::Duration;
