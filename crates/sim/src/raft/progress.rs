@@ -6,6 +6,7 @@
 //! | writes of up to 1 MB within the capacity, and reads | each succeeds in time, and the term stays |
 //! | a member joins or returns, amid the requests | it catches up in 1.5 times the link's time plus 5 s, and gets each byte about once |
 //! | the leader crashes | another node soon leads and serves |
+//! | all nodes write a snapshot, the leader changes again, and the crashed node returns | it catches up from the log |
 
 use std::fmt;
 use std::time::Duration;
@@ -37,6 +38,10 @@ const SIZES: [usize; 5] = [100, 100, 10_000, 250_000, LARGEST];
 const FIRST_WRITES: usize = 5;
 /// The writer uses a quarter of the bandwidth, but at most this many bytes per second.
 const MAX_WRITE_RATE: u32 = 500_000;
+/// The log that a snapshot leaves in memory.
+const RETAINED_BYTES: usize = 64 << 10;
+/// The time for a step that has no tighter limit.
+const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Copy, Debug, Default, Serialize)]
@@ -146,7 +151,7 @@ fn spawn(founders: Vec<NodeId>) -> Spawn<StoreNode> {
         // The log is short, so that a member needs a snapshot, and the leader compacts during the transfer.
         let config = raft::Config {
             batch_delay: Duration::from_millis(1),
-            retained_bytes: 64 << 10,
+            retained_bytes: RETAINED_BYTES,
             ..raft::Config::new(id, boot_nonce, members)
         };
         StoreNode::recover(config, 2 << 20, records).expect("a node can read its own records")
@@ -202,7 +207,15 @@ impl Progress {
             );
         }
         self.catch_up(leader, member)?;
-        if plan.has(Kind::Crash) && plan.nodes >= 2 { self.fail_over(leader) } else { Ok(Duration::ZERO) }
+        if !plan.has(Kind::Crash) || plan.nodes < 2 {
+            return Ok(Duration::ZERO);
+        }
+        self.stop_clients()?;
+        let written = self.written_bytes;
+        let took = self.fail_over(leader)?;
+        self.run_until(|run| Ok(run.written_bytes > written + 2 * RETAINED_BYTES))?;
+        self.return_without_snapshot(leader)?;
+        Ok(took)
     }
 
     fn catch_up(&mut self, leader: NodeId, member: NodeId) -> Result<(), String> {
@@ -240,9 +253,12 @@ impl Progress {
         Ok(())
     }
 
-    fn fail_over(&mut self, leader: NodeId) -> Result<Duration, String> {
+    fn stop_clients(&mut self) -> Result<(), String> {
         self.servers.clear();
-        self.run_until(|run| Ok(run.writer.pending.is_none() && run.reader.pending.is_none()))?;
+        self.run_until(|run| Ok(run.writer.pending.is_none() && run.reader.pending.is_none()))
+    }
+
+    fn fail_over(&mut self, leader: NodeId) -> Result<Duration, String> {
         self.term = None;
         // The new leader may need a follower that still lacks the last write, before it can commit.
         let commit = self.node(leader).raft().commit_index();
@@ -255,6 +271,37 @@ impl Progress {
         self.servers = self.leader().map(|raft| raft.config().id).into_iter().collect();
         self.run_until(|run| Ok(run.figures.writes > writes))?;
         Ok(took)
+    }
+
+    /// Restarts `member`, which has missed a small part of the state, after snapshots and a change of the leader.
+    fn return_without_snapshot(&mut self, member: NodeId) -> Result<(), String> {
+        self.stop_clients()?;
+        let is_settled = |run: &Self| {
+            let last = run.leader().map(|leader| leader.log().last().index);
+            run.world
+                .machines()
+                .all(|node| Some(node.raft().last_applied()) == last && !node.raft().is_taking_snapshot())
+        };
+        self.wait_for("the nodes have not settled", PATIENCE, is_settled)?;
+        let leader = self.leader().expect("a node leads").config().id;
+        let running: Vec<_> = self.world.machines().map(|node| node.raft().config().id).collect();
+        for node in &running {
+            self.request_within(*node, Ask::Snapshot, PATIENCE);
+        }
+        self.wait_for("no snapshots", PATIENCE, |run| {
+            run.world.machines().all(|node| node.raft().snapshot().index == node.raft().last_applied())
+        })?;
+        let successor = running.into_iter().find(|node| *node != leader);
+        self.request_within(leader, Ask::Administer(Administration::Transfer(successor)), PATIENCE);
+        self.wait_for("no transfer", PATIENCE, |run| run.leader().is_some_and(|raft| raft.config().id != leader))?;
+
+        self.world.restart(member);
+        let gets_snapshot = |run: &Self| run.world.machines().any(|node| node.sent_snapshot(member).is_some());
+        self.wait_for("the crashed node has not caught up", PATIENCE, |run| is_settled(run) || gets_snapshot(run))?;
+        if gets_snapshot(self) {
+            return Err(format!("progress: {member} gets a snapshot after a short absence"));
+        }
+        Ok(())
     }
 
     /// Allows for split votes.
@@ -323,9 +370,13 @@ impl Progress {
 
     /// The timeout allows for a large write that is forwarded, and then waits behind another one.
     fn request(&mut self, node: NodeId, ask: Ask<KeyValue>) -> RequestId {
-        self.last_request += 1;
         let transmission = self.settings.network.transmission_time(LARGEST);
-        let (id, timeout) = (RequestId(self.last_request), 3 * transmission + 4 * self.settings.exchange() + PAUSE);
+        self.request_within(node, ask, 3 * transmission + 4 * self.settings.exchange() + PAUSE)
+    }
+
+    fn request_within(&mut self, node: NodeId, ask: Ask<KeyValue>, timeout: Duration) -> RequestId {
+        self.last_request += 1;
+        let id = RequestId(self.last_request);
         self.world.request(node, Command { id, ask, timeout });
         id
     }
