@@ -1,5 +1,7 @@
 //! How much memory a replicated node may use. The sizes include the overhead of each entry, which is most of the cost of small ones.
 
+use std::time::Duration;
+
 use crate::defaults::{CHUNK_BYTES, MAX_UNCOMMITTED_BYTES};
 use crate::host::MAX_BATCH_BYTES;
 
@@ -17,11 +19,34 @@ pub struct Limits {
     pub log: u64,
     /// The changes that are kept for watchers.
     pub history: u64,
+    /// Lets a leader raise the limit of the history above `history`.
+    pub history_room: Option<HistoryRoom>,
+}
+
+/// The room that all members have for a longer history, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HistoryRoom {
+    /// The time that the history should cover.
+    pub window: Duration,
+    /// The highest limit of the history.
+    pub most: u64,
+    /// The memory for the data and the history together.
+    pub total: u64,
+    /// The spare disk space.
+    pub disk: u64,
+    /// False if the room of a member is unknown. The limit then does not rise.
+    pub knows_all_members: bool,
 }
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { data: u64::MAX, uncommitted: MAX_UNCOMMITTED_BYTES, log: u64::MAX, history: MAX_HISTORY_BYTES }
+        Self {
+            data: u64::MAX,
+            uncommitted: MAX_UNCOMMITTED_BYTES,
+            log: u64::MAX,
+            history: MAX_HISTORY_BYTES,
+            history_room: None,
+        }
     }
 }
 

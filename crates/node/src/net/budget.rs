@@ -32,6 +32,11 @@ impl Budget {
         Self(memory.saturating_sub(BASE).max(memory / 4))
     }
 
+    /// Returns the budget of a node whose default limit is `data`.
+    pub(crate) const fn for_data(data: u64) -> Self {
+        Self(data.saturating_mul(4))
+    }
+
     /// Returns true if large values can fill a good part of the memory on their way, so that saving memory matters more than speed.
     pub(crate) const fn is_small(self) -> bool {
         self.0 < 4 << 30
@@ -59,6 +64,7 @@ impl Budget {
             uncommitted: MAX_UNCOMMITTED_BYTES.min(MIN_RECENT.max(self.0 / 16)),
             log: self.0 / 4,
             history: MAX_HISTORY.min(self.0 / 16).min(MIN_RECENT.max(data / 4)),
+            history_room: None,
         }
     }
 

@@ -125,6 +125,8 @@ pub struct Changes {
     /// The memory of the steps from the floor on, and that of the others.
     memory: u64,
     trimmed_memory: u64,
+    /// The memory of all steps that were ever added.
+    added_memory: u64,
     /// The history has the changes after this version. The floor follows it step by step.
     base_version: u64,
     /// No step after this version is freed.
@@ -156,6 +158,7 @@ impl Changes {
             end: 1,
             memory: 0,
             trimmed_memory: 0,
+            added_memory: 0,
             base_version: version,
             kept_version: version,
             latest: version,
@@ -194,6 +197,7 @@ impl Changes {
         let size = |record: &Option<Record>| record.as_ref().map_or(0, |record| record.current.value.len());
         let memory = (STEP_MEMORY + key.len() + size(&record) + size(&previous)) as u64;
         (self.end, self.latest, self.memory) = (self.end + 1, version, self.memory + memory);
+        self.added_memory += memory;
         Arc::make_mut(&mut self.parts[part]).steps.push(Head { version, key, earlier, memory }, record, previous);
     }
 
@@ -315,6 +319,10 @@ impl Changes {
     #[doc(hidden)]
     pub const fn memory(&self) -> u64 {
         self.memory
+    }
+
+    pub(super) const fn added_memory(&self) -> u64 {
+        self.added_memory
     }
 
     /// Like [`Self::base_version`], with the trimmed steps that this node still has.

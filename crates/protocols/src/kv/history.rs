@@ -60,9 +60,10 @@ impl Store {
     }
 
     /// Returns true if trimmed steps must be freed in spite of the holds. They may take what the data and the history leave free of their
-    /// limits, and the history's limit once more.
+    /// limits, and the history's limit once more. The growth of that limit does not count, because it comes from the data's share.
     fn is_overfull(&self) -> bool {
         let (trimmed, history_limit) = (self.changes.trimmed_memory(), self.history_limit.unwrap_or(0));
+        let history_limit = self.base_history_limit.map_or(history_limit, |base| base.min(history_limit));
         let is_within = |data_limit: u64| {
             trimmed <= history_limit
                 || self.memory() + self.changes.memory() + trimmed
@@ -111,5 +112,6 @@ impl Store {
     pub(super) fn succeed(&mut self, old: &Self) {
         old.history_limit.inspect(|limit| self.keep_history(*limit));
         (self.holds, self.data_limit) = (old.holds.clone(), old.data_limit);
+        self.base_history_limit = old.base_history_limit;
     }
 }

@@ -7,6 +7,7 @@ use super::bugs;
 use super::command::EncodedRequest;
 use super::entry::Entry;
 use super::leases::{MAX_TICK, MIN_TICK_INTERVAL, TICK_INTERVAL};
+use super::retention::Retention;
 use super::state::State;
 use crate::mutant;
 use crate::protocol::Time;
@@ -24,6 +25,7 @@ pub(super) struct LeaseClock {
     is_tick_in_flight: bool,
     /// The limit of the history that this leader has proposed.
     proposed_limit: Option<u64>,
+    pub(super) retention: Retention,
 }
 
 impl LeaseClock {
@@ -39,6 +41,8 @@ impl LeaseClock {
                 self.ticked_at = now;
             }
         }
+        let current = self.proposed_limit.or(store.history_limit());
+        let limit = self.retention.limit(now, store, current.unwrap_or(0), limits);
         if !leads {
             (self.is_tick_in_flight, self.proposed_limit) = (false, None);
             if mutant!("lease_tick_forwarded") && was_leading {
@@ -49,9 +53,9 @@ impl LeaseClock {
         if mutant!("lease_renewed_by_election") && !was_leading {
             agenda.writes.extend(state.renewal_of_all_leases());
         }
-        if self.proposed_limit.or(store.history_limit()) != Some(limits.history) {
-            self.proposed_limit = Some(limits.history);
-            agenda.writes.push(Entry::limit_history(limits.history));
+        if current != Some(limit) {
+            self.proposed_limit = Some(limit);
+            agenda.writes.push(Entry::limit_history(limit));
         }
         let until_expiry = store.staging.open().map(|staged| staged.end.saturating_sub(self.clock));
         // The clock stands still while a large entry delays the responses to keep-alives.

@@ -8,6 +8,7 @@ use super::entry::Entry;
 use super::lease_clock::LeaseClock;
 use super::request::{Read, Rejection, Reply, Request};
 use super::restore::Restorer;
+use super::retention::Retention;
 use super::state::State;
 use super::store::{SLICE, Store};
 use super::upgrade::{self, Upgrade};
@@ -171,6 +172,7 @@ impl Application for KeyValue {
         self.state.keep_history(limits.history);
         // The limit of the log follows this node's memory, which a given limit of the data can exceed.
         self.state.allow_holds(limits.data.min(limits.log.saturating_mul(2)));
+        self.state.store.base_history_limit = limits.history_room.map(|_| limits.history);
     }
 
     fn snapshot_bytes(&self) -> u64 {
@@ -207,6 +209,7 @@ impl Application for KeyValue {
 
     fn restore(&mut self, state: State) {
         self.state.replace(state);
+        self.lease_clock.retention = Retention::default();
     }
 }
 

@@ -5,7 +5,8 @@
 //! - [`forgotten`]: the names of clients whose sessions were evicted.
 //! - [`view`]: a point-in-time view of the state while writes continue. [`snapshot`] encodes a view, and [`restore`] decodes it.
 //! - [`changes`]: the history, for watchers and for reads of the `past`. `history` trims it, `holds` delay the freeing of its steps, and
-//!   `deletions` lets a quiet watch resume below its floor. `search` finds the versions that a lagging watch must read.
+//!   `deletions` lets a quiet watch resume below its floor. `retention` chooses its limit. `search` finds the versions that a lagging
+//!   watch must read.
 //! - `request`, `txn`, `leases`: what data format 3 adds. `entry` and `codec` encode it, `execute` applies it, and `results` answers it.
 //! - `slices`, `job`: apply a large entry in parts.
 //! - `staging`, `parts`, `commit`, `follow`: a restore or an import through the log, in data format 4. `seed` starts a cluster so.
@@ -51,6 +52,7 @@ mod rejection;
 pub mod request;
 pub mod restore;
 mod results;
+mod retention;
 #[doc(hidden)]
 pub mod room;
 mod search;

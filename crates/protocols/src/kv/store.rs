@@ -37,6 +37,8 @@ pub struct Store {
     pub(super) data_limit: Option<u64>,
     /// The memory for the history. `None` in replica-node, which has no history.
     pub(super) history_limit: Option<u64>,
+    /// This node's limit of the history before any growth. `None` if the limit is fixed.
+    pub(super) base_history_limit: Option<u64>,
     /// `None` until the store has switched to data format 3.
     pub(super) switch: Option<Switch>,
     pub(super) leases: Leases,

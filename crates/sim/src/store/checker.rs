@@ -17,6 +17,9 @@ use super::journal::{Journal, Question, Return, Seen, Sight};
 use super::model::Model;
 use super::timing::{LeaseChecker, Timing};
 
+/// The limits of the history that a node can have. None grows into another.
+pub(super) const HISTORY_LIMITS: [u64; 3] = [500, 3000, 10_000];
+
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Figures {
     pub committed: usize,
@@ -27,17 +30,29 @@ pub struct Figures {
     pub locks_taken: usize,
     pub fenced_writes: usize,
     pub changes_watched: usize,
+    /// Logged limits of the history that exceed the base of their leader.
+    pub grown_limits: usize,
 }
 
-crate::add_by_field!(Figures: committed, answered, repeated, leases_expired, locks_taken, fenced_writes, changes_watched);
+crate::add_by_field!(Figures: committed, answered, repeated, leases_expired, locks_taken, fenced_writes, changes_watched, grown_limits);
 
 impl fmt::Display for Figures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { committed, answered, repeated, leases_expired, locks_taken, fenced_writes, changes_watched } = self;
+        let Self {
+            committed,
+            answered,
+            repeated,
+            leases_expired,
+            locks_taken,
+            fenced_writes,
+            changes_watched,
+            grown_limits,
+        } = self;
         write!(
             f,
             "{committed} entries committed, {answered} requests answered, {repeated} writes repeated, {leases_expired} leases \
-             expired, {locks_taken} locks taken, {fenced_writes} fenced writes, {changes_watched} changes watched"
+             expired, {locks_taken} locks taken, {fenced_writes} fenced writes, {changes_watched} changes watched, \
+             {grown_limits} grown limits of the history"
         )
     }
 }
@@ -54,10 +69,13 @@ pub(super) fn check(journal: &Journal, timing: &Timing) -> Result<Figures, Strin
     by_index.sort_by_key(|answer| std::cmp::Reverse(answer.sight.applied));
     let (mut model, mut leases) = (Model::default(), LeaseChecker::new(timing, log));
     let mut entries = vec![Entries::new(); calls.len()];
+    let mut grown_limits = 0;
     // Before the first entry, which is a no-op, the state is the same as after it.
     for (index, logged) in (1..).zip(log) {
         if let Payload::Command(bytes) = &logged.entry.payload {
             let entry = Entry::decode(bytes.clone()).map_err(|error| format!("entry {index} is {error}"))?;
+            grown_limits +=
+                usize::from(matches!(entry, Entry::LimitHistory(limit) if !HISTORY_LIMITS.contains(&limit)));
             let call = writes.get(&Entry::without_tag(bytes.clone())).copied();
             if let (Some(response), Some(call)) = (model.apply(index, &entry), call) {
                 entries[call].push((index, response));
@@ -85,6 +103,7 @@ pub(super) fn check(journal: &Journal, timing: &Timing) -> Result<Figures, Strin
         locks_taken: returns.iter().filter(|answer| answer.holder.is_some()).count(),
         fenced_writes: check_counter(&model)?,
         changes_watched: returns.iter().map(watched).sum(),
+        grown_limits,
     })
 }
 

@@ -9,7 +9,7 @@
 //! | no late lease | it ends within its time plus two elections. Among other faults, only the time with a working leader counts |
 //! | locks | two contenders never rely on the lock at once, the oldest gets it, and no fenced increment is lost |
 //! | followers apply at once | while the run is calm |
-//! | liveness | after the faults end, all leases expire, and all nodes reach the same state |
+//! | liveness | after the faults end, all leases expire, a grown history shrinks, and all nodes reach the same state |
 //!
 //! Without links, half of the runs start calm, with one crash of the leader as their only fault. The others switch to data format 3 amid the faults.
 
@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use netbelt_protocols::kv::StoreNode;
 use netbelt_protocols::kv::request::Request;
-use netbelt_protocols::memory::Limits;
+use netbelt_protocols::memory::{HistoryRoom, Limits};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::Time;
 use netbelt_protocols::raft::progress::Window;
@@ -29,7 +29,7 @@ use netbelt_protocols::replicated::{self, Administration, Ask, RequestId};
 use rand_chacha::ChaCha8Rng;
 
 pub use super::checker::Figures;
-use super::checker::check;
+use super::checker::{HISTORY_LIMITS, check};
 use super::clients::Client;
 use super::journal::Journal;
 use super::node::{Command, EXACT, Fact, Node};
@@ -45,6 +45,8 @@ const TRANSFER: Kind = Kind::Own("transfer");
 const CALM: Duration = Duration::from_secs(3);
 const OPERATOR_INTERVAL: Duration = Duration::from_millis(50);
 const SNAPSHOT_EVERY: u64 = 8000;
+/// The time that a growing history should cover.
+const HISTORY_WINDOW: Duration = Duration::from_secs(1);
 
 pub struct Cluster {
     /// Has the rates of the calm start.
@@ -55,6 +57,7 @@ pub struct Cluster {
     transfers: u32,
     check_quorum: bool,
     history_limits: BTreeMap<NodeId, u64>,
+    has_growing_history: bool,
     switch_at: Time,
     crash_at: Option<Time>,
     operator_at: Time,
@@ -73,9 +76,10 @@ impl fmt::Display for Cluster {
         let Self { switch_at, timing: Timing { speeds, calm_until, .. }, .. } = self;
         let (speeds, limits, transfers) = (speeds.values(), self.history_limits.values(), percent(self.transfers));
         let check_quorum = if self.check_quorum { "on" } else { "off" };
+        let growing = if self.has_growing_history { "growing " } else { "" };
         write!(
             f,
-            "check-quorum {check_quorum}, histories of {limits:?} bytes, clocks at {speeds:?} ms/s, switch at {switch_at:?}, calm \
+            "check-quorum {check_quorum}, {growing}histories of {limits:?} bytes, clocks at {speeds:?} ms/s, switch at {switch_at:?}, calm \
              until {calm_until:?}, transfers {transfers:.1} % every {OPERATOR_INTERVAL:?}"
         )?;
         self.storm.iter().try_for_each(|faults| write!(f, ", {faults}"))
@@ -110,7 +114,8 @@ impl Scenario for Cluster {
             storm: Some(storm),
             transfers: draw_rate(rng, 300_000) * u32::from(plan.has(TRANSFER)),
             check_quorum: happens(rng, 750_000),
-            history_limits: peers.map(|node| (node, pick(rng, &[500, 3000, 10_000]))).collect(),
+            history_limits: peers.map(|node| (node, pick(rng, &HISTORY_LIMITS))).collect(),
+            has_growing_history: seed % 4 == 3,
             switch_at: if is_calm { Time::ZERO } else { moment },
             crash_at: (plan.has(Kind::Crash) && plan.nodes >= 3).then_some(moment),
             operator_at: Time::ZERO,
@@ -134,6 +139,7 @@ impl Scenario for Cluster {
     fn spawn(&self) -> Spawn<Node> {
         let (speeds, limits, check_quorum) =
             (self.timing.speeds.clone(), self.history_limits.clone(), self.check_quorum);
+        let has_growing_history = self.has_growing_history;
         Box::new(move |id, boot_nonce, records| {
             let config = raft::Config {
                 batch_delay: Duration::from_millis(1),
@@ -149,7 +155,19 @@ impl Scenario for Cluster {
             };
             let mut machine =
                 StoreNode::recover(config, SNAPSHOT_EVERY, records).expect("a node can read its own records");
-            machine.set_limits(Limits { history: limits[&id], ..Limits::default() });
+            let history = limits[&id];
+            let room = HistoryRoom {
+                window: HISTORY_WINDOW,
+                most: 4 * history,
+                total: 4 * history + 3000,
+                disk: u64::MAX,
+                knows_all_members: true,
+            };
+            machine.set_limits(Limits {
+                history,
+                history_room: has_growing_history.then_some(room),
+                ..Limits::default()
+            });
             Node::new(machine, speeds[&id])
         })
     }
@@ -202,7 +220,10 @@ impl Scenario for Cluster {
     }
 
     fn missing(&self, world: &World<Node>) -> String {
-        format!("no node leads, or these are behind or have a lease: {:?}", self.unfinished(world).collect::<Vec<_>>())
+        format!(
+            "no node leads, or these are behind, or have a lease or a grown history: {:?}",
+            self.unfinished(world).collect::<Vec<_>>()
+        )
     }
 
     fn check_end(&self, world: &World<Node>) -> Result<(), String> {
@@ -276,7 +297,8 @@ impl Cluster {
         world.peers().iter().copied().filter(|node| {
             world.settled_machine(*node).is_none_or(|Node { machine, .. }| {
                 let is_behind = machine.raft().last_applied().0 as usize != self.journal.log.len();
-                is_behind || !machine.state().is_switched() || machine.store().leases().count() > 0
+                let is_grown = machine.store().history_limit().is_some_and(|limit| !HISTORY_LIMITS.contains(&limit));
+                is_behind || is_grown || !machine.state().is_switched() || machine.store().leases().count() > 0
             })
         })
     }

@@ -12,6 +12,7 @@ use crate::kv::lock::gets;
 use crate::kv::request::{MAX_REPLY_BYTES, Rejection, Reply, Request};
 use crate::kv::txn::{Compare, Delete, Get, Lifetime, MAX_OPERATIONS, Op, Put, Relation, Span, Target, Txn};
 use crate::kv::{Gone, KeyValue, Outcome, Page, SessionId, SessionRequest, State};
+use crate::memory::{HistoryRoom, Limits};
 use crate::replicated::Application;
 use crate::wire::Wire;
 use crate::wire::testing::encoded;
@@ -232,6 +233,26 @@ fn large_version_is_trimmed_and_freed_in_slices_and_not_while_it_is_held() {
     assert!(store.has_chores());
     store.tidy();
     assert!(store.deleted.is_empty() && store.changes().trimmed_memory() == 0);
+}
+
+#[test]
+fn grown_history_leaves_the_total_with_held_changes_as_it_was() {
+    let room = HistoryRoom { window: TTL, most: 400_000, total: 500_000, disk: 0, knows_all_members: true };
+    let most_memory = |history_room, limit| {
+        let mut store = KeyValue::default();
+        store.set_limits(&Limits { data: 400_000, history: 100_000, history_room, ..Limits::default() });
+        store.restore(switched());
+        store.apply(Entry::LimitHistory(limit), false);
+        let _hold = store.state().store().hold(0);
+        let totals = (0..1000).map(|_| {
+            store.apply(Entry::Request(None, txn([put_bytes("a", 1000)])), false);
+            let store = store.state().store();
+            store.memory() + store.changes().memory() + store.changes().trimmed_memory()
+        });
+        totals.max().unwrap().div_ceil(10_000)
+    };
+    assert_eq!([most_memory(None, 100_000), most_memory(Some(room), 400_000)], [60, 60]);
+    assert_eq!(most_memory(None, 400_000), 120, "a given limit counts twice");
 }
 
 #[test]
