@@ -129,13 +129,17 @@ pub(crate) fn inside(mut outer: Command, inner: &Command) -> Command {
     outer
 }
 
-/// Returns a command whose allocations fail beyond 128 MiB, or `None` if the test must be skipped.
 pub(crate) fn with_128_mib(command: &Command) -> Option<Command> {
+    with_memory(128, command)
+}
+
+/// Returns a command whose allocations fail beyond `mib`, or `None` if the test must be skipped.
+pub(crate) fn with_memory(mib: u64, command: &Command) -> Option<Command> {
     if !system::has_linux_kernel("ulimit -d") {
         return None;
     }
     let mut shell = Command::new("sh");
-    shell.args(["-c", "ulimit -c 0 && ulimit -d 131072 && exec \"$@\"", "sh"]);
+    shell.args(["-c", &format!("ulimit -c 0 && ulimit -d {} && exec \"$@\"", mib << 10), "sh"]);
     Some(inside(shell, command))
 }
 

@@ -76,7 +76,7 @@ fn wrong_or_refused_setting_ends_before_a_port_is_bound() {
         ETCD_CLIENT_CRL_FILE=false --client-cert-allowed-hostname=h --cipher-suites=c --tls-min-version=TLS1.3 --host-whitelist=h \
         ETCD_CA_FILE=f NETBELT_TRUSTED_CA_FILE=f --force-new-cluster --proxy=on --discovery-srv=d \
         --client-cert-auth --client-cert-auth= ETCD_CLIENT_CERT_AUTH='true' --trusted-ca-file=f --cert-file=f --trusted-file=f \
-        --election-timeout=1s --heartbeat-interval=2000 --quota-backend-bytes=1GB --initial-cluster-state=existing \
+        --election-timeout=1s --heartbeat-interval=2000 --quota-backend-bytes=1GB --max-history=0 --initial-cluster-state=existing \
         --listen-client-urls=unix://s:0 --listen-client-urls=, --initial-cluster=a=http://127.0.0.1:1";
     let named = refused.split_whitespace().map(|setting| (setting, setting.split('=').next().unwrap()));
     for (setting, message) in named.chain([

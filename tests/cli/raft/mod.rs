@@ -8,6 +8,7 @@ mod ctl_bench;
 mod disk;
 mod durability;
 mod etcd_command;
+mod etcd_history;
 mod etcd_runbooks;
 mod failover;
 mod founding;

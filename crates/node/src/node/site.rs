@@ -47,7 +47,8 @@ pub struct Site {
     pub data_dir: PathBuf,
     /// Accept a data directory that was moved.
     pub moved: bool,
-    /// Follow etcd's rules: stored members override the configured ones, and a node that never had a peer accepts a copied directory.
+    /// Follow etcd's rules: stored members override the configured ones, a node that never had a peer accepts a copied directory, and
+    /// the history can grow.
     pub is_etcd: bool,
     /// Found the cluster without the peers that do not answer.
     pub peers_have_no_data: bool,

@@ -20,7 +20,7 @@ pub(super) async fn run<P: Protocol + 'static>(
     handle: Handle<P>,
     quota: Arc<Quota>,
     usage: fn(&P, &Quota) -> Usage,
-    set_limits: fn(&mut P, Limits),
+    set_limits: impl Fn(&mut P, Limits) + Clone + Send + 'static,
     compact: impl AsyncFn() -> Result<bool, Stopped>,
 ) -> Result<(), Stopped> {
     if Budget::of_process().is_small() {
@@ -28,7 +28,7 @@ pub(super) async fn run<P: Protocol + 'static>(
     }
     let (mut data, mut heap) = (Shrinkage::default(), Heap::default());
     loop {
-        let (changed, quota) = (quota.changed(), Arc::clone(&quota));
+        let (changed, quota, set_limits) = (quota.changed(), Arc::clone(&quota), set_limits.clone());
         let update = handle.configure(move |machine| {
             let usage = usage(machine, &quota);
             set_limits(machine, quota.limits(usage.max_data_bytes));

@@ -113,6 +113,16 @@ pub(super) const TABLE: &[Row] = &[
         TLS,
     ),
     value("log-level", ["LEVEL", "info", "debug logs more; error, panic and fatal log only errors"], LOG),
+    value(
+        "max-history",
+        [
+            "SIZE",
+            "",
+            "Fixed memory for past revisions, as in raft-node [default: a quarter of the data limit, from 8MiB to 512MiB, and up to four \
+             times that to cover five minutes]",
+        ],
+        "",
+    ),
     switch("moved", "Accept a data directory that was moved, as raft-node does", ""),
     switch("peers-have-no-data", "Start a new cluster without unreachable members, as raft-node does", ""),
     value("server-name", ["HOSTS", "", "Further names of this node for the header Host, as in raft-node"], ""),

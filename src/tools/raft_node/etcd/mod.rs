@@ -17,7 +17,7 @@ use crate::command::{Common, Failure, Kind, Output, Tool, arguments, ready, sign
 use crate::defaults::{ELECTION_TIMEOUT, HEARTBEAT, SNAPSHOT_EVERY};
 use crate::node_id::NodeId;
 use crate::tools::invocation::impl_parser;
-use crate::tools::node::{new_site, node_failure};
+use crate::tools::node::{self, new_site, node_failure};
 
 mod data_dir;
 mod flags;
@@ -118,6 +118,8 @@ async fn translate(settings: &Settings, stop: &CancellationToken) -> Result<(Sit
     let mut client_urls = settings.list("advertise-client-urls", Url::parse)?;
     let fixed_timing = fixed_timing(settings, members.id)?;
     let max_data = quota(settings)?;
+    let max_history = settings.given("max-history").map(node::max_data).transpose();
+    let max_history = max_history.map_err(|why| settings.invalid("max-history", why))?;
     let (moved, peers_have_no_data) = (settings.switch("moved")?, settings.switch("peers-have-no-data")?);
     let data_dir = data_dir::choose(settings, &members)?;
     let join = if members.joins { members.contact().await } else { None };
@@ -151,7 +153,7 @@ async fn translate(settings: &Settings, stop: &CancellationToken) -> Result<(Sit
         client_urls: client_urls.iter().map(Url::to_string).collect(),
         snapshot_every: SNAPSHOT_EVERY,
         max_data,
-        max_history: None,
+        max_history,
         token: settings.given("initial-cluster-token").map(str::to_owned),
     };
     Ok((site, config))

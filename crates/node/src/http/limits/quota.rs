@@ -19,6 +19,7 @@ use netbelt_protocols::memory::Limits;
 use netbelt_protocols::node_id::NodeId;
 use tokio::sync::watch;
 
+use super::offers::{Offer, Offers};
 use crate::http::monitoring::metrics::{Metric, gauge};
 use crate::http::reply::Refusal;
 use crate::net::budget::Budget;
@@ -71,6 +72,8 @@ pub(crate) struct Quota {
     peers: watch::Sender<BTreeMap<NodeId, Stated>>,
     file: PathBuf,
     max_history: Option<u64>,
+    /// `None` if the limit of the history is fixed.
+    offers: Option<Offers>,
     /// The name of the option that sets the limit.
     option: &'static str,
 }
@@ -95,6 +98,7 @@ impl Quota {
             peers: watch::Sender::new(peers),
             file,
             max_history: None,
+            offers: None,
             option: SettingNames::OPTIONS.max_data,
         }
     }
@@ -115,6 +119,15 @@ impl Quota {
         Self { max_history, ..self }
     }
 
+    /// Lets the history grow, unless its limit is given.
+    pub(crate) fn with_growing_history(self, may_grow: bool) -> Self {
+        Self { offers: (may_grow && self.max_history.is_none()).then(|| Offers::new(self.id)), ..self }
+    }
+
+    pub(crate) const fn offers(&self) -> Option<&Offers> {
+        self.offers.as_ref()
+    }
+
     /// Returns the limits of this node's machine, if its store may take `data`.
     pub(crate) fn limits(&self, data: u64) -> Limits {
         let limits = Budget::of_process().limits(data);
@@ -123,6 +136,14 @@ impl Quota {
 
     pub(crate) fn introduce(&self, headers: &mut HeaderMap) {
         headers.insert(HEADER, HeaderValue::try_from(self.own.to_string()).expect("the text is ASCII"));
+        if let Some(offers) = &self.offers {
+            offers.introduce(headers);
+        }
+    }
+
+    /// Records what an admitted peer has offered.
+    pub(crate) fn record_offer(&self, peer: NodeId, offer: Offer) {
+        self.peers.send_if_modified(|_| self.offers.as_ref().is_some_and(|offers| offers.record(peer, offer)));
     }
 
     /// Records what an admitted peer has stated.
@@ -143,7 +164,7 @@ impl Quota {
         file.commit_unsynced()
     }
 
-    /// Waits until the limit of a peer changes after this call.
+    /// Waits until the limit or the offer of a peer changes after this call.
     pub(crate) fn changed(&self) -> impl Future<Output = ()> + use<> {
         let mut peers = self.peers.subscribe();
         async move { drop(peers.changed().await) }

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::upgrade::{self, Admission, Answered, DialError, PeerProtocol};
+use crate::http::limits::offers::Offer;
 use crate::http::limits::quota::Stated;
 use crate::http::reply::Reply;
 use crate::net::driver::Handle;
@@ -171,10 +172,14 @@ where
 {
     let (policy, streams, handle) = (Arc::clone(admission), Arc::clone(streams), handle.clone());
     let limit = Stated::in_headers(request.headers());
+    let offer = Offer::in_headers(request.headers());
     let is_urgent = is_urgent(request.headers());
     let lane = if is_urgent { LaneKind::Urgent } else { LaneKind::Main };
     let mut reply = upgrade::accept(request, &**admission, async move |from, stream| {
-        policy.quota().inspect(|quota| quota.record(from, limit));
+        if let Some(quota) = policy.quota() {
+            quota.record(from, limit);
+            quota.record_offer(from, offer);
+        }
         let replaced = streams.register(from, lane);
         tracing::debug!("{from} is connected");
         let screen = policy.screen(from).await;

@@ -20,9 +20,18 @@ impl Space {
         Some(Self { free_bytes: bytes(disk.f_bavail), total_bytes: bytes(disk.f_blocks) })
     }
 
+    fn enough(self, snapshot_bytes: u64) -> u64 {
+        AMPLE_BYTES.min(self.total_bytes / 10).max(snapshot_bytes)
+    }
+
+    /// Returns the free bytes beyond the warning's threshold and two snapshots. A released reserve is thus not spare.
+    pub(crate) fn spare_bytes(self, snapshot_bytes: u64) -> u64 {
+        self.free_bytes.saturating_sub(self.enough(2 * snapshot_bytes))
+    }
+
     /// `snapshot_bytes` is the space that the next snapshot needs.
     pub(crate) fn warning(self, snapshot_bytes: u64) -> Option<String> {
-        let enough = AMPLE_BYTES.min(self.total_bytes / 10).max(snapshot_bytes);
+        let enough = self.enough(snapshot_bytes);
         let mib = enough.div_ceil(1 << 20);
         (self.free_bytes < enough)
             .then(|| format!("the disk is nearly full, with less than {mib} MiB left: free some space"))
@@ -41,5 +50,11 @@ mod tests {
             assert_eq!(warning(enough), None);
             assert!(warning(enough - 1).unwrap().contains(&format!(" {enough} MiB")));
         }
+    }
+
+    #[test]
+    fn spare_bytes_exclude_the_threshold_and_two_snapshots() {
+        let space = Space { free_bytes: 300, total_bytes: 1000 };
+        assert_eq!([10, 100, 200].map(|snapshot| space.spare_bytes(snapshot)), [200, 100, 0]);
     }
 }

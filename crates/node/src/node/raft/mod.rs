@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 pub use config::{Config, Notice, data_limit_of_memory, timing};
+use netbelt_protocols::memory::Limits;
 use netbelt_protocols::raft::Record;
 use netbelt_protocols::replicated::{Event, PROTOCOL, Replicated};
 pub use recovery::{LogContents, member_addrs, read, write_log, write_snapshot};
@@ -49,6 +50,16 @@ fn usage_with_deleted(machine: &Replicated<impl Served>, quota: &Quota) -> Usage
     let mut usage = usage(machine, quota);
     usage.data_bytes += machine.application().figures().history.map_or(0, |history| history.excess());
     usage
+}
+
+/// Adds the members' room for a longer history to `limits`. `space` is that of this node's disk.
+fn set_limits(machine: &mut Replicated<impl Served>, limits: Limits, quota: &Quota, space: Option<disk::Space>) {
+    let history_room = quota.offers().map(|offers| {
+        let snapshot_bytes = machine.application().snapshot_bytes();
+        offers.set_spare_disk(space.map_or(u64::MAX, |space| space.spare_bytes(snapshot_bytes)));
+        offers.room(limits.data, machine.raft().configuration().members().keys().copied())
+    });
+    machine.set_limits(Limits { history_room, ..limits });
 }
 
 /// An `async fn` would be compiled in its caller's crate, with the whole server, and that crate is optimised less.
@@ -91,11 +102,15 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
         machine.fix_timeouts();
     }
     let quota = service.is_none().then(|| {
-        let quota = Quota::open(site.id, config.max_data, dir.path());
-        Arc::new(quota.with_max_history(config.max_history).with_option(site.names.max_data))
+        let quota = Quota::open(site.id, config.max_data, dir.path()).with_max_history(config.max_history);
+        Arc::new(quota.with_growing_history(site.is_etcd).with_option(site.names.max_data))
     });
-    let own_limits = Budget::of_process().limits(u64::MAX);
-    machine.set_limits(quota.as_ref().map_or(own_limits, |quota| quota.limits(usage(&machine, quota).max_data_bytes)));
+    if let Some(quota) = &quota {
+        let limits = quota.limits(usage(&machine, quota).max_data_bytes);
+        set_limits(&mut machine, limits, quota, log.space());
+    } else {
+        machine.set_limits(Budget::of_process().limits(u64::MAX));
+    }
     let reserve = reserve(&mut log, machine.application().snapshot_bytes());
     let path = quota.as_ref().map(|_| dir.path().to_owned());
     let is_lone_founder = service.is_none() && dir.first_members().len() == 1;
@@ -164,7 +179,9 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     if let Some(quota) = quota {
         let compacting = Arc::clone(&api);
         let compact = async move || compacting.compact().await;
-        tasks.spawn(upkeep::run(handle.clone(), quota, usage_with_deleted, Replicated::set_limits, compact));
+        let (own, disk) = (Arc::clone(&quota), disk.clone());
+        let update = move |machine: &mut Replicated<A>, limits| set_limits(machine, limits, &own, disk.space());
+        tasks.spawn(upkeep::run(handle.clone(), quota, usage_with_deleted, update, compact));
     }
     let (ended, connected) = (tasks.until_end(std::future::pending::<()>()), Arc::clone(&api));
     tokio::spawn(async move {
