@@ -36,6 +36,7 @@ struct Args {
 }
 
 /// Errors: `tool::main` prints a `Failure` to stderr, and with `--json` also as a JSON line. Its `Kind` selects the exit code.
+/// A remedy is appended to the message, so it starts with its own separator.
 fn main() -> ExitCode {
     tool::main::<Args>()
 }
