@@ -4,18 +4,10 @@
 //! returns. They learn of its absence from their own link to it, so the leader sends nothing for this.
 
 use super::progress::Progress;
-use super::state::Raft;
+use super::state::{Presence, Raft};
 use super::types::Index;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Presence {
-    /// Time of the latest round trip.
-    Seen(Time),
-    /// The last entry that this node had applied when it noticed the absence. The member needs at least the entries after it.
-    Missed(Index),
-}
 
 impl Raft {
     /// Notes that `peer` runs. Round trips recur in each heartbeat interval, so an idle node also frees its log here.

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
-use super::absence::Presence;
 use super::config::{Config, ConfigError};
 use super::log::Log;
 use super::message::{Body, Message, RoleName, Ticket, Timer};
@@ -49,6 +48,15 @@ pub struct Raft {
     pub(super) presence: BTreeMap<NodeId, Presence>,
     pub(crate) log_memory: LogMemory,
     pub(super) counters: Counters,
+}
+
+/// What a node knows of another member from its round trips.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Presence {
+    /// Time of the latest round trip.
+    Seen(Time),
+    /// The last entry that this node had applied when it noticed the absence. The member needs at least the entries after it.
+    Missed(Index),
 }
 
 /// Limits on the memory of the log, which the application can change at any time.
