@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use netbelt_base::tcp::most_connections;
 use netbelt_protocols::defaults::{MAX_BACKUPS, MAX_UNCOMMITTED_BYTES, REPLICA_BACKLOG};
 use netbelt_protocols::memory::Limits;
 
@@ -113,8 +114,12 @@ impl Budget {
 
     /// The number of requests that wait for locks. Each takes a connection or a stream, and the holders need some of those to release.
     pub(crate) fn lock_waiters(self) -> usize {
-        (self.connections() / 6 * 5).clamp(1000, 10_000)
+        waiters_beside(most_connections(self.connections()))
     }
+}
+
+fn waiters_beside(connections: usize) -> usize {
+    (connections / 6 * 5).clamp(1000, 10_000)
 }
 
 fn saturated(number: u64) -> usize {
@@ -133,7 +138,7 @@ mod tests {
     #[test]
     fn waiters_for_locks_grow_with_the_memory() {
         assert_eq!(
-            [256, 1024, 3072, 65_536].map(|mib| Budget::of(mib << 20).lock_waiters()),
+            [256, 1024, 3072, 65_536].map(|mib| waiters_beside(Budget::of(mib << 20).connections())),
             [1000, 3200, 10_000, 10_000]
         );
     }
