@@ -18,7 +18,7 @@ pub(super) const NODE_PREFIX: &str = "netbelt-node/";
 /// Maximum number of keys of the other side that a message lists.
 const MAX_LISTED_KEYS: usize = 4;
 
-/// The statements of a client about itself in its first message. These statements are not authenticated, so they grant nothing.
+/// The statements of a client about itself in its first message. These statements are not authenticated, so they grant no access.
 #[derive(Debug)]
 pub struct Greeting {
     pub node: Option<NodeId>,

@@ -1,7 +1,7 @@
 //! Computes the server's side of TLS handshakes on one thread, so that a burst of connections does not delay the node's own thread.
 //!
-//! A step of a handshake runs until it needs more bytes from the client, so a silent client occupies nothing. Urgent handshakes go first.
-//! Otherwise the oldest one does, so a client that has its answer finishes before the next client begins.
+//! A step of a handshake runs until it needs more bytes from the client, so a silent client occupies nothing. Urgent handshakes get every
+//! second turn. Otherwise the oldest one goes first, so a client that has its answer finishes before the next client begins.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -80,9 +80,16 @@ impl Handshakes {
     }
 
     fn work(&self) {
+        let mut last = Priority::Regular;
         loop {
             let queue = self.has_work.wait_while(self.queue(), |queue| queue.steps.is_empty());
-            let (_, step) = queue.unwrap_or_else(PoisonError::into_inner).steps.pop_first().expect("a step is queued");
+            let mut queue = queue.unwrap_or_else(PoisonError::into_inner);
+            // Any caller can claim to be a peer, so urgent steps get at most every second turn.
+            let regular = queue.steps.range((Priority::Regular, 0)..).next().filter(|_| last == Priority::Urgent);
+            let ticket = *regular.or(queue.steps.first_key_value()).expect("a step is queued").0;
+            let step = queue.steps.remove(&ticket).expect("its ticket was just read");
+            drop(queue);
+            last = ticket.0;
             drop(catch_unwind(AssertUnwindSafe(step))); // a panic ends only its connection, as in a task
         }
     }
@@ -163,11 +170,12 @@ mod tests {
         }
         let busy = occupy(&HANDSHAKES);
         answer.send(()).unwrap();
-        let mut all = join_all([run(Regular, "new", None), begun, run(Urgent, "peer", None)]);
+        let mut all =
+            join_all([run(Regular, "new", None), begun, run(Urgent, "peer", None), run(Urgent, "next peer", None)]);
         assert!(poll_immediate(&mut all).await.is_none());
         drop(busy);
         assert!(all.await.iter().all(Result::is_ok));
-        assert_eq!(*order.lock().unwrap(), ["peer", "begun", "new"]);
+        assert_eq!(*order.lock().unwrap(), ["peer", "begun", "next peer", "new"]);
     }
 
     #[tokio::test(start_paused = true)]
