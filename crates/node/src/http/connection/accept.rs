@@ -99,7 +99,7 @@ async fn handshake(stream: HangupAware, ip: IpAddr, credentials: &Credentials, t
         Some(_) if ForeignCertificate::in_error(error).is_none() => log_client_failure(ip, error),
         Some(_) | None => log_failure(ip, keys, Some(&greeting), error),
     };
-    let is_peer = greeting.node.is_some() || operator.as_ref().is_some_and(|operator| operator.is_for_peers());
+    let is_peer = greeting.node.is_some() || matches!(&operator, Some(operator) if operator.is_for_peers());
     let priority = if is_peer { Priority::Urgent } else { priority };
     let compute = async move {
         // Clients that give up and reconnect would otherwise keep the queue full.
