@@ -45,7 +45,7 @@ fn run_nights(seeds: impl IntoIterator<Item = u64>) -> u64 {
 
 #[test]
 fn chosen_seeds_restore_every_kept_run() {
-    assert!(run_nights([5, 36, 49, 62, 213, 8_811_930]) > 0, "the sources must change");
+    assert!(run_nights([5, 36, 49, 213, 980, 8_811_930]) > 0, "the sources must change");
 }
 
 #[test]
