@@ -109,9 +109,10 @@ impl Outbox {
         self.dropped.load(Ordering::Relaxed)
     }
 
-    pub(super) fn send_pulse(&self, is_contact: bool, report: Option<Report>) {
-        let pulse = self.timing().pulses.next(Instant::now(), is_contact, report);
-        if pulse.is_some_and(|pulse| self.urgent.put(|out| pulse.encode(out))) {
+    pub(super) fn send_pulse(&self, is_contact: bool, report: Option<Report>, spare_disk: Option<u64>) {
+        let Some(mut pulse) = self.timing().pulses.next(Instant::now(), is_contact, report) else { return };
+        pulse.spare_disk = spare_disk;
+        if self.urgent.put(|out| pulse.encode(out)) {
             self.urgent.flush();
         }
     }

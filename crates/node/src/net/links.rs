@@ -35,6 +35,7 @@ struct Pulsing<P> {
     outboxes: Vec<(P, Arc<Outbox>)>,
     audience: Audience<P>,
     report: Option<Report>,
+    spare_disk: Option<u64>,
     confirmed_at: Instant,
 }
 
@@ -100,14 +101,19 @@ impl<P: Copy + Ord> Links<P> {
     fn send_pulses(&self, heartbeat: Duration) {
         let pulsing = lock(&self.0.pulsing);
         let is_stuck = pulsing.confirmed_at.elapsed() > heartbeat + DRIVER_STUCK;
-        let (outboxes, audience) = (pulsing.outboxes.clone(), pulsing.audience);
+        let (outboxes, audience, spare_disk) = (pulsing.outboxes.clone(), pulsing.audience, pulsing.spare_disk);
         // A follower that computes is not waiting for its leader.
         let is_idle = pulsing.confirmed_at.elapsed() / 2 < heartbeat + CONFIRM_INTERVAL;
         let report = pulsing.report.filter(|_| is_idle);
         drop(pulsing);
         for (peer, outbox) in outboxes {
-            outbox.send_pulse(!is_stuck && audience.contains(&peer), report);
+            outbox.send_pulse(!is_stuck && audience.contains(&peer), report, spare_disk);
         }
+    }
+
+    /// Lets all further pulses state these spare bytes of the disk.
+    pub(crate) fn announce_spare_disk(&self, bytes: Option<u64>) {
+        lock(&self.0.pulsing).spare_disk = bytes;
     }
 
     pub(crate) fn observe(&self, observation: Observation<P>) {
@@ -193,8 +199,13 @@ impl<P: Protocol<Message: Wire>> Transport<P> for Links<P::Peer> {
 
 impl<P> Default for Links<P> {
     fn default() -> Self {
-        let pulsing =
-            Pulsing { outboxes: Vec::new(), audience: Audience::Nobody, report: None, confirmed_at: Instant::now() };
+        let pulsing = Pulsing {
+            outboxes: Vec::new(),
+            audience: Audience::Nobody,
+            report: None,
+            spare_disk: None,
+            confirmed_at: Instant::now(),
+        };
         Self(Arc::new(Shared { links: Mutex::default(), pulsing: Mutex::new(pulsing), observer: Mutex::default() }))
     }
 }

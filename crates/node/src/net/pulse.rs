@@ -1,11 +1,11 @@
 //! Pulses show that a node runs, and measure round trips. They travel on the [urgent lane](super::lane), whose frames start with a tag:
 //!
 //! ```text
-//! 0  contact (u8)  sent (u64)  echo (u64)  held (u64)  [bytes (u64)  delay (u64)]    a pulse, with a follower's report
+//! 0  contact (u8)  sent (u64)  echo (u64)  held (u64)  [bytes (u64)  delay (u64)]  [spare disk (u64)]    a pulse
 //! 1  message
 //! ```
 //!
-//! Times are in microseconds, and the largest `delay` stands for none. Further bytes are ignored.
+//! `bytes` and `delay` are a follower's report. Times are in microseconds, and the largest `delay` stands for none. Further bytes are ignored.
 //!
 //! As in NTP, `echo` is the latest `sent` of the receiver, and `held` the time since that pulse arrived. No clocks are compared.
 
@@ -31,6 +31,8 @@ pub(crate) struct Pulse {
     echo: u64,
     held: u64,
     pub(super) report: Option<Report>,
+    /// The bytes that the sender's disk has for a longer history.
+    pub(crate) spare_disk: Option<u64>,
 }
 
 /// The content of a frame on the urgent lane.
@@ -52,6 +54,7 @@ impl Urgent {
                     bytes: bytes.get_u64(),
                     delay: Some(bytes.get_u64()).filter(|delay| *delay < u64::MAX).map(Duration::from_micros),
                 }),
+                spare_disk: bytes.try_get_u64().ok(),
             })),
             MESSAGE => Ok(Self::Message(bytes)),
             value => Err(WireError::Unknown { what: "urgent frame", value }),
@@ -73,6 +76,7 @@ impl Pulse {
             out.put_u64(report.bytes);
             out.put_u64(report.delay.map_or(u64::MAX, micros));
         }
+        self.spare_disk.into_iter().for_each(|bytes| out.put_u64(bytes));
     }
 }
 
@@ -101,7 +105,7 @@ impl Exchange {
         }
         self.last_sent = Some(now);
         let (echo, held) = self.to_echo.map_or((0, 0), |(sent, arrived)| (sent, micros(now - arrived)));
-        Some(Pulse { is_contact, sent: self.clock(now), echo, held, report })
+        Some(Pulse { is_contact, sent: self.clock(now), echo, held, report, spare_disk: None })
     }
 
     /// Returns the round trip, if the pulse measures one.
@@ -150,10 +154,14 @@ mod tests {
     }
 
     #[test]
-    fn pulse_carries_its_report() {
+    fn pulse_carries_its_report_and_the_spare_disk() {
         let with_delay = |delay| Some(Report { bytes: 7, delay });
         for report in [None, with_delay(None), with_delay(Some(Duration::from_millis(3)))] {
-            assert_eq!(transmitted(Exchange::default().next(Instant::now(), true, report)).report, report);
+            for spare_disk in [None, Some(9)] {
+                let pulse = Exchange::default().next(Instant::now(), true, report).unwrap();
+                let pulse = transmitted(Some(Pulse { spare_disk, ..pulse }));
+                assert_eq!((pulse.report, pulse.spare_disk), (report, spare_disk));
+            }
         }
     }
 

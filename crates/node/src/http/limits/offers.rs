@@ -4,7 +4,8 @@
 //! netbelt-history-room: 58720256 1073741824     the data that its memory allows, and the spare bytes of its disk
 //! ```
 //!
-//! A member without this header prevents the growth. Up to 0.5.0, a node would let held changes grow with the history's limit.
+//! Its [pulses](crate::net::pulse) update the second number. A member without this header prevents the growth. Up to 0.5.0, a node would let
+//! held changes grow with the history's limit.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -61,6 +62,10 @@ impl Offers {
 
     pub(crate) fn set_spare_disk(&self, disk: u64) {
         self.record(self.id, Offer { data: Budget::of_process().data(), disk });
+    }
+
+    pub(crate) fn update_disk(&self, peer: NodeId, disk: u64) {
+        self.lock().entry(peer).and_modify(|offer| offer.disk = disk);
     }
 
     pub(super) fn introduce(&self, headers: &mut HeaderMap) {

@@ -15,11 +15,11 @@ use tokio_util::sync::CancellationToken;
 
 use super::upgrade::{self, Admission, Answered, DialError, PeerProtocol};
 use crate::http::limits::offers::Offer;
-use crate::http::limits::quota::Stated;
+use crate::http::limits::quota::{Quota, Stated};
 use crate::http::reply::Reply;
 use crate::net::driver::Handle;
 use crate::net::lane::LaneKind;
-use crate::net::link::{self, Connection, Outbox, ReceiveError};
+use crate::net::link::{self, Connection, Outbox, ReceiveError, Sign};
 use crate::net::session::Session;
 use netbelt_protocols::defaults::LINK_STABLE_AFTER;
 use netbelt_protocols::node_id::NodeId;
@@ -184,7 +184,12 @@ where
         tracing::debug!("{from} is connected");
         let screen = policy.screen(from).await;
         let since = Instant::now();
-        let on_sign = |sign| policy.links().on_sign(A::peer(from), sign);
+        let on_sign = |sign| {
+            if let (Sign::Pulse(pulse), Some(offers)) = (sign, policy.quota().and_then(Quota::offers)) {
+                pulse.spare_disk.into_iter().for_each(|bytes| offers.update_disk(from, bytes));
+            }
+            policy.links().on_sign(A::peer(from), sign);
+        };
         tokio::select! {
             received = link::receive_lane(A::peer(from), (stream, Session::Plain), lane, &handle, screen, on_sign) => match received {
                 Ok(()) => tracing::debug!("{from} has hung up"),

@@ -52,14 +52,20 @@ fn usage_with_deleted(machine: &Replicated<impl Served>, quota: &Quota) -> Usage
     usage
 }
 
-/// Adds the members' room for a longer history to `limits`. `space` is that of this node's disk.
-fn set_limits(machine: &mut Replicated<impl Served>, limits: Limits, quota: &Quota, space: Option<disk::Space>) {
+/// Adds the members' room for a longer history to `limits`. `space` is that of this node's disk. Returns its offered bytes.
+fn set_limits(
+    machine: &mut Replicated<impl Served>,
+    limits: Limits,
+    quota: &Quota,
+    space: Option<disk::Space>,
+) -> Option<u64> {
+    let spare_disk = space.map_or(u64::MAX, |space| space.spare_bytes(machine.application().snapshot_bytes()));
     let history_room = quota.offers().map(|offers| {
-        let snapshot_bytes = machine.application().snapshot_bytes();
-        offers.set_spare_disk(space.map_or(u64::MAX, |space| space.spare_bytes(snapshot_bytes)));
+        offers.set_spare_disk(spare_disk);
         offers.room(limits.data, machine.raft().configuration().members().keys().copied())
     });
     machine.set_limits(Limits { history_room, ..limits });
+    history_room.map(|_| spare_disk)
 }
 
 /// An `async fn` would be compiled in its caller's crate, with the whole server, and that crate is optimised less.
@@ -179,8 +185,10 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     if let Some(quota) = quota {
         let compacting = Arc::clone(&api);
         let compact = async move || compacting.compact().await;
-        let (own, disk) = (Arc::clone(&quota), disk.clone());
-        let update = move |machine: &mut Replicated<A>, limits| set_limits(machine, limits, &own, disk.space());
+        let (own, disk, links) = (Arc::clone(&quota), disk.clone(), dialler.members.links().clone());
+        let update = move |machine: &mut Replicated<A>, limits| {
+            links.announce_spare_disk(set_limits(machine, limits, &own, disk.space()));
+        };
         tasks.spawn(upkeep::run(handle.clone(), quota, usage_with_deleted, update, compact));
     }
     let (ended, connected) = (tasks.until_end(std::future::pending::<()>()), Arc::clone(&api));
