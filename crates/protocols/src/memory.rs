@@ -38,6 +38,17 @@ pub struct HistoryRoom {
     pub knows_all_members: bool,
 }
 
+/// Whether a state takes more memory than usual, because [the members have room](HistoryRoom).
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Growth {
+    None,
+    /// This node's latest limits allow the growth.
+    Allowed,
+    /// This leader has proposed a lower limit, and has not applied it yet.
+    Shrinking,
+}
+
 impl Default for Limits {
     fn default() -> Self {
         Self {

@@ -24,7 +24,7 @@ pub(super) struct LeaseClock {
     ticked_at: Time,
     is_tick_in_flight: bool,
     /// The limit of the history that this leader has proposed.
-    proposed_limit: Option<u64>,
+    pub(super) proposed_limit: Option<u64>,
     pub(super) retention: Retention,
 }
 

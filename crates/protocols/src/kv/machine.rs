@@ -12,7 +12,7 @@ use super::retention::Retention;
 use super::state::State;
 use super::store::{SLICE, Store};
 use super::upgrade::{self, Upgrade};
-use crate::memory::{Limits, MAX_HISTORY_BYTES};
+use crate::memory::{Growth, Limits, MAX_HISTORY_BYTES};
 use crate::mutant;
 use crate::node_id::NodeId;
 use crate::raft::{Index, Payload, Raft};
@@ -173,6 +173,15 @@ impl Application for KeyValue {
         // The limit of the log follows this node's memory, which a given limit of the data can exceed.
         self.state.allow_holds(limits.data.min(limits.log.saturating_mul(2)));
         self.state.store.base_history_limit = limits.history_room.map(|_| limits.history);
+    }
+
+    fn growth(&self) -> Growth {
+        let store = self.state.store();
+        match store.history_limit().zip(store.base_history_limit).filter(|(limit, base)| limit > base) {
+            None => Growth::None,
+            Some((limit, _)) if self.lease_clock.proposed_limit.is_some_and(|next| next < limit) => Growth::Shrinking,
+            Some(_) => Growth::Allowed,
+        }
     }
 
     fn snapshot_bytes(&self) -> u64 {

@@ -4,7 +4,7 @@ use std::fmt::Debug;
 
 use bytes::Bytes;
 
-use crate::memory::Limits;
+use crate::memory::{Growth, Limits};
 use crate::node_id::NodeId;
 use crate::protocol::Time;
 use crate::raft::Raft;
@@ -130,6 +130,11 @@ pub trait Application: Default + Debug + Send + 'static {
     // Memory and snapshots.
 
     fn set_limits(&mut self, _limits: &Limits) {}
+
+    #[doc(hidden)]
+    fn growth(&self) -> Growth {
+        Growth::None
+    }
 
     /// Returns the expected size of the next snapshot.
     fn snapshot_bytes(&self) -> u64;

@@ -3,7 +3,8 @@
 use super::application::Application;
 use super::message::{Event, RequestError};
 use super::node::{Origin, Replicated};
-use super::snapshots::{Incoming, Install};
+use super::snapshots::{Delay, Incoming, Install};
+use crate::memory::Growth;
 use crate::mutant;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Input, Time};
@@ -14,6 +15,24 @@ impl<A: Application> Replicated<A> {
     /// Returns the bytes of its snapshot that `follower` has acknowledged, and an upper bound on the size of that snapshot.
     pub fn sent_snapshot(&self, follower: NodeId) -> Option<(u64, u64)> {
         self.raft.installed_bytes(follower).zip(self.snapshots.installs.get(&follower).map(|install| install.size))
+    }
+
+    /// A voter never waits, because a lower limit may need it for its commit.
+    pub(super) fn on_chunk_wanted(&mut self, now: Time, to: NodeId, number: u64, out: &mut Effects<Self>) {
+        if number == 0 && self.state.growth() != Growth::None && !self.raft.configuration().is_voter(to) {
+            self.close_install(to);
+            self.snapshots.delayed.insert(to, Delay::Limits);
+        } else {
+            self.offer_chunk(now, to, number, out);
+        }
+    }
+
+    /// Must follow the state's agenda, which judges new limits.
+    pub(super) fn end_delays(&mut self) {
+        if !self.snapshots.delayed.is_empty() && self.state.growth() != Growth::Shrinking {
+            let ended = self.snapshots.delayed.extract_if(.., |_, delay| *delay == Delay::Shrinkage);
+            self.backlog.installs.extend(ended.map(|(to, _)| to));
+        }
     }
 
     pub(super) fn offer_chunk(&mut self, now: Time, to: NodeId, number: u64, out: &mut Effects<Self>) {
@@ -46,6 +65,7 @@ impl<A: Application> Replicated<A> {
 
     pub(super) fn close_install(&mut self, to: NodeId) {
         self.backlog.installs.remove(&to);
+        self.snapshots.delayed.remove(&to);
         if let Some(install) = self.snapshots.installs.remove(&to) {
             self.state.close_view(install.view);
         }

@@ -2,6 +2,7 @@
 
 use super::application::Application;
 use super::node::Replicated;
+use super::snapshots::Delay;
 use crate::memory::Limits;
 use crate::raft::Ticket;
 
@@ -32,6 +33,7 @@ impl<A: Application> Replicated<A> {
         self.limits = limits;
         self.state.set_limits(&limits);
         self.limit_log();
+        self.snapshots.delayed.values_mut().for_each(|delay| *delay = Delay::Shrinkage);
     }
 
     /// Lets the log take as much memory as the state. A follower that needs more entries is served faster with a snapshot.

@@ -95,6 +95,7 @@ impl<A: Application> Protocol for Replicated<A> {
             Input::Requested(command) => self.on_request(now, command, out),
         }
         self.do_duties(now, out);
+        self.end_delays();
         self.check_backlog(now, out);
         self.drop_abandoned_snapshot();
         self.begin_snapshot_if_due(now, out);

@@ -58,7 +58,7 @@ impl<A: Application> Replicated<A> {
 
     fn do_deferred(&mut self, now: Time, next: DeferredWork<A::Write>, out: &mut Effects<Self>) {
         for (to, number) in next.chunks {
-            self.offer_chunk(now, to, number, out);
+            self.on_chunk_wanted(now, to, number, out);
         }
         if let Some(write) = next.first_write {
             self.propose(now, Origin::Internal, write, out);

@@ -30,6 +30,8 @@ pub(super) struct Snapshots<A: Application> {
     pub(super) own: Option<OwnSnapshot>,
     /// Snapshots that are being sent to followers.
     pub(super) installs: BTreeMap<NodeId, Install>,
+    /// The learners whose snapshot waits, because they may lack room for the state's growth.
+    pub(super) delayed: BTreeMap<NodeId, Delay>,
     /// The snapshot that is being received from the leader.
     pub(super) incoming: Option<Incoming<A>>,
     /// The last term in which this node rejected a snapshot from the leader.
@@ -45,6 +47,15 @@ pub(super) struct OwnSnapshot {
     pub(super) written: Written,
     /// Requests that wait for this snapshot to complete.
     pub(super) waiting: Vec<RequestId>,
+}
+
+/// What the snapshot for a learner waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Delay {
+    /// The next limits, because the current ones can be older than the learner.
+    Limits,
+    /// A state within these limits.
+    Shrinkage,
 }
 
 #[derive(Debug)]
@@ -92,6 +103,7 @@ impl<A: Application> Snapshots<A> {
             latest_bytes,
             own: None,
             installs: BTreeMap::new(),
+            delayed: BTreeMap::new(),
             incoming: None,
             rejected_term: None,
             backups: BTreeMap::new(),

@@ -18,7 +18,7 @@ const TTL: Duration = Duration::from_secs(1);
 
 impl Bench<StoreNode> {
     /// Returns the leader of term 2, with the lease 1. Only n2 has responded to it.
-    fn with_lease() -> Self {
+    pub(super) fn with_lease() -> Self {
         let mut bench = Self::unstarted(leader());
         for request in [Request::Switch, Request::Grant { id: LeaseId::new(1), ttl: TTL }] {
             bench.ask(request.encode(None).unwrap());
@@ -27,7 +27,7 @@ impl Bench<StoreNode> {
         bench
     }
 
-    fn ask(&mut self, request: EncodedRequest) -> StepEffects<StoreNode> {
+    pub(super) fn ask(&mut self, request: EncodedRequest) -> StepEffects<StoreNode> {
         let id = RequestId(self.records.len() as u64);
         self.step(Input::Requested(Command { id, ask: Ask::Write(request), timeout: 100 * TTL }))
     }
@@ -42,7 +42,7 @@ impl Bench<StoreNode> {
         self.deliver(from, term, Body::Appended { round: Round::default(), outcome: AppendOutcome::Matched(index) })
     }
 
-    fn commit(&mut self) -> StepEffects<StoreNode> {
+    pub(super) fn commit(&mut self) -> StepEffects<StoreNode> {
         self.fire(Timer::Raft(raft::Timer::Flush));
         self.acknowledge(2)
     }
