@@ -189,18 +189,23 @@ def test_lock_passes_in_order(client):
 
 
 class SmallNode(Cluster):
-    """Its memory allows 1,120 waiters."""
+    """`limit` is an option of prlimit."""
+
+    def __init__(self, limit):
+        self.limit = limit
+        super().__init__(size=1)
 
     def command(self, name):
-        return ["prlimit", f"--data={400 << 20}", *super().command(name)]
+        return ["prlimit", self.limit, *super().command(name)]
 
 
 def start_call(client, path, **request):
     return client.method(client.channel.unary_unary, path).future(request, **client.options)
 
 
-def test_waiters_beyond_the_limit_get_the_reason_and_the_others_their_locks():
-    with SmallNode(size=1) as node:
+@pytest.mark.parametrize("limit", [f"--data={400 << 20}", "--nofile=1408"])  # each allows 1,120 waiters
+def test_waiters_beyond_the_limit_get_the_reason_and_the_others_their_locks(limit):
+    with SmallNode(limit) as node:
         client, leases, waiters = Grpc(node.addr), range(1, 114), []
         holder, extra = client.grant(), client.grant()
         for grant in [start_call(client, "lease/grant", ID=lease, TTL=600) for lease in leases]:

@@ -61,7 +61,7 @@ pub(super) struct OpenQueue<'a> {
 }
 
 impl OpenQueue<'_> {
-    /// Returns the place of `own` and the version of the store, or `None` if `own` may hold the lock.
+    /// Returns the place of `own` and the version of the store, or `None` if only a read of the store can tell.
     pub(super) async fn place(&self, own: &Item) -> Result<Option<(Place, u64)>, Stopped> {
         let own = Contender::of(own);
         self.queues.with_table(move |table, store| Some((table.place(store, &own)?, store.version()))).await
@@ -197,7 +197,11 @@ impl Table {
         if own.record(state).is_none() {
             return (own.created <= store.version() && !store.is_busy()).then_some(Place::Lost);
         }
-        if !self.queue_of(&own.key)?.is_complete {
+        if let Queue { is_complete: false, requests, .. } = *self.queue_of(&own.key)? {
+            // A single request would not repay this scan, which is not sliced.
+            if requests == 1 {
+                return None;
+            }
             let all = state.contenders(lock::name_of(&own.key)?, state.store().version())?;
             all.iter().for_each(|item| self.update(state, &Contender::of(item)));
         }
@@ -309,6 +313,16 @@ mod tests {
         }
     }
 
+    #[test]
+    fn queue_is_copied_only_for_a_second_request() {
+        let (store, mut table) = (store_with(2), Table::default());
+        let [first, second] = &contenders(&store, b"a")[..] else { panic!("two contenders") };
+        for expected in [None, Some(Place::Behind(first.clone()))] {
+            table.open(b"a");
+            assert_eq!(table.place(&store, &Contender::of(second)), expected);
+        }
+    }
+
     /// A restore can change keys without a step, after a skip.
     #[test]
     fn skip_of_one_version_wakes_all() {
@@ -325,7 +339,7 @@ mod tests {
         #[test]
         fn copy_agrees_with_the_store(actions in vec((0..10, 0..2_usize, 1..6_i64, any::<bool>()), 60)) {
             let (mut store, mut table, mut waiters) = (store_with(0), Table::default(), Vec::<(Item, CancellationToken)>::new());
-            NAMES.iter().for_each(|name| table.open(name));
+            NAMES.iter().chain(&NAMES).for_each(|name| table.open(name));
             for (action, name, number, ends_batch) in actions {
                 let (key, version) = (lock::key(NAMES[name], lease(number)), store.version());
                 match action {

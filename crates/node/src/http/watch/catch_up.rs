@@ -1,6 +1,7 @@
 //! Leads a watcher through the versions that its group knows nothing about: those before the group existed, and those of merged runs.
 //!
 //! The watcher searches the steps of its keys, and reads only the versions that it finds. If that would cost more than half a scan, it scans.
+//! A version is read whole, so each watcher that a large delete concerns reads all of its steps.
 
 use std::sync::Arc;
 
