@@ -6,6 +6,7 @@ use std::process::Command;
 
 use super::etcd_command::{ANY, etcd, reserved};
 use crate::common::http::Http;
+use crate::common::mount::Mount;
 use crate::common::{TestNode, data_dir, eventually, with_memory};
 
 const MIB: u64 = 1 << 20;
@@ -91,6 +92,48 @@ fn grown_history_survives_restarts_and_needs_every_member() {
     wait_for_limit(&nodes[0], 8);
 }
 
+#[test]
+#[ignore = "slow"]
+fn history_follows_the_free_disk_space_of_a_connected_follower() {
+    let (dir, peers) = (data_dir(), [reserved(), reserved(), reserved()]);
+    let mount = |number| Mount::tmpfs(&dir.path().join(format!("disk{number}")), "4g");
+    let Some(disks) = (0..3).map(mount).collect::<Option<Vec<_>>>() else { return };
+    let flags = format!("--quota-backend-bytes {}", 16 * MIB);
+    let nodes = [0, 1, 2].map(|number| TestNode::start(member(&disks[number].0, &peers, number, &flags)));
+    let first = leader(&nodes);
+    write(&nodes[first], 1, 10);
+    wait_for_limit(&nodes[first], 16);
+
+    let disk = &disks[(first + 1) % 3];
+    let space = rustix::fs::statvfs(&disk.0).unwrap();
+    let used = (space.f_blocks - space.f_bavail) * space.f_frsize;
+    disk.grow(&(used + used / 20).to_string());
+    wait_for_limit(&nodes[first], 4);
+
+    disk.grow("4g");
+    wait_for_limit(&nodes[first], 8);
+}
+
+/// The old values in the grown history take 200 MB, and the new member has 128 MiB.
+#[test]
+#[ignore = "slow"]
+fn small_new_member_receives_only_the_history_that_it_has_room_for() {
+    let (dir, [a, b]) = (data_dir(), [reserved(), reserved()]);
+    let start = |mib, name, peer, flags: &str| {
+        let line = format!("--name {name} --listen-client-urls {ANY} --listen-peer-urls http://{peer} {flags}");
+        with_memory(mib, &etcd(dir.path(), &line)).map(TestNode::start)
+    };
+    let Some(large) = start(2048, "a", a, &format!("--initial-cluster a=http://{a}")) else { return };
+    write(&large, 1, 400);
+    assert_eq!(metric(&large, "oldest_version"), 0);
+
+    let flags = format!("--initial-cluster a=http://{a},b=http://{b} --initial-cluster-state existing");
+    let small = start(128, "b", b, &flags).unwrap();
+    small.wait_healthy();
+    assert_eq!(small.value("k0").map(|value| value.len()), Some(500_000));
+    assert_eq!(metric(&small, "snapshots_total"), 1);
+}
+
 /// With 256 MiB, the data may take 48 MiB, and the history 12 MiB before it grows.
 #[test]
 #[ignore = "slow"]
@@ -124,11 +167,14 @@ fn small_nodes_keep_their_total_with_a_stalled_watcher_and_a_snapshot() {
         write(leader, keys, 110);
         follower.process.signal("CONT");
         let applied = metric(leader, "applied_index");
+        let mut has_received = false;
         eventually("a snapshot", || {
+            has_received |= leader.get("/status").text().contains(r#""transfer":{"#);
             let [index, data, history, held] =
                 metrics(follower, ["applied_index", "data_bytes", "history_bytes", "held_history_bytes"]);
             assert!(data + history <= 60 * MIB && data + history + held <= 72 * MIB, "{data} + {history} + {held}");
             (index >= applied).then_some(()).ok_or(index)
         });
+        assert!(has_received, "the follower caught up without a snapshot");
     }
 }
