@@ -31,8 +31,12 @@ work=$2
 mount -t tmpfs tmpfs "$work"
 mount -t tmpfs tmpfs /run # hides systemd from the package's scripts
 for dir in usr etc var; do
-    mkdir "$work/$dir" "$work/$dir.work"
-    mount -t overlay overlay -o "lowerdir=/$dir,upperdir=$work/$dir,workdir=$work/$dir.work" "/$dir"
+    mkdir -p "$work/$dir" "$work/$dir.work" "$work/mounted/$dir"
+    # An overlay hides the mounts below it, such as a container's /etc/hosts.
+    findmnt --list --noheadings --output TARGET | grep "^/$dir/" | while read -r mounted; do
+        [ ! -f "$mounted" ] || cp -p --parents "$mounted" "$work/mounted"
+    done
+    mount -t overlay overlay -o "lowerdir=$work/mounted/$dir:/$dir,upperdir=$work/$dir,workdir=$work/$dir.work" "/$dir"
 done
 ip link set lo up
 
@@ -124,6 +128,8 @@ else
 fi
 # Some images configure dpkg to leave out documentation.
 check "$deb installs" dpkg --path-include='/usr/share/*' --install "$deb"
+candidate=$(dpkg-deb --field "$deb" Version)
+check "its version is no later than ${candidate%%[-~]*}" dpkg --compare-versions "$candidate" le "${candidate%%[-~]*}"
 check "/etc/netbelt exists" test -d /etc/netbelt
 for source in "$root"/src/bin/*.rs; do
     tool=$(basename "$source" .rs)
