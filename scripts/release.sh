@@ -111,19 +111,21 @@ pack_deb() {
     mv "$1" "$deb/usr"
     mv "$deb/usr/share/zsh/site-functions" "$deb/usr/share/zsh/vendor-completions"
     doc=$deb/usr/share/doc/netbelt
+    # dpkg sorts 1.0~rc.1 before 1.0, but 1.0-rc.1 after it. The file's name keeps the dash, because a forge may replace a tilde.
+    deb_version=$(echo "$version" | tr - '~')
     {
         echo "netbelt is available under the MIT licence below, or under /usr/share/common-licenses/Apache-2.0."
         printf 'THIRD-PARTY.gz has the licences of the crates in the executable.\n\n'
         cat "$root/LICENSE-MIT"
     } >"$doc/copyright"
     maintainer="${DEBFULLNAME:-$(last_commit %an || echo netbelt maintainers)} <${DEBEMAIL:-$(last_commit %ae || echo "root@$(uname -n)")}>"
-    printf 'netbelt (%s) unstable; urgency=medium\n\n  * See CHANGELOG.md.\n\n -- %s  %s\n' "$version" "$maintainer" \
+    printf 'netbelt (%s) unstable; urgency=medium\n\n  * See CHANGELOG.md.\n\n -- %s  %s\n' "$deb_version" "$maintainer" \
         "$(date -uR -d "@$SOURCE_DATE_EPOCH")" | gzip -9n >"$doc/changelog.gz"
     sed -i 's|/usr/local/bin/|/usr/bin/|' "$deb"/usr/lib/systemd/*/*
     glibc=$(grep -ao 'GLIBC_2\.[0-9]*' "$deb/usr/bin/netbelt" | sort -V | tail -n 1)
     cat >"$deb/DEBIAN/control" <<END
 Package: netbelt
-Version: $version
+Version: $deb_version
 Architecture: $2
 Maintainer: $maintainer
 Installed-Size: $(du -sk --apparent-size "$deb" | cut -f 1)
