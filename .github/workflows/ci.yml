@@ -14,7 +14,11 @@ permissions:
 
 jobs:
   gate:
-    runs-on: ubuntu-latest
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 45
     container:
       image: rust:1.95-bookworm
@@ -64,6 +68,17 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - run: scripts/checks/seeds.sh
+
+  nightly-advisories:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    container: rust:1.95-bookworm
+    steps:
+      - uses: actions/checkout@v5
+      - uses: mamba-org/setup-micromamba@v2
+      - run: micromamba create -y -q -p /opt/deny -c conda-forge cargo-deny=0.19
+      - run: /opt/deny/bin/cargo-deny --locked check advisories
 
   readme-on-macos:
     runs-on: macos-latest
