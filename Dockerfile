@@ -32,7 +32,15 @@ COPY LICENSE-MIT target/imag[e] target/image-etc[d] /
 
 FROM rust:1-bookworm AS build
 WORKDIR /netbelt
-COPY . .
+# Only what the build reads, so that an edit of another file does not repeat it.
+COPY Cargo.lock Cargo.toml LICENSE-* ./
+COPY benches/write_load benches/write_load
+COPY crates crates
+COPY examples examples
+COPY schemas schemas
+COPY scripts/lib.sh scripts/rustc-wrapper.sh scripts/static.sh scripts/
+COPY scripts/generate/notices.sh scripts/generate/
+COPY src src
 RUN scripts/static.sh /image
 
 # Debian 12 has only etcdctl 3.4. The classic builder runs this stage for the default target too.

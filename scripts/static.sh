@@ -73,8 +73,8 @@ fi
 
 if [ -z "${NETBELT_BIN:-}" ]; then
     need_cargo
-    cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target" --profile dist --locked --features nats --bin netbelt
-    NETBELT_BIN=$root/target/dist
+    cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target" --release --locked --features nats --bin netbelt
+    NETBELT_BIN=$root/target/release
 fi
 find_tools netbelt
 mkdir -p "$dir/data"
