@@ -2,15 +2,30 @@
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Read};
-use std::os::unix::fs::{FileExt, FileTypeExt};
+use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 
 use crate::command::{Failure, Kind, OrFail, stdio};
 use netbelt_base::threads;
 use netbelt_node::admin::backup::Backup;
+use netbelt_node::admin::etcd_file::is_database;
+
+/// Like [`open_file`], for a command that cannot use etcd's snapshots.
+pub(super) async fn open(path: &Path) -> Result<Backup, Failure> {
+    let (name, file) = open_file(path).await?;
+    if is_database(&file) {
+        let why = format!(
+            "{name} is a snapshot of etcd. Check it with netbelt etcdutl snapshot status, or create a cluster from it with raft-node \
+             restore"
+        );
+        return Err(Failure::new(Kind::No, why));
+    }
+    Ok(Backup::new(name, file))
+}
 
 /// Opens a file, or stdin for `-`. Stdin and pipes are first copied to a temporary file, because they can be read only once.
-pub(super) async fn open(path: &Path) -> Result<Backup, Failure> {
+/// Also returns the name for messages.
+pub(super) async fn open_file(path: &Path) -> Result<(String, File), Failure> {
     if path.as_os_str() == "-" {
         if io::stdin().is_terminal() {
             return Err(Failure::usage("cannot read a backup from a terminal. Name a file, or use a pipe"));
@@ -20,13 +35,13 @@ pub(super) async fn open(path: &Path) -> Result<Backup, Failure> {
     let name = path.display().to_string();
     let opened = File::open(path).and_then(|file| Ok((file.metadata()?.file_type(), file)));
     match opened.or_local(|| format!("cannot read the backup {name}"))? {
-        (kind, file) if kind.is_file() => unless_from_etcd(name, file),
+        (kind, file) if kind.is_file() => Ok((name, file)),
         (kind, file) if kind.is_fifo() => copy_to_temp_file(name, file).await,
         _ => Err(Failure::usage(format!("{name} is neither a file nor a pipe"))),
     }
 }
 
-async fn copy_to_temp_file(name: String, mut from: impl Read + Send + 'static) -> Result<Backup, Failure> {
+async fn copy_to_temp_file(name: String, mut from: impl Read + Send + 'static) -> Result<(String, File), Failure> {
     tracing::debug!("reading the backup from {name}");
     // Copy on another thread, so that the runtime's thread can still handle signals.
     let kept = threads::blocking("backup", move || {
@@ -35,18 +50,5 @@ async fn copy_to_temp_file(name: String, mut from: impl Read + Send + 'static) -
     });
     let what = format!("cannot store the backup from {name} in {}", std::env::temp_dir().display());
     let kept = kept.await.or_local(|| what).map_err(|failure| failure.remedy(". Set TMPDIR to another directory"));
-    unless_from_etcd(name, kept?)
-}
-
-fn unless_from_etcd(name: String, file: File) -> Result<Backup, Failure> {
-    // A bbolt database starts with the header of page 0, and its magic number.
-    let mut start = [0; 20];
-    if file.read_exact_at(&mut start, 0).is_ok() && matches!(start, [0, .., 0xed, 0xda, 0x0c, 0xed]) {
-        let why = format!(
-            "{name} is a snapshot of etcd, which netbelt cannot read. Restore it with etcd's own etcdutl, start etcd on it, and copy \
-             that with raft-ctl import"
-        );
-        return Err(Failure::new(Kind::No, why));
-    }
-    Ok(Backup::new(name, file))
+    Ok((name, kept?))
 }

@@ -26,7 +26,9 @@ pub(crate) mod etcd;
 mod force_new_cluster;
 mod invocation;
 mod peer;
+mod progress;
 mod restore;
+mod seeding;
 
 pub use args::Args;
 pub(crate) use invocation::CommandLine;

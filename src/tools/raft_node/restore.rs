@@ -1,32 +1,31 @@
-//! `raft-node restore`: creates the data directory of a new cluster from a backup.
+//! `raft-node restore`: creates the data directory of a new cluster from a backup, or from a snapshot of etcd.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::thread;
 
-use netbelt_base::helpers::unix_time;
 use netbelt_base::threads;
 use netbelt_node::net::disk;
 use netbelt_node::net::identity::data_dir::{Fresh, Named, Origin};
 use netbelt_node::net::identity::random_id::{MemberAddr, RandomId};
 use netbelt_node::node::Error;
 use netbelt_node::node::raft::{self, restored};
-use netbelt_protocols::kv::versions::{LONG, skip_target};
 use serde_json::json;
 
+use super::progress::Bar;
+use super::seeding::{Choices, Seeded, Seeding, Source};
 use crate::command::{Code, Failure, Kind, OrFail, Output, args, signals};
 use crate::node_id::NodeId;
 use crate::raft::{Configuration, Member, Record};
 use crate::replicated::PROTOCOL;
+use crate::tools::entropy;
 use crate::tools::node::{data_dir_failure, node_failure};
-use crate::tools::remedies::of_restore;
-use crate::tools::{backup_source, entropy};
 
 /// How far the reading can go on while the disk flushes.
 const CHUNKS_AHEAD: usize = 16;
 
-/// Create a member of a new cluster from a backup
+/// Create a member of a new cluster from a backup, or from a snapshot of etcd
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Restore the same backup on each member, and start them with --peer.\n\n\
     If clients have seen versions of 16 digits and the backup has shorter ones, fencing tokens go back.\n\
@@ -50,11 +49,13 @@ pub(crate) struct Options {
     #[arg(long, env = "ADVERTISE", value_name = "HOST:PORT", value_parser = args::node_address)]
     advertise: Option<String>,
     /// Shorten versions of 16 digits, which Lua clients round. Clients must then forget all versions and fencing tokens
-    #[arg(long)]
+    #[arg(long, conflicts_with = "keep_revisions")]
     renumber: bool,
     /// Accept a backup that exceeds the memory of this command, because the node will have more
     #[arg(long)]
     ignore_memory: bool,
+    #[command(flatten)]
+    choices: Choices,
 }
 
 /// A restore, as `raft-node` or `etcdutl` describes it.
@@ -67,8 +68,7 @@ pub(super) struct Plan {
     pub(super) others: BTreeMap<NodeId, String>,
     pub(super) named: Named,
     pub(super) is_etcd: bool,
-    /// The least number of versions to skip.
-    pub(super) bump: u64,
+    pub(super) choices: Choices,
     pub(super) renumber: bool,
     pub(super) ignore_memory: bool,
     /// The text that follows the result.
@@ -76,7 +76,7 @@ pub(super) struct Plan {
 }
 
 pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure> {
-    let Options { file, id, data_dir, advertise, renumber, ignore_memory } = options;
+    let Options { file, id, data_dir, advertise, renumber, ignore_memory, choices } = options;
     let dir = data_dir.unwrap_or_else(|| format!("{id}.raft").into());
     let advice = format!(
         "Next: start {id} with --peer. It forms a new cluster with peers that have the same backup, or are empty and have --join\n\
@@ -90,7 +90,7 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
         others: BTreeMap::new(),
         named: Named::Node,
         is_etcd: false,
-        bump: 0,
+        choices,
         renumber,
         ignore_memory,
         advice,
@@ -110,8 +110,11 @@ fn warn_of_other_directory(dir: &Path) {
 }
 
 pub(super) async fn restore(plan: Plan, output: &Output) -> Result<(), Failure> {
-    let Plan { file, id, dir, addr, others, named, is_etcd, bump, renumber, ignore_memory, advice } = plan;
-    let mut backup = backup_source::open(&file).await?;
+    let Plan { file, id, dir, addr, others, named, is_etcd, choices, renumber, ignore_memory, advice } = plan;
+    let source = Source::open(&file).await?;
+    if renumber && source.is_from_etcd() {
+        return Err(Failure::usage("a snapshot of etcd keeps its revisions. Leave out --renumber"));
+    }
     let fresh = Fresh::take(&dir, is_etcd).map_err(data_dir_failure)?.ok_or_else(|| {
         let why = format!(
             "{} is not empty, so nothing was restored. Move it away, or choose another --data-dir",
@@ -124,41 +127,36 @@ pub(super) async fn restore(plan: Plan, output: &Output) -> Result<(), Failure> 
     let (cluster, incarnation) = (RandomId(entropy()?), RandomId(entropy()?));
     let own = MemberAddr { addr, incarnation: Some(incarnation) };
     let members: Configuration = [(id, Member { voter: true, addr: own.to_string() })].into_iter().collect();
+    let bar = Bar::new(output);
+    let (mut on_verified, mut on_written) = (bar.reporter(), bar.reporter());
     // Work on other threads, so that the runtime's thread can still handle signals.
-    let verify = move || Ok(backup.verify().map(|contents| (backup, contents)));
-    let (mut backup, contents) =
-        threads::blocking("restore", verify).await.or_fail(Kind::Local)?.map_err(of_restore)?;
-    let (keys, leases, memory) = (contents.keys(), contents.leases(), contents.memory());
+    let verify = move || Ok(source.verify(choices, renumber, &mut on_verified));
+    let seeding = threads::blocking("restore", verify).await.or_fail(Kind::Local)??;
+    let Seeding { keys, leases, memory, .. } = seeding;
     if !ignore_memory {
         check_memory(&file, memory)?;
     }
-    let known = Some(contents.header.version).filter(|version| !renumber || *version < LONG).unwrap_or(0);
-    let skip_to = skip_target(known, unix_time()).max(known.saturating_add(bump));
     let (sender, records) = mpsc::sync_channel(CHUNKS_AHEAD);
     let first = restored::first_record(members.clone());
     let read = move || {
-        let seeded = backup.seed(contents, |chunk| sender.send(Record::SnapshotChunk(chunk)).is_ok());
-        if let Ok(Some((seed, _))) = &seeded {
-            for record in restored::last_records(id, members, seed, skip_to, cluster.0) {
-                drop(sender.send(record)); // the writer reports its own failure
-            }
+        let take = |chunk| sender.send(Record::SnapshotChunk(chunk)).is_ok();
+        let Seeded { entries, fingerprint, version } = seeding.run(cluster.0, take, &mut on_written)?;
+        for record in restored::last_records(id, members, entries) {
+            drop(sender.send(record)); // the writer reports its own failure
         }
-        seeded
+        Ok::<_, Failure>((fingerprint, version))
     };
     let write = move || {
         let reader = thread::Builder::new().spawn(read).or_fail(Kind::Local)?;
         raft::write_log(&fresh.log(), [first].into_iter().chain(records))
             .map_err(|error| abandon(&fresh.log(), error))?;
-        let (seed, fingerprint) = reader
-            .join()
-            .expect("the reader does not panic")
-            .map_err(of_restore)?
-            .expect("the log has taken each chunk");
+        let (fingerprint, version) = reader.join().expect("the reader does not panic")?;
         let origin = Origin { fingerprint: RandomId(fingerprint), memory, named };
         fresh.finish(id.as_str(), founders, incarnation, PROTOCOL, origin).map_err(data_dir_failure)?;
-        Ok::<_, Failure>(seed.version(skip_to))
+        Ok::<_, Failure>(version)
     };
     let version = threads::blocking("restore", move || Ok(write())).await.or_fail(Kind::Local)??;
+    drop(bar);
     let dir = dir.display().to_string();
     let summary = json!({
         "event": "summary", "id": id.as_str(), "dataDir": dir, "cluster": cluster, "keys": keys, "leases": leases, "version": version,

@@ -6,10 +6,12 @@ use std::io::{self, Read, Seek};
 
 use hyper::body::{Buf, Bytes};
 
+use super::progress::Progress;
 use super::upload::{Census, ENTRY_BYTES};
 use netbelt_client::{BackupError, BackupInfo, Download, Error};
 use netbelt_protocols::defaults::CHUNK_BYTES;
 use netbelt_protocols::kv::backup::{self, Header, Part};
+use netbelt_protocols::kv::exact_seed::ExactSeed;
 use netbelt_protocols::kv::leases::SavedLease;
 use netbelt_protocols::kv::record::Item;
 use netbelt_protocols::kv::seed::Seed;
@@ -111,6 +113,11 @@ impl Contents {
     pub const fn memory(&self) -> u64 {
         self.census.memory(self.leases.len())
     }
+
+    /// A backup has no deletions, so the changes of its last version are unknown.
+    pub fn exact_seed(&self) -> ExactSeed {
+        ExactSeed { version: self.header.version, keys: self.keys(), leases: self.leases.clone(), latest_changes: None }
+    }
 }
 
 /// Reads a backup file, and verifies its checksums, key order and size limits.
@@ -137,14 +144,20 @@ impl Backup {
 
     /// Reads the whole backup.
     pub fn verify(&mut self) -> Result<Contents, RestoreError> {
+        self.verify_with(&mut |_, _, _| {})
+    }
+
+    pub fn verify_with(&mut self, progress: Progress<'_>) -> Result<Contents, RestoreError> {
         self.rewind()?;
-        let mut census = Census::default();
+        let (mut census, mut done, total) = (Census::default(), 0, self.file_bytes()?);
         let mut used_leases = BTreeSet::new();
         let (mut part_lengths, mut part_bytes) = (Vec::new(), 0);
         while let Some(Item { key, record }) = self.next_item()? {
             census.count(&key, &record);
             used_leases.extend(record.lease);
             let bytes = ENTRY_BYTES + key.len() + record.current.value.len();
+            done += bytes as u64;
+            progress("verifying", done, total);
             part_bytes += bytes;
             if let Some(keys) = part_lengths.last_mut().filter(|_| part_bytes <= CHUNK_BYTES) {
                 *keys += 1;
@@ -207,6 +220,25 @@ impl Backup {
             return Err(self.invalid(CHANGED));
         }
         Ok(Some((seed, hasher.finalize().as_bytes().as_slice().get_u64())))
+    }
+
+    /// Reads the keys of a verified backup again, with their original versions.
+    pub fn items(
+        &mut self,
+        contents: &Contents,
+    ) -> Result<impl Iterator<Item = Result<Item, RestoreError>> + use<'_>, RestoreError> {
+        self.warn_if(contents.may_be_stale);
+        self.rewind()?;
+        let (latest, mut left) = (contents.header.version, contents.keys());
+        Ok(std::iter::from_fn(move || match self.next_item().transpose() {
+            Some(Ok(item)) if left > 0 && item.record.current.version <= latest => {
+                left -= 1;
+                Some(Ok(item))
+            }
+            Some(Err(error)) => Some(Err(error)),
+            None if left == 0 => None,
+            Some(Ok(_)) | None => Some(Err(self.invalid(CHANGED))),
+        }))
     }
 
     pub(super) fn warn_if(&self, may_be_stale: bool) {

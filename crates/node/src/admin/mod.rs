@@ -1,14 +1,16 @@
 //! The operations of raft-ctl that need more than the client: the format of a [`backup`] and its [`restore`], the [`import`] from etcd,
-//! and the load of [`bench`](mod@bench), with its client [`loader`].
+//! etcd's own snapshots in [`etcd_file`], and the load of [`bench`](mod@bench), with its client [`loader`].
 
 pub mod backup;
 mod batch;
 pub mod bench;
+pub mod etcd_file;
 pub mod import;
 mod kept;
 pub mod loader;
 mod pace;
 mod plain_restore;
+pub mod progress;
 pub mod restore;
 mod retries;
 mod upload;

@@ -9,7 +9,8 @@
 //!   watch must read.
 //! - `request`, `txn`, `leases`: what data format 3 adds. `entry` and `codec` encode it, `execute` applies it, and `results` answers it.
 //! - `slices`, `job`: apply a large entry in parts.
-//! - `staging`, `parts`, `commit`, `follow`: a restore or an import through the log, in data format 4. `seed` starts a cluster so.
+//! - `staging`, `parts`, `commit`, `follow`: a restore or an import through the log, in data format 4. `seed` starts a cluster so,
+//!   and `exact_seed` with the versions of its backup.
 //! - `lock`: fair locks, as transactions.
 //! - `versions`: skips versions when the data moves to another cluster.
 //! - `machine`: the store as the state of a `replicated` node, with the `lease_clock` and the `upgrade` of old clusters. `forwarded`
@@ -26,6 +27,8 @@ mod commit;
 mod deletions;
 #[doc(hidden)]
 pub mod entry;
+#[doc(hidden)]
+pub mod exact_seed;
 mod execute;
 mod extension;
 #[doc(hidden)]

@@ -20,6 +20,7 @@ use crate::tools::invocation::impl_parser;
 use crate::tools::node::{self, new_site, node_failure};
 
 mod data_dir;
+mod export;
 mod flags;
 mod members;
 mod ports;

@@ -1,4 +1,4 @@
-//! raft-node under the name `etcdutl`: restores and checks netbelt's backups with etcd's flags.
+//! raft-node under the name `etcdutl`: restores and checks the snapshots of netbelt and of etcd, with etcd's flags.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -8,21 +8,20 @@ use netbelt_base::threads;
 use netbelt_node::net::identity::data_dir::Named;
 use serde_json::json;
 
+use super::export;
 use super::members::{DEFAULT_LIST, member};
 use super::settings::{BITNAMI, BITNAMI_DATA, variable};
 use super::url::Url;
 use crate::command::{Common, Failure, Kind, OrFail, Output, Tool, signals};
 use crate::node_id::NodeId;
-use crate::tools::backup_source;
 use crate::tools::node::default_id;
+use crate::tools::raft_node::progress::Bar;
 use crate::tools::raft_node::restore::{Plan, restore};
-use crate::tools::remedies::of_restore;
+use crate::tools::raft_node::seeding::{Choices, HashCheck, Source};
 
 pub(crate) const NAME: &str = "etcdutl";
-/// Keeps the revisions short enough for Lua.
-const MAX_BUMP: u64 = 10_000_000_000_000;
 
-/// Restore or check a snapshot of netbelt, with etcd's flags
+/// Restore, check or convert a snapshot of netbelt or etcd, with etcd's flags
 #[derive(Debug, Parser)]
 #[command(
     name = NAME,
@@ -66,7 +65,11 @@ enum Action {
     Status {
         /// Snapshot file
         file: PathBuf,
+        #[command(flatten)]
+        hash: HashCheck,
     },
+    /// Convert a backup of netbelt to a snapshot that etcd restores
+    Export(export::Options),
 }
 
 #[derive(Debug, clap::Args)]
@@ -86,9 +89,8 @@ struct Restore {
     /// This member's URL for peers, without --initial-cluster
     #[arg(long, value_name = "URLS", value_delimiter = ',', value_parser = Url::parse)]
     initial_advertise_peer_urls: Vec<Url>,
-    /// Skip at least this many revisions
-    #[arg(long, value_name = "COUNT", default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=MAX_BUMP))]
-    bump_revision: u64,
+    #[command(flatten)]
+    choices: Choices,
     /// Accept a snapshot that exceeds the memory of this command, because the node will have more
     #[arg(long)]
     ignore_memory: bool,
@@ -101,9 +103,6 @@ struct Restore {
     /// No effect: a restore always compacts the old revisions
     #[arg(long = "mark-compacted", value_name = "BOOL", num_args = 0..=1, require_equals = true)]
     _mark_compacted: Option<String>,
-    /// No effect: a restore always verifies the checksums
-    #[arg(long = "skip-hash-check", value_name = "BOOL", num_args = 0..=1, require_equals = true)]
-    _skip_hash_check: Option<String>,
 }
 
 impl Tool for Args {
@@ -117,7 +116,8 @@ impl Tool for Args {
         let Command::Snapshot(action) = self.command;
         match action {
             Action::Restore(options) => signals::interruptible(restore(options.into_plan()?, output)).await,
-            Action::Status { file } => signals::interruptible(status(&file, self.write_out, output)).await,
+            Action::Status { file, hash } => signals::interruptible(status(&file, hash, self.write_out, output)).await,
+            Action::Export(options) => signals::interruptible(export::run(options, output)).await,
         }
     }
 }
@@ -156,7 +156,7 @@ impl Restore {
             others: others.into_iter().map(|(name, url)| (name, url.addr)).collect(),
             named,
             is_etcd: true,
-            bump: self.bump_revision,
+            choices: self.choices,
             renumber: false,
             ignore_memory: self.ignore_memory,
             advice: format!("{}\n{advice}", added.join("\n")),
@@ -171,15 +171,12 @@ fn server_directory(name: Option<NodeId>) -> String {
     set.unwrap_or_else(|| format!("{}.etcd", name.as_deref().unwrap_or("default")))
 }
 
-async fn status(file: &Path, format: Format, output: &Output) -> Result<(), Failure> {
-    let mut backup = backup_source::open(file).await?;
-    let mut read = move || {
-        let contents = backup.verify().map_err(of_restore)?;
-        let (revision, keys) = (contents.header.version.saturating_add(1), contents.keys());
-        let (_, fingerprint) = backup.seed(contents, |_| true).map_err(of_restore)?.expect("each chunk is taken");
-        Ok::<_, Failure>([fingerprint >> 32, revision, keys, backup.file_bytes().map_err(of_restore)?])
-    };
-    let [hash, revision, keys, size] = threads::blocking("status", move || Ok(read())).await.or_fail(Kind::Local)??;
+async fn status(file: &Path, hash: HashCheck, format: Format, output: &Output) -> Result<(), Failure> {
+    let (source, bar) = (Source::open(file).await?, Bar::new(output));
+    let mut progress = bar.reporter();
+    let read = move || Ok(source.status(hash, &mut progress));
+    let [hash, revision, keys, size] = threads::blocking("status", read).await.or_fail(Kind::Local)??;
+    drop(bar);
     let json = json!({ "hash": hash, "revision": revision, "totalKey": keys, "totalSize": size });
     let cells = [format!("{hash:x}"), revision.to_string(), keys.to_string(), format!("{size} B")];
     output.result(&json, || match format {

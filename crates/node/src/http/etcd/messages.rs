@@ -108,6 +108,8 @@ messages! {
 
     ResponseHeader { 1 cluster_id: u64, 2 member_id: u64, 3 revision: i64, 4 raft_term: u64 }
     KeyValue { 1 key: Bytes, 2 create_revision: i64, 3 mod_revision: i64, 4 version: i64, 5 value: Bytes, 6 lease: i64 }
+    // A lease in etcd's database. The times are seconds, and `remaining` is 0 without a checkpoint.
+    StoredLease { 1 id: i64, 2 ttl: i64, 3 remaining: i64 }
     // The response of Compact, LeaseRevoke, Unlock, Proclaim, Resign, Defragment and MoveLeader.
     Done { 1 header: Option<ResponseHeader> }
 

@@ -2,16 +2,17 @@
 //!
 //! | index | term | content |
 //! |---|---|---|
-//! | 1 | 1 | the snapshot of a [`Seed`] |
+//! | 1 | 1 | the snapshot of a [seed](kv::seed), or of an [exact one](ExactSeed) |
 //! | 2 | 1 | the members |
 //! | 3 to 5 | another on each member | the entries of the seed, uncommitted |
 
 use std::io;
 use std::path::Path;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use netbelt_base::helpers::unix_time;
-use netbelt_protocols::kv::seed::Seed;
+use netbelt_protocols::kv::exact_seed::ExactSeed;
+use netbelt_protocols::kv::record::Item;
 use netbelt_protocols::kv::versions::skip_target;
 use netbelt_protocols::kv::{self, EncodedRequest};
 use netbelt_protocols::node_id::NodeId;
@@ -31,9 +32,24 @@ pub fn first_record(configuration: Configuration) -> Record {
     Record::SnapshotBegin(Checkpoint { hard_state, last: SNAPSHOT, configuration })
 }
 
-/// Returns the records that follow the chunks of `seed`.
-pub fn last_records(id: NodeId, members: Configuration, seed: &Seed, skip_to: u64, cluster: u64) -> Vec<Record> {
-    let commands = seed.entries(skip_to, cluster).map(EncodedRequest::into_bytes);
+/// Like [`ExactSeed::write`], and returns a fingerprint of the chunks. It covers the version, so members with different bumps reject
+/// each other.
+pub fn write_exact<E>(
+    seed: ExactSeed,
+    items: impl Iterator<Item = Result<Item, E>>,
+    mut take: impl FnMut(Bytes) -> Result<(), E>,
+) -> Result<u64, E> {
+    let mut hasher = blake3::Hasher::new();
+    seed.write(items, |chunk| {
+        hasher.update(&chunk);
+        take(chunk)
+    })?;
+    Ok(hasher.finalize().as_bytes().as_slice().get_u64())
+}
+
+/// Returns the records that follow the chunks of a seed.
+pub fn last_records(id: NodeId, members: Configuration, entries: [EncodedRequest; 3]) -> Vec<Record> {
+    let commands = entries.map(EncodedRequest::into_bytes);
     [Record::SnapshotEnd].into_iter().chain(proposal(id, members, commands)).collect()
 }
 
@@ -42,7 +58,7 @@ pub(super) fn is_untouched(raft: &Raft) -> bool {
     raft.log().base() == SNAPSHOT && raft.log().last().index == LAST && raft.hard_state().voted_for.is_none()
 }
 
-/// Returns the records that give an [untouched](is_untouched) log other members, and a skip to the present time.
+/// Returns the records that give an [untouched](is_untouched) log other members. A skip moves to the present time.
 pub(super) fn with_members(raft: &Raft, members: Configuration) -> [Record; 3] {
     let commands = raft.log().between(MEMBERS.index, LAST).into_iter().filter_map(|entry| {
         let Payload::Command(command) = entry.payload else { return None };

@@ -1,0 +1,159 @@
+//! Writes a bbolt database from pairs in any order. The values wait in a temporary file, so only the keys take memory.
+//!
+//! All pages are planned from the sizes first. The file can then be written from start to end, also to a pipe.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, BufWriter, Write};
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+
+use bytes::BufMut;
+
+use super::page::{BRANCH, BUCKET_BYTES, ELEMENT_BYTES, HEADER_BYTES, Header, IS_BUCKET, LEAF, META, Meta};
+
+const PAGE_BYTES: usize = 4096;
+/// The most children of a branch. That many keys of etcd, which have up to 18 bytes, fit one page.
+const FAN_OUT: usize = 100;
+
+pub(super) struct Builder {
+    spool: BufWriter<File>,
+    spooled: u64,
+    buckets: BTreeMap<&'static [u8], Vec<Pair>>,
+}
+
+struct Pair {
+    key: Box<[u8]>,
+    /// The position of the value in the spool.
+    offset: u64,
+    len: usize,
+}
+
+/// A leaf or a branch, with the pages that it occupies.
+struct Node {
+    header: Header,
+    /// The index of its bucket.
+    bucket: usize,
+    /// The index of its first pair in that bucket.
+    first: usize,
+    /// For a leaf, indices of the bucket's pairs. For a branch, indices of nodes.
+    elements: Range<usize>,
+}
+
+/// A database whose pages have their places.
+pub(super) struct Layout {
+    spool: File,
+    /// The last one is the root bucket, whose values are the others.
+    buckets: Vec<Vec<Pair>>,
+    nodes: Vec<Node>,
+    pages: u64,
+}
+
+impl Builder {
+    /// `spool` must be empty.
+    pub(super) fn new(spool: File, buckets: &[&'static [u8]]) -> Self {
+        let buckets = buckets.iter().map(|name| (*name, Vec::new())).collect();
+        Self { spool: BufWriter::with_capacity(256 << 10, spool), spooled: 0, buckets }
+    }
+
+    /// The keys of a bucket must be distinct.
+    pub(super) fn put(&mut self, bucket: &'static [u8], key: &[u8], value: &[u8]) -> io::Result<()> {
+        self.buckets.entry(bucket).or_default().push(Pair { key: key.into(), offset: self.spooled, len: value.len() });
+        self.spooled += value.len() as u64;
+        self.spool.write_all(value)
+    }
+
+    pub(super) fn finish(self) -> io::Result<Layout> {
+        let spool = self.spool.into_inner().map_err(io::IntoInnerError::into_error)?;
+        let mut layout = Layout { spool, buckets: Vec::new(), nodes: Vec::new(), pages: 2 };
+        let mut roots = Vec::new();
+        for ((name, mut pairs), offset) in self.buckets.into_iter().zip((self.spooled..).step_by(BUCKET_BYTES)) {
+            pairs.sort_unstable_by(|one, other| one.key.cmp(&other.key));
+            let root = layout.add_tree(pairs);
+            layout.spool.write_all_at(&[root.to_le_bytes(), [0; 8]].concat(), offset)?;
+            roots.push(Pair { key: name.into(), offset, len: BUCKET_BYTES });
+        }
+        layout.add_tree(roots);
+        Ok(layout)
+    }
+}
+
+impl Layout {
+    pub(super) const fn bytes(&self) -> u64 {
+        self.pages * PAGE_BYTES as u64
+    }
+
+    /// Returns the id of the root, which is the last node.
+    fn add_tree(&mut self, pairs: Vec<Pair>) -> u64 {
+        let (mut level, mut first, mut bytes) = (self.nodes.len(), 0, HEADER_BYTES);
+        for (index, pair) in pairs.iter().enumerate() {
+            let size = ELEMENT_BYTES + pair.key.len() + pair.len;
+            // A leaf grows until little of it is padding, because the whole file counts against etcd's quota.
+            let padding = bytes.next_multiple_of(PAGE_BYTES) - bytes;
+            if size > padding && padding <= bytes / 8 {
+                self.add_node(LEAF, first, first..index, bytes);
+                (first, bytes) = (index, HEADER_BYTES);
+            }
+            bytes += size;
+        }
+        self.add_node(LEAF, first, first..pairs.len(), bytes);
+        while let children @ 2.. = self.nodes.len() - level {
+            // The branches share the children evenly, because bbolt panics when it rebalances an only child.
+            let branches = children.div_ceil(FAN_OUT);
+            for branch in 0..branches {
+                let [start, end] = [branch, branch + 1].map(|branch| level + children * branch / branches);
+                self.add_node(BRANCH, self.nodes[start].first, start..end, PAGE_BYTES);
+            }
+            level += children;
+        }
+        self.buckets.push(pairs);
+        self.nodes[level].header.id
+    }
+
+    fn add_node(&mut self, kind: u16, first: usize, elements: Range<usize>, bytes: usize) {
+        let pages = bytes.div_ceil(PAGE_BYTES);
+        let count = u16::try_from(elements.len()).expect("a leaf ends with the first full page after 32 KiB");
+        let header = Header { id: self.pages, kind, elements: count, overflow: pages as u32 - 1 };
+        self.nodes.push(Node { header, bucket: self.buckets.len(), first, elements });
+        self.pages += pages as u64;
+    }
+
+    /// Returns the bytes of the file, in pieces.
+    pub(super) fn pieces(&self) -> impl Iterator<Item = io::Result<Vec<u8>>> {
+        let root = self.nodes.last().expect("the root bucket has a node").header.id;
+        let metas = [0, 1].map(|id| {
+            let mut page = Vec::with_capacity(PAGE_BYTES);
+            Header { id, kind: META, elements: 0, overflow: 0 }.put(&mut page);
+            page.extend(Meta { page_size: PAGE_BYTES as u32, root, pages: self.pages, transaction: id }.encode());
+            page.resize(PAGE_BYTES, 0);
+            Ok(page)
+        });
+        metas.into_iter().chain(self.nodes.iter().map(|node| self.encode(node)))
+    }
+
+    fn encode(&self, node: &Node) -> io::Result<Vec<u8>> {
+        let (pairs, size) = (&self.buckets[node.bucket], (node.header.overflow as usize + 1) * PAGE_BYTES);
+        let flags = if node.bucket + 1 == self.buckets.len() { IS_BUCKET } else { 0 };
+        let (mut table, mut page) = (Vec::new(), vec![0; size]);
+        node.header.put(&mut table);
+        let mut used = HEADER_BYTES + node.elements.len() * ELEMENT_BYTES;
+        for index in node.elements.clone() {
+            let child = (node.header.kind == BRANCH).then(|| &self.nodes[index]);
+            let Pair { key, offset, len } = &pairs[child.map_or(index, |child| child.first)];
+            let distance = used - table.len();
+            page[used..][..key.len()].copy_from_slice(key);
+            used += key.len();
+            if let Some(child) = child {
+                [distance, key.len()].into_iter().for_each(|field| table.put_u32_le(field as u32));
+                table.put_u64_le(child.header.id);
+            } else {
+                table.put_u32_le(flags);
+                [distance, key.len(), *len].into_iter().for_each(|field| table.put_u32_le(field as u32));
+                self.spool.read_exact_at(&mut page[used..][..*len], *offset)?;
+                used += len;
+            }
+        }
+        page[..table.len()].copy_from_slice(&table);
+        Ok(page)
+    }
+}
