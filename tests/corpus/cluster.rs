@@ -221,6 +221,10 @@ pub(crate) fn etcd_message(bytes: &[u8]) {
     netbelt_node::http::check_etcd_message(bytes);
 }
 
+pub(crate) fn etcd_snapshot(bytes: &[u8]) {
+    netbelt_node::admin::etcd_file::check_etcd_snapshot(bytes);
+}
+
 /// Applies the pieces of `bytes` as entries of raft-node, and the first one as a restore. The state must not depend on whether a node builds the replies.
 pub(crate) fn store_entry(bytes: &[u8]) {
     let [answering, silent] = [true, false].map(|is_awaited| {

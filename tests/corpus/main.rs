@@ -82,6 +82,11 @@ fn etcd_messages_survive_both_encodings_and_the_log() {
 }
 
 #[test]
+fn accepted_etcd_snapshots_load_and_survive_an_export() {
+    replay("etcd_snapshot", cluster::etcd_snapshot);
+}
+
+#[test]
 fn store_entries_give_a_state_that_survives_a_snapshot() {
     replay("store_entry", cluster::store_entry);
 }

@@ -18,6 +18,7 @@
 #   dht-node           state    7e886a0
 #   dht-node           values   2eeec434
 #   key-file           keys     2eeec434
+#   etcd-3.5           foreign  etcd 3.5.16, from tests/etcd/install.sh
 #   0.2.0/KIND         KIND     e34e3173
 #   0.3.0/KIND         KIND     763a5c1a
 #   0.4.0/KIND         KIND     3c86ff54; for backup, exfat, failing, founded and joined 384a211d, which has the same formats
@@ -281,6 +282,43 @@ lone() {
     stop one
     jq -e '.emptied and .peers == {} and .begun != true' emptied/peers.json
     pack unproven outgrown emptied
+}
+
+# Snapshots that etcd itself has written. plain.db has a branch, a value of several pages, a lease, a compaction, a bump beyond 2^32, and
+# a last transaction with a deletion. The others add a key beyond our limit, and authentication.
+foreign() {
+    member() {
+        command etcd --data-dir "$1" --listen-client-urls http://127.0.0.1:21911 --advertise-client-urls http://127.0.0.1:21911 \
+            --listen-peer-urls http://127.0.0.1:21921 --log-level error &
+        echo "{\"pid\":$!}" >etcd.ready
+        within 600 ectl get a
+    }
+    ectl() { etcdctl --endpoints 127.0.0.1:21911 "$@"; }
+    call() { http "http://127.0.0.1:21911/v3/$1" -d "$2"; }
+    member old
+    for n in $(seq 40); do ectl put "key/$((n % 30))" "$(printf %0100d "$n")"; done
+    call lease/grant '{"TTL":2000000000,"ID":7}'
+    ectl put leased 'grün ☕' --lease 7
+    ectl snapshot save old.db
+    stop etcd
+    etcdutl snapshot restore old.db --data-dir new --bump-revision 4294967296 --mark-compacted
+    member new
+    call kv/put '{"key":"AP8=","value":"/gA="}'
+    ectl put large "$(printf %09000d 1)"
+    ectl put last/deleted ''
+    ectl del key/7
+    printf '\ndel last/deleted\nput last/put 1\n\n\n' | ectl txn
+    call kv/range '{"key":"AA==","range_end":"AA=="}' >range.json
+    ectl snapshot save plain.db
+    etcdutl snapshot status plain.db -w json >status.json
+    ectl put "$(printf %01025d 1)" ''
+    ectl snapshot save long-key.db
+    ectl del "$(printf %01025d 1)"
+    ectl user add root:public
+    ectl auth enable
+    ectl --user root:public snapshot save users.db
+    stop etcd
+    pack plain.db long-key.db users.db range.json status.json
 }
 
 # One alarm in a snapshot, and one in the log after it.

@@ -12,6 +12,7 @@
 #   alerts        probes, and etcd's alerts in Prometheus
 #   operation     kubeadm, members, and ordinary gRPC clients
 #   import        raft-ctl import, and the way back
+#   snapshots     etcd's snapshot file in both directions; RUNS and SEED as above
 #   kubernetes    kube-apiserver on three nodes with kubeadm's certificates, whose leader is killed
 #   patroni       two PostgreSQL servers under three kinds of failure
 #   suites        the tests of etcd3gw, aetcd and the crate etcd-client, on both stores
@@ -30,7 +31,7 @@ while [ $# -gt 0 ] && [ "${1#-}" = "$1" ]; do
     parts="$parts $1"
     shift
 done
-find_tools raft-node raft-ctl
+find_tools netbelt raft-node raft-ctl
 ETCD_TOOLS=$(realpath -m "${ETCD_TOOLS:-$root/target/ci-tools/etcd}")
 PATH=$NETBELT_BIN:$ETCD_TOOLS/bin:$ETCD_TOOLS/python/bin:$ETCD_TOOLS/kubernetes/bin:$PATH
 work=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-$name.XXXXXX")
@@ -39,7 +40,7 @@ end_with clean
 apart='unshare --net --pid --fork --kill-child --mount-proc'
 
 failed=''
-for part in ${parts:-differential services etcdctl keys certificates command peers life alerts operation import kubernetes patroni suites integration e2e}; do
+for part in ${parts:-differential services etcdctl keys certificates command peers life alerts operation import snapshots kubernetes patroni suites integration e2e}; do
     case $part in
     kubernetes | certificates | life) needed=kubernetes/bin/kube-apiserver option='' ;;
     patroni) needed=python/bin/patroni option=' --all' ;;

@@ -140,7 +140,7 @@ def test_files_and_users_of_etcd_get_advice(node, tmp_path):
 
     with Etcd() as etcd:
         etcdctl(etcd.addr, "snapshot", "save", tmp_path / "db")
-        for command in (["raft-node", "restore", "--id=n1"], [*node.ctl, "restore"], ["raft-ctl", "verify"]):
+        for command in ([*node.ctl, "restore"], ["raft-ctl", "verify"]):
             assert "is a snapshot of etcd" in run(*command, "db", status=1, cwd=tmp_path)
         assert "raft-ctl import" in run("raft-node", "--id=n1", "--listen=127.0.0.1:0", "--data-dir", etcd.dir / "n1", status=6)
 

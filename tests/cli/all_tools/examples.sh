@@ -96,7 +96,7 @@ queue() {
 raft_cluster() {
     netbelt cluster up "$(has 'n[23]|7002' && echo 3 || echo 1)"
     if has '\.backup'; then raft-ctl snapshot --out ../backup; fi
-    if has 'restore|verify'; then cp ../backup today.backup; fi
+    if has 'restore|verify|export'; then cp ../backup today.backup; fi
     if has 'zstd -dc'; then zstd -q today.backup; fi
     case $line in
     *colour*) raft-ctl set colour green ;;

@@ -10,6 +10,7 @@ mod durability;
 mod etcd_command;
 mod etcd_history;
 mod etcd_runbooks;
+mod etcd_snapshots;
 mod failover;
 mod founding;
 mod grpc;
