@@ -23,6 +23,7 @@ mod data_dir;
 mod export;
 mod flags;
 mod members;
+mod order;
 mod ports;
 mod settings;
 mod url;

@@ -108,6 +108,10 @@ struct Restore {
 impl Tool for Args {
     const NAME: &'static str = NAME;
 
+    fn complete(arguments: Vec<std::ffi::OsString>) -> Vec<std::ffi::OsString> {
+        super::order::subcommands_first(&<Self as clap::CommandFactory>::command(), arguments)
+    }
+
     fn common(&self) -> &Common {
         &self.common
     }
