@@ -198,9 +198,6 @@ pub(super) fn data_dir_failure(error: DataDirError) -> Failure {
         DataDirError::Foreign(dir) if Fresh::is_unfinished(dir) => {
             ". Its restore has not finished: restore again".to_owned()
         }
-        DataDirError::Foreign(dir) if dir.join("member/snap/db").exists() => {
-            ". They are etcd's: start on an empty --data-dir, and copy the running etcd with raft-ctl import".to_owned()
-        }
         DataDirError::Foreign(_) => ". Choose an empty --data-dir".to_owned(),
         DataDirError::Other { id, .. } => format!(". Choose another --data-dir, or start the node as {id}"),
         DataDirError::Copied { id, .. } => format!(

@@ -31,6 +31,7 @@
 #   0.5.0/linked       linked   the same
 #   0.5.0/named        named    the first with `netbelt etcdutl`
 #   0.6.0/marked       marked   the first whose backups store the identity of their source, and mark a cut run
+#   0.6.0/folder       folder   the first with the folder `member`
 set -eu
 name=make.sh
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -241,6 +242,18 @@ named() {
     netbelt etcdutl snapshot restore whole.backup --name two --initial-cluster two=http://127.0.0.1:21922 \
         --initial-advertise-peer-urls http://127.0.0.1:21922
     pack one.etcd two.etcd
+}
+
+# Directories with the folder `member`: `started` has the mark of a start in its log, and no member has opened `restored` yet.
+folder() {
+    netbelt etcd --name one --listen-client-urls http://127.0.0.1:21911 --listen-peer-urls http://127.0.0.1:21921 --data-dir started \
+        --log-level error >/dev/null &
+    echo "{\"pid\":$!}" >one.ready
+    within 600 raft-ctl --nodes 127.0.0.1:21911 -q --timeout 60s set saved 1
+    raft-ctl --nodes 127.0.0.1:21911 -q snapshot --out whole.backup
+    stop one
+    netbelt etcdutl snapshot restore whole.backup --name one --data-dir restored
+    pack started restored
 }
 
 # Directories of a `netbelt etcd` without peers. `unproven` is a copy that was killed while it listened for members, `outgrown` is a copy

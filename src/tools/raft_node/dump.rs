@@ -110,7 +110,7 @@ struct Dump {
 }
 
 fn read(options: &Options) -> Result<Dump, Failure> {
-    let remains = Remains::look(&options.data_dir, Args::NAME).map_err(|error| match error {
+    let remains = Remains::look(&super::layout::locate(&options.data_dir, false)?, Args::NAME).map_err(|error| match error {
         DataDirError::InUse(dir) => Failure::local(format!(
             "a node uses {}. Stop it, or back it up with raft-ctl snapshot --out (with --stale if there is no leader)",
             dir.display()

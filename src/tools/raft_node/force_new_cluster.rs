@@ -13,7 +13,7 @@ use netbelt_protocols::raft::Seat;
 use serde_json::json;
 
 use super::args::Args;
-use super::dump;
+use super::{dump, layout};
 use crate::command::{Code, Failure, Kind, OrFail, Output, Tool};
 use crate::node_id::NodeId;
 use crate::raft::{Checkpoint, HardState, Member, Position};
@@ -30,7 +30,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Converts the data directory to that of a new single-node cluster.
 pub(super) async fn run(args: &Args, output: &Output) -> Result<(), Failure> {
-    let (id, dir) = (args.id(), args.data_dir());
+    let (id, dir) = (args.id(), layout::locate(&args.data_dir(), false)?);
     let keyring = args.peer_certificates.keyring()?.or(args.security.keys.keyring()?);
     let remains = Remains::take(&dir, Args::NAME, id.as_str()).map_err(data_dir_failure)?;
     let LogContents { machine, committed } = raft::read(&remains).map_err(node_failure)?;

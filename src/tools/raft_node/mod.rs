@@ -25,6 +25,7 @@ mod dump;
 pub(crate) mod etcd;
 mod force_new_cluster;
 mod invocation;
+mod layout;
 mod peer;
 mod progress;
 mod restore;
@@ -85,6 +86,7 @@ impl Tool for Args {
         site.given_addrs.extend(config.advertised().into_iter().chain(self.advertise_client.clone()));
         self.security.apply(&mut site)?;
         self.certificates.apply(&mut site)?;
+        site.data_dir = layout::locate(&site.data_dir, false)?;
         if std::fs::read_dir(&site.data_dir).map_or(true, |mut entries| entries.next().is_none()) {
             self.check_join(addr, &config.place).await?; // a node with existing data does not need to join again
         }

@@ -58,7 +58,7 @@ fn flags_and_variables_start_a_node_that_keeps_its_data() {
     node.process.err.line_with("unknown variables: ETCD_COLOUR");
     node.set("a", "1");
     assert!(node.get("/metrics").text().contains("\netcd_server_quota_backend_bytes 1000000\n"));
-    assert!(node.stop().success() && dir.path().join("one.etcd/log").is_dir());
+    assert!(node.stop().success() && dir.path().join("one.etcd/member/log").is_dir());
 
     let line = format!("{line} --initial-cluster-state existing --quota-backend-bytes {}", i64::MAX);
     let node = TestNode::start(etcd(dir.path(), &line));

@@ -110,7 +110,7 @@ fn copy_starts_only_if_its_node_never_had_a_peer() {
     let first = start(dir, a, &[a, b], "--data-dir copy");
     first.process.err.line_with("repeats revisions");
     assert_eq!(read(&first), "1");
-    assert!(!fs::read_to_string(dir.join("copy/peers.json")).unwrap().contains("unproven"));
+    assert!(!fs::read_to_string(dir.join("copy/member/peers.json")).unwrap().contains("unproven"));
     let second = start(dir, b, &[a, b], EXISTING);
     assert_eq!(read(&second), "1");
     wait_for_voters(&second, 2);
@@ -118,7 +118,7 @@ fn copy_starts_only_if_its_node_never_had_a_peer() {
     drop(first);
     copy(dir, "copy", "grown");
     assert_refused_as_copy(dir, a, "grown");
-    fs::remove_file(dir.join("grown/peers.json")).unwrap();
+    fs::remove_file(dir.join("grown/member/peers.json")).unwrap();
     for _ in 0..2 {
         assert_refused_as_copy(dir, a, "grown");
     }

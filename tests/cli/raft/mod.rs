@@ -9,6 +9,7 @@ mod disk;
 mod durability;
 mod etcd_command;
 mod etcd_history;
+mod etcd_layout;
 mod etcd_runbooks;
 mod etcd_snapshots;
 mod failover;

@@ -1,7 +1,6 @@
 //! Chooses the data directory, and refuses one that would leave data behind.
 
-use std::fs::{self, DirEntry, File};
-use std::io;
+use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use netbelt_node::net::identity::data_dir::awaits_members;
@@ -9,6 +8,7 @@ use netbelt_node::net::identity::data_dir::awaits_members;
 use super::members::Members;
 use super::settings::{BITNAMI_DATA, Settings};
 use crate::command::Failure;
+use crate::tools::raft_node::layout::locate;
 
 /// The working directory of the image. etcd's older images run in `/`.
 const IMAGE_DIR: &str = "/var/lib/etcd";
@@ -20,45 +20,25 @@ pub(super) fn path(settings: &Settings) -> PathBuf {
     }
 }
 
+/// Also true for a directory that [`choose`] refuses, so that no complaint about the list of members hides that error.
 pub(super) fn has_members(dir: &Path) -> bool {
-    has_data(dir) && !awaits_members(dir)
+    locate(dir, true).map_or(true, |home| has_data(&home) && !awaits_members(&home))
 }
 
-fn has_only_folders(dir: &Path) -> bool {
-    let is_empty_folder = |entry: io::Result<DirEntry>| {
-        entry.is_ok_and(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()) && has_only_folders(&entry.path()))
-    };
-    fs::read_dir(dir).is_ok_and(|mut entries| entries.all(is_empty_folder))
+fn has_data(home: &Path) -> bool {
+    home.join("netbelt.json").exists()
 }
 
-fn has_data(dir: &Path) -> bool {
-    dir.join("netbelt.json").exists()
-}
-
+/// Returns the directory with the node's files.
 pub(super) fn choose(settings: &Settings, members: &Members) -> Result<PathBuf, Failure> {
     let dir = path(settings);
     check_volume(settings, &dir)?;
-    let (shown, has_data) = (dir.display(), has_data(&dir));
-    let of_etcd = dir.join("member");
-    if of_etcd.exists() && !has_only_folders(&of_etcd) {
-        return Err(Failure::local(if has_data {
-            format!(
-                "{shown} has both raft-node's data and etcd's. To continue with raft-node's, which lacks the writes to etcd, \
-                 move {shown}/member away"
-            )
-        } else {
-            format!(
-                "{shown} has etcd's data, which raft-node cannot read and has not changed. The two cannot be mixed in one cluster: \
-                 start a separate one on empty directories, and copy the running etcd with \
-                 raft-ctl import OLD_HOST:2379 --nodes NEW_HOST:2379"
-            )
-        }));
-    }
-    if members.joins && members.others.is_empty() && !has_data {
+    let (shown, home) = (dir.display(), locate(&dir, true)?);
+    if members.joins && members.others.is_empty() && !has_data(&home) {
         let why = format!("{shown} has no data, and there is no member to join. List them in --initial-cluster");
         return Err(settings.invalid("initial-cluster-state", why));
     }
-    Ok(dir)
+    Ok(home)
 }
 
 /// Fails if `dir` misses a volume that another image would use with the same settings.

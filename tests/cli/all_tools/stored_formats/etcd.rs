@@ -137,3 +137,22 @@ fn unproven_copy_stays_a_copy_until_etcd_accepts_it() {
     assert_serves_saved_key(lone_member(dir, "--data-dir unproven"));
     assert_serves_saved_key(node());
 }
+
+#[test]
+fn member_folders_open_and_their_marks_show_a_mixture() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    unpack("0.6.0/folder", dir);
+    let names = ["started", "restored"];
+    for [from, to] in [names, ["restored", "started"]] {
+        let mut files = fs::read_dir(dir.join(from).join("member/log")).unwrap().map(|entry| entry.unwrap().path());
+        let mark = files.find(|file| file.extension().is_some_and(|extension| extension == "owner")).unwrap();
+        let foreign = dir.join(to).join("member/log").join(mark.file_name().unwrap());
+        fs::copy(mark, &foreign).unwrap();
+        run(lone_member(dir, &format!("--data-dir {to}"))).expect(6).expect_stderr(&["two data directories"]);
+        fs::remove_file(foreign).unwrap();
+    }
+    for name in names {
+        assert_serves_saved_key(lone_member(dir, &format!("--data-dir {name}")));
+    }
+}

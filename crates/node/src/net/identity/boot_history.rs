@@ -97,6 +97,12 @@ impl BootHistory {
         }
     }
 
+    /// Returns `None` if `dir` has no valid history.
+    pub(super) fn read(dir: &Path) -> Option<Self> {
+        let file: HistoryFile = read_json(&dir.join(STARTS), FORMAT).ok()??;
+        Self::new(file.number, file.ids).ok()
+    }
+
     fn write(&self, dir: &Path) -> Result<(), DataDirError> {
         write_durably(dir, STARTS, |_| {
             let written = HistoryFile { format: FORMAT, number: self.number, ids: self.ids.clone() };

@@ -35,6 +35,7 @@ pub(super) fn recover<A: Application>(
         restored::check_memory(dir.path(), backup.memory)?;
     }
     let (mut log, mut machine) = load::<A>(config, dir)?;
+    dir.mark_log();
     // A partial copy can lack peers.json.
     let has_other_voter = machine.raft().configuration().voters().any(|voter| voter != site.id);
     if known.is_lone_copy() && has_other_voter && !is_untouched(dir, machine.raft()) {

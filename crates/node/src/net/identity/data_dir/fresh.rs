@@ -6,13 +6,15 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use super::identity::{FileId, Identity, LOCK, Origin, STORE_FORMAT, lock};
+use super::layout::{self, LayoutError};
+use super::owner_mark;
 use super::replacement::LOG;
-use crate::net::identity::files::{DataDirError, VERSION, create_durably, io_error, is_harmless, sync};
+use crate::net::identity::files::{DataDirError, VERSION, io_error, is_harmless, sync};
 use crate::net::identity::random_id::RandomId;
 use netbelt_base::file_lock::LockedFile;
 
 /// A file that exists from before the log until after the identity file.
-const UNFINISHED: &str = "unfinished-restore";
+pub(super) const UNFINISHED: &str = "unfinished-restore";
 
 /// A directory without data, which this process has locked.
 #[derive(Debug)]
@@ -23,7 +25,13 @@ pub struct Fresh {
 
 impl Fresh {
     /// Creates the directory if it is missing, and removes the log of an interrupted attempt. Returns `None` if it has any other file.
-    pub fn take(path: &Path, is_etcd: bool) -> Result<Option<Self>, DataDirError> {
+    pub fn take(dir: &Path, is_etcd: bool) -> Result<Option<Self>, DataDirError> {
+        let path = &match layout::locate(dir, is_etcd) {
+            Ok(path) => path,
+            Err(LayoutError::Access(error)) => return Err(error),
+            Err(_) => return Ok(None),
+        };
+        let is_etcd = is_etcd || path != dir;
         let is_free = || {
             let leftovers = if Self::is_unfinished(path) { &[UNFINISHED, LOG, "netbelt.json.tmp"][..] } else { &[] };
             let is_ours = |entry: fs::DirEntry| {
@@ -31,7 +39,7 @@ impl Fresh {
             };
             fs::read_dir(path)?.try_fold(true, |is_free, entry| entry.map(|entry| is_free && is_ours(entry)))
         };
-        create_durably(path)?;
+        layout::create(path)?;
         if !is_free().map_err(io_error("list", path))? {
             return Ok(None);
         }
@@ -66,6 +74,7 @@ impl Fresh {
         protocol: u32,
         backup: Origin,
     ) -> Result<(), DataDirError> {
+        owner_mark::write(&self.path, incarnation);
         sync(&self.path)?;
         let mut identity = Identity {
             format: STORE_FORMAT,
@@ -78,6 +87,7 @@ impl Fresh {
             founding: members.len() > 1,
             members,
             backup: Some(backup),
+            unstarted: true,
         };
         identity.write(&self.path)?;
         fs::remove_file(self.path.join(UNFINISHED)).map_err(io_error("write to", &self.path))

@@ -39,6 +39,9 @@ pub(super) struct Identity {
     pub(super) founding: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) backup: Option<Origin>,
+    /// True from a restore until a node opens the directory. Releases without this field drop it when they record their version.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) unstarted: bool,
 }
 
 /// The backup from which `raft-node restore` has created a directory.

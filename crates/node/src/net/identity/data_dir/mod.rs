@@ -8,9 +8,11 @@
 //! DIR/names.json     the names of peers that are given only by address, see `peer_names`
 //! DIR/cluster.json   the cluster id of a replica node, see `cluster`
 //! DIR/LOCK           locked by the process that uses the directory
-//! DIR/log/           the log, see `disk`
+//! DIR/log/           the log, see `disk` and `owner_mark`
 //! DIR/before-9f../   the content from before `raft-node --force-new-cluster`, see `remains`
 //! ```
+//!
+//! For a raft-node, DIR is its `--data-dir` or the folder `member` in it, see `layout`.
 //!
 //! The JSON field `file` holds the inode and creation time of netbelt.json. If the actual values differ, the directory is a copy.
 //!
@@ -25,7 +27,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::files::{self, IDENTITY, create_durably, io_error, is_harmless};
+use super::files::{self, IDENTITY, io_error, is_harmless};
 use super::known_peers::{self, lone_copy};
 use super::random_id::RandomId;
 use crate::net::private;
@@ -33,6 +35,8 @@ use netbelt_base::file_lock::LockedFile;
 
 mod fresh;
 mod identity;
+mod layout;
+mod owner_mark;
 mod remains;
 mod replacement;
 
@@ -43,6 +47,8 @@ pub use identity::FORMAT;
 pub(crate) use identity::STORE_FORMAT;
 #[doc(hidden)]
 pub use identity::{Named, Origin};
+#[doc(hidden)]
+pub use layout::{LayoutError, locate};
 pub use remains::Remains;
 
 use identity::{FileId, Identity, LOCK, lock};
@@ -82,7 +88,7 @@ impl DataDir {
 
     /// With `is_etcd`, a copy opens if no peer can rely on the original.
     pub(crate) fn open_with(path: &Path, claim: &Claim<'_>, is_etcd: bool) -> Result<Self, DataDirError> {
-        create_durably(path)?;
+        layout::create(path)?;
         let identity_file = path.join(IDENTITY);
         if replacement::is_interrupted(path)? {
             replacement::finish_or_discard(path, &lock(path, false)?)?;
@@ -118,6 +124,7 @@ impl DataDir {
             members: claim.members.clone(),
             founding: claim.members.len() > 1,
             backup: None,
+            unstarted: false,
         });
         let file = || fs::metadata(&identity_file).map(|file| FileId::of(&file));
         let is_copy = !is_new && !identity.file.may_be_same_file(file().map_err(io_error("examine", &identity_file))?);
@@ -137,7 +144,7 @@ impl DataDir {
         } else if is_marked {
             lone_copy::unmark(path)?;
         }
-        if is_new || is_copy || is_renamed {
+        if std::mem::take(&mut identity.unstarted) || is_new || is_copy || is_renamed {
             identity.write(path)?;
         }
         if identity.is_of_another_version(claim.protocol) {
@@ -191,6 +198,13 @@ impl DataDir {
 
     pub fn log(&self) -> PathBuf {
         self.path.join(replacement::LOG)
+    }
+
+    /// Ties the log of a raft-node to this start, which must be stored already.
+    pub(crate) fn mark_log(&self) {
+        if self.identity.tool == "raft-node" {
+            owner_mark::write(&self.path, self.identity.incarnation);
+        }
     }
 }
 

@@ -95,8 +95,14 @@ impl Remains {
         let lock = self.lock.take().expect("it was taken");
         let (ready, old) = (self.path.join(STAGING), self.path.join(before));
         write_durably(&ready, BEFORE, |_| before.as_bytes().to_vec())?;
-        let mut identity =
-            Identity { incarnation, members: BTreeMap::new(), founding: false, backup: None, ..self.identity };
+        let mut identity = Identity {
+            incarnation,
+            members: BTreeMap::new(),
+            founding: false,
+            backup: None,
+            unstarted: false,
+            ..self.identity
+        };
         identity.stamp(protocol);
         identity.write(&ready)?;
         sync(&self.path)?;
