@@ -164,6 +164,29 @@ def restore_all(cluster: Cluster) -> None:
         start_with_full_lists(cluster)
 
 
+def restore_member_folders(cluster: Cluster) -> None:
+    """etcd's runbook. An operator who forgets to delete the old data gets a refusal, and repeats the step."""
+    saved = back_up(cluster)
+    cluster.stop(*cluster.members, kill=cluster.chance())
+    listing = cluster.setup.initial_cluster(cluster.model.places())
+    with cluster.writer.rolling_back(saved):
+        for member in cluster.members:
+            shell.execute(f"{NEW}/netbelt", "etcdutl", "--data-dir", "restored", "snapshot", "restore", BACKUP, f"--name={member.name}", listing)
+            # A directory of 0.5.0 has no such folder.
+            has_folder = Path(member.directory, "member").exists()
+            if cluster.chance(0.3):
+                shell.execute("cp", "-r", "restored/member", member.directory)
+                assert not shell.attempt(*cluster.setup.command(member), "--moved"), "a mixture of two directories has started"
+            if has_folder:
+                shell.execute("rm", "-r", f"{member.directory}/member")
+            else:
+                shell.execute("find", member.directory, "-mindepth", "1", "-delete")
+            shell.execute(*cluster.random.choice([["mv"], ["cp", "-r"]]), "restored/member", member.directory)
+            shell.execute("rm", "-r", "restored")
+    for member in cluster.shuffled(cluster.members):
+        cluster.start(member)
+
+
 def recover_lost_majority(cluster: Cluster) -> None:
     chosen, *others = cluster.shuffled(cluster.members)
     # A second survivor still runs, and must not have newer data.
@@ -215,6 +238,7 @@ STEPS = [
     Step(compact_logs),
     Step(roll_back),
     Step(restore_all, needs_upgrade=True),
+    Step(restore_member_folders, needs_upgrade=True, condition=lambda model: model.setup.is_etcd, weight=2),
     Step(recover_lost_majority, at_least(2), needs_upgrade=True),
     Step(renew_certificates, condition=lambda model: model.setup.security == "certificates"),
     Step(upgrade_one, condition=lambda model: not model.is_upgraded, weight=20),
