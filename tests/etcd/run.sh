@@ -7,7 +7,7 @@
 #   keys          certificates and tokens
 #   certificates  an operator's own certificates
 #   command       etcd's command line with certificates, beside etcd
-#   peers         peer certificates
+#   peers         peer certificates, TLS versions and ciphers
 #   life          a cluster's life with kubeadm's certificates, on both stores
 #   alerts        probes, and etcd's alerts in Prometheus
 #   operation     kubeadm, members, and ordinary gRPC clients

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from servers import Etcd, Process, run, until
 from test_certificates import CA, SERVER, authority, issue, join  # noqa: F401 (a fixture)
-from test_command import CLIENT, JOIN, LINK, MUTUAL, OURS, RANGE, addrs, etcdctl, start, status, wait
+from test_command import CLIENT, JOIN, LINK, MUTUAL, OURS, RANGE, addrs, etcdctl, on_both, start, status, wait
 
 CLIENT_ONLY = "extendedKeyUsage=clientAuth"
 
@@ -22,12 +22,12 @@ class Members(contextlib.ExitStack):
         self.urls, self.peers = ([f"https://{addr}" for addr in addrs(3)] for _ in range(2))
         self.running: dict[int, Process] = {}
 
-    def restart(self, n: int) -> None:
+    def restart(self, n: int, *more: str) -> None:
         if n in self.running:
             self.running[n].end()
         flags = [f"--peer-cert-file=n{n}.crt", f"--peer-key-file=n{n}.key", "--peer-trusted-ca-file=peers.crt"]
         flags.append("--initial-cluster=" + ",".join(f"n{other}={peer}" for other, peer in enumerate(self.peers)))
-        self.running[n] = self.enter_context(start(OURS, self.urls[n], self.peers[n], *MUTUAL, *flags, name=f"n{n}"))
+        self.running[n] = self.enter_context(start(OURS, self.urls[n], self.peers[n], *MUTUAL, *flags, *more, name=f"n{n}"))
 
     def serves(self, n: int) -> bool:
         return bool(status(self.urls[n], "/readyz", *CLIENT) == 200)
@@ -99,6 +99,70 @@ def test_authority_is_replaced_without_a_restart(members: Members) -> None:
     until(lambda: members.serves(2))
     assert "n2.crt expires at" in run("curl", "-sk", *CLIENT, members.urls[2] + "/status")
     assert "expires at" not in Path("n0.log").read_text()
+
+
+@on_both
+@pytest.mark.parametrize(
+    ("flag", "admitted"),
+    [
+        ("cn=a,b", "a b last"),
+        ("hostname=a.etcd.svc.,b.etcd.svc", "a b wildcard"),
+        ("hostname=*.etcd.svc", "wildcard"),
+        ("hostname=a.etcd", "short"),
+        ("hostname=[127.0.0.9]", "first"),
+    ],
+)
+def test_peer_port_admits_only_allowed_names(program: str, flag: str, admitted: str) -> None:
+    callers = {
+        "a": ("a", ",DNS:a.etcd.svc"),
+        "b": ("b", ",DNS:B.etcd.svc"),
+        "upper": ("A", ""),
+        "first": ("a/CN=c", ",IP:127.0.0.9"),
+        "last": ("c/CN=a", ""),
+        "common": ("a.etcd.svc", ""),
+        "wildcard": ("w", ",DNS:*.etcd.svc"),
+        "short": ("s", ",DNS:*.etcd"),
+    }
+    for name, (subject, hosts) in callers.items():
+        issue(name, "ca", SERVER + hosts, subject=subject)
+    client, peer = addrs(2)
+    files = ["--peer-cert-file=a.crt", "--peer-key-file=a.key", "--peer-trusted-ca-file=ca.crt"]
+    with start(program, f"http://{client}", f"https://{peer}", *files, "--peer-auto-tls", f"--peer-cert-allowed-{flag}"):
+        wait()
+        codes = {name: status(f"https://{peer}", "/version", "--http1.1", "--cert", f"{name}.crt", "--key", f"{name}.key") for name in callers}
+    assert [name for name, code in codes.items() if code] == admitted.split()
+
+
+@on_both
+@pytest.mark.parametrize(
+    ("flags", "wanted"),
+    [
+        ("--tls-min-version=TLS1.3", [0, 0, 200]),
+        ("--tls-max-version=TLS1.2", [200, 200, 0]),
+        ("--cipher-suites=TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256", [200, 0, 200]),
+    ],
+)
+def test_versions_and_ciphers_limit_a_client_port(program: str, flags: str, wanted: list[int]) -> None:
+    issue("client", "ca")
+    client, peer = addrs(2)
+    bracketed = "https://[" + client.replace(":", "]:")
+    offers = [["--tls-max", "1.2", "--ciphers", cipher] for cipher in ("AES128", "AES256")] + [["--tlsv1.3"]]
+    with start(program, bracketed, f"http://{peer}", *MUTUAL, "--auto-tls", flags):
+        wait()
+        assert etcdctl(bracketed, "put", "k", "v") == "OK\n"
+        assert [status(f"https://{client}", "/version", "--http1.1", *CLIENT, *offer) for offer in offers] == wanted
+
+
+@pytest.mark.parametrize("version", ["TLS1.2", "TLS1.3"])
+def test_status_shows_members_whose_peer_ports_reject_its_name(members: Members, version: str) -> None:
+    for n in range(3):
+        members.restart(n, "--peer-cert-allowed-cn=server", f"--tls-max-version={version}")
+    until(lambda: all(map(members.serves, range(3))))
+    issue("admin", "ca", SERVER)
+    command = ["raft-ctl", "--cacert=ca.crt", "--cert=admin.crt", "--key=admin.key", "--nodes"]
+    table = run(*command, members.urls[0].removeprefix("https://"), "status")
+    assert all(url.removeprefix("https://") in table for url in members.urls), table
+    assert "check --cert" in run(*command, members.peers[0].removeprefix("https://"), "--timeout=1s", "members", status=3)
 
 
 def test_import_uses_a_client_certificate(members: Members) -> None:

@@ -12,6 +12,7 @@ use crate::command::escape::escaped;
 use crate::command::signals::{self, Signals};
 use crate::command::{Failure, Kind, Output, args};
 use crate::defaults::STATUS_TIMEOUT;
+use crate::tools::client::has_answered;
 use crate::tools::remedies::of_client;
 use crate::tools::status_table::{Table, UNREACHABLE, cell};
 use netbelt_base::helpers::timestamp;
@@ -83,7 +84,7 @@ async fn retry_at_client_ports(client: &Client, nodes: &mut Statuses) {
         members.filter_map(|member| Some((member.addr, (member.id, member.client_addr?)))).collect();
     for (peer_addr, (id, client_addr)) in ports {
         if let Some(Err(error)) = nodes.get(&peer_addr)
-            && (matches!(error, Error::NoStatus(..)) || error.is_key_mismatch())
+            && has_answered(error)
             && let Ok(status) = client.status(&client_addr).await
             && status.id == id
         {

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use netbelt_client::tls::ciphers::Suites;
 use netbelt_node::net::x509::{Certificates, Paths};
 use netbelt_node::node::Site;
 
@@ -43,7 +44,7 @@ impl CertificateFiles {
     pub(super) fn apply(&self, site: &mut Site) -> Result<(), Failure> {
         if let (Some(chain), Some(key), Some(keys)) = (&self.cert_file, &self.cert_key_file, &site.keyring) {
             let paths = Paths { chain: chain.clone(), key: key.clone(), authorities: self.trusted_ca_file.clone() };
-            site.certificates = Some(Certificates::open(paths, Some(keys)).or_fail(Kind::Local)?);
+            site.certificates = Some(Certificates::open(paths, Some(keys), Suites::default()).or_fail(Kind::Local)?);
         }
         Ok(())
     }

@@ -9,11 +9,11 @@ use netbelt_node::net::x509::is_tls_error;
 pub(crate) fn of_client(error: Error) -> Failure {
     let (kind, remedy) = match &error {
         _ if error.is_key_mismatch() => (Kind::Peer, ""),
+        Error::Connection(Connect { source, .. } | Lost { source, .. }) if is_tls_error(source) => {
+            (Kind::Unreachable, ". If the node demands a client certificate, check --cert and --key")
+        }
         Error::Connection(Connect { .. }) => {
             (Kind::Unreachable, ". Start raft-node there, or name others with --nodes")
-        }
-        Error::Connection(Lost { source, .. }) if is_tls_error(source) => {
-            (Kind::Unreachable, ". If the node demands a client certificate, check --cert and --key")
         }
         Error::Connection(Lost { .. }) => (Kind::Unreachable, ""),
         Error::Unanswered(Protocol { .. }) => (Kind::Peer, ""),

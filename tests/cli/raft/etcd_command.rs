@@ -73,7 +73,7 @@ fn wrong_or_refused_setting_ends_before_a_port_is_bound() {
     let ports = format!("--listen-peer-urls=http://{} --listen-client-urls={ANY}", taken.local_addr().unwrap());
     let refused = "ETCD_ROOT_PASSWORD=secret ETCD_ROOT_PASSWORD_FILE=f ALLOW_NONE_AUTHENTICATION=no --config-file=f ETCD_CONFIG_FILE=f \
         --peer-cert-file=f ETCD_PEER_TRUSTED_CA_FILE=f --peer-auto-tls --peer-client-cert-auth=maybe --peer-crl-file=f --auto-tls \
-        ETCD_CLIENT_CRL_FILE=false --client-cert-allowed-hostname=h --cipher-suites=c --tls-min-version=TLS1.3 --host-whitelist=h \
+        ETCD_CLIENT_CRL_FILE=false --client-cert-allowed-hostname=h --cipher-suites=c --tls-min-version=TLS1.1 --host-whitelist=h \
         ETCD_CA_FILE=f NETBELT_TRUSTED_CA_FILE=f --force-new-cluster --proxy=on --discovery-srv=d \
         --client-cert-auth --client-cert-auth= ETCD_CLIENT_CERT_AUTH='true' --trusted-ca-file=f --cert-file=f --trusted-file=f \
         --election-timeout=1s --heartbeat-interval=2000 --quota-backend-bytes=1GB --max-history=0 --initial-cluster-state=existing \
@@ -86,7 +86,13 @@ fn wrong_or_refused_setting_ends_before_a_port_is_bound() {
         ("--listen-client-urls=https://127.0.0.1:0 --client-cert-auth", "needs the CAs"),
         ("--peer-cert-file=f --peer-key-file=f", "Set --peer-trusted-ca-file"),
         ("--peer-client-cert-auth", "Set --peer-cert-file"),
-        ("--peer-cert-allowed-cn=a", "signed only the members"),
+        ("--peer-cert-allowed-cn=a", "Set --peer-cert-file"),
+        ("--peer-cert-allowed-cn=,", "a name is empty"),
+        ("--peer-cert-allowed-cn=a --peer-cert-allowed-hostname=a", "it excludes"),
+        ("--peer-auto-tls --cert-file=f", "no certificate for peers"),
+        ("--tls-min-version=TLS1.3 --tls-max-version=TLS1.2", "it is above"),
+        ("--tls-min-version=TLS1.3 --cipher-suites=TLS_AES_128_GCM_SHA256", "only to TLS 1.2"),
+        ("--tls-max-version=TLS1.2 --cipher-suites=TLS_AES_128_GCM_SHA256", "none of these"),
         ("--client-cert-auth false", "unexpected argument"),
         ("--listen-metrics-urls=https://127.0.0.1:0", "needs --cert-file"),
         ("--initial-advertise-peer-urls=https://127.0.0.1:1", "NETBELT_KEY_FILE"),

@@ -12,6 +12,7 @@ mod etcd_history;
 mod etcd_layout;
 mod etcd_runbooks;
 mod etcd_snapshots;
+mod etcd_tls;
 mod failover;
 mod founding;
 mod grpc;

@@ -11,7 +11,7 @@ use rustls::version::TLS13;
 use rustls::{ClientConfig, ServerConfig};
 
 use super::certified::Certified;
-use super::ciphers::provider;
+use super::ciphers::{Suites, provider};
 use super::key::{Key, KeyError};
 use super::leaves::Leaves;
 use super::names::{HTTP1, HTTP2, NODE_PREFIX, issuer_name};
@@ -28,6 +28,8 @@ pub struct Keyring {
     verifier: Arc<Verifier>,
     pub(crate) client: Arc<ClientConfig>,
     server: Option<(ServerConfigs, Arc<Leaves>)>,
+    /// Replaces the settings in `server`.
+    narrowed: OnceLock<ServerConfigs>,
     certified: Option<Arc<dyn Certified>>,
     /// Why the latest reload has failed.
     pub(super) reload_failure: Mutex<Option<String>>,
@@ -64,7 +66,7 @@ impl Keyring {
                 let leaves = Arc::new(Leaves::new(id, trusted.keys(), hosts)?);
                 let mut client = client.with_client_cert_resolver(leaves.clone());
                 client.alpn_protocols = vec![HTTP1.to_vec(), format!("{NODE_PREFIX}{id}").into_bytes()];
-                (client, Some((ServerConfigs::new(verifier.clone(), leaves.clone()), leaves)))
+                (client, Some((ServerConfigs::new(verifier.clone(), leaves.clone(), &Suites::default()), leaves)))
             }
         };
         client.resumption = Resumption::disabled();
@@ -73,6 +75,7 @@ impl Keyring {
             verifier,
             client: Arc::new(client),
             server,
+            narrowed: OnceLock::new(),
             certified: None,
             reload_failure: Mutex::default(),
             allows_plain,
@@ -134,7 +137,16 @@ impl Keyring {
 
     #[doc(hidden)]
     pub fn server(&self, is_http2: bool) -> Option<Arc<ServerConfig>> {
-        self.server.as_ref().map(|(configs, _)| configs.get(is_http2))
+        self.server.as_ref().map(|(configs, _)| self.narrowed.get().unwrap_or(configs).get(is_http2))
+    }
+
+    /// Limits the suites for callers with TLS 1.2. Links keep TLS 1.3. Only the first call has an effect.
+    #[doc(hidden)]
+    pub fn narrow_tls12(&self, suites: &Suites) {
+        if let Some((_, leaves)) = &self.server {
+            let suites = Suites { has_tls13: true, ..suites.clone() };
+            self.narrowed.get_or_init(|| ServerConfigs::new(self.verifier.clone(), leaves.clone(), &suites));
+        }
     }
 
     #[doc(hidden)]
@@ -175,15 +187,16 @@ impl Keyring {
     }
 }
 
-/// The settings of a server for HTTP/1.1 and for HTTP/2. They also admit TLS 1.2, which netbelt's own clients do not offer.
+/// The settings of a server for HTTP/1.1 and for HTTP/2. They can admit TLS 1.2, which netbelt's own clients do not offer.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct ServerConfigs([Arc<ServerConfig>; 2]);
 
 impl ServerConfigs {
-    pub fn new(verifier: Arc<dyn ClientCertVerifier>, resolver: Arc<dyn ResolvesServerCert>) -> Self {
-        let builder = ServerConfig::builder_with_provider(Arc::new(provider())).with_safe_default_protocol_versions();
-        let builder = builder.expect("ring supports both versions");
+    pub fn new(verifier: Arc<dyn ClientCertVerifier>, resolver: Arc<dyn ResolvesServerCert>, suites: &Suites) -> Self {
+        let builder =
+            ServerConfig::builder_with_provider(Arc::new(suites.provider())).with_safe_default_protocol_versions();
+        let builder = builder.expect("at least one suite is allowed");
         let mut http1 = builder.with_client_cert_verifier(verifier).with_cert_resolver(resolver);
         http1.send_tls13_tickets = 0; // a peer treats each byte that arrives on its link as the end of the connection
         http1.session_storage = Arc::new(NoServerSessionStorage {}); // a resumed session would skip the verifier

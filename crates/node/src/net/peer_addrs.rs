@@ -68,6 +68,15 @@ pub fn is_addr(addr: &str) -> bool {
             .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok_and(|port| port != 0))
 }
 
+/// Turns `[10.0.0.1]:2380`, which etcd's URLs allow, into `10.0.0.1:2380`.
+#[doc(hidden)]
+pub fn without_ipv4_brackets(addr: &str) -> String {
+    match addr.strip_prefix('[').and_then(|rest| rest.split_once("]:")) {
+        Some((host, port)) if host.parse::<std::net::Ipv4Addr>().is_ok() => format!("{host}:{port}"),
+        Some(_) | None => addr.to_owned(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -52,8 +52,6 @@ pub(super) const NO_USERS: &str =
     "raft-node has no users and passwords. Demand client certificates with --trusted-ca-file instead";
 pub(super) const NO_FILE: &str =
     "raft-node reads no configuration file. Give each setting as a flag or an ETCD_ variable";
-const FIXED_TLS: &str =
-    "raft-node always offers TLS 1.3, and TLS 1.2 with ECDHE and AEAD ciphers. Remove the setting if that is enough";
 
 /// The first match applies. `-h` shows the first [`USUAL`] rows.
 pub(super) const TABLE: &[Row] = &[
@@ -92,6 +90,8 @@ pub(super) const TABLE: &[Row] = &[
     value("peer-key-file", ["FILE", "", "Private key of that certificate"], KEY),
     value("peer-trusted-ca-file", ["FILE", "", "CAs whose certificates admit a member"], KEY),
     switch("peer-client-cert-auth", "Do not start without --peer-trusted-ca-file", KEY),
+    value("peer-cert-allowed-cn", ["LIST", "", "A peer's certificate must have one of these common names"], KEY),
+    value("peer-cert-allowed-hostname", ["LIST", "", "A peer's certificate must be valid for one of these hosts"], KEY),
     value(
         "quota-backend-bytes",
         ["BYTES", "", "Limit of the data [default and maximum: about a quarter of the memory]"],
@@ -107,11 +107,9 @@ pub(super) const TABLE: &[Row] = &[
         ["MS", "1000", "Minimum election timeout. With neither timer set, shorter defaults apply"],
         "",
     ),
-    value(
-        "cipher-suites",
-        ["LIST", "", "Do not start unless this list has all of the node's ciphers for TLS 1.2"],
-        TLS,
-    ),
+    value("tls-min-version", ["VERSION", "TLS1.2", "TLS1.2 or TLS1.3"], TLS),
+    value("tls-max-version", ["VERSION", "TLS1.3", "TLS1.2 or TLS1.3; links with NETBELT_KEY_FILE keep TLS1.3"], TLS),
+    value("cipher-suites", ["LIST", "", "Allowed ciphers for TLS 1.2 [default: ECDHE with AES-GCM or ChaCha20]"], TLS),
     value("log-level", ["LEVEL", "info", "debug logs more; error, panic and fatal log only errors"], LOG),
     value(
         "max-history",
@@ -130,13 +128,13 @@ pub(super) const TABLE: &[Row] = &[
     refused(
         "peer-auto-tls",
         "false",
-        "raft-node makes no certificate for peers. Set --peer-cert-file, or NETBELT_KEY_FILE",
+        "raft-node makes no certificate for peers. Set --peer-cert-file, or replace the setting with NETBELT_KEY_FILE",
         KEY,
     ),
     refused(
         "peer-crl* peer-cert-allowed-*",
         "",
-        "raft-node admits every valid certificate from --peer-trusted-ca-file. Use a CA that has signed only the members",
+        "raft-node checks only the CA and the names of a peer. Use --peer-cert-allowed-cn or --peer-cert-allowed-hostname",
         KEY,
     ),
     refused(
@@ -158,7 +156,6 @@ pub(super) const TABLE: &[Row] = &[
         "raft-node reads the CAs of its clients only from --trusted-ca-file. Set that instead",
         "instead of this flag of etcd, use --trusted-ca-file",
     ),
-    refused("tls-min-version", "TLS1.2", FIXED_TLS, TLS),
     refused(
         "host-whitelist",
         "*",
@@ -200,7 +197,6 @@ pub(super) const TABLE: &[Row] = &[
     ignored("discovery-*", MEMBERS),
     ignored("self-signed-cert-validity client-cert-file client-key-file peer-skip-client-san-verification", KEY),
     ignored("auth-token auth-token-ttl bcrypt-cost", TOKENS),
-    ignored("tls-max-version", TLS),
     ignored("auto-compaction-*", "instead of this flag of etcd, use --max-history SIZE"),
     ignored("snapshot-count", "instead of this flag of etcd, use --snapshot-every SIZE"),
     ignored("wal-dir", "unlike etcd, raft-node keeps its log in --data-dir"),
@@ -219,6 +215,15 @@ pub(super) const USUAL: usize = 5;
 pub(super) fn find(name: &str) -> Option<&'static Row> {
     let matches = |flag: &str| flag.strip_suffix('*').map_or(flag == name, |start| name.starts_with(start));
     TABLE.iter().find(|row| row.names.split(' ').any(matches))
+}
+
+/// Returns the flag beside which `name` has no effect, also in etcd.
+pub(super) fn overridden_by(name: &str) -> Option<&'static str> {
+    match name {
+        "auto-tls" => Some("cert-file"),
+        "peer-auto-tls" => Some("peer-cert-file"),
+        _ => None,
+    }
 }
 
 /// Returns the advice for a flag of etcd in raft-node's own command line.

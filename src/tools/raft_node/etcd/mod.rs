@@ -26,6 +26,7 @@ mod members;
 mod order;
 mod ports;
 mod settings;
+mod tls;
 mod url;
 pub(crate) mod utl;
 

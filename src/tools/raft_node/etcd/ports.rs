@@ -4,6 +4,7 @@ use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use netbelt_base::tcp;
+use netbelt_client::tls::ciphers::Suites;
 use netbelt_client::tls::{self, Key, Keyring};
 use netbelt_node::http::server::{Port, Purpose};
 use netbelt_node::net::x509::{Certificates, Paths};
@@ -11,6 +12,7 @@ use netbelt_node::node::Site;
 
 use super::members::Members;
 use super::settings::{Settings, variable};
+use super::tls::{NAME_FLAGS, allowed_names, suites};
 use super::url::Url;
 use crate::command::{Failure, Kind, OrFail};
 use crate::tools::key_options::{Security, server_name};
@@ -43,11 +45,12 @@ pub(super) struct Plan {
     certificates: Option<Arc<Certificates>>,
     peer_key: PeerKey,
     security: Security,
+    suites: Suites,
 }
 
 impl Plan {
     pub(super) fn read(settings: &Settings, members: &Members) -> Result<Self, Failure> {
-        check_ciphers(settings)?;
+        let suites = suites(settings)?;
         let mut listed = Vec::new();
         for (flag, purpose) in FLAGS {
             let urls = settings.list(flag, Url::parse)?;
@@ -58,7 +61,7 @@ impl Plan {
             variable("NETBELT_KEY_FILE").unwrap_or_default().split(',').map(str::to_owned).collect();
         let security = Security::new(&key_files, settings.list("server-name", server_name)?);
         let has_key_file = security.keys.keyring()?.is_some();
-        let peer_key = if let Some(certificates) = peer_certificates(settings, has_key_file)? {
+        let peer_key = if let Some(certificates) = peer_certificates(settings, has_key_file, &suites)? {
             PeerKey::Certificates(certificates)
         } else if has_key_file {
             PeerKey::File
@@ -77,8 +80,8 @@ impl Plan {
             let flag = if settings.switch("client-cert-auth")? { "client-cert-auth" } else { "trusted-ca-file" };
             return Err(settings.invalid(flag, "it would protect no client port. Write https in --listen-client-urls"));
         }
-        let certificates = certificates(settings, has_https(Purpose::Clients) || has_https(Purpose::Probes))?;
-        Ok(Self { listed, certificates, peer_key, security })
+        let certificates = certificates(settings, has_https(Purpose::Clients) || has_https(Purpose::Probes), &suites)?;
+        Ok(Self { listed, certificates, peer_key, security, suites })
     }
 
     /// Returns the ports, the first of which is for peers. Puts the chosen ports into the URLs.
@@ -129,27 +132,39 @@ impl Plan {
             let keyring = Key::generate().and_then(|key| Keyring::new(vec![key], Some(node)));
             site.keyring = Some(Arc::new(keyring.or_fail(Kind::Local)?));
         }
+        if let Some(keyring) = &site.keyring {
+            keyring.narrow_tls12(&self.suites);
+        }
         Ok(())
     }
 }
 
 /// Returns `None` if no flag asks for them.
-fn peer_certificates(settings: &Settings, has_key_file: bool) -> Result<Option<Arc<Certificates>>, Failure> {
+fn peer_certificates(
+    settings: &Settings,
+    has_key_file: bool,
+    suites: &Suites,
+) -> Result<Option<Arc<Certificates>>, Failure> {
     const FILES: [&str; 3] = ["peer-cert-file", "peer-key-file", "peer-trusted-ca-file"];
     const DEMAND: &str = "peer-client-cert-auth";
     let demand = settings.switch(DEMAND)?.then_some(DEMAND);
-    let Some(first) = FILES.into_iter().find(|flag| settings.given(flag).is_some()).or(demand) else { return Ok(None) };
+    let names = allowed_names(settings)?;
+    let Some(first) = FILES.into_iter().chain(NAME_FLAGS).find(|flag| settings.given(flag).is_some()).or(demand) else {
+        return Ok(None);
+    };
     if has_key_file {
         return Err(settings.invalid(first, "peers use either certificates or NETBELT_KEY_FILE. Remove one of them"));
     }
     let missing =
         |flag| settings.invalid(first, format!("peers need a certificate, its key and their CA. Set --{flag}"));
     let [chain, key, authorities] = FILES.map(|flag| settings.given(flag).ok_or_else(|| missing(flag)));
-    Certificates::open_for_peers(chain?.into(), key?.into(), authorities?.into()).map(Some).or_fail(Kind::Local)
+    Certificates::open_for_peers([chain?, key?, authorities?].map(Into::into), suites.clone(), names)
+        .map(Some)
+        .or_fail(Kind::Local)
 }
 
 /// As in etcd, CAs alone make client certificates mandatory.
-fn certificates(settings: &Settings, has_https: bool) -> Result<Option<Arc<Certificates>>, Failure> {
+fn certificates(settings: &Settings, has_https: bool, suites: &Suites) -> Result<Option<Arc<Certificates>>, Failure> {
     let [chain, key, authorities] = ["cert-file", "key-file", "trusted-ca-file"].map(|flag| settings.given(flag));
     if settings.switch("client-cert-auth")? && authorities.is_none() {
         return Err(settings.invalid("client-cert-auth", "it needs the CAs of the clients. Set --trusted-ca-file"));
@@ -161,23 +176,7 @@ fn certificates(settings: &Settings, has_https: bool) -> Result<Option<Arc<Certi
     }
     let (chain, key) = chain.zip(key).ok_or_else(|| Failure::usage("an https URL needs --cert-file and --key-file"))?;
     let paths = Paths { chain: chain.into(), key: key.into(), authorities: authorities.map(Into::into) };
-    Certificates::open(paths, None).map(Some).or_fail(Kind::Local)
-}
-
-/// Fails if the node offers a cipher that the operator excludes. As in Go, the list does not apply to TLS 1.3.
-fn check_ciphers(settings: &Settings) -> Result<(), Failure> {
-    // Go also names ChaCha20 without its hash.
-    let full_name =
-        |name: &str| Ok(if name.ends_with("POLY1305") { format!("{name}_SHA256") } else { name.to_owned() });
-    let allowed = settings.list("cipher-suites", full_name)?;
-    let offered = tls::ciphers::provider().cipher_suites.into_iter().filter(|suite| suite.tls13().is_none());
-    let missing: Vec<_> =
-        offered.map(|suite| format!("{:?}", suite.suite())).filter(|name| !allowed.contains(name)).collect();
-    if allowed.is_empty() || missing.is_empty() {
-        return Ok(());
-    }
-    Err(settings
-        .invalid("cipher-suites", format!("raft-node always offers {} too. Add them to the list", missing.join(","))))
+    Certificates::open(paths, None, suites.clone()).map(Some).or_fail(Kind::Local)
 }
 
 fn overlap(one: SocketAddr, other: SocketAddr) -> bool {

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::net::SocketAddr;
 
+use netbelt_node::net::peer_addrs::without_ipv4_brackets;
+
 use crate::command::args;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,7 +18,7 @@ impl Url {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let (scheme, rest) = text.split_once("://").unwrap_or_default();
         let is_https = scheme.eq_ignore_ascii_case("https");
-        let addr = args::address(rest).ok().filter(|addr| !addr.contains(['/', '@', '#', '?']));
+        let addr = args::address(&without_ipv4_brackets(rest)).ok().filter(|addr| !addr.contains(['/', '@', '#', '?']));
         match addr.filter(|_| is_https || scheme.eq_ignore_ascii_case("http")) {
             Some(addr) => Ok(Self { is_https, addr }),
             None => Err(format!("{text:?} must have the form http://HOST:PORT or https://HOST:PORT")),

@@ -126,7 +126,7 @@ async fn handshake(stream: HangupAware, ip: IpAddr, credentials: &Credentials, t
 fn log_client_failure(ip: IpAddr, error: &io::Error) {
     let general = || {
         format!(
-            "the handshake failed ({error}). A client must trust the CA and a name of --cert-file, and use TLS 1.2 or 1.3 without P-521"
+            "the handshake failed ({error}). A client must trust the CA and a name of --cert-file, and use an allowed TLS version and cipher, without P-521"
         )
     };
     if error.kind() == ErrorKind::InvalidData {
@@ -137,7 +137,7 @@ fn log_client_failure(ip: IpAddr, error: &io::Error) {
 }
 
 fn log_peer_failure(ip: IpAddr, error: &io::Error) {
-    match x509::problem_in(error).or_else(|| x509::rejection_in(error)) {
+    match x509::peer_problem_in(error) {
         Some(why) => refusal_log::log_as("a caller of the peer port", ip, &why),
         None => tracing::debug!("a handshake with {ip} ended: {error}"),
     }

@@ -16,7 +16,7 @@ use super::shared::member_id;
 use super::status::{Code, Status};
 use crate::http::raft::{administer, member_rows, remove_member};
 use crate::net::identity::random_id::MemberAddr;
-use crate::net::peer_addrs::is_addr;
+use crate::net::peer_addrs::{is_addr, without_ipv4_brackets};
 
 /// Limits the configuration, which each change copies into the log.
 const MAX_VACANT_SEATS: usize = 16;
@@ -151,6 +151,7 @@ fn free_addr(context: &Context, urls: &[String], all: &[Known], id: u64) -> Resu
     else {
         return Err(invalid("etcdserver: given member URLs are invalid"));
     };
+    let addr = without_ipv4_brackets(addr);
     if wanted == "https" && scheme(context) != wanted {
         return Err(invalid("the peer URL has https, but the peers of this cluster have no TLS. Write http"));
     } else if all.iter().any(|known| known.seat.id != id && (known.stored.addr == addr || known.row.addr == addr)) {
@@ -159,7 +160,7 @@ fn free_addr(context: &Context, urls: &[String], all: &[Known], id: u64) -> Resu
     if urls.len() > 1 {
         tracing::warn!("a member has only one peer URL, so those after {addr} are ignored");
     }
-    Ok(addr.to_owned())
+    Ok(addr)
 }
 
 /// Fails if a member may run a release that ignores seats. The member `id` may be down.

@@ -1,8 +1,9 @@
-//! Makes a certificate that etcd accepts acceptable to webpki.
+//! Makes a certificate that etcd accepts acceptable to webpki, and reads its names.
 //!
 //! webpki rejects a leaf of version 1, and one that is marked as a CA. OpenSSL's defaults create both. So webpki gets a copy of version 3
 //! without that mark, and the issuer's signature is verified against the original.
 
+use std::net::IpAddr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use der::{AnyRef, Decode, Encode, Length, Reader, SliceReader};
@@ -15,13 +16,20 @@ use super::validity::Validity;
 
 /// The tags and fields of RFC 5280 §4.1 that are needed here, in DER.
 const SEQUENCE: u8 = 0x30;
+const SET: u8 = 0x31;
+const BMP_STRING: u8 = 0x1e;
+const DNS_NAME: u8 = 0x82;
+const IP_ADDRESS: u8 = 0x87;
 const UTC_TIME: u8 = 0x17;
 const GENERALIZED_TIME: u8 = 0x18;
 const EXTENSIONS: u8 = 0xa3;
 const VERSION_3: &[u8] = &[0xa0, 3, 2, 1, 2];
 const BASIC_CONSTRAINTS: &[u8] = &[6, 3, 0x55, 0x1d, 0x13];
+const ALTERNATIVE_NAMES: &[u8] = &[6, 3, 0x55, 0x1d, 0x11];
+const COMMON_NAME: &[u8] = &[6, 3, 0x55, 4, 3];
 const TRUE: &[u8] = &[1, 1, 0xff];
 const VALIDITY_FIELD: usize = 4;
+const SUBJECT_FIELD: usize = 5;
 
 #[derive(Debug)]
 pub(super) struct Certificate {
@@ -32,6 +40,9 @@ pub(super) struct Certificate {
     signed: Vec<u8>,
     signed_copy: Vec<u8>,
     pub(super) validity: Validity,
+    /// These two are in DER. If they are malformed, the certificate has no names.
+    subject: Vec<u8>,
+    alternative_names: Vec<u8>,
 }
 
 impl Certificate {
@@ -47,11 +58,16 @@ impl Certificate {
             fields.insert(0, VERSION_3);
         }
         let mut extensions = Vec::new();
+        let mut alternative_names = Vec::new();
         if let Some(field) = fields.pop_if(|field| field[0] == EXTENSIONS) {
             let mut kept = Vec::new();
             for extension in items(content(field)?)? {
                 match items(extension)?[..] {
                     [BASIC_CONSTRAINTS, .., value] => may_issue = content(content(value)?)?.starts_with(TRUE),
+                    [ALTERNATIVE_NAMES, .., value] => {
+                        alternative_names = content(value).unwrap_or_default().to_vec();
+                        kept.push(extension);
+                    }
                     _ => kept.push(extension),
                 }
             }
@@ -61,7 +77,35 @@ impl Certificate {
         let signed_copy = encode(SEQUENCE, &[&fields.concat(), &extensions])?;
         let as_leaf = encode(SEQUENCE, &[&signed_copy, algorithm, signature])?.into();
         let validity = Validity { start: time(start)?, end: time(end)? };
-        Some(Self { as_leaf, may_issue, signed: signed.to_vec(), signed_copy, validity })
+        let subject = fields.get(SUBJECT_FIELD)?.to_vec();
+        Some(Self { as_leaf, may_issue, signed: signed.to_vec(), signed_copy, validity, subject, alternative_names })
+    }
+
+    /// As in Go, the last common name of the subject counts.
+    pub(super) fn common_name(&self) -> Option<String> {
+        let mut last = None;
+        for part in items(&self.subject)? {
+            for attribute in items_of(SET, part)? {
+                if let [COMMON_NAME, value] = items(attribute)?[..] {
+                    last = Some(value);
+                }
+            }
+        }
+        text(last?)
+    }
+
+    pub(super) fn host_names(&self) -> impl Iterator<Item = &str> {
+        self.alternatives(DNS_NAME).filter_map(|name| std::str::from_utf8(name).ok())
+    }
+
+    pub(super) fn addresses(&self) -> impl Iterator<Item = IpAddr> {
+        self.alternatives(IP_ADDRESS).filter_map(|bytes| {
+            <[u8; 4]>::try_from(bytes).map(IpAddr::from).or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
+        })
+    }
+
+    fn alternatives(&self, tag: u8) -> impl Iterator<Item = &[u8]> {
+        items(&self.alternative_names).into_iter().flatten().filter(move |name| name[0] == tag).filter_map(content)
     }
 
     pub(super) fn check_dates(&self, now: UnixTime) -> Result<(), CertificateError> {
@@ -103,9 +147,23 @@ fn content(value: &[u8]) -> Option<&[u8]> {
     AnyRef::from_der(value).ok().map(AnyRef::value)
 }
 
+/// Decodes a `DirectoryString`.
+fn text(value: &[u8]) -> Option<String> {
+    let bytes = content(value)?;
+    if value[0] != BMP_STRING {
+        return String::from_utf8(bytes.to_vec()).ok();
+    }
+    let units: Option<Vec<_>> = bytes.chunks(2).map(|pair| pair.try_into().ok().map(u16::from_be_bytes)).collect();
+    String::from_utf16(&units?).ok()
+}
+
 /// Returns the values in a sequence, each with its tag.
 fn items(sequence: &[u8]) -> Option<Vec<&[u8]>> {
-    let mut reader = SliceReader::new(content(sequence).filter(|_| sequence[0] == SEQUENCE)?).ok()?;
+    items_of(SEQUENCE, sequence)
+}
+
+fn items_of(tag: u8, value: &[u8]) -> Option<Vec<&[u8]>> {
+    let mut reader = SliceReader::new(content(value).filter(|_| value[0] == tag)?).ok()?;
     std::iter::from_fn(|| (!reader.is_finished()).then(|| reader.tlv_bytes().ok())).collect()
 }
 
@@ -135,6 +193,8 @@ fn time(value: &[u8]) -> Option<SystemTime> {
 pub(crate) fn fuzz(bytes: &[u8]) {
     let Ok(first) = Certificate::parse(bytes) else { return };
     let second = Certificate::parse(&first.as_leaf).expect("the copy is a certificate");
+    assert_eq!(first.common_name(), second.common_name());
+    assert!(first.host_names().eq(second.host_names()) && first.addresses().eq(second.addresses()));
     assert_eq!((first.as_leaf, first.validity), (second.as_leaf, second.validity));
 }
 
@@ -142,13 +202,25 @@ pub(crate) fn fuzz(bytes: &[u8]) {
 mod tests {
     use super::*;
 
-    /// Returns a certificate from 1999 until 2050 whose other fields are empty.
+    /// Returns a certificate from 1999 until 2050 that has only names.
     fn certificate(constraints: &[u8]) -> Vec<u8> {
         let sequence = |parts: &[&[u8]]| encode(SEQUENCE, parts).unwrap();
         let (empty, validity) = (sequence(&[]), sequence(&[b"\x17\x0d991231235959Z", b"\x18\x0f20500101000000Z"]));
-        let extension = sequence(&[BASIC_CONSTRAINTS, &encode(4, &[&sequence(&[constraints])]).unwrap()]);
-        let extensions = encode(EXTENSIONS, &[&sequence(&[&extension])]).unwrap();
-        sequence(&[&sequence(&[VERSION_3, &empty.repeat(3), &validity, &empty.repeat(2), &extensions]), &empty, &empty])
+        let extension = |id, value| sequence(&[id, &encode(4, &[&sequence(&[value])]).unwrap()]);
+        let names = extension(ALTERNATIVE_NAMES, b"\x82\x01h\x81\x01m\x87\x04\x7f\0\0\x01".as_slice());
+        let extensions =
+            encode(EXTENSIONS, &[&sequence(&[&extension(BASIC_CONSTRAINTS, constraints), &names])]).unwrap();
+        let part = |id: &[u8], value: &[u8]| encode(SET, &[&sequence(&[id, value])]).unwrap();
+        let organization = part(&[6, 3, 0x55, 4, 10], b"\x0c\x01o");
+        let subject = sequence(&[&part(COMMON_NAME, b"\x13\x01a"), &part(COMMON_NAME, b"\x1e\x02\0b"), &organization]);
+        sequence(&[&sequence(&[VERSION_3, &empty.repeat(3), &validity, &subject, &empty, &extensions]), &empty, &empty])
+    }
+
+    #[test]
+    fn names_are_the_last_common_name_and_the_alternatives_of_each_kind() {
+        let parsed = Certificate::parse(&certificate(TRUE)).unwrap();
+        assert_eq!(parsed.common_name().as_deref(), Some("b"));
+        assert!(parsed.host_names().eq(["h"]) && parsed.addresses().eq([IpAddr::from([127, 0, 0, 1])]));
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use netbelt_client::tls::ciphers::provider;
+use netbelt_client::tls::ciphers::Suites;
 use netbelt_client::tls::{Certified, Keyring};
 use rustls::ClientConfig;
 use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
@@ -15,6 +15,7 @@ use webpki::KeyUsage;
 
 use super::certificate::Certificate;
 use super::files::{FileError, PemFile};
+use super::names::AllowedNames;
 use super::trust::{Authorities, problem_in, signature_methods};
 
 /// `identity` is the client's certificate and key. Without `authority`, any server is accepted.
@@ -31,8 +32,9 @@ pub(crate) fn config(
         Ok(Arc::new(identity))
     };
     let mut config = build(
-        Verifier { authorities: authorities.map(Arc::new), is_for_peers: false },
+        Verifier { authorities: authorities.map(Arc::new), peers: None },
         identity.map(read).transpose()?,
+        &Suites::default(),
     );
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(config)
@@ -47,13 +49,18 @@ pub fn keyring(authority: &Path, identity: Option<&(PathBuf, PathBuf)>) -> Resul
 }
 
 /// Returns the settings with which a member dials its peers.
-pub(super) fn for_peers(authorities: Arc<Authorities>, identity: Arc<CertifiedKey>) -> ClientConfig {
-    build(Verifier { authorities: Some(authorities), is_for_peers: true }, Some(identity))
+pub(super) fn for_peers(
+    authorities: Arc<Authorities>,
+    identity: Arc<CertifiedKey>,
+    suites: &Suites,
+    names: AllowedNames,
+) -> ClientConfig {
+    build(Verifier { authorities: Some(authorities), peers: Some(names) }, Some(identity), suites)
 }
 
-fn build(verifier: Verifier, identity: Option<Arc<CertifiedKey>>) -> ClientConfig {
-    let config = ClientConfig::builder_with_provider(Arc::new(provider())).with_safe_default_protocol_versions();
-    let config = config.expect("ring supports both versions").dangerous();
+fn build(verifier: Verifier, identity: Option<Arc<CertifiedKey>>, suites: &Suites) -> ClientConfig {
+    let config = ClientConfig::builder_with_provider(Arc::new(suites.provider())).with_safe_default_protocol_versions();
+    let config = config.expect("at least one suite is allowed").dangerous();
     let config = config.with_custom_certificate_verifier(Arc::new(verifier));
     let mut config = match identity {
         Some(identity) => config.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity))),
@@ -79,7 +86,8 @@ impl Certified for Fixed {
 #[derive(Debug)]
 struct Verifier {
     authorities: Option<Arc<Authorities>>,
-    is_for_peers: bool,
+    /// Present if the server must be a peer.
+    peers: Option<AllowedNames>,
 }
 
 impl ServerCertVerifier for Verifier {
@@ -98,8 +106,9 @@ impl ServerCertVerifier for Verifier {
             if !authorities.contain(&leaf) {
                 authorities.verify(&leaf, intermediates, KeyUsage::server_auth(), now)?;
             }
-            if self.is_for_peers {
+            if let Some(names) = &self.peers {
                 authorities.verify(&leaf, intermediates, KeyUsage::client_auth(), now)?;
+                names.check(&leaf)?;
             }
             verify_server_name(&(&leaf.as_leaf).try_into()?, host)?;
         }

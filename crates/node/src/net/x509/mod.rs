@@ -3,6 +3,7 @@
 //! - `validity`: the dates of a certificate, and when they cause a warning.
 //! - `certificate`: makes a certificate that etcd accepts acceptable to webpki.
 //! - `files`: reads PEM files.
+//! - `names`: the names that admit a peer.
 //! - `trust`: verifies a chain.
 //! - `client`: the settings for a connection to etcd or to a node.
 //! - `server`: the settings for the clients or the peers of a node, which follow their files.
@@ -10,6 +11,7 @@
 mod certificate;
 pub(crate) mod client;
 mod files;
+mod names;
 mod server;
 mod trust;
 mod validity;
@@ -18,7 +20,8 @@ pub(crate) use certificate::fuzz;
 #[doc(hidden)]
 pub use client::keyring;
 pub use files::FileError;
+pub use names::AllowedNames;
 pub use server::{Certificates, Paths};
 #[doc(hidden)]
 pub use trust::is_tls_error;
-pub(crate) use trust::{problem_in, rejection_in};
+pub(crate) use trust::{peer_problem_in, problem_in, rejection_in};

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, UNIX_EPOCH};
 
 use netbelt_base::threads;
+use netbelt_client::tls::ciphers::Suites;
 use netbelt_client::tls::{self, Certified, Keyring, ServerConfigs};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
@@ -18,7 +19,8 @@ use webpki::{EndEntityCert, KeyUsage};
 use super::certificate::Certificate;
 use super::client;
 use super::files::{FileError, PemFile};
-use super::trust::{Authorities, problem_in, signature_methods};
+use super::names::AllowedNames;
+use super::trust::{Authorities, peer_problem_in, problem_in, signature_methods};
 use super::validity::Validity;
 
 /// Reading the files works with every way to replace them, such as the symbolic links of a Kubernetes Secret.
@@ -49,6 +51,15 @@ impl Paths {
     }
 }
 
+/// The settings that a reload keeps.
+#[derive(Clone, Debug)]
+struct Rules {
+    suites: Suites,
+    keys: Option<Arc<Keyring>>,
+    /// Present if the other side must be a peer.
+    peers: Option<AllowedNames>,
+}
+
 #[derive(Debug)]
 pub struct Certificates(Mutex<Current>);
 
@@ -65,21 +76,28 @@ pub(crate) struct Current {
 impl Certificates {
     /// Loads the files, and loads them again whenever they change. `keys` are those of the node, if they apply to the same port.
     /// Otherwise the handshake alone admits a client: it demands a certificate if there are CAs.
-    pub fn open(paths: Paths, keys: Option<&Arc<Keyring>>) -> Result<Arc<Self>, FileError> {
+    pub fn open(paths: Paths, keys: Option<&Arc<Keyring>>, suites: Suites) -> Result<Arc<Self>, FileError> {
         let chain = paths.chain.clone();
-        let certificates = Self::start(paths, keys, false)?;
+        let certificates = Self::start(paths, Rules { suites, keys: keys.cloned(), peers: None })?;
         tracing::info!("clients other than netbelt's get the certificate {}, and must trust its CA", chain.display());
         Ok(certificates)
     }
 
     /// Like [`Self::open`], for the peer ports and for dialling them.
-    pub fn open_for_peers(chain: PathBuf, key: PathBuf, authorities: PathBuf) -> Result<Arc<Self>, FileError> {
-        Self::start(Paths { chain, key, authorities: Some(authorities) }, None, true)
+    pub fn open_for_peers(
+        [chain, key, authorities]: [PathBuf; 3],
+        suites: Suites,
+        names: AllowedNames,
+    ) -> Result<Arc<Self>, FileError> {
+        Self::start(
+            Paths { chain, key, authorities: Some(authorities) },
+            Rules { suites, keys: None, peers: Some(names) },
+        )
     }
 
-    fn start(paths: Paths, keys: Option<&Arc<Keyring>>, is_for_peers: bool) -> Result<Arc<Self>, FileError> {
+    fn start(paths: Paths, rules: Rules) -> Result<Arc<Self>, FileError> {
         let (contents, chain) = (paths.read()?, paths.chain.clone());
-        let certificates = Arc::new(Self(Mutex::new(Current::new(&contents, keys, is_for_peers)?)));
+        let certificates = Arc::new(Self(Mutex::new(Current::new(&contents, rules)?)));
         let followed = Arc::downgrade(&certificates);
         // A read can block on a network disk.
         threads::spawn("certificates", move || follow(&followed, &paths, contents))
@@ -106,15 +124,17 @@ impl Certificates {
 
     fn replace(&self, contents: &Contents) -> Result<(), FileError> {
         let old = self.current();
-        let mut new = Current::new(contents, old.loaded.keys.as_ref(), old.is_for_peers())?;
+        let mut new = Current::new(contents, old.loaded.rules.clone())?;
         let keeps_all = new.loaded.authorities.include(&old.loaded.authorities);
         if keeps_all {
             // The removal of a CA always applies. A certificate that is not valid yet would not be read again.
             let is_lasting = |error: &rustls::Error| {
                 !matches!(error, rustls::Error::InvalidCertificate(CertificateError::NotValidYet))
             };
-            let rejection = new.loaded.own_rejection().filter(is_lasting).and_then(explain);
-            if let Some(why) = rejection.filter(|_| old.loaded.own_rejection().is_none()) {
+            let rejection =
+                new.loaded.own_rejection().filter(is_lasting).filter(|_| old.loaded.own_rejection().is_none());
+            let lost_name = new.loaded.own_name_rejection().filter(|_| old.loaded.own_name_rejection().is_none());
+            if let Some(why) = rejection.or(lost_name).and_then(explain) {
                 return Err(contents.chain.error(why));
             }
             new.distrusted = old.distrusted.clone();
@@ -130,11 +150,12 @@ impl Certificates {
 impl Certified for Certificates {
     fn config(&self) -> Arc<ClientConfig> {
         let loaded = self.current().loaded;
-        Arc::new(client::for_peers(Arc::clone(&loaded.authorities), Arc::clone(&loaded.identity)))
+        let (suites, names) = (&loaded.rules.suites, loaded.rules.peers.clone().unwrap_or_default());
+        Arc::new(client::for_peers(Arc::clone(&loaded.authorities), Arc::clone(&loaded.identity), suites, names))
     }
 
     fn explain(&self, error: &io::Error) -> Option<String> {
-        problem_in(error)
+        peer_problem_in(error)
     }
 
     fn distrusted(&self) -> CancellationToken {
@@ -174,11 +195,17 @@ fn follow(certificates: &Weak<Certificates>, paths: &Paths, first: Contents) {
 
 impl Current {
     pub(crate) fn is_for_peers(&self) -> bool {
-        self.loaded.is_for_peers
+        self.loaded.rules.peers.is_some()
     }
 
-    fn new(contents: &Contents, keys: Option<&Arc<Keyring>>, is_for_peers: bool) -> Result<Self, FileError> {
+    fn new(contents: &Contents, rules: Rules) -> Result<Self, FileError> {
         let (identity, leaf) = contents.chain.with_key(&contents.key)?;
+        let suites = rules.suites.provider().cipher_suites;
+        if !suites.iter().any(|suite| suite.usable_for_signature_algorithm(identity.key.algorithm())) {
+            return Err(contents
+                .key
+                .error("no allowed cipher suite fits this kind of key. Add one to --cipher-suites"));
+        }
         let authorities = contents.authorities.as_ref().map(Authorities::parse).transpose()?.unwrap_or_default();
         let name = |file: &PemFile, index: usize| format!("certificate {} in {}", index + 1, file.path.display());
         let chain = contents.chain.certificates()?.into_iter().enumerate();
@@ -191,16 +218,17 @@ impl Current {
             identity: Arc::new(identity),
             leaf,
             authorities: Arc::new(authorities),
-            is_for_peers,
             dates,
-            keys: keys.cloned(),
+            rules,
             has_authorities: contents.authorities.is_some(),
         });
         // Open links hide a wrong renewal until the next dial.
         if let Some(why) = loaded.own_rejection().and_then(explain) {
             tracing::error!("peers with the same CAs reject {}: {why}", contents.chain.path.display());
+        } else if let Some(why) = loaded.own_name_rejection().and_then(explain) {
+            tracing::warn!("peers with the same allowed names reject {}: {why}", contents.chain.path.display());
         }
-        let configs = ServerConfigs::new(loaded.clone(), loaded.clone());
+        let configs = ServerConfigs::new(loaded.clone(), loaded.clone(), &loaded.rules.suites);
         Ok(Self { configs, distrusted: CancellationToken::new(), loaded, reload_failure: None })
     }
 }
@@ -210,18 +238,36 @@ struct Loaded {
     identity: Arc<CertifiedKey>,
     leaf: Certificate,
     authorities: Arc<Authorities>,
-    is_for_peers: bool,
     /// The names and dates of the chain and the CAs, in this order.
     dates: Vec<(String, Validity)>,
-    keys: Option<Arc<Keyring>>,
+    rules: Rules,
     has_authorities: bool,
 }
 
 impl Loaded {
     /// Returns the error with which a peer with the same CAs would reject this node.
     fn own_rejection(&self) -> Option<rustls::Error> {
-        let (leaf, intermediates) = self.identity.cert.split_first().filter(|_| self.is_for_peers)?;
-        self.verify_client_cert(leaf, intermediates, UnixTime::now()).err()
+        let (_, intermediates) = self.identity.cert.split_first().filter(|_| self.rules.peers.is_some())?;
+        self.verify_chain(&self.leaf, intermediates, UnixTime::now()).err().map(Into::into)
+    }
+
+    /// Like [`Self::own_rejection`], for the allowed names. It need not be a fault, because a member can list only the others.
+    fn own_name_rejection(&self) -> Option<rustls::Error> {
+        self.rules.peers.as_ref()?.check(&self.leaf).err().map(Into::into)
+    }
+
+    fn verify_chain(
+        &self,
+        leaf: &Certificate,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<(), CertificateError> {
+        self.authorities.verify(leaf, intermediates, KeyUsage::client_auth(), now)?;
+        // kubeadm has one CA for clients and peers.
+        if self.rules.peers.is_some() {
+            self.authorities.verify(leaf, intermediates, KeyUsage::server_auth(), now)?;
+        }
+        Ok(())
     }
 
     fn date_warnings(&self) -> Vec<String> {
@@ -240,7 +286,7 @@ impl ResolvesServerCert for Loaded {
             let has_name = |leaf: &CertificateDer<'_>| {
                 EndEntityCert::try_from(leaf).and_then(|leaf| leaf.verify_is_valid_for_subject_name(&name)).is_ok()
             };
-            let own = self.keys.as_ref()?.server(false)?.cert_resolver.resolve(hello)?;
+            let own = self.rules.keys.as_ref()?.server(false)?.cert_resolver.resolve(hello)?;
             (has_name(own.cert.first()?) && !has_name(&self.leaf.as_leaf)).then_some(own)
         };
         from_key().or_else(|| Some(Arc::clone(&self.identity)))
@@ -255,25 +301,24 @@ impl ClientCertVerifier for Loaded {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
-        if let Some(keys) = self.keys.as_ref().filter(|_| tls::issuer_name(leaf).is_some()) {
+        if let Some(keys) = self.rules.keys.as_ref().filter(|_| tls::issuer_name(leaf).is_some()) {
             return keys.verifier().verify_client_cert(leaf, intermediates, now);
         }
         let leaf = Certificate::parse(leaf)?;
-        self.authorities.verify(&leaf, intermediates, KeyUsage::client_auth(), now)?;
-        // kubeadm has one CA for clients and peers.
-        if self.is_for_peers {
-            self.authorities.verify(&leaf, intermediates, KeyUsage::server_auth(), now)?;
+        self.verify_chain(&leaf, intermediates, now)?;
+        if let Some(names) = &self.rules.peers {
+            names.check(&leaf)?;
         }
         Ok(ClientCertVerified::assertion())
     }
 
     fn offer_client_auth(&self) -> bool {
-        self.keys.is_some() || self.has_authorities
+        self.rules.keys.is_some() || self.has_authorities
     }
 
     /// With keys, a client can present a token instead, and a probe needs neither.
     fn client_auth_mandatory(&self) -> bool {
-        self.keys.is_none() && self.has_authorities
+        self.rules.keys.is_none() && self.has_authorities
     }
 
     /// With a list, Go's clients would withhold a foreign certificate, and the log could not name the cause.

@@ -13,6 +13,7 @@ use webpki::{EndEntityCert, KeyUsage};
 
 use super::certificate::{Certificate, OnOriginal};
 use super::files::{FileError, PemFile};
+use super::names::covers;
 use super::validity::Validity;
 
 pub(super) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> =
@@ -102,15 +103,37 @@ pub(crate) fn problem_in(error: &io::Error) -> Option<String> {
         CertificateError::BadSignature => {
             "has a wrong or unsupported signature. Sign it with SHA-256, by RSA from 2048 bits, P-256 or P-384"
         }
-        CertificateError::NotValidForNameContext { expected, presented } => &format!(
-            "is not valid for {}. Issue one for that host, or connect to one of its alternative names: [{}]",
-            expected.to_str(),
-            escaped(&presented.iter().map(|name| bare_name(name)).collect::<Vec<_>>().join(", "))
-        ),
+        CertificateError::NotValidForNameContext { expected, presented } => &wrong_host(&expected.to_str(), presented),
+        CertificateError::ApplicationVerificationFailure => {
+            "has no allowed name. Check --peer-cert-allowed-cn or --peer-cert-allowed-hostname"
+        }
         CertificateError::Other(other) => &format!("is invalid: {other}"),
         other => &format!("is invalid: {other}"),
     };
     Some(format!("its certificate {text}"))
+}
+
+/// Like [`problem_in`], for a handshake between peers. In TLS 1.2, a rejection of this side is part of the handshake.
+pub(crate) fn peer_problem_in(error: &io::Error) -> Option<String> {
+    match tls_error_in(error)? {
+        rustls::Error::PeerIncompatible(_)
+        | rustls::Error::AlertReceived(AlertDescription::ProtocolVersion | AlertDescription::HandshakeFailure) => Some(
+            "it shares no TLS version or cipher with this node. Compare --tls-min-version, --tls-max-version and --cipher-suites"
+                .to_owned(),
+        ),
+        _ => problem_in(error).or_else(|| rejection_in(error)),
+    }
+}
+
+/// Unlike Go, webpki ignores a wildcard that only one label follows.
+fn wrong_host(host: &str, presented: &[String]) -> String {
+    let is_ignored = |name: &&str| name.strip_prefix("*.").is_some_and(|domain| !domain.contains('.'));
+    let (ignored, usable): (Vec<_>, Vec<_>) = presented.iter().map(|name| bare_name(name)).partition(is_ignored);
+    let cause = ignored.into_iter().find(|name| covers(name, host));
+    let cause = cause.map(|name| format!(", because the wildcard in {} needs two labels after it", escaped(name)));
+    let others = format!(", or connect to one of its alternative names: [{}]", escaped(&usable.join(", ")));
+    let others = if usable.is_empty() { "" } else { &others };
+    format!("is not valid for {host}{}. Issue one for that host{others}", cause.unwrap_or_default())
 }
 
 /// webpki writes `DnsName("a")` and `IpAddress(::1)`.
@@ -139,6 +162,7 @@ pub(crate) fn rejection_in(error: &(dyn Error + 'static)) -> Option<String> {
         AlertDescription::UnknownCA => "does not come from a trusted CA",
         AlertDescription::CertificateExpired => "has expired or is not valid yet",
         AlertDescription::UnsupportedCertificate => "has the wrong extended key usage",
+        AlertDescription::AccessDenied => "has no name that it allows",
         AlertDescription::BadCertificate | AlertDescription::CertificateUnknown => {
             "lacks the dialled host, or is invalid"
         }
@@ -169,3 +193,21 @@ macro_rules! signature_methods {
     };
 }
 pub(super) use signature_methods;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn wildcard_before_one_label_is_not_offered_as_a_valid_name() {
+        let names = ["*.etcd", "*.etcd.svc"].map(|name| format!("DnsName({name:?})"));
+        assert_eq!(
+            wrong_host("etcd-1.etcd", &names[..1]),
+            "is not valid for etcd-1.etcd, because the wildcard in *.etcd needs two labels after it. Issue one for that host"
+        );
+        assert_eq!(
+            wrong_host("other", &names),
+            "is not valid for other. Issue one for that host, or connect to one of its alternative names: [*.etcd.svc]"
+        );
+    }
+}
