@@ -202,3 +202,17 @@ def test_health_service_and_series_are_those_of_etcd():
             for extra in series(cluster.addr) - series(etcd.addr)
             if not re.search("v3lockpb|v3electionpb", str(extra))
         ]
+
+
+def test_client_traffic_is_that_of_etcd():
+    def traffic(addr):
+        client = Grpc(addr)
+        client.put(b"a", b"v" * 100_000)
+        for _ in range(3):
+            client.ok("kv/range", {"key": b"a"})
+        found = re.findall(r"(?m)^etcd_network_client_grpc_(\w+)_bytes_total (\S+)", curl(f"{addr}/metrics"))
+        return {direction: float(value) for direction, value in found}
+
+    with Etcd() as etcd, Cluster(size=1) as cluster:
+        for addr in (etcd.addr, cluster.addr):
+            assert traffic(addr) == pytest.approx({"received": 100_000, "sent": 300_000}, rel=0.01)

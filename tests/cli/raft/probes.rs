@@ -105,6 +105,52 @@ fn metrics_follow_the_calls_and_the_data() {
     assert!((40.0..60.0).contains(&(open_files(&node) - before)));
 }
 
+#[test]
+fn client_traffic_is_the_size_of_the_bodies() {
+    let dir = data_dir();
+    let node = TestNode::alone(dir.path());
+    node.set("own", "not a call of etcd's API");
+    let large = format!(r#"{{"key":"YQ==","value":"{}"}}"#, "AAAA".repeat(50_000));
+    let (mut received, mut sent) = (0, 0);
+    // A small response, one in pieces, and a stream.
+    for (path, body) in
+        [("kv/put", &*large), ("kv/range", r#"{"key":"YQ=="}"#), ("lease/keepalive", r#"{"ID":1}{"ID":2}"#)]
+    {
+        received += body.len();
+        // HTTP/1.0 has no chunks.
+        let mut gateway = Http::connect(node.addr).unwrap();
+        gateway.send(format!("POST /v3/{path} HTTP/1.0\r\ncontent-length: {}\r\n\r\n{body}", body.len())).unwrap();
+        assert!(gateway.line().unwrap().contains("200"));
+        while !gateway.line().unwrap().is_empty() {}
+        sent += gateway.until_closed().unwrap().len();
+        assert_eq!(metric(&node, "etcd_network_client_grpc_received_bytes_total"), received as f64, "{path}");
+        assert_eq!(metric(&node, "etcd_network_client_grpc_sent_bytes_total"), sent as f64, "{path}");
+    }
+}
+
+#[test]
+fn peer_traffic_of_a_write_shows_at_both_ends_of_its_links() {
+    const SIZE: f64 = 200_000.0;
+    let cluster = Cluster::of_three();
+    cluster.node(cluster.leader()).set("a", &"v".repeat(SIZE as usize));
+    cluster.converged();
+    let ids = [0, 1, 2].map(|number| {
+        let text = cluster.node(number).get("/metrics").text();
+        text.split_once("server_id=").unwrap().1.split_once('}').unwrap().0.to_owned()
+    });
+    let mut links_with_value = 0;
+    for (from, to) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
+        let sent = || metric(cluster.node(from), &format!("etcd_network_peer_sent_bytes_total{{To={}}}", ids[to]));
+        let received =
+            || metric(cluster.node(to), &format!("etcd_network_peer_received_bytes_total{{From={}}}", ids[from]));
+        let before = sent();
+        eventually("the sent bytes", || Some(received()).filter(|bytes| *bytes >= before).ok_or(before));
+        assert!(received() <= sent());
+        links_with_value += usize::from(before > SIZE);
+    }
+    assert!((2..=4).contains(&links_with_value), "{links_with_value}"); // more than 2 after an election
+}
+
 /// A node without `/proc` lacks the metric.
 fn open_files(node: &TestNode) -> f64 {
     if is_proc_hidden() {

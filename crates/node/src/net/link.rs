@@ -44,6 +44,8 @@ pub struct Outbox {
     urgent: Lane,
     timing: Mutex<Timing>,
     dropped: AtomicU64,
+    /// The bytes of the messages that were queued, without their frames.
+    sent_bytes: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -69,7 +71,7 @@ pub(crate) struct Connection {
 impl Outbox {
     /// Queues a message. Drops the message if the connection is down or the queue is full.
     pub fn put(&self, message: &impl Wire) {
-        if !self.main.put(|out| message.encode(out)) {
+        if !self.main.put(|out| self.encode(message, out)) {
             self.dropped.fetch_add(1, Ordering::Relaxed);
         }
     }
@@ -78,9 +80,19 @@ impl Outbox {
     pub(super) fn put_urgent(&self, message: &impl Wire) {
         let encode = |out: &mut BytesMut| {
             Urgent::begin_message(out);
-            message.encode(out);
+            self.encode(message, out);
         };
         if self.urgent.put(encode) { self.urgent.flush() } else { self.put(message) }
+    }
+
+    fn encode(&self, message: &impl Wire, out: &mut BytesMut) {
+        let start = out.len();
+        message.encode(out);
+        self.sent_bytes.fetch_add((out.len() - start) as u64, Ordering::Relaxed);
+    }
+
+    pub(super) fn sent_bytes(&self) -> u64 {
+        self.sent_bytes.load(Ordering::Relaxed)
     }
 
     /// Sends the queued messages immediately, or as soon as the socket is writable.

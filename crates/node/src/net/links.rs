@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -26,6 +27,8 @@ struct Shared<P> {
     /// A lock of its own, because the driver holds `links` while it writes.
     pulsing: Mutex<Pulsing<P>>,
     observer: Mutex<Option<Observer<P>>>,
+    /// Apart from `links`, because a peer can connect before its link exists, and stay connected when its address changes.
+    received_bytes: Mutex<BTreeMap<P, Arc<AtomicU64>>>,
 }
 
 type Observer<P> = Box<dyn Fn(Observation<P>) + Send>;
@@ -64,6 +67,7 @@ impl<P: Copy + Ord> Links<P> {
     {
         let mut links = self.lock();
         links.retain(|peer, link| wanted.get(peer) == Some(&link.addr));
+        lock(&self.0.received_bytes).retain(|peer, count| wanted.contains_key(peer) || Arc::strong_count(count) > 1);
         for (peer, addr) in wanted {
             links.entry(*peer).or_insert_with(|| {
                 let (outbox, up) = (Arc::new(Outbox::default()), CancellationToken::new());
@@ -160,6 +164,15 @@ impl<P: Copy + Ord> Links<P> {
         self.lock().get(&peer)?.outbox.round_trips()
     }
 
+    pub(crate) fn sent_bytes(&self, peer: P) -> u64 {
+        self.lock().get(&peer).map_or(0, |link| link.outbox.sent_bytes())
+    }
+
+    /// Returns the counter for the bytes of the messages from `peer`.
+    pub(crate) fn received_bytes(&self, peer: P) -> Arc<AtomicU64> {
+        Arc::clone(lock(&self.0.received_bytes).entry(peer).or_default())
+    }
+
     pub fn states(&self) -> BTreeMap<P, LinkState> {
         let state = |link: &Link| LinkState {
             addr: link.addr.clone(),
@@ -206,7 +219,12 @@ impl<P> Default for Links<P> {
             spare_disk: None,
             confirmed_at: Instant::now(),
         };
-        Self(Arc::new(Shared { links: Mutex::default(), pulsing: Mutex::new(pulsing), observer: Mutex::default() }))
+        Self(Arc::new(Shared {
+            links: Mutex::default(),
+            pulsing: Mutex::new(pulsing),
+            observer: Mutex::default(),
+            received_bytes: Mutex::default(),
+        }))
     }
 }
 

@@ -6,6 +6,7 @@ use bytes::{Bytes, BytesMut};
 
 use super::context::Context;
 use super::framing::{Encoding, PREFIX_BYTES};
+use super::meter::SENT;
 use super::pieces::{self, PIECE_BYTES, Pieces};
 use super::range::Rest;
 use super::status::{Code, Ending, Status};
@@ -52,7 +53,7 @@ impl Answer {
                 }
                 Encoding::Json => Bytes::from(self.message.to_json()),
             };
-            let whole = |bytes| Ok(reply::of_type(encoding.content_type(), Body::from(bytes)));
+            let whole = |bytes| Ok(reply::of_type(encoding.content_type(), Body::from(SENT.count(bytes))));
             if bytes.len() <= SMALL_RESPONSE {
                 return whole(bytes);
             } else if let Ok(charge) = context.charge(bytes.len()) {

@@ -1,4 +1,4 @@
-//! Counts and times the calls of each method, without a lock or an allocation.
+//! Counts and times the calls of each method, and counts their bytes, without a lock or an allocation.
 
 use std::fmt;
 use std::sync::OnceLock;
@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use bytes::Bytes;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
@@ -39,6 +40,24 @@ const BOUNDS: [f64; 12] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5
 
 /// One entry for each method of the routes, which fill it.
 pub(super) static TABLE: OnceLock<Vec<Calls>> = OnceLock::new();
+
+/// The bytes of the bodies of all requests and responses, in gRPC and in the gateway.
+pub(super) static RECEIVED: Traffic = Traffic(AtomicU64::new(0));
+pub(super) static SENT: Traffic = Traffic(AtomicU64::new(0));
+
+pub(super) struct Traffic(AtomicU64);
+
+impl Traffic {
+    /// Counts `bytes`, and returns them.
+    pub(super) fn count(&self, bytes: Bytes) -> Bytes {
+        self.0.fetch_add(bytes.len() as u64, Relaxed);
+        bytes
+    }
+
+    pub(super) fn total(&self) -> ConstCounter {
+        ConstCounter::new(self.0.load(Relaxed))
+    }
+}
 
 /// The calls of one method.
 #[derive(Default)]

@@ -1,6 +1,7 @@
-//! `/metrics` of the store: our metrics, followed by those that etcd's alerts use. The encoder appends `_total` to a counter's name.
+//! `/metrics` of the store: our metrics, followed by those that etcd's alerts and dashboard use. The encoder appends `_total` to a counter's name.
 
 use std::fmt;
+use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use netbelt_protocols::kv::StoreNode;
@@ -37,10 +38,14 @@ pub(in crate::http) async fn scrape(node: &StoreApi) -> Result<Reply, Refusal> {
     register_process(&mut registry);
     let fsyncs = node.info.disk.wal_seconds.clone();
     registry.register("etcd_disk_wal_fsync_duration_seconds", "Time to make a batch durable", fsyncs);
+    registry.register("etcd_network_client_grpc_received_bytes", "Bytes of requests", meter::RECEIVED.total());
+    registry.register("etcd_network_client_grpc_sent_bytes", "Bytes of responses", meter::SENT.total());
     let links = node.info.members.links();
     let peers = links.states().into_iter().map(|(id, link)| Peer {
-        label: [("To", hex_id(id))],
+        id: hex_id(id),
         dropped: link.dropped,
+        sent_bytes: links.sent_bytes(id),
+        received_bytes: links.received_bytes(id).load(Relaxed),
         round_trips: links.round_trips(id),
     });
     registry.register_collector(Box::new(Labelled { id: hex_id(node.info.id), peers: peers.collect() }));
@@ -100,8 +105,10 @@ struct Labelled {
 
 #[derive(Debug)]
 struct Peer {
-    label: [(&'static str, String); 1],
+    id: String,
     dropped: u64,
+    sent_bytes: u64,
+    received_bytes: u64,
     round_trips: Option<Histogram>,
 }
 
@@ -116,16 +123,21 @@ impl Collector for Labelled {
             let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
             family.encode_family(&[label])?.encode_gauge(&1_i64)?;
         }
-        let (name, help) = ("etcd_network_peer_sent_failures", "Messages not sent, because the peer is down or slow");
-        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
-        for peer in &self.peers {
-            ConstCounter::new(peer.dropped).encode(family.encode_family(&peer.label)?)?;
-        }
+        let mut counter = |name, help, label, value: fn(&Peer) -> u64| {
+            let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
+            self.peers.iter().try_for_each(|peer| {
+                ConstCounter::new(value(peer)).encode(family.encode_family(&[(label, peer.id.as_str())])?)
+            })
+        };
+        let help = "Messages not sent, because the peer is down or slow";
+        counter("etcd_network_peer_sent_failures", help, "To", |peer| peer.dropped)?;
+        counter("etcd_network_peer_sent_bytes", "Bytes of messages", "To", |peer| peer.sent_bytes)?;
+        counter("etcd_network_peer_received_bytes", "Bytes of messages", "From", |peer| peer.received_bytes)?;
         let (name, help) = ("etcd_network_peer_round_trip_time_seconds", "Round trips to the peer");
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Histogram)?;
         for peer in &self.peers {
             if let Some(round_trips) = &peer.round_trips {
-                round_trips.encode(family.encode_family(&peer.label)?)?;
+                round_trips.encode(family.encode_family(&[("To", peer.id.as_str())])?)?;
             }
         }
         meter::encode(routes::calls(), &mut encoder)

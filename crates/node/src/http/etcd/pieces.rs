@@ -10,6 +10,7 @@ use netbelt_protocols::defaults::CLIENT_STALL;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use super::framing::Encoding;
+use super::meter::SENT;
 use super::range::Rest;
 use super::status::{Code, Status};
 use super::streams::Part;
@@ -201,7 +202,7 @@ impl Pieces {
             Encoding::Json => std::mem::take(&mut self.json).into(),
         };
         let piece = Bytes::from_owner(Piece { bytes, _permit: permit, _charge: Arc::clone(&self.window.charge) });
-        self.parts.try_send(Ok(piece)).map_err(|_| Status::new(Code::Cancelled, "the client has left"))
+        self.parts.try_send(Ok(SENT.count(piece))).map_err(|_| Status::new(Code::Cancelled, "the client has left"))
     }
 }
 

@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::framing::{Encoding, PREFIX_BYTES, Splitter};
-use super::meter::{self, Meter};
+use super::meter::{self, Meter, RECEIVED, SENT};
 use super::status::{Code, Ending, Status};
 use super::wire::Message;
 use crate::http::connection::hangup::Vigil;
@@ -144,7 +144,7 @@ impl Inbox {
                 (None, None) => self.body.frame().await,
             };
             match frame {
-                Some(Ok(frame)) => self.unread = frame.into_data().unwrap_or_default(),
+                Some(Ok(frame)) => self.unread = RECEIVED.count(frame.into_data().unwrap_or_default()),
                 Some(Err(error)) => {
                     return Err(Status::new(Code::Cancelled, format!("cannot read the request: {error}")));
                 }
@@ -336,10 +336,10 @@ impl Outbox {
         }
     }
 
-    /// The error is the memory that is missing.
+    /// Returns `bytes`, which the caller must send. The error is the memory that is missing.
     fn charge(&self, bytes: Bytes) -> Result<Bytes, usize> {
         let size = bytes.len() + MESSAGE_OVERHEAD;
-        Ok(self.share.charge(Kind::Message, size).ok_or(size)?.attach(bytes))
+        Ok(self.share.charge(Kind::Message, size).ok_or(size)?.attach(SENT.count(bytes)))
     }
 
     fn finish(&self, status: Status) {

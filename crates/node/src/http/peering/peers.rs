@@ -7,6 +7,7 @@ use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use bytes::Bytes;
 use hyper::body::Incoming;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use hyper::{Request, StatusCode};
@@ -182,7 +183,11 @@ where
         }
         let replaced = streams.register(from, lane);
         tracing::debug!("{from} is connected");
-        let screen = policy.screen(from).await;
+        let (mut screen, received_bytes) = (policy.screen(from).await, policy.links().received_bytes(A::peer(from)));
+        let screen = move |message: Bytes| {
+            received_bytes.fetch_add(message.len() as u64, Ordering::Relaxed);
+            screen(message)
+        };
         let since = Instant::now();
         let on_sign = |sign| {
             if let (Sign::Pulse(pulse), Some(offers)) = (sign, policy.quota().and_then(Quota::offers)) {
@@ -213,7 +218,7 @@ mod tests {
     use std::net::SocketAddr;
     use std::time::Duration;
 
-    use bytes::{BufMut, Bytes, BytesMut};
+    use bytes::{BufMut, BytesMut};
     use tokio::net::TcpListener;
     use tokio::sync::mpsc;
 
