@@ -71,7 +71,7 @@ fn flags_and_variables_start_a_node_that_keeps_its_data() {
 fn wrong_or_refused_setting_ends_before_a_port_is_bound() {
     let (dir, taken) = (data_dir(), TcpListener::bind("127.0.0.1:0").unwrap());
     let ports = format!("--listen-peer-urls=http://{} --listen-client-urls={ANY}", taken.local_addr().unwrap());
-    let refused = "ETCD_ROOT_PASSWORD=secret ETCD_ROOT_PASSWORD_FILE=f ALLOW_NONE_AUTHENTICATION=no --config-file=f ETCD_CONFIG_FILE=f \
+    let refused = "ETCD_ROOT_PASSWORD=secret ETCD_ROOT_PASSWORD_FILE=f ALLOW_NONE_AUTHENTICATION=no ETCD_CFG_NAME=a ETCD_CONF_FILE=f \
         --peer-cert-file=f ETCD_PEER_TRUSTED_CA_FILE=f --peer-auto-tls --peer-client-cert-auth=maybe --peer-crl-file=f --auto-tls \
         ETCD_CLIENT_CRL_FILE=false --client-cert-allowed-hostname=h --cipher-suites=c --tls-min-version=TLS1.1 --host-whitelist=h \
         ETCD_CA_FILE=f NETBELT_TRUSTED_CA_FILE=f --force-new-cluster --proxy=on --discovery-srv=d \

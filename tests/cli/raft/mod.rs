@@ -8,6 +8,7 @@ mod ctl_bench;
 mod disk;
 mod durability;
 mod etcd_command;
+mod etcd_config_file;
 mod etcd_history;
 mod etcd_layout;
 mod etcd_runbooks;

@@ -50,8 +50,6 @@ const NO_SETTING: &str = "omit this flag of etcd: raft-node has no such setting 
 
 pub(super) const NO_USERS: &str =
     "raft-node has no users and passwords. Demand client certificates with --trusted-ca-file instead";
-pub(super) const NO_FILE: &str =
-    "raft-node reads no configuration file. Give each setting as a flag or an ETCD_ variable";
 
 /// The first match applies. `-h` shows the first [`USUAL`] rows.
 pub(super) const TABLE: &[Row] = &[
@@ -168,11 +166,16 @@ pub(super) const TABLE: &[Row] = &[
         "each client port of raft-node has the gateway. Remove the setting",
         NO_SETTING,
     ),
+    value(
+        "config-file",
+        ["FILE", "", "etcd's YAML file, which replaces etcd's other flags and variables"],
+        "only netbelt etcd reads etcd's configuration file: use that command, or the options in --help",
+    ),
     refused(
-        "config-file conf-file cfg-*",
+        "conf-file cfg-*",
         "",
-        NO_FILE,
-        "unlike etcd, raft-node has no configuration file: use the options or variables in --help",
+        "raft-node does not run Bitnami's scripts. Use --config-file, or etcd's variables",
+        "",
     ),
     refused(
         "discovery discovery-srv discovery-token discovery-endpoints",

@@ -4,7 +4,6 @@ use std::ffi::OsString;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clap::error::ErrorKind;
 use clap::{ArgMatches, Command, FromArgMatches};
 use netbelt_node::http::server::Purpose;
 use netbelt_node::net::advertise::ServerAddress;
@@ -19,6 +18,7 @@ use crate::node_id::NodeId;
 use crate::tools::invocation::impl_parser;
 use crate::tools::node::{self, new_site, node_failure};
 
+mod config_file;
 mod data_dir;
 mod export;
 mod flags;
@@ -57,7 +57,8 @@ const NAMES: SettingNames = SettingNames {
 };
 
 pub(super) struct Invocation {
-    settings: Settings,
+    /// The settings are read before the log starts, because they have its level. `run` reports their failure.
+    settings: Result<Settings, Failure>,
     common: Common,
 }
 
@@ -69,14 +70,16 @@ impl Invocation {
     }
 
     fn read(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let invalid = |why: String| clap::Error::raw(ErrorKind::InvalidValue, why);
-        let (settings, mut common) = (Settings::read(matches).map_err(invalid)?, Common::from_arg_matches(matches)?);
-        match settings.text("log-level").to_ascii_lowercase().as_str() {
-            "debug" => common.verbose = common.verbose.max(1),
-            "info" | "warn" | "warning" => {}
-            "error" | "panic" | "fatal" => common.quiet = true,
-            _ => return Err(invalid(format!("{} must be debug, info, warn or error", settings.source("log-level")))),
-        }
+        let mut common = Common::from_arg_matches(matches)?;
+        let settings = Settings::read(matches).and_then(|settings| {
+            match settings.text("log-level").to_ascii_lowercase().as_str() {
+                "debug" => common.verbose = common.verbose.max(1),
+                "info" | "warn" | "warning" => {}
+                "error" | "panic" | "fatal" => common.quiet = true,
+                _ => return Err(settings.invalid("log-level", "must be debug, info, warn or error")),
+            }
+            Ok(settings)
+        });
         Ok(Self { settings, common })
     }
 }
@@ -93,7 +96,8 @@ impl Tool for Invocation {
     }
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
-        let (site, config) = translate(&self.settings, &signals::stop_token()?).await?;
+        let (stop, settings) = (signals::stop_token()?, self.settings?);
+        let (site, config) = translate(&settings, &stop).await.map_err(|failure| settings.reword(failure))?;
         let first = |purpose| site.ports.iter().find(|port| port.purpose == purpose)?.listener.local_addr().ok();
         let (id, addr, metrics_addr) = (site.id, first(Purpose::Clients).unwrap_or(site.addr), first(Purpose::Probes));
         let has_leader = Arc::new(Notify::new());

@@ -1,4 +1,4 @@
-//! Collects the values of etcd's flags from the command line, the environment and the defaults.
+//! Collects the values of etcd's flags from the command line, the environment, the configuration file and the defaults.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -8,9 +8,10 @@ use std::path::Path;
 use clap::{Arg, ArgMatches, Args as _, Command};
 use netbelt_node::http::ETCD_VERSION;
 
-use super::flags::{self, Effect, NO_FILE, NO_USERS, TABLE, USUAL};
+use super::config_file::{self, ConfigFile};
+use super::flags::{self, Effect, NO_USERS, TABLE, USUAL};
 use crate::command::escape::escaped;
-use crate::command::{Common, Failure, args};
+use crate::command::{Common, Failure, Kind, args};
 use crate::kv::request::MAX_REQUEST_BYTES;
 use crate::kv::txn::MAX_OPERATIONS;
 
@@ -26,9 +27,12 @@ const BITNAMI_DEFAULTS: [(&str, &str); 3] = [
 ];
 /// Bitnami's image reads this file without any flag.
 const BITNAMI_FILE: &str = "/opt/bitnami/etcd/conf/etcd.yaml";
+/// The starts of our own settings and of Bitnami's. A configuration file replaces all others.
+const NOT_OF_ETCD: &str = "max-history moved peers-have-no-data server-name root-password start-from-snapshot disaster-recovery conf-file cfg-";
 
 const NOTES: &str = "Examples:\n  \
     netbelt etcd --data-dir data\n  \
+    netbelt etcd --config-file /etc/etcd/etcd.conf.yml\n  \
     ETCD_LISTEN_CLIENT_URLS=http://127.0.0.1:12379 netbelt etcd\n\n\
     A flag has one or two dashes, and ETCD_DATA_DIR stands for --data-dir. etcd's other tuning flags are ignored, and its other security \
     flags are refused: see docs/etcd.md. NETBELT_KEY_FILE can take the place of peer certificates.\n\n\
@@ -114,23 +118,28 @@ pub(super) fn variable(name: &str) -> Option<String> {
 }
 
 struct Given {
-    /// The flag or the variable, for messages.
+    /// The flag, the variable or the key, for messages.
     source: String,
     value: String,
+    /// The line of a key in the configuration file.
+    line: Option<usize>,
 }
 
 pub(super) struct Settings {
     given: BTreeMap<String, Given>,
+    file: Option<ConfigFile>,
+    /// The flags and variables that the file replaces.
+    overridden: Vec<String>,
     unknown_variables: Vec<String>,
     pub(super) is_bitnami: bool,
 }
 
 impl Settings {
-    pub(super) fn read(matches: &ArgMatches) -> Result<Self, String> {
-        let (mut given, mut unknown_variables) = (BTreeMap::new(), Vec::new());
+    pub(super) fn read(matches: &ArgMatches) -> Result<Self, Failure> {
+        let (mut found, mut unknown_variables) = (Vec::new(), Vec::new());
         for name in matches.ids().map(clap::Id::as_str).filter(|name| flags::find(name).is_some()) {
             let value = matches.get_one::<String>(name).cloned().unwrap_or_default();
-            given.insert(name.to_owned(), Given { source: format!("--{name}"), value });
+            found.push((name.to_owned(), Given { source: format!("--{name}"), value, line: None }));
         }
         for (source, value) in std::env::vars_os().filter(|(_, value)| !value.is_empty()) {
             let source = escaped(&source.to_string_lossy()).to_string();
@@ -138,28 +147,53 @@ impl Settings {
             let name = name.to_ascii_lowercase().replace('_', "-");
             if flags::find(&name).is_none() {
                 unknown_variables.push(source);
-            } else if let Some(other) = given.get(&name) {
-                return Err(format!("both {} and {source} are set. Remove one of them", other.source));
             } else {
-                let value = value.into_string().map_err(|_| format!("{source} is not UTF-8"))?;
-                given.insert(name, Given { source, value });
+                let value = value.into_string().map_err(|_| Failure::usage(format!("{source} is not UTF-8")))?;
+                found.push((name, Given { source, value, line: None }));
             }
         }
-        Ok(Self { given, unknown_variables, is_bitnami: variable(BITNAMI).is_some() })
+        let is_bitnami = variable(BITNAMI).is_some();
+        let named = found.iter().position(|(name, given)| name == config_file::FLAG && !given.value.is_empty());
+        let of_bitnami = || (is_bitnami && Path::new(BITNAMI_FILE).exists()).then(|| BITNAMI_FILE.to_owned());
+        let path = named.map(|index| found.remove(index).1.value).or_else(of_bitnami);
+        let file = path.as_deref().map(ConfigFile::read).transpose()?;
+
+        let (mut given, mut overridden) = (BTreeMap::<_, Given>::new(), Vec::new());
+        for (name, setting) in found {
+            if file.is_some() && !NOT_OF_ETCD.split(' ').any(|start| name.starts_with(start)) {
+                overridden.extend((!setting.value.is_empty()).then_some(setting.source));
+            } else if let Some(other) = given.get(&name) {
+                let (one, other) = (&other.source, setting.source);
+                return Err(Failure::usage(format!("both {one} and {other} are set. Remove one of them")));
+            } else {
+                given.insert(name, setting);
+            }
+        }
+        for (name, setting) in file.iter().flat_map(|file| &file.settings) {
+            let (source, value) = (escaped(&setting.key).into_owned(), setting.value.clone());
+            given.entry(name.clone()).or_insert(Given { source, value, line: Some(setting.line) });
+        }
+        Ok(Self { given, file, overridden, unknown_variables, is_bitnami })
     }
 
     /// Fails at a refused setting, and logs those without an effect. No message has a value, which could be a password.
     pub(super) fn screen(&self) -> Result<(), Failure> {
         let refuse = |source: &str, why: &str| Err(Failure::usage(format!("cannot apply {source}: {why}")));
+        if let Some(file) = &self.file {
+            if !self.overridden.is_empty() {
+                tracing::warn!("ignoring {}: as in etcd, only {} applies", self.overridden.join(", "), file.name);
+            }
+            file.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+        }
         let mut ignored = Vec::new();
-        for (name, Given { source, value }) in self.given.iter().filter(|(_, given)| !given.value.is_empty()) {
+        for (name, Given { source, value, .. }) in self.given.iter().filter(|(_, given)| !given.value.is_empty()) {
             match flags::find(name).map(|row| row.effect) {
                 _ if flags::overridden_by(name).is_some_and(|flag| self.given(flag).is_some()) => {
                     ignored.push(source.as_str());
                 }
                 Some(Effect::Refused { harmless, why }) => {
                     if value != harmless && parse_switch(harmless).is_none_or(|on| parse_switch(value) != Some(on)) {
-                        return refuse(source, why);
+                        return refuse(&self.source(name), why);
                     }
                 }
                 Some(Effect::Ignored) => match shortfall(name, value) {
@@ -171,8 +205,6 @@ impl Settings {
         }
         if variable(BITNAMI).is_some_and(|value| parse_switch(&value) != Some(true)) {
             return refuse(&format!("{BITNAMI} other than yes"), NO_USERS);
-        } else if self.is_bitnami && Path::new(BITNAMI_FILE).exists() {
-            return refuse(BITNAMI_FILE, NO_FILE);
         }
         if let Some(name) =
             ["NETBELT_CERT_FILE", "NETBELT_TRUSTED_CA_FILE"].iter().find(|name| variable(name).is_some())
@@ -197,7 +229,9 @@ impl Settings {
         let Some(Effect::Value { default, .. }) = flags::find(name).map(|row| row.effect) else {
             unreachable!("the table has no value for {name}")
         };
-        let of_bitnami = BITNAMI_DEFAULTS.iter().find(|(known, _)| self.is_bitnami && *known == name);
+        // Bitnami's defaults are variables, which a file replaces.
+        let has_defaults = self.is_bitnami && self.file.is_none();
+        let of_bitnami = BITNAMI_DEFAULTS.iter().find(|(known, _)| has_defaults && *known == name);
         self.given(name).unwrap_or(of_bitnami.map_or(default, |(_, default)| default))
     }
 
@@ -212,7 +246,19 @@ impl Settings {
     }
 
     pub(super) fn source(&self, name: &str) -> String {
-        self.given.get(name).map_or_else(|| format!("--{name}"), |given| given.source.clone())
+        match (self.given.get(name), &self.file) {
+            (Some(Given { source, line: Some(line), .. }), Some(file)) => file.source(source, *line),
+            (Some(given), _) => given.source.clone(),
+            (None, _) => format!("--{name}"),
+        }
+    }
+
+    /// With a configuration file, the advice to set a flag must name its key.
+    pub(super) fn reword(&self, failure: Failure) -> Failure {
+        if self.file.is_none() || failure.kind != Kind::Usage {
+            return failure;
+        }
+        Failure::usage(config_file::with_keys(failure.to_string()))
     }
 
     pub(super) fn invalid(&self, name: &str, why: impl Display) -> Failure {
