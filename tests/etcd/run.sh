@@ -7,6 +7,7 @@
 #   keys          certificates and tokens
 #   certificates  an operator's own certificates
 #   command       etcd's command line with certificates, beside etcd
+#   config_file   configuration files, on both stores
 #   peers         peer certificates, TLS versions and ciphers
 #   life          a cluster's life with kubeadm's certificates, on both stores
 #   alerts        probes, and etcd's alerts in Prometheus
@@ -40,7 +41,7 @@ end_with clean
 apart='unshare --net --pid --fork --kill-child --mount-proc'
 
 failed=''
-for part in ${parts:-differential services etcdctl keys certificates command peers life alerts operation import snapshots kubernetes patroni suites integration e2e}; do
+for part in ${parts:-differential services etcdctl keys certificates command config_file peers life alerts operation import snapshots kubernetes patroni suites integration e2e}; do
     case $part in
     kubernetes | certificates | life) needed=kubernetes/bin/kube-apiserver option='' ;;
     patroni) needed=python/bin/patroni option=' --all' ;;

@@ -209,7 +209,7 @@ def test_client_traffic_is_that_of_etcd():
         client = Grpc(addr)
         client.put(b"a", b"v" * 100_000)
         for _ in range(3):
-            client.ok("kv/range", {"key": b"a"})
+            client.ok("kv/range", key=b"a")
         found = re.findall(r"(?m)^etcd_network_client_grpc_(\w+)_bytes_total (\S+)", curl(f"{addr}/metrics"))
         return {direction: float(value) for direction, value in found}
 
