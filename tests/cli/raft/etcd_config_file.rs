@@ -13,10 +13,12 @@ fn with_ports(text: &str) -> String {
 #[test]
 fn file_replaces_the_settings_of_etcd_but_not_ours() {
     let dir = data_dir();
-    let text = "name: one\ndata-dir: data\nwal-dir:\nquota-backend-bytes: 1e+06\nproxy: off\nlog-outputs: [stderr]\n\
+    let text = "name: one\ndata-dir: db\nwal-dir:\nquota-backend-bytes: 1e+06\nproxy: off\nlog-outputs: [stderr]\n\
         experimental-watch-progress-notify-interval: 5000000000\nsocket-options:\n  reuse-port: true\nsnapshot_count: 5\n\
         peer-transport-security:\n  cert-file:\n  client-cert-auth:\n  auto-tls: False\nserver-name: of-file\n";
+    // k3s keeps these two files in the data directory.
     fs::create_dir(dir.path().join("db")).unwrap();
+    fs::write(dir.path().join("db/name"), "one").unwrap();
     fs::write(dir.path().join("db/config"), format!("\u{feff}{}", with_ports(text).replace('\n', "\r\n"))).unwrap();
     let line =
         "--config-file db/config ETCD_CONFIG_FILE=missing --name two ETCD_NAME=three --auto-tls --server-name ours";

@@ -123,7 +123,9 @@ fn is_vacant(dir: &Path) -> Result<bool, DataDirError> {
     has_only(dir, |entry| {
         let name = entry.file_name();
         let is_member = name.as_encoded_bytes().starts_with(MEMBER.as_bytes()) && entry.path().is_dir();
-        is_member || name == LOCK || name == "netbelt.json.tmp"
+        // k3s and RKE2 write these two files before the first start.
+        let is_of_k3s = (name == "config" || name == "name") && entry.path().is_file();
+        is_member || is_of_k3s || name == LOCK || name == "netbelt.json.tmp"
     })
 }
 
