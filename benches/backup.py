@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""Measures the work on a large store, in raft-node and in etcd: a list, a backup, a restore, a large delete and a large revoke.
+"""Measures the work on a large store, in raft-node and in etcd: a list, a backup, a restore, conversions, large deletes and revokes.
 
     BIN=target/release benches/backup.py
     BIN=target/release benches/backup.py data --megabytes 10 --rounds 1
 
-Needs etcd, etcdctl and curl with HTTP/2. `data` runs on one node, and `deletes` on three with their default time-outs. Only one of the two
-stores runs at a time. TMPDIR is the place of the data, and needs five times the largest size.
+Needs etcd, etcdctl, GNU time and curl with HTTP/2. `data` runs on one node, and `deletes` on three with their default time-outs. `convert`
+restores a snapshot of etcd into each store, and exports raft-node's data for etcd. Memory is the peak of the resident size, which for etcd
+includes its mapped file. Only one of the two stores runs at a time. TMPDIR is the place of the data, and needs five times the largest size.
 """
 
 import argparse
@@ -198,6 +199,38 @@ def data(store: str, keys: int, value_bytes: int) -> Figures:
     return figures
 
 
+def run_measured(figures: Figures, name: str, *command: str | Path) -> None:
+    with tempfile.NamedTemporaryFile("r") as report:
+        with timed(figures, name):
+            run("time", "--format=%M", f"--output={report.name}", *command)
+        figures[f"{name}, MiB"] = int(report.read()) / 1024
+
+
+def convert(store: str, keys: int, value_bytes: int) -> Figures:
+    figures: Figures = {}
+    utl = [f"{os.environ['BIN']}/netbelt", "etcdutl"]
+    with tempfile.TemporaryDirectory() as home:
+        snapshot, backup = Path(home, "snapshot"), Path(home, "backup")
+        with started("etcd", 1) as [node]:
+            fill(node, keys, value_bytes)
+            run("etcdctl", "--endpoints", f"127.0.0.1:{node.port}", "snapshot", "save", snapshot)
+        with started(store, 1) as [node]:
+            node.kill()
+            shutil.rmtree(node.data)
+            tool, flags = (["etcdctl"], node.member) if isinstance(node, Etcd) else (utl, ["--name=n0", f"--data-dir={node.data}"])
+            run_measured(figures, "restore of etcd's snapshot", *tool, "snapshot", "restore", snapshot, *flags)
+            snapshot.unlink()
+            node.start()
+            wait_for(lambda: "kvs" in read(node, keys - 1))
+            figures["node with that data, MiB"] = node.mebibytes("VmHWM")
+            if store == "etcd":
+                return figures
+            run("etcdctl", "--endpoints", f"127.0.0.1:{node.port}", "snapshot", "save", backup)
+        run_measured(figures, "export for etcd", *utl, "snapshot", "export", backup, "--out", snapshot)
+        run("etcdctl", "snapshot", "restore", snapshot, f"--data-dir={home}/accepted")
+    return figures
+
+
 def leader_and_term(nodes: list[Node]) -> tuple[Node, int]:
     leaders: list[tuple[Node, int]] = []
 
@@ -265,19 +298,19 @@ def compare(title: str, rounds: int, measure: Callable[..., Figures], *arguments
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("part", nargs="?", choices=["data", "deletes"], help="default: both")
+    parser.add_argument("part", nargs="?", choices=["data", "convert", "deletes"], help="default: all")
     parser.add_argument("--megabytes", type=int, nargs="+", default=[100, 1000], help="sizes of the values together (100 1000)")
-    parser.add_argument("--value-bytes", type=int, default=10_000, help="size of a value in `data` (10000)")
+    parser.add_argument("--value-bytes", type=int, default=10_000, help="size of a value in `data` and `convert` (10000)")
     parser.add_argument("--deleted-keys", type=int, default=1_000_000, help="keys of the delete (1000000)")
     parser.add_argument("--leased-keys", type=int, default=100_000, help="keys of the revoke (100000)")
     parser.add_argument("--rounds", type=int, default=3, help="rounds for each figure (3)")
     options = parser.parse_args()
     print(run("etcd", "--version").decode().splitlines()[0])
-    if options.part != "deletes":
-        for megabytes in options.megabytes:
+    for part in (data, convert):
+        for megabytes in options.megabytes if options.part in (None, part.__name__) else []:
             keys = megabytes * 1_000_000 // options.value_bytes
-            compare(f"{megabytes} MB in {keys:,} keys", options.rounds, data, keys, options.value_bytes)
-    if options.part != "data":
+            compare(f"{megabytes} MB in {keys:,} keys", options.rounds, part, keys, options.value_bytes)
+    if options.part in (None, "deletes"):
         compare(f"a delete of {options.deleted_keys:,} keys", options.rounds, delete, options.deleted_keys, False)
         compare(f"a revoke of {options.leased_keys:,} keys", options.rounds, delete, options.leased_keys, True)
 
