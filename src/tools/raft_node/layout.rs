@@ -15,8 +15,8 @@ fn failure(error: LayoutError) -> Failure {
     let remedy = match error {
         LayoutError::Access(error) => return node_failure(error.into()),
         LayoutError::Etcd(_) => {
-            ". The two cannot be mixed in one cluster: start a separate one on empty directories, and copy the \
-             running etcd with raft-ctl import OLD_HOST:2379 --nodes NEW_HOST:2379"
+            ". The two cannot be mixed in one cluster: start a separate one in other directories, from a snapshot of etcd with \
+             netbelt etcdutl snapshot restore, or from the running etcd with raft-ctl import OLD_HOST:2379 --nodes NEW_HOST:2379"
                 .to_owned()
         }
         LayoutError::BesideEtcd { ref of_etcd, .. } => {
