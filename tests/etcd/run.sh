@@ -14,7 +14,7 @@
 #   operation     kubeadm, members, and ordinary gRPC clients
 #   import        raft-ctl import, and the way back
 #   snapshots     etcd's snapshot file in both directions; RUNS and SEED as above
-#   kubernetes    kube-apiserver on three nodes with kubeadm's certificates, whose leader is killed
+#   kubernetes    kube-apiserver on three nodes with kubeadm's certificates, whose leader is killed; a move from etcd and back
 #   patroni       two PostgreSQL servers under three kinds of failure
 #   suites        the tests of etcd3gw, aetcd and the crate etcd-client, on both stores
 #   integration   etcd's own integration tests, on both stores; select with -k 'Lease and on_netbelt', or -k on_etcd
