@@ -145,7 +145,7 @@ group_browser() {
 
 group_etcd() {
     build
-    tests/etcd/run.sh kubernetes differential services etcdctl keys import certificates command peers operation alerts
+    tests/etcd/run.sh kubernetes differential services etcdctl keys import snapshots certificates command config_file peers operation alerts
 }
 
 # Exports NETBELT_PREVIOUS, unless it is set: a directory with sync-peer as it was before the commit that started this version.
