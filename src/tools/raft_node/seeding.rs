@@ -39,7 +39,7 @@ pub(super) struct Choices {
 
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub(super) struct HashCheck {
-    /// Accept a file of etcd without a valid hash, such as a copy of member/snap/db
+    /// Accept a file of etcd without a hash, such as a copy of member/snap/db
     #[arg(
         long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value = "false", hide_default_value = true,
         default_missing_value = "true", action = clap::ArgAction::Set, value_parser = clap::builder::FalseyValueParser::new(),

@@ -119,8 +119,9 @@ fn unusable_snapshot_is_refused_with_its_cause() {
         (whole[..whole.len() / 2].to_vec(), "is cut off after", 1),
         (whole[..30].to_vec(), "damaged", 1),
         (whole[..whole.len() - 32].to_vec(), "--skip-hash-check", 0),
-        (flipped(whole.len() - 1), "SHA-256 is wrong", 0),
-        (flipped(40), "SHA-256 is wrong", 0), // the other meta page remains
+        (flipped(whole.len() - 1), "SHA-256 is wrong", 1),
+        (flipped(40), "SHA-256 is wrong", 1),
+        (flipped(40)[..whole.len() - 32].to_vec(), "--skip-hash-check", 0), // the other meta page remains
         (fs::read(dir.join("long-key.db")).unwrap(), "1 of its keys exceed", 1),
     ] {
         fs::write(dir.join("bad"), bytes).unwrap();

@@ -77,16 +77,13 @@ struct Scan {
 }
 
 impl Snapshot {
-    /// Verifies the whole file. `name` is for warnings. With `skip_hash`, a missing or wrong hash is only a warning.
+    /// Verifies the whole file. `name` is for warnings. With `skip_hash`, a missing hash is only a warning.
     pub fn read(name: &str, file: File, skip_hash: bool, progress: Progress<'_>) -> Result<Self, SnapshotError> {
         let metadata = file.metadata()?;
         let mut database = Database::open(&file, metadata.len())?;
         match check_hash(&file, metadata.len(), progress) {
             Err(SnapshotError::NoHash) if skip_hash => {
                 tracing::warn!("{name} has no hash. A copy of member/snap/db can lack the latest writes");
-            }
-            Err(SnapshotError::WrongHash) if skip_hash => {
-                tracing::warn!("{name} has a wrong hash, so its keys and values can be damaged");
             }
             checked => checked?,
         }
