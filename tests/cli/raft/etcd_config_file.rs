@@ -25,6 +25,7 @@ fn file_replaces_the_settings_of_etcd_but_not_ours() {
     let mut node = TestNode::start(etcd(dir.path(), line));
     let overridden = node.process.err.line_with("as in etcd, only db/config applies");
     assert!(overridden.contains("--name, --auto-tls, ETCD_CONFIG_FILE, ETCD_NAME:"), "{overridden}");
+    assert!(overridden.contains("ERROR"), "{overridden}");
     node.process.err.line_with("ignoring the unknown key snapshot_count (db/config:12)");
     node.process.err.line_with("experimental-watch-progress-notify-interval, log-outputs, socket-options.reuse-port");
     node.wait_healthy();

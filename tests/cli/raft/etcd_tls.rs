@@ -105,10 +105,19 @@ fn peer_ports_answer_only_allowed_names_and_resume_no_session() {
     let home = data_dir();
     let dir = home.path();
     issue(dir);
-    for (name, allowed) in [("a", "cn a,b"), ("c", "hostname A.etcd,b.etcd")] {
+    for (name, allowed) in [("a", "a,b"), ("c", "A.etcd, b.etcd")] {
         let ports @ [one, other] = [reserved(), reserved()];
-        let urls = format!("--listen-peer-urls https://{one},http://{other}");
-        let node = member(dir, name, one, &format!("{urls} {PEER_FILES} {name} --peer-cert-allowed-{allowed}"));
+        let urls = format!("https://{one},http://{other}");
+        let flags = if name == "a" {
+            format!("--listen-peer-urls {urls} {PEER_FILES} a --peer-cert-allowed-cn {allowed}")
+        } else {
+            let peers = format!("cert-file: c, key-file: key, trusted-ca-file: ca, allowed-hostname: [{allowed}]");
+            let text =
+                format!("listen-client-urls: {ANY}\nlisten-peer-urls: {urls}\npeer-transport-security: {{{peers}}}");
+            fs::write(dir.join("config"), text).unwrap();
+            "--config-file config".to_owned()
+        };
+        let node = member(dir, name, one, &flags);
         for (port, version) in ports.into_iter().zip(["-tls1_2", "-tls1_3"]) {
             let call = |cert| answers(dir, port, &format!("{version} -key key -cert {cert} -sess_out session"));
             assert_eq!(["b", "c"].map(call), [true, false], "{allowed} {version}");

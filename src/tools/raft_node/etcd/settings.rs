@@ -180,8 +180,12 @@ impl Settings {
     pub(super) fn screen(&self) -> Result<(), Failure> {
         let refuse = |source: &str, why: &str| Err(Failure::usage(format!("cannot apply {source}: {why}")));
         if let Some(file) = &self.file {
-            if !self.overridden.is_empty() {
-                tracing::warn!("ignoring {}: as in etcd, only {} applies", self.overridden.join(", "), file.name);
+            let ignoring = format!("ignoring {}: as in etcd, only {} applies", self.overridden.join(", "), file.name);
+            // The file's own log level must not hide a lost protection.
+            if self.overridden.iter().any(|source| config_file::is_about_security(source)) {
+                tracing::error!("{ignoring}");
+            } else if !self.overridden.is_empty() {
+                tracing::warn!("{ignoring}");
             }
             file.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
         }

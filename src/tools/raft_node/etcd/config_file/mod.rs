@@ -2,7 +2,7 @@
 //!
 //! etcd skips every key that it does not know. Here, a key that seems to ask for a protection either takes effect or is refused.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
 
@@ -39,6 +39,8 @@ const SECURITY_KEYS: [(&str, [&str; 2]); 11] = [
 const OLD_PEER_KEY: &str = "peer-client-cert-auth";
 /// The other sections, and the start of their flags.
 const SECTIONS: [(&str, &str); 2] = [("socket-options", "socket-"), ("discovery-config", "discovery-")];
+/// The start of a key that only defines anchors, as in Compose.
+const ANCHORS: &str = "x-";
 /// A key is about security if its letters contain one of these.
 const SECURITY_WORDS: &str = "allowed auth cafile cert cipher crl keyfile passw secur ssl tls trusted whitelist";
 /// The flags whose numbers matter.
@@ -59,7 +61,6 @@ pub(super) struct ConfigFile {
     /// The settings by their flags.
     pub(super) settings: BTreeMap<String, Setting>,
     pub(super) warnings: Vec<String>,
-    aliased: BTreeSet<usize>,
 }
 
 impl ConfigFile {
@@ -74,14 +75,16 @@ impl ConfigFile {
         if bytes.len() > MAX_FILE_BYTES {
             return Err(format!("{name} is too large for a configuration file, which has at most 1 MiB"));
         }
-        let document = yaml::parse(bytes).map_err(|why| format!("{name}, {why}"))?;
-        let mut file = Self { name: name.to_owned(), aliased: document.aliased, ..Self::default() };
-        if document.entries.is_empty() {
+        let entries = yaml::parse(bytes).map_err(|why| format!("{name}, {why}"))?;
+        let mut file = Self { name: name.to_owned(), ..Self::default() };
+        if entries.is_empty() {
             file.warnings.push(format!("{name} has no settings"));
         }
         let mut misplaced = Vec::new();
-        for (key, entry) in file.distinct("", &document.entries)? {
-            if let Some(side) = SECURITY_SECTIONS.iter().position(|section| *section == key) {
+        for (key, entry) in file.distinct("", &entries)? {
+            if key.starts_with(ANCHORS) {
+                // Its value is checked where it is used.
+            } else if let Some(side) = SECURITY_SECTIONS.iter().position(|section| *section == key) {
                 file.add_security(side, entry)?;
             } else if let Some((section, start)) = SECTIONS.iter().find(|(section, _)| *section == key) {
                 for (key, entry) in file.section(section, entry)? {
@@ -141,8 +144,12 @@ impl ConfigFile {
         for (key, entry) in self.section(section, section_entry)? {
             let path = format!("{section}.{key}");
             let Some((_, flags)) = SECURITY_KEYS.iter().find(|(known, _)| *known == key) else {
-                let usual: Vec<_> = SECURITY_KEYS[..7].iter().map(|(key, _)| *key).collect();
-                let why = format!("this section has no such key. Remove it, or write one of {}", usual.join(", "));
+                let usual: Vec<_> = SECURITY_KEYS[..[5, 7][side]].iter().map(|(key, _)| *key).collect();
+                let why = if flags::find(&key).is_some() && section_keys().all(|(flag, _)| flag != key) {
+                    "this section has no such key. Move it to the top level".to_owned()
+                } else {
+                    format!("this section has no such key. Its usual keys are {}", usual.join(", "))
+                };
                 return Err(self.refusal(&path, entry, &why));
             };
             self.add(flags[side], path, entry)?;
@@ -173,14 +180,12 @@ impl ConfigFile {
     }
 
     fn skip_unknown(&mut self, key: &str, entry: &Entry) -> Result<(), String> {
-        // An anchor's value is checked where it is used.
-        if self.aliased.contains(&entry.anchor) {
-            return Ok(());
-        }
-        if let Some(inner) = self.security_key_in(&entry.value) {
-            let [clients, peers] = SECURITY_SECTIONS;
-            let inner = escaped(inner);
-            let why = format!("there is no such section, so {inner} would protect nothing. Write {clients} or {peers}");
+        if let Some(inner) = security_key_in(&entry.value) {
+            let ([clients, peers], inner) = (SECURITY_SECTIONS, escaped(inner));
+            let why = format!(
+                "there is no such section, so {inner} would protect nothing. Keys belong at the top level, in {clients} or in {peers}, \
+                 and anchors in a section that starts with {ANCHORS}"
+            );
             return Err(self.refusal(key, entry, &why));
         } else if is_about_security(key) && is_set(&entry.value) {
             let why = "there is no such key, so it would protect nothing. Correct or remove it";
@@ -190,24 +195,15 @@ impl ConfigFile {
         Ok(())
     }
 
-    fn security_key_in<'a>(&self, value: &'a Value) -> Option<&'a str> {
-        match value {
-            Value::Null | Value::Text(_) => None,
-            Value::List(items) => items.iter().find_map(|item| self.security_key_in(item)),
-            Value::Mapping(entries) => {
-                entries.iter().filter(|entry| !self.aliased.contains(&entry.anchor)).find_map(|entry| {
-                    if is_about_security(&entry.key) { Some(&*entry.key) } else { self.security_key_in(&entry.value) }
-                })
-            }
-        }
-    }
-
     /// etcd skips a flag of the security sections at the top level. To apply it could lock out clients that work with etcd.
     fn skip_misplaced(&mut self, flag: &str, entry: &Entry) -> Result<(), String> {
         let (_, key) = section_keys().find(|(known, _)| *known == flag).expect("the flag has a section");
         let applied = self.settings.get(flag).map(|setting| &setting.value);
         if is_set(&entry.value) && applied.is_none_or(|value| flag_value(flag, &entry.value).as_ref() != Ok(value)) {
-            let why = format!("it would protect nothing at the top level, as in etcd. Move it to {key}");
+            let why = match flags::find(flag).map(|row| row.effect) {
+                Some(Effect::Refused { why, .. }) => why.to_owned(),
+                _ => format!("it would protect nothing at the top level, as in etcd. Move it to {key}"),
+            };
             return Err(self.refusal(flag, entry, &why));
         }
         self.warnings.push(format!("ignoring {}, which belongs in {key}", self.source(flag, entry.line)));
@@ -227,7 +223,17 @@ pub(super) fn with_keys(message: String) -> String {
     section_keys().fold(message, |message, (flag, key)| message.replace(&format!("--{flag}"), &key))
 }
 
-fn is_about_security(key: &str) -> bool {
+fn security_key_in(value: &Value) -> Option<&str> {
+    match value {
+        Value::Null | Value::Text(_) => None,
+        Value::List(items) => items.iter().find_map(security_key_in),
+        Value::Mapping(entries) => entries.iter().find_map(|entry| {
+            if is_about_security(&entry.key) { Some(&*entry.key) } else { security_key_in(&entry.value) }
+        }),
+    }
+}
+
+pub(super) fn is_about_security(key: &str) -> bool {
     let letters = key.replace(|character: char| !character.is_alphabetic(), "").to_ascii_lowercase();
     SECURITY_WORDS.split(' ').any(|word| letters.contains(word))
 }

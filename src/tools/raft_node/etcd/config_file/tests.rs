@@ -40,7 +40,7 @@ fn all_spellings_of_a_file_give_the_same_flags() {
         "Name:\t!!str a\ncipher-suites: [\n  X,\n  Y\n]\nPEER-transport-security: {Cert-File: \"p\\x3a q\"}".into(),
         "name: a\ncipher-suites: [\nX,\n'Y',\n]\npeer-transport-security: {\ncert-file: 'p:\nq'\n}".into(),
         "name: >-\n  a\ncipher-suites: X,Y\nx-tls: &tls\n  cert-file: 'p: q'\npeer-transport-security: *tls".into(),
-        "name: a\ncipher-suites: X,Y\nx: &x {cert-file: o}\npeer-transport-security:\n  <<: *x\n  cert-file: 'p: q'".into(),
+        "name: a\ncipher-suites: X,Y\nx-a: &x {cert-file: o}\npeer-transport-security:\n  <<: *x\n  cert-file: 'p: q'".into(),
         "name: a\ncipher-suites: X,Y\npeer-transport-security:\n  <<: [{cert-file: 'p: q'}, {cert-file: o}]".into(),
     ];
     for text in spellings {
@@ -106,7 +106,10 @@ fn key_that_would_lose_a_protection_is_refused() {
         ("log-outputs: {cert-file: c}", "so cert-file would protect nothing"),
         ("socket-options: {cert-file: c}", "no such key"),
         ("unused: &tls {cert-file: c}", "no such section"),
-        ("a: &tls {cert-file: c}\nb: *tls", "b (f:2)"),
+        ("x-a: &tls {cert-file: c}\nb: *tls", "b (f:2)"),
+        ("client: &tls {cert-file: c}\npeer-transport-security: *tls", "client (f:1)"),
+        ("trusted_ca_file: &ca c\npeer-transport-security: {trusted-ca-file: *ca}", "trusted_ca_file (f:1)"),
+        ("client-transport-security: {tls-min-version: TLS1.3}", "Move it to the top level"),
         ("tls: {on: true}", "no such key"),
         ("tls_min_version: TLS1.3", "no such key"),
         ("cipher-suite: [X]", "no such key"),
@@ -169,5 +172,14 @@ proptest! {
     #[test]
     fn any_text_is_read_or_refused(text in r#"(name|peer-transport-security|cert-file|<<|: |- |\n|\n  |&a |\*a|---|!!str |[\[\]{},'"|>?#\t%é]){0,24}"#) {
         drop(ConfigFile::parse("f", text.as_bytes()));
+    }
+
+    #[test]
+    fn damaged_file_is_read_or_refused(is_utf16: bool, changes in proptest::collection::vec(any::<(prop::sample::Index, u8)>(), 1..4)) {
+        let text = "\u{feff}max-txn-ops: 0x1_0e3\nx-a: &a {cert-file: \"\\u00e9\"}\npeer-transport-security:\n  <<: *a\n  allowed-cn: [é]";
+        let mut bytes = if is_utf16 { text.encode_utf16().flat_map(u16::to_be_bytes).collect() } else { text.as_bytes().to_vec() };
+        prop_assert!(ConfigFile::parse("f", &bytes).is_ok());
+        changes.into_iter().for_each(|(index, byte)| *index.get_mut(&mut bytes) = byte);
+        drop(ConfigFile::parse("f", &bytes));
     }
 }

@@ -1,6 +1,6 @@
 //! Reads a small YAML document into a tree. Mappings keep their order, their lines and their duplicates.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use granit_parser::{Event, Parser, ScalarStyle, StrInput, Tag};
 use thiserror::Error;
@@ -32,8 +32,6 @@ pub(super) struct Entry {
     pub(super) key: String,
     pub(super) value: Value,
     pub(super) line: usize,
-    /// The id of the value's anchor, or 0.
-    pub(super) anchor: usize,
     /// True if the entry comes from `<<`, so that a later one is meant to replace it.
     pub(super) is_merged: bool,
 }
@@ -44,33 +42,19 @@ impl PartialEq for Entry {
     }
 }
 
-pub(super) struct Document {
-    pub(super) entries: Vec<Entry>,
-    /// The anchors that have an alias.
-    pub(super) aliased: BTreeSet<usize>,
-}
-
 /// Parses a file that has one mapping, or nothing. No error quotes a value, which could be a password.
-pub(super) fn parse(bytes: &[u8]) -> Result<Document, Invalid> {
+pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Entry>, Invalid> {
     let text = decode(bytes)?;
-    let mut reader = Reader {
-        events: Parser::new_from_str(&text),
-        line: 1,
-        size: 0,
-        anchors: BTreeMap::new(),
-        aliased: BTreeSet::new(),
-    };
+    let mut reader = Reader { events: Parser::new_from_str(&text), line: 1, size: 0, anchors: BTreeMap::new() };
     let mut first = None;
     loop {
         match reader.next()? {
             Event::StreamStart { .. } | Event::DocumentStart { .. } | Event::DocumentEnd { .. } => {}
-            Event::StreamEnd { .. } => {
-                return Ok(Document { entries: first.unwrap_or_default(), aliased: reader.aliased });
-            }
+            Event::StreamEnd { .. } => return Ok(first.unwrap_or_default()),
             event => {
                 let line = reader.line;
                 let invalid = |why: &str| Err(Invalid { line, why: why.to_owned() });
-                match reader.value(event, 0)?.0 {
+                match reader.value(event, 0)? {
                     Value::Null => first = first.or(Some(Vec::new())),
                     _ if first.is_some() => return invalid("etcd would skip this second document. Remove its ---"),
                     Value::Mapping(entries) => first = Some(entries),
@@ -109,7 +93,6 @@ struct Reader<'a> {
     size: usize,
     /// Each anchor's value, and its size.
     anchors: BTreeMap<usize, (Value, usize)>,
-    aliased: BTreeSet<usize>,
 }
 
 impl<'a> Reader<'a> {
@@ -138,8 +121,8 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Returns the value that starts with `event`, and its anchor.
-    fn value(&mut self, event: Event<'a>, depth: usize) -> Result<(Value, usize), Invalid> {
+    /// Returns the value that starts with `event`.
+    fn value(&mut self, event: Event<'a>, depth: usize) -> Result<Value, Invalid> {
         let size_before = self.size;
         self.grow(VALUE_BYTES)?;
         let (value, anchor) = match event {
@@ -166,7 +149,6 @@ impl<'a> Reader<'a> {
             Event::Alias { anchor_id: anchor, .. } => {
                 let (_, size) = self.anchors.get(&anchor).ok_or_else(|| self.invalid("an alias contains itself"))?;
                 self.grow(*size)?;
-                self.aliased.insert(anchor);
                 (self.anchors[&anchor].0.clone(), 0)
             }
             _ => return Err(self.invalid("a value is missing")),
@@ -174,7 +156,7 @@ impl<'a> Reader<'a> {
         if anchor != 0 {
             self.anchors.insert(anchor, (value.clone(), self.size - size_before));
         }
-        Ok((value, anchor))
+        Ok(value)
     }
 
     fn list(&mut self, depth: usize) -> Result<Vec<Value>, Invalid> {
@@ -182,7 +164,7 @@ impl<'a> Reader<'a> {
         loop {
             match self.next()? {
                 Event::SequenceEnd { .. } => return Ok(items),
-                event => items.push(self.value(event, depth)?.0),
+                event => items.push(self.value(event, depth)?),
             }
         }
     }
@@ -194,17 +176,15 @@ impl<'a> Reader<'a> {
             if matches!(event, Event::MappingEnd { .. }) {
                 return Ok(entries);
             }
-            let Value::Text(key) = self.value(event, depth)?.0 else {
+            let Value::Text(key) = self.value(event, depth)? else {
                 return Err(self.invalid("a key must be a word. If this is a template, fill it in"));
             };
             let event = self.next()?;
             match self.value(event, depth)? {
-                (value, anchor) if key != "<<" => entries.push(Entry { key, value, line, anchor, is_merged: false }),
+                value if key != "<<" => entries.push(Entry { key, value, line, is_merged: false }),
                 // The first mapping of a list has priority.
-                (Value::List(values), _) => {
-                    values.into_iter().rev().try_for_each(|one| self.merge(one, &mut entries))?
-                }
-                (value, _) => self.merge(value, &mut entries)?,
+                Value::List(values) => values.into_iter().rev().try_for_each(|one| self.merge(one, &mut entries))?,
+                value => self.merge(value, &mut entries)?,
             }
         }
     }
