@@ -148,6 +148,7 @@ pub(super) async fn restore(plan: Plan, output: &Output) -> Result<(), Failure> 
     };
     let write = move || {
         let reader = thread::Builder::new().spawn(read).or_fail(Kind::Local)?;
+        fresh.mark_log(incarnation);
         raft::write_log(&fresh.log(), [first].into_iter().chain(records))
             .map_err(|error| abandon(&fresh.log(), error))?;
         let (fingerprint, version) = reader.join().expect("the reader does not panic")?;

@@ -125,6 +125,25 @@ fn older_copy_over_a_directory_is_refused_and_newer_copy_is_not() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn copy_from_the_same_start_over_a_compacted_log_is_refused() {
+    let home = Home::with_backup(Home::etcd);
+    let node = started(home.etcd());
+    home.sh("cp -R data older");
+    let value = "x".repeat(1_000_000);
+    eventually("a compaction", || {
+        (0..10).for_each(|_| node.set("large", &value));
+        let is_there = home.path().join("data/member/log/00000000000000000001.log").exists();
+        (!is_there).then_some(()).ok_or("the first segment exists")
+    });
+    drop(node);
+    home.sh("cp -R data whole; cp -R older/* data");
+    home.assert_refused(&["Move everything in data/member away"]);
+    home.sh("rm -r data; mv whole data");
+    home.assert_serves("later");
+}
+
+#[test]
 fn flat_directory_stays_in_place_until_its_files_are_moved() {
     let home = Home::with_backup(Home::raft_node);
     home.sh("mkdir -p data/member/snap");

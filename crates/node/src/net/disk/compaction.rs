@@ -4,6 +4,9 @@
 //! information is in the name, so creating a marker is atomic. The marker is durable before any older segment is removed. Older segments
 //! may then be removed in any order or reappear after a crash: they are never read, and the next start removes them. Without a marker the
 //! log must start with segment 1, so that a lost first segment is detected.
+//!
+//! If an older copy is written over the log, the newer marker stays and hides that copy. A [`WITNESS`] reveals this, because it keeps its
+//! name and is therefore overwritten.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,6 +17,18 @@ use super::segment::{HEADER_BYTES, has_extension, remove, sync_dir};
 use crate::net::private;
 
 const EXTENSION: &str = "first";
+/// The length of a file with this extension is the number of the log's first segment, or a later one.
+pub(crate) const WITNESS: &str = "owner";
+
+/// Returns the number of the segment in which the log in `dir` starts.
+pub(crate) fn first_segment(dir: &Path) -> Option<u64> {
+    Some(find(dir).ok()?.map_or(1, |at| at.segment))
+}
+
+pub(crate) fn witnesses(dir: &Path) -> Vec<PathBuf> {
+    let files = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    files.filter(|file| has_extension(file, WITNESS)).collect()
+}
 
 /// Returns the position at which the compacted log in `dir` starts, or `None` if no marker file records a compaction.
 pub(super) fn find(dir: &Path) -> Result<Option<LogOffset>, Error> {
@@ -22,6 +37,13 @@ pub(super) fn find(dir: &Path) -> Result<Option<LogOffset>, Error> {
 
 /// Durably records that the log in `dir` starts at `at`.
 pub(super) fn set(dir: &Path, at: LogOffset) -> Result<(), Error> {
+    for witness in witnesses(dir) {
+        let grown = fs::File::options().write(true).open(&witness).and_then(|file| {
+            file.set_len(at.segment)?;
+            file.sync_all()
+        });
+        grown.or_else(|_| remove(&witness))?;
+    }
     let path = path(dir, at);
     private::file().truncate(true).open(&path).map_err(Error::io("create", &path))?;
     sync_dir(dir)?;

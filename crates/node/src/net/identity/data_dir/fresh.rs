@@ -11,6 +11,7 @@ use super::owner_mark;
 use super::replacement::LOG;
 use crate::net::identity::files::{DataDirError, VERSION, io_error, is_harmless, sync};
 use crate::net::identity::random_id::RandomId;
+use crate::net::private;
 use netbelt_base::file_lock::LockedFile;
 
 /// A file that exists from before the log until after the identity file.
@@ -65,6 +66,12 @@ impl Fresh {
         self.path.join(LOG)
     }
 
+    /// Call this before the log is written, so that a copy of a part of it is recognised.
+    pub fn mark_log(&self, incarnation: RandomId) {
+        let _ = private::create_dir(&self.log()); // the log reports this failure
+        owner_mark::write(&self.path, incarnation);
+    }
+
     /// Makes the directory that of the raft-node `id`, which is one of the first `members`.
     pub fn finish(
         self,
@@ -74,7 +81,6 @@ impl Fresh {
         protocol: u32,
         backup: Origin,
     ) -> Result<(), DataDirError> {
-        owner_mark::write(&self.path, incarnation);
         sync(&self.path)?;
         let mut identity = Identity {
             format: STORE_FORMAT,

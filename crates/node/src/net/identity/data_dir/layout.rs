@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use thiserror::Error;
 
 use super::fresh::UNFINISHED;
-use super::identity::{LOCK, lock};
+use super::identity::lock;
 use super::owner_mark;
 use super::replacement::{LOG, STAGING};
 use crate::net::identity::files::{
@@ -29,7 +29,7 @@ pub enum LayoutError {
     /// `outer` names the files that are not in `member`.
     #[error("{} has two sets of data, one in {} and one beside it", dir.display(), member.display())]
     TwoSets { dir: PathBuf, member: PathBuf, outer: Vec<&'static str> },
-    #[error("{} has data one level too deep, in {}", member.display(), inner.display())]
+    #[error("{} has data too deep, in {}", member.display(), inner.display())]
     Nested { member: PathBuf, inner: PathBuf },
     #[error("{} mixes the files of two data directories, as after a copy over existing data", .0.display())]
     Overlaid(PathBuf),
@@ -44,7 +44,7 @@ pub fn locate(dir: &Path, is_etcd: bool) -> Result<PathBuf, LayoutError> {
     let home = if has_files(&member)? {
         check_member(dir, &member, outer)?;
         member
-    } else if (is_etcd || member.is_dir()) && is_vacant(dir)? {
+    } else if (is_etcd || member.is_dir()) && outer.is_empty() && is_vacant(dir)? {
         // The first start or a restore of raft-node may just have begun.
         if let Err(error @ DataDirError::InUse(_)) = lock(dir, true) {
             return Err(error.into());
@@ -67,7 +67,7 @@ pub(super) fn create(home: &Path) -> Result<(), DataDirError> {
 }
 
 fn check_member(dir: &Path, member: &Path, outer: Vec<&'static str>) -> Result<(), LayoutError> {
-    let (has_own, inner) = (!data_files(member).is_empty(), member.join(MEMBER));
+    let has_own = !data_files(member).is_empty();
     if !outer.is_empty() {
         let (dir, member) = (dir.to_owned(), member.to_owned());
         return Err(if has_own || files_of_etcd(&member)?.is_empty() {
@@ -77,8 +77,11 @@ fn check_member(dir: &Path, member: &Path, outer: Vec<&'static str>) -> Result<(
         });
     }
     check_for_etcd(dir, member, has_own)?;
-    // `mv restored/member DIR/member` has this result if the destination exists.
-    if has_files(&inner)? { Err(LayoutError::Nested { member: member.to_owned(), inner }) } else { Ok(()) }
+    // `mv restored/member DIR/member` and `mv restored DIR/member` have these results if the destination exists.
+    let folders = fs::read_dir(member).into_iter().flatten().flatten().map(|entry| entry.path().join(MEMBER));
+    let mut inner = [member.join(MEMBER)].into_iter().chain(folders);
+    let inner = inner.find(|inner| has_files(inner).unwrap_or(false));
+    inner.map_or(Ok(()), |inner| Err(LayoutError::Nested { member: member.to_owned(), inner }))
 }
 
 fn check_for_etcd(dir: &Path, home: &Path, has_own: bool) -> Result<(), LayoutError> {
@@ -118,14 +121,11 @@ fn has_files(dir: &Path) -> Result<bool, DataDirError> {
     Ok(!has_only(dir, |_| false)?)
 }
 
-/// Returns true if a new `member` leaves nothing behind in `dir`, except for folders that the operator has set aside, like `member.bak`.
+/// Returns true if `dir` has no folder that could be data, except for those that the operator has set aside, like `member.bak`.
 fn is_vacant(dir: &Path) -> Result<bool, DataDirError> {
     has_only(dir, |entry| {
         let name = entry.file_name();
-        let is_member = name.as_encoded_bytes().starts_with(MEMBER.as_bytes()) && entry.path().is_dir();
-        // k3s and RKE2 write these two files before the first start.
-        let is_of_k3s = (name == "config" || name == "name") && entry.path().is_file();
-        is_member || is_of_k3s || name == LOCK || name == "netbelt.json.tmp"
+        if entry.path().is_dir() { name.as_encoded_bytes().starts_with(MEMBER.as_bytes()) } else { name != MEMBER }
     })
 }
 
@@ -163,7 +163,9 @@ mod tests {
 
     #[test]
     fn only_etcd_puts_a_new_directory_below_member() {
-        for files in ["", "lost+found/x .keep empty/", "LOCK netbelt.json.tmp", "member.bak/netbelt.json"] {
+        for files in
+            ["", "lost+found/x .keep empty/", "LOCK netbelt.json.tmp", "member.bak/netbelt.json", "config member.tgz"]
+        {
             assert_eq!(results(files), ["flat", MEMBER], "{files}");
         }
     }
@@ -175,7 +177,7 @@ mod tests {
             ("netbelt.json member/wal/ member/lost+found/x snap/today.backup", "flat"),
             ("unfinished-restore member/", "flat"),
             ("new-cluster.tmp/netbelt.json", "flat"),
-            ("thesis member/", "flat"),
+            ("notes/thesis member/", "flat"),
             ("restored/member/netbelt.json", "flat"),
             ("member", "flat"),
             ("member/lost+found/x", MEMBER),
@@ -193,6 +195,7 @@ mod tests {
             ("peers.json member/netbelt.json", "TwoSets"),
             ("member/netbelt.json member/member/netbelt.json", "Nested"),
             ("member/member/netbelt.json", "Nested"),
+            ("member/netbelt.json member/restored/member/netbelt.json", "Nested"),
         ] {
             assert_eq!(results(files), [result; 2], "{files}");
         }

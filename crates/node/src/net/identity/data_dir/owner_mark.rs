@@ -1,32 +1,33 @@
 //! Recognises a raft-node's directory over which another one was copied.
 //!
-//! Such a copy replaces the files with equal names and keeps the others, so the result can have the log of either directory. Therefore an
-//! empty file in the log has a name that no other directory uses: `INCARNATION-NUMBER-BOOT.owner` with the latest start, or
-//! `INCARNATION.owner` after a restore. A copy leaves this mark behind, and `netbelt.json` or `starts.json` then contradicts it.
+//! Such a copy replaces the files with equal names and keeps the others, so the result can have the log of either directory. Therefore a
+//! file in the log has a name that no other directory uses: `INCARNATION-NUMBER-BOOT.owner` with the latest start, or
+//! `INCARNATION.owner` after a restore. A copy leaves this mark behind, and `netbelt.json` or `starts.json` then contradicts it. A copy
+//! from the same start replaces the mark, whose length is then below the log's first segment.
 //!
 //! A missing or older mark contradicts nothing. So marks need no flush, and releases that do not write them can use the directory.
 
 use std::fs;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::identity::Identity;
 use super::replacement::LOG;
+use crate::net::disk::{WITNESS, first_segment, witnesses};
 use crate::net::identity::boot_history::{Boot, BootHistory};
 use crate::net::identity::files::STARTS;
 use crate::net::identity::random_id::RandomId;
 use crate::net::private;
 
-const EXTENSION: &str = "owner";
-
 /// Marks the log in `dir` with the latest stored start, and removes the older marks. A full disk must not prevent a start.
 pub(super) fn write(dir: &Path, incarnation: RandomId) {
     let boot = history(dir).map(|history| history.latest());
     let boot = boot.map(|Boot { number, id }| format!("-{number}-{id}")).unwrap_or_default();
-    let new = dir.join(LOG).join(format!("{incarnation}{boot}.{EXTENSION}"));
+    let log = dir.join(LOG);
+    let new = log.join(format!("{incarnation}{boot}.{WITNESS}"));
     let replace = || -> io::Result<()> {
-        private::file().open(&new)?;
-        list(dir).into_iter().filter(|old| *old != new).try_for_each(fs::remove_file)
+        private::file().open(&new)?.set_len(first_segment(&log).unwrap_or(0))?;
+        witnesses(&log).into_iter().filter(|old| *old != new).try_for_each(fs::remove_file)
     };
     if let Err(error) = replace() {
         tracing::info!("cannot write {}: {error}", new.display());
@@ -36,26 +37,26 @@ pub(super) fn write(dir: &Path, incarnation: RandomId) {
 /// Returns true if `dir` has files of two directories. The node reports unreadable files later, when it opens them.
 pub(super) fn is_overlaid(dir: &Path) -> bool {
     // A node may be starting. It writes these files in the opposite order.
-    let (marks, history) = (list(dir), history(dir));
+    let log = dir.join(LOG);
+    let (first, marks) = (first_segment(&log).unwrap_or(0), witnesses(&log));
+    let marks: Vec<_> = marks.iter().filter_map(|mark| Some((parse(mark)?, mark.metadata().ok()?.len()))).collect();
+    let history = history(dir);
     let Ok(Some(identity)) = Identity::read(dir) else { return false };
     let is_unknown = |boot: Boot, history: &BootHistory| {
         boot.number > history.latest().number || !(history.contains(boot) || history.is_before_oldest(boot.number))
     };
-    let contradicts = |(incarnation, boot): (RandomId, Option<Boot>)| {
+    let contradicts = |((incarnation, boot), len): ((RandomId, Option<Boot>), u64)| {
         incarnation != identity.incarnation
-            || boot.zip(history.as_ref()).is_some_and(|(boot, history)| is_unknown(boot, history))
+            || boot.zip(history.as_ref()).is_some_and(|(boot, history)| {
+                is_unknown(boot, history) || boot == history.latest() && (1..first).contains(&len)
+            })
     };
     // The first condition also covers a directory without marks.
-    identity.unstarted && history.is_some() || marks.iter().filter_map(|mark| parse(mark)).any(contradicts)
+    identity.unstarted && history.is_some() || marks.into_iter().any(contradicts)
 }
 
 fn history(dir: &Path) -> Option<BootHistory> {
     dir.join(STARTS).is_file().then(|| BootHistory::read(dir))?
-}
-
-fn list(dir: &Path) -> Vec<PathBuf> {
-    let files = fs::read_dir(dir.join(LOG)).into_iter().flatten().flatten().map(|entry| entry.path());
-    files.filter(|file| file.extension().is_some_and(|extension| extension == EXTENSION)).collect()
 }
 
 fn parse(mark: &Path) -> Option<(RandomId, Option<Boot>)> {
@@ -81,7 +82,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path();
         (1..=2).for_each(|boot| start(dir, boot));
-        assert_eq!(list(dir), [dir.join("log/0000000000000007-2-0000000000000002.owner")]);
+        assert_eq!(witnesses(&dir.join(LOG)), [dir.join("log/0000000000000007-2-0000000000000002.owner")]);
         for (name, is_foreign) in [
             ("0000000000000007", false),
             ("0000000000000007-1-0000000000000001", false),
@@ -96,6 +97,8 @@ mod tests {
             assert_eq!(is_overlaid(dir), is_foreign, "{name}");
             fs::remove_file(mark).unwrap();
         }
+        fs::write(dir.join("log/00000000000000000002-0000000064.first"), "").unwrap();
+        assert!(is_overlaid(dir), "the mark is from before the compaction");
         BootHistory::begin(dir, RandomId(3)).unwrap();
         assert!(!is_overlaid(dir), "a crash or an older release leaves an older mark");
     }
