@@ -95,13 +95,13 @@ struct Restore {
     #[arg(long)]
     ignore_memory: bool,
     /// No effect: each cluster has a random id
-    #[arg(long = "initial-cluster-token", value_name = "TOKEN")]
+    #[arg(long = "initial-cluster-token", value_name = "TOKEN", hide_short_help = true)]
     _token: Option<String>,
     /// No effect: the log is in --data-dir
-    #[arg(long = "wal-dir", alias = "initial-memory-map-size", value_name = "DIR")]
+    #[arg(long = "wal-dir", alias = "initial-memory-map-size", value_name = "DIR", hide_short_help = true)]
     _wal_dir: Option<String>,
     /// No effect: a restore always compacts the old revisions
-    #[arg(long = "mark-compacted", value_name = "BOOL", num_args = 0..=1, require_equals = true)]
+    #[arg(long = "mark-compacted", value_name = "BOOL", num_args = 0..=1, require_equals = true, hide_short_help = true)]
     _mark_compacted: Option<String>,
 }
 
