@@ -144,6 +144,20 @@ fn copy_from_the_same_start_over_a_compacted_log_is_refused() {
 }
 
 #[test]
+fn directory_without_its_log_is_refused() {
+    let home = Home::with_backup(Home::etcd);
+    home.restore();
+    home.sh("mv restored data");
+    started(home.etcd()).process.err.line_with("ignoring the data in data/restored/member");
+    home.sh("mv data/restored .; rm data/member/log/*.log");
+    home.assert_refused(&["data/member/log is damaged"]);
+    home.sh("rm -r data/member/*; cp restored/member/*.json data/member");
+    home.assert_refused(&["data/member/log is damaged"]);
+    home.sh("cp -R restored/member/log data/member; for log in restored/member/log/*.log; do head -c 100 $log >data/${log#*/}; done");
+    run(home.etcd()).expect(6).expect_stderr(&["lacks the end of the restored backup"]);
+}
+
+#[test]
 fn flat_directory_stays_in_place_until_its_files_are_moved() {
     let home = Home::with_backup(Home::raft_node);
     home.sh("mkdir -p data/member/snap");

@@ -35,6 +35,10 @@ pub(super) fn recover<A: Application>(
         restored::check_memory(dir.path(), backup.memory)?;
     }
     let (mut log, mut machine) = load::<A>(config, dir)?;
+    if dir.backup().is_some() && restored::is_cut(machine.raft()) {
+        let why = "it lacks the end of the restored backup, as after an interrupted copy".to_owned();
+        return Err(DataDirError::Damaged { path: dir.log(), why }.into());
+    }
     dir.mark_log();
     // A partial copy can lack peers.json.
     let has_other_voter = machine.raft().configuration().voters().any(|voter| voter != site.id);

@@ -58,6 +58,11 @@ pub(super) fn is_untouched(raft: &Raft) -> bool {
     raft.log().base() == SNAPSHOT && raft.log().last().index == LAST && raft.hard_state().voted_for.is_none()
 }
 
+/// Returns true if the log ends before the records that every restore writes.
+pub(super) fn is_cut(raft: &Raft) -> bool {
+    raft.log().last().index < MEMBERS.index
+}
+
 /// Returns the records that give an [untouched](is_untouched) log other members. A skip moves to the present time.
 pub(super) fn with_members(raft: &Raft, members: Configuration) -> [Record; 3] {
     let commands = raft.log().between(MEMBERS.index, LAST).into_iter().filter_map(|entry| {

@@ -6,16 +6,13 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use super::identity::{FileId, Identity, LOCK, Origin, STORE_FORMAT, lock};
-use super::layout::{self, LayoutError};
+use super::layout::{self, LayoutError, UNFINISHED};
 use super::owner_mark;
 use super::replacement::LOG;
 use crate::net::identity::files::{DataDirError, VERSION, io_error, is_harmless, sync};
 use crate::net::identity::random_id::RandomId;
 use crate::net::private;
 use netbelt_base::file_lock::LockedFile;
-
-/// A file that exists from before the log until after the identity file.
-pub(super) const UNFINISHED: &str = "unfinished-restore";
 
 /// A directory without data, which this process has locked.
 #[derive(Debug)]

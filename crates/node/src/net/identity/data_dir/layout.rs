@@ -8,15 +8,17 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
-use super::fresh::UNFINISHED;
 use super::identity::lock;
 use super::owner_mark;
 use super::replacement::{LOG, STAGING};
 use crate::net::identity::files::{
     DataDirError, IDENTITY, LIMITS, PEERS, STARTS, create_durably, io_error, is_harmless,
 };
+use crate::net::identity::known_peers;
 
 const MEMBER: &str = "member";
+/// A file that exists from before a restore writes the log until after the identity file.
+pub(super) const UNFINISHED: &str = "unfinished-restore";
 
 #[derive(Debug, Error)]
 pub enum LayoutError {
@@ -57,6 +59,12 @@ pub fn locate(dir: &Path, is_etcd: bool) -> Result<PathBuf, LayoutError> {
         }
         dir.to_owned()
     };
+    if !data_files(&home).is_empty() {
+        // `mv restored DIR` has this result if the destination exists.
+        for other in members_below(dir).filter(|other| other.join(IDENTITY).exists()) {
+            tracing::warn!("using {}, and ignoring the data in {}", home.display(), other.display());
+        }
+    }
     if owner_mark::is_overlaid(&home) { Err(LayoutError::Overlaid(home)) } else { Ok(home) }
 }
 
@@ -78,10 +86,14 @@ fn check_member(dir: &Path, member: &Path, outer: Vec<&'static str>) -> Result<(
     }
     check_for_etcd(dir, member, has_own)?;
     // `mv restored/member DIR/member` and `mv restored DIR/member` have these results if the destination exists.
-    let folders = fs::read_dir(member).into_iter().flatten().flatten().map(|entry| entry.path().join(MEMBER));
-    let mut inner = [member.join(MEMBER)].into_iter().chain(folders);
+    let mut inner = [member.join(MEMBER)].into_iter().chain(members_below(member));
     let inner = inner.find(|inner| has_files(inner).unwrap_or(false));
     inner.map_or(Ok(()), |inner| Err(LayoutError::Nested { member: member.to_owned(), inner }))
+}
+
+/// Returns the path `member` in each entry of `dir`.
+fn members_below(dir: &Path) -> impl Iterator<Item = PathBuf> {
+    fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path().join(MEMBER))
 }
 
 fn check_for_etcd(dir: &Path, home: &Path, has_own: bool) -> Result<(), LayoutError> {
@@ -104,17 +116,28 @@ fn files_of_etcd(home: &Path) -> Result<Vec<PathBuf>, DataDirError> {
 
 /// Returns the names in `dir` that belong to a node's data. An operator's own `log` does not.
 fn data_files(dir: &Path) -> Vec<&'static str> {
+    let is_there = |name: &&str| if *name == LOG { has_segment(dir) } else { dir.join(name).exists() };
+    let mut names: Vec<_> = [IDENTITY, LOG, PEERS, STARTS, STAGING, UNFINISHED].into_iter().filter(is_there).collect();
+    names.extend(Some(LIMITS).filter(|name| !names.is_empty() && is_there(name)));
+    names
+}
+
+fn has_segment(dir: &Path) -> bool {
     let is_segment = |entry: DirEntry| {
         let name = entry.file_name();
         name.as_encoded_bytes().get(..20).is_some_and(|number| number.iter().all(u8::is_ascii_digit))
     };
-    let is_there = |name: &&str| match *name {
-        LOG => fs::read_dir(dir.join(LOG)).is_ok_and(|entries| entries.flatten().any(is_segment)),
-        name => dir.join(name).exists(),
-    };
-    let mut names: Vec<_> = [IDENTITY, LOG, PEERS, STARTS, STAGING, UNFINISHED].into_iter().filter(is_there).collect();
-    names.extend(Some(LIMITS).filter(|name| !names.is_empty() && is_there(name)));
-    names
+    fs::read_dir(dir.join(LOG)).is_ok_and(|entries| entries.flatten().any(is_segment))
+}
+
+/// Fails if the log in `home` was deleted or not copied. The node would keep its identity, but forget its votes and its data.
+pub(super) fn check_log(home: &Path, is_restored: bool) -> Result<(), DataDirError> {
+    let log = home.join(LOG);
+    let is_readable = fs::read_dir(&log).err().is_none_or(|error| error.kind() == ErrorKind::NotFound);
+    if is_readable && !has_segment(home) && (is_restored || !known_peers::is_unstarted(home)) {
+        return Err(DataDirError::Damaged { path: log, why: "its files were deleted, or not copied".to_owned() });
+    }
+    Ok(())
 }
 
 fn has_files(dir: &Path) -> Result<bool, DataDirError> {

@@ -108,6 +108,7 @@ impl DataDir {
         let is_renamed = found.as_mut().is_some_and(|found| found.name_restore(claim.id));
         if let Some(found) = &found {
             found.check(path, claim.tool, claim.id)?;
+            layout::check_log(path, found.backup.is_some())?;
         }
         if let Err(error) = private::close_dir(path) {
             tracing::info!("other users can list {}, because its mode cannot be set to 700: {error}", path.display());

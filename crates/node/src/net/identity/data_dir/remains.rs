@@ -6,6 +6,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use super::identity::{Identity, lock};
+use super::layout::check_log;
 use super::replacement::{BEFORE, LOG, STAGING, finish_or_discard, is_interrupted, move_into};
 use crate::net::identity::files::{DataDirError, IDENTITY, io_error, sync, write_durably};
 use crate::net::identity::random_id::RandomId;
@@ -36,6 +37,7 @@ impl Remains {
         }
         let identity = Identity::read(path)?.ok_or_else(|| DataDirError::Nothing(path.to_owned()))?;
         identity.check(path, tool, &identity.id)?;
+        check_log(path, identity.backup.is_some())?;
         Ok(Self { path: path.to_owned(), identity, lock })
     }
 
@@ -52,6 +54,7 @@ impl Remains {
         finish_or_discard(path, &lock)?;
         let identity = Identity::read(path)?.ok_or_else(|| DataDirError::Nothing(path.to_owned()))?;
         identity.check(path, tool, id)?;
+        check_log(path, identity.backup.is_some())?;
         Ok(Self { path: path.to_owned(), identity, lock: Some(lock) })
     }
 
