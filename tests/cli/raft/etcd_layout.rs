@@ -151,9 +151,9 @@ fn directory_without_its_log_is_refused() {
     started(home.etcd()).process.err.line_with("ignoring the data in data/restored/member");
     home.sh("mv data/restored .; rm data/member/log/*.log");
     home.assert_refused(&["data/member/log is damaged"]);
-    home.sh("rm -r data/member/*; cp restored/member/*.json data/member");
+    home.sh("rm -r data/member/*; cp flat/*.json data/member");
     home.assert_refused(&["data/member/log is damaged"]);
-    home.sh("cp -R restored/member/log data/member; for log in restored/member/log/*.log; do head -c 100 $log >data/${log#*/}; done");
+    home.sh("cp -R flat/log data/member; for log in flat/log/*.log; do head -c 100 $log >data/member/${log#*/}; done");
     run(home.etcd()).expect(6).expect_stderr(&["lacks the end of the restored backup"]);
 }
 

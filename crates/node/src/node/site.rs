@@ -107,7 +107,9 @@ impl Site {
     pub(super) fn open_data_dir(&self, protocol: u32, members: &BTreeMap<String, String>) -> Result<DataDir, Error> {
         let (tool, id, incarnation) = (self.program, self.id.as_str(), RandomId(entropy()?));
         let claim = Claim { tool, protocol, id, incarnation, members, moved: self.moved };
-        Ok(DataDir::open_with(&self.data_dir, &claim, self.is_etcd)?)
+        let dir = DataDir::open_with(&self.data_dir, &claim, self.is_etcd)?;
+        dir.check_log()?;
+        Ok(dir)
     }
 
     /// Records this start, and loads the identities of the peers.

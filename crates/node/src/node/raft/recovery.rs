@@ -207,6 +207,7 @@ pub struct LogContents {
 
 /// Reads the log in the data directory of a stopped node of the store.
 pub fn read(remains: &Remains) -> Result<LogContents, Error> {
+    remains.check_log()?;
     let id: NodeId =
         remains.id().parse().map_err(|source| Error::Members { place: remains.id().to_owned(), source })?;
     let initial = voters(remains.first_members(), remains.id(), |_| None)?;

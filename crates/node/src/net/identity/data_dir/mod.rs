@@ -108,7 +108,6 @@ impl DataDir {
         let is_renamed = found.as_mut().is_some_and(|found| found.name_restore(claim.id));
         if let Some(found) = &found {
             found.check(path, claim.tool, claim.id)?;
-            layout::check_log(path, found.backup.is_some())?;
         }
         if let Err(error) = private::close_dir(path) {
             tracing::info!("other users can list {}, because its mode cannot be set to 700: {error}", path.display());
@@ -199,6 +198,10 @@ impl DataDir {
 
     pub fn log(&self) -> PathBuf {
         self.path.join(replacement::LOG)
+    }
+
+    pub(crate) fn check_log(&self) -> Result<(), DataDirError> {
+        layout::check_log(&self.path, self.identity.backup.is_some())
     }
 
     /// Ties the log of a raft-node to this start, which must be stored already.

@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use super::identity::{Identity, lock};
-use super::layout::check_log;
+use super::layout;
 use super::replacement::{BEFORE, LOG, STAGING, finish_or_discard, is_interrupted, move_into};
 use crate::net::identity::files::{DataDirError, IDENTITY, io_error, sync, write_durably};
 use crate::net::identity::random_id::RandomId;
@@ -37,7 +37,6 @@ impl Remains {
         }
         let identity = Identity::read(path)?.ok_or_else(|| DataDirError::Nothing(path.to_owned()))?;
         identity.check(path, tool, &identity.id)?;
-        check_log(path, identity.backup.is_some())?;
         Ok(Self { path: path.to_owned(), identity, lock })
     }
 
@@ -54,8 +53,11 @@ impl Remains {
         finish_or_discard(path, &lock)?;
         let identity = Identity::read(path)?.ok_or_else(|| DataDirError::Nothing(path.to_owned()))?;
         identity.check(path, tool, id)?;
-        check_log(path, identity.backup.is_some())?;
         Ok(Self { path: path.to_owned(), identity, lock: Some(lock) })
+    }
+
+    pub(crate) fn check_log(&self) -> Result<(), DataDirError> {
+        layout::check_log(&self.path, self.identity.backup.is_some())
     }
 
     /// Returns the name of the node that owns the directory.
