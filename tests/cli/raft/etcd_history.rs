@@ -108,10 +108,10 @@ fn history_follows_the_free_disk_space_of_a_connected_follower() {
     let space = rustix::fs::statvfs(&disk.0).unwrap();
     let used = (space.f_blocks - space.f_bavail) * space.f_frsize;
     disk.grow(&(used + used / 20).to_string());
-    wait_for_limit(&nodes[first], 4);
+    wait_for_limit(&nodes[first], 8);
 
     disk.grow("4g");
-    wait_for_limit(&nodes[first], 8);
+    wait_for_limit(&nodes[first], 16);
 }
 
 /// The old values in the grown history take 200 MB, and the new member has 128 MiB.
