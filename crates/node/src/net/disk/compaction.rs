@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use super::error::Error;
 use super::frame::LogOffset;
-use super::segment::{HEADER_BYTES, has_extension, remove, sync_dir};
+use super::segment::{self, HEADER_BYTES, has_extension, remove, sync_dir};
 use crate::net::private;
 
 const EXTENSION: &str = "first";
@@ -23,6 +23,11 @@ pub(crate) const WITNESS: &str = "owner";
 /// Returns the number of the segment in which the log in `dir` starts.
 pub(crate) fn first_segment(dir: &Path) -> Option<u64> {
     Some(find(dir).ok()?.map_or(1, |at| at.segment))
+}
+
+/// Returns true if the log in `dir` starts after the segment `number`, although that file exists.
+pub(crate) fn hides_segment(dir: &Path, number: u64) -> bool {
+    first_segment(dir).is_some_and(|first| number < first) && segment::path(dir, number).exists()
 }
 
 pub(crate) fn witnesses(dir: &Path) -> Vec<PathBuf> {

@@ -3,7 +3,7 @@
 //! Such a copy replaces the files with equal names and keeps the others, so the result can have the log of either directory. Therefore a
 //! file in the log has a name that no other directory uses: `INCARNATION-NUMBER-BOOT.owner` with the latest start, or
 //! `INCARNATION.owner` after a restore. A copy leaves this mark behind, and `netbelt.json` or `starts.json` then contradicts it. A copy
-//! from the same start replaces the mark, whose length is then below the log's first segment.
+//! from the same start replaces the mark, whose length then names a copied segment before the log's first one.
 //!
 //! A missing or older mark contradicts nothing. So marks need no flush, and releases that do not write them can use the directory.
 
@@ -13,7 +13,7 @@ use std::path::Path;
 
 use super::identity::Identity;
 use super::replacement::LOG;
-use crate::net::disk::{WITNESS, first_segment, witnesses};
+use crate::net::disk::{WITNESS, first_segment, hides_segment, witnesses};
 use crate::net::identity::boot_history::{Boot, BootHistory};
 use crate::net::identity::files::STARTS;
 use crate::net::identity::random_id::RandomId;
@@ -38,7 +38,7 @@ pub(super) fn write(dir: &Path, incarnation: RandomId) {
 pub(super) fn is_overlaid(dir: &Path) -> bool {
     // A node may be starting. It writes these files in the opposite order.
     let log = dir.join(LOG);
-    let (first, marks) = (first_segment(&log).unwrap_or(0), witnesses(&log));
+    let marks = witnesses(&log);
     let marks: Vec<_> = marks.iter().filter_map(|mark| Some((parse(mark)?, mark.metadata().ok()?.len()))).collect();
     let history = history(dir);
     let Ok(Some(identity)) = Identity::read(dir) else { return false };
@@ -48,7 +48,7 @@ pub(super) fn is_overlaid(dir: &Path) -> bool {
     let contradicts = |((incarnation, boot), len): ((RandomId, Option<Boot>), u64)| {
         incarnation != identity.incarnation
             || boot.zip(history.as_ref()).is_some_and(|(boot, history)| {
-                is_unknown(boot, history) || boot == history.latest() && (1..first).contains(&len)
+                is_unknown(boot, history) || boot == history.latest() && hides_segment(&log, len)
             })
     };
     // The first condition also covers a directory without marks.
@@ -98,7 +98,9 @@ mod tests {
             fs::remove_file(mark).unwrap();
         }
         fs::write(dir.join("log/00000000000000000002-0000000064.first"), "").unwrap();
-        assert!(is_overlaid(dir), "the mark is from before the compaction");
+        assert!(!is_overlaid(dir), "an older release has compacted, and a full disk kept it from storing its start");
+        fs::write(dir.join("log/00000000000000000001.log"), "").unwrap();
+        assert!(is_overlaid(dir), "the mark and its segment are from before the compaction");
         BootHistory::begin(dir, RandomId(3)).unwrap();
         assert!(!is_overlaid(dir), "a crash or an older release leaves an older mark");
     }
