@@ -153,7 +153,7 @@ fn directory_without_its_log_is_refused() {
     home.assert_refused(&["data/member/log is damaged"]);
     home.sh("rm -r data/member/*; cp flat/*.json data/member");
     home.assert_refused(&["data/member/log is damaged"]);
-    home.sh("cp -R flat/log data/member; for log in flat/log/*.log; do head -c 100 $log >data/member/${log#*/}; done");
+    home.sh("cp -R flat/log data/member; for log in flat/log/*.log; do head -c 64 $log >data/member/${log#*/}; done");
     run(home.etcd()).expect(6).expect_stderr(&["lacks the end of the restored backup"]);
 }
 

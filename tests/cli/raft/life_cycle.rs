@@ -483,10 +483,14 @@ fn node_removes_incomplete_write_from_end_of_log() {
 }
 
 #[test]
-fn node_accepts_log_file_without_zero_padding() {
+fn log_file_may_lack_its_zero_padding_but_no_part_of_a_frame() {
     let dir = data_dir();
     let file = written_data(dir.path());
     let bytes = fs::read(&file).unwrap();
+    let cut = &bytes[..end_of_log(&bytes) - 9];
+    fs::write(&file, cut).unwrap();
+    run(node_in(dir.path(), "n1")).expect(6).expect_stderr(&[file.to_str().unwrap(), "ends inside a frame"]);
+    assert_eq!(fs::read(&file).unwrap(), cut);
     fs::write(&file, &bytes[..end_of_log(&bytes)]).unwrap();
     let node = TestNode::start(node_in(dir.path(), "n1"));
     node.process.err.line_with("too short");

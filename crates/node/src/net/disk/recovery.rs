@@ -211,6 +211,10 @@ impl Recovery {
             Rest::Torn if !is_last => {
                 return Err(corrupt(end as u64, "the bytes after the last complete frame are not zero"));
             }
+            // A segment has its full size before its first frame, so no crash has this result.
+            Rest::Torn if file_len < segment.size => {
+                return Err(corrupt(end as u64, "the file ends inside a frame, as after an interrupted copy"));
+            }
             Rest::Zeros if !is_last && file_len != segment.size => {
                 return Err(corrupt(file_len.min(segment.size), "the file does not have the size in its header"));
             }

@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 #[ignore = "slow"]
-fn intact_batches_are_recovered_from_truncated_log() {
+fn truncated_log_opens_unless_it_ends_inside_a_frame() {
     let small = SmallLog::new();
     for len in 0..384 {
         let files = small.damage(3, |file| file.truncate(len));

@@ -178,7 +178,11 @@ impl SmallLog {
         let whole = self.intact_batches(bytes);
         let end = if whole == 6 { HEADER } else { self.positions[whole - 1].end };
         let torn = bytes.iter().skip(end).any(|byte| *byte != 0);
-        self.expect_prefix(whole, torn, context);
+        if torn && bytes.len() < self.files[&self.file(3)].len() {
+            assert_eq!(error_position(&self.dir, self.options), Some((3, end as u64)), "{context}");
+        } else {
+            self.expect_prefix(whole, torn, context);
+        }
     }
 
     /// Checks that the damaged log recovers and accepts new writes. `whole` is the number of batches that must survive.
