@@ -180,6 +180,8 @@ fn wiped_node_does_not_vote() {
     let mut electors = Electors::of(3, &flags(&["--quorum"])).started();
     let term = electors.wait_for(3);
     electors.kill(1);
+    std::fs::remove_dir_all(electors.dir().join("1.bully/log")).unwrap();
+    run(electors.invocation(1)).expect(6).expect_stderr(&["its files were deleted"]);
     std::fs::remove_dir_all(electors.dir().join("1.bully")).unwrap();
     electors.start(1);
     let why = eventually("1 to say why it takes no part", || {

@@ -128,7 +128,7 @@ fn wiped_node_can_be_recovered_as_documented() {
 }
 
 #[test]
-fn node_rejects_changed_peer_list_in_voting_mode() {
+fn voting_node_rejects_changed_peer_list_and_missing_log() {
     let mut replicas = Replicas::of_three(&["--rule", "vote"]);
     let leader = replicas.leader();
     replicas.put(leader, "a", "1");
@@ -136,6 +136,8 @@ fn node_rejects_changed_peer_list_in_voting_mode() {
     let mut command = replicas.command(0);
     command.args(["--peer", "node-4=127.0.0.1:9"]);
     run(command).expect(6).expect_stderr(&["belongs to the nodes node-1, node-2, node-3", "stay the same"]);
+    fs::remove_dir_all(replicas.data_dir(0).join("log")).unwrap();
+    run(replicas.command(0)).expect(6).expect_stderr(&["its files were deleted"]);
 }
 
 /// Returns the command of node-1 with `flags` in place of its peers and settings.
