@@ -130,6 +130,7 @@ fn bash_completes_the_values_of_options() {
         // Durations have no completions.
         (&["tcp-echo", "bench", "--duration", "1"], &["-o nospace", "1"]),
     ];
+    let first = usize::from(!crate::common::has_bash_4("for compopt"));
     for (words, expected) in values {
         let tool = Path::new(env!("CARGO_BIN_EXE_netsim")).with_file_name(words[0]);
         let share = generated(&tool);
@@ -138,7 +139,7 @@ fn bash_completes_the_values_of_options() {
         fs::write(share.path().join("hosts"), "192.0.2.7 echo.example\n").unwrap();
         let mut offered = completed(share.path(), words);
         offered[1..].sort_unstable_by_key(|word| expected.iter().position(|expected| expected == word));
-        assert_eq!(&offered, expected, "{words:?}");
+        assert_eq!(offered[first..], expected[first..], "{words:?}");
     }
 }
 

@@ -207,6 +207,15 @@ pub(crate) fn has(programs: &[&str]) -> bool {
     programs.iter().find(is_missing).inspect(|program| skip(program)).is_none()
 }
 
+/// Returns true if bash is newer than the 3.2 of macOS. Otherwise reports a skip with the `purpose` of the newer one.
+pub(crate) fn has_bash_4(purpose: &str) -> bool {
+    let is_old = Command::new("bash").args(["-c", "((BASH_VERSINFO < 4))"]).status().is_ok_and(|old| old.success());
+    if is_old {
+        skip(format!("bash 4 {purpose}"));
+    }
+    !is_old
+}
+
 /// Copies an executable by running `install`.
 ///
 /// Copying in this process would be unsafe: a child that another test spawns meanwhile would inherit the open file, and running the copy

@@ -93,6 +93,10 @@ fn wait_for_state(pids: &[String], wanted: impl Fn(&str) -> bool) {
 
 #[test]
 fn ctrl_z_suspends_pool_and_its_jobs() {
+    // This test hangs with a Linux port of bash 3.2, for an unknown reason.
+    if !crate::common::has_bash_4("to suspend a pipeline twice") {
+        return;
+    }
     let dir = tempfile::tempdir().unwrap();
     for job in 1..=2 {
         fifo(&dir.path().join(format!("gate{job}")));
