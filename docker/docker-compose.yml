@@ -1,6 +1,6 @@
 # Three Raft nodes without a key at localhost:3001, 3002 and 3003, and a live view of them on http://localhost:7070.
 #
-#   docker compose up -d --wait         # first compiles for 5 to 20 minutes; --wait needs Compose 2
+#   docker compose up -d --wait         # first compiles for 5 to 25 minutes; --wait needs Compose 2
 #   curl -d '{"key":"foo","value":"bar"}' localhost:3001/kv
 #   curl localhost:3003/kv/foo
 #   docker compose kill node1           # `start node1` brings it back

@@ -3,7 +3,7 @@
 set -eu
 
 # Duration of the first build on two cores, without and with --fast.
-build_minutes='5 to 20'
+build_minutes='5 to 25'
 fast_minutes='9 to 30'
 
 root=$(cd "$(dirname "$0")/.." && pwd)
