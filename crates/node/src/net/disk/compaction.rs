@@ -25,9 +25,8 @@ pub(crate) fn first_segment(dir: &Path) -> Option<u64> {
     Some(find(dir).ok()?.map_or(1, |at| at.segment))
 }
 
-/// Returns true if the log in `dir` starts after the segment `number`, although that file exists.
-pub(crate) fn hides_segment(dir: &Path, number: u64) -> bool {
-    first_segment(dir).is_some_and(|first| number < first) && segment::path(dir, number).exists()
+pub(crate) fn has_segment(dir: &Path, number: u64) -> bool {
+    segment::path(dir, number).exists()
 }
 
 pub(crate) fn witnesses(dir: &Path) -> Vec<PathBuf> {

@@ -51,7 +51,7 @@ mod space;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use compaction::{WITNESS, first_segment, hides_segment, witnesses};
+pub(crate) use compaction::{WITNESS, first_segment, has_segment, witnesses};
 pub use error::Error;
 pub use frame::LogOffset;
 pub use log::{Batch, Log};

@@ -13,7 +13,7 @@ use std::path::Path;
 
 use super::identity::Identity;
 use super::replacement::LOG;
-use crate::net::disk::{WITNESS, first_segment, hides_segment, witnesses};
+use crate::net::disk::{WITNESS, first_segment, has_segment, witnesses};
 use crate::net::identity::boot_history::{Boot, BootHistory};
 use crate::net::identity::files::STARTS;
 use crate::net::identity::random_id::RandomId;
@@ -38,7 +38,7 @@ pub(super) fn write(dir: &Path, incarnation: RandomId) {
 pub(super) fn is_overlaid(dir: &Path) -> bool {
     // A node may be starting. It writes these files in the opposite order.
     let log = dir.join(LOG);
-    let marks = witnesses(&log);
+    let (first, marks) = (first_segment(&log).unwrap_or(0), witnesses(&log));
     let marks: Vec<_> = marks.iter().filter_map(|mark| Some((parse(mark)?, mark.metadata().ok()?.len()))).collect();
     let history = history(dir);
     let Ok(Some(identity)) = Identity::read(dir) else { return false };
@@ -48,7 +48,7 @@ pub(super) fn is_overlaid(dir: &Path) -> bool {
     let contradicts = |((incarnation, boot), len): ((RandomId, Option<Boot>), u64)| {
         incarnation != identity.incarnation
             || boot.zip(history.as_ref()).is_some_and(|(boot, history)| {
-                is_unknown(boot, history) || boot == history.latest() && hides_segment(&log, len)
+                is_unknown(boot, history) || boot == history.latest() && len < first && has_segment(&log, len)
             })
     };
     // The first condition also covers a directory without marks.
