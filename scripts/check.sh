@@ -97,7 +97,8 @@ group_lints() {
     ! can_run mypy || set -- "$@" 'mypy --strict --ignore-missing-imports --cache-dir /dev/null benches/backup.py \
         benches/libtorrent_node.py benches/memory.py benches/network.py benches/soak.py benches/store.py scripts/*.py scripts/*/*.py' \
         'mypy --strict --cache-dir /dev/null tests/etcd/processes.py tests/lives/*.py'
-    ! can_run python3 || set -- "$@" 'scripts/generate/chart.py | cmp - docs/pictures/ratios.svg'
+    ! can_run python3 || scripts/generate/chart.py | cmp - docs/pictures/ratios.svg ||
+        fail "the chart is outdated: run scripts/generate/chart.py >docs/pictures/ratios.svg"
     ! can_run cargo-deny || set -- "$@" 'cargo deny --locked check licenses bans sources'
     in_parallel "$@" 'cargo clippy --locked --features nats --all-targets --quiet -- -D warnings'
 }
