@@ -34,7 +34,7 @@ for dir in usr etc var; do
     mkdir -p "$work/$dir" "$work/$dir.work" "$work/mounted/$dir"
     # An overlay hides the mounts below it, such as a container's /etc/hosts.
     findmnt --list --noheadings --output TARGET | grep "^/$dir/" | while read -r mounted; do
-        [ ! -f "$mounted" ] || cp -p --parents "$mounted" "$work/mounted"
+        [ ! -f "$mounted" ] || (cd / && cp -p --parents "${mounted#/}" "$work/mounted")
     done
     mount -t overlay overlay -o "lowerdir=$work/mounted/$dir:/$dir,upperdir=$work/$dir,workdir=$work/$dir.work" "/$dir"
 done
