@@ -32,6 +32,7 @@
 #   0.5.0/named        named    the first with `netbelt etcdutl`
 #   0.6.0/marked       marked   the first whose backups store the identity of their source, and mark a cut run
 #   0.6.0/folder       folder   the first with the folder `member`
+#   0.6.0/KIND         KIND     0.6.0, for the others
 set -eu
 name=make.sh
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -175,6 +176,28 @@ joined() {
     rctl list --json >"$sample/list.jsonl"
     within 600 jq -e .cluster n3/peers.json
     for id in n1 n3; do stop $id KILL; done
+    pack n1 n2 n3
+}
+
+# Copies of three members, which have run at new addresses.
+moved() {
+    # cluster FIRST_PORT OPTION...
+    cluster() {
+        base=$1
+        shift
+        for id in 1 2 3; do
+            next=$((id % 3 + 1)) last=$(((id + 1) % 3 + 1))
+            start n$id raft-node --id n$id --listen "127.0.0.1:$((base + id))" --data-dir n$id "$@" \
+                --peer "n$next=127.0.0.1:$((base + next))" --peer "n$last=127.0.0.1:$((base + last))"
+        done
+        for id in 1 2 3; do raft-ctl --nodes "127.0.0.1:$((base + id))" -q --timeout 60s set "$((base + id))" written; done
+        raft-ctl --nodes "127.0.0.1:$((base + 1))" list --json >"$sample/list.jsonl"
+        for id in 1 2 3; do stop n$id; done
+    }
+    cluster 21910
+    for id in 1 2 3; do mv n$id original$id && cp -R original$id n$id; done
+    cluster 21920 --moved
+    grep replaced n1/peers.json
     pack n1 n2 n3
 }
 
@@ -538,6 +561,9 @@ zero_reserve() {
     for piece in "$1"/.sync/reserve/*; do dd if=/dev/zero of="$piece" bs="$(wc -c <"$piece")" count=1 conv=notrunc status=none; done
 }
 
+# Some paths are stored as lists of bytes.
+work_bytes() { jq -rn --arg work "$work" '$work | explode | join(",")'; }
+
 # A backup with stored limits and two runs, and a repository with a rule on standby.
 runs() {
     mkdir -p source/.git
@@ -548,6 +574,7 @@ runs() {
     sync-peer once source --with backup --send-only --keep 36500d
     echo second >source/note
     sync-peer once source --with backup --send-only
+    sed -i "s|$(work_bytes),||" source/.sync/peers.jsonl # the route, which only messages name
     sed -i "s|\"[^\"]*:$work|\"PLACE|" source/.sync/peers.jsonl backup/.sync/peers.jsonl backup/.sync/runs.jsonl
     for peer in source backup; do zero_reserve $peer; done
     pack source backup
@@ -566,8 +593,7 @@ linked() {
     echo third >source/note
     sync-peer forget source key
     for state in backup netbelt/sync-peer/*; do sed -i "s|\"[^\"]*:$work|\"PLACE|" "$state/.sync/peers.jsonl" "$state/.sync/runs.jsonl"; done
-    # Paths are lists of bytes.
-    jq -c . "$state/.sync/link.json" | sed "s|$(jq -rn --arg work "$work" '$work | explode | join(",")')|WORK|g" >link.json
+    jq -c . "$state/.sync/link.json" | sed "s|$(work_bytes)|WORK|g" >link.json
     cp link.json "$state/.sync"
     for peer in backup "$state"; do zero_reserve "$peer"; done
     pack source backup netbelt

@@ -7,7 +7,7 @@ use std::path::Path;
 use netbelt::kv::backup;
 use serde_json::{Value, json};
 
-use super::{in_dir, json_lines, sample_path, sample_text, unpack};
+use super::{edit, in_dir, json_lines, sample_path, sample_text, unpack};
 use crate::common::cluster::Cluster;
 use crate::common::http::{Http, listing};
 use crate::common::{TestNode, node_in, raft_ctl, raft_node, run};
@@ -208,7 +208,15 @@ fn raft_node_opens_directory_from_restore() {
 
 #[test]
 fn restored_and_joined_members_recognise_their_backup() {
-    let sample = "0.4.0/joined";
+    assert_backup_is_recognised("0.4.0/joined");
+}
+
+#[test]
+fn member_that_never_ran_after_its_restore_recognises_its_backup() {
+    assert_backup_is_recognised("0.6.0/joined");
+}
+
+fn assert_backup_is_recognised(sample: &str) {
     let mut cluster = Cluster::of_three_not_started();
     unpack(sample, cluster.dir());
     // n2 has no cluster id yet, so it accepts n3 only if both have stored the same backup.
@@ -217,6 +225,21 @@ fn restored_and_joined_members_recognise_their_backup() {
     cluster.leader();
     cluster.restart_with(0, &["--moved"]);
     assert_eq!(cluster.converged(), list(sample));
+}
+
+#[test]
+fn moved_members_keep_their_data_and_request_ids() {
+    let sample = "0.6.0/moved";
+    let mut cluster = Cluster::of_three_not_started();
+    unpack(sample, cluster.dir());
+    let peers = cluster.dir().join("n1/peers.json");
+    let bound = || json_lines(&fs::read_to_string(&peers).unwrap())[0]["requests"].as_u64().unwrap();
+    // The clock of a later start may be behind the ids.
+    let ahead = bound() + (1 << 60);
+    edit(&peers, &bound().to_string(), &ahead.to_string());
+    (0..3).for_each(|number| cluster.restart_with(number, &["--moved"]));
+    assert_eq!(cluster.converged(), list(sample));
+    assert!(bound() > ahead);
 }
 
 fn start_unpacked(sample: &str, dir: &Path) -> TestNode {

@@ -147,9 +147,14 @@ fn sync_peer_keeps_backup_roles_pinned_rules_and_old_versions() {
 
 #[test]
 fn sync_peer_keeps_limits_runs_and_rules_on_standby() {
+    assert_runs_open("0.5.0/runs");
+    assert_runs_open("0.6.0/runs");
+}
+
+fn assert_runs_open(sample: &str) {
     let dir = tempfile::tempdir().unwrap();
     let dir = &dir.path().canonicalize().unwrap();
-    unpack_pair("0.5.0/runs", "backup", dir);
+    unpack_pair(sample, "backup", dir);
     let sync = |words: &str| run(in_dir(sync_peer(), dir, &words.split(' ').collect::<Vec<_>>())).expect(0);
     let runs = json_lines(&sync("runs backup --json").stdout);
     assert_eq!(runs.len(), 2);
@@ -176,9 +181,14 @@ fn sync_peer_keeps_mark_of_a_cut_run_and_identity_of_the_source() {
 
 #[test]
 fn sync_peer_keeps_incomplete_run_and_pending_forget_of_a_link() {
+    assert_link_opens("0.5.0/linked");
+    assert_link_opens("0.6.0/linked");
+}
+
+fn assert_link_opens(sample: &str) {
     let dir = tempfile::tempdir().unwrap();
     let dir = &dir.path().canonicalize().unwrap();
-    unpack("0.5.0/linked", dir);
+    unpack(sample, dir);
     let link = fs::read_dir(dir.join("netbelt/sync-peer")).unwrap().next().unwrap().unwrap().path();
     let bytes = format!("{:?}", dir.as_os_str().as_encoded_bytes());
     edit(&link.join(".sync/link.json"), "WORK", bytes.trim_matches(['[', ']']));
