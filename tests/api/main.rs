@@ -20,5 +20,3 @@
 mod released;
 
 mod prelude;
-#[expect(dead_code, reason = "these checks are only compiled")]
-mod tool;

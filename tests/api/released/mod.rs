@@ -7,3 +7,4 @@ mod tools;
 mod v0_2_0;
 mod v0_3_0;
 mod v0_5_0;
+mod v0_6_0;
