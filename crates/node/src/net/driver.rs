@@ -232,6 +232,11 @@ where
             }
             if batch.len() > 1 {
                 self.extend_batch(&mut batch).await;
+                // Under a flood, that can take so long that an unreported write would look like a stalled disk.
+                if self.journal.is_done() {
+                    let done = self.journal.done().await;
+                    self.on_write_done(done)?;
+                }
             }
             let woke = Instant::now();
             let now = Time::after_epoch(woke - self.epoch);
@@ -379,10 +384,76 @@ mod tests {
 
     struct NoPeers;
 
-    impl Transport<Counter> for NoPeers {
-        fn put(&mut self, _to: u8, _message: &()) {}
+    impl<P: Protocol> Transport<P> for NoPeers {
+        fn put(&mut self, _to: P::Peer, _message: &P::Message) {}
 
         fn flush(&mut self) {}
+    }
+
+    /// Persists a record for each request, and emits the number of syncs so far.
+    struct Syncs(u32);
+
+    impl Protocol for Syncs {
+        type Peer = u8;
+        type Message = ();
+        type Command = ();
+        type Timer = ();
+        type Record = ();
+        type Event = u32;
+
+        fn step(&mut self, _now: Time, input: Input<Self>, out: &mut Effects<Self>) {
+            if matches!(input, Input::Requested(())) {
+                out.emit_at_once(self.0);
+                out.persist(());
+            }
+            self.0 += u32::from(matches!(input, Input::Synced { .. }));
+        }
+    }
+
+    /// A write finishes just after the driver has first asked for it.
+    #[derive(Default)]
+    struct LateJournal {
+        is_writing: bool,
+        is_done: bool,
+    }
+
+    impl Journal<()> for LateJournal {
+        fn write(&mut self, _records: Vec<()>) {
+            self.is_writing = true;
+        }
+
+        fn is_writing(&self) -> bool {
+            self.is_writing
+        }
+
+        fn is_done(&self) -> bool {
+            self.is_done
+        }
+
+        async fn done(&mut self) -> Result<(), disk::Error> {
+            if !std::mem::replace(&mut self.is_done, self.is_writing) {
+                std::future::pending::<()>().await;
+            }
+            *self = Self::default();
+            Ok(())
+        }
+    }
+
+    #[tokio::test]
+    async fn write_that_finishes_while_a_batch_grows_is_reported_before_the_batch() {
+        let (sender, mut events) = mpsc::unbounded_channel();
+        let on_event = |syncs| sender.send(syncs).unwrap();
+        let (mut driver, node) = Driver::new(Syncs(0), 0, Duration::ZERO, LateJournal::default(), NoPeers, on_event);
+        let test = async {
+            node.request(()).await.unwrap();
+            assert_eq!(events.recv().await, Some(0));
+            assert_eq!([node.try_request(()), node.try_request(())], [None, None]);
+            assert_eq!(events.recv().await, Some(1));
+        };
+        tokio::select! {
+            ran = driver.run(CancellationToken::new()) => panic!("{ran:?}"),
+            () = test => {}
+        }
     }
 
     #[tokio::test]
