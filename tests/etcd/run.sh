@@ -13,7 +13,7 @@
 #   alerts        probes, and etcd's alerts in Prometheus
 #   operation     kubeadm, members, and ordinary gRPC clients
 #   import        raft-ctl import, and the way back
-#   snapshots     etcd's snapshot file in both directions; RUNS and SEED as above
+#   snapshots     etcd's snapshot file in both directions; SEED and at most 20 RUNS
 #   kubernetes    kube-apiserver on three nodes with kubeadm's certificates, whose leader is killed; a move from etcd and back
 #   patroni       two PostgreSQL servers under three kinds of failure
 #   suites        the tests of etcd3gw, aetcd and the crate etcd-client, on both stores

@@ -6,6 +6,7 @@ import os
 import random
 import shutil
 import subprocess
+import tempfile
 
 import pytest
 from api import Grpc
@@ -17,7 +18,7 @@ OURS = ["netbelt", "etcdutl"]
 # etcd 3.4 has no etcdutl, and cannot bump revisions.
 HAS_ETCDUTL = bool(shutil.which("etcdutl"))
 THEIRS = ["etcdutl" if HAS_ETCDUTL else "etcdctl"]
-FIRST_SEED, RUNS = int(os.environ.get("SEED", 1)), int(os.environ.get("RUNS", 4))
+FIRST_SEED, RUNS = int(os.environ.get("SEED", 1)), min(int(os.environ.get("RUNS", 4)), 20)
 
 
 class Store(Servers):
@@ -157,6 +158,15 @@ def three_levels_of_pages(store):
 FIXED = [empty, only_a_lease, last_write_deletes, all_deleted_and_compacted, largest_values, oversized_history, three_levels_of_pages]
 
 
+@pytest.fixture
+def own_directory(monkeypatch):
+    """Removes the test's stores, because the data is in memory and each etcd allocates 128 MB."""
+    with tempfile.TemporaryDirectory() as directory:
+        monkeypatch.setattr(tempfile, "tempdir", directory)
+        yield
+
+
+@pytest.mark.usefixtures("own_directory")
 @pytest.mark.parametrize("case", [*FIXED, *range(FIRST_SEED, FIRST_SEED + RUNS)])
 def test_store_is_equal_after_both_conversions(case):
     rng = None if callable(case) else random.Random(case)
