@@ -30,11 +30,11 @@ MIN_TESTS = 140
 # The subjects that do not apply, with a pattern for their tests. The first match counts.
 LEFT_OUT = {
     "the v2 API": "V2",
-    "refused: --auto-tls, allowed names, revocation lists, ciphers, files and sockets": (
-        "AutoTLS|EtcdPeer|TLSVersion|MissingClientTLS|CRL|CurlCipher|ExampleConfig|UnixPeers"
+    "refused: --auto-tls, incomplete certificates, revocation lists and sockets": "AutoTLS|TLSVersion|MissingClientTLS|CRL|UnixPeers",
+    "etcd's files, log lines and version": (
+        "Corrupt|Offline|RevBump|BootstrapDefrag|JsonLogging|RejectMessage|Authority|EtcdPeer|CurlCipher|ExampleConfig"
     ),
     "users and roles": "Auth(?!ority)|CtlV3Role|CtlV3User",
-    "etcd's files and log lines": "Corrupt|Offline|RevBump|BootstrapDefrag|JsonLogging|RejectMessage|Authority",
     "etcd's proxies": "Grpc[Pp]roxy|TestGateway",
     "an older etcd, or one with failpoints": "Upgrade|MixVersions|FailoverOnDefrag|Reproduce17780|TestLeaseRevoke_",
 }
