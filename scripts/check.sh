@@ -9,7 +9,7 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 cd "$root"
 PATH=$PATH:$root/target/ci-tools/bin:$root/target/ci-tools/python/bin
 
-gate='readme long exercises lints queue contract'
+gate='readme long exercises lints clippy queue contract'
 longer='slow browser etcd lives openapi interop containers packages standalone macos crates bugs load elsewhere'
 
 usage() {
@@ -100,8 +100,10 @@ group_lints() {
     ! can_run python3 || scripts/generate/chart.py | cmp - docs/pictures/ratios.svg ||
         fail "the chart is outdated: run scripts/generate/chart.py >docs/pictures/ratios.svg"
     ! can_run cargo-deny || set -- "$@" 'cargo deny --locked check licenses bans sources'
-    in_parallel "$@" 'cargo clippy --locked --features nats --all-targets --quiet -- -D warnings'
+    in_parallel "$@"
 }
+
+group_clippy() { cargo clippy --locked --features nats --all-targets --quiet -- -D warnings; }
 
 # The feature changes the dependencies of all crates, so the gate builds only worker-pool with it, and reuses the test program.
 group_queue() {
