@@ -165,6 +165,7 @@ sync_directories() {
 stand_ins() {
     case $line in
     *' keygen'*) replay . ;;
+    */etc/etcd/*) echo 'name: one' >etcd.conf.yml && example=${example/\/etc\/etcd/.} ;;
     'netbelt cluster'*' up'*) ;;
     'netbelt cluster --kind'*) replay --kind ;;
     'netbelt cluster'*) netbelt cluster up ;;
