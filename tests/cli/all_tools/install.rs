@@ -51,8 +51,8 @@ fn calls(tool: &Path, call: Vec<String>) -> Vec<Vec<String>> {
 
 /// Returns the long options in a help text.
 fn options(help: &str) -> Vec<&str> {
-    let lines = help.lines().filter(|line| !line.starts_with("       ")); // a deeper line continues a text
-    let lines = lines.map(str::trim_start).filter(|line| line.starts_with('-'));
+    // With another indentation, a line continues an example or a table.
+    let lines = help.lines().filter(|line| line.starts_with("  -") || line.starts_with("      --"));
     lines.filter_map(|line| line.split([' ', ',', '=', '[', '.']).find(|word| word.starts_with("--"))).collect()
 }
 
