@@ -230,12 +230,13 @@ where
                 }
                 () = alarm.wait() => {}
             }
+            let mut written = Ok(());
             if batch.len() > 1 {
                 self.extend_batch(&mut batch).await;
                 // Under a flood, that can take so long that an unreported write would look like a stalled disk.
-                if self.journal.is_done() {
+                if self.journal.is_writing() && self.journal.is_done() {
                     let done = self.journal.done().await;
-                    self.on_write_done(done)?;
+                    written = self.on_write_done(done);
                 }
             }
             let woke = Instant::now();
@@ -251,6 +252,7 @@ where
                     QueueItem::Watch(watch) => watches.push(watch),
                 }
             }
+            written?; // after the batch, whose inspections must run
             self.host.fire_due(now);
             let audience = self.host.machine().audience();
             if audience != confirmed.0 || now.since(confirmed.1) >= CONFIRM_INTERVAL {
