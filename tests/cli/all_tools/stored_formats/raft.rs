@@ -212,7 +212,7 @@ fn restored_and_joined_members_recognise_their_backup() {
 }
 
 #[test]
-fn member_that_never_ran_after_its_restore_recognises_its_backup() {
+fn restored_and_joined_members_of_0_6_0_recognise_their_backup() {
     assert_backup_is_recognised("0.6.0/joined");
 }
 
