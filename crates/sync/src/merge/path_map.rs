@@ -2,6 +2,7 @@
 //! its time does not grow with the map. A `BTreeMap` starts at its root, and insertions in order leave its nodes half empty.
 
 use std::cmp::Ordering;
+use std::fmt;
 use std::ops::Index;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
@@ -10,7 +11,6 @@ use super::path::RelPath;
 /// Tests have few paths.
 const MAX_LEAF: usize = if cfg!(test) { 4 } else { 128 };
 
-#[derive(Debug)]
 pub(crate) struct PathMap<V> {
     /// No leaf is empty.
     leaves: Vec<Vec<(RelPath, V)>>,
@@ -126,6 +126,13 @@ impl<V> PathMap<V> {
     pub(crate) fn iter_mut_from(&mut self, first: &RelPath) -> impl Iterator<Item = (&RelPath, &mut V)> + use<'_, V> {
         let (leaf, Ok(at) | Err(at)) = self.search(first);
         self.leaves[leaf..].iter_mut().flatten().skip(at).map(|(path, value)| (&*path, value))
+    }
+}
+
+/// Omits the leaves and hints, so that equal maps give equal text.
+impl<V: fmt::Debug> fmt::Debug for PathMap<V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.iter()).finish()
     }
 }
 
