@@ -54,9 +54,8 @@ impl Owner {
     }
 
     /// Takes a socket or a symbolic link that has no other name. Only Linux can open these.
+    #[allow(clippy::needless_pass_by_value, reason = "the body is empty on macOS")]
     pub fn take_special(self, parent: impl AsFd, name: impl Arg) {
-        #[cfg(not(target_os = "linux"))]
-        drop((parent, name));
         #[cfg(target_os = "linux")]
         if let Ok(entry) = openat(parent, name, OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())
             && let Ok(stat) = fstat(&entry)
