@@ -62,7 +62,7 @@ fn root_keeps_its_files_in_a_shared_directory_and_in_a_restore() {
 fn owner_continues_a_backup_in_a_shared_directory_after_a_run_by_root() {
     let Some(site) = site_of_other_user() else { return };
     let as_owner = format!("{AS_OWNER} ./sync-peer once docs --with b --send-only");
-    site.shell(&format!("mkdir -m 777 b; {as_owner}; seq 99999 >docs/large"));
+    site.shell(&format!("mkdir -m 777 b; {as_owner}; seq 99999 >docs/large; chmod 644 docs/large"));
     site.back_up("");
     assert_eq!(site.shell("find b/.sync -uid 0 ! -path '*/tmp/*'"), "");
     site.shell(&as_owner);
