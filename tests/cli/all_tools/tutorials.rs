@@ -92,8 +92,10 @@ fn raft_tutorial_commands_print_documented_output() {
     assert_eq!(printed.len(), commands.len() + 1, "{printed:#?}");
     for ((command, documented), printed) in commands.iter().zip(&printed) {
         if command == "raft-ctl status" {
+            // The cut reaches one node after the other. If the leader dials in between, its health names the refusal.
+            let refusal = "refused by n#: n# ignores n#, as POST /cut asked";
             // The order of the rows depends on which nodes have led.
-            let rows: Vec<_> = printed.lines().map(normalise).collect();
+            let rows: Vec<_> = printed.lines().map(|row| normalise(row).replace(refusal, "no leader")).collect();
             for row in documented.lines().filter(|row| *row != "...") {
                 assert!(rows.contains(&normalise(row)), "no row like {row:?} in\n{printed}");
             }
