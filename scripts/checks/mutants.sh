@@ -4,8 +4,8 @@
 # One build contains all bugs, and NETBELT_MUTANT activates one of them. Of the simulations, it runs the gate's tests chosen_seeds_*, and then
 # the slow tests every_seed_*. For elected_without_majority, it also checks that netsim reports the violation in its exit code and message.
 # Environment: SEEDS=200 simulations for each bug; LIMIT=60 seconds for each kind of test; JOBS bugs at a time (default: one for each
-# processor); FIRST=1 skips the remaining tests once a bug is detected. Exits with status 1 if a bug is not detected, or if a
-# simulation detects it only with a seed that is not among the chosen ones.
+# processor); FIRST=1 skips the remaining tests once a bug is detected. Without a NAME, the model checker always skips such a bug.
+# Exits with status 1 if a bug is not detected, or if a simulation detects it only with a seed that is not among the chosen ones.
 set -eu
 name=mutants
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -102,6 +102,7 @@ row() {
     fi
     row="$row | $cell"
     cell=none
+    [ -n "${MUTANTS_NAMED:-}" ] || FIRST=1 # the model checker is slow, and cannot change the result for a detected bug
     case $mutant in
         bully_*) instrument model "$MUTANTS_OUT/protocols" --nocapture bully_model:: ;;
         dht_* | merge_* | plan_* | replica_* | sync_* | watch_* | refused_after_proposal) ;;
@@ -122,7 +123,7 @@ if [ "${1:-}" = --row ]; then
 fi
 
 MUTANTS_OUT=$(mktemp -d)
-export MUTANTS_OUT
+export MUTANTS_OUT MUTANTS_NAMED="$*"
 trap 'rm -rf "$MUTANTS_OUT"' EXIT
 names=$*
 [ $# -gt 0 ] || names=$(sed -n 's/^    "\([a-z_]*\)",$/\1/p' crates/protocols/src/mutants.rs)
