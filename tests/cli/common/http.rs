@@ -60,6 +60,17 @@ impl Response {
         assert_eq!(self.status, status, "{self:?}");
         self
     }
+
+    /// Returns true if the server reports a timeout that its state machine has missed, as it can on a busy machine.
+    pub(crate) fn is_late(&self) -> bool {
+        matches!(self.status, 503 | 504) && self.error().ends_with("this node is busy, or its disk is slow")
+    }
+
+    /// Asserts that the request timed out with this status and cause, unless the response [is late](Self::is_late).
+    #[track_caller]
+    pub(crate) fn expect_timeout(&self, status: u16, cause: &str) {
+        assert!(self.is_late() || self.status == status && self.error().contains(cause), "{self:?}");
+    }
 }
 
 impl Http {

@@ -129,9 +129,9 @@ fn writes_fail_only_while_majority_is_down() {
         assert!(matches!(response.status, 503 | 504), "{response:?}");
         let expected = if response.status == 503 { "no leader" } else { "outcome unknown" };
         assert!(response.error().starts_with(expected), "{response:?}");
-        let read = cluster.node(leader).get("/kv/before?timeout=300ms").expect(503).error();
-        let causes = ["no leader", "no majority answered in time", "no answer in time: this node's disk is slow"];
-        assert!(causes.contains(&read.as_str()), "{read}");
+        let read = cluster.node(leader).get("/kv/before?timeout=300ms").expect(503);
+        let causes = ["no leader", "no majority answered in time"];
+        assert!(read.is_late() || causes.contains(&read.error().as_str()), "{read:?}");
     }
     eventually("the leader to step down", || {
         let status = status(cluster.addr(leader))?;

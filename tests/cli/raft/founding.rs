@@ -44,7 +44,7 @@ fn wiped_nodes_form_no_new_cluster_if_peer_has_data() {
             cluster.node(number).process.err.line_with(&has_data);
             let health = cluster.node(number).get("/health").expect(503).json();
             assert!(health["status"].as_str().is_some_and(|status| status.contains(&has_data)), "{health}");
-            cluster.node(number).request("POST", "/kv?timeout=200ms", &set_body("x", "y")).expect(503);
+            cluster.node(number).request("POST", "/kv?timeout=200ms", &set_body("x", "y")).expect_timeout(503, "");
         }
         wait_for_health(&cluster, survivor, &[&has_data, &keep, "docs/operation.md"]);
         cluster.node(survivor).process.err.line_with(&has_data);

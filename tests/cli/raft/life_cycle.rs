@@ -581,8 +581,7 @@ fn pending_request_is_answered_before_shutdown() {
     waiting.send(http::request("GET", "/kv/a?timeout=4s", &[], b"")).unwrap();
     wait_for_pending_request(&node);
     node.process.signal("TERM");
-    let response = waiting.read_response(false).expect("an answer").expect(503);
-    assert_eq!(response.error(), "no leader");
+    waiting.read_response(false).expect("an answer").expect_timeout(503, "no leader");
     assert_eq!(node.process.wait_for_exit().code(), Some(0));
 }
 

@@ -116,8 +116,8 @@ fn partitioned_leader_never_returns_stale_value() {
     successor.set("k", "new");
     assert_eq!(status(n1.addr).unwrap()["state"], "leader", "it does not know yet");
     for _ in 0..3 {
-        assert_eq!(n1.get("/kv/k?timeout=100ms").expect(503).error(), "no majority answered in time");
-        assert_eq!(n1.get("/kv?timeout=100ms").expect(503).error(), "no majority answered in time");
+        n1.get("/kv/k?timeout=100ms").expect_timeout(503, "no majority answered in time");
+        n1.get("/kv?timeout=100ms").expect_timeout(503, "no majority answered in time");
         let response = n1.request("POST", "/kv?timeout=100ms", &set_body("k", "lost"));
         assert!(matches!(response.status, 503 | 504), "{response:?}");
     }

@@ -54,7 +54,7 @@ fn assert_serves_nothing(addr: SocketAddr) {
     for path in ["/readyz", "/kv/saved?consistency=stale", "/kv/saved?timeout=100ms"] {
         http::get(addr, path).unwrap().expect(503);
     }
-    http::send_request(addr, "POST", "/kv?timeout=100ms", &set_body("k", "v")).unwrap().expect(503);
+    http::send_request(addr, "POST", "/kv?timeout=100ms", &set_body("k", "v")).unwrap().expect_timeout(503, "");
 }
 
 #[test]

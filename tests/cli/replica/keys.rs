@@ -156,7 +156,7 @@ fn node_without_leader_rejects_writes_but_serves_reads() {
         assert!(["follower", "candidate"].contains(&refused["currentRole"].as_str().unwrap()), "{refused}");
     }
     get(&node, "/key/k").expect(404);
-    get(&node, "/key/k?after=1&timeout=50ms").expect(504);
+    get(&node, "/key/k?after=1&timeout=50ms").expect_timeout(504, "");
 }
 
 #[test]

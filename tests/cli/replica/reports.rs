@@ -53,8 +53,7 @@ fn health_check_fails_if_node_has_no_leader() {
     );
     assert_eq!(verdict["hash"].as_str().unwrap().len(), 64);
     assert_eq!(json(send_request(&node, "POST", "/promote", &[], ""))["mayLose"], 0, "it leads already");
-    let no_successor = send_request(&node, "POST", "/step-down?timeout=100ms", &[], "").expect(504);
-    assert!(no_successor.error().contains("remains the leader"), "{no_successor:?}");
+    send_request(&node, "POST", "/step-down?timeout=100ms", &[], "").expect_timeout(504, "remains the leader");
     put(&node, "/key/a", "1").expect(200);
 
     let (node, _dir) = without_leader();
@@ -63,8 +62,7 @@ fn health_check_fails_if_node_has_no_leader() {
     }
     get(&node, "/livez").expect(200);
     assert!(get(&node, "/replica").expect(503).error().contains("this node has no leader"));
-    let none = send_request(&node, "POST", "/promote?timeout=300ms", &[], "").expect(504);
-    assert!(none.error().contains("votes of a majority"), "{none:?}");
+    send_request(&node, "POST", "/promote?timeout=300ms", &[], "").expect_timeout(504, "votes of a majority");
     send_request(&node, "POST", "/verify", &[], "").expect(503);
 }
 

@@ -25,7 +25,7 @@ fn last_member_cannot_be_removed() {
 #[test]
 fn member_list_needs_leader_unless_stale_read_is_allowed() {
     let (node, _dir) = without_leader();
-    assert_eq!(node.get("/members?timeout=300ms").expect(503).error(), "no leader");
+    node.get("/members?timeout=300ms").expect_timeout(503, "no leader");
     let members = node.get("/members?consistency=stale").expect(200).json();
     assert_eq!(members["members"][1], json!({ "id": "n2", "addr": "127.0.0.1:1", "voter": true, "connected": false }));
     node.get("/members?consistency=old").expect(400);

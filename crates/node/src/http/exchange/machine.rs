@@ -83,7 +83,7 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
     fn no_response_error(&self, side_effect: SideEffect, until: Instant) -> Refusal {
         let unknown = |why| Refusal::new(StatusCode::GATEWAY_TIMEOUT, &format!("outcome unknown: {why}"));
         if until <= Instant::now() {
-            let why = self.disk.stall_reason().unwrap_or_else(|| "this node's disk is slow".to_owned());
+            let why = self.disk.stall_reason().unwrap_or_else(|| "this node is busy, or its disk is slow".to_owned());
             return match side_effect {
                 SideEffect::ReadOnly => Refusal::unavailable(&format!("no answer in time: {why}")).retry_after(1),
                 SideEffect::DiskWrite | SideEffect::StateChange => unknown(why),
