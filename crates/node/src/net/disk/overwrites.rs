@@ -35,7 +35,7 @@ impl Overwrites {
 }
 
 /// Finds them without events: an older copy lacks the latest frames, and the log never changes a full segment.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Probes {
     /// The inode and the time of the last change of each full segment.
     stamps: BTreeMap<u64, (u64, i64, i64)>,
@@ -46,13 +46,17 @@ pub(super) struct Probes {
 }
 
 impl Probes {
+    pub(super) const fn new(end: Option<FrameMark>) -> Self {
+        Self { stamps: BTreeMap::new(), previous_end: None, end }
+    }
+
     pub(super) const fn on_new_segment(&mut self) {
         self.previous_end = self.end.take();
     }
 
     /// Records a `new` frame. Returns false if the frames before it may be missing.
     pub(super) fn on_write(&mut self, current: &Segment, new: FrameMark) -> bool {
-        self.end.replace(new).map_or(new.0 == segment::HEADER_BYTES as u64, |before| has(&current.file, before))
+        self.end.replace(new).is_none_or(|before| has(&current.file, before))
     }
 
     /// Adds the segments from `first` on that look changed.

@@ -28,8 +28,6 @@ pub(super) struct Presence {
     probes: Option<Probes>,
     /// The segments that must be read again, because another program may have changed them.
     suspects: BTreeSet<u64>,
-    /// The last frame in the current segment.
-    last_frame: Option<FrameMark>,
     /// The last frame at the previous full check. Its loss shows an older copy where no event does, as on a network file system.
     sample: Option<FrameMark>,
 }
@@ -42,6 +40,7 @@ pub(super) struct Extent<'a> {
     pub(super) current: &'a Segment,
     /// The checksum of the last frame.
     pub(super) chain: u32,
+    pub(super) last_frame: Option<FrameMark>,
 }
 
 impl Presence {
@@ -51,7 +50,7 @@ impl Presence {
             tracing::info!("cannot watch {} for other writers: {error}", log.dir.display());
         }
         let mut suspects = BTreeSet::new();
-        let mut probes = overwrites.is_none().then(Probes::default);
+        let mut probes = overwrites.is_none().then(|| Probes::new(log.last_frame));
         if let Some(probes) = &mut probes {
             probes.collect(log.dir, log.first.segment, log.current, &mut suspects);
         }
@@ -61,7 +60,6 @@ impl Presence {
             overwrites: overwrites.and_then(Result::ok),
             probes,
             suspects,
-            last_frame: None,
             sample: None,
         }
     }
@@ -76,15 +74,13 @@ impl Presence {
     pub(super) fn on_new_segment(&mut self, log: Extent<'_>) {
         self.on_own_change(log, log.current.number - 1);
         self.inode = inode(&log.current.path).ok();
-        self.last_frame = None;
         self.sample = None;
         self.probes.iter_mut().for_each(Probes::on_new_segment);
     }
 
-    /// Checks that a restart would find the new `frame` at `offset`. On Linux, this usually takes two system calls.
-    pub(super) fn on_write(&mut self, log: Extent<'_>, offset: u64, frame: &[u8]) -> Result<(), Error> {
-        self.last_frame = frame.first_chunk().map(|header| (offset, *header));
-        if let (Some(probes), Some(new)) = (&mut self.probes, self.last_frame)
+    /// Checks that a restart would find the frame that was just written. On Linux, this usually takes two system calls.
+    pub(super) fn on_write(&mut self, log: Extent<'_>) -> Result<(), Error> {
+        if let (Some(probes), Some(new)) = (&mut self.probes, log.last_frame)
             && !probes.on_write(log.current, new)
         {
             self.suspects.insert(log.current.number);
@@ -102,7 +98,7 @@ impl Presence {
         if first.segment > 1 && matches!(compaction::find(dir), Ok(None)) {
             return Err(Error::lost(&compaction::path(dir, first)));
         }
-        if let Some((offset, written)) = std::mem::replace(&mut self.sample, self.last_frame) {
+        if let Some((offset, written)) = std::mem::replace(&mut self.sample, log.last_frame) {
             let mut found = [0; frame::HEADER_BYTES];
             if current.file.read_at(&mut found, offset).is_ok() && found != written {
                 self.suspects.insert(current.number);

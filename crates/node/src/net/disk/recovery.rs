@@ -138,6 +138,9 @@ impl Recovery {
         }
         self.by_ref().try_for_each(|record| record.map(drop))?;
         let dir = self.dir;
+        let last_frame = self.segment.as_ref().and_then(|read| {
+            self.buffer[read.last_frame..read.end].first_chunk().map(|header| (read.last_frame as u64, *header))
+        });
         let (segment, offset, cut) = match self.segment {
             Some(read) => {
                 let cut = repair_tail(&read, &self.buffer)?;
@@ -159,6 +162,7 @@ impl Recovery {
             appender,
             offset,
             chain: self.chain,
+            last_frame,
             filling: None,
             first: self.first,
             removing,

@@ -1,5 +1,6 @@
 //! Files that are deleted, moved or replaced while the log is open.
 
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::{fs, io};
 
@@ -104,6 +105,20 @@ fn first_append_after_a_restart_fails_if_an_older_copy_overwrote_the_segment() {
     log.require_files("companion");
     fs::write(&log.segment.path, older).unwrap();
     assert!(append(&mut log).is_err_and(|error| error.is_loss()));
+}
+
+/// Only a read of the whole segment finds a stray byte at its end. On a busy machine, that read looks like a stalled disk.
+#[test]
+fn first_append_after_a_restart_does_not_read_the_whole_segment() {
+    let root = tempfile::tempdir().unwrap();
+    let mut log = open(&root.path().join("node"), 16 << 10, 7);
+    append(&mut log).unwrap();
+    let (dir, options) = (log.dir.clone(), log.options);
+    drop(log);
+    let (mut log, _) = Log::open(&dir, options).unwrap().finish().unwrap();
+    log.segment.file.write_all_at(&[1], log.segment.size - 1).unwrap();
+    log.require_files("companion");
+    append(&mut log).unwrap();
 }
 
 /// No event arrives while the other writer has the file open.
