@@ -55,8 +55,9 @@ fn read_blocks_until_follower_reaches_requested_offset() {
     waiting.send(http::request("GET", &format!("/key/a?after={offset}&timeout=30s"), &[], b"")).unwrap();
     replicas.partition(&[&[], &[], &[]]);
     assert_eq!(waiting.read_response(false).unwrap().expect(200).json()["value"], 2);
-    let late = replicas.get(1, &format!("/key/a?after={}&timeout=1s", offset + 100)).expect(504).json();
-    assert!(late["error"].as_str().unwrap().contains("did not arrive in time") && late["offset"].is_u64(), "{late}");
+    let never = replicas.get(1, &format!("/key/a?after={}&timeout=1s", offset + 100));
+    never.expect_timeout(504, "did not arrive in time");
+    assert!(!early.is_late() || !never.is_late(), "{early:?}");
 }
 
 #[test]

@@ -210,6 +210,22 @@ fn new_node_waits_for_peers_before_becoming_leader() {
     assert_eq!(answers(&effects), [Ok(promoted)], "although 2 comes before 3");
 }
 
+#[test]
+fn request_that_times_out_is_answered_with_its_cause() {
+    let read = Ask::Read { key: "a".into(), after: Some(Offset(9)) };
+    for (mut node, ask, cause) in [
+        (TestNode::new(config(3)), read, RequestError::NotThere { after: Offset(9), at: Offset(0) }),
+        (TestNode::new(votes(3)), Ask::Promote { force: false }, RequestError::NoMajority),
+        (leader(config(1)), Ask::StepDown { to: None }, RequestError::NoSuccessor),
+    ] {
+        assert_eq!(answers(&node.ask(1, ask)), []);
+        node.advance_time(Duration::from_secs(4));
+        assert_eq!(answers(&node.fire(Timer::Deadline)), []);
+        node.advance_time(Duration::from_secs(1));
+        assert_eq!(answers(&node.fire(Timer::Deadline)), [Err(cause)]);
+    }
+}
+
 /// Returns node 3, which has asked its leader, node 1, to hand over.
 fn promoted_follower(config: Config) -> TestNode {
     let mut node = TestNode::new(config);
