@@ -22,7 +22,7 @@ fn run_seeds(seeds: impl IntoIterator<Item = u64>) -> Figures {
 
 #[test]
 fn chosen_seeds_of_store_simulation_are_safe() {
-    let sum = run_seeds([0, 1, 5, 11, 17, 21, 37]);
+    let sum = run_seeds([0, 1, 5, 8, 11, 17, 21, 37]);
     assert!(
         sum.leases_expired > 0 && sum.changes_watched > 0 && sum.grown_limits > 0,
         "the runs must do something: {sum}"
