@@ -221,11 +221,11 @@ group_macos() {
 
 # cargo unites the features of the crates in one command, so only a command for each crate shows a feature that it borrows.
 group_crates() {
-    for dir in crates/*; do
-        cargo check --locked --manifest-path "$dir/Cargo.toml" # without the features of its dev-dependencies
-        for feature in '' $(sed -n '/^\[features]/,/^$/s/ = .*//p' "$dir/Cargo.toml"); do
+    for dir in crates/*/; do
+        cargo check --locked --manifest-path "${dir}Cargo.toml" # without the features of its dev-dependencies
+        for feature in '' $(sed -n '/^\[features]/,/^$/s/ = .*//p' "${dir}Cargo.toml"); do
             step "$dir $feature"
-            cargo check --locked --manifest-path "$dir/Cargo.toml" --features "$feature" --all-targets
+            cargo check --locked --manifest-path "${dir}Cargo.toml" --features "$feature" --all-targets
         done
     done
     cargo clippy --locked --package netbelt --package netbelt-pool-tool --all-targets -- -D warnings
