@@ -1,26 +1,30 @@
 //! Reads a socket's counts of dropped datagrams and unsent bytes from the kernel's table of UDP sockets.
 //!
 //! The socket option SO_RXQ_OVFL also reports drops, but only together with a received datagram, so it misses the last drops.
-//! `/proc/net/udp` can be read at any time.
+//! `SO_MEMINFO` would need unsafe code, because nix panics at qemu-user's short answer. `/proc/net/udp` can be read at any time.
 
 use std::fs;
 use std::net::SocketAddr;
 
 use tokio::net::UdpSocket;
 
+/// The kernel returns the table in pages, and continues at a row's number. It thus omits rows if other sockets close between two pages.
+const MOST_READS: usize = 16;
+
 /// Returns how many datagrams for this socket the kernel has dropped, or `None` if `/proc` does not have the number.
 pub fn dropped(socket: &UdpSocket) -> Option<u64> {
-    drops(&row(&read_table(socket)?, inode(socket)?)?)
+    read_row(socket, drops)
 }
 
 /// Returns true if the socket has unsent data, usually because an ARP or neighbour request is unanswered. Returns `None` if `/proc` does
 /// not have this information.
 pub fn is_unsent(socket: &UdpSocket) -> Option<bool> {
-    unsent(&row(&read_table(socket)?, inode(socket)?)?).map(|bytes| bytes > 0)
+    read_row(socket, unsent).map(|bytes| bytes > 0)
 }
 
-fn inode(socket: &UdpSocket) -> Option<u64> {
-    Some(rustix::fs::fstat(socket).ok()?.st_ino)
+fn read_row(socket: &UdpSocket, column: fn(&[&str]) -> Option<u64>) -> Option<u64> {
+    let inode = rustix::fs::fstat(socket).ok()?.st_ino;
+    (0..MOST_READS).map_while(|_| read_table(socket)).find_map(|table| column(&row(&table, inode)?))
 }
 
 fn read_table(socket: &UdpSocket) -> Option<String> {
@@ -70,6 +74,10 @@ mod tests {
         assert_eq!(row("header\n 1: x", 1), None);
     }
 
+    fn counters_of_idle_socket() -> (Option<u64>, Option<bool>) {
+        if crate::is_portable() { (None, None) } else { (Some(0), Some(false)) }
+    }
+
     #[tokio::test]
     async fn counters_of_new_socket_are_zero_or_unknown() {
         for addr in ["127.0.0.1:0", "[::1]:0"] {
@@ -77,8 +85,21 @@ mod tests {
                 Err(_) if addr == "[::1]:0" => return skip("IPv6"),
                 bound => bound.unwrap(),
             };
-            let expected = if crate::is_portable() { (None, None) } else { (Some(0), Some(false)) };
-            assert_eq!((dropped(&socket), is_unsent(&socket)), expected, "{addr}");
+            assert_eq!((dropped(&socket), is_unsent(&socket)), counters_of_idle_socket(), "{addr}");
         }
+    }
+
+    #[tokio::test]
+    async fn counters_are_known_while_other_sockets_close() {
+        let others = std::thread::spawn(|| {
+            for _ in 0..200 {
+                drop([(); 100].map(|()| std::net::UdpSocket::bind("127.0.0.1:0").unwrap()));
+            }
+        });
+        while !others.is_finished() {
+            let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+            assert_eq!((dropped(&socket), is_unsent(&socket)), counters_of_idle_socket());
+        }
+        others.join().unwrap();
     }
 }
