@@ -1,15 +1,17 @@
 //! Reads a socket's counts of dropped datagrams and unsent bytes from the kernel's table of UDP sockets.
 //!
 //! The socket option SO_RXQ_OVFL also reports drops, but only together with a received datagram, so it misses the last drops.
-//! `SO_MEMINFO` would need unsafe code, because nix panics at qemu-user's short answer. `/proc/net/udp` can be read at any time.
+//! `SO_MEMINFO` needs unsafe code: nix's safe wrapper panics under qemu-user, which returns a short value.
+//! `/proc/net/udp` can be read at any time.
 
 use std::fs;
 use std::net::SocketAddr;
 
 use tokio::net::UdpSocket;
 
-/// The kernel returns the table in pages, and continues at a row's number. It thus omits rows if other sockets close between two pages.
-const MOST_READS: usize = 16;
+/// How often to read the table in search of a row. The kernel returns the table in parts, and continues at a row's number. It thus omits
+/// rows if other sockets close between two parts.
+const MAX_READS: usize = 16;
 
 /// Returns how many datagrams for this socket the kernel has dropped, or `None` if `/proc` does not have the number.
 pub fn dropped(socket: &UdpSocket) -> Option<u64> {
@@ -24,7 +26,7 @@ pub fn is_unsent(socket: &UdpSocket) -> Option<bool> {
 
 fn read_row(socket: &UdpSocket, column: fn(&[&str]) -> Option<u64>) -> Option<u64> {
     let inode = rustix::fs::fstat(socket).ok()?.st_ino;
-    (0..MOST_READS).map_while(|_| read_table(socket)).find_map(|table| column(&row(&table, inode)?))
+    (0..MAX_READS).map_while(|_| read_table(socket)).find_map(|table| column(&row(&table, inode)?))
 }
 
 fn read_table(socket: &UdpSocket) -> Option<String> {
@@ -74,10 +76,6 @@ mod tests {
         assert_eq!(row("header\n 1: x", 1), None);
     }
 
-    fn counters_of_idle_socket() -> (Option<u64>, Option<bool>) {
-        if crate::is_portable() { (None, None) } else { (Some(0), Some(false)) }
-    }
-
     #[tokio::test]
     async fn counters_of_new_socket_are_zero_or_unknown() {
         for addr in ["127.0.0.1:0", "[::1]:0"] {
@@ -85,12 +83,16 @@ mod tests {
                 Err(_) if addr == "[::1]:0" => return skip("IPv6"),
                 bound => bound.unwrap(),
             };
-            assert_eq!((dropped(&socket), is_unsent(&socket)), counters_of_idle_socket(), "{addr}");
+            let expected = if crate::is_portable() { (None, None) } else { (Some(0), Some(false)) };
+            assert_eq!((dropped(&socket), is_unsent(&socket)), expected, "{addr}");
         }
     }
 
     #[tokio::test]
     async fn counters_are_known_while_other_sockets_close() {
+        if crate::is_portable() {
+            return skip("Linux (the count of dropped datagrams)");
+        }
         let others = std::thread::spawn(|| {
             for _ in 0..200 {
                 drop([(); 100].map(|()| std::net::UdpSocket::bind("127.0.0.1:0").unwrap()));
@@ -98,7 +100,7 @@ mod tests {
         });
         while !others.is_finished() {
             let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
-            assert_eq!((dropped(&socket), is_unsent(&socket)), counters_of_idle_socket());
+            assert_eq!((dropped(&socket), is_unsent(&socket)), (Some(0), Some(false)));
         }
         others.join().unwrap();
     }
