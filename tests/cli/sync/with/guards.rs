@@ -2,13 +2,24 @@
 
 use super::*;
 use crate::common::inside;
+use crate::common::system::{can_show_proc, is_proc_hidden};
 
 const BACKUP: &str = "once docs --with mnt/b --send-only --quiet";
+
+/// A user namespace needs `/proc`. Without it, only root can have a host name of its own.
+fn in_uts_namespace() -> Command {
+    let mut command = Command::new("unshare");
+    command.arg(if is_proc_hidden() { "-u" } else { "-ru" });
+    command
+}
 
 impl Site {
     /// Has 40 texts and 15 photos, and their backup from the host `first`.
     fn with_first_night() -> Option<Self> {
-        if !Command::new("unshare").args(["-ru", "hostname", "probe"]).output().is_ok_and(|it| it.status.success()) {
+        if !can_show_proc() {
+            return None;
+        }
+        if !in_uts_namespace().args(["hostname", "probe"]).output().is_ok_and(|it| it.status.success()) {
             skip("a UTS namespace");
             return None;
         }
@@ -23,8 +34,8 @@ impl Site {
     }
 
     fn on_host(&self, name: &str, line: &str) -> ProcessResult {
-        let mut outer = Command::new("unshare");
-        outer.args(["-ru", "sh", "-c", r#"hostname "$0" && exec "$@""#, name]);
+        let mut outer = in_uts_namespace();
+        outer.args(["sh", "-c", r#"hostname "$0" && exec "$@""#, name]);
         run(inside(outer, &self.command(&Vec::from_iter(line.split(' ')))))
     }
 
