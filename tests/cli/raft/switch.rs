@@ -57,6 +57,18 @@ fn node(id: &str, listen: SocketAddr, dir: &Path, arguments: &[&str]) -> Command
     command
 }
 
+/// Starts two healthy nodes that appear to each other to apply only `format`. They advertise their proxies, because a node tries the
+/// advertised address while the given one fails.
+fn pair_stating(format: u8, addrs: [SocketAddr; 2], dir: &Path) -> [TestNode; 2] {
+    let proxies = addrs.map(|addr| proxy_stating(format, addr));
+    let nodes = [("n1", "n2", 0), ("n2", "n1", 1)].map(|(id, other, number)| {
+        let (peer, own) = (format!("{other}={}", proxies[1 - number]), proxies[number].to_string());
+        TestNode::start(node(id, addrs[number], dir, &["--peer", &peer, "--advertise", &own]))
+    });
+    nodes.iter().for_each(TestNode::wait_healthy);
+    nodes
+}
+
 fn format_on_disk(dir: &Path, id: &str) -> Value {
     serde_json::from_slice::<Value>(&std::fs::read(dir.join(id).join("netbelt.json")).unwrap()).unwrap()["format"]
         .clone()
@@ -65,12 +77,7 @@ fn format_on_disk(dir: &Path, id: &str) -> Value {
 #[test]
 fn cluster_switches_when_its_last_member_is_upgraded() {
     let (dir, addrs) = (data_dir(), [free_addr(), free_addr()]);
-    let start = |number: usize, other: SocketAddr| {
-        let (id, peer) = (format!("n{}", number + 1), format!("n{}={other}", 2 - number));
-        TestNode::start(node(&id, addrs[number], dir.path(), &["--peer", &peer]))
-    };
-    let mut nodes = [start(0, hiding_proxy(addrs[1])), start(1, hiding_proxy(addrs[0]))];
-    nodes.iter().for_each(TestNode::wait_healthy);
+    let mut nodes = pair_stating(b'2', addrs, dir.path());
     nodes[0].set("a", "1");
     nodes[0].set("a", "2");
     for (path, body) in [
@@ -89,7 +96,9 @@ fn cluster_switches_when_its_last_member_is_upgraded() {
     assert_eq!((nodes[1].value("a").as_deref(), format_on_disk(dir.path(), "n1")), (Some("2"), 2.into()));
 
     nodes.iter_mut().for_each(|node| assert!(node.stop().success()));
-    let nodes = [start(0, addrs[1]), start(1, addrs[0])];
+    let nodes = [("n1", "n2", 0), ("n2", "n1", 1)].map(|(id, other, number)| {
+        TestNode::start(node(id, addrs[number], dir.path(), &["--peer", &format!("{other}={}", addrs[1 - number])]))
+    });
     nodes.iter().for_each(TestNode::wait_healthy);
     let txn = r#"{"then":[{"put":{"key":"a","value":"3","previous":true}}]}"#;
     let previous = &nodes[1].request("POST", "/txn", txn).expect(200).json()["results"][0]["put"]["previous"];
@@ -103,11 +112,7 @@ fn cluster_switches_when_its_last_member_is_upgraded() {
 fn own_backup_is_restored_before_the_switch() {
     let dir = data_dir();
     let addrs = [free_addr(), free_addr()];
-    let nodes = [("n1", "n2", 0), ("n2", "n1", 1)].map(|(id, other, number)| {
-        let peer = format!("{other}={}", hiding_proxy(addrs[1 - number]));
-        TestNode::start(node(id, addrs[number], dir.path(), &["--peer", &peer]))
-    });
-    nodes.iter().for_each(TestNode::wait_healthy);
+    let nodes = pair_stating(b'2', addrs, dir.path());
     let ctl = |arguments: &[&str]| {
         let mut command = raft_ctl();
         command.args(["--nodes", &addrs[0].to_string(), "--timeout", "60s"]).args(arguments);
@@ -126,11 +131,7 @@ fn own_backup_is_restored_before_the_switch() {
 fn cluster_with_a_member_of_format_3_restores_no_backup_over_a_lease() {
     let dir = data_dir();
     let addrs = [free_addr(), free_addr()];
-    let nodes = [("n1", "n2", 0), ("n2", "n1", 1)].map(|(id, other, number)| {
-        let peer = format!("{other}={}", proxy_stating(b'3', addrs[1 - number]));
-        TestNode::start(node(id, addrs[number], dir.path(), &["--peer", &peer]))
-    });
-    nodes.iter().for_each(TestNode::wait_healthy);
+    let nodes = pair_stating(b'3', addrs, dir.path());
     nodes[0].request("POST", "/kv", r#"{"key":"lock","value":"","ttl":"1h"}"#).expect(200);
     let mut restore = raft_ctl();
     let backup = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/raft-node-2/whole.backup");
