@@ -48,7 +48,7 @@ fn check_quorum(mode: &str, seeds: &[u64]) {
 
 #[test]
 fn chosen_seeds_of_quorum_simulation_lose_no_writes() {
-    check_quorum("semi-sync", &[0, 2, 96]);
+    check_quorum("semi-sync", &[0, 2, 16, 96]);
     check_quorum("sync", &[2, 3]);
 }
 
