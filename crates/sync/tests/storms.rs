@@ -60,6 +60,11 @@ fn source_with_a_full_disk_waits_before_it_corrects_a_directory_again() {
 }
 
 #[test]
+fn peer_waits_for_a_directory_before_it_rebuilds_a_chunk_list() {
+    assert!(run_seeds(17_990_604_242_517..17_990_604_242_518).saved > 0);
+}
+
+#[test]
 #[ignore = "slow"]
 fn every_seed_converges_without_loss_or_leak() {
     let seeds = std::env::var("NETBELT_SEEDS").map_or(200, |text| text.parse().expect("NETBELT_SEEDS is a number"));

@@ -355,6 +355,15 @@ fn published_change_survives_power_failure() {
     }
 }
 
+fn lose_chunk_lists(net: &Net) {
+    let disk = net.peers[0].disk.editor();
+    for part in (0..16).map(|part| format!("manifests/{part:x}")) {
+        for (name, _) in disk.list(&RelPath::private(&part)).unwrap_or_default() {
+            disk.remove_file(&RelPath::private(&format!("{part}/{}", name.escape_ascii()))).unwrap();
+        }
+    }
+}
+
 /// Regression: peer 0 had lost the list of a file's chunks. When peer 1 requested the list, peer 0 hashed the file again and then reported
 /// that it was idle. That report made peer 1 repeat the request, in an endless loop.
 #[test]
@@ -363,12 +372,7 @@ fn peers_do_not_loop_if_chunk_list_is_lost() {
     net.cut(0, 1);
     net.save(0, "a", &"text".repeat(50_000));
     net.run(SHORT);
-    let disk = net.peers[0].disk.editor();
-    for part in (0..16).map(|part| format!("manifests/{part:x}")) {
-        for (name, _) in disk.list(&RelPath::private(&part)).unwrap_or_default() {
-            disk.remove_file(&RelPath::private(&format!("{part}/{}", name.escape_ascii()))).unwrap();
-        }
-    }
+    lose_chunk_lists(&net);
     net.peers[0].disk.set_space(0);
     net.connect(0, 1);
     net.run(LONG);
@@ -376,6 +380,31 @@ fn peers_do_not_loop_if_chunk_list_is_lost() {
     net.peers[0].disk.set_space(1 << 30);
     net.run(LONG);
     assert_eq!(net.agreed().len(), 1);
+}
+
+#[test]
+fn peers_do_not_loop_if_chunk_list_is_lost_below_unreadable_directory() {
+    let mut net = Net::new(2);
+    net.cut(0, 1);
+    let (alone, twin) = ("text".repeat(20_000), "twin".repeat(20_000));
+    for (name, text) in [("d/alone", &alone), ("d/twin", &twin), ("twin", &twin)] {
+        net.save(0, name, text);
+    }
+    net.run(LONG);
+    lose_chunk_lists(&net);
+    let set_mode = |net: &mut Net, mode| {
+        net.peers[0].disk.editor().set_mode(&path("d"), mode).unwrap();
+        net.engine_mut(0).scan_all();
+    };
+    set_mode(&mut net, 0o300);
+    net.run(SHORT);
+    net.connect(0, 1);
+    net.run(LONG);
+    assert!(net.tree(1).contains_key("twin"), "the readable file must supply the list");
+    assert!(net.waiting().contains(&"d/alone".to_owned()));
+    set_mode(&mut net, 0o755);
+    net.run(LONG);
+    assert!(net.agreed().keys().eq(["d", "d/alone", "d/twin", "twin"]));
 }
 
 /// Regression: a peer lost files in a power failure, and was restarted again before it had recovered them. It then wrongly treated these

@@ -22,6 +22,7 @@ use bytes::Bytes;
 use super::in_step::agreement::Mark;
 use super::index::Stamp;
 use super::rules::withholding::{Secrets, may_send};
+use super::scan::scanner::Scanner;
 use super::shared::Shared;
 use super::{Engine, Notice};
 use crate::folder::{FileSystem, Manifest, WHOLE};
@@ -230,7 +231,7 @@ impl<F: FileSystem> Engine<F> {
 
     pub(crate) fn next_packet(&mut self, to: DeviceId) -> io::Result<Option<Packet>> {
         self.rights.check_caught_up(&mut self.shared);
-        let packet = next_packet(&mut self.shared, &mut self.secrets, &mut self.shared_chunks, to)?;
+        let packet = next_packet(&mut self.shared, &self.scanner, &mut self.secrets, &mut self.shared_chunks, to)?;
         // Without a watcher, this is the first sign that a published file has changed again.
         if let Some(Packet::Plain(Message::Lacking(content))) = packet
             && !self.unwatched().is_empty()
@@ -378,6 +379,7 @@ const MAX_CHUNK_REQUESTS: usize = 4096;
 /// Returns the next message for a peer, in this order of priority: short messages, responses, batches, chunks.
 fn next_packet<F: FileSystem>(
     shared: &mut Shared<F>,
+    scanner: &Scanner<F>,
     secrets: &mut Secrets,
     shared_chunks: &mut SharedChunks,
     to: DeviceId,
@@ -385,7 +387,7 @@ fn next_packet<F: FileSystem>(
     if let Some(packet) = shared.peers.get_mut(&to).and_then(|peer| peer.priority_queue.pop_front()) {
         return Ok(Some(packet));
     }
-    if let Some(message) = next_response_or_push(shared, secrets, to)? {
+    if let Some(message) = next_response_or_push(shared, scanner, secrets, to)? {
         return Ok(Some(Packet::Plain(message)));
     }
     let request = shared.peers.get_mut(&to).and_then(|peer| peer.chunk_requests.pop_front());
@@ -405,6 +407,7 @@ fn next_packet<F: FileSystem>(
 
 fn next_response_or_push<F: FileSystem>(
     shared: &mut Shared<F>,
+    scanner: &Scanner<F>,
     secrets: &mut Secrets,
     to: DeviceId,
 ) -> io::Result<Option<Message>> {
@@ -413,7 +416,11 @@ fn next_response_or_push<F: FileSystem>(
         if let Some(request) = peer.requests.pop_front() {
             let (Request::Content(content) | Request::Manifest { content, .. }) = request;
             let is_allowed = may_send(shared, secrets, to, content);
-            return if is_allowed { respond(shared, request).map(Some) } else { Ok(Some(Message::Lacking(content))) };
+            return if is_allowed {
+                respond(shared, scanner, request).map(Some)
+            } else {
+                Ok(Some(Message::Lacking(content)))
+            };
         }
         match peer.push_queue.pop_front() {
             Some(Push::Batch { number, contents, finds_contents }) => {
@@ -443,12 +450,12 @@ fn next_response_or_push<F: FileSystem>(
     }
 }
 
-fn respond<F: FileSystem>(shared: &mut Shared<F>, request: Request) -> io::Result<Message> {
+fn respond<F: FileSystem>(shared: &mut Shared<F>, scanner: &Scanner<F>, request: Request) -> io::Result<Message> {
     match request {
         Request::Content(content) => {
             Ok(read_small(shared, content).map_or(Message::Lacking(content), Message::Content))
         }
-        Request::Manifest { content, like } => manifest_for(shared, content, like),
+        Request::Manifest { content, like } => manifest_for(shared, scanner, content, like),
     }
 }
 
@@ -513,13 +520,16 @@ fn read_chunk<F: FileSystem>(
 
 fn manifest_for<F: FileSystem>(
     shared: &mut Shared<F>,
+    scanner: &Scanner<F>,
     content: ContentId,
     like: Option<ContentId>,
 ) -> io::Result<Message> {
     let Some(manifest) = shared.store.manifest(&shared.disk, content)? else {
         // A power failure may have destroyed the chunk list of an existing file. Rebuild the list before the peer retries.
-        let path = shared.index.with_content(content).next().cloned();
-        if let Some(path) = path.filter(|path| !shared.troubles.has(path)) {
+        // Each attempt makes the peer retry, so only a file that the scanner can read will do.
+        let is_readable = |path: &&RelPath| !shared.troubles.has(path) && !scanner.is_below_unlisted(path);
+        let path = shared.index.with_content(content).find(is_readable).cloned();
+        if let Some(path) = path {
             shared.index.distrust_stamp(&path);
             shared.touch(path); // a program may be writing the file
         }
