@@ -7,7 +7,8 @@ use rand_chacha::rand_core::SeedableRng;
 
 use crate::folder::FileSystem;
 use crate::merge::RelPath;
-use crate::sim::net::{Net, path};
+use crate::sim::net::{Net, id, path};
+use crate::sync::Message;
 
 use super::{LONG, SHORT, files};
 
@@ -382,29 +383,48 @@ fn peers_do_not_loop_if_chunk_list_is_lost() {
     assert_eq!(net.agreed().len(), 1);
 }
 
+fn set_mode_of_d(net: &mut Net, mode: u32) {
+    net.peers[0].disk.editor().set_mode(&path("d"), mode).unwrap();
+    net.engine_mut(0).scan_all();
+}
+
 #[test]
-fn peers_do_not_loop_if_chunk_list_is_lost_below_unreadable_directory() {
-    let mut net = Net::new(2);
-    net.cut(0, 1);
-    let (alone, twin) = ("text".repeat(20_000), "twin".repeat(20_000));
-    for (name, text) in [("d/alone", &alone), ("d/twin", &twin), ("twin", &twin)] {
-        net.save(0, name, text);
+fn peers_do_not_loop_if_chunk_list_is_lost_in_skipped_directory() {
+    let unreadable = |net: &mut Net, is_on| set_mode_of_d(net, if is_on { 0o300 } else { 0o755 });
+    let paused = |net: &mut Net, is_on| net.save(0, "d/.syncignore", if is_on { "\0.env\0\0" } else { ".env" });
+    for skip in [unreadable, paused] {
+        let mut net = Net::new(2);
+        net.cut(0, 1);
+        let (alone, twin) = ("text".repeat(20_000), "twin".repeat(20_000));
+        for (name, text) in [("d/alone", &alone), ("d/twin", &twin), ("twin", &twin)] {
+            net.save(0, name, text);
+        }
+        net.run(LONG);
+        lose_chunk_lists(&net);
+        skip(&mut net, true);
+        net.run(LONG);
+        net.connect(0, 1);
+        net.run(LONG);
+        assert!(net.tree(1).contains_key("twin"), "the file outside must supply the list");
+        skip(&mut net, false);
+        net.run(LONG);
+        assert!(net.agreed().contains_key("d/alone"));
     }
-    net.run(LONG);
-    lose_chunk_lists(&net);
-    let set_mode = |net: &mut Net, mode| {
-        net.peers[0].disk.editor().set_mode(&path("d"), mode).unwrap();
-        net.engine_mut(0).scan_all();
-    };
-    set_mode(&mut net, 0o300);
+}
+
+/// Many such checks would make the engine report that it is busy, and the peer would repeat its requests at once.
+#[test]
+fn request_for_missing_file_in_unreadable_directory_schedules_no_check() {
+    let mut net = Net::with_files(2, &[("d/a", "1")], LONG);
+    net.engine_mut(0).set_unwatched([RelPath::root()].into());
+    set_mode_of_d(&mut net, 0o300);
     net.run(SHORT);
-    net.connect(0, 1);
-    net.run(LONG);
-    assert!(net.tree(1).contains_key("twin"), "the readable file must supply the list");
-    assert!(net.waiting().contains(&"d/alone".to_owned()));
-    set_mode(&mut net, 0o755);
-    net.run(LONG);
-    assert!(net.agreed().keys().eq(["d", "d/alone", "d/twin", "twin"]));
+    net.peers[0].disk.editor().remove_file(&path("d/a")).unwrap();
+    let engine = net.engine_mut(0);
+    let content = engine.shared.index.get(&path("d/a")).unwrap().content().unwrap();
+    engine.receive(id(1), Message::GetContent(content)).unwrap().unwrap();
+    assert_eq!(engine.next_message(id(1)).unwrap(), Some(Message::Lacking(content)));
+    assert!(!engine.shared.todo.has_check(&path("d/a")));
 }
 
 /// Regression: a peer lost files in a power failure, and was restarted again before it had recovered them. It then wrongly treated these

@@ -236,6 +236,7 @@ impl<F: FileSystem> Engine<F> {
         if let Some(Packet::Plain(Message::Lacking(content))) = packet
             && !self.unwatched().is_empty()
             && let Some(path) = { self.shared.index.with_content(content).next().cloned() }
+            && !self.scanner.is_below_unlisted(&path)
             && matches!(self.shared.entry_if_unchanged(&path), Ok(None))
         {
             if self.shared.todo.checks().get(&path).is_some_and(|check| check.is_from_listing) {
@@ -527,7 +528,11 @@ fn manifest_for<F: FileSystem>(
     let Some(manifest) = shared.store.manifest(&shared.disk, content)? else {
         // A power failure may have destroyed the chunk list of an existing file. Rebuild the list before the peer retries.
         // Each attempt makes the peer retry, so only a file that the scanner can read will do.
-        let is_readable = |path: &&RelPath| !shared.troubles.has(path) && !scanner.is_below_unlisted(path);
+        let is_readable = |path: &&RelPath| {
+            let is_skipped =
+                scanner.is_below_unlisted(path) || shared.rules.is_paused(path) || shared.rules.is_ignored(path, false);
+            !is_skipped && !shared.troubles.has(path) && !shared.guard.is_held(path)
+        };
         let path = shared.index.with_content(content).find(is_readable).cloned();
         if let Some(path) = path {
             shared.index.distrust_stamp(&path);
