@@ -65,6 +65,11 @@ fn peer_waits_for_a_directory_before_it_rebuilds_a_chunk_list() {
 }
 
 #[test]
+fn file_that_a_power_failure_has_emptied_is_not_rescued() {
+    assert!(run_seeds(17_990_632_110_150..17_990_632_110_151).saved > 0);
+}
+
+#[test]
 #[ignore = "slow"]
 fn every_seed_converges_without_loss_or_leak() {
     let seeds = std::env::var("NETBELT_SEEDS").map_or(200, |text| text.parse().expect("NETBELT_SEEDS is a number"));

@@ -70,7 +70,7 @@ pub(in crate::sync) fn has_leftover_attributes<F: FileSystem>(
     shared.recovery.doubts(path) || is_copied && !mutant!("sync_copy_publishes_dates")
 }
 
-fn has_only_zeros<F: FileSystem>(shared: &Shared<F>, path: &RelPath, stamp: &Stamp) -> bool {
+pub(super) fn has_only_zeros<F: FileSystem>(shared: &Shared<F>, path: &RelPath, stamp: &Stamp) -> bool {
     let (Ok(file), mut piece) = (shared.disk.open(path), vec![0; 64 * 1024]) else { return false };
     let mut pieces = (0..stamp.size).step_by(piece.len());
     pieces.all(|at| {

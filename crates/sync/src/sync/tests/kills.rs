@@ -356,6 +356,23 @@ fn published_change_survives_power_failure() {
     }
 }
 
+#[test]
+fn file_that_was_set_aside_is_rescued_unless_a_power_failure_has_emptied_it() {
+    for (lost_power, rescued) in [(true, &["edit"][..]), (false, &["", "\0\0", "edit"])] {
+        let mut net = Net::with_files(2, &[("a", "text")], SHORT);
+        net.stop(0, false);
+        net.peers[0].lost_power = lost_power;
+        let disk = net.peers[0].disk.editor();
+        for (name, text) in [("tmp/x1", ""), ("tmp/x2", "\0\0"), ("tmp/x3", "edit")] {
+            disk.write_at(&disk.create(&RelPath::private(name)).unwrap(), text.as_bytes(), 0).unwrap();
+        }
+        net.start_and_sync(0, LONG);
+        let mut texts: Vec<_> = net.agreed().into_values().filter(|text| text != "text").collect();
+        texts.sort();
+        assert_eq!(texts, rescued);
+    }
+}
+
 fn lose_chunk_lists(net: &Net) {
     let disk = net.peers[0].disk.editor();
     for part in (0..16).map(|part| format!("manifests/{part:x}")) {
