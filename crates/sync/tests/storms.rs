@@ -70,6 +70,11 @@ fn file_that_a_power_failure_has_emptied_is_not_rescued() {
 }
 
 #[test]
+fn file_deleted_and_ignored_during_a_recovery_is_not_awaited() {
+    assert!(run_seeds(17_990_634_942_994..17_990_634_942_995).saved > 0);
+}
+
+#[test]
 #[ignore = "slow"]
 fn every_seed_converges_without_loss_or_leak() {
     let seeds = std::env::var("NETBELT_SEEDS").map_or(200, |text| text.parse().expect("NETBELT_SEEDS is a number"));

@@ -84,7 +84,7 @@ impl<F: FileSystem> Shared<F> {
         let is_doubtful = |(path, known): &(&RelPath, &IndexEntry)| {
             let is_intact =
                 self.disk.find(path).is_ok_and(|stat| stat.is_some_and(|stat| Some(Stamp::of(&stat)) == known.stamp));
-            known.is_unflushed && !is_intact
+            self.recovery.doubts(path) && known.is_unflushed && !is_intact
         };
         let doubtful: Vec<_> = self.index.all_dormant().filter(is_doubtful).map(|(path, _)| path.clone()).collect();
         doubtful.iter().for_each(|path| drop(self.index.remove(path)));
