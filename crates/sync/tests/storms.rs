@@ -75,6 +75,11 @@ fn file_deleted_and_ignored_during_a_recovery_is_not_awaited() {
 }
 
 #[test]
+fn two_way_run_finds_a_file_that_moves_during_its_search() {
+    assert!(run_seeds(17_990_639_383_372..17_990_639_383_373).saved > 0);
+}
+
+#[test]
 #[ignore = "slow"]
 fn every_seed_converges_without_loss_or_leak() {
     let seeds = std::env::var("NETBELT_SEEDS").map_or(200, |text| text.parse().expect("NETBELT_SEEDS is a number"));

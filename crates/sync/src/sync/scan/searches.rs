@@ -2,7 +2,7 @@
 //!
 //! Such a path can land in a directory that was already listed, and `once` would then end with only its deletion. So a path that has
 //! vanished recently counts as deleted only after a further scan. A path that the index lacks vanishes unnoticed, so the first scan is
-//! also repeated if any directory has changed during it.
+//! also repeated if any directory has changed during it. So is a search for a published path, which can escape that scan too.
 
 use std::collections::BTreeSet;
 
@@ -17,6 +17,8 @@ use crate::sync::todo::Check;
 const MAX_FOR_TEMPORARY: u32 = 2;
 const MAX_FOR_NEW: u32 = 3;
 const MAX_FOR_OLD: u32 = 6;
+/// The limit of searches that repeat a search. They use up none of the others.
+const MAX_REPEATS: u32 = 2;
 /// A ctime can be this far behind the clock, in nanoseconds, unless the file system stores whole seconds.
 const KERNEL_TICK: i64 = 20_000_000;
 
@@ -24,7 +26,9 @@ pub(super) struct Searches {
     /// The start of the first scan, and of the last one.
     began: WallTime,
     polled_at: WallTime,
+    /// False during a scan that is repeated if a directory changes.
     has_listed: bool,
+    repeats: u32,
     has_warned: bool,
     /// True if a further scan has found a new file. Until then, files were only deleted.
     has_found: bool,
@@ -58,6 +62,7 @@ impl Searches {
             began: now,
             polled_at: now,
             has_listed: false,
+            repeats: 0,
             has_warned: false,
             has_found: false,
             missed,
@@ -69,7 +74,7 @@ impl Searches {
         }
     }
 
-    /// Call this when all directories are listed. Returns true if that ends the first scan, and a path may have escaped it.
+    /// Call this when all directories are listed. Returns true if a path may have escaped the scan that this ends.
     pub(super) fn on_listed(&mut self, shared: &Shared<impl FileSystem>, is_polled: bool) -> bool {
         if std::mem::replace(&mut self.has_listed, true) || !is_polled || shared.mirror.is_some() {
             return false;
@@ -79,12 +84,17 @@ impl Searches {
         let new = shared.todo.unpublished().iter().map(|(path, found)| (path, found.entry.as_ref()));
         let directories = indexed.chain(new).filter(|(_, entry)| entry.is_some_and(Entry::is_directory));
         let mut stats = directories.map(|(path, _)| path).chain([&root]).filter_map(|path| shared.disk.stat(path).ok());
-        stats.any(|stat| may_follow(stat.ctime, self.began))
+        let is_search = self.count > 0;
+        let must_repeat = stats.any(|stat| may_follow(stat.ctime, if is_search { self.polled_at } else { self.began }));
+        if must_repeat && is_search {
+            (self.repeats, self.free) = (self.repeats + 1, self.free + 1);
+        }
+        must_repeat
     }
 
     pub(super) fn restart(&mut self) {
         (self.count, self.has_warned, self.has_found, self.escaped) = (0, false, false, None);
-        self.free = 0;
+        (self.free, self.repeats) = (0, 0);
         self.old.clear();
         self.missed.clear();
     }
@@ -96,6 +106,9 @@ impl Searches {
         self.missed.retain(|path| shared.index.get(path).is_some());
         self.missed.extend(shared.todo.checks().keys().cloned());
         self.missed.retain(|path| matches!(shared.disk.find(path), Ok(None)));
+        // A backup keeps the stored version instead.
+        let is_sought = !shared.is_source && self.missed.iter().any(|path| shared.index.get(path).is_some());
+        self.has_listed &= !(is_sought && self.count > 0 && self.repeats < MAX_REPEATS);
     }
 
     /// Returns true if a further scan must look for the file that `path` had before `found`, as after the rotation of a log.
