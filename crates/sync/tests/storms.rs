@@ -80,6 +80,11 @@ fn two_way_run_finds_a_file_that_moves_during_its_search() {
 }
 
 #[test]
+fn backup_keeps_an_edited_file_that_returns_to_its_path_and_escapes() {
+    assert!(run_seeds(17_990_646_823_249..17_990_646_823_250).saved > 0);
+}
+
+#[test]
 #[ignore = "slow"]
 fn every_seed_converges_without_loss_or_leak() {
     let seeds = std::env::var("NETBELT_SEEDS").map_or(200, |text| text.parse().expect("NETBELT_SEEDS is a number"));

@@ -33,8 +33,8 @@ impl Identity {
 /// identities count, and not `moved_from`.
 #[derive(Default)]
 struct Moves {
-    /// The last version of each deleted path.
-    deleted: BTreeMap<RelPath, Event>,
+    /// The deleted versions of each path, the latest last. A file that returns to its path may have lost the link to its stored version.
+    deleted: BTreeMap<RelPath, Vec<Event>>,
     /// For a version that a rename has made, the version under the old path.
     origins: BTreeMap<EventId, Event>,
     renamed: BTreeSet<EventId>,
@@ -50,7 +50,7 @@ impl Moves {
             for version in replaced.filter(|version| version.change.entry.is_some()) {
                 Identity::of(&version).into_iter().for_each(|it| versions.entry(it).or_default().push(version.clone()));
                 if number >= since {
-                    moves.deleted.insert(deletion.change.path.clone(), version);
+                    moves.deleted.entry(deletion.change.path.clone()).or_default().push(version);
                 }
             }
         }
@@ -88,7 +88,7 @@ impl Moves {
             return false;
         }
         for (_, parent) in parents.into_iter().filter(|(found, _)| found.is_none()) {
-            let deleted = self.deleted.get(&parent).and_then(|version| version.change.entry.clone());
+            let deleted = self.deleted.get(&parent).and_then(|versions| versions.last()?.change.entry.clone());
             held.insert(parent, deleted.filter(Entry::is_directory).or(Some(Entry::Directory { mode: 0o700 })));
         }
         held.insert(path.clone(), Some(entry.clone()));
@@ -124,9 +124,10 @@ impl<F: FileSystem> Engine<F> {
         let unreceived = held.keys().filter_map(|path| history.get(history.tree().heads(path).first()?));
         let has_vanished =
             |path: &RelPath| vanished.contains(path) || path.ancestors().any(|at| vanished.contains(&at));
-        let lost = moves.deleted.iter().filter(|(path, it)| has_vanished(path) && !moves.renamed.contains(&it.id));
+        let deleted = moves.deleted.iter().filter(|(path, _)| has_vanished(path)).flat_map(|(_, all)| all.iter().rev());
+        let lost = deleted.filter(|version| !moves.renamed.contains(&version.id));
         let forgotten: BTreeSet<_> = history.forgetters().map(|(id, _)| id).collect();
-        let mut versions: Vec<_> = unreceived.chain(lost.map(|(_, version)| version.clone())).collect();
+        let mut versions: Vec<_> = unreceived.chain(lost.cloned()).collect();
         versions.retain(|version| !forgotten.contains(&version.id));
         for version in versions {
             let last_path = version.change.path.clone();
