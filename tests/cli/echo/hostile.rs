@@ -38,7 +38,7 @@ fn huge_length_prefix_is_rejected_without_allocating() {
             assert_eq!(read_until_closed(&bad).unwrap(), with_length(why.as_bytes()));
         }
     }
-    let grown = server.peak_memory() - before;
+    let grown = server.peak_memory().saturating_sub(before);
     assert!(grown < 10 << 20, "{grown} bytes more");
     assert_echoes(&good, &with_length(b"still good"));
 }

@@ -173,7 +173,7 @@ fn slow_reader_loses_no_data() {
         let before = server.peak_memory();
         let blocks = || (0u64..2_000).map(|number| format!("{number:>31}\n").repeat(2_000).into_bytes());
         let taken = write_until_stuck(&connection, &mut blocks());
-        let grown = server.peak_memory() - before;
+        let grown = server.peak_memory().saturating_sub(before);
         assert!(grown < 8 << 20, "{grown} bytes more, for {taken}");
         connection.shutdown(Shutdown::Write).unwrap();
         let back = read_until_closed(&connection).unwrap();

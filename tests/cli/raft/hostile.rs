@@ -383,7 +383,7 @@ fn node_disconnects_peer_after_invalid_frame() {
         connection.send([request("GET", "/peer", &headers, b""), nonsense[0].clone()].concat()).unwrap();
         connection.until_closed().expect("it hangs up");
     }
-    let grown = node.peak_memory() - before;
+    let grown = node.peak_memory().saturating_sub(before);
     assert!(grown < 10 << 20, "{grown} bytes more");
     node.get("/status").expect(200);
     assert!(node.process.err.text().contains("disconnected n2"), "{}", node.process.err.text());

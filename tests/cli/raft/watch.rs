@@ -230,7 +230,7 @@ fn stalled_watchers_use_little_memory() {
     let body = http::set_body("new", &"v".repeat(100 << 10));
     connection.request("POST", "/kv", &["if-none-match: *"], body.as_bytes()).unwrap().expect(200);
     assert_eq!(node.get("/kv?prefix=large").expect(200).json()["items"].as_array().unwrap().len(), 1);
-    let grown = node.peak_memory() - before;
+    let grown = node.peak_memory().saturating_sub(before);
     assert!(grown < 128 << 20, "{} MiB more", grown >> 20);
     drop(stalled);
 }
