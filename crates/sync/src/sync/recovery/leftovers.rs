@@ -40,7 +40,7 @@ pub(in crate::sync) fn leftover<F: FileSystem>(
     let had_bytes = known.is_some_and(|known| matches!(known.on_disk.entry, Entry::File { size: 1.., .. }));
     let is_hollow = || match entry {
         Entry::File { size: 0, .. } => recovery.doubts(path) || recovery.is_before_boot(stamp.ctime),
-        Entry::File { .. } => has_only_zeros(shared, path, stamp),
+        Entry::File { .. } => has_only_zeros(shared, path, stamp.size),
         Entry::Directory { .. } | Entry::Symlink { .. } => false,
     };
     let is_undone = recovery.lost_power() && had_bytes && is_hollow() && !mutant!("sync_hollow_file_published");
@@ -70,9 +70,9 @@ pub(in crate::sync) fn has_leftover_attributes<F: FileSystem>(
     shared.recovery.doubts(path) || is_copied && !mutant!("sync_copy_publishes_dates")
 }
 
-pub(super) fn has_only_zeros<F: FileSystem>(shared: &Shared<F>, path: &RelPath, stamp: &Stamp) -> bool {
+pub(super) fn has_only_zeros<F: FileSystem>(shared: &Shared<F>, path: &RelPath, size: u64) -> bool {
     let (Ok(file), mut piece) = (shared.disk.open(path), vec![0; 64 * 1024]) else { return false };
-    let mut pieces = (0..stamp.size).step_by(piece.len());
+    let mut pieces = (0..size).step_by(piece.len());
     pieces.all(|at| {
         shared.disk.read_at(&file, &mut piece, at).is_ok_and(|read| piece[..read].iter().all(|byte| *byte == 0))
     })

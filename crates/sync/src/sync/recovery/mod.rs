@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use super::Notice;
-use super::index::{IndexEntry, Stamp};
+use super::index::IndexEntry;
 use super::install::{move_directory, new_directory};
 use super::shared::Shared;
 use crate::folder::{FileSystem, Kind, Stat, WHOLE, is_absent};
@@ -21,18 +21,18 @@ use netbelt_protocols::mutant;
 pub(crate) const RUN_MARK: &str = "run-";
 
 /// Rescues a user's file that a crash left in the temporary directory. If its content was already published, the file is saved as an old
-/// version. Otherwise the file holds an unpublished change, and is renamed to `rescued-N`.
+/// version. Otherwise it holds an unpublished change, and is renamed to `rescued-N`, unless a power failure has left only zeros in it.
 fn rescue<F: FileSystem>(shared: &mut Shared<F>, aside: &RelPath) -> io::Result<()> {
     shared.recall(Recall::All)?;
-    let stat @ Stat { size, mtime, .. } = shared.disk.stat(aside)?;
+    let Stat { size, mtime, .. } = shared.disk.stat(aside)?;
     if let Some(manifest) = shared.read_manifest(aside, size)?
         && shared.history.has_content(manifest.content())
     {
         shared.store.put_manifest(&shared.disk, &manifest)?;
         return shared.store.keep(&shared.disk, aside, manifest.content(), None, (size, mtime)).map(drop);
     }
-    if shared.recovery.lost_power() && leftovers::has_only_zeros(shared, aside, &Stamp::of(&stat)) {
-        return shared.disk.remove_file(aside); // the power failure has kept its name, but not its data
+    if shared.recovery.lost_power() && leftovers::has_only_zeros(shared, aside, size) {
+        return shared.disk.remove_file(aside);
     }
     for number in 1.. {
         let path = RelPath::new(format!("rescued-{number}")).expect("it is a name");
