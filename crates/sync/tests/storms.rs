@@ -55,33 +55,18 @@ fn every_seed_restores_every_kept_run() {
 }
 
 #[test]
-fn source_with_a_full_disk_waits_before_it_corrects_a_directory_again() {
-    assert!(run_seeds(17_988_760_731_246..17_988_760_731_247).saved > 0);
-}
-
-#[test]
-fn peer_waits_for_a_directory_before_it_rebuilds_a_chunk_list() {
-    assert!(run_seeds(17_990_604_242_517..17_990_604_242_518).saved > 0);
-}
-
-#[test]
-fn file_that_a_power_failure_has_emptied_is_not_rescued() {
-    assert!(run_seeds(17_990_632_110_150..17_990_632_110_151).saved > 0);
-}
-
-#[test]
-fn file_deleted_and_ignored_during_a_recovery_is_not_awaited() {
-    assert!(run_seeds(17_990_634_942_994..17_990_634_942_995).saved > 0);
-}
-
-#[test]
-fn two_way_run_finds_a_file_that_moves_during_its_search() {
-    assert!(run_seeds(17_990_639_383_372..17_990_639_383_373).saved > 0);
-}
-
-#[test]
-fn backup_keeps_an_edited_file_that_returns_to_its_path_and_escapes() {
-    assert!(run_seeds(17_990_646_823_249..17_990_646_823_250).saved > 0);
+fn seeds_of_fixed_faults_converge_without_loss_or_leak() {
+    for (seed, case) in [
+        (17_988_760_731_246, "a source with a full disk corrects a directory"),
+        (17_990_604_242_517, "a chunk list is lost below an unreadable directory"),
+        (17_990_632_110_150, "a power failure empties a file that was set aside"),
+        (17_990_634_942_994, "a file is deleted and ignored during a recovery"),
+        (17_990_639_383_372, "a file moves during the search of a two-way run"),
+        (17_990_646_823_249, "an edited file returns to its path and escapes a backup"),
+    ] {
+        println!("{case}");
+        assert!(run_seeds(seed..seed + 1).saved > 0);
+    }
 }
 
 #[test]
