@@ -26,8 +26,7 @@ pub(super) struct Searches {
     /// The start of the first scan, and of the last one.
     began: WallTime,
     polled_at: WallTime,
-    /// False during a scan that is repeated if a directory changes.
-    has_listed: bool,
+    repeat: Repeat,
     repeats: u32,
     has_warned: bool,
     /// True if a further scan has found a new file. Until then, files were only deleted.
@@ -46,6 +45,15 @@ pub(super) struct Searches {
     free: u32,
 }
 
+/// Says if the current scan is repeated.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Repeat {
+    No,
+    IfChanged,
+    /// A directory has changed during a search, so the next poll is its repeat.
+    Due,
+}
+
 /// What a missing path needs before it counts as deleted.
 #[derive(PartialEq, Eq)]
 pub(super) enum Need {
@@ -61,7 +69,7 @@ impl Searches {
         Self {
             began: now,
             polled_at: now,
-            has_listed: false,
+            repeat: Repeat::IfChanged,
             repeats: 0,
             has_warned: false,
             has_found: false,
@@ -76,7 +84,8 @@ impl Searches {
 
     /// Call this when all directories are listed. Returns true if a path may have escaped the scan that this ends.
     pub(super) fn on_listed(&mut self, shared: &Shared<impl FileSystem>, is_polled: bool) -> bool {
-        if std::mem::replace(&mut self.has_listed, true) || !is_polled || shared.mirror.is_some() {
+        let repeat = std::mem::replace(&mut self.repeat, Repeat::No);
+        if repeat != Repeat::IfChanged || !is_polled || shared.mirror.is_some() {
             return false;
         }
         let root = RelPath::root();
@@ -87,7 +96,7 @@ impl Searches {
         let is_search = self.count > 0;
         let must_repeat = stats.any(|stat| may_follow(stat.ctime, if is_search { self.polled_at } else { self.began }));
         if must_repeat && is_search {
-            (self.repeats, self.free) = (self.repeats + 1, self.free + 1);
+            (self.repeat, self.repeats, self.free) = (Repeat::Due, self.repeats + 1, self.free + 1);
         }
         must_repeat
     }
@@ -102,13 +111,20 @@ impl Searches {
     /// Notes that a scan of the unwatched directories begins, which finds all that has moved so far.
     pub(super) fn on_poll(&mut self, shared: &Shared<impl FileSystem>) {
         (self.polled_at, self.escaped) = (shared.clock.wall, None);
-        self.missed.append(&mut self.postponed);
+        if self.repeat == Repeat::Due {
+            self.repeat = Repeat::No; // a running `rm -r` causes each repeat, so its deletions stay postponed
+        } else {
+            self.missed.append(&mut self.postponed);
+        }
         self.missed.retain(|path| shared.index.get(path).is_some());
         self.missed.extend(shared.todo.checks().keys().cloned());
         self.missed.retain(|path| matches!(shared.disk.find(path), Ok(None)));
+        // After a slow listing, a path has had its last check, and only `old` still has its file.
+        let is_sought = !self.old.is_empty() || self.missed.iter().any(|path| shared.index.get(path).is_some());
         // A backup keeps the stored version instead.
-        let is_sought = !shared.is_source && self.missed.iter().any(|path| shared.index.get(path).is_some());
-        self.has_listed &= !(is_sought && self.count > 0 && self.repeats < MAX_REPEATS);
+        if is_sought && !shared.is_source && self.count > 0 && self.repeats < MAX_REPEATS {
+            self.repeat = Repeat::IfChanged;
+        }
     }
 
     /// Returns true if a further scan must look for the file that `path` had before `found`, as after the rotation of a log.

@@ -200,6 +200,74 @@ fn old_file_that_keeps_moving_is_reported_until_the_next_poll() {
     assert_eq!((net.engine(0).troubles().count(), &*net.agreed()[&at.to_string()]), (0, "old"));
 }
 
+/// Restarts the first peer without a watcher, as `once` runs it.
+fn begin_unwatched(net: &mut Net) {
+    net.stop(0, true);
+    net.start(0);
+    net.connect(0, 1);
+    net.engine_mut(0).set_unwatched([RelPath::root()].into());
+}
+
+#[test]
+fn stored_file_that_escapes_three_scans_is_found_however_slow_they_are() {
+    for step in [31, 131].map(Duration::from_millis) {
+        let mut net = Net::with_files(2, &[("a/1", "1"), ("m/2", "2"), ("z/3", "3"), ("z/f", "moves")], LONG);
+        begin_unwatched(&mut net);
+        let (disk, mut at) = (net.peers[0].disk.editor(), path("z/f"));
+        for (number, to) in ["a", "z", "a", "z", "a"].into_iter().enumerate() {
+            // The file leaves its directory just before that is listed.
+            let has_begun = net.now;
+            while net.engine(0).shared.todo.listings().first() != at.parent().as_ref() {
+                assert!(net.now < has_begun + 10 * step, "no scan follows move {number}");
+                net.advance_time(step);
+                net.step();
+            }
+            let to = path(&format!("{to}/f{number}"));
+            disk.rename_new(&std::mem::replace(&mut at, to.clone()), &to).unwrap();
+        }
+        for _ in 0..20 {
+            net.advance_time(step);
+            net.step();
+        }
+        net.run(SHORT);
+        assert_eq!(net.agreed().get("a/f4").map(String::as_str), Some("moves"), "{step:?}");
+    }
+}
+
+#[test]
+fn repeated_searches_pass_no_more_of_a_running_deletion_to_the_peer() {
+    let mut net = Net::with_files(2, &[("a/1", "1"), ("z/3", "3")], LONG);
+    let names = Vec::from_iter((0..40).map(|number| format!("m/{number}")));
+    names.iter().for_each(|name| net.save(0, name, name));
+    net.run(LONG);
+    begin_unwatched(&mut net);
+    for name in &names {
+        net.advance_time(Duration::from_millis(51));
+        net.peers[0].disk.editor().remove_file(&path(name)).unwrap();
+        net.step();
+    }
+    net.run(SHORT);
+    let kept = net.tree(1);
+    assert_eq!(names.iter().filter(|name| !kept.contains_key(*name)).count(), 3, "those before the first listing");
+}
+
+#[test]
+fn deleted_file_does_not_take_the_name_of_the_directory_of_a_stand_in() {
+    let mut net = Net::with_files(2, &[("a", "deleted"), ("m/x", "moves")], LONG);
+    let run = RunState { events: net.engine(1).history().count(), held: Held::new() };
+    net.remove(0, "a");
+    net.run(LONG);
+    net.peers[0].disk.editor().make_directory(&path("a"), 0o755).unwrap();
+    net.rename(0, "m/x", "a/x");
+    net.engine_mut(0).scan_all();
+    net.run(LONG);
+    net.remove_all(0, &path("a")).unwrap(); // it escapes
+    net.run(LONG);
+    let mut held = Held::new();
+    net.engine_mut(1).add_stand_ins(&mut held, Some(&run), &[path("a")].into()).unwrap();
+    assert_eq!(Vec::from_iter(held.into_keys()), [path("a"), path("a/x")]);
+}
+
 #[test]
 fn deletions_of_unsent_old_files_use_up_no_search() {
     let mut net = net_after_a_search();

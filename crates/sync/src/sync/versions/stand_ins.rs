@@ -124,7 +124,9 @@ impl<F: FileSystem> Engine<F> {
         let unreceived = held.keys().filter_map(|path| history.get(history.tree().heads(path).first()?));
         let has_vanished =
             |path: &RelPath| vanished.contains(path) || path.ancestors().any(|at| vanished.contains(&at));
-        let deleted = moves.deleted.iter().filter(|(path, _)| has_vanished(path)).flat_map(|(_, all)| all.iter().rev());
+        let paths = moves.deleted.iter().filter(|(path, _)| has_vanished(path)).map(|(_, all)| all.iter().rev());
+        // The latest versions come first, because an earlier file can have the name of their directory.
+        let deleted = paths.clone().flat_map(|all| all.take(1)).chain(paths.flat_map(|all| all.skip(1)));
         let lost = deleted.filter(|version| !moves.renamed.contains(&version.id));
         let forgotten: BTreeSet<_> = history.forgetters().map(|(id, _)| id).collect();
         let mut versions: Vec<_> = unreceived.chain(lost.cloned()).collect();
