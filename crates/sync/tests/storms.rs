@@ -63,6 +63,7 @@ fn seeds_of_fixed_faults_converge_without_loss_or_leak() {
         (17_990_634_942_994, "a file is deleted and ignored during a recovery"),
         (17_990_639_383_372, "a file moves during the search of a two-way run"),
         (17_990_646_823_249, "an edited file returns to its path and escapes a backup"),
+        (17_990_681_852_290, "no file stays in place on a renumbered disk"),
     ] {
         println!("{case}");
         assert!(run_seeds(seed..seed + 1).saved > 0);

@@ -8,9 +8,10 @@ use super::{Index, IndexEntry, PathTable, Stamp};
 use crate::folder::FileSystem;
 use crate::merge::RelPath;
 
-/// The state of a disk that has a [`FileSystem::lasting_id`].
+/// The disk of the index.
 #[derive(Default)]
 pub(super) struct Volume {
+    /// Its [`FileSystem::lasting_id`].
     pub(super) id: Option<u64>,
     pub(super) recorded_id: Option<u64>,
     /// The device number in the stamps of the index file. Only a rewrite of that file changes it.
@@ -107,7 +108,8 @@ impl<F: FileSystem> Index<F> {
         doubtful.iter().for_each(|path| self.distrust_stamp(path));
     }
 
-    pub(super) fn follow_device_numbers(&mut self, disk: &F) {
+    /// `old_device` is the recorded device of the log, or 0 in an index without that record.
+    pub(super) fn follow_device_numbers(&mut self, disk: &F, old_device: u64) {
         // The top bit marks a mount point. Directories prove nothing, because the roots of two disks can have the same inode.
         let number = |device: u64| device << 1;
         let mut changes = BTreeMap::new();
@@ -119,6 +121,10 @@ impl<F: FileSystem> Index<F> {
             {
                 changes.insert(number(stamp.device), (number(stamp.device) ^ number(now.device)) >> 1);
             }
+        }
+        // The user may have changed every file, but the log is the same.
+        if old_device != 0 {
+            changes.entry(number(old_device)).or_insert((number(old_device) ^ number(self.device)) >> 1);
         }
         if changes.values().all(|change| *change == 0) {
             return;

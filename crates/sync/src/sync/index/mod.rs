@@ -144,9 +144,10 @@ impl<F: FileSystem> Index<F> {
         let last_frame = index.read(disk, size, tree, &mut paths, &mut placements)?;
         (index.contents, index.inodes) = (PathTable::with_capacity(paths.len()), PathTable::with_capacity(paths.len()));
         paths.into_pairs().for_each(|(path, known)| index.insert(path, known.expect("`read` fills each slot")));
+        let old_device = index.volume.recorded_device;
         index.follow_remount(disk);
         if !index.was_copied() {
-            index.follow_device_numbers(disk);
+            index.follow_device_numbers(disk, old_device);
         }
         for (path, placement) in placements {
             if placement.is_done(disk)? {

@@ -169,7 +169,7 @@ pub(super) fn put_state(
     indexed_events: Option<usize>,
     Identity { log_inode, lasting_id, device }: Identity,
 ) {
-    for (path, value) in lasting_id.into_iter().flat_map(|id| [(LASTING_ID, id ^ log_inode), (DEVICE, device)]) {
+    for (path, value) in lasting_id.map(|id| (LASTING_ID, id ^ log_inode)).into_iter().chain([(DEVICE, device)]) {
         put_sized(out, path);
         out.put_u8(LOG_INODE);
         out.put_u64(value);

@@ -154,6 +154,18 @@ fn directory_without_its_files_on_renumbered_disk_is_not_unmounted() {
 }
 
 #[test]
+fn directory_that_was_replaced_on_renumbered_disk_is_not_unmounted() {
+    let mut net = Net::with_files(2, &[("d/old", "1")], LONG);
+    net.stop(1, true);
+    net.peers[1].disk.renumber(7);
+    net.rename(1, "d", "e");
+    net.save(1, "d/new", "2");
+    net.start_and_sync(1, LONG);
+    assert_eq!(net.troubles().len(), 0);
+    assert_eq!(net.agreed(), files(&[("d", "/"), ("d/new", "2"), ("e", "/"), ("e/old", "1")]));
+}
+
+#[test]
 fn copied_directory_writes_nothing_into_a_bare_mount_point() {
     let mut net = Net::new(2);
     net.save(0, "photos/x", "0");
