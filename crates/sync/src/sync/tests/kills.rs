@@ -430,20 +430,20 @@ fn peers_do_not_loop_if_chunk_list_is_lost_in_skipped_directory() {
 }
 
 #[test]
-fn file_whose_deletion_is_held_leaves_a_lost_chunk_list_to_its_twin() {
+fn peers_do_not_loop_if_chunk_list_of_a_held_deletion_is_lost() {
     let mut net = Net::new(2);
     net.cut(0, 1);
-    let text = "text".repeat(20_000);
-    ["0", "twin"].into_iter().for_each(|name| net.save(0, name, &text));
+    net.save(0, "0", &"text".repeat(20_000));
     (1..12).for_each(|number| net.save(0, &number.to_string(), &format!("text {number}")));
     net.run(LONG);
     (0..12).for_each(|number| net.remove(0, &number.to_string()));
     net.run(LONG);
-    assert!(net.engine(0).shared.guard.is_held(&path("0")));
+    assert_eq!(net.engine(0).doubtful_deletes(), Some(12));
     lose_chunk_lists(&net);
     net.connect(0, 1);
+    let before = net.steps;
     net.run(LONG);
-    assert_eq!(net.tree(1).get("twin"), net.tree(0).get("twin"));
+    assert!(net.steps - before < 100, "{} steps", net.steps - before);
 }
 
 /// Many such checks would make the engine report that it is busy, and the peer would repeat its requests at once.
