@@ -49,6 +49,11 @@ fn chosen_seeds_restore_every_kept_run() {
 }
 
 #[test]
+fn seeds_of_fixed_faults_restore_every_kept_run() {
+    assert!(run_nights([17_990_688_475_009_491, 17_990_688_475_009_973, 17_990_688_475_011_449]) > 0);
+}
+
+#[test]
 #[ignore = "slow"]
 fn every_seed_restores_every_kept_run() {
     assert!(run_nights(0..200) > 300, "most runs must succeed");

@@ -12,22 +12,50 @@ use crate::merge::{Entry, RelPath, WallTime};
 use crate::sync::shared::Shared;
 use crate::sync::todo::Check;
 
-/// The limits of further scans, so that `once` ends while a program keeps removing files. Short-lived files must not use up the scans
-/// for a file that moves while it is read or sent, least of all for one that is older than the run.
-const MAX_FOR_TEMPORARY: u32 = 2;
-const MAX_FOR_NEW: u32 = 3;
-const MAX_FOR_OLD: u32 = 6;
-/// The limit of searches that repeat a search. They use up none of the others.
-const MAX_REPEATS: u32 = 2;
 /// A ctime can be this far behind the clock, in nanoseconds, unless the file system stores whole seconds.
 const KERNEL_TICK: i64 = 20_000_000;
+
+/// The further scans that remain, so that `once` ends while a program keeps removing files. No kind of file uses up those of another.
+struct Budgets {
+    /// For unpublished files that vanish from their directory.
+    temporary: Budget,
+    new: Budget,
+    /// For files that may be older than the run.
+    old: Budget,
+    repeats: Budget,
+}
+
+impl Budgets {
+    const FULL: Self =
+        Self { temporary: Budget::of(2), new: Budget::of(3), old: Budget::of(6), repeats: Budget::of(2) };
+}
+
+struct Budget {
+    left: u32,
+    /// The number of the last search that this has granted.
+    granted: Option<u32>,
+}
+
+impl Budget {
+    const fn of(left: u32) -> Self {
+        Self { left, granted: None }
+    }
+
+    /// Returns true if the search with this number may begin. It counts once, however many paths need it.
+    fn grant(&mut self, search: u32) -> bool {
+        if self.granted != Some(search) && self.left > 0 {
+            *self = Self { left: self.left - 1, granted: Some(search) };
+        }
+        self.granted == Some(search)
+    }
+}
 
 pub(super) struct Searches {
     /// The start of the first scan, and of the last one.
     began: WallTime,
     polled_at: WallTime,
     repeat: Repeat,
-    repeats: u32,
+    budgets: Budgets,
     has_warned: bool,
     /// True if a further scan has found a new file. Until then, files were only deleted.
     has_found: bool,
@@ -41,8 +69,6 @@ pub(super) struct Searches {
     pub(super) escaped: Option<RelPath>,
     /// The further scans since the last full scan or `status`.
     pub(super) count: u32,
-    /// Those of them that the limits do not count.
-    free: u32,
 }
 
 /// Says if the current scan is repeated.
@@ -70,7 +96,7 @@ impl Searches {
             began: now,
             polled_at: now,
             repeat: Repeat::IfChanged,
-            repeats: 0,
+            budgets: Budgets::FULL,
             has_warned: false,
             has_found: false,
             missed,
@@ -78,7 +104,6 @@ impl Searches {
             old,
             escaped,
             count: 0,
-            free: 0,
         }
     }
 
@@ -96,14 +121,17 @@ impl Searches {
         let is_search = self.count > 0;
         let must_repeat = stats.any(|stat| may_follow(stat.ctime, if is_search { self.polled_at } else { self.began }));
         if must_repeat && is_search {
-            (self.repeat, self.repeats, self.free) = (Repeat::Due, self.repeats + 1, self.free + 1);
+            self.repeat = Repeat::Due;
+            self.budgets.repeats.grant(self.count);
+        } else if must_repeat {
+            self.budgets.temporary.grant(self.count);
         }
         must_repeat
     }
 
     pub(super) fn restart(&mut self) {
         (self.count, self.has_warned, self.has_found, self.escaped) = (0, false, false, None);
-        (self.free, self.repeats) = (0, 0);
+        self.budgets = Budgets::FULL;
         self.old.clear();
         self.missed.clear();
     }
@@ -122,7 +150,7 @@ impl Searches {
         // After a slow listing, a path has had its last check, and only `old` still has its file.
         let is_sought = !self.old.is_empty() || self.missed.iter().any(|path| shared.index.get(path).is_some());
         // A backup keeps the stored version instead.
-        if is_sought && !shared.is_source && self.count > 0 && self.repeats < MAX_REPEATS {
+        if is_sought && !shared.is_source && self.count > 0 && self.budgets.repeats.left > 0 {
             self.repeat = Repeat::IfChanged;
         }
     }
@@ -175,20 +203,22 @@ impl Searches {
             last_seen(shared, path, check).filter(|(inode, mtime)| *mtime < self.began || self.old.contains(inode));
         // A save changes the inode, so any published file may be an old one that has left its path.
         let may_be_old = old.is_some() || is_published && !self.old.is_empty();
-        let limit = if may_be_old {
-            MAX_FOR_OLD
+        let budget = if may_be_old {
+            &mut self.budgets.old
         } else if !is_published && path.is_in(&directory) {
-            MAX_FOR_TEMPORARY
+            &mut self.budgets.temporary
         } else {
-            MAX_FOR_NEW
+            &mut self.budgets.new
         };
         // Deletions alone use up no search: without new files, the old ones run out.
         if self.count > 0 && !self.has_found && old.is_some_and(|(inode, _)| self.old.insert(inode)) {
-            self.free += 1;
             return Need::Search;
         }
-        if self.count.saturating_sub(self.free) < limit {
-            self.old.extend(old.map(|(inode, _)| inode));
+        if budget.grant(self.count) {
+            // A file that leaves a second path was not deleted, so it is worth new repeats.
+            if old.is_some_and(|(inode, _)| !self.old.insert(inode)) {
+                self.budgets.repeats = Budgets::FULL.repeats;
+            }
             return Need::Search;
         }
         if may_be_old {
