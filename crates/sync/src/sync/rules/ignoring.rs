@@ -10,6 +10,7 @@ use crate::folder::{FileSystem, IgnoreRules, is_in_repository};
 use crate::merge::{Change, DeviceId, Entry, EventId, OnDisk, PRIVATE, Recall, RelPath};
 use crate::sync::Engine;
 use crate::sync::index::{IndexEntry, Stamp};
+use crate::sync::recovery::leftovers::may_be_lost;
 use crate::sync::shared::Shared;
 
 impl<F: FileSystem> Shared<F> {
@@ -84,7 +85,7 @@ impl<F: FileSystem> Shared<F> {
         let is_doubtful = |(path, known): &(&RelPath, &IndexEntry)| {
             let is_intact =
                 self.disk.find(path).is_ok_and(|stat| stat.is_some_and(|stat| Some(Stamp::of(&stat)) == known.stamp));
-            self.recovery.doubts(path) && known.is_unflushed && !is_intact
+            may_be_lost(self, path, known) && !is_intact
         };
         let doubtful: Vec<_> = self.index.all_dormant().filter(is_doubtful).map(|(path, _)| path.clone()).collect();
         doubtful.iter().for_each(|path| drop(self.index.remove(path)));

@@ -138,6 +138,32 @@ fn deletion_after_reboot_counts_although_a_peer_has_edited_the_file() {
 }
 
 #[test]
+fn conflict_copy_survives_if_its_file_is_ignored_after_a_power_failure() {
+    for (peer, seed) in (0..2).flat_map(|peer| (0..8).map(move |seed| (peer, seed))) {
+        let mut net = Net::new(2);
+        net.cut(0, 1);
+        net.save(0, "a", "first");
+        net.save(1, "a", "second");
+        net.run(LONG);
+        net.connect(0, 1);
+        let theirs = net.tree(1 - peer)["a"].clone();
+        if !net.run_until(SHORT, |net| net.tree(peer).get("a") == Some(&theirs)) {
+            continue; // this peer's version keeps the name
+        }
+        net.stop(peer, false);
+        net.save(peer, ".syncignore", "/a\n");
+        cut_power(&mut net, peer, seed);
+        net.start_and_sync(peer, LONG);
+        net.remove(peer, ".syncignore");
+        net.run(3 * LONG);
+        let mut texts = Vec::from_iter(net.agreed().into_values());
+        texts.sort();
+        texts.dedup();
+        assert_eq!(texts, ["first", "second"], "peer {peer}, seed {seed}");
+    }
+}
+
+#[test]
 fn directory_without_its_files_on_renumbered_disk_is_not_unmounted() {
     for is_restored in [false, true] {
         let mut net = Net::with_files(2, &[("d/only", "1")], LONG);
