@@ -65,7 +65,9 @@ pub(super) struct Searches {
     pub(super) postponed: BTreeSet<RelPath>,
     /// The inodes of the files from before the run that have left their paths. They stay old even if they are edited.
     old: BTreeSet<u64>,
-    /// A path that such a file has left when no search remained, until the next poll.
+    /// The same for indexed files that were edited first.
+    edited: BTreeSet<u64>,
+    /// A path that an old file has left when no search remained, until the next poll.
     pub(super) escaped: Option<RelPath>,
     /// The further scans since the last full scan or `status`.
     pub(super) count: u32,
@@ -91,7 +93,7 @@ pub(super) enum Need {
 
 impl Searches {
     pub(super) fn new(now: WallTime) -> Self {
-        let (missed, postponed, old, escaped) = Default::default();
+        let (missed, postponed, old, edited, escaped) = Default::default();
         Self {
             began: now,
             polled_at: now,
@@ -102,6 +104,7 @@ impl Searches {
             missed,
             postponed,
             old,
+            edited,
             escaped,
             count: 0,
         }
@@ -133,6 +136,7 @@ impl Searches {
         (self.count, self.has_warned, self.has_found, self.escaped) = (0, false, false, None);
         self.budgets = Budgets::FULL;
         self.old.clear();
+        self.edited.clear();
         self.missed.clear();
     }
 
@@ -165,6 +169,11 @@ impl Searches {
     ) -> bool {
         let inode = last_seen(shared, path, check).map(|(inode, _)| inode);
         self.has_found |= self.count > 0 && found.kind != Kind::Directory && inode != Some(found.inode);
+        let was_old =
+            |at: &RelPath| shared.index.get(at).and_then(|it| it.stamp).is_some_and(|it| it.mtime < self.began);
+        if found.kind == Kind::File && found.mtime >= self.began && shared.index.with_inode(found.inode).any(was_old) {
+            self.edited.insert(found.inode);
+        }
         let is_replaced = inode.is_some_and(|inode| inode != found.inode);
         let must_search = is_replaced && self.on_missing(shared, path, check, false) == Need::Search;
         self.missed.remove(path);
@@ -199,8 +208,8 @@ impl Searches {
             self.postponed.insert(path.clone());
             return Need::NextPoll;
         }
-        let old =
-            last_seen(shared, path, check).filter(|(inode, mtime)| *mtime < self.began || self.old.contains(inode));
+        let old = last_seen(shared, path, check)
+            .filter(|(inode, mtime)| *mtime < self.began || self.old.contains(inode) || self.edited.contains(inode));
         // A save changes the inode, so any published file may be an old one that has left its path.
         let may_be_old = old.is_some() || is_published && !self.old.is_empty();
         let budget = if may_be_old {
