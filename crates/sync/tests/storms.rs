@@ -50,7 +50,9 @@ fn chosen_seeds_restore_every_kept_run() {
 
 #[test]
 fn seeds_of_fixed_faults_restore_every_kept_run() {
-    assert!(run_nights([17_990_688_475_009_491, 17_990_688_475_009_973, 17_990_688_475_011_449]) > 0);
+    assert!(
+        run_nights([17_990_688_475_009_491, 17_990_688_475_009_973, 17_990_688_475_011_449, 17_990_697_428_026]) > 0
+    );
 }
 
 #[test]
@@ -69,6 +71,8 @@ fn seeds_of_fixed_faults_converge_without_loss_or_leak() {
         (17_990_639_383_372, "a file moves during the search of a two-way run"),
         (17_990_646_823_249, "an edited file returns to its path and escapes a backup"),
         (17_990_681_852_290, "no file stays in place on a renumbered disk"),
+        (17_990_691_818_920, "a user saves a file in place of an ignored directory of the peers"),
+        (17_990_691_823_640, "a power failure hides the installation of a file that is then ignored"),
     ] {
         println!("{case}");
         assert!(run_seeds(seed..seed + 1).saved > 0);

@@ -21,8 +21,12 @@ impl Storm {
             return false;
         }
         // A user's change can resolve a conflict, which moves or removes its files.
-        let conflicts = self.net.peers[peer].engine.iter().flat_map(|engine| engine.history().tree().conflicts());
-        let contested: Vec<_> = conflicts.flat_map(|(copy, of)| [copy.to_string(), of.to_string()]).collect();
+        let tree = self.net.peers[peer].engine.as_ref().expect("it is at rest").history().tree();
+        let mut contested: Vec<_> =
+            tree.conflicts().flat_map(|(copy, of)| [copy.to_string(), of.to_string()]).collect();
+        // A new file conflicts with a directory that only the peers have, such as an ignored one.
+        let absent = tree.iter().filter(|(at, node)| node.entry.is_directory() && self.net.kind(peer, at).is_none());
+        contested.extend(absent.map(|(at, _)| at.to_string()));
         self.net.cut_power(peer, &mut self.rng);
         if self.random_below(2) == 0 {
             self.net.peers[peer].disk.renumber(10 + self.text_counter);
