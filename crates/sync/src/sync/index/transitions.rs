@@ -2,7 +2,7 @@
 
 use super::{Index, IndexEntry, Stamp};
 use crate::folder::FileSystem;
-use crate::merge::{Entry, EventId, OnDisk, RelPath};
+use crate::merge::{Entry, EventId, History, OnDisk, RelPath};
 
 impl IndexEntry {
     /// Returns the entry of a path that has just been changed, by the user or by the engine.
@@ -52,9 +52,14 @@ impl<F: FileSystem> Index<F> {
     }
 
     /// Removes `path` and the paths below it, because an event shows that the user has replaced them with something that is no directory.
-    pub(in crate::sync) fn remove_tree(&mut self, path: &RelPath) {
-        let below: Vec<_> = self.range(path).map(|(path, _)| path.clone()).collect();
-        below.iter().chain([path]).for_each(|path| drop(self.remove(path)));
+    /// An entry whose version is still live was ignored at that time, and becomes dormant.
+    pub(in crate::sync) fn remove_tree(&mut self, path: &RelPath, history: &History) {
+        let is_live = |known: &IndexEntry| known.on_disk.base.iter().any(|event| history.is_live(event));
+        let below: Vec<_> = self.range(path).map(|(path, known)| (path.clone(), is_live(known))).collect();
+        for (below, is_live) in below {
+            if is_live { self.hide(below) } else { drop(self.remove(&below)) }
+        }
+        self.remove(path);
         self.unfinished.remove(path);
     }
 

@@ -139,7 +139,7 @@ fn replay_own_events<F: FileSystem>(shared: &mut Shared<F>) {
         shared.history.events_from(indexed_events).filter(|event| event.author == shared.author).collect();
     for Event { id, change: Change { path, entry, .. }, .. } in own {
         if !entry.as_ref().is_some_and(Entry::is_directory) {
-            shared.index.remove_tree(&path);
+            shared.index.remove_tree(&path, &shared.history);
         }
         shared.todo.want(path.clone());
         let Some(entry) = entry else { continue }; // a deletion has no entry, so there is nothing to add to the index

@@ -223,6 +223,25 @@ fn ignored_directory_in_place_of_a_file_deletes_the_file() {
 }
 
 #[test]
+fn only_copy_that_was_deleted_with_its_directory_is_not_awaited_after_a_kill() {
+    let mut net = Net::new(2);
+    net.cut(0, 1);
+    net.save(0, "d/a", "only here");
+    net.run(LONG);
+    net.peers[0].disk.peer().set_error(RelPath::private("index"), Some(rustix::io::Errno::IO));
+    net.save(0, ".syncignore", "a\n");
+    net.run(LONG);
+    net.remove_all(0, &path("d")).unwrap();
+    net.run(LONG);
+    net.stop(0, false);
+    net.peers[0].disk.heal();
+    net.start_and_sync(0, LONG);
+    net.remove(0, ".syncignore");
+    net.run(3 * LONG);
+    assert_eq!((net.waiting(), net.agreed().contains_key("d/a")), (Vec::new(), false));
+}
+
+#[test]
 fn deleted_negation_protects_its_file_on_both_peers() {
     for has_conflict in [false, true] {
         let mut net = net_with(&[(".syncignore", "*.env\n!prod.env\n")]);
