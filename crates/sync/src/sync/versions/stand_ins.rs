@@ -70,13 +70,19 @@ impl Moves {
         moves
     }
 
-    /// Returns `version` and the earlier versions of its file, the latest first.
+    /// Returns `version` and the earlier versions of its file, the latest first. A file that has returned to its path has two
+    /// predecessors, and an edit may have cut the link from its origin to the one that it replaces.
     fn lineage<'a>(&'a self, history: &'a History, version: Event) -> impl Iterator<Item = (RelPath, Entry)> + 'a {
-        let earlier = |version: &Event| {
-            self.origins.get(&version.id).cloned().or_else(|| history.get(version.change.replaces.first()?))
-        };
-        let versions = std::iter::successors(Some(version), earlier);
-        versions.map_while(|event| Some((event.change.path, event.change.entry.filter(|it| !it.is_directory())?)))
+        let (mut pending, mut seen) = (vec![version], BTreeSet::new());
+        std::iter::from_fn(move || {
+            loop {
+                let Event { id, change, .. } = pending.pop()?;
+                let Some(entry) = change.entry.filter(|it| !it.is_directory() && seen.insert(id)) else { continue };
+                pending.extend(change.replaces.first().and_then(|id| history.get(id)));
+                pending.extend(self.origins.get(&id).cloned());
+                return Some((change.path, entry));
+            }
+        })
     }
 
     /// Adds `entry` with its missing directories, unless another file of the run is in the way. Returns false in that case.
