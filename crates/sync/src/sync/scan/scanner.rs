@@ -314,6 +314,9 @@ impl<F: FileSystem> Scanner<F> {
         check: Check,
     ) -> io::Result<()> {
         let is_directory = stat.kind == Kind::Directory;
+        if self.missing.remove(path) && self.missing.is_empty() {
+            self.missing_since = None;
+        }
         if self.is_held_back(shared, path, check) || self.is_below_unlisted(path) {
             return Ok(());
         }
