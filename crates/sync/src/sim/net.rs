@@ -45,7 +45,7 @@ pub struct Net {
     /// False if the engines get no reports of their users' changes.
     pub(super) is_watched: bool,
     /// The speed of each link. Without it, messages take no time.
-    pub(super) bytes_per_second: Option<u64>,
+    pub(crate) bytes_per_second: Option<u64>,
     /// The messages in flight on each connection, by sender and receiver.
     links: BTreeMap<(usize, usize), VecDeque<InFlight>>,
     last_message_id: u64,

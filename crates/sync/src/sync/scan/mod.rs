@@ -170,6 +170,10 @@ impl<F: FileSystem> Engine<F> {
 
     /// Schedules a scan of the unwatched directories.
     fn poll(&mut self) {
+        // The scan ends the report of an escaped file, so `once` must wait for its result.
+        if self.polling.searches.escaped.is_some() {
+            self.shared.peers.values_mut().for_each(|peer| peer.barriers.read_again());
+        }
         if !self.polling.directories.is_empty() {
             self.polling.searches.on_poll(&self.shared);
         }
