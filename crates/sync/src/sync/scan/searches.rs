@@ -65,7 +65,7 @@ pub(super) struct Searches {
     pub(super) postponed: BTreeSet<RelPath>,
     /// The inodes of the files from before the run that have left their paths. They stay old even if they are edited.
     old: BTreeSet<u64>,
-    /// The same for indexed files that were edited first.
+    /// The inodes of the old files that were edited or saved anew before any move.
     edited: BTreeSet<u64>,
     /// A path that an old file has left when no search remained, until the next poll.
     pub(super) escaped: Option<RelPath>,
@@ -169,9 +169,8 @@ impl Searches {
     ) -> bool {
         let inode = last_seen(shared, path, check).map(|(inode, _)| inode);
         self.has_found |= self.count > 0 && found.kind != Kind::Directory && inode != Some(found.inode);
-        let was_old =
-            |at: &RelPath| shared.index.get(at).and_then(|it| it.stamp).is_some_and(|it| it.mtime < self.began);
-        if found.kind == Kind::File && found.mtime >= self.began && shared.index.with_inode(found.inode).any(was_old) {
+        let is_written = found.kind == Kind::File && found.mtime >= self.began;
+        if is_written && shared.index.with_inode(found.inode).chain([path]).any(|at| self.was_old(shared, at)) {
             self.edited.insert(found.inode);
         }
         let is_replaced = inode.is_some_and(|inode| inode != found.inode);
@@ -208,8 +207,9 @@ impl Searches {
             self.postponed.insert(path.clone());
             return Need::NextPoll;
         }
-        let old = last_seen(shared, path, check)
-            .filter(|(inode, mtime)| *mtime < self.began || self.old.contains(inode) || self.edited.contains(inode));
+        let old = last_seen(shared, path, check).filter(|(inode, mtime)| {
+            *mtime < self.began || self.was_old(shared, path) || self.old.contains(inode) || self.edited.contains(inode)
+        });
         // A save changes the inode, so any published file may be an old one that has left its path.
         let may_be_old = old.is_some() || is_published && !self.old.is_empty();
         let budget = if may_be_old {
@@ -239,6 +239,12 @@ impl Searches {
             );
         }
         Need::Nothing
+    }
+
+    /// Returns true if the indexed version of `path` is a file from before the run.
+    fn was_old(&self, shared: &Shared<impl FileSystem>, path: &RelPath) -> bool {
+        let entry = shared.index.get(path).map(|known| &known.on_disk.entry);
+        matches!(entry, Some(Entry::File { mtime, .. }) if *mtime < self.began)
     }
 }
 
