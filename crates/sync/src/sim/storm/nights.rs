@@ -155,14 +155,12 @@ impl Nights {
                     self.net.step();
                 }
             }
-            self.net.run_until(pause, |net| outcome(net).is_some_and(|end| end != End::Skipped));
-            match outcome(&self.net) {
-                Some(End::Skipped) if self.net.now < *stuck_since.get_or_insert(self.net.now) + BLOCKED_TIMEOUT => {}
-                Some(end) => {
-                    self.net.peers.iter().for_each(|peer| peer.disk.restart()); // cancels a kill that has not happened
-                    return Ok(end);
-                }
-                None => stuck_since = None,
+            self.net.run_until(pause, |net| outcome(net).is_some());
+            stuck_since = is_stuck(&self.net).then(|| stuck_since.unwrap_or(self.net.now));
+            let is_blocked = stuck_since.is_some_and(|since| self.net.now >= since + BLOCKED_TIMEOUT);
+            if let Some(end) = outcome(&self.net).or(is_blocked.then_some(End::Skipped)) {
+                self.net.peers.iter().for_each(|peer| peer.disk.restart()); // cancels a kill that has not happened
+                return Ok(end);
             }
             self.user.write_logs(&mut self.net);
             if actions > 0 && self.below(2) == 0 {
@@ -239,5 +237,10 @@ fn outcome(net: &Net) -> Option<End> {
         let has_skipped = net.peers.iter().flat_map(|peer| &peer.engine).any(|it| it.troubles().next().is_some());
         return Some(if has_skipped { End::Skipped } else { End::Complete });
     }
-    (source.is_settled() && source.is_lacking(target) || source.has_failed_barrier(target)).then_some(End::Skipped)
+    None
+}
+
+fn is_stuck(net: &Net) -> bool {
+    let (source, target) = (net.peers[SOURCE].engine.as_ref(), id(TARGET));
+    source.is_some_and(|it| it.is_settled() && it.is_lacking(target) || it.has_failed_barrier(target))
 }

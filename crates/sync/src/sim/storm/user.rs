@@ -34,6 +34,8 @@ pub(super) struct User {
     deleted: BTreeSet<String>,
     /// Those whose name another file has taken, so that no stored version can stand in for them.
     rotated: BTreeSet<String>,
+    /// Those that a save has given a new inode.
+    saved: BTreeSet<String>,
     /// Number of renames and deletions during this run.
     departures: usize,
     /// True if a file was created during this run.
@@ -42,7 +44,7 @@ pub(super) struct User {
 
 impl User {
     pub(super) fn new(seed: u64) -> Self {
-        let (identities, recent, touched, deleted, rotated) = Default::default();
+        let (identities, recent, touched, deleted, rotated, saved) = Default::default();
         let rng = ChaCha8Rng::seed_from_u64(seed);
         Self {
             rng,
@@ -54,6 +56,7 @@ impl User {
             touched,
             deleted,
             rotated,
+            saved,
             departures: 0,
             has_created: false,
         }
@@ -66,6 +69,7 @@ impl User {
     /// Returns the files at the start of the run.
     pub(super) fn begin_run(&mut self, net: &Net) -> Files {
         (self.touched, self.deleted, self.rotated, self.departures, self.has_created) = Default::default();
+        self.saved.clear();
         self.has_logger = self.below(3) > 0;
         Self::files(net, 0)
     }
@@ -178,7 +182,10 @@ impl User {
         let (at, directory) = (path(&files[self.below(files.len())]), self.any_directory(net));
         let folder = at.parent().filter(|parent| !TOPS.contains(&&*parent.to_string()));
         match (self.below(13), folder) {
-            (0 | 1, _) => self.edit(net, &at, |net, bytes| net.save_bytes(0, &at, bytes).expect(NO_FAULT)),
+            (0 | 1, _) => {
+                self.saved.insert(self.identities[&text_of(&net.peers[0].disk.contents(&at))].clone());
+                self.edit(net, &at, |net, bytes| net.save_bytes(0, &at, bytes).expect(NO_FAULT));
+            }
             (2 | 3, _) => self.edit(net, &at, |net, bytes| net.write_bytes(0, &at, bytes, 0).expect(NO_FAULT)),
             // Tag editors and encrypted containers keep the size and the date.
             (kind @ (4 | 5), _) => {
@@ -221,8 +228,10 @@ impl User {
                 return Err(format!("runs: {at} did not change during the run, but is {:?} in it", result.get(at)));
             }
             // A file that was moved and edited between two runs is a new one. Two moves can hide a new file from all scans.
-            let is_it =
-                |(old_at, old): (&String, &String)| old == text || old_at == at && self.identities[old] == *file;
+            // A moved file that is saved during the run is new too: it keeps no path, inode, date or content.
+            let is_it = |(old_at, old): (&String, &String)| {
+                old == text && !self.saved.contains(file) || old_at == at && self.identities[old] == *file
+            };
             let was_stored = stored.iter().any(is_it) && !self.rotated.contains(file);
             if !found.contains(file) && !self.deleted.contains(file) && (was_stored || self.departures <= 1) {
                 return Err(format!("runs: {at} was only edited or moved during the run, which has it under no name"));
