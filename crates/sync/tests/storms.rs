@@ -50,9 +50,16 @@ fn chosen_seeds_restore_every_kept_run() {
 
 #[test]
 fn seeds_of_fixed_faults_restore_every_kept_run() {
-    assert!(
-        run_nights([17_990_688_475_009_491, 17_990_688_475_009_973, 17_990_688_475_011_449, 17_990_697_428_026]) > 0
-    );
+    let seeds = [
+        17_990_688_475_009_491,
+        17_990_688_475_009_973,
+        17_990_697_428_026,
+        1_799_070_765_507_074,
+        1_799_070_765_511_434,
+        1_799_070_765_519_690,
+        1_799_070_765_520_991,
+    ];
+    assert!(run_nights(seeds) > 0, "the sources must change");
 }
 
 #[test]

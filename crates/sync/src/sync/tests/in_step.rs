@@ -178,12 +178,11 @@ fn file_that_moves_before_it_is_sent_gets_the_remaining_searches() {
     assert_eq!(net.agreed()["m/f/f"], "m/f");
 }
 
-#[test]
-fn old_file_that_keeps_moving_is_reported_until_the_next_poll() {
-    let mut net = net_after_a_search();
+/// Disconnects the peers, and moves an old file until the first peer reports it. Returns its last path.
+fn move_until_reported(net: &mut Net, bytes: &[u8]) -> RelPath {
     let (disk, mut at) = (net.peers[0].disk.editor(), path("m/old"));
     net.cut(0, 1);
-    net.save_bytes(0, &at, b"old").and_then(|()| disk.set_mtime(&at, WallTime(0))).unwrap();
+    net.save_bytes(0, &at, bytes).and_then(|()| disk.set_mtime(&at, WallTime(0))).unwrap();
     net.run(SHORT);
     let mut moves = 0;
     while net.engine(0).troubles().next().is_none() {
@@ -195,9 +194,34 @@ fn old_file_that_keeps_moving_is_reported_until_the_next_poll() {
         assert!(moves < 10);
     }
     assert!(moves > 3, "only {moves} moves were followed");
+    at
+}
+
+#[test]
+fn old_file_that_keeps_moving_is_reported_until_the_next_poll() {
+    let mut net = net_after_a_search();
+    let at = move_until_reported(&mut net, b"old");
     net.connect(0, 1);
     net.run(LONG);
     assert_eq!((net.engine(0).troubles().count(), &*net.agreed()[&at.to_string()]), (0, "old"));
+}
+
+#[test]
+fn wait_that_outlasts_the_report_of_a_moving_file_includes_that_file() {
+    let random = |seed: &str| {
+        let mut bytes = vec![0; 100_000];
+        blake3::Hasher::new_derive_key(seed).finalize_xof().fill(&mut bytes);
+        bytes
+    };
+    let mut net = net_after_a_search();
+    let at = move_until_reported(&mut net, &random("old"));
+    net.bytes_per_second = Some(5000);
+    net.connect(0, 1);
+    net.engine_mut(0).ask_to_scan(id(1));
+    net.step();
+    net.save_bytes(0, &path("slow"), &random("slow")).unwrap();
+    assert!(net.run_until(10 * LONG, |net| net.engine(0).has_passed_barrier(id(1))));
+    assert_eq!((net.engine(0).troubles().count(), net.tree(1).contains_key(&at.to_string())), (0, true));
 }
 
 /// Restarts the first peer without a watcher, as `once` runs it.
@@ -305,6 +329,42 @@ fn file_that_escapes_two_runs_has_its_stored_version_in_both() {
         assert_eq!(held, Held::from([(path("d/a"), Some(stored.clone()))]), "{name}");
         run = RunState { events: net.engine(1).history().count(), held };
     }
+}
+
+#[test]
+fn file_that_returns_with_an_edit_and_escapes_has_its_stored_version() {
+    let mut net = net_with("stored");
+    let stored = net.engine(1).history().tree().at(&path("d/a")).unwrap().entry.clone();
+    let run = RunState { events: net.engine(1).history().count(), held: Held::new() };
+    net.cut(0, 1);
+    net.save(0, "d/b", "edited");
+    net.run(LONG);
+    net.rename_over(0, &path("d/b"), &path("d/a")).unwrap();
+    net.run(LONG);
+    net.remove(0, "d/a");
+    net.run(LONG);
+    net.connect(0, 1);
+    net.run(LONG);
+    let mut held = Held::new();
+    net.engine_mut(1).add_stand_ins(&mut held, Some(&run), &[path("d/a")].into()).unwrap();
+    assert_eq!(held, Held::from([(path("d/a"), Some(stored))]));
+}
+
+#[test]
+fn path_that_returns_and_vanishes_again_needs_two_new_checks() {
+    let mut net = Net::with_files(2, &[("d/a", "1"), ("other", "2")], LONG);
+    let (disk, moment) = (net.peers[0].disk.editor(), Duration::from_millis(200));
+    disk.rename_new(&path("d"), &path("e")).unwrap();
+    net.engine_mut(0).touch(path("d"), true);
+    net.run(moment);
+    net.remove(0, "other"); // the deletion of `d` waits for this one
+    net.run(moment);
+    disk.rename_new(&path("e"), &path("d")).unwrap();
+    net.engine_mut(0).touch(path("d"), true);
+    net.run(Duration::from_millis(10));
+    disk.rename_new(&path("d"), &path("e")).unwrap();
+    net.run(moment);
+    assert!(net.tree(1).keys().eq(["d", "d/a"]), "{:?}", net.tree(1));
 }
 
 #[test]
