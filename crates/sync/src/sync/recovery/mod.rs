@@ -188,7 +188,9 @@ fn is_moved<F: FileSystem>(
         return false;
     }
     unfinished.iter().filter(|other| *other != path).any(|other| {
-        let Ok(Some(found)) = shared.disk.find(other) else { return false };
+        // Only the user moves a file to a path that needs another content.
+        let is_target = shared.history.tree().at(other).is_some_and(|node| node.entry.content() == Some(*content));
+        let (true, Ok(Some(found))) = (is_target, shared.disk.find(other)) else { return false };
         found.inode == stamp.inode
             || (found.kind, found.size) == (Kind::File, *size)
                 && shared.has_content(other, *size, *content).unwrap_or(true)
