@@ -43,7 +43,7 @@ pub struct Net {
     /// True if peer 0 starts as a source, and the others as mirrors.
     pub(crate) is_one_way: bool,
     /// False if the engines get no reports of their users' changes.
-    pub(super) is_watched: bool,
+    pub(crate) is_watched: bool,
     /// The speed of each link. Without it, messages take no time.
     pub(crate) bytes_per_second: Option<u64>,
     /// The messages in flight on each connection, by sender and receiver.

@@ -114,7 +114,7 @@ impl Nights {
             None => User::files(&self.net, TARGET),
         };
         if end == End::Complete {
-            self.user.check(&before, &self.previous, &files)?;
+            self.user.check(&before, &self.previous, &files, self.net.is_one_way)?;
         } else if end == End::Skipped && actions == 0 {
             return Err(format!("liveness: a run without changes fails: {:?}", self.net.troubles()));
         }

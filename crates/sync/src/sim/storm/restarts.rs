@@ -21,7 +21,7 @@ impl Storm {
             return false;
         }
         // A user's change can resolve a conflict, which moves or removes its files.
-        let tree = self.net.peers[peer].engine.as_ref().expect("it is at rest").history().tree();
+        let tree = self.net.peers[peer].engine.as_ref().expect("a peer at rest has an engine").history().tree();
         let mut contested: Vec<_> =
             tree.conflicts().flat_map(|(copy, of)| [copy.to_string(), of.to_string()]).collect();
         // A new file conflicts with a directory that only the peers have, such as an ignored one.

@@ -215,7 +215,7 @@ impl User {
     }
 
     /// Checks the `result` of a successful run. `before` has the files at its start, and `stored` those of the previous run.
-    pub(super) fn check(&self, before: &Files, stored: &Files, result: &Files) -> Result<(), String> {
+    pub(super) fn check(&self, before: &Files, stored: &Files, result: &Files, is_backup: bool) -> Result<(), String> {
         let identity = |(at, text): (&String, &String)| {
             self.identities
                 .get(text)
@@ -228,9 +228,10 @@ impl User {
                 return Err(format!("runs: {at} did not change during the run, but is {:?} in it", result.get(at)));
             }
             // A file that was moved and edited between two runs is a new one. Two moves can hide a new file from all scans.
-            // A moved file that is saved during the run is new too: it keeps no path, inode, date or content.
+            // So is a file that is saved and moved, because it keeps no inode, date or content. Only a backup keeps its stored path.
             let is_it = |(old_at, old): (&String, &String)| {
-                old == text && !self.saved.contains(file) || old_at == at && self.identities[old] == *file
+                let is_in_place = old_at == at && self.identities[old] == *file;
+                if self.saved.contains(file) { is_in_place && is_backup } else { is_in_place || old == text }
             };
             let was_stored = stored.iter().any(is_it) && !self.rotated.contains(file);
             if !found.contains(file) && !self.deleted.contains(file) && (was_stored || self.departures <= 1) {

@@ -78,6 +78,10 @@ impl Barriers {
         self.own = None;
     }
 
+    pub(in crate::sync) const fn has_round(&self) -> bool {
+        self.own.is_some() || self.theirs.is_some()
+    }
+
     /// Makes the rounds include the changes that the next scan finds.
     pub(in crate::sync) fn read_again(&mut self) {
         self.own = None;

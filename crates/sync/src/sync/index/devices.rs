@@ -14,7 +14,7 @@ pub(super) struct Volume {
     /// Its [`FileSystem::lasting_id`].
     pub(super) id: Option<u64>,
     pub(super) recorded_id: Option<u64>,
-    /// The device number in the stamps of the index file. Only a rewrite of that file changes it.
+    /// The device number in the stamps of the index file. With a lasting id, only a rewrite of that file changes it.
     pub(super) recorded_device: u64,
 }
 

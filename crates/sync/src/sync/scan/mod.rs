@@ -170,8 +170,7 @@ impl<F: FileSystem> Engine<F> {
 
     /// Schedules a scan of the unwatched directories.
     fn poll(&mut self) {
-        // The scan ends the report of an escaped file, so `once` must wait for its result.
-        if self.polling.searches.escaped.is_some() {
+        if self.polling.searches.end_escape(self.shared.peers.values().any(|peer| peer.barriers.has_round())) {
             self.shared.peers.values_mut().for_each(|peer| peer.barriers.read_again());
         }
         if !self.polling.directories.is_empty() {

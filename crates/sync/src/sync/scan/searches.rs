@@ -20,14 +20,16 @@ struct Budgets {
     /// For unpublished files that vanish from their directory.
     temporary: Budget,
     new: Budget,
-    /// For files that may be older than the run.
+    /// For files that are older than the run.
     old: Budget,
     repeats: Budget,
+    /// For rounds of a barrier that start again, to include an escaped file.
+    rounds: u32,
 }
 
 impl Budgets {
     const FULL: Self =
-        Self { temporary: Budget::of(2), new: Budget::of(3), old: Budget::of(6), repeats: Budget::of(2) };
+        Self { temporary: Budget::of(2), new: Budget::of(3), old: Budget::of(6), repeats: Budget::of(2), rounds: 2 };
 }
 
 struct Budget {
@@ -73,7 +75,7 @@ pub(super) struct Searches {
     pub(super) count: u32,
 }
 
-/// Says if the current scan is repeated.
+/// The condition for a repeat of the current scan.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Repeat {
     No,
@@ -140,9 +142,16 @@ impl Searches {
         self.missed.clear();
     }
 
+    /// Call this before a poll, which finds an escaped file. Returns true if that ends its report. A round in flight must then start again.
+    pub(super) fn end_escape(&mut self, has_round: bool) -> bool {
+        let ends = self.escaped.take_if(|_| !has_round || self.budgets.rounds > 0).is_some();
+        self.budgets.rounds -= u32::from(ends && has_round);
+        ends
+    }
+
     /// Notes that a scan of the unwatched directories begins, which finds all that has moved so far.
     pub(super) fn on_poll(&mut self, shared: &Shared<impl FileSystem>) {
-        (self.polled_at, self.escaped) = (shared.clock.wall, None);
+        self.polled_at = shared.clock.wall;
         if self.repeat == Repeat::Due {
             self.repeat = Repeat::No; // a running `rm -r` causes each repeat, so its deletions stay postponed
         } else {
@@ -210,9 +219,7 @@ impl Searches {
         let old = last_seen(shared, path, check).filter(|(inode, mtime)| {
             *mtime < self.began || self.was_old(shared, path) || self.old.contains(inode) || self.edited.contains(inode)
         });
-        // A save changes the inode, so any published file may be an old one that has left its path.
-        let may_be_old = old.is_some() || is_published && !self.old.is_empty();
-        let budget = if may_be_old {
+        let budget = if old.is_some() {
             &mut self.budgets.old
         } else if !is_published && path.is_in(&directory) {
             &mut self.budgets.temporary
@@ -224,13 +231,13 @@ impl Searches {
             return Need::Search;
         }
         if budget.grant(self.count) {
-            // A file that leaves a second path was not deleted, so it is worth new repeats.
+            // A file that leaves a second path was not deleted, so its search gets new repeats.
             if old.is_some_and(|(inode, _)| !self.old.insert(inode)) {
                 self.budgets.repeats = Budgets::FULL.repeats;
             }
             return Need::Search;
         }
-        if may_be_old {
+        if old.is_some() {
             self.escaped = Some(path.clone());
         }
         if is_deletion && !std::mem::replace(&mut self.has_warned, true) {
@@ -262,4 +269,20 @@ const fn may_follow(ctime: WallTime, time: WallTime) -> bool {
 /// Returns a time that no change after `now` can get from the file system.
 const fn settled_before(now: WallTime) -> WallTime {
     WallTime(now.0.saturating_sub(TIMESTAMP_GRANULARITY.as_nanos() as i64))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// If a round took longer than the interval of the polls, `once` would otherwise never end.
+    #[test]
+    fn escaped_files_restart_two_rounds_and_then_stay_reported() {
+        let mut searches = Searches::new(WallTime(0));
+        let ends = [true, true, true, false].map(|has_round| {
+            searches.escaped = Some(RelPath::root());
+            (searches.end_escape(has_round), searches.escaped.is_none())
+        });
+        assert_eq!(ends, [(true, true), (true, true), (false, false), (true, true)]);
+    }
 }

@@ -206,13 +206,14 @@ fn old_file_that_keeps_moving_is_reported_until_the_next_poll() {
     assert_eq!((net.engine(0).troubles().count(), &*net.agreed()[&at.to_string()]), (0, "old"));
 }
 
+fn random(seed: &str) -> Vec<u8> {
+    let mut bytes = vec![0; 100_000];
+    blake3::Hasher::new_derive_key(seed).finalize_xof().fill(&mut bytes);
+    bytes
+}
+
 #[test]
 fn wait_that_outlasts_the_report_of_a_moving_file_includes_that_file() {
-    let random = |seed: &str| {
-        let mut bytes = vec![0; 100_000];
-        blake3::Hasher::new_derive_key(seed).finalize_xof().fill(&mut bytes);
-        bytes
-    };
     let mut net = net_after_a_search();
     let at = move_until_reported(&mut net, &random("old"));
     net.bytes_per_second = Some(5000);
@@ -230,6 +231,25 @@ fn begin_unwatched(net: &mut Net) {
     net.start(0);
     net.connect(0, 1);
     net.engine_mut(0).set_unwatched([RelPath::root()].into());
+}
+
+#[test]
+fn short_lived_files_are_not_reported_after_an_old_file_was_deleted() {
+    let mut net = Net::with_files(2, &[("d/0", "old")], LONG);
+    (net.is_watched, net.bytes_per_second) = (false, Some(50_000));
+    net.save_bytes(0, &path("big"), &["1", "2", "3", "4", "5"].map(random).concat()).unwrap();
+    begin_unwatched(&mut net);
+    net.engine_mut(0).ask_to_scan(id(1));
+    net.write_bytes(0, &path("d/0"), b"more", 0).unwrap();
+    let has_ended = (1..100).any(|number| {
+        let name = format!("d/{number}");
+        net.save_bytes(0, &path(&name), &random(&name)).unwrap();
+        if number >= 4 {
+            net.remove(0, &format!("d/{}", number - 4));
+        }
+        net.run_until(Duration::from_millis(500), |net| net.engine(0).has_passed_barrier(id(1)))
+    });
+    assert_eq!((has_ended, net.troubles()), (true, [].into()));
 }
 
 #[test]

@@ -70,8 +70,7 @@ impl Moves {
         moves
     }
 
-    /// Returns `version` and the earlier versions of its file, the latest first. A file that has returned to its path has two
-    /// predecessors, and an edit may have cut the link from its origin to the one that it replaces.
+    /// Returns `version` and its predecessors, depth first. The origin of a renamed version comes before the version that it replaces.
     fn lineage<'a>(&'a self, history: &'a History, version: Event) -> impl Iterator<Item = (RelPath, Entry)> + 'a {
         let (mut pending, mut seen) = (vec![version], BTreeSet::new());
         std::iter::from_fn(move || {
