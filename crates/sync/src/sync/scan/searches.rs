@@ -20,6 +20,8 @@ struct Budgets {
     /// For unpublished files that vanish from their directory.
     temporary: Budget,
     new: Budget,
+    /// For new files whose path another file has taken, as each save does.
+    replaced: Budget,
     /// For files that are older than the run.
     old: Budget,
     repeats: Budget,
@@ -28,8 +30,14 @@ struct Budgets {
 }
 
 impl Budgets {
-    const FULL: Self =
-        Self { temporary: Budget::of(2), new: Budget::of(3), old: Budget::of(6), repeats: Budget::of(2), rounds: 2 };
+    const FULL: Self = Self {
+        temporary: Budget::of(2),
+        new: Budget::of(3),
+        replaced: Budget::of(2),
+        old: Budget::of(6),
+        repeats: Budget::of(2),
+        rounds: 2,
+    };
 }
 
 struct Budget {
@@ -221,6 +229,8 @@ impl Searches {
         });
         let budget = if old.is_some() {
             &mut self.budgets.old
+        } else if matches!(shared.disk.find(path), Ok(Some(_))) {
+            &mut self.budgets.replaced
         } else if !is_published && path.is_in(&directory) {
             &mut self.budgets.temporary
         } else {
