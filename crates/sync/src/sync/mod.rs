@@ -101,6 +101,7 @@ use scan::Polling;
 use scan::fillings::NewFiles;
 pub(crate) use scan::fingerprint::{Fingerprint, Walk};
 use scan::guard::Guard;
+use scan::old_files::OldFiles;
 use scan::scanner::{Scanner, WATCHER_LATENCY};
 use scan::vanished::Vanished;
 pub use shared::Keep;
@@ -262,6 +263,7 @@ impl<F: FileSystem> Engine<F> {
             todo: Todo::new(wanted),
             guard: Guard::default(),
             vanished: Vanished::default(),
+            old_files: OldFiles::new(clock.wall),
             departures: 0,
             keep: Keep { age: Duration::MAX, bytes: u64::MAX },
             space: Space::default(),

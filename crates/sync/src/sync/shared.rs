@@ -18,6 +18,7 @@ use super::rules::mirror_rules::MirrorRules;
 use super::rules::{Editor, Rules};
 use super::scan::fillings::NewFiles;
 use super::scan::guard::Guard;
+use super::scan::old_files::OldFiles;
 use super::scan::vanished::Vanished;
 use super::todo::{Todo, Writer};
 use super::transfer::peer::{Peer, Push};
@@ -67,6 +68,7 @@ pub(super) struct Shared<F: FileSystem> {
     pub(super) todo: Todo,
     pub(super) guard: Guard,
     pub(super) vanished: Vanished,
+    pub(super) old_files: OldFiles,
     /// Grows whenever a file leaves its path, because it is deleted or replaced. It may have moved.
     pub(super) departures: usize,
     pub(super) keep: Keep,

@@ -1,7 +1,8 @@
 //! Finds local changes. This file turns reports of changes into scans, and polls the directories from which no reports come.
 //!
 //! - `scanner`, `missing` and `renames` compare the disk with the index, and `fingerprint` spares them unchanged directories.
-//! - `searches` repeats an unwatched scan if paths may have moved during it, and `vanished` lists those that may have escaped.
+//! - `searches` repeats an unwatched scan if paths may have moved during it, most often for `old_files`. `vanished` lists those that
+//!   may have escaped.
 //! - `new_files` and `fillings` delay the new files that may turn out to be ignored.
 //! - `deletions` and `guard` hold a mass deletion until the user confirms it.
 
@@ -11,6 +12,7 @@ pub(super) mod fingerprint;
 pub(super) mod guard;
 mod missing;
 mod new_files;
+pub(super) mod old_files;
 mod renames;
 pub(super) mod scanner;
 mod searches;
@@ -123,6 +125,7 @@ impl<F: FileSystem> Engine<F> {
     /// Makes the engine the source of one run, whose first look at the disk was at the time `began`.
     pub(crate) fn begin_run(&mut self, began: WallTime) {
         self.polling.searches = Searches::new(began);
+        self.shared.old_files = old_files::OldFiles::new(began);
         self.shared.vanished.since = Some(began);
     }
 

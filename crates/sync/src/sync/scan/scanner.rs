@@ -402,6 +402,7 @@ impl<F: FileSystem> Scanner<F> {
 
     fn check_file(&mut self, shared: &mut Shared<F>, path: &RelPath, stat: &Stat, check: Check) -> io::Result<()> {
         let (now, wall, stamp) = (shared.clock.now, shared.clock.wall, Stamp::of(stat));
+        shared.old_files.note(&shared.index, path, stat);
         let check = Check { seen: Some((stamp.inode, stamp.mtime)), ..check };
         // A listing can meet a file again that is not indexed yet. Without a report of a write, there is no writer to wait for.
         let is_read = shared.todo.unpublished().get(path).is_some_and(|found| found.stamp == Some(stamp))

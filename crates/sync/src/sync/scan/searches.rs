@@ -61,8 +61,7 @@ impl Budget {
 }
 
 pub(super) struct Searches {
-    /// The start of the first scan, and of the last one.
-    began: WallTime,
+    /// The start of the last scan.
     polled_at: WallTime,
     repeat: Repeat,
     budgets: Budgets,
@@ -75,8 +74,6 @@ pub(super) struct Searches {
     pub(super) postponed: BTreeSet<RelPath>,
     /// The inodes of the files from before the run that have left their paths. They stay old even if they are edited.
     old: BTreeSet<u64>,
-    /// The inodes of the old files that were edited or saved anew before any move.
-    edited: BTreeSet<u64>,
     /// A path that an old file has left when no search remained, until the next poll.
     pub(super) escaped: Option<RelPath>,
     /// The further scans since the last full scan or `status`.
@@ -103,9 +100,8 @@ pub(super) enum Need {
 
 impl Searches {
     pub(super) fn new(now: WallTime) -> Self {
-        let (missed, postponed, old, edited, escaped) = Default::default();
+        let (missed, postponed, old, escaped) = Default::default();
         Self {
-            began: now,
             polled_at: now,
             repeat: Repeat::IfChanged,
             budgets: Budgets::FULL,
@@ -114,7 +110,6 @@ impl Searches {
             missed,
             postponed,
             old,
-            edited,
             escaped,
             count: 0,
         }
@@ -132,7 +127,8 @@ impl Searches {
         let directories = indexed.chain(new).filter(|(_, entry)| entry.is_some_and(Entry::is_directory));
         let mut stats = directories.map(|(path, _)| path).chain([&root]).filter_map(|path| shared.disk.stat(path).ok());
         let is_search = self.count > 0;
-        let must_repeat = stats.any(|stat| may_follow(stat.ctime, if is_search { self.polled_at } else { self.began }));
+        let must_repeat =
+            stats.any(|stat| may_follow(stat.ctime, if is_search { self.polled_at } else { shared.old_files.began }));
         if must_repeat && is_search {
             self.repeat = Repeat::Due;
             self.budgets.repeats.grant(self.count);
@@ -146,7 +142,6 @@ impl Searches {
         (self.count, self.has_warned, self.has_found, self.escaped) = (0, false, false, None);
         self.budgets = Budgets::FULL;
         self.old.clear();
-        self.edited.clear();
         self.missed.clear();
     }
 
@@ -186,10 +181,6 @@ impl Searches {
     ) -> bool {
         let inode = last_seen(shared, path, check).map(|(inode, _)| inode);
         self.has_found |= self.count > 0 && found.kind != Kind::Directory && inode != Some(found.inode);
-        let is_written = found.kind == Kind::File && found.mtime >= self.began;
-        if is_written && shared.index.with_inode(found.inode).chain([path]).any(|at| self.was_old(shared, at)) {
-            self.edited.insert(found.inode);
-        }
         let is_replaced = inode.is_some_and(|inode| inode != found.inode);
         let must_search = is_replaced && self.on_missing(shared, path, check, false) == Need::Search;
         self.missed.remove(path);
@@ -224,9 +215,8 @@ impl Searches {
             self.postponed.insert(path.clone());
             return Need::NextPoll;
         }
-        let old = last_seen(shared, path, check).filter(|(inode, mtime)| {
-            *mtime < self.began || self.was_old(shared, path) || self.old.contains(inode) || self.edited.contains(inode)
-        });
+        let old = last_seen(shared, path, check)
+            .filter(|(inode, mtime)| shared.old_files.contains(*inode, *mtime) || self.old.contains(inode));
         let budget = if old.is_some() {
             &mut self.budgets.old
         } else if matches!(shared.disk.find(path), Ok(Some(_))) {
@@ -256,12 +246,6 @@ impl Searches {
             );
         }
         Need::Nothing
-    }
-
-    /// Returns true if the indexed version of `path` is a file from before the run.
-    fn was_old(&self, shared: &Shared<impl FileSystem>, path: &RelPath) -> bool {
-        let entry = shared.index.get(path).map(|known| &known.on_disk.entry);
-        matches!(entry, Some(Entry::File { mtime, .. }) if *mtime < self.began)
     }
 }
 

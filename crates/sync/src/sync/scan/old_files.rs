@@ -1,0 +1,37 @@
+//! Recognises the files that are older than the run, although an edit gives them a new date, and a save a new inode.
+
+use std::collections::BTreeSet;
+
+use crate::folder::{FileSystem, Stat};
+use crate::merge::{Entry, RelPath, WallTime};
+use crate::sync::index::Index;
+
+pub(in crate::sync) struct OldFiles {
+    /// The start of the first scan.
+    pub(super) began: WallTime,
+    /// The inodes of the old files that have a new date.
+    edited: BTreeSet<u64>,
+}
+
+impl OldFiles {
+    pub(in crate::sync) const fn new(began: WallTime) -> Self {
+        Self { began, edited: BTreeSet::new() }
+    }
+
+    /// Call this for each changed file, before the change is indexed.
+    pub(super) fn note(&mut self, index: &Index<impl FileSystem>, path: &RelPath, found: &Stat) {
+        if found.mtime >= self.began && index.with_inode(found.inode).chain([path]).any(|at| self.was_old(index, at)) {
+            self.edited.insert(found.inode);
+        }
+    }
+
+    /// Returns true if the file with this inode and date is old.
+    pub(super) fn contains(&self, inode: u64, mtime: WallTime) -> bool {
+        mtime < self.began || self.edited.contains(&inode)
+    }
+
+    fn was_old(&self, index: &Index<impl FileSystem>, path: &RelPath) -> bool {
+        let entry = index.get(path).map(|known| &known.on_disk.entry);
+        matches!(entry, Some(Entry::File { mtime, .. }) if *mtime < self.began)
+    }
+}
