@@ -314,6 +314,7 @@ impl<F: FileSystem> Engine<F> {
             }
             recovery::repair_index(&mut engine.shared);
         }
+        recovery::check_orphans(&mut engine.shared);
         engine.shared.refresh_rules();
         engine.shared.adopt_ignored();
         engine.shared.save_index();

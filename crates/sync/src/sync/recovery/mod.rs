@@ -129,6 +129,22 @@ pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
     }
 }
 
+/// Schedules a check of each entry whose directory is not indexed, because no listing would miss it. The last run has found that
+/// directory lost, and has stopped before it checked the entries.
+pub(super) fn check_orphans<F: FileSystem>(shared: &mut Shared<F>) {
+    let (root, mut orphans) = (RelPath::root(), Vec::new());
+    let mut indexed_parent = root.clone();
+    for (path, _) in shared.index.range(&root) {
+        if !path.is_in(&indexed_parent) {
+            match path.parent().filter(|parent| parent.is_root() || shared.index.get(parent).is_some()) {
+                Some(parent) => indexed_parent = parent,
+                None => orphans.push(path.clone()),
+            }
+        }
+    }
+    orphans.into_iter().for_each(|path| shared.recheck(path));
+}
+
 /// Replays this device's latest events into the index, because the crash may have happened before the index was saved.
 fn replay_own_events<F: FileSystem>(shared: &mut Shared<F>) {
     let indexed_events = shared

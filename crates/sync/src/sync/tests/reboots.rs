@@ -180,6 +180,24 @@ fn directory_without_its_files_on_renumbered_disk_is_not_unmounted() {
 }
 
 #[test]
+fn files_of_a_lost_directory_return_although_the_recovery_is_interrupted() {
+    for (steps, in_order) in (0..12).flat_map(|steps| [(steps, false), (steps, true)]) {
+        let mut net = Net::with_files(2, &[("d/e/a", "1"), ("other", "2")], LONG);
+        net.stop(1, true);
+        let disk = net.peers[1].disk.editor();
+        net.remove_all(1, &path("d/e")).unwrap();
+        disk.restore(&disk.backup());
+        net.start(1);
+        for _ in 0..steps {
+            net.step();
+        }
+        net.stop(1, in_order);
+        net.start_and_sync(1, LONG);
+        assert!(net.agreed().contains_key("d/e/a"), "after {steps} steps");
+    }
+}
+
+#[test]
 fn directory_that_was_replaced_on_renumbered_disk_is_not_unmounted() {
     let mut net = Net::with_files(2, &[("d/old", "1")], LONG);
     net.stop(1, true);
