@@ -537,8 +537,10 @@ impl Storm {
                 let _ = self.net.write_bytes(peer, &at, text.as_bytes(), offset);
                 let text = text_of(&self.net.peers[peer].disk.contents(&at));
                 if !seen.contains(&text) {
-                    self.allow_loss(seen);
+                    // A full disk can cut two writes to the same text, and the other user may have replaced it.
+                    let repeated = self.all_saved.get(&text).cloned();
                     self.record_save(peer, &at, text);
+                    self.allow_loss(seen.into_iter().chain(repeated).collect());
                 }
             }
             8 | 9 if existing_kind == Some(FileKind::File) && self.scheduled_saves[peer].is_none() => {
