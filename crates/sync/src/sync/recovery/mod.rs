@@ -129,8 +129,8 @@ pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
     }
 }
 
-/// Schedules a check of each entry whose directory is not indexed, because no listing would miss it. The last run has found that
-/// directory lost, and has stopped before it checked the entries.
+/// Schedules a check of each entry whose directory is not indexed, because a scan does not reach it. Such entries remain if the engine
+/// stops after it has found their directory lost.
 pub(super) fn check_orphans<F: FileSystem>(shared: &mut Shared<F>) {
     let (root, mut orphans) = (RelPath::root(), Vec::new());
     let mut indexed_parent = root.clone();

@@ -6,6 +6,9 @@ use crate::folder::{FileSystem, Stat};
 use crate::merge::{Entry, RelPath, WallTime};
 use crate::sync::index::Index;
 
+/// Further edited files count as new. Each reverted save on a mirror adds an inode, for as long as the mirror runs.
+const MAX_EDITED: usize = 100_000;
+
 pub(in crate::sync) struct OldFiles {
     /// The start of the first scan.
     pub(super) began: WallTime,
@@ -20,7 +23,10 @@ impl OldFiles {
 
     /// Call this for each changed file, before the change is indexed.
     pub(super) fn note(&mut self, index: &Index<impl FileSystem>, path: &RelPath, found: &Stat) {
-        if found.mtime >= self.began && index.with_inode(found.inode).chain([path]).any(|at| self.was_old(index, at)) {
+        if self.edited.len() < MAX_EDITED
+            && found.mtime >= self.began
+            && index.with_inode(found.inode).chain([path]).any(|at| self.was_old(index, at))
+        {
             self.edited.insert(found.inode);
         }
     }
