@@ -18,7 +18,7 @@ import time
 
 OLD, NEW = map(os.path.abspath, sys.argv[1:])
 # 7e886a0 and 2eeec434 are both 0.1.0. Since 0.2.0 (e34e3173), a cluster has data format 3 from its start.
-# 0.3.0 (763a5c1a), 0.4.0 (3c86ff54) and 0.5.0 (f1877c33) have format 4.
+# 0.3.0 (763a5c1a), 0.4.0 (3c86ff54), 0.5.0 (f1877c33) and 0.6.0 (15898108) have format 4.
 OLD_VERSION = subprocess.check_output([f"{OLD}/raft-node", "--version"], text=True).split()[1]
 NEEDS_SWITCH = OLD_VERSION == "0.1.0"
 LACKS_FORMAT_4 = OLD_VERSION in ("0.1.0", "0.2.0")
