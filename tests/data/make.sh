@@ -32,7 +32,7 @@
 #   0.5.0/named        named    the first with `netbelt etcdutl`
 #   0.6.0/marked       marked   the first whose backups store the identity of their source, and mark a cut run
 #   0.6.0/folder       folder   the first with the folder `member`
-#   0.6.0/KIND         KIND     0.6.0, for the others
+#   0.6.0/KIND         KIND     15898108, for the others
 set -eu
 name=make.sh
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -827,6 +827,22 @@ marked() {
     sed -i "s|\"[^\"]*:$work|\"PLACE|" backup/.sync/peers.jsonl backup/.sync/runs.jsonl
     # The mark's name has the length of this file.
     mv backup/.sync/tmp/run-* "backup/.sync/tmp/run-$(wc -c <backup/.sync/runs.jsonl)"
+    zero_reserve backup
+    pack source backup
+}
+
+# The last run has stand-ins for a file and a directory that were deleted before it, beside a file that keeps changing.
+stale() {
+    mkdir -p source/spool/sent
+    for file in notes.db notes.db-wal spool/sent/letter spool/waiting; do echo "first $file" >"source/$file"; done
+    sync-peer once source --with backup --send-only --keep 36500d
+    rm -r source/notes.db-wal source/spool/sent
+    echo second >source/notes.db
+    while sleep 0.02; do touch source source/spool; done &
+    sync-peer once source --with backup --send-only
+    kill $!
+    grep -q held backup/.sync/runs.jsonl
+    sed -i "s|\"[^\"]*:$work|\"PLACE|" backup/.sync/peers.jsonl backup/.sync/runs.jsonl
     zero_reserve backup
     pack source backup
 }

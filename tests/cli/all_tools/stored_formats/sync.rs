@@ -180,6 +180,30 @@ fn sync_peer_keeps_mark_of_a_cut_run_and_identity_of_the_source() {
 }
 
 #[test]
+fn sync_peer_restores_stand_ins_only_by_their_names() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    unpack("0.6.0/stale", dir);
+    succeed(dir, "gc backup --keep 0s --force");
+    let runs = json_lines(&succeed(dir, "runs backup --json"));
+    assert_eq!(field_of_each(&runs, "kept"), [false, true]);
+    let time = runs[1]["time"].as_str().unwrap();
+    succeed(dir, "restore last . --with backup");
+    succeed(dir, &format!("restore then . --with backup --at {time}"));
+    succeed(dir, &format!("checkout backup past --at {time}"));
+    let differs = |from: &str| run(in_dir(Command::new("diff"), dir, &["-r", "source", from])).stdout;
+    assert_eq!(["last", "then", "past"].map(differs), [""; 3]);
+    assert_eq!(succeed(dir, "restore part spool --with backup"), "spool\nspool/waiting\n");
+
+    succeed(dir, "restore named notes.db-wal --with backup");
+    succeed(dir, &format!("restore named spool/sent --with backup --at {time}"));
+    for file in ["notes.db-wal", "spool/sent/letter"] {
+        assert_eq!(fs::read_to_string(dir.join("named").join(file)).unwrap(), format!("first {file}\n"));
+    }
+    succeed(dir, "verify backup");
+}
+
+#[test]
 fn sync_peer_keeps_incomplete_run_and_pending_forget_of_a_link() {
     assert_link_opens("0.5.0/linked");
     assert_link_opens("0.6.0/linked");

@@ -160,26 +160,17 @@ fn run_with_a_clock_in_the_past_hides_no_other_and_at_names_its_choice() {
 
 #[test]
 #[ignore = "slow"]
-fn file_that_vanishes_during_a_run_stays_in_that_run_unless_it_is_forgotten() {
+fn run_lacks_the_files_that_it_has_found_deleted() {
     let site = Site::new();
-    site.shell("mkdir -p docs/d docs/e docs/f; echo 1 >docs/d/a; echo 2 >docs/e/secret; echo 3 >docs/f/earlier");
+    site.shell("mkdir -p docs/d docs/f; echo 1 >docs/d/a; echo 3 >docs/f/earlier");
     site.back_up("");
     site.shell("rm docs/f/earlier; echo 4 >docs/f/note; head -c 600000 /dev/urandom >docs/video");
-    let mut source = site.start("once docs --with b --send-only --rate 100KiB --keep 0s");
+    let mut source = site.start("once docs --with b --send-only --rate 100KiB");
     site.wait_for("b/f/note");
-    site.shell("mv docs/d docs/e/secret .");
+    site.shell("mv docs/d .");
     site.run("wait docs").expect(0); // makes the source scan
     assert!(source.wait_for_exit().success());
     site.run("restore out . --with b").expect(0);
-    site.run("verify b").expect(0);
-    assert_eq!([site.files("b"), site.files("out")], ["f/note video", "d/a e/secret f/note video"]);
-    let first = site.runs("b", 0).pop().unwrap();
-    site.run(&format!("checkout b past --at {first}")).expect(0);
-    assert_eq!(tree(&site.path("past")), tree(&site.path("out")));
-
-    site.run("forget docs e/secret").expect(0);
-    site.back_up("");
-    site.run("restore next . --with b").expect(0);
-    site.run(&format!("restore again . --with b --at {first}")).expect(0);
-    assert_eq!([site.files("next"), site.files("again")], ["f/note video", "d/a f/note video"]);
+    site.run(&format!("checkout b past --at {}", site.runs("b", 0)[1])).expect(0);
+    assert_eq!(["b", "out", "past"].map(|dir| site.files(dir)), ["f/note video"; 3]);
 }

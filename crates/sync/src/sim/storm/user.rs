@@ -9,9 +9,11 @@ use crate::folder::FileSystem;
 use crate::merge::RelPath;
 use crate::sim::net::{Net, path, text_of};
 
-/// The content at each path of a file.
+/// The content at each path.
 pub(super) type Files = BTreeMap<String, String>;
 
+/// The content of a directory, as in [`Net::tree`].
+pub(super) const DIRECTORY: &str = "/";
 /// A scan lists them in this order, so a move from the last to the first can escape it.
 const TOPS: [&str; 3] = ["a", "m", "z"];
 const SIZES: [usize; 4] = [50, 50, 5000, 70_000];
@@ -32,14 +34,14 @@ pub(super) struct User {
     /// The files that were changed or moved during this run.
     touched: BTreeSet<String>,
     deleted: BTreeSet<String>,
-    /// Those whose name another file has taken, so that no stored version can stand in for them.
+    /// Those whose name another file has taken.
     rotated: BTreeSet<String>,
     /// Those that a save has given a new inode.
     saved: BTreeSet<String>,
     /// Number of renames and deletions during this run.
     departures: usize,
-    /// True if a file was created during this run.
-    has_created: bool,
+    /// The paths that have existed at some time during this run.
+    existed: BTreeSet<String>,
 }
 
 impl User {
@@ -58,20 +60,20 @@ impl User {
             rotated,
             saved,
             departures: 0,
-            has_created: false,
+            existed: BTreeSet::new(),
         }
     }
 
-    pub(super) fn files(net: &Net, peer: usize) -> Files {
-        net.tree(peer).into_iter().filter(|(_, text)| text != "/").collect()
+    fn files(net: &Net) -> Files {
+        net.tree(0).into_iter().filter(|(_, text)| text != DIRECTORY).collect()
     }
 
     /// Returns the files at the start of the run.
     pub(super) fn begin_run(&mut self, net: &Net) -> Files {
-        (self.touched, self.deleted, self.rotated, self.departures, self.has_created) = Default::default();
-        self.saved.clear();
+        (self.touched, self.deleted, self.rotated, self.saved, self.departures) = Default::default();
+        self.existed = net.tree(0).into_keys().collect();
         self.has_logger = self.below(3) > 0;
-        Self::files(net, 0)
+        Self::files(net)
     }
 
     fn below(&mut self, end: usize) -> usize {
@@ -91,7 +93,7 @@ impl User {
     }
 
     fn directories(net: &Net) -> Vec<String> {
-        net.tree(0).into_iter().filter(|(at, text)| text == "/" && at.contains('/')).map(|(at, _)| at).collect()
+        net.tree(0).into_iter().filter(|(at, text)| text == DIRECTORY && at.contains('/')).map(|(at, _)| at).collect()
     }
 
     fn any_directory(&mut self, net: &mut Net) -> String {
@@ -115,7 +117,6 @@ impl User {
         let size = SIZES[self.below(SIZES.len())];
         let bytes = self.bytes(size);
         net.save_bytes(0, at, &bytes).expect(NO_FAULT);
-        self.has_created = true;
         self.identities.insert(text_of(&bytes), text_of(&bytes));
         self.recent.push(text_of(&bytes));
     }
@@ -134,7 +135,7 @@ impl User {
         let log = path(LOG);
         if self.has_logger && net.kind(0, &log).is_none() {
             net.save_bytes(0, &log, b"log").expect(NO_FAULT);
-            self.has_created = true;
+            self.existed.extend(net.tree(0).into_keys());
             self.identities.insert("log".to_owned(), "log".to_owned());
         } else if self.has_logger {
             self.edit(net, &log, |net, old| net.write_bytes(0, &log, b".", old.len() as u64).expect(NO_FAULT));
@@ -161,6 +162,11 @@ impl User {
     }
 
     pub(super) fn work(&mut self, net: &mut Net) {
+        self.change_anything(net);
+        self.existed.extend(net.tree(0).into_keys());
+    }
+
+    fn change_anything(&mut self, net: &mut Net) {
         // A path that keeps moving back and forth uses up the searches.
         let exists = |at: &RelPath| net.kind(0, at).is_some();
         let can_return =
@@ -170,7 +176,7 @@ impl User {
         {
             return self.rename_to(net, &to, from);
         }
-        let mut files = Self::files(net, 0);
+        let mut files = Self::files(net);
         files.remove(LOG);
         self.recent.retain(|file| file != "log");
         let is_recent = |text: &String| self.recent.iter().rev().take(3).any(|file| *file == self.identities[text]);
@@ -215,37 +221,32 @@ impl User {
     }
 
     /// Checks the `result` of a successful run. `before` has the files at its start, and `stored` those of the previous run.
-    pub(super) fn check(&self, before: &Files, stored: &Files, result: &Files, is_backup: bool) -> Result<(), String> {
+    pub(super) fn check(&self, before: &Files, stored: &Files, result: &Files) -> Result<(), String> {
+        if let Some(at) = result.keys().find(|at| !self.existed.contains(*at)) {
+            return Err(format!("runs: {at} was absent during the whole run, which has it"));
+        }
         let identity = |(at, text): (&String, &String)| {
             self.identities
                 .get(text)
                 .ok_or_else(|| format!("integrity: a run has {at} with a content that no file had"))
         };
-        let found = result.iter().map(identity).collect::<Result<BTreeSet<_>, _>>()?;
+        let found =
+            result.iter().filter(|(_, text)| *text != DIRECTORY).map(identity).collect::<Result<BTreeSet<_>, _>>()?;
         for (at, text) in before {
             let file = &self.identities[text];
             if !self.touched.contains(file) && !self.deleted.contains(file) && result.get(at) != Some(text) {
                 return Err(format!("runs: {at} did not change during the run, but is {:?} in it", result.get(at)));
             }
             // A file that was moved and edited between two runs is a new one. Two moves can hide a new file from all scans.
-            // So is a file that is saved and moved, because it keeps no inode, date or content. Only a backup keeps its stored path.
+            // So is a file that is saved and moved, because it keeps no inode, date or content.
             let is_it = |(old_at, old): (&String, &String)| {
-                let is_in_place = old_at == at && self.identities[old] == *file;
-                if self.saved.contains(file) { is_in_place && is_backup } else { is_in_place || old == text }
+                old == text || old_at == at && self.identities.get(old) == Some(file)
             };
-            let was_stored = stored.iter().any(is_it) && !self.rotated.contains(file);
+            let was_stored = stored.iter().any(is_it) && !self.rotated.contains(file) && !self.saved.contains(file);
             if !found.contains(file) && !self.deleted.contains(file) && (was_stored || self.departures <= 1) {
                 return Err(format!("runs: {at} was only edited or moved during the run, which has it under no name"));
             }
         }
-        let is_quiet = self.departures == 0 && !self.has_created && self.touched.iter().all(|file| file == "log");
-        let existed = |file: &String| before.values().any(|text| self.identities[text] == *file);
-        match result
-            .iter()
-            .find(|(_, text)| stored.values().any(|old| old == *text) && !existed(&self.identities[*text]))
-        {
-            Some((at, _)) if is_quiet => Err(format!("runs: {at} was deleted before the run, which has it")),
-            Some(_) | None => Ok(()),
-        }
+        Ok(())
     }
 }

@@ -42,7 +42,7 @@ impl Retention {
         contents
     }
 
-    /// Returns the contents that the last run has in place of newer ones. No limit applies to them, because they are its current files.
+    /// Returns the contents that the last run has in place of newer ones, or of deleted files if 0.6.0 has written it. No limit applies to them.
     pub(super) fn stand_ins(&self) -> impl Iterator<Item = ContentId> {
         self.runs.last().into_iter().flat_map(RunState::held_contents)
     }

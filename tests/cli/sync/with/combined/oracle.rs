@@ -3,11 +3,11 @@
 //! - A file that did not change during the run is there exactly.
 //! - A file that the previous run had, and that was only edited or moved, is there under one of its names, with a content that it had.
 //! - Any other file that changed during the run may be absent.
-//! - A path that vanished before the run is absent, unless its directory changed during the run.
+//! - A path that was absent during the whole run is absent.
 
 use std::collections::BTreeSet;
 
-use super::source::{File, Id, State, parent};
+use super::source::{File, Id, State};
 use super::*;
 
 pub(super) struct Run<'a> {
@@ -54,15 +54,12 @@ impl Run<'_> {
         }
         let ids = BTreeSet::from_iter(self.states.iter().flat_map(|state| state.files.keys().copied()));
         for (path, entry) in found.iter().filter(|(_, entry)| content(entry).is_some()) {
-            let Some(&id) = ids.iter().find(|id| self.has_been(**id, path, entry)) else {
+            if !ids.iter().any(|id| self.has_been(*id, path, entry)) {
                 faults.push(format!("{path} is '{entry}', which no file of this name has been lately"));
-                continue;
-            };
-            let has_vanished = first.files.get(&id).is_none_or(|file| file.path != *path);
-            if has_vanished && !self.has_changed(id) && !self.has_changed_directory(path) {
-                faults.push(format!("{path} is there, but vanished before the run, from a directory at rest"));
             }
         }
+        let absent = found.keys().filter(|path| !self.has_existed(path));
+        faults.extend(absent.map(|path| format!("{path} is there, but was absent during the whole run")));
         faults
     }
 
@@ -83,12 +80,8 @@ impl Run<'_> {
         self.states[self.start..].windows(2).any(|two| two[0].files.get(&id) != two[1].files.get(&id))
     }
 
-    /// If the directory of `path` has vanished too, the nearest one above it counts.
-    fn has_changed_directory(&self, path: &str) -> bool {
-        let mut directory = parent(path);
-        while !directory.is_empty() && !self.states[self.start].directories.contains(directory) {
-            directory = parent(directory);
-        }
-        self.states[self.start + 1..].iter().flat_map(|state| &state.changed_directories).any(|it| it == directory)
+    fn has_existed(&self, path: &str) -> bool {
+        let has = |state: &State| state.directories.contains(path) || state.files.values().any(|it| it.path == path);
+        self.states[self.start..].iter().any(has)
     }
 }

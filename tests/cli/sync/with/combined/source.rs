@@ -32,8 +32,6 @@ pub(super) struct State {
     pub(super) directories: BTreeSet<String>,
     /// The change that led to this state. Empty for a line in the log.
     pub(super) change: String,
-    /// The directories that this change has moved, or in which it has added, replaced or removed an entry.
-    pub(super) changed_directories: Vec<String>,
 }
 
 pub(super) struct Source {
@@ -50,7 +48,7 @@ pub(super) struct Source {
     recent: Vec<Id>,
 }
 
-pub(super) fn parent(path: &str) -> &str {
+fn parent(path: &str) -> &str {
     path.rsplit_once('/').map_or("", |(parent, _)| parent)
 }
 
@@ -64,7 +62,7 @@ impl Source {
         for _ in 0..7 {
             let folder = source.folder_name();
             fs::create_dir(source.root.join(&folder)).unwrap();
-            source.next_state("", &[]).directories.insert(folder.clone());
+            source.next_state("").directories.insert(folder.clone());
             for _ in 0..6 {
                 source.create_in(&folder);
             }
@@ -150,7 +148,7 @@ impl Source {
     /// Returns the path of the log. Draws no random number, because the count of calls depends on the timing.
     pub(super) fn append_to_log(&mut self) -> &'static str {
         fs::File::options().append(true).open(self.root.join(LOG)).unwrap().write_all(b"a line\n").unwrap();
-        self.note_file(self.ids(|path| path == LOG)[0], LOG, "", &[]);
+        self.note_file(self.ids(|path| path == LOG)[0], LOG, "");
         LOG
     }
 
@@ -164,7 +162,7 @@ impl Source {
             file.set_modified(date).unwrap();
         }
         let kept = if self.hides_edits { "size and date" } else { "size" };
-        self.note_file(id, &path, &format!("edit {path}, keeping its {kept}"), &[]);
+        self.note_file(id, &path, &format!("edit {path}, keeping its {kept}"));
     }
 
     pub(super) fn move_file(&mut self, id: Id) {
@@ -172,7 +170,7 @@ impl Source {
         let neighbour = [id, others[below(&mut self.rng, others.len())]][below(&mut self.rng, 2)];
         let to = format!("{}/file-{}", parent(&self.path(neighbour)), self.next_serial());
         fs::rename(self.root.join(&from), self.root.join(&to)).unwrap();
-        self.note_file(id, &to, &format!("move {from} to {to}"), &[parent(&from), parent(&to)]);
+        self.note_file(id, &to, &format!("move {from} to {to}"));
     }
 
     /// Does nothing if the file is deleted.
@@ -180,7 +178,7 @@ impl Source {
         let Some(file) = self.states[self.now()].files.get(&id) else { return };
         let (from, to) = (parent(&file.path).to_owned(), self.folder_name());
         fs::rename(self.root.join(&from), self.root.join(&to)).unwrap();
-        let state = self.next_state(&format!("move {from} to {to}"), &[&from, &to, parent(&from), parent(&to)]);
+        let state = self.next_state(&format!("move {from} to {to}"));
         for file in state.files.values_mut().filter(|file| parent(&file.path) == from) {
             file.path.replace_range(..from.len(), &to);
         }
@@ -192,14 +190,14 @@ impl Source {
     fn edit(&mut self, id: Id, size: usize) {
         let (path, bytes) = (self.path(id), self.content(size));
         fs::File::options().write(true).open(self.root.join(&path)).unwrap().write_all_at(&bytes, 0).unwrap();
-        self.note_file(id, &path, &format!("write {} bytes to {path}", bytes.len()), &[]);
+        self.note_file(id, &path, &format!("write {} bytes to {path}", bytes.len()));
     }
 
     /// Saves a file as an editor does.
     fn replace(&mut self, id: Id, size: usize) {
         let path = self.path(id);
         self.put(&path, size);
-        self.note_file(id, &path, &format!("replace {path}"), &[parent(&path)]);
+        self.note_file(id, &path, &format!("replace {path}"));
     }
 
     fn create_in(&mut self, folder: &str) -> Id {
@@ -210,14 +208,14 @@ impl Source {
     fn create(&mut self, path: &str, size: usize) -> Id {
         let id = self.next_serial();
         self.put(path, size);
-        self.note_file(id, path, &format!("create {path}"), &[parent(path)]);
+        self.note_file(id, path, &format!("create {path}"));
         id
     }
 
     fn delete(&mut self, id: Id) {
         let path = self.path(id);
         fs::remove_file(self.root.join(&path)).unwrap();
-        self.next_state(&format!("delete {path}"), &[parent(&path)]).files.remove(&id);
+        self.next_state(&format!("delete {path}")).files.remove(&id);
     }
 
     /// Writes outside the directory first, so that no run sees a part of the content.
@@ -257,16 +255,15 @@ impl Source {
         self.states[self.now()].files.iter().filter(|(_, file)| has_path(&file.path)).map(|(id, _)| *id).collect()
     }
 
-    fn note_file(&mut self, id: Id, path: &str, change: &str, directories: &[&str]) {
+    fn note_file(&mut self, id: Id, path: &str, change: &str) {
         let (directory, name) = path.rsplit_once('/').unwrap();
         let entry = tree(&self.root.join(directory)).remove(name).unwrap();
-        self.next_state(change, directories).files.insert(id, File { path: path.to_owned(), entry });
+        self.next_state(change).files.insert(id, File { path: path.to_owned(), entry });
     }
 
-    fn next_state(&mut self, change: &str, directories: &[&str]) -> &mut State {
+    fn next_state(&mut self, change: &str) -> &mut State {
         let change = if change.is_empty() { String::new() } else { format!("{}: {change}", self.phase) };
-        let changed_directories = directories.iter().copied().map(String::from).collect();
-        self.states.push(State { change, changed_directories, ..self.states[self.now()].clone() });
+        self.states.push(State { change, ..self.states[self.now()].clone() });
         self.states.last_mut().unwrap()
     }
 }
