@@ -72,6 +72,8 @@ pub(super) enum Input {
     Changed(Vec<Change>, WallTime),
     /// The directories that the watcher cannot watch.
     Unwatched(BTreeSet<RelPath>),
+    /// No watcher will run, because the engine has only to send what is there.
+    ScanOnce,
     /// The send queue of a peer has space again.
     Writable,
     /// A request from a local `sync-peer` command.
@@ -211,8 +213,9 @@ pub(super) fn run(
             Work::Until(time) => time.map(|time| time.since(clock(epoch).now)),
         };
         if Instant::now() >= rescan_at {
-            engine.scan_all();
-            scan_began = Some(rescan_at);
+            if engine.rescan() {
+                scan_began = Some(rescan_at);
+            }
             rescan_at += RESCAN_INTERVAL;
             wait = Some(Duration::ZERO);
         }
@@ -366,6 +369,10 @@ pub(super) fn run(
                 }
                 Input::Unwatched(directories) => {
                     engine.set_unwatched(directories);
+                    has_watcher = true;
+                }
+                Input::ScanOnce => {
+                    engine.scan_once();
                     has_watcher = true;
                 }
                 Input::Writable => {}

@@ -1,6 +1,5 @@
 //! Starts the engine of a directory, its file watcher and its connections.
 
-use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
@@ -29,7 +28,7 @@ use super::request::Request;
 use super::rules_channel::{RulesReceiver, rules_channel};
 use super::status::SyncStatus;
 use crate::folder::{is_full, reserve};
-use crate::merge::{DeviceId, RelPath};
+use crate::merge::DeviceId;
 use crate::peer::noise::End;
 use crate::sync::{Copies, Engine, LogError};
 use netbelt_base::tcp;
@@ -84,11 +83,11 @@ impl Worker {
         Ok(worker.with_control_socket())
     }
 
-    /// Like [`Self::start`], but scans at intervals. For a short run, a watcher would cost a second scan, a check of each installed file,
-    /// and a wait for the kernel at the exit.
+    /// Like [`Self::start`], but does not look for later changes. For a short run, a watcher would also cost a second scan, a check of each
+    /// installed file, and a wait for the kernel at the exit.
     pub fn start_unwatched(home: &Home, config: Config, briefing: &Briefing, on_event: OnEvent) -> Result<Self, Error> {
         let (worker, _) = Self::start_engine(home, config, Some(briefing), on_event)?;
-        let _ = worker.to_engine.send(Input::Unwatched(BTreeSet::from([RelPath::root()]))); // `failed` reports a stopped engine
+        let _ = worker.to_engine.send(Input::ScanOnce); // `failed` reports a stopped engine
         Ok(worker.with_control_socket())
     }
 

@@ -47,7 +47,7 @@ impl<F: FileSystem> Engine<F> {
         let (shared, now) = (&self.shared, self.shared.clock.now);
         match timer {
             Timer::Check => shared.todo.next_check_at(),
-            Timer::Poll => self.polling.next_at(),
+            Timer::Poll => self.next_poll_at(),
             Timer::Filling => shared.new_files.next_deadline(),
             Timer::Rules => shared.rules.next_deadline(now),
             Timer::Retry => shared.troubles.next_retry(),

@@ -174,3 +174,68 @@ fn run_lacks_the_files_that_it_has_found_deleted() {
     site.run(&format!("checkout b past --at {}", site.runs("b", 0)[1])).expect(0);
     assert_eq!(["b", "out", "past"].map(|dir| site.files(dir)), ["f/note video"; 3]);
 }
+
+/// Repeats `act` until `process` has ended, and returns its exit code.
+fn beside(process: &mut Process, mut act: impl FnMut(usize)) -> Option<i32> {
+    let mut count = 0;
+    eventually("the end of the run", || {
+        if process.has_exited() {
+            return Ok(());
+        }
+        count += 1;
+        act(count);
+        Err(process.err.text())
+    });
+    process.wait_for_exit().code()
+}
+
+impl Site {
+    /// Starts a backup of some seconds, and returns when it has listed `docs/0/video`.
+    fn start_slow_run(&self) -> Process {
+        self.shell("mkdir -p docs/0; echo 1 >docs/0/stored");
+        self.back_up("");
+        self.shell("echo 2 >docs/note; head -c 900000 /dev/urandom >docs/0/video");
+        let source = self.start("once docs --with b --send-only --rate 100KiB");
+        eventually("the events", || self.run("ls b").stdout.contains("video").then_some(()).ok_or("none"));
+        source
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn folder_that_moves_once_during_a_run_is_restored() {
+    let site = Site::new();
+    let mut source = site.start_slow_run();
+    site.shell("mv docs/0 docs/1");
+    assert!(source.wait_for_exit().success());
+    site.run("restore out . --with b").expect(0);
+    assert_eq!(tree(&site.path("out")), tree(&site.path("docs")));
+}
+
+#[test]
+#[ignore = "slow"]
+fn run_in_which_a_folder_keeps_moving_names_a_file_and_is_skipped() {
+    let site = Site::new();
+    let mut source = site.start_slow_run();
+    let folder = |number| site.path(&format!("docs/{number}"));
+    assert_eq!(beside(&mut source, |count| fs::rename(folder(count - 1), folder(count)).unwrap()), Some(1));
+    source.err.line_with("it was moved or deleted while it was read or sent");
+    assert_eq!(site.runs("b", 1), ["complete", "skipped"]);
+    site.back_up("");
+    assert_eq!(tree(&site.path("b")), tree(&site.path("docs")));
+}
+
+#[test]
+#[ignore = "slow"]
+fn once_ends_beside_a_writer_that_outruns_the_link() {
+    for (options, from, to) in [("--send-only", "docs", "b"), ("", "b", "docs")] {
+        let site = Site::new();
+        site.shell("mkdir -p docs/camera; echo 1 >docs/a");
+        site.run(&format!("once docs --with b {options}")).expect(0);
+        site.shell(&format!("head -c 1500000 /dev/urandom >{from}/earlier"));
+        let mut once = site.start(&format!("once docs --with b --rate 100KiB {options}"));
+        let record = |count| drop(site.shell(&format!("head -c 10000 /dev/urandom >{from}/camera/{count}")));
+        assert_eq!(beside(&mut once, record), Some(0), "{}", once.err.text());
+        site.shell(&format!("cmp {from}/earlier {to}/earlier"));
+    }
+}

@@ -115,6 +115,17 @@ impl User {
 
     fn create_at(&mut self, net: &mut Net, at: &RelPath) {
         let size = SIZES[self.below(SIZES.len())];
+        self.create_with_size(net, at, size);
+    }
+
+    /// Adds a file as a recorder does.
+    pub(super) fn record(&mut self, net: &mut Net, size: usize) {
+        let at = self.new_path("recordings");
+        self.create_with_size(net, &at, size);
+        self.existed.extend(at.ancestors().chain([at.clone()]).map(|path| path.to_string()));
+    }
+
+    fn create_with_size(&mut self, net: &mut Net, at: &RelPath, size: usize) {
         let bytes = self.bytes(size);
         net.save_bytes(0, at, &bytes).expect(NO_FAULT);
         self.identities.insert(text_of(&bytes), text_of(&bytes));

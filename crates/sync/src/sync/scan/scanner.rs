@@ -591,7 +591,7 @@ impl<F: FileSystem> Scanner<F> {
             self.check_later(shared, path, pause, Check { tries: check.tries + 1, ..check });
             return Ok(());
         };
-        if now != Some(stamp) {
+        if now != Some(stamp) && !shared.scans_once {
             shared.touch(path.clone());
         }
         let content = manifest.content();

@@ -14,6 +14,7 @@ mod moved;
 mod new_directories;
 mod new_files;
 mod old_versions;
+mod once;
 mod past;
 mod patches;
 mod peers;
@@ -41,6 +42,12 @@ const KEEP_NOTHING: Keep = Keep { age: Duration::ZERO, bytes: 0 };
 
 fn files(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
     pairs.iter().map(|(path, text)| ((*path).to_owned(), (*text).to_owned())).collect()
+}
+
+fn random(seed: &str, size: usize) -> Vec<u8> {
+    let mut bytes = vec![0; size];
+    blake3::Hasher::new_derive_key(seed).finalize_xof().fill(&mut bytes);
+    bytes
 }
 
 impl Net {
