@@ -170,6 +170,8 @@ group_lives() {
     build_previous
     failed=0
     tests/lives/run.sh "$NETBELT_BIN" --minutes 4 || failed=1
+    tests/lives/run.sh "$NETBELT_BIN" --home --minutes 2 || failed=1
+    [ -z "${NETBELT_PREVIOUS:-}" ] || tests/lives/run.sh "$NETBELT_BIN" --home --lives 2 --previous "$NETBELT_PREVIOUS" || failed=1
     # No seed starts after these minutes, and a seed takes up to two more.
     NETBELT_SEED=${NETBELT_SEED:-$(date +%s)} NETBELT_MINUTES=${NETBELT_MINUTES:-2} \
         scripts/test.sh --test cli -- --ignored sync::with::combined:: || failed=1

@@ -1,11 +1,15 @@
 #!/bin/sh
-# Runs generated lives of clusters: run.sh BINARIES [OPTION...]. See --help, and docs/testing.md.
+# Runs generated lives of clusters or of a home: run.sh BINARIES [OPTION...]. See --help, and docs/testing.md.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 PATH=$PATH:/usr/sbin:/sbin
 
 skip() { echo "SKIPPED lives: needs $1" >&2 && exit; }
-for program in python3 openssl faketime; do
+case " $* " in
+*' --home '*) programs='sqlite3 git logrotate gzip' ;;
+*) programs='openssl faketime' ;;
+esac
+for program in python3 $programs; do
     command -v $program >/dev/null || skip $program
 done
 unshare --net --pid --fork --mount-proc ip link set lo up 2>/dev/null || skip 'root and iproute2'

@@ -1,4 +1,4 @@
-"""Runs generated lives of clusters, each in its own network and processes. A seed chooses the cluster and its steps."""
+"""Runs generated lives of clusters or of a home, each in its own network and processes. A seed chooses the steps."""
 
 import argparse
 import itertools
@@ -19,6 +19,8 @@ HERE = Path(__file__).resolve().parent
 APART = ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
 # The data is in memory, because a busy disk causes time-outs. faketime names files in /dev/shm by process ids, which lives share.
 PREPARE = 'ip link set lo up && mount -t tmpfs none "$HOME" && cd "$HOME" && mount -t tmpfs none /dev/shm && exec "$@"'
+# A home stays on the disk, because tmpfs does not reuse inodes.
+PREPARE_HOME = 'cd "$HOME" && exec "$@"'
 STEP_MARK = "## "
 
 
@@ -32,22 +34,26 @@ class Outcome(NamedTuple):
         return [line.removeprefix(STEP_MARK) for line in self.transcript.splitlines() if line.startswith(STEP_MARK)]
 
 
-def folder_with_netbelt(text: str) -> Path:
-    if not os.access(Path(text, "netbelt"), os.X_OK):
-        raise argparse.ArgumentTypeError(f"{text} has no netbelt")
+def folder(text: str) -> Path:
     return Path(text).resolve()
 
 
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="tests/lives/run.sh", description=__doc__)
-    parser.add_argument("binaries", type=folder_with_netbelt, help="folder with the netbelt to test")
-    parser.add_argument("--previous", type=folder_with_netbelt, metavar="FOLDER", help="start each life on this release, and upgrade it")
+    parser.add_argument("binaries", type=folder, help="folder with the netbelt to test")
+    parser.add_argument("--home", action="store_true", help="back up a home in which real programs work, instead of running a cluster")
+    parser.add_argument("--previous", type=folder, metavar="FOLDER", help="start each life on this release, and upgrade it")
     parser.add_argument("--seed", type=int, help="first seed; alone, run only this life, and print it (default: a random seed)")
     length = parser.add_mutually_exclusive_group()
     length.add_argument("--lives", type=int, metavar="COUNT", help="number of lives (default: 12)")
     length.add_argument("--minutes", type=float, help="start new lives for this long")
     parser.add_argument("--jobs", type=int, default=2, metavar="COUNT", help="lives that run at once (default: 2)")
-    return parser.parse_args()
+    options = parser.parse_args()
+    program = "sync-peer" if options.home else "netbelt"
+    for binaries in filter(None, [options.binaries, options.previous]):
+        if not os.access(binaries / program, os.X_OK):
+            parser.error(f"{binaries} has no {program}")
+    return options
 
 
 def choose_seeds(options: argparse.Namespace, is_single: bool) -> Iterator[int]:
@@ -60,11 +66,12 @@ def choose_seeds(options: argparse.Namespace, is_single: bool) -> Iterator[int]:
 
 def live(seed: int, options: argparse.Namespace) -> Outcome:
     began = time.monotonic()
-    life = [sys.executable, "-Bu", HERE / "life.py", str(seed), options.binaries, *filter(None, [options.previous])]
+    script, prepare = ("home.py", PREPARE_HOME) if options.home else ("life.py", PREPARE)
+    life = [sys.executable, "-Bu", HERE / script, str(seed), options.binaries, *filter(None, [options.previous])]
     with tempfile.TemporaryDirectory(prefix="netbelt-lives.") as home:
         # The user's keys, proxies and other variables must not apply.
         variables = {"PATH": os.environ["PATH"], "HOME": home, "TMPDIR": home, "PYTHONPATH": str(HERE.parent / "etcd")}
-        command = [*APART, "sh", "-c", PREPARE, "sh", *life]
+        command = [*APART, "sh", "-c", prepare, "sh", *life]
         done = subprocess.run(command, env=variables, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace")
     return Outcome(seed, done.returncode == 0, time.monotonic() - began, done.stdout)
 
@@ -75,7 +82,8 @@ def report(outcome: Outcome, options: argparse.Namespace, is_verbose: bool) -> N
     print(f"{'ok  ' if outcome.passed else 'FAIL'}  seed {outcome.seed}, {outcome.seconds:.0f} s: {' '.join(outcome.steps())}")
     if not outcome.passed:
         previous = ["--previous", str(options.previous)] if options.previous else []
-        print("      repeat it:", shlex.join(["tests/lives/run.sh", str(options.binaries), *previous, "--seed", str(outcome.seed)]))
+        home = ["--home"] if options.home else []
+        print("      repeat it:", shlex.join(["tests/lives/run.sh", str(options.binaries), *home, *previous, "--seed", str(outcome.seed)]))
 
 
 def summarize(outcomes: list[Outcome]) -> None:
