@@ -126,6 +126,13 @@ impl Worker {
         let (status_sender, status) = watch::channel(SyncStatus::default());
         let ((open_now, opened), (ended, end)) = (oneshot::channel(), oneshot::channel());
         let (own, trusted, disk) = (home.clone(), home.trusted()?, home.disk()?);
+        // A copy is read in place of its file, so the owner could neither restore nor replace that file.
+        if disk.is_shared() && config.copies != Copies::Never {
+            if config.copies == Copies::Always {
+                tracing::warn!("root makes no copies in another user's .sync: run --copies always as that user");
+            }
+            config.copies = Copies::Existing;
+        }
         // Commands such as `gc` must not change a source whose `.sync` is from 0.4.0.
         let sends_only = home.is_link() || config.receives_only.is_none() && home.has_only_backups()?;
         let (epoch, span) = (Instant::now(), Span::current());

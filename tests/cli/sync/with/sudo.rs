@@ -63,9 +63,33 @@ fn owner_continues_a_backup_in_a_shared_directory_after_a_run_by_root() {
     let Some(site) = site_of_other_user() else { return };
     let as_owner = format!("{AS_OWNER} ./sync-peer once docs --with b --send-only");
     site.shell(&format!("mkdir -m 777 b; {as_owner}; seq 99999 >docs/large; chmod 644 docs/large"));
-    site.back_up("");
+    assert_eq!(site.back_up(""), "");
+    site.run("once docs --with b --send-only --copies always").expect(0).expect_stderr(&["root makes no copies"]);
     assert_eq!(site.shell("find b/.sync -uid 0 ! -path '*/tmp/*'"), "");
-    site.shell(&as_owner);
+    site.shell(&format!("{AS_OWNER} ./sync-peer restore out . --with b; cmp docs/large out/large"));
+    site.shell(&format!("echo 1 >docs/large; {as_owner}"));
+}
+
+#[test]
+#[ignore = "slow"]
+fn owner_keeps_a_copy_of_a_file_of_root_that_a_peer_replaces() {
+    let Some(site) = site_of_other_user() else { return };
+    let once = format!("{AS_OWNER} ./sync-peer once docs --with b --copies always");
+    site.shell(&format!("seq 99999 >docs/large; chmod 644 docs/*; chown 0 docs/a; {once}"));
+    site.shell(&format!("echo 2 | tee b/a b/large; {once}; {AS_OWNER} ./sync-peer verify docs"));
+    assert_eq!(site.shell("cat docs/a docs/large"), "2 2");
+}
+
+#[test]
+#[ignore = "slow"]
+fn owner_stores_a_chunk_again_that_root_has_stored_in_a_shared_directory() {
+    let Some(site) = site_of_other_user() else { return };
+    let as_owner = format!("{AS_OWNER} ./sync-peer once docs --with b --send-only");
+    let edit = |text| format!("printf {text} 1<>docs/large");
+    site.shell(&format!("mkdir -m 777 b; seq 399999 >docs/large; chmod 644 docs/large; {as_owner}; {}", edit("2")));
+    site.back_up("");
+    site.shell(&format!("{}; {as_owner}; {}; {as_owner}", edit("1"), edit("3")));
+    site.shell(&format!("{AS_OWNER} ./sync-peer verify b"));
 }
 
 #[test]

@@ -90,6 +90,11 @@ impl Disk {
         Self { owner, is_shared, ..self }
     }
 
+    /// Returns true if root works here, and the owner of `.sync` cannot read what root stores there.
+    pub(crate) const fn is_shared(&self) -> bool {
+        self.is_shared
+    }
+
     /// In a shared directory, any user could have made the `.sync`, so root keeps the contents of its files.
     fn owner_of(&self, path: &RelPath, is_directory: bool) -> Option<Owner> {
         let is_record = || {

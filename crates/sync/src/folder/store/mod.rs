@@ -304,13 +304,14 @@ impl Store {
     }
 
     /// Resets the age of an old file, so that the store keeps it for the full retention time. Returns false if the store does not have the
-    /// whole file.
+    /// whole file, or if that belongs to another user.
     pub fn renew<F: FileSystem>(&self, disk: &F, content: ContentId) -> io::Result<bool> {
         let mut is_stored = false;
         for path in [CHUNKS, FILES].map(|kind| item_path(kind, content)) {
-            if disk.find(&path)?.is_some() {
-                refresh(disk, &path)?;
-                is_stored = true;
+            match refresh(disk, &path) {
+                Ok(()) => is_stored = true,
+                Err(error) if is_absent(&error) || error.kind() == io::ErrorKind::PermissionDenied => {}
+                Err(error) => return Err(error),
             }
         }
         let manifest = item_path(MANIFESTS, content);
@@ -512,9 +513,8 @@ impl Store {
         let mut copied = Vec::new();
         for (chunk, range) in chunks {
             let (content, path) = (content_of(chunk), item_path(CHUNKS, content_of(chunk)));
-            if self.read_content(disk, content)?.is_some() {
-                refresh(disk, &path)?;
-            } else {
+            // A chunk that root has stored can be neither read nor refreshed by the owner of the directory.
+            if !matches!(self.read_content(disk, content), Ok(Some(_))) || refresh(disk, &path).is_err() {
                 disk.copy(file, range, &create(disk, &path)?, 0)?;
             }
             copied.push(path);

@@ -134,7 +134,7 @@ impl<F: FileSystem> Assembly<F> {
                 self.shifts.insert(range.start, place.start.wrapping_sub(range.start));
                 copied.push((chunk, range));
             } else if let Some(bytes) =
-                shared.store.read_chunk(&shared.disk, chunk)?.filter(|bytes| bytes.len() as u64 == len)
+                shared.store.read_chunk(&shared.disk, chunk).ok().flatten().filter(|bytes| bytes.len() as u64 == len)
             {
                 shared.disk.write_at(&self.file, &bytes, range.start)?;
             } else {

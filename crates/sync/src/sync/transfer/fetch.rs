@@ -551,7 +551,8 @@ impl<F: FileSystem> Fetches<F> {
         let bytes = match self.buffered.get(content) {
             Some(bytes) => Some(bytes.clone()),
             None if *size == 0 => Some(Bytes::new()),
-            None if *size <= WHOLE => shared.store.read_content(&shared.disk, *content)?.map(Bytes::from),
+            // An old version that cannot be read, such as one of root, is downloaded.
+            None if *size <= WHOLE => shared.store.read_content(&shared.disk, *content).ok().flatten().map(Bytes::from),
             None => None,
         };
         if bytes.is_none() && (*size > MAX_ONE_STEP_SIZE || shared.index.with_content(*content).next().is_none()) {
