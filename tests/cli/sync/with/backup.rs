@@ -82,7 +82,8 @@ fn restore_keeps_what_the_backup_lacks_and_changes_nothing_there() {
     assert_eq!(site.shell("cat docs/a docs/a.orig docs/note new/a; ls -A new"), "2 unsaved note 2 a");
     assert_eq!((tree(&site.path("docs/d")), stamps(&site.path("host/docs/.sync"))), (first, before));
     site.run("restore typo none --with web:docs").expect(1).expect_stderr(&["the log has no path 'none'"]);
-    site.shell("test ! -e typo; echo 3 >host/docs/a; echo mine >new/a");
+    // A file system with reflinks has an intact copy.
+    site.shell("test ! -e typo; rm -rf host/docs/.sync/copies; echo 3 >host/docs/a; echo mine >new/a");
     site.run("restore new a --with web:docs").expect(1).expect_stderr(&["damaged"]);
     assert_eq!(site.shell("cat new/a; ls -A new"), "mine a");
 }

@@ -17,9 +17,10 @@ impl Site {
 fn restore_without_peer_names_a_command_that_undoes_the_change() {
     let site = Site::new();
     site.shell("mkdir -p notes/d; echo milk >'notes/-my list'; echo 1 >notes/d/a; echo 2 >notes/d/old");
-    site.once("notes", "ada@web:notes").expect(0);
+    let once = "once notes --with ada@web:notes --copies never"; // with reflinks, a restore would need no peer
+    site.run(once).expect(0);
     site.shell("echo mistake >'notes/-my list'; rm notes/d/old; mkdir notes/d/new");
-    site.once("notes", "ada@web:notes").expect(0);
+    site.run(once).expect(0);
     site.shell("echo mistake >notes/d/a");
     for path in ["./-my list", "d"] {
         let advice = site.follow(&run(site.command(&["restore", "notes", path])).expect(1).stderr);
