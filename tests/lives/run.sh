@@ -10,7 +10,7 @@ case " $* " in
 *) programs='openssl faketime' ;;
 esac
 for program in python3 $programs; do
-    command -v $program >/dev/null || skip $program
+    command -v "$program" >/dev/null || skip "$program"
 done
 unshare --net --pid --fork --mount-proc ip link set lo up 2>/dev/null || skip 'root and iproute2'
 exec python3 -Bu "$here/runner.py" "$@"
