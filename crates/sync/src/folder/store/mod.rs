@@ -514,8 +514,10 @@ impl Store {
         for (chunk, range) in chunks {
             let (content, path) = (content_of(chunk), item_path(CHUNKS, content_of(chunk)));
             // A chunk that root has stored can be neither read nor refreshed by the owner of the directory.
-            if !matches!(self.read_content(disk, content), Ok(Some(_))) || refresh(disk, &path).is_err() {
-                disk.copy(file, range, &create(disk, &path)?, 0)?;
+            match self.read_content(disk, content).and_then(|bytes| bytes.map(|_| refresh(disk, &path)).transpose()) {
+                Ok(Some(())) => {}
+                Err(error) if error.kind() != io::ErrorKind::PermissionDenied => return Err(error),
+                Ok(None) | Err(_) => disk.copy(file, range, &create(disk, &path)?, 0)?,
             }
             copied.push(path);
         }
