@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::entry::Entry;
-use super::event::Event;
+use super::event::{Change, Event};
 use super::history::History;
 use super::id::{ContentId, EventId};
 use super::path::RelPath;
@@ -46,6 +46,12 @@ impl History {
 
     pub fn events_of(&self, path: &RelPath) -> impl Iterator<Item = Event> {
         self.tree().records.iter().filter(move |record| record.path == *path).filter_map(|record| self.get(&record.id))
+    }
+
+    /// Returns the changes of the selected paths among the first `count` events.
+    pub(crate) fn changes_at(&self, count: usize, selects: impl Fn(&RelPath) -> bool) -> impl Iterator<Item = Change> {
+        let records = self.tree().records.iter().take(count).filter(move |record| selects(&record.path));
+        records.filter_map(|record| Some(self.get(&record.id)?.change))
     }
 
     /// Returns every path that occurs in an event.

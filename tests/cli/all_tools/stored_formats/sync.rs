@@ -182,7 +182,7 @@ fn sync_peer_keeps_mark_of_a_cut_run_and_identity_of_the_source() {
 #[test]
 fn sync_peer_restores_stand_ins_only_by_their_names() {
     let dir = tempfile::tempdir().unwrap();
-    let dir = dir.path();
+    let dir = &dir.path().canonicalize().unwrap();
     unpack("0.6.0/stale", dir);
     succeed(dir, "gc backup --keep 0s --force");
     let runs = json_lines(&succeed(dir, "runs backup --json"));
@@ -201,6 +201,13 @@ fn sync_peer_restores_stand_ins_only_by_their_names() {
         assert_eq!(fs::read_to_string(dir.join("named").join(file)).unwrap(), format!("first {file}\n"));
     }
     succeed(dir, "verify backup");
+
+    // The run does not expire with its stand-ins.
+    set_place([dir.join("backup")], dir);
+    succeed(dir, "once source --with backup --send-only");
+    succeed(dir, "gc backup --keep 0s --force");
+    assert_eq!(field_of_each(&json_lines(&succeed(dir, "runs backup --json")), "kept"), [false, true, true]);
+    run(in_dir(sync_peer(), dir, &["restore", "gone", "notes.db-wal", "--with", "backup"])).expect(1);
 }
 
 #[test]
@@ -325,7 +332,7 @@ fn unpack_pair(sample: &str, target: &str, dir: &Path) {
     set_place([dir.join("source"), dir.join(target)], dir);
 }
 
-fn set_place(peers: [PathBuf; 2], dir: &Path) {
+fn set_place(peers: impl IntoIterator<Item = PathBuf>, dir: &Path) {
     let place = format!("{}:{}", netbelt_os::machine::host_name(), dir.display());
     for peer in peers {
         edit(&peer.join(".sync/peers.jsonl"), "PLACE", &place);

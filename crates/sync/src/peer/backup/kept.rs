@@ -32,11 +32,11 @@ fn old_versions<'a>(history: &'a History, runs: &'a [Run], rules: &'a IgnoreRule
     let mut ends = BTreeSet::new();
     let (mut behind, mut holders) = (BTreeSet::new(), BTreeMap::<_, Vec<_>>::new());
     for (position, run) in runs.iter().enumerate() {
-        let State::Stored { events, held, .. } = &run.state else { continue };
-        ends.insert((*events, position));
-        for (path, older) in held {
-            behind.insert((path.0.clone(), position));
-            holders.entry(older.as_ref().and_then(|older| older.0.content())).or_default().push(position);
+        let Some(state) = run.stored() else { continue };
+        ends.insert((state.events, position));
+        for (path, older) in state.healed(history) {
+            behind.insert((path, position));
+            holders.entry(older.and_then(|older| older.content())).or_default().push(position);
         }
     }
     let forgotten = history.forgotten();

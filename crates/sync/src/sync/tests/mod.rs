@@ -22,6 +22,7 @@ mod permissions;
 mod reboots;
 mod replaced;
 mod rules;
+mod runs;
 mod spelling;
 mod storm;
 mod unloaded;

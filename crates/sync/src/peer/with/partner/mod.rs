@@ -63,6 +63,8 @@ pub struct Partner {
     separates_links: bool,
     /// False if it was of a release before 0.6.0.
     names_runs: bool,
+    /// True if it was of 0.6.0.
+    restores_stand_ins: bool,
     /// `None` if the directory is on this machine.
     login: Option<Login>,
     on_stderr: OnStderr,
@@ -127,6 +129,7 @@ impl Partner {
             answers_queries: true,
             separates_links: true,
             names_runs: true,
+            restores_stand_ins: false,
             login,
             on_stderr,
             stderr,
@@ -205,6 +208,12 @@ impl Partner {
             return Err(Mismatch::Unusable { place: self.target.to_string(), why, is_here: false }.into());
         }
         self.require_queries("restore files")?;
+        if self.restores_stand_ins && sides.there.is_backup() {
+            tracing::warn!(
+                "{} has sync-peer 0.6.0, which can restore files that were deleted before the run: upgrade it",
+                self.target
+            );
+        }
         let mode = sides.there.source_mode.or(sides.there.mode);
         let done = retrieve(&mut ssh, (&self.dir, mode), selection, self.names_runs, report).await;
         self.answered(ssh, done).await?.0.close().await;
@@ -486,7 +495,7 @@ impl Partner {
         if greeting.sync_peer != PROTOCOL {
             return Err(login.other_version(format!("version {}", greeting.version)).into());
         }
-        self.answers_queries = greeting.answers_queries;
+        (self.answers_queries, self.restores_stand_ins) = (greeting.answers_queries, greeting.version == "0.6.0");
         (self.separates_links, self.names_runs) = (greeting.separates_links, greeting.names_runs);
         Ok(ssh)
     }
