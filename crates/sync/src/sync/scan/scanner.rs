@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use rustix::io::Errno;
 
+use super::narrow::{Narrow, Weights};
 use super::renames::{detect_rename, is_copy, old_directory, old_file};
 use crate::folder::{FailedEntry, FileHasher, FileSystem, Kind, Listing, Manifest, Stat, WHOLE, is_absent};
 use crate::merge::path_map::PathMap;
@@ -64,6 +65,9 @@ pub(in crate::sync) struct Scanner<F: FileSystem> {
     /// The rules that have matched a path of a source, each with its file.
     pub(in crate::sync) applied_rules: BTreeSet<(String, PathBuf)>,
     pub(in crate::sync) forget_names_at: Time,
+    /// Set until a narrow search has listed all directories.
+    pub(in crate::sync) narrow: Option<Narrow>,
+    pub(in crate::sync) weights: Weights,
 }
 
 impl<F: FileSystem> Default for Scanner<F> {
@@ -78,6 +82,8 @@ impl<F: FileSystem> Default for Scanner<F> {
             unchanged,
             applied_rules,
             forget_names_at: Time::ZERO,
+            narrow: None,
+            weights: Weights::default(),
         }
     }
 }
@@ -227,7 +233,9 @@ impl<F: FileSystem> Scanner<F> {
                     }
                     // Skip a file that a program is still writing. A check is already scheduled, and checking now would postpone it.
                     let pending = shared.todo.checks().get(&path).copied().unwrap_or(check);
-                    if pending.deadline.is_none() {
+                    if pending.deadline.is_none()
+                        && !self.narrow.as_ref().is_some_and(|it| it.skips(shared, &path, stat))
+                    {
                         self.check_existing(shared, &path, stat, Check { writer: pending.writer, is_second, ..check })?;
                     }
                 }
@@ -250,8 +258,10 @@ impl<F: FileSystem> Scanner<F> {
         }
         let known = shared.index.range(directory).map(|(path, _)| path).chain(shared.todo.queued_entries(directory));
         let missing = known.filter(|path| path.is_in(directory) && listed.get(path).is_none());
-        for path in missing.cloned().collect::<Vec<_>>() {
-            shared.todo.ensure_check(path, missed);
+        let missing = Vec::from_iter(missing.cloned());
+        match &mut self.narrow {
+            Some(narrow) => narrow.missing.extend(missing),
+            None => missing.into_iter().for_each(|path| shared.todo.ensure_check(path, missed)),
         }
         Ok(())
     }
@@ -321,7 +331,9 @@ impl<F: FileSystem> Scanner<F> {
             return Ok(());
         }
         let is_excluded = shared.is_excluded(path, is_directory) || shared.is_left_for_later(path, is_directory);
-        shared.note_entry(path, stat, is_excluded);
+        if self.narrow.is_none() {
+            shared.note_entry(path, stat, is_excluded); // it would list a new directory again
+        }
         if is_excluded {
             self.note_rule(shared, path, is_directory);
             // A rule can match only directories, or only files. If such an entry has replaced the other kind, that one is deleted.
@@ -595,6 +607,9 @@ impl<F: FileSystem> Scanner<F> {
             shared.touch(path.clone());
         }
         let content = manifest.content();
+        if shared.index.get(&path).is_some_and(|known| known.content() != Some(content)) {
+            shared.todo.note_write(stamp.ctime.min(shared.clock.wall)); // the write may have kept the size and the date
+        }
         if is_same && stamp.size <= WHOLE && !shared.peers.is_empty() {
             shared.todo.put_fresh(content, &shared.buffer[..stamp.size as usize]);
         }
@@ -606,7 +621,10 @@ impl<F: FileSystem> Scanner<F> {
         }
         match old_file(shared, &path, &entry, &stamp) {
             Some(from) => self.record_rename(shared, &path, entry, stamp, from),
-            None => self.classify(shared, &path, entry, stamp, None),
+            None => {
+                self.weights.add(shared, &path, &stamp);
+                self.classify(shared, &path, entry, stamp, None);
+            }
         }
         Ok(())
     }

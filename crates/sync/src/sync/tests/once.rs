@@ -1,10 +1,11 @@
 //! `once --with` sends what was written before its start, whatever is written later.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::{LONG, random};
 use crate::folder::FileSystem;
-use crate::merge::RelPath;
+use crate::merge::{RelPath, WallTime};
 use crate::sim::net::{Net, id, path};
 
 const BYTES_PER_SECOND: usize = 5000;
@@ -53,6 +54,35 @@ fn writer_that_outruns_the_link_does_not_delay_the_end() {
     }
 }
 
+/// The later files keep old dates, as after `cp -p`.
+#[test]
+fn vanishing_unsent_files_let_no_writer_delay_the_end_without_limit() {
+    let mut net = Net::with_files(2, &[("d/a", "1"), ("loose", "packed later")], LONG);
+    (0..2).for_each(|peer| net.stop(peer, true));
+    net.bytes_per_second = Some(BYTES_PER_SECOND as u64);
+    let disk = net.peers[0].disk.editor();
+    let mut cache = VecDeque::from_iter((0..400).map(|number| format!("cache/{number}")));
+    cache.iter().for_each(|name| net.save(0, name, name));
+    net.save_bytes(0, &path("earlier"), &random("earlier", 70_000)).unwrap();
+    start(&mut net);
+    let ends = (0..400).any(|second| {
+        let name = format!("d/{second}/import");
+        net.save_bytes(0, &path(&name), &random(&name, 6000)).unwrap();
+        disk.set_mtime(&path(&name), WallTime(0)).unwrap();
+        let evicted = cache.pop_back().unwrap();
+        net.remove(0, &evicted);
+        net.engine_mut(0).touch(path(&evicted), true); // as the request of a peer does
+        match second {
+            20 => net.remove(0, "loose"),
+            30 => net.rename(0, "earlier", "moved"),
+            _ => {}
+        }
+        net.run_until(Duration::from_secs(1), has_ended)
+    });
+    assert!(ends && net.troubles().is_empty() && cache.len() > 200, "{}: {:?}", cache.len(), net.troubles());
+    assert!(["moved", "loose"].iter().all(|name| net.tree(1).contains_key(*name)));
+}
+
 #[test]
 fn directory_that_returns_after_the_first_listing_is_scanned() {
     let files = [(".syncignore", "away"), ("d/deleted", "1"), ("d/edited", "2"), ("other", "3")];
@@ -75,6 +105,34 @@ fn directory_that_returns_after_the_first_listing_is_scanned() {
         let found = net.tree(1);
         assert_eq!((found.get("d/deleted"), found.get("d/edited")), (None, Some(&"4".to_owned())), "{absence:?}");
     }
+}
+
+#[test]
+fn searches_admit_no_later_files_once_these_outweigh_the_earlier_ones() {
+    let mut net = start_slow_run(&[0]);
+    net.run(Duration::from_secs(1));
+    for name in ["d/1", "d/2", "d/3"] {
+        net.save_bytes(0, &path(name), &random(name, 2 << 20)).unwrap();
+        let from = net.tree(0).into_keys().find(|at| at.starts_with("earlier")).unwrap();
+        net.rename(0, &from, &format!("{from}+"));
+        net.engine_mut(0).touch(path(&from), true); // as the request of a peer does
+        net.run(Duration::from_secs(3));
+    }
+    let logged = Vec::from_iter(net.engine(0).history().tree().iter().map(|(path, _)| path.to_string()));
+    assert_eq!(logged, ["d", "d/1", "d/a", "earlier0+++"]);
+}
+
+#[test]
+fn run_ends_if_a_file_with_an_old_date_is_replaced_faster_than_it_is_sent() {
+    let mut net = start_slow_run(&[0]);
+    net.bytes_per_second = Some(100_000);
+    let (file, disk) = (path("earlier0"), net.peers[0].disk.editor());
+    let ends = (0..30).any(|number| {
+        net.save_bytes(0, &file, &random(&number.to_string(), 1_000_000)).unwrap();
+        disk.set_mtime(&file, WallTime(0)).unwrap();
+        net.run_until(Duration::from_secs(3), |net| net.engine(0).has_failed_barrier(id(1)))
+    });
+    assert!(ends);
 }
 
 #[test]

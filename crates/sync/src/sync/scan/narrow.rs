@@ -1,0 +1,64 @@
+//! A search of `once` that only follows the files which the engine already knows.
+//!
+//! A full search publishes what was written meanwhile. Beside a writer that outruns the link, each would prolong the run more than the
+//! previous one. So a search is narrow if the later files already outweigh the earlier ones, or if the budget of old files is used up.
+
+use std::collections::BTreeSet;
+
+use super::scanner::Scanner;
+use crate::folder::{FileSystem, Kind, Stat};
+use crate::merge::RelPath;
+use crate::sync::index::Stamp;
+use crate::sync::shared::Shared;
+
+/// Up to this size, later files never count as outweighing the earlier ones.
+const FEW_BYTES: u64 = 1 << 20;
+
+/// The bytes that the scans have read in files from before the run, and in new files that were written during it.
+#[derive(Default)]
+pub(in crate::sync) struct Weights {
+    earlier: u64,
+    later: u64,
+}
+
+impl Weights {
+    pub(super) fn add(&mut self, shared: &Shared<impl FileSystem>, path: &RelPath, stamp: &Stamp) {
+        if stamp.ctime < shared.old_files.began {
+            self.earlier = self.earlier.saturating_add(stamp.size);
+        } else if shared.index.get(path).is_none() {
+            self.later = self.later.saturating_add(stamp.size);
+        }
+    }
+
+    pub(super) fn is_outweighed(&self) -> bool {
+        self.later > self.earlier.max(FEW_BYTES)
+    }
+}
+
+pub(in crate::sync) struct Narrow {
+    /// The inodes of the known files that the index may lack.
+    pending: BTreeSet<u64>,
+    /// These are not published as deleted, because a later file may have taken over their content, as a pack of git does.
+    pub(super) missing: Vec<RelPath>,
+}
+
+impl Narrow {
+    pub(super) fn new<F: FileSystem>(
+        shared: &Shared<F>,
+        scanner: &Scanner<F>,
+        sought: impl Iterator<Item = u64>,
+    ) -> Self {
+        let checked = shared.todo.checks().values().filter_map(|check| Some(check.seen?.0));
+        let found = shared.todo.unpublished().values().filter_map(|found| found.stamp);
+        let read = found.chain(scanner.hashing.iter().map(|hashing| hashing.stamp)).map(|stamp| stamp.inode);
+        Self { pending: checked.chain(read).chain(sought).collect(), missing: Vec::new() }
+    }
+
+    /// Returns true if `path` was written during the run, and no known file has moved there.
+    pub(super) fn skips(&self, shared: &Shared<impl FileSystem>, path: &RelPath, stat: &Stat) -> bool {
+        stat.kind != Kind::Directory
+            && stat.ctime >= shared.old_files.began
+            && !self.pending.contains(&stat.inode)
+            && shared.index.with_inode(stat.inode).all(|known| known == path)
+    }
+}
