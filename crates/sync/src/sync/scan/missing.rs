@@ -107,9 +107,6 @@ impl<F: FileSystem> Scanner<F> {
             match names {
                 Ok(_) if shared.is_unmounted(&parent) => shared.todo.list(parent),
                 Ok(names) if !names.contains(top.name()) => deleted.extend(shared.with_all_below(&path)),
-                Ok(_) if shared.index.get(&path).is_some_and(|known| known.on_disk.entry.is_directory()) => {
-                    shared.todo.scan(now, path); // it was missing during the scan
-                }
                 Ok(_) => shared.recheck(path),
                 Err((true, _)) => shared.recheck(parent),
                 Err((false, why)) => {

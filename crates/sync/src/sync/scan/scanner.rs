@@ -233,6 +233,9 @@ impl<F: FileSystem> Scanner<F> {
                     }
                     // Skip a file that a program is still writing. A check is already scheduled, and checking now would postpone it.
                     let pending = shared.todo.checks().get(&path).copied().unwrap_or(check);
+                    if stat.kind == Kind::Directory && (pending.is_second || self.missing.contains(&path)) {
+                        shared.recheck(path.clone()); // it has returned, so it needs two new checks to count as deleted
+                    }
                     if pending.deadline.is_none()
                         && !self.narrow.as_ref().is_some_and(|it| it.skips(shared, &path, stat))
                     {

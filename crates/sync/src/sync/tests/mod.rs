@@ -45,12 +45,6 @@ fn files(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
     pairs.iter().map(|(path, text)| ((*path).to_owned(), (*text).to_owned())).collect()
 }
 
-fn random(seed: &str, size: usize) -> Vec<u8> {
-    let mut bytes = vec![0; size];
-    blake3::Hasher::new_derive_key(seed).finalize_xof().fill(&mut bytes);
-    bytes
-}
-
 impl Net {
     /// Creates `count` connected peers, saves `files` on peer 0, and runs for `time`.
     fn with_files(count: usize, files: &[(&str, &str)], time: Duration) -> Self {

@@ -3,8 +3,9 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::{LONG, random};
+use super::LONG;
 use crate::folder::FileSystem;
+use crate::folder::testing::random;
 use crate::merge::{RelPath, WallTime};
 use crate::sim::net::{Net, id, path};
 
