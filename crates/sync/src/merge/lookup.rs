@@ -54,6 +54,12 @@ impl History {
         records.filter_map(|record| Some(self.get(&record.id)?.change))
     }
 
+    /// Returns the new path and the version of each rename.
+    pub(crate) fn renamed_versions(&self) -> impl Iterator<Item = (&RelPath, &Entry)> {
+        let renames = self.tree().records.iter().filter(|record| record.moved_from.is_some());
+        renames.filter_map(|record| Some((&record.path, &record.node.as_ref()?.entry)))
+    }
+
     /// Returns every path that occurs in an event.
     pub fn paths(&self) -> BTreeSet<RelPath> {
         self.tree().records.iter().map(|record| record.path.clone()).collect()

@@ -54,12 +54,15 @@ impl Present {
             };
             self.at(path).map_or_else(|| disk.stat(path).is_ok_and(is_it), has_replaced)
         };
-        let installed = history.tree().iter().filter(|(path, node)| is_installed(path, &node.entry));
+        // After a second kill, the log can have replaced a rename that the index lacks.
+        let replaced = history.renamed_versions().filter(|(path, _)| history.tree().at(path).is_none());
+        let logged = replaced.chain(history.tree().iter().map(|(path, node)| (path, &node.entry)));
+        let installed = logged.filter(|(path, entry)| is_installed(path, entry));
         let tmp = RelPath::private("tmp");
         let aside = disk.names(&tmp).unwrap_or_default().into_iter().filter(|name| name.starts_with(b"x"));
         let aside = aside.map(|name| tmp.with_suffix(&[b"/", &name[..]].concat()));
         let aside = aside.filter_map(|path| Some((path.clone(), read(disk, &path)?)));
-        installed.map(|(path, node)| (path.clone(), node.entry.clone())).chain(aside).collect()
+        installed.map(|(path, entry)| (path.clone(), entry.clone())).chain(aside).collect()
     }
 
     /// Of the files with one content, the most probable one is read.
