@@ -214,7 +214,7 @@ impl<F: FileSystem> Scanner<F> {
         // No editor saves a file by renaming its directory, so such a rename needs no second look.
         let old = old_directory(shared, directory).filter(|_| !shared.recovery.is_active());
         let is_second = old.is_some();
-        if let Some(old) = old {
+        if let Some(old) = old.clone() {
             shared.todo.set_check(old, Check { is_second, ..check });
         }
         let (mut listed, mut bad) = (PathMap::default(), None);
@@ -237,7 +237,7 @@ impl<F: FileSystem> Scanner<F> {
                         shared.recheck(path.clone()); // it has returned, so it needs two new checks to count as deleted
                     }
                     if pending.deadline.is_none()
-                        && !self.narrow.as_ref().is_some_and(|it| it.skips(shared, &path, stat))
+                        && !self.narrow.as_ref().is_some_and(|it| it.skips(shared, &path, stat, old.as_ref()))
                     {
                         self.check_existing(shared, &path, stat, Check { writer: pending.writer, is_second, ..check })?;
                     }

@@ -121,6 +121,14 @@ fn searches_admit_no_later_files_once_these_outweigh_the_earlier_ones() {
     }
     let logged = Vec::from_iter(net.engine(0).history().tree().iter().map(|(path, _)| path.to_string()));
     assert_eq!(logged, ["d", "d/1", "d/a", "earlier0+++"]);
+
+    // A saved file has a new inode.
+    ["d/a", ".git/objects/pack/new"].iter().for_each(|name| net.save(0, name, name));
+    net.rename(0, "d", "e");
+    net.engine_mut(0).touch(path("d/1"), true);
+    net.run(Duration::from_secs(3));
+    let is_logged = |name| net.engine(0).history().tree().at(&path(name)).is_some();
+    assert_eq!(["e/a", ".git/objects/pack/new", "e/1", "e/2"].map(is_logged), [true, true, true, false]);
 }
 
 #[test]
