@@ -95,6 +95,7 @@ fn seeds_of_fixed_faults_converge_without_loss_or_leak() {
         (17_990_700_772_826, "an ignored file is deleted with its directory before a kill"),
         (17_990_707_665_266, "a user renames a file to another path that a killed peer was updating"),
         (17_990_744_893_980, "a restored mirror is killed after it has found a directory lost"),
+        (17_990_927_892_692, "an install meets a directory whose name has just changed its case"),
     ] {
         println!("{case}");
         assert!(run_seeds(seed..seed + 1).saved > 0);

@@ -189,7 +189,7 @@ impl<F: FileSystem> Engine<F> {
                     );
                 }
                 let is_hopeless = self.shared.guard.is_held(&path) || self.shared.troubles.is_backing_off(&path);
-                if self.shared.todo.has_check(&path) || is_hopeless {
+                if self.shared.todo.has_check(&path) || self.scanner.missing.contains(&path) || is_hopeless {
                     self.shared.todo.pause_installs_until(self.shared.clock.now + INSTALL_RETRY_DELAY); // retry after the path has been scanned again
                 } else {
                     self.shared.recheck(path);
