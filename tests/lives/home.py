@@ -29,9 +29,10 @@ PREVIOUS_NIGHTS = 4
 HOME, RESTORED = Path("home").resolve(), Path("restored").resolve()
 
 
-def keep_working(program: Program, interval: float, stop: threading.Event) -> None:
+def keep_working(program: Program, interval: float, stop: threading.Event, witness: Witness) -> None:
     program.work()
     while not stop.wait(interval):
+        witness.collect()
         program.work()
 
 
@@ -52,13 +53,13 @@ class Life:
         for photo in range(self.random.randint(1, 5)):
             (HOME / "photos" / f"{number}-{photo}").write_bytes(self.random.randbytes(300_000))
 
-    def back_up(self, sync_peer: Path, busy: list[Program]) -> subprocess.CompletedProcess[str]:
+    def back_up(self, sync_peer: Path, busy: list[Program], witness: Witness) -> subprocess.CompletedProcess[str]:
         rate = self.random.choice([[], ["--rate", "300KiB"], ["--rate", "1MiB"]])
         command = [str(sync_peer), "once", "home", "--with", "backup", "--send-only", "--quiet", *rate]
         print(*command)
         stop = threading.Event()
         with ThreadPoolExecutor(len(self.programs)) as pool:
-            working = [pool.submit(keep_working, program, self.random.choice([0.2, 1, 3]), stop) for program in busy]
+            working = [pool.submit(keep_working, program, self.random.choice([0.2, 1, 3]), stop, witness) for program in busy]
             try:
                 done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=2 * TIMEOUT)
             finally:
@@ -83,7 +84,7 @@ class Life:
         with closing(Witness(HOME)) as witness:
             # Within a tick of the kernel's clock, a write keeps the ctime. sync-peer also waits for files of the last two seconds.
             time.sleep(self.random.choice([0.05, 2.5]))
-            done = self.back_up(previous or self.sync_peer, busy)
+            done = self.back_up(previous or self.sync_peer, busy, witness)
             print(f"{STEP_MARK}{'busy' if busy else 'quiet'}_exit_{done.returncode}")
             record = json.loads(run(self.sync_peer, "runs", "backup", "--json").splitlines()[-1])
             assert record["complete"] == (done.returncode == 0), f"the run is recorded as {record}"

@@ -36,10 +36,16 @@ class Witness:
         directories = [Path(), *(path for path in self.before if (root / path).is_dir())]
         self.watches = {libc.inotify_add_watch(self.events.fileno(), bytes(root / at), IN_CREATE | IN_MOVED_TO): at for at in directories}
         assert -1 not in self.watches, "inotify has too few watches"
+        self.collected: list[bytes] = []
+
+    def collect(self) -> None:
+        """Call this often, because the kernel's queue is limited."""
+        self.collected.append(self.events.read(MAX_EVENT_BYTES) or b"")
 
     def created(self) -> tuple[set[Path], set[Path]]:
         """Returns the paths that have appeared, and the directories among them."""
-        data, offset, paths, directories = self.events.read(MAX_EVENT_BYTES) or b"", 0, set(), set()
+        self.collect()
+        data, offset, paths, directories = b"".join(self.collected), 0, set(), set()
         while offset < len(data):
             watch, mask, _, length = EVENT.unpack_from(data, offset)
             assert not mask & IN_Q_OVERFLOW, "inotify has lost events"
