@@ -5,35 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use super::scanner::Scanner;
 use crate::folder::{FileSystem, Kind, Stat, is_in_repository};
 use crate::merge::RelPath;
-use crate::sync::index::Stamp;
 use crate::sync::shared::Shared;
-
-/// Up to this size, later files never count as outweighing the earlier ones.
-const FEW_BYTES: u64 = 1 << 20;
-
-/// The bytes that the scans have read in files from before the run, and in new files that were written during it.
-#[derive(Default)]
-pub(in crate::sync) struct Weights {
-    earlier: u64,
-    later: u64,
-}
-
-impl Weights {
-    pub(super) fn add(&mut self, shared: &Shared<impl FileSystem>, path: &RelPath, stamp: &Stamp) {
-        if stamp.ctime < shared.old_files.began {
-            self.earlier = self.earlier.saturating_add(stamp.size);
-        } else if shared.index.get(path).is_none() {
-            self.later = self.later.saturating_add(stamp.size);
-        }
-    }
-
-    pub(super) fn is_outweighed(&self) -> bool {
-        self.later > self.earlier.max(FEW_BYTES)
-    }
-}
 
 pub(in crate::sync) struct Narrow {
     /// The inodes of the known files that the index may lack.
@@ -43,15 +17,10 @@ pub(in crate::sync) struct Narrow {
 }
 
 impl Narrow {
-    pub(super) fn new<F: FileSystem>(
-        shared: &Shared<F>,
-        scanner: &Scanner<F>,
-        sought: impl Iterator<Item = u64>,
-    ) -> Self {
+    pub(super) fn new(shared: &Shared<impl FileSystem>, inodes: impl Iterator<Item = u64>) -> Self {
         let checked = shared.todo.checks().values().filter_map(|check| Some(check.seen?.0));
-        let found = shared.todo.unpublished().values().filter_map(|found| found.stamp);
-        let read = found.chain(scanner.hashing.iter().map(|hashing| hashing.stamp)).map(|stamp| stamp.inode);
-        Self { pending: checked.chain(read).chain(sought).collect(), missing: Vec::new() }
+        let found = shared.todo.unpublished().values().filter_map(|found| Some(found.stamp?.inode));
+        Self { pending: checked.chain(found).chain(inodes).collect(), missing: Vec::new() }
     }
 
     /// Returns true if `path` was written during the run, and no known file has moved there. `old_parent` is set if its directory was renamed.

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use rustix::io::Errno;
 
-use super::narrow::{Narrow, Weights};
+use super::narrow::Narrow;
 use super::renames::{detect_rename, is_copy, old_directory, old_file};
 use crate::folder::{FailedEntry, FileHasher, FileSystem, Kind, Listing, Manifest, Stat, WHOLE, is_absent};
 use crate::merge::path_map::PathMap;
@@ -67,7 +67,6 @@ pub(in crate::sync) struct Scanner<F: FileSystem> {
     pub(in crate::sync) forget_names_at: Time,
     /// Set until a narrow search has listed all directories.
     pub(in crate::sync) narrow: Option<Narrow>,
-    pub(in crate::sync) weights: Weights,
 }
 
 impl<F: FileSystem> Default for Scanner<F> {
@@ -83,7 +82,6 @@ impl<F: FileSystem> Default for Scanner<F> {
             applied_rules,
             forget_names_at: Time::ZERO,
             narrow: None,
-            weights: Weights::default(),
         }
     }
 }
@@ -625,7 +623,7 @@ impl<F: FileSystem> Scanner<F> {
         match old_file(shared, &path, &entry, &stamp) {
             Some(from) => self.record_rename(shared, &path, entry, stamp, from),
             None => {
-                self.weights.add(shared, &path, &stamp);
+                shared.old_files.weigh(&stamp, shared.index.get(&path).is_none());
                 self.classify(shared, &path, entry, stamp, None);
             }
         }

@@ -209,10 +209,7 @@ impl Partner {
         }
         self.require_queries("restore files")?;
         if self.restores_stand_ins && sides.there.is_backup() {
-            tracing::warn!(
-                "{} has sync-peer 0.6.0, which can restore files that were deleted before the run: upgrade it",
-                self.target
-            );
+            tracing::warn!("{} has sync-peer 0.6.0, which can bring back deleted files: upgrade it", self.target);
         }
         let mode = sides.there.source_mode.or(sides.there.mode);
         let done = retrieve(&mut ssh, (&self.dir, mode), selection, self.names_runs, report).await;
