@@ -1,8 +1,11 @@
-//! Signal handling. The first SIGINT or SIGTERM requests a graceful shutdown, and the second one ends the process at once.
+//! Signal handling. The first SIGINT or SIGTERM requests a graceful shutdown, and the second one ends the process.
+
+use std::time::Duration;
 
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::{Failure, Kind, OrFail};
@@ -19,6 +22,12 @@ pub enum Signal {
 
 /// Maximum number of queued signals. SIGUSR1 is dropped if the queue is almost full, to leave space for SIGINT and SIGTERM.
 const QUEUE: usize = 16;
+
+/// A further SIGTERM takes effect only this long after the first stop signal. `timeout` sends one request twice, to its child and to its
+/// process group, and the tool must have time to print its summary.
+const TERMINATE_DELAY: Duration = Duration::from_secs(1);
+/// The same for SIGINT, which `timeout` also repeats after a Ctrl-C. It is too short to delay a second Ctrl-C noticeably.
+const INTERRUPT_DELAY: Duration = Duration::from_millis(200);
 
 /// A queue of the signals that this process receives.
 #[derive(Debug)]
@@ -88,14 +97,15 @@ impl Handlers {
 
     /// Forwards signals to `queue`, and counts SIGINT and SIGTERM together. Ends the process when that count equals the limit `last`.
     async fn forward(mut self, queue: &mpsc::Sender<Signal>, last: usize) {
-        let mut stops = 0;
+        let (mut stops, mut first) = (0, None);
         loop {
             let signal = tokio::select! {
-                _ = self.interrupt.recv() => Signal::Stop(2),
-                _ = self.terminate.recv() => Signal::Stop(15),
+                () = receive_after(&mut self.interrupt, first, INTERRUPT_DELAY) => Signal::Stop(2),
+                () = receive_after(&mut self.terminate, first, TERMINATE_DELAY) => Signal::Stop(15),
                 _ = self.user.recv() => Signal::Interval,
             };
             if let Signal::Stop(number) = signal {
+                first.get_or_insert_with(Instant::now);
                 stops += 1;
                 if stops == last {
                     end(number);
@@ -109,7 +119,15 @@ impl Handlers {
     }
 }
 
-/// Returns a token that is cancelled by SIGINT or SIGTERM. A second signal ends the process at once.
+/// Waits for a signal, but at least until `delay` after `first`. Signals that arrive meanwhile count as one.
+async fn receive_after(handler: &mut tokio::signal::unix::Signal, first: Option<Instant>, delay: Duration) {
+    if let Some(first) = first {
+        sleep_until(first + delay).await;
+    }
+    handler.recv().await;
+}
+
+/// Returns a token that is cancelled by SIGINT or SIGTERM. A second signal ends the process.
 pub fn stop_token() -> Result<CancellationToken, Failure> {
     let mut signals = Signals::install()?;
     let token = CancellationToken::new();

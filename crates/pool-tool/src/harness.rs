@@ -201,7 +201,12 @@ impl Harness {
                     (Signal::Stop(number), false) if signal.is_none() => {
                         signal = Some(number);
                         work.interrupt();
-                        let what = "no new jobs start; a second signal ends the running jobs";
+                        let what = if i32::from(number) == rustix::process::Signal::TERM.as_raw() {
+                            "no new jobs start; a second signal ends the running jobs. \
+                             To limit their time, use timeout -s HUP, or --timeout for each job"
+                        } else {
+                            "no new jobs start; a second signal ends the running jobs"
+                        };
                         if is_json { tracing::debug!("{what}") } else { console.notice(what) } // the `summary` event reports it
                     }
                     (Signal::Stop(_), false) => {

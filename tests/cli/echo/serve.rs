@@ -3,7 +3,7 @@
 use std::io::{ErrorKind, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener};
 use std::os::unix::net::UnixDatagram;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
@@ -249,15 +249,20 @@ fn stalled_client_delays_shutdown_by_at_most_five_seconds() {
     assert!((4.5..60.0).contains(&seconds), "{summary}");
 }
 
+/// `timeout` sends each signal twice.
 #[test]
-fn second_sigterm_stops_server_immediately() {
-    let (mut server, _non_reader) = server_with_stalled_client();
-    server.process.signal("TERM");
-    // The kernel would merge the second signal with a first one that is still pending.
-    eventually("a closed port", || std::net::TcpStream::connect(server.addr).err().ok_or("it is open"));
-    server.process.signal("TERM");
-    assert_eq!(server.process.wait_for_exit().code(), Some(143));
-    assert!(!server.process.err.text().contains("did not finish within"), "{}", server.process.err.text());
+fn second_signal_stops_server_after_the_time_for_a_summary() {
+    for (name, code, millis) in [("TERM", 143, 1000), ("INT", 130, 200)] {
+        let (mut server, _non_reader) = server_with_stalled_client();
+        let began = Instant::now();
+        server.process.signal(name);
+        // The kernel would merge the second signal with a first one that is still pending.
+        eventually("a closed port", || std::net::TcpStream::connect(server.addr).err().ok_or("it is open"));
+        server.process.signal(name);
+        assert_eq!(server.process.wait_for_exit().code(), Some(code));
+        assert!(began.elapsed() >= Duration::from_millis(millis), "{name}: {:?}", began.elapsed());
+        assert!(!server.process.err.text().contains("did not finish within"), "{}", server.process.err.text());
+    }
 }
 
 #[test]

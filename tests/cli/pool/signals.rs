@@ -24,7 +24,8 @@ fn running_job_may_finish_after_first_signal() {
         let dir = tempfile::tempdir().unwrap();
         let (mut process, _stdin) = start_with_blocked_job(dir.path(), &[]);
         process.signal(name);
-        process.err.line_with("no new jobs start");
+        let notice = process.err.line_with("no new jobs start");
+        assert_eq!(notice.contains("timeout -s HUP") && notice.contains("--timeout"), name == "TERM", "{notice}");
         open_gate(&dir.path().join("gate"));
         assert_eq!(process.wait_for_exit().code(), Some(code));
         assert_eq!(process.out.text(), "finished 1\n");
@@ -51,10 +52,10 @@ fn summary_is_marked_interrupted_after_signal() {
 fn second_signal_kills_running_job_and_its_children() {
     let dir = tempfile::tempdir().unwrap();
     let (mut process, _stdin) = start_with_blocked_job(dir.path(), &["--json", "-vv"]);
-    process.signal("INT");
+    process.signal("TERM");
     process.err.line_with("no new jobs start"); // wait until the first signal is handled, because the kernel may merge two pending signals
-    process.signal("INT");
-    assert_eq!(process.wait_for_exit().code(), Some(130));
+    process.signal("TERM");
+    assert_eq!(process.wait_for_exit().code(), Some(143));
     let events = process.out.events();
     let statuses: Vec<_> = events.iter().filter(|event| event["event"] == "job").map(|job| &job["status"]).collect();
     assert_eq!(statuses, ["cancelled"]);

@@ -594,8 +594,8 @@ fn second_signal_stops_node_immediately() {
     wait_for_pending_request(&node);
     node.process.signal("TERM");
     node.process.err.line_with("a second signal stops at once");
-    node.process.signal("TERM");
-    assert_eq!(node.process.wait_for_exit().code(), Some(143));
+    node.process.signal("INT");
+    assert_eq!(node.process.wait_for_exit().code(), Some(130));
 }
 
 #[test]
