@@ -49,7 +49,7 @@ pub struct Worker {
     /// Completes when the engine has read the event log from the disk.
     pub opened: oneshot::Receiver<()>,
     pub status: watch::Receiver<SyncStatus>,
-    end: oneshot::Receiver<Result<(), Error>>,
+    end: oneshot::Receiver<Result<(), LogError>>,
     claim: DirLock,
     connections: Arc<SetOnce<Arc<Connections>>>,
 }
@@ -172,11 +172,7 @@ impl Worker {
                 Ok(())
             });
             on_event(&Event::Stopped(epoch.elapsed()));
-            let explain = |error| match error {
-                LogError::Damaged { .. } if own.is_link() => Link::discard(&own),
-                error => own.log_error(error),
-            };
-            let _ = ended.send(result.map_err(explain)); // the `Worker` may have been dropped
+            let _ = ended.send(result); // the `Worker` may have been dropped
         };
         threads::spawn("engine", work).map_err(spawn_error)?;
         let (home, connections) = (home.clone(), Arc::default());
@@ -225,7 +221,8 @@ impl Worker {
     /// Like [`Self::stop`], but without a time limit, and fails unless the files are durable.
     pub(super) async fn close(self) -> Result<(), Error> {
         let _ = self.to_engine.send(Input::Stop); // fails only if the engine has already stopped
-        self.end.await.map_err(|_| Error::Crashed(self.home.root.clone()))??;
+        let ended = self.end.await.map_err(|_| Error::Crashed(self.home.root.clone()))?;
+        ended.map_err(|error| handle_failure(&self.home, error))?;
         self.claim.release();
         fill_reserve(&self.home);
         Ok(())
@@ -233,7 +230,10 @@ impl Worker {
 
     /// Waits until the engine thread exits unexpectedly, and returns the error.
     pub async fn failed(&mut self) -> Error {
-        (&mut self.end).await.ok().and_then(Result::err).unwrap_or_else(|| Error::Crashed(self.home.root.clone()))
+        match (&mut self.end).await {
+            Ok(Err(error)) => handle_failure(&self.home, error),
+            Ok(Ok(())) | Err(_) => Error::Crashed(self.home.root.clone()),
+        }
     }
 
     pub async fn stop(self) {
@@ -243,9 +243,18 @@ impl Worker {
                 self.claim.release();
                 fill_reserve(&self.home);
             }
-            Ok(Ok(Err(error))) => tracing::warn!("{}", (self.config.explain)(error)),
+            Ok(Ok(Err(error))) => tracing::warn!("{}", (self.config.explain)(handle_failure(&self.home, error))),
             Ok(Err(_)) | Err(_) => {} // the next start recovers
         }
+    }
+}
+
+/// Returns the error to report, and removes the state of a link whose log is damaged. The engine's thread must not remove it, because
+/// a handshake that runs meanwhile would find no trusted peer.
+fn handle_failure(home: &Home, error: LogError) -> Error {
+    match error {
+        LogError::Damaged { .. } if home.is_link() => Link::discard(home),
+        error => home.log_error(error),
     }
 }
 

@@ -1,7 +1,9 @@
 //! The source of a backup, and the state of its link.
 
 use super::*;
+use crate::common::inside;
 use crate::common::mount::Mount;
+use crate::common::system::{can_show_proc, with_proc};
 
 #[test]
 fn source_is_only_read_and_keeps_its_commands() {
@@ -35,6 +37,28 @@ fn lost_stale_or_damaged_state_costs_no_version() {
         site.run(&format!("restore out a --with b --at {time}")).expect(0);
         assert_eq!(site.shell("cat out/a"), number.to_string());
     }
+}
+
+/// strace holds the main thread after each start of a thread, so the engine finds the damage before the other parts use the state.
+#[test]
+fn damaged_state_is_the_only_complaint_of_a_slow_start() {
+    if !has(&["strace"]) || !can_show_proc() {
+        return;
+    }
+    let site = Site::new();
+    site.shell("mkdir docs; echo 0 >docs/a");
+    site.back_up("");
+    site.shell("for log in state/*/*/*/.sync/events.jsonl; do printf x 1<>$log; done; echo 1 >docs/a");
+    let mut strace = Command::new("strace");
+    strace.args(["-o", "/dev/null", "-e", "inject=/^clone:delay_exit=100000"]);
+    let result = run(with_proc(inside(strace, &site.command(&["once", "docs", "--with", "b", "--send-only"]))));
+    if result.stderr.contains("ptrace(") {
+        return skip("permission to use ptrace");
+    }
+    let stderr = result.expect(6).expect_stderr(&["Run the backup again"]).stderr;
+    assert_eq!(stderr.lines().count(), 1, "{stderr}");
+    site.back_up("");
+    assert_eq!(site.shell("cat b/a"), "1");
 }
 
 #[test]
