@@ -90,6 +90,7 @@ queue() {
     nats-server --jetstream --addr 127.0.0.1 --store_dir ../nats 2>/dev/null &
     await tcp-echo probe 127.0.0.1:4222
     worker-pool submit nats://127.0.0.1/resize --run monday ::: a.png b.png
+    program "$bin/inotifywait" 'echo a.png'
     if has ' results '; then worker-pool work nats://127.0.0.1/resize -- true & fi
 }
 

@@ -1,12 +1,13 @@
 //! Tests of jobs, results and dead jobs with a server that works.
 
 use std::fs;
+use std::io::Write;
 
 use serde_json::json;
 
 use super::pool;
 use super::server::{Nats, numbers};
-use crate::common::{eventually, run, run_with};
+use crate::common::{Process, eventually, executable, run, run_with};
 
 #[test]
 #[ignore = "slow"]
@@ -230,4 +231,37 @@ fn job_cannot_choose_the_program() {
         .expect(2)
         .expect_stderr(&["--run would become a job"]);
     run(pool(&["submit", "nats://127.0.0.1:1/q", "echo"])).expect(2).expect_stderr(&["submit takes no command"]);
+}
+
+#[test]
+fn empty_list_is_the_latest_run() {
+    let Some(nats) = Nats::start() else { return };
+    nats.submit("old\n");
+    let _worker = nats.worker(&["echo"]);
+    assert_eq!(nats.run("results", &["--follow"]).expect(0).stdout, "old\n");
+    let summary = nats.run("submit", &["--json"]).expect(0).expect_stderr(&["the list is empty"]).json();
+    assert_eq!(nats.run("results", &["--follow"]).expect(0).stdout, "");
+    let (jobs, last) = nats.results(0);
+    assert_eq!((jobs.len(), &last["run"], &summary["jobs"]), (0, &summary["run"], &json!(0)));
+}
+
+#[test]
+#[ignore = "slow"]
+fn stalled_input_gets_one_warning_with_a_command_that_streams() {
+    let Some(nats) = Nats::start() else { return };
+    let (mut submit, mut stdin) = Process::start_with_stdin(nats.command("submit", &[]));
+    let (silent, _no_lines) = Process::start_with_stdin(nats.command("submit", &[]));
+    stdin.write_all(b"held\n").unwrap();
+    let warning = submit.err.line_with("until the input ends");
+    assert_eq!((nats.stored_jobs(), silent.err.text()), (0, String::new()));
+    drop(stdin);
+    assert!(submit.wait_for_exit().success());
+    assert_eq!((nats.stored_jobs(), submit.err.text().lines().count()), (1, 1));
+
+    let advice = warning.split_once("worker-pool -").unwrap().1.replace("QUEUE_URL", &nats.url);
+    let advice = format!("-{advice}");
+    let words = advice.split(' ').map(|word| if word == "worker-pool" { executable(word) } else { word });
+    let (_stream, mut stdin) = Process::start_with_stdin(pool(&Vec::from_iter(words)));
+    stdin.write_all(b"--streamed\n").unwrap();
+    eventually("a second job", || if nats.stored_jobs() == 2 { Ok(()) } else { Err("fewer") });
 }

@@ -38,11 +38,14 @@ const WORK_OPTIONS: [&str; 14] = [
 pub(crate) enum Command {
     /// Put a job for each line of stdin into a NATS queue
     ///
-    /// The command returns when the server has stored every line, and prints the id of the run and the number of jobs. If it is
-    /// interrupted, repeat it with the same list within 24 hours: it then adds only the missing jobs.
+    /// No job is queued until stdin ends. The command returns when the server has stored every line, and prints the id of the run and
+    /// the number of jobs. If it is interrupted, repeat it with the same list within 24 hours: it then adds only the missing jobs.
     #[command(after_help = "Examples:\n  \
         ls *.png | worker-pool submit nats://127.0.0.1/resize\n  \
-        worker-pool submit nats://127.0.0.1/resize --run monday ::: a.png b.png\n\n\
+        worker-pool submit nats://127.0.0.1/resize --run monday ::: a.png b.png\n  \
+        # A stream, with a run for each line:\n  \
+        inotifywait -mq -e close_write --format %f . |\n    \
+        worker-pool -j1 --pipe -N1 worker-pool submit nats://127.0.0.1/resize\n\n\
         Exit codes: 0 all jobs are stored, 2 wrong command line or list, 3 no server or no JetStream, 5 login or permission refused, 6 the server \
         is full or the list cannot be read")]
     Submit(Submit),

@@ -1,5 +1,7 @@
 //! The subcommands `submit`, `runs`, `cancel` and `dead`.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, UNIX_EPOCH};
 
 use base64::Engine;
@@ -20,6 +22,10 @@ use netbelt_pool::queue::submit::{self, List, Progress};
 
 /// The last second that RFC 3339 can express.
 const MAX_TIME: u64 = 253_402_300_799;
+/// An input that has no new line for this time may never end.
+const STALL: Duration = Duration::from_secs(5);
+/// The same holds for an input that flows for this many such periods.
+const MAX_PERIODS: u32 = 12;
 
 pub(super) async fn submit(
     Submit { address, run, replicas, options }: &Submit,
@@ -30,11 +36,24 @@ pub(super) async fn submit(
         let (mut queue, failure) = (address.connect().await?, |error| address.submit_failure(error));
         address.explain(queue.create(*replicas).await)?;
         // Read on a thread, so that a signal is handled while stdin blocks.
-        let list = threads::blocking("reader", || Ok(List::read(inputs))).await;
+        let lines = Arc::new(AtomicU64::new(0));
+        let counter = Arc::clone(&lines);
+        let inputs = inputs.inspect(move |_| _ = counter.fetch_add(1, Ordering::Relaxed));
+        let mut read = std::pin::pin!(threads::blocking("reader", || Ok(List::read(inputs))));
+        let list = tokio::select! {
+            biased;
+            list = &mut read => list,
+            () = wait_until_list_seems_endless(&lines) => {
+                tracing::warn!(
+                    "no job is queued until the input ends. To queue each line of a stream at once, pipe it to \
+                     worker-pool -j1 --pipe -N1 worker-pool submit QUEUE_URL"
+                );
+                read.await
+            }
+        };
         let list = list.or_local(|| "cannot start the thread that reads jobs")?.map_err(failure)?;
         if list.jobs == 0 && run.is_none() {
-            tracing::warn!("the list is empty, so there is no new run");
-            return Ok(());
+            tracing::warn!("the list is empty, so the run has no jobs");
         }
         submit::submit(&queue, list, run.as_deref(), entropy()?, &mut progress).await.map_err(failure)
     };
@@ -58,6 +77,19 @@ pub(super) async fn submit(
             "at least {stored} of {jobs} jobs are stored, and the same command with --run {run} adds the others"
         ))
     })
+}
+
+/// Returns if the input has stalled after its first line, or has flowed for long. `lines` counts its lines.
+async fn wait_until_list_seems_endless(lines: &AtomicU64) {
+    let (mut before, mut periods) = (0, 0);
+    while periods < MAX_PERIODS {
+        tokio::time::sleep(STALL).await;
+        match lines.load(Ordering::Relaxed) {
+            0 => {}
+            count if count == before => return,
+            count => (before, periods) = (count, periods + 1),
+        }
+    }
 }
 
 pub(super) async fn runs(address: &Address, output: &Output) -> Result<(), Failure> {

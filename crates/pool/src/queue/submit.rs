@@ -16,7 +16,7 @@ use super::repair::repair;
 use super::room::has_room;
 use super::scan::for_each_record;
 use super::server::{DUPLICATE_WINDOW, Queue};
-use crate::inputs::{self, Input, Inputs};
+use crate::inputs::{self, Input};
 
 /// Maximum number of jobs that are sent before the first of them is confirmed.
 const IN_FLIGHT: usize = 256;
@@ -168,7 +168,7 @@ async fn finished_jobs(queue: &Queue, run: &str) -> Result<BTreeSet<u64>, Error>
 }
 
 impl List {
-    pub fn read(inputs: Inputs) -> Result<Self, SubmitError> {
+    pub fn read(inputs: impl Iterator<Item = Result<Input, inputs::Error>>) -> Result<Self, SubmitError> {
         let mut file = BufWriter::new(tempfile::tempfile()?);
         let (mut hasher, mut jobs, mut bytes) = (blake3::Hasher::new(), 0, 0);
         for input in inputs {
