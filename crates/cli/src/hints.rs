@@ -1,9 +1,12 @@
-//! Replaces the tips in clap's errors.
+//! Replaces the tips in clap's errors, and escapes the words that they quote.
 
+use std::error::Error as _;
 use std::ffi::OsString;
 
 use clap::Command;
+use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+use netbelt_base::escape::{escaped, harmless};
 
 /// If clap reports an unknown argument for which `tip` has advice, puts that advice into the error.
 pub(super) fn replace_tip(error: &mut clap::Error, tip: fn(&str) -> Option<&'static str>) {
@@ -40,4 +43,28 @@ pub(super) fn list_subcommands(error: &mut clap::Error, root: &Command, words: &
     };
     tips.push(format!("the subcommands are {}", names.join(", ")).into());
     error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips));
+}
+
+/// If `error` quotes a word with control characters, returns it without colours, and with these characters escaped.
+pub(super) fn escape_words(mut error: clap::Error) -> clap::Error {
+    let hidden = error.context().filter_map(|(kind, value)| match value {
+        ContextValue::String(word) if word.contains(['\n', '\t']) || harmless(word) != *word => {
+            Some((kind, escaped(word).into_owned()))
+        }
+        _ => None,
+    });
+    let hidden: Vec<_> = hidden.collect();
+    if hidden.is_empty() {
+        return error;
+    }
+    for (kind, word) in hidden {
+        error.insert(kind, ContextValue::String(word));
+    }
+    // clap cannot replace the parser's message, and its plain text drops some of the characters.
+    let mut text = error.render().ansi().to_string();
+    if let Some(cause) = error.source().map(ToString::to_string) {
+        text = text.replace(&cause, &escaped(&cause));
+    }
+    let text = StyledStr::from(text).to_string();
+    clap::Error::raw(error.kind(), harmless(text.trim_start_matches("error: ")))
 }

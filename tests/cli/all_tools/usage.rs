@@ -363,3 +363,22 @@ fn longest_duration_does_not_overflow_a_deadline() {
     sender.arg(receiver.local_addr().unwrap().to_string()).args(["x", "--count", "1", "--duration", longest]);
     run(sender).expect(0);
 }
+
+#[test]
+fn control_characters_of_an_invalid_word_are_escaped() {
+    let cases = [
+        (tcp_echo(), ["probe", "a\x1b[2Jb"], r"'a\x1b[2Jb' has one bracket"),
+        (udp_send(), ["a\rb:1", "x"], r"'a\rb:1' has a blank"),
+        (udp_listen(), ["--listen", "a\nb\u{9b}"], r"'a\nb\u{9b}'"),
+        (raft_ctl(), ["get\x07", "x"], r"'get\x07'"),
+        (worker_pool(), ["--timeout", "1\x08"], r"'1\x08'"),
+        (raft_ctl(), ["--x\r", "leader"], r"'--x\r'"),
+    ];
+    for (mut tool, arguments, quoted) in cases {
+        // clap then passes escape sequences on, as it does on a terminal.
+        tool.args(arguments).env("CLICOLOR_FORCE", "1");
+        let stderr = run(tool).expect(2).expect_stderr(&[quoted]).stderr;
+        let message = stderr.split_once(' ').unwrap().1; // only the word `error` has a colour
+        assert!(!message.contains(|character: char| character.is_control() && character != '\n'), "{stderr:?}");
+    }
+}
