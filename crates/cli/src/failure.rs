@@ -157,6 +157,13 @@ impl Failure {
     }
 }
 
+/// Gives the error the kind [`Kind::Local`]. For a connection, choose the kind with [`Failure::of`].
+impl From<std::io::Error> for Failure {
+    fn from(error: std::io::Error) -> Self {
+        Self::of(Kind::Local, error)
+    }
+}
+
 /// Joins the chain with colons. Omits a cause that an outer error already quotes.
 impl Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -204,5 +211,11 @@ mod tests {
         let failure = result.or_local(|| "cannot start").unwrap_err().remedy(". Free some").context("DIR");
         assert_eq!(failure.to_string(), "DIR: cannot start: cannot open a: no space. Free some");
         assert!(failure.error.root_cause().is::<io::Error>());
+    }
+
+    #[test]
+    fn io_error_converts_to_a_local_failure() {
+        let failure = Failure::from(io::Error::other("no space"));
+        assert_eq!((failure.kind.code(), failure.to_string()), (6, "no space".to_owned()));
     }
 }
