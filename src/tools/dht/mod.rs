@@ -64,8 +64,8 @@ impl NetworkOptions {
     pub(super) fn check(&self) -> Result<(), Failure> {
         if self.entrance.names().is_empty() {
             return Err(Failure::usage(
-                "no bootstrap node is given: add --bootstrap HOST:PORT, or set DHT_BOOTSTRAP=HOST:PORT. To start a new network, \
-                 run dht-node, which listens on 127.0.0.1:6881",
+                "no bootstrap node is given: add --bootstrap HOST:PORT, or set DHT_BOOTSTRAP=HOST:PORT. For a dht-node on this \
+                 machine with its default port, add --bootstrap 127.0.0.1:6881",
             ));
         }
         Ok(())

@@ -32,7 +32,7 @@ fn help_has_examples_and_exit_codes() {
 
 #[test]
 fn missing_bootstrap_address_is_reported_with_advice() {
-    let words = ["--bootstrap HOST:PORT", "DHT_BOOTSTRAP", "dht-node"];
+    let words = ["--bootstrap HOST:PORT", "DHT_BOOTSTRAP", "--bootstrap 127.0.0.1:6881"];
     run_with_args(dht_put(), &["greeting", "hello"]).expect(2).expect_stderr(&words);
     run_with_args(dht_get(), &["--public", "greeting"]).expect(2).expect_stderr(&words);
 }

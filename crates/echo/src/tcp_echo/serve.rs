@@ -49,6 +49,7 @@ const STALL_KEEP_ALIVE: Duration = Duration::from_secs(10);
         tcp-echo serve --frame lines --max-frame 64KiB\n  \
         tcp-echo serve --json | jq -c 'select(.event == \"disconnect\")'\n  \
         tcp-echo serve --greet 'Hello from server' --hangup\n  \
+        tcp-echo serve --greet \"$(printf 'HTTP/1.0 200 OK\\r\\n\\r\\nhello')\" --hangup\n  \
         tcp-echo serve --frame lines --delay 50ms --drop 1% --reset 1% --seed 7\n\n\
         On SIGINT or SIGTERM, the server handles the data that has arrived, and closes all connections within 5 s.\n\
         SIGUSR1 prints the totals so far. SIGUSR2 switches the faults off and on, also for open connections.")]
