@@ -11,13 +11,15 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 . "$root/scripts/lib.sh"
 cd "$root"
 need_cargo
-cargo build --locked --release --quiet
+need jq
 built=$root/target/release out=$root/target/allocators
 mkdir -p "$out/crate/src"
+cargo build --locked --release --quiet --message-format json-render-diagnostics >"$out/artifacts"
 printf '[package]\nname = "other"\nedition = "2024"\n[workspace]\n[dependencies]\nmimalloc = "0.1"\n' >"$out/crate/Cargo.toml"
 echo 'pub use mimalloc::MiMalloc;' >"$out/crate/src/lib.rs"
 other=$out/crate/target/release
-cargo build --release --quiet --manifest-path "$out/crate/Cargo.toml"
+cargo build --release --quiet --message-format json-render-diagnostics --manifest-path "$out/crate/Cargo.toml" >>"$out/artifacts"
+jq -r '"-Ldependency=" + .filenames[]? | sub("/[^/]*$"; "")' "$out/artifacts" | sort -u >"$out/directories"
 
 # link ALLOCATOR CODE: builds the tools with CODE beside their main function.
 link() {
@@ -25,7 +27,7 @@ link() {
     cp "$built/raft-ctl" "$out/$1"
     for tool in raft replica; do
         echo "$2 fn main() -> std::process::ExitCode { netbelt::programs::${tool}_node() }" |
-            rustc - --edition 2024 -O -C strip=debuginfo -o "$out/$1/$tool-node" -L "$built/deps" -L "$other/deps" \
+            rustc - --edition 2024 -O -C strip=debuginfo -o "$out/$1/$tool-node" "@$out/directories" \
                 --extern netbelt="$built/libnetbelt.rlib" --extern other="$other/libother.rlib"
     done
 }

@@ -478,14 +478,14 @@ class Workspace:
         self.members = [it for it in metadata["workspace_members"] if it in self.libraries]
         self.root = metadata["resolve"]["root"]
         self.version: str = next(it["version"] for it in metadata["packages"] if it["id"] == self.root)
-        self.target = Path(metadata["target_directory"])
-        self.output = self.target / "api"
+        self.output = Path(metadata["target_directory"], "api")
 
     def options(self, package: str) -> list[str]:
         built = [it for it in self.dependencies[package] if it["pkg"] in self.libraries]
         externs = [f"--extern={it['name']}={self.libraries[it['pkg']]['filenames'][0]}" for it in built]
         edition = self.libraries[package]["target"]["edition"]
-        return [f"--edition={edition}", "--cap-lints=allow", f"--out-dir={self.output}", f"-Ldependency={self.target}/debug/deps", *externs]
+        directories = sorted({f"-Ldependency={Path(file).parent}" for it in self.libraries.values() for file in it["filenames"]})
+        return [f"--edition={edition}", "--cap-lints=allow", f"--out-dir={self.output}", *directories, *externs]
 
     def document(self, package: str) -> tuple[str, Crate]:
         library = self.libraries[package]["target"]

@@ -222,9 +222,10 @@ warn_of_speed() {
 # Builds the load generator benches/write_load and stores its path in WRITE_LOAD, unless WRITE_LOAD is already set.
 find_load() {
     [ -z "${WRITE_LOAD:-}" ] || return 0
-    cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target" --profile "$build_profile" --locked --quiet \
-        --package netbelt-load --bench write_load
-    WRITE_LOAD=$(find "$built/deps" -name 'write_load-*' -type f -perm -100 -exec ls -t {} + | head -n 1)
+    WRITE_LOAD=$(cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target" --profile "$build_profile" --locked --quiet \
+        --package netbelt-load --bench write_load --message-format json-render-diagnostics |
+        sed -n '/"name":"write_load"/s/.*"executable":"\([^"]*\)".*/\1/p')
+    [ -x "$WRITE_LOAD" ] || fail "cargo has not built the load generator"
 }
 
 # Succeeds if the tools use their portable implementation.

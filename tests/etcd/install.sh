@@ -63,4 +63,5 @@ if [ ! -d suites/etcd-client-0.21.1 ]; then
     echo '[workspace]' >>suites/etcd-client-0.21.1/Cargo.toml
 fi
 PROTOC=$PWD/postgres/bin/protoc CARGO_PROFILE_DEV_DEBUG=0 cargo test --quiet --locked --no-run --test client --test namespace \
-    --manifest-path suites/etcd-client-0.21.1/Cargo.toml --target-dir suites/target
+    --manifest-path suites/etcd-client-0.21.1/Cargo.toml --target-dir suites/target --message-format json-render-diagnostics \
+    >suites/artifacts.jsonl

@@ -1,6 +1,7 @@
 """Runs the tests of three client libraries on etcd and on three raft-nodes. Only the listed tests may pass with etcd alone."""
 
 import collections
+import json
 import os
 import re
 from pathlib import Path
@@ -34,7 +35,8 @@ def outcomes(suite):
     else:
         for command in ("add root:rootpwd", "grant-role root root"):  # the suite expects this user
             run("etcdctl", "user", *command.split(), status=None)
-        programs = [path for path in SUITES.glob("target/debug/deps/*") if re.fullmatch(r"(client|namespace)-\w+", path.name)]
+        artifacts = map(json.loads, (SUITES / "artifacts.jsonl").read_text().splitlines())
+        programs = [it["executable"] for it in artifacts if it.get("executable") and it["profile"]["test"]]
         output = "".join(run(program, "--test-threads=1", status=None, timeout=900) for program in programs)
         found = re.findall(r"^test (\S+) \.\.\. (\w+)", output, re.MULTILINE)
     words = {"PASSED": "passed", "ok": "passed", "SKIPPED": "skipped", "ignored": "skipped"}
