@@ -11,12 +11,22 @@ use crate::common::{Process, belt_view, eventually, raft_ctl, raft_node, run};
 fn tools_work_with_a_file_for_clients() {
     let keys = Keys::new();
     let mut node = keys.node(&["a"]);
-    let ctl = |arguments: &[&str]| keys.ctl(&[node.addr], &["client"], arguments).expect(0).stdout;
+    let ctl = |arguments: &[&str]| {
+        keys.ctl(&[node.addr], &["client"], &[arguments, &["--timeout=1m"]].concat()).expect(0).stdout
+    };
     assert_eq!(ctl(&["get", "colour"]), "green\n");
     assert!(ctl(&["status"]).contains("leader"));
     // With the default number of keys, a fast machine would store up to 1 GB.
-    let bench = ["bench", "--clients=2", "--value=100000", "--keys=20", "--warm-up=0s", "--duration=500ms", "--json"];
-    assert!(ctl(&bench).contains(r#""errors":0"#));
+    let mut bench = keys.on(raft_ctl(), &["client"]);
+    bench.args(["bench", "--clients=2", "--value=100000", "--keys=20", "--warm-up=0s", "--duration=1h", "--json"]);
+    bench.args(["--timeout=1m", "--nodes", &node.addr.to_string()]);
+    let mut bench = Process::start(bench);
+    // A client sends its second write only after the answer to its first.
+    eventually("three keys", || (ctl(&["list", "--keys", "bench/"]).lines().count() > 2).then_some(()).ok_or("fewer"));
+    bench.signal("INT");
+    assert_eq!(bench.wait_for_exit().code(), Some(130));
+    let summary = bench.out.event("summary");
+    assert!(summary["writes"].as_u64() > Some(0) && summary["errors"] == 0, "{summary}");
     ctl(&["snapshot", "--out", keys.path("backup").to_str().unwrap()]);
     let url = format!("https://{}", node.addr);
     for (mut tool, first) in [(raft_node(), "health"), (belt_view(), "--once")] {

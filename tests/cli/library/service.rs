@@ -12,7 +12,7 @@ use tokio::task::spawn_blocking;
 use crate::common::cluster::reserve_port;
 use crate::common::http::send_request;
 use crate::common::mount::Mount;
-use crate::common::{ProcessResult, WAIT_TIMEOUT, data_dir, has, raft_ctl, raft_node, run};
+use crate::common::{ProcessResult, WAIT_TIMEOUT, data_dir, has, raft_ctl, raft_node, run, wait_for_disk};
 
 /// A list of texts. The output of a command is the new length.
 #[derive(Default)]
@@ -203,7 +203,10 @@ async fn query_without_majority_is_not_done() {
     let mut config = config(dir.path(), 1);
     config.peers.insert(id(2), format!("127.0.0.1:{}", reserve_port()));
     config.request_timeout = Duration::from_secs(4);
-    let error = start(&config).await.query(&1).await.unwrap_err();
+    let service = start(&config).await;
+    let addr = service.addr();
+    spawn_blocking(move || wait_for_disk(addr)).await.unwrap();
+    let error = service.query(&1).await.unwrap_err();
     assert!(matches!(error, CallError::NotDone { .. }) && error.to_string().contains("n2"), "{error}");
 }
 
