@@ -10,7 +10,7 @@ use regex::Regex;
 use tempfile::TempDir;
 
 use crate::common::system::proc;
-use crate::common::{Process, has, run, write_script};
+use crate::common::{Process, has, program_dir, run, write_script};
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
@@ -22,7 +22,7 @@ struct Machine {
 
 impl Machine {
     fn new() -> Self {
-        let path = tempfile::tempdir().unwrap();
+        let path = program_dir();
         let programs =
             "cat cut date dirname expr grep head mkdir mktemp rm rmdir sed seq sh sleep sort tail tr uname wc";
         for program in programs.split(' ') {

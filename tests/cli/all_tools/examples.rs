@@ -7,7 +7,7 @@ use std::process::Command;
 use super::conventions::subcommands;
 use super::usage::every_tool;
 use crate::common::system::{can_show_proc, with_proc};
-use crate::common::{executable, has, netbelt, run, skip};
+use crate::common::{executable, has, netbelt, program_dir, run, skip};
 
 const NAMESPACES: [&str; 6] = ["--map-root-user", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"];
 const SMALL_TOOLS: [&str; 4] = ["tcp-echo", "udp-listen", "udp-send", "worker-pool"];
@@ -93,7 +93,7 @@ fn can_isolate() -> bool {
 
 /// Runs `example`, which follows `earlier` in its help. Returns its output if it fails.
 fn failure_of(example: &str, earlier: &[String]) -> Option<String> {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = program_dir();
     for tool in tools() {
         symlink(executable(&tool), dir.path().join(tool)).unwrap();
     }

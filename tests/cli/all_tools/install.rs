@@ -7,7 +7,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::common::{ProcessResult, run, write_script};
+use crate::common::{ProcessResult, program_dir, run, write_script};
 use crate::pool::terminal::Terminal;
 
 /// Returns the paths of all binaries of this build, one for each file in `src/bin`.
@@ -236,7 +236,7 @@ fn tree(dir: &Path) -> BTreeSet<PathBuf> {
 
 #[test]
 fn named_tools_are_installed_alone_and_uninstalled_together() {
-    let prefix = tempfile::tempdir().unwrap();
+    let prefix = program_dir();
     let (option, bin) = (format!("--prefix={}", prefix.path().display()), prefix.path().join("bin"));
     install(binaries(), &[&option, "raft-node"]).expect(2).expect_stderr(&["no separate build"]);
     for tool in ["tcp-echo", "udp-send"] {
@@ -252,7 +252,7 @@ fn named_tools_are_installed_alone_and_uninstalled_together() {
 #[test]
 #[ignore = "slow"]
 fn uninstall_removes_only_installed_files() {
-    let home = tempfile::tempdir().unwrap();
+    let home = program_dir();
     let prefix = home.path().join("my programs");
     fs::create_dir_all(prefix.join("share/man/man1")).unwrap();
     fs::create_dir_all(prefix.join("share/fish/vendor_completions.d")).unwrap();
@@ -281,7 +281,7 @@ fn uninstall_removes_only_installed_files() {
 #[test]
 #[ignore = "slow"]
 fn uninstall_removes_directory_that_installer_created() {
-    let home = tempfile::tempdir().unwrap();
+    let home = program_dir();
     let prefix = home.path().join("netbelt");
     let prefix = prefix.to_str().unwrap();
     install(binaries(), &["--units", "--prefix", prefix]).expect(0);
@@ -297,7 +297,7 @@ fn uninstall_removes_directory_that_installer_created() {
 #[test]
 #[ignore = "slow"]
 fn install_replaces_older_files_with_one_stripped_executable_and_links() {
-    let prefix = tempfile::tempdir().unwrap();
+    let prefix = program_dir();
     let bin = prefix.path().join("bin");
     fs::create_dir(&bin).unwrap();
     for tool in tools() {
@@ -320,7 +320,7 @@ fn install_replaces_older_files_with_one_stripped_executable_and_links() {
 #[test]
 #[ignore = "slow"]
 fn directory_with_name_of_tool_stops_install_before_any_change() {
-    let prefix = tempfile::tempdir().unwrap();
+    let prefix = program_dir();
     fs::create_dir_all(prefix.path().join("bin/netbelt")).unwrap();
     let before = tree(prefix.path());
     let refusal = install(binaries(), &["--prefix", prefix.path().to_str().unwrap()]);
@@ -330,7 +330,7 @@ fn directory_with_name_of_tool_stops_install_before_any_change() {
 
 #[test]
 fn failed_install_reports_cause() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = program_dir();
     let file = dir.path().join("file");
     fs::write(&file, "").unwrap();
     let below = file.join("netbelt");
@@ -345,7 +345,7 @@ fn failed_install_reports_cause() {
 
 #[test]
 fn installer_suggests_rustup_if_cargo_is_missing() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = program_dir();
     std::os::unix::fs::symlink("/usr/bin/dirname", dir.path().join("dirname")).unwrap();
     let mut script = Command::new("/bin/sh");
     script

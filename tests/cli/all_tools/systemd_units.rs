@@ -94,6 +94,10 @@ fn systemd_accepts_every_line_of_units() {
             return;
         }
         let mut analyze = crate::common::system::with_proc(Command::new("systemd-analyze"));
+        // A container may lack this directory. The manager of a user needs none, and reads the same settings.
+        if !Path::new("/run/systemd").exists() {
+            analyze.arg("--user").env("XDG_RUNTIME_DIR", dir.path());
+        }
         let output = analyze.args(["verify", "--man=no"]).args(&units).output().unwrap();
         // An unknown setting is only a warning, which names the file. Warnings about the units of this machine do not count.
         let stderr = String::from_utf8_lossy(&output.stderr);

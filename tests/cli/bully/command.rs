@@ -6,10 +6,11 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use tempfile::TempDir;
 
 use crate::common::electors::{self, Electors};
 use crate::common::system::{parent_of, proc};
-use crate::common::{Process, Server, bully_elect, data_dir, eventually, has, run, signal, write_script};
+use crate::common::{Process, Server, bully_elect, data_dir, eventually, has, program_dir, run, signal, write_script};
 use crate::pool::{finds_daemons, without_warning};
 
 /// Timing options with enough slack for a busy machine.
@@ -28,8 +29,9 @@ const COMMAND_NEEDS: [&str; 3] = ["bash", "flock", "setsid"];
 /// Each run of the command appends a `begin` line with its node id and term to the file `log`. If another run or one of its children is
 /// still alive, the new run also appends a `clash` line. In even terms, a run starts a child that leaves the process group and ignores
 /// SIGTERM.
-fn write_command(dir: &Path) -> PathBuf {
-    let path = dir.join("command.sh");
+fn write_command(dir: &Path) -> (TempDir, PathBuf) {
+    let programs = program_dir();
+    let path = programs.path().join("command.sh");
     let text = format!(
         r#"#!/bin/bash
 exec 9>>{dir}/lock
@@ -43,7 +45,7 @@ while :; do sleep 0.1; done
         dir = dir.display()
     );
     write_script(&path, &text);
-    path
+    (programs, path)
 }
 
 /// Returns the node id and term of each instance of the command that has started.
@@ -176,7 +178,7 @@ fn never_two_at_once(flags: &[&str], faults: &[Fault], check: fn(&[(u64, u64)]))
     let rounds = std::env::var("NETBELT_ROUNDS").ok().map_or(faults.len(), |rounds| rounds.parse().expect("a number"));
     let has_leases = flags.contains(&"--quorum");
     let electors = Electors::of(3, &[&TIMES[..], flags].concat());
-    let command = write_command(electors.dir());
+    let (_programs, command) = write_command(electors.dir());
     let mut electors = electors.with_command(&[command.to_str().unwrap()]).started();
     let stall_meter = StallMeter::start();
     let (mut clashed, mut skipped) = (0, 0);
@@ -276,7 +278,7 @@ fn all_command_processes_exit_if_node_is_killed() {
         return;
     }
     let electors = Electors::of(1, &[&electors::TIMES[..], &["--quorum"]].concat());
-    let command = write_command(electors.dir());
+    let (_programs, command) = write_command(electors.dir());
     let mut electors = electors.with_command(&[command.to_str().unwrap()]).started();
     for round in 0..2 {
         wait_for_next_command(&electors, round, "a start");
@@ -356,7 +358,7 @@ fn option_restart_reruns_command_after_it_exits() {
 
 #[test]
 fn command_fails_to_start_if_interpreter_is_missing() {
-    let dir = data_dir();
+    let dir = program_dir();
     let script = dir.path().join("service");
     write_script(&script, "#!/no/such/interpreter\n");
     let script = script.to_str().unwrap();
@@ -369,7 +371,8 @@ fn command_fails_to_start_if_interpreter_is_missing() {
 #[test]
 fn leader_steps_down_if_its_command_cannot_start() {
     let electors = Electors::of(2, &[&TIMES[..], &["--restart"]].concat());
-    let service = electors.dir().join("service");
+    let programs = program_dir();
+    let service = programs.path().join("service");
     let mut electors = electors.with_command(&[service.to_str().unwrap()]);
     let write = |interpreter: &str| write_script(&service, &format!("#!{interpreter}\nexec sleep 1000\n"));
     write("/bin/sh");

@@ -76,10 +76,21 @@ static PROGRAM: LazyLock<Program> = LazyLock::new(|| {
 
 /// Returns `/dev/shm`, unless it is small or cannot run programs, as in a container.
 pub(crate) fn usable_memory() -> Option<&'static Path> {
-    const NOEXEC: StatVfsMountFlags = StatVfsMountFlags::from_bits_retain(8); // rustix names it only on Linux
     let path = Path::new("/dev/shm");
     let memory = statvfs(path).ok()?;
-    (memory.f_bavail * memory.f_frsize >= 2 << 30 && !memory.f_flag.contains(NOEXEC)).then_some(path)
+    (memory.f_bavail * memory.f_frsize >= 2 << 30 && !is_noexec(path)).then_some(path)
+}
+
+pub(super) fn is_noexec(path: &Path) -> bool {
+    const NOEXEC: StatVfsMountFlags = StatVfsMountFlags::from_bits_retain(8); // rustix names it only on Linux
+    statvfs(path).is_ok_and(|disk| disk.f_flag.contains(NOEXEC))
+}
+
+/// Returns a temporary directory whose programs can run. Hardened systems mount `/tmp` with `noexec`.
+pub(crate) fn program_dir() -> TempDir {
+    let usual = std::env::temp_dir();
+    let parent = if is_noexec(&usual) { Path::new(env!("CARGO_TARGET_TMPDIR")) } else { &usual };
+    TempDir::new_in(parent).expect("a temporary directory")
 }
 
 fn directory_in_memory() -> Option<PathBuf> {

@@ -30,7 +30,7 @@ pub(crate) mod replicas;
 mod skip;
 pub(crate) mod system;
 
-pub(crate) use children::data_dir;
+pub(crate) use children::{data_dir, program_dir};
 use record::{Invocation, Listening};
 pub(crate) use skip::skip;
 
@@ -216,12 +216,24 @@ pub(crate) fn has_bash_4(purpose: &str) -> bool {
     !is_old
 }
 
+/// Returns true if programs can run in the usual temporary directory. Otherwise reports a skip. For tests that cannot use
+/// [`program_dir`], which may be closed to other users, and inside a git repository.
+pub(crate) fn can_run_temporary_programs() -> bool {
+    let is_noexec = children::is_noexec(&std::env::temp_dir());
+    if is_noexec {
+        skip("a TMPDIR without noexec");
+    }
+    !is_noexec
+}
+
 /// Copies an executable by running `install`.
 ///
 /// Copying in this process would be unsafe: a child that another test spawns meanwhile would inherit the open file, and running the copy
 /// would then fail with "text file busy".
 #[track_caller]
 pub(crate) fn copy_program(from: &Path, to: &Path) {
+    // A search of the PATH would pass over the copy, and start the real program of that name.
+    assert!(!children::is_noexec(to.parent().unwrap()), "{} cannot run: use program_dir", to.display());
     let result = Command::new("install").args(["-m", "755"]).args([from, to]).output().expect("install is there");
     assert!(result.status.success(), "{result:?}");
 }
@@ -542,16 +554,9 @@ impl TestNode {
         });
     }
 
-    /// Waits until the node has finished the disk writes of its start. Until then, it warns, and blames its disk for each timeout.
     #[track_caller]
     pub(crate) fn wait_for_disk(&self) {
-        eventually("an idle disk", || {
-            let metrics = self.get("/metrics").text();
-            let value = |name: &str| metrics.lines().find_map(|line| line.strip_prefix(name)?.parse::<f64>().ok());
-            let is_idle = value("netbelt_raft_reserve_bytes ") > Some(0.0)
-                && value("netbelt_raft_fsync_in_hand_seconds ") == Some(0.0);
-            if is_idle { Ok(()) } else { Err(metrics) }
-        });
+        wait_for_disk(self.addr);
     }
 
     /// Sends a GET request. Panics if no response arrives.
@@ -580,4 +585,16 @@ impl TestNode {
     pub(crate) fn value(&self, key: &str) -> Option<String> {
         http::value_in(&self.get(&format!("/kv/{}?timeout=60s", http::encoded(key))))
     }
+}
+
+/// Waits until a Raft node has finished the disk writes of its start. Until then, it warns, and blames its disk for each timeout.
+#[track_caller]
+pub(crate) fn wait_for_disk(node: SocketAddr) {
+    eventually("an idle disk", || {
+        let metrics = http::get(node, "/metrics").unwrap().text();
+        let value = |name: &str| metrics.lines().find_map(|line| line.strip_prefix(name)?.parse::<f64>().ok());
+        let is_idle = value("netbelt_raft_reserve_bytes ") > Some(0.0)
+            && value("netbelt_raft_fsync_in_hand_seconds ") == Some(0.0);
+        if is_idle { Ok(()) } else { Err(metrics) }
+    });
 }

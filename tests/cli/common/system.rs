@@ -69,7 +69,7 @@ pub(crate) fn test_program() -> PathBuf {
 }
 
 pub(crate) fn make_fifo(path: &Path) {
-    assert!(Command::new("mkfifo").arg(path).status().unwrap().success());
+    nix::unistd::mkfifo(path, nix::sys::stat::Mode::from_bits_truncate(0o666)).unwrap();
 }
 
 /// Returns the state of a process, such as `T` (stopped) or `Z` (zombie), or `None` if there is no such process.

@@ -16,7 +16,7 @@ use tempfile::TempDir;
 
 use crate::all_tools::tutorials::free_ports;
 use crate::common::system::{command_lines, with_proc};
-use crate::common::{ProcessResult, Server, eventually, netbelt, run, skip, write_script};
+use crate::common::{ProcessResult, Server, eventually, netbelt, program_dir, run, skip, write_script};
 
 const NETBELT: &str = env!("CARGO_BIN_EXE_netbelt");
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -275,7 +275,7 @@ fn scripts_run_with_busybox_and_installed_tools() {
     if busybox.is_empty() {
         return skip("busybox");
     }
-    let (place, path) = (Place::new("raft"), tempfile::tempdir().unwrap());
+    let (place, path) = (Place::new("raft"), program_dir());
     let applets = Command::new(&busybox).arg("--list").output().unwrap().stdout;
     for applet in String::from_utf8(applets).unwrap().lines() {
         symlink(&busybox, path.path().join(applet)).unwrap();

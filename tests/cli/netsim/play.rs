@@ -8,7 +8,7 @@ use serde_json::json;
 use super::sim;
 use super::tab::{FILE, PHONE, Tab, hash_of, serve};
 use crate::common::http::{self, Http};
-use crate::common::{Server, copy_program};
+use crate::common::{Server, copy_program, program_dir};
 
 /// Returns the number of clicks.
 fn step_to_the_end(tab: &mut Tab) -> usize {
@@ -181,7 +181,7 @@ fn hour_of_raft_keeps_memory_flat_and_the_page_responsive() {
 #[ignore = "slow"]
 fn server_offers_the_bugs_once_their_file_exists() {
     let Some(mut tab) = Tab::of_file() else { return };
-    let prefix = tempfile::tempdir().unwrap();
+    let prefix = program_dir();
     let path = |name| prefix.path().join(name);
     for dir in ["bin", "share/netbelt"] {
         fs::create_dir_all(path(dir)).unwrap();

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 use super::*;
-use crate::common::{Process, executable, run, signal, write_script};
+use crate::common::{Process, executable, program_dir, run, signal, write_script};
 
 #[test]
 fn each_input_line_is_appended_to_command() {
@@ -212,7 +212,7 @@ fn demo_subcommand_runs_each_sample_job_once() {
 
 #[test]
 fn a_command_named_demo_can_be_run() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = program_dir();
     let demo = dir.path().join("demo");
     write_script(&demo, "#!/bin/sh\necho mine $1\n");
     let mut command = pool(&["--", "demo"]);

@@ -5,8 +5,8 @@ use proptest::sample::select;
 use proptest::test_runner::RngSeed;
 
 use super::*;
-use crate::common::run;
 use crate::common::system::has_linux_kernel;
+use crate::common::{program_dir, run};
 
 /// Commands that print `<`, the job and `>`, and then a NUL byte.
 const USES: [&str; 16] = [
@@ -145,7 +145,7 @@ fn text_that_reaches_a_shell_indirectly_is_whole_or_refused() {
         if script.starts_with("script") && Command::new("script").arg("--version").output().is_err() {
             return crate::common::skip("bsdutils");
         }
-        let (script, dir) = (script.replace('@', "printf [%s] {1}"), tempfile::tempdir().unwrap());
+        let (script, dir) = (script.replace('@', "printf [%s] {1}"), program_dir());
         let go = |job| run_pool_in(dir.path(), "", &["--shell=bash", &script, ":::", job]);
         assert_eq!(go("plain").expect(0).stdout, "[plain]", "{script}");
         let (job, result) = ("a  b; touch ran", go("a  b; touch ran"));

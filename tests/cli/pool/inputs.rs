@@ -183,8 +183,8 @@ fn custom_placeholder_can_be_used_instead_of_braces() {
         let result = run_pool("a b\n", &[option, &["printf", "<%s>", ",,.bak", "{}"]].concat()).expect(0);
         assert_eq!(result.stdout, "<a b.bak><{}>");
     }
-    let result = run_pool("a b\n", &["-I", "FILE", "--shell", "echo FILE {} | rev"]).expect(0);
-    assert_eq!(result.stdout, "}{ b a\n");
+    let result = run_pool("a b\n", &["-I", "FILE", "--shell", "echo FILE {} | tr a-z A-Z"]).expect(0);
+    assert_eq!(result.stdout, "A B {}\n");
     run_pool("a\n", &["-I", "", "echo"]).expect(2).expect_stderr(&["--replace", "empty"]);
 }
 

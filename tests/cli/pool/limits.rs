@@ -105,7 +105,7 @@ fn idle_user() -> u32 {
 
 /// Returns a command that runs `tool` as `user`, with `processes` as the process limit. Returns `None` unless the test runs as root.
 fn limited_to(processes: u32, user: u32, dir: &Path, tool: &str) -> Option<Command> {
-    if !system::has_linux_kernel("prlimit") {
+    if !system::has_linux_kernel("prlimit") || !crate::common::can_run_temporary_programs() {
         return None;
     }
     if !rustix::process::geteuid().is_root() {

@@ -1,6 +1,7 @@
 //! Tests how a command is read: which braces are placeholders, when a shell runs, and what an empty value does to a path.
 
 use super::*;
+use crate::common::program_dir;
 
 /// Runs a line of bash in a directory with `build/old` and `build/keep`. Also returns the names that are left in `build`.
 fn beside_build(line: &str) -> (ProcessResult, String) {
@@ -124,9 +125,9 @@ fn one_word_with_blanks_runs_in_a_shell() {
 
 #[test]
 fn one_word_that_names_a_file_is_a_program() {
-    let line = "mkdir bin; ln -s /bin/echo 'bin/my tool'
+    let line = "mkdir bin; printf '#!/bin/sh\\necho $1' >'bin/my tool'; chmod +x bin/*
         PATH=bin:$PATH worker-pool 'my tool' ::: a; worker-pool --workdir bin './my tool' ::: b";
-    assert_eq!(run_line(tempfile::tempdir().unwrap().path(), line).expect(0).stdout, "a\nb\n");
+    assert_eq!(run_line(program_dir().path(), line).expect(0).stdout, "a\nb\n");
 }
 
 #[test]

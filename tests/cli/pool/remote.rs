@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::common::net::Net;
-use crate::common::{Process, executable, inside, run, signal, write_script};
+use crate::common::{Process, executable, inside, program_dir, run, signal, write_script};
 
 const SSHD: &str = "/usr/sbin/sshd";
 const HOSTS: [(u8, &str); 2] = [(2, "a"), (3, "b")];
@@ -30,7 +30,7 @@ impl Farm {
             crate::common::skip("openssh-server");
             return None;
         }
-        let (net, dir) = (Net::of(3, &["pool", "a", "b"])?, tempfile::tempdir().unwrap());
+        let (net, dir) = (Net::of(3, &["pool", "a", "b"])?, program_dir());
         let at = dir.path().display();
         fs::create_dir_all("/run/sshd").unwrap();
         let mut keygen = Command::new("ssh-keygen");
@@ -281,7 +281,7 @@ fn pool_with_fake_ssh(dir: &Path, arguments: &[&str]) -> Command {
 
 #[test]
 fn script_without_interpreter_line_runs_here_and_on_a_host() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = program_dir();
     write_script(&dir.path().join("plain"), "[[ $1 ]] && echo lost &>/dev/null && echo \"$1\"\nexit 3\n");
     write_script(&dir.path().join("binary"), "\x7fELF\0\ntouch ran\n");
     for host in [":", "web"] {
@@ -297,7 +297,7 @@ fn script_without_interpreter_line_runs_here_and_on_a_host() {
 #[test]
 fn interrupted_remote_job_runs_again() {
     for victim in [0, 1] {
-        let dir = tempfile::tempdir().unwrap();
+        let dir = program_dir();
         fifo(&dir.path().join("gate"));
         let script = "trap 'exit 1' TERM; [ -e pids ] || { echo $$ $PPID > pids; read _ <> gate; }; echo {}";
         let arguments = ["-S", "web", "--joblog", "log", "--resume", "--shell", script, ":::", "x"];
@@ -313,7 +313,7 @@ fn interrupted_remote_job_runs_again() {
 
 #[test]
 fn repeated_host_gets_one_connection_and_one_share_of_jobs() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = program_dir();
     fs::write(dir.path().join("hosts"), "a\nb/9\n".repeat(500) + "b/2\nb\n").unwrap();
     let together = "echo >> all; until [ $(wc -l < all) -ge 3 ]; do sleep .01; done # {}";
     let command = pool_with_fake_ssh(dir.path(), &["-S", "a", "--slf", "hosts", "-j1", "--json", "--shell", together]);
@@ -324,7 +324,7 @@ fn repeated_host_gets_one_connection_and_one_share_of_jobs() {
 
 #[test]
 fn results_of_a_remote_job_arrive_while_it_runs() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = program_dir();
     let script = "echo {}; until [ -s 1 ]; do sleep .01; done; printf end";
     run(pool_with_fake_ssh(dir.path(), &["-S", "web", "--results", "{#}", "--shell", script, ":::", "x"])).expect(0);
     assert_eq!(fs::read(dir.path().join("1")).unwrap(), b"x\nend");
@@ -332,7 +332,7 @@ fn results_of_a_remote_job_arrive_while_it_runs() {
 
 #[test]
 fn ungrouped_output_of_a_remote_job_arrives_while_it_runs() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = program_dir();
     fifo(&dir.path().join("gate"));
     let arguments = ["-S", "web", "-u", "--shell", "echo {}; read _ < gate; printf end", ":::", "x"];
     let process = Process::start(pool_with_fake_ssh(dir.path(), &arguments));
@@ -343,7 +343,7 @@ fn ungrouped_output_of_a_remote_job_arrives_while_it_runs() {
 
 #[test]
 fn tilde_in_workdir_is_the_home_on_the_host() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = program_dir();
     let home = dir.path().canonicalize().unwrap().join("home");
     fs::create_dir_all(home.join("sub")).unwrap();
     let ssh = format!("#!/bin/sh\n[ \"$1\" = -G ] || HOME={} exec \"$AGENT\" --remote\n", home.display());
@@ -362,7 +362,7 @@ fn logins_at_a_jump_host_are_limited_and_repeated() {
     if !crate::common::has(&["setsid"]) {
         return;
     }
-    let dir = tempfile::tempdir().unwrap();
+    let dir = program_dir();
     let ssh = r#"#!/bin/sh
 [ "$1" = -G ] && exec echo proxyjump jump
 shift $(($# - 2))

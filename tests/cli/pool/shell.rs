@@ -8,8 +8,10 @@ fn shell_option_passes_input_as_one_word() {
     let result = run_pool("a  b\n", &["--shell", "--", "printf '%s' {} | tr a-z A-Z"]).expect(0);
     assert_eq!(result.stdout, "A  B");
     assert_eq!(
-        run_pool("a  b\n", &["-j", "1", "--shell", "echo", "{}.gz", "{#}{%}", "|", "rev"]).expect(0).stdout,
-        "11 zg.b  a\n"
+        run_pool("a  b\n", &["-j", "1", "--shell", "echo", "{}.gz", "{#}{%}", "|", "tr", "a-z", "A-Z"])
+            .expect(0)
+            .stdout,
+        "A  B.GZ 11\n"
     );
     assert_eq!(run_pool("a  b\n", &["--shell", "printf %s,"]).expect(0).stdout, "a  b,");
 }
@@ -62,10 +64,10 @@ fn job_input_cannot_inject_shell_code() {
 
 #[test]
 fn dry_run_output_can_be_pasted_into_shell() {
-    let result = run_pool("it's\n", &["--shell", "--dry-run", "--", "echo {} | rev"]).expect(0);
+    let result = run_pool("it's\n", &["--shell", "--dry-run", "--", "echo {} | tr a-z A-Z"]).expect(0);
     let mut pasted = Command::new("sh");
     pasted.args(["-c", &result.stdout]);
-    assert_eq!(run(pasted).expect(0).stdout, "s'ti\n", "{}", result.stdout);
+    assert_eq!(run(pasted).expect(0).stdout, "IT'S\n", "{}", result.stdout);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::common::{run, run_with, worker_pool, write_script};
+use crate::common::{program_dir, run, run_with, worker_pool, write_script};
 
 mod access;
 mod cluster;
@@ -44,7 +44,7 @@ fn subcommand_names_the_feature_only_if_it_is_missing() {
 
 #[test]
 fn program_with_the_name_of_a_subcommand_still_runs() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = program_dir();
     write_script(&dir.path().join("submit"), "#!/bin/sh\necho got \"$@\"\n");
     for (arguments, printed) in [(&["submit"][..], "got a\n"), (&["-j", "1", "submit", "-x", ":::", "b"], "got -x b\n")]
     {

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use super::pool;
 use crate::common::cluster::reserve_port;
-use crate::common::{Process, ProcessResult, WAIT_TIMEOUT, run, run_with};
+use crate::common::{Process, ProcessResult, WAIT_TIMEOUT, program_dir, run, run_with};
 
 pub(super) struct Nats {
     pub(super) url: String,
@@ -34,7 +34,7 @@ impl Nats {
             return None;
         }
         let addr = format!("127.0.0.1:{}", reserve_port());
-        let mut nats = Self { url: format!("nats://{addr}/q"), process: None, dir: tempfile::tempdir().unwrap() };
+        let mut nats = Self { url: format!("nats://{addr}/q"), process: None, dir: program_dir() };
         fs::write(nats.path("settings"), format!("listen: \"{addr}\"\n{settings}\n")).unwrap();
         nats.restart();
         Some(nats)

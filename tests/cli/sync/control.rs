@@ -135,6 +135,9 @@ except (ConnectionError, PermissionError):
     assert_eq!([0, 65534].map(|uid| as_user(uid, &ask).expect(0).stdout), ["answered\n", "closed\n"]);
 
     // On a disk without permissions, the other user can read .sync.
+    if !crate::common::can_run_temporary_programs() {
+        return;
+    }
     assert!(Command::new("chmod").args(["-R", "a+rX"]).arg(folder.home.path()).status().unwrap().success());
     let program = folder.home.path().join("sync-peer");
     copy_program(Path::new(sync_peer().get_program()), &program);

@@ -275,6 +275,9 @@ fn start_as_nobody(folder: &Folder, peer: usize, to: &Server) -> Option<Server> 
     if !rustix::process::geteuid().is_root() {
         return Some(Server::start(command));
     }
+    if !crate::common::can_run_temporary_programs() {
+        return None;
+    }
     const NOBODY: u32 = 65534;
     fs::set_permissions(folder.home.path(), fs::Permissions::from_mode(0o755)).unwrap();
     let program = folder.home.path().join("sync-peer");

@@ -85,7 +85,7 @@ fn json_output_preserves_exact_path_bytes() {
 
     // Check the paths of a renamed file, a skipped FIFO and a file that `verify` reports.
     fs::rename(path(b"bad\xff"), path(b"worse\xfe")).unwrap();
-    assert!(Command::new("mkfifo").arg(path(b"pipe\xfd")).status().unwrap().success());
+    crate::common::system::make_fifo(&path(b"pipe\xfd"));
     eventually("the FIFO to be named", || {
         let status = run_json(&["status", dir].map(OsStr::new)).remove(0);
         match status["skipped"].as_array().and_then(|skipped| skipped.first()) {

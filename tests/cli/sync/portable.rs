@@ -44,6 +44,15 @@ impl System {
     }
 }
 
+/// The portable implementation looks for lsof in these places only.
+fn has_lsof() -> bool {
+    let has_lsof = ["/usr/sbin/lsof", "/usr/bin/lsof"].iter().any(|path| fs::exists(path).unwrap());
+    if !has_lsof {
+        skip("lsof");
+    }
+    has_lsof
+}
+
 fn other_systems() -> Vec<System> {
     if System::WithoutProc.wrap(Command::new("true")).output().is_ok_and(|output| output.status.success()) {
         return vec![System::Portable, System::WithoutProc];
@@ -108,6 +117,9 @@ fn writes_to_replaced_file_survive_clean_up_and_arrive_before_wait_ends() {
 #[test]
 fn gc_needs_force_only_without_proc() {
     for other in other_systems() {
+        if matches!(other, System::Portable) && !has_lsof() {
+            continue;
+        }
         let folder = Folder::of(2);
         let first = System::Native.start(&folder, 0, &[]);
         let mut second = other.start(&folder, 1, &[&first]);

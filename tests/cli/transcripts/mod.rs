@@ -21,7 +21,7 @@ use std::process::{Command, Stdio};
 use regex::{Captures, Regex};
 
 use self::script::{Step, Until, script, steps};
-use crate::common::WAIT_TIMEOUT;
+use crate::common::{WAIT_TIMEOUT, program_dir};
 
 /// A documentation page, and the waits that its transcript needs.
 #[derive(Default)]
@@ -125,7 +125,7 @@ fn runs_as_written(page: &Page) {
     if !missing.is_empty() {
         return crate::common::skip(missing.into_iter().copied().collect::<Vec<_>>().join(", "));
     }
-    let dir = tempfile::tempdir().unwrap();
+    let dir = program_dir();
     if text.split_whitespace().collect::<Vec<_>>().join(" ").contains("In a checkout") {
         for name in ["docs", "schemas", "scripts"] {
             symlink(root.join(name), dir.path().join(name)).unwrap();

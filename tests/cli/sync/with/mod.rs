@@ -15,7 +15,7 @@ mod sources;
 mod sudo;
 
 use super::*;
-use crate::common::{Process, has, signal, skip, write_script};
+use crate::common::{Process, has, program_dir, signal, skip, write_script};
 
 /// Stands in for ssh. It prints a banner and the output of a start-up file, and appends the process id of each session to `sessions`.
 const SSH: &str = r#"[ "$1" = -G ] && exit
@@ -30,12 +30,13 @@ fn now() -> String {
     netbelt::merge::WallTime(nanos.try_into().unwrap()).to_string()
 }
 
-/// A working directory with a command `ssh`, for which `host` is the home of every host.
-struct Site(TempDir);
+/// A working directory with a command `ssh`, for which `host` is the home of every host. The second directory has that program.
+struct Site(TempDir, TempDir);
 
 impl Site {
     fn new() -> Self {
-        let site = Self(tempfile::tempdir().unwrap());
+        let site = Self(tempfile::tempdir().unwrap(), program_dir());
+        symlink(site.1.path().join("ssh"), site.path("ssh")).unwrap();
         fs::create_dir_all(site.path("host/bin")).unwrap();
         symlink(env!("CARGO_BIN_EXE_sync-peer"), site.path("host/bin/sync-peer")).unwrap();
         site.set_ssh(SSH);
@@ -83,7 +84,7 @@ impl Site {
     }
 
     fn set_ssh(&self, script: &str) {
-        write_script(&self.path("ssh"), &format!("#!/bin/sh\n{script}\n"));
+        write_script(&self.1.path().join("ssh"), &format!("#!/bin/sh\n{script}\n"));
     }
 
     fn command(&self, arguments: &[&str]) -> Command {
@@ -282,7 +283,7 @@ fn options_apply_to_the_other_directory() {
 #[test]
 #[ignore = "slow"]
 fn program_is_brought_through_real_sshd() {
-    let Some(site) = Site::with_sshd() else { return };
+    let Some(site) = Site::with_sshd().filter(|_| crate::common::can_run_temporary_programs()) else { return };
     site.shell("rm -r host/.cargo; mkdir notes; echo 1 >notes/a");
     run(site.command(&["once", "notes", "--with", "web:~/notes", "--bring"])).expect(0);
     assert_eq!(tree(&site.path("host/notes")), tree(&site.path("notes")));

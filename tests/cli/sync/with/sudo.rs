@@ -11,7 +11,7 @@ fn site_of_other_user() -> Option<Site> {
         skip("root");
         return None;
     }
-    let site = has(&["setpriv"]).then(Site::new)?;
+    let site = (has(&["setpriv"]) && crate::common::can_run_temporary_programs()).then(Site::new)?;
     copy_program(Path::new(env!("CARGO_BIN_EXE_sync-peer")), &site.path("sync-peer"));
     site.shell("mkdir docs state; echo 1 >docs/a; echo 2 >docs/gone; chown 65534:65534 . docs docs/*");
     Some(site)
