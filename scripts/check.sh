@@ -77,7 +77,7 @@ group_long() { scripts/test.sh --long; }
 group_lints() {
     workflow=.github/workflows/ci.yml
     same_commands .ci/run 'from_readme '
-    sed -n '/^  readme-on-macos:/,$p' $workflow >"$work/ci.yml"
+    sed -n '/^  readme:/,$p' $workflow >"$work/ci.yml"
     same_commands "$work/ci.yml" ' *- run: '
     for group in $longer; do
         grep -Eq "(group: .*|check.sh )\<$group\>" $workflow || fail "$workflow lacks the group $group"
@@ -249,7 +249,7 @@ group_load() {
 
 group_elsewhere() {
     failed=0
-    for setting in laptop container; do scripts/checks/elsewhere.sh $setting || failed=1; done
+    for setting in laptop container unstable; do scripts/checks/elsewhere.sh $setting || failed=1; done
     return $failed
 }
 

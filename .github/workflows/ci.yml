@@ -80,11 +80,17 @@ jobs:
       - run: micromamba create -y -q -p /opt/deny -c conda-forge cargo-deny=0.19
       - run: /opt/deny/bin/cargo-deny --locked check advisories
 
-  readme-on-macos:
-    runs-on: macos-latest
+  readme:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [macos-latest, ubuntu-26.04]
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
+      - name: the newest stable Rust
+        run: rustup toolchain install stable --profile minimal && rustup default stable
       - run: ./scripts/demo.sh
       - run: ./scripts/test.sh
       - name: the skipped tests

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs the README's commands in a clone, on an imitation of another machine: see --help.
+# Runs the README's commands in a clone, on another machine or its imitation: see --help.
 set -eu
 name=elsewhere
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -16,29 +16,66 @@ Runs the demo, the default tests, the long tests and the lessons with curl, or e
              a proxy, German, UTC+5:45, umask 002, and personal settings of git, curl and netbelt
   container  64 processors, IPv6 switched off, root with Docker's capabilities, 64 MB in /dev/shm, umask 077,
              and netbelt's default ports in use
+  unstable   a minimal Debian unstable with its Rust, uutils as coreutils, XFS, a /tmp that cannot run programs,
+             and an ordinary user
 
 Tests may skip there. COMMIT selects another commit. WORK names a directory that keeps the clone and its build for the next run.
 END
 }
 
-# Fills the home: the toolchain, the clone, and its crates, because the setting has no network.
-prepare() {
-    mkdir -p "$home/rust"
-    toolchain=$(rustc --print sysroot)
-    [ -d "$home/rust/bin" ] || cp -R "$toolchain/bin" "$toolchain/lib" "$home/rust"
+# Fills the home with the clone and its crates, because the setting has no network.
+check_out() {
+    mkdir -p "$home"
     chown -R root: "$home"
     # shellcheck disable=SC2086 # the options are words
     [ -d "$clone" ] || git clone --quiet --no-hardlinks --no-checkout $git_options "$root" "$clone"
     git -C "$clone" fetch --quiet "$root" "$(git -C "$root" rev-parse "${COMMIT:-HEAD}")"
     git -C "$clone" checkout --quiet --force --detach FETCH_HEAD
     CARGO_HOME=$home/.cargo cargo fetch --quiet --locked --manifest-path "$clone/Cargo.toml"
+}
+
+# Gives an imitated machine its toolchain and its processors.
+imitate() {
+    mkdir -p "$home/rust"
+    toolchain=$(rustc --print sysroot)
+    [ -d "$home/rust/bin" ] || cp -R "$toolchain/bin" "$toolchain/lib" "$home/rust"
     # shellcheck disable=SC2086
     cc -shared -fPIC -DPROCESSORS=$processors $defines -o "$home/machine.so" "$root/scripts/checks/elsewhere.c"
+}
+
+# Creates the root of Debian unstable, unless WORK has it, and mounts it at $system.
+mount_unstable() {
+    image=$work/unstable.xfs
+    if [ ! -e "$image" ]; then
+        truncate -s 14G "$image.new"
+        mkfs.xfs -q -f -m reflink=1 "$image.new"
+        mount -o loop "$image.new" "$system"
+        install_unstable
+        umount "$system"
+        mv "$image.new" "$image"
+    fi
+    mount -o loop "$image" "$system"
+}
+
+install_unstable() {
+    # shellcheck disable=SC2016  # apt expands it
+    mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' | grep -m 1 '/debian/$')
+    packages=cargo,rustc,gcc,libc6-dev,git,curl,jq,procps,openssh-client,openssh-server,openssl,iproute2,zstd,python3,rust-coreutils
+    # The index of unstable expires in a week, and a caching mirror can be older. apt still checks its signature.
+    mmdebstrap --quiet --variant=apt --include=$packages --aptopt='Acquire::Check-Valid-Until "false"' sid "$system" "$mirror"
+    echo "elsewhere:*:$user:$user::/home/elsewhere:/bin/sh" >>"$system/etc/passwd"
+    echo "elsewhere:x:$user:" >>"$system/etc/group"
+    echo "127.0.0.1 localhost $(uname -n)" >"$system/etc/hosts"
+    # Ubuntu 26.04 keeps GNU's cp, mv and rm, and the kill of procps.
+    for program in "$system"/usr/lib/cargo/bin/coreutils/*; do
+        case ${program##*/} in cp | mv | rm | kill) ;; *) ln -sf "${program#"$system"}" "$system/usr/bin" ;; esac
+    done
 }
 
 # shellcheck disable=SC2317
 end_setting() {
     [ -z "$pid" ] || { kill -KILL "$pid" && wait; }
+    ! mountpoint -q "$system" || umount --recursive "$system" || return
     [ -n "${WORK:-}" ] || rm -rf "$work"
 }
 
@@ -74,6 +111,22 @@ on_container() {
     login setpriv --inh-caps -all --bounding-set -all,$kept "$@"
 }
 
+# on_unstable COMMAND...
+on_unstable() {
+    chown -R "$user:$user" "$home"
+    mount -t proc proc "$system/proc"
+    for shared in dev sys; do mount --rbind "/$shared" "$system/$shared"; done
+    # Without memory for their data, the tests use XFS.
+    mount -t tmpfs -o size=64m tmpfs "$system/dev/shm"
+    mount --bind -o noexec "$system/tmp" "$system/tmp"
+    # A process in a chroot cannot create a user namespace.
+    cd "$system"
+    mount --move . /
+    # shellcheck disable=SC2016
+    chroot . setpriv --reuid "$user" --regid "$user" --clear-groups env -i HOME=/home/elsewhere PATH=/usr/local/bin:/usr/bin:/bin \
+        sh -ec 'cd ~/netbelt; rustc --version; timeout --version; exec "$@"' sh "$@"
+}
+
 # login COMMAND...: runs COMMAND with a new environment. The build keeps to the real number of processors.
 login() {
     env -i HOME="$home" PATH="$home/rust/bin:/usr/local/bin:/usr/bin:/bin" LD_PRELOAD="$home/machine.so" CARGO_BUILD_JOBS="$(nproc)" "$@"
@@ -89,6 +142,10 @@ container)
     processors=64 defines='' folder=netbelt git_options=''
     umask 077
     ;;
+unstable)
+    user=54321 folder=netbelt git_options=''
+    umask 022
+    ;;
 -h | --help) usage && exit ;;
 *) usage >&2 && exit 2 ;;
 esac
@@ -96,22 +153,27 @@ shift
 namespaces='--net --mount --pid --fork --kill-child --mount-proc'
 
 if [ -z "${ELSEWHERE_HOME:-}" ]; then
-    # shellcheck disable=SC2086
-    if ! unshare $namespaces ip link set lo up 2>/dev/null || [ ! -e /usr/share/i18n/locales/de_DE ]; then
-        echo "SKIPPED the setting $setting: needs root, iproute2 and locales" >&2 && exit
+    if [ "$setting" = unstable ]; then
+        needs='mmdebstrap, xfsprogs and loop devices' files="$(command -v mmdebstrap || echo none) $(command -v mkfs.xfs || echo none) /dev/loop-control"
+    else
+        needs=locales files=/usr/share/i18n/locales/de_DE
     fi
-    if grep -qs '^[0-9]' /sys/fs/cgroup/cpu.max; then
+    # shellcheck disable=SC2086
+    if ! { unshare $namespaces ip link set lo up && ls $files; } >/dev/null 2>&1; then
+        echo "SKIPPED the setting $setting: needs root, iproute2, $needs" >&2 && exit
+    fi
+    if [ "$setting" != unstable ] && grep -qs '^[0-9]' /sys/fs/cgroup/cpu.max; then
         echo "SKIPPED the processors of $setting: needs a machine without a processor quota" >&2
     fi
     need cargo cc curl git jq perl
     work=${WORK:-$(mktemp -d)} pid=''
-    end_with end_setting
-    mkdir -p "$work"
+    mkdir -p "$work/$setting"
     chmod a+x "$work"
-    home=$(realpath "$work/$setting")
+    system=$(realpath "$work/$setting")
+    end_with end_setting
+    if [ "$setting" = unstable ]; then home=$system/home/elsewhere && mount_unstable; else home=$system && imitate; fi
     clone=$home/$folder
-    prepare
-    cd "$clone"
+    check_out
     # In the background, so that a signal can end it.
     # shellcheck disable=SC2086
     ELSEWHERE_HOME=$home env --default-signal unshare $namespaces "$root/scripts/checks/elsewhere.sh" "$setting" "$@" &
@@ -122,9 +184,10 @@ if [ -z "${ELSEWHERE_HOME:-}" ]; then
 fi
 
 # From here on, the script is the first process of the namespaces.
-home=$ELSEWHERE_HOME
+home=$ELSEWHERE_HOME system=${ELSEWHERE_HOME%/home/elsewhere}
+cd "$home/$folder"
 ip link set lo up
-step "$setting, with $(login nproc) processors"
+step "$setting"
 # shellcheck disable=SC2016
 [ $# -gt 0 ] || set -- sh -exc 'skips() { sed -n "/Skipped tests, by/,\$p" target/test.log; }
     ./scripts/demo.sh; ./scripts/test.sh; skips; ./scripts/test.sh --long; skips
