@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::{Failure, Kind, OrFail};
@@ -23,11 +23,14 @@ pub enum Signal {
 /// Maximum number of queued signals. SIGUSR1 is dropped if the queue is almost full, to leave space for SIGINT and SIGTERM.
 const QUEUE: usize = 16;
 
-/// A further SIGTERM takes effect only this long after the first stop signal. `timeout` sends one request twice, to its child and to its
-/// process group, and the tool must have time to print its summary.
+const INTERRUPT: u8 = 2;
+const TERMINATE: u8 = 15;
+
+/// A SIGTERM as the second stop signal takes effect only this long after the first, or with a third. `timeout` sends one request twice,
+/// to its child and to its process group, and the tool must have time to print its summary.
 const TERMINATE_DELAY: Duration = Duration::from_secs(1);
-/// The same for SIGINT, which `timeout` also repeats after a Ctrl-C. It is too short to delay a second Ctrl-C noticeably.
-const INTERRUPT_DELAY: Duration = Duration::from_millis(200);
+/// The same for `timeout -s INT`. A person needs longer for a second Ctrl-C.
+const INTERRUPT_DELAY: Duration = Duration::from_millis(100);
 
 /// A queue of the signals that this process receives.
 #[derive(Debug)]
@@ -97,15 +100,9 @@ impl Handlers {
 
     /// Forwards signals to `queue`, and counts SIGINT and SIGTERM together. Ends the process when that count equals the limit `last`.
     async fn forward(mut self, queue: &mpsc::Sender<Signal>, last: usize) {
-        let (mut stops, mut first) = (0, None);
-        loop {
-            let signal = tokio::select! {
-                () = receive_after(&mut self.interrupt, first, INTERRUPT_DELAY) => Signal::Stop(2),
-                () = receive_after(&mut self.terminate, first, TERMINATE_DELAY) => Signal::Stop(15),
-                _ = self.user.recv() => Signal::Interval,
-            };
+        let mut stops = 0;
+        let mut deliver = |signal| {
             if let Signal::Stop(number) = signal {
-                first.get_or_insert_with(Instant::now);
                 stops += 1;
                 if stops == last {
                     end(number);
@@ -115,16 +112,30 @@ impl Handlers {
             if signal != Signal::Interval || queue.capacity() > last {
                 let _ = queue.try_send(signal);
             }
+        };
+        let first = self.next_stop(&mut deliver).await;
+        let began = Instant::now();
+        deliver(Signal::Stop(first));
+        let second = self.next_stop(&mut deliver).await;
+        let delay = if second == INTERRUPT { INTERRUPT_DELAY } else { TERMINATE_DELAY };
+        let third = timeout_at(began + delay, self.next_stop(&mut deliver)).await;
+        [second].into_iter().chain(third).map(Signal::Stop).for_each(&mut deliver);
+        loop {
+            let number = self.next_stop(&mut deliver).await;
+            deliver(Signal::Stop(number));
         }
     }
-}
 
-/// Waits for a signal, but at least until `delay` after `first`. Signals that arrive meanwhile count as one.
-async fn receive_after(handler: &mut tokio::signal::unix::Signal, first: Option<Instant>, delay: Duration) {
-    if let Some(first) = first {
-        sleep_until(first + delay).await;
+    /// Waits for SIGINT or SIGTERM, and passes each SIGUSR1 to `deliver` meanwhile.
+    async fn next_stop(&mut self, deliver: &mut impl FnMut(Signal)) -> u8 {
+        loop {
+            tokio::select! {
+                _ = self.interrupt.recv() => return INTERRUPT,
+                _ = self.terminate.recv() => return TERMINATE,
+                _ = self.user.recv() => deliver(Signal::Interval),
+            }
+        }
     }
-    handler.recv().await;
 }
 
 /// Returns a token that is cancelled by SIGINT or SIGTERM. A second signal ends the process.
@@ -135,7 +146,7 @@ pub fn stop_token() -> Result<CancellationToken, Failure> {
     tokio::spawn(async move {
         signals.stop().await;
         stop.cancel();
-        tracing::info!("stopping; a second signal stops at once");
+        tracing::info!("stopping; a second signal ends the process");
     });
     Ok(token)
 }

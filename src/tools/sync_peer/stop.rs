@@ -26,7 +26,7 @@ pub(super) async fn until_signal<F: Future<Output = Result<(), Failure>>>(
         Some(()) = async { hangup.as_mut()?.recv().await } => HANGUP,
     };
     stop.cancel();
-    tracing::info!("stopping; a second signal stops at once");
+    tracing::info!("stopping; a second signal ends the process");
     let result = command.await;
     if signal == HANGUP {
         let _ = signal_hook::low_level::emulate_default_handler(HANGUP.into()); // the process dies of the signal, as other tools do

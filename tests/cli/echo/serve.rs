@@ -251,8 +251,22 @@ fn stalled_client_delays_shutdown_by_at_most_five_seconds() {
 
 /// `timeout` sends each signal twice.
 #[test]
+fn repeated_sigterm_leaves_a_second_for_the_summary() {
+    let (mut server, non_reader) = server_with_stalled_client();
+    let began = Instant::now();
+    server.process.signal("TERM");
+    eventually("a closed port", || std::net::TcpStream::connect(server.addr).err().ok_or("it is open"));
+    server.process.signal("TERM");
+    drop(non_reader);
+    match server.process.wait_for_exit().code() {
+        Some(0) => assert_eq!(server.process.out.event("summary")["interrupted"], true),
+        code => assert!(code == Some(143) && began.elapsed() >= Duration::from_secs(1), "{code:?}"), // a busy machine
+    }
+}
+
+#[test]
 fn second_signal_stops_server_after_the_time_for_a_summary() {
-    for (name, code, millis) in [("TERM", 143, 1000), ("INT", 130, 200)] {
+    for (name, code, millis) in [("TERM", 143, 1000), ("INT", 130, 100)] {
         let (mut server, _non_reader) = server_with_stalled_client();
         let began = Instant::now();
         server.process.signal(name);

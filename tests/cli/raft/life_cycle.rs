@@ -593,7 +593,7 @@ fn second_signal_stops_node_immediately() {
     waiting.send(http::request("GET", "/kv/a?timeout=60s", &[], b"")).unwrap();
     wait_for_pending_request(&node);
     node.process.signal("TERM");
-    node.process.err.line_with("a second signal stops at once");
+    node.process.err.line_with("a second signal ends the process");
     node.process.signal("INT");
     assert_eq!(node.process.wait_for_exit().code(), Some(130));
 }
