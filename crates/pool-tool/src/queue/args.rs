@@ -45,7 +45,8 @@ pub(crate) enum Command {
         worker-pool submit nats://127.0.0.1/resize --run monday ::: a.png b.png\n  \
         # A stream, with a run for each line:\n  \
         inotifywait -mq -e close_write --format %f . |\n    \
-        worker-pool -j1 --pipe -N1 worker-pool submit nats://127.0.0.1/resize\n\n\
+        worker-pool -j1 --pipe -N1 --halt soon,fail=1 \\\n    \
+        worker-pool submit nats://127.0.0.1/resize\n\n\
         Exit codes: 0 all jobs are stored, 2 wrong command line or list, 3 no server or no JetStream, 5 login or permission refused, 6 the server \
         is full or the list cannot be read")]
     Submit(Submit),

@@ -46,7 +46,7 @@ pub(super) async fn submit(
             () = wait_until_list_seems_endless(&lines) => {
                 tracing::warn!(
                     "no job is queued until the input ends. To queue each line of a stream at once, pipe it to \
-                     worker-pool -j1 --pipe -N1 worker-pool submit QUEUE_URL"
+                     worker-pool -j1 --pipe -N1 --halt soon,fail=1 worker-pool submit QUEUE_URL"
                 );
                 read.await
             }
@@ -79,7 +79,7 @@ pub(super) async fn submit(
     })
 }
 
-/// Returns if the input has stalled after its first line, or has flowed for long. `lines` counts its lines.
+/// Returns when the input has stalled after its first line, or has flowed for long. `lines` counts its lines.
 async fn wait_until_list_seems_endless(lines: &AtomicU64) {
     let (mut before, mut periods) = (0, 0);
     while periods < MAX_PERIODS {
