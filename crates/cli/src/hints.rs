@@ -47,22 +47,22 @@ pub(super) fn list_subcommands(error: &mut clap::Error, root: &Command, words: &
 
 /// If `error` quotes a word with control characters, returns it without colours, and with these characters escaped.
 pub(super) fn escape_words(mut error: clap::Error) -> clap::Error {
+    let has_controls = |text: &str| text.contains(['\n', '\t']) || harmless(text) != text;
     let hidden = error.context().filter_map(|(kind, value)| match value {
-        ContextValue::String(word) if word.contains(['\n', '\t']) || harmless(word) != *word => {
-            Some((kind, escaped(word).into_owned()))
-        }
+        ContextValue::String(word) if has_controls(word) => Some((kind, escaped(word).into_owned())),
         _ => None,
     });
     let hidden: Vec<_> = hidden.collect();
     if hidden.is_empty() {
         return error;
     }
+    error.remove(ContextKind::Suggested); // a tip would repeat the word
     for (kind, word) in hidden {
         error.insert(kind, ContextValue::String(word));
     }
     // clap cannot replace the parser's message, and its plain text drops some of the characters.
     let mut text = error.render().ansi().to_string();
-    if let Some(cause) = error.source().map(ToString::to_string) {
+    if let Some(cause) = error.source().map(ToString::to_string).filter(|cause| has_controls(cause)) {
         text = text.replace(&cause, &escaped(&cause));
     }
     let text = StyledStr::from(text).to_string();

@@ -65,3 +65,10 @@ fn options_without_effect_and_bad_urls_are_rejected() {
     let invalid = run(pool(&["dead", "nats://ada:secret@127.0.0.1:1"])).expect(2).expect_stderr(&["it names no queue"]);
     assert!(!invalid.stderr.contains("secret"));
 }
+
+#[test]
+fn control_characters_of_an_invalid_url_are_escaped() {
+    if has_feature() {
+        run(pool(&["submit", "nats://a\rb/q"])).expect(2).expect_stderr(&[r"a\rb"]);
+    }
+}
