@@ -59,7 +59,8 @@ mount_unstable() {
 
 install_unstable() {
     # shellcheck disable=SC2016  # apt expands it
-    mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' | grep -m 1 '/debian/$')
+    mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' | grep -m 1 '/debian/$') ||
+        fail "apt knows no mirror of Debian: run this on Debian, after apt-get update"
     packages=cargo,rustc,gcc,libc6-dev,git,curl,jq,procps,openssh-client,openssh-server,openssl,iproute2,zstd,python3,rust-coreutils
     # The index of unstable expires in a week, and a caching mirror can be older. apt still checks its signature.
     mmdebstrap --quiet --variant=apt --include=$packages --aptopt='Acquire::Check-Valid-Until "false"' sid "$system" "$mirror"
@@ -75,7 +76,7 @@ install_unstable() {
 # shellcheck disable=SC2317
 end_setting() {
     [ -z "$pid" ] || { kill -KILL "$pid" && wait; }
-    ! mountpoint -q "$system" || umount --recursive "$system" || return
+    [ "$setting" != unstable ] || ! mountpoint -q "$system" || umount --recursive "$system" || return
     [ -n "${WORK:-}" ] || rm -rf "$work"
 }
 
@@ -154,7 +155,8 @@ namespaces='--net --mount --pid --fork --kill-child --mount-proc'
 
 if [ -z "${ELSEWHERE_HOME:-}" ]; then
     if [ "$setting" = unstable ]; then
-        needs='mmdebstrap, xfsprogs and loop devices' files="$(command -v mmdebstrap || echo none) $(command -v mkfs.xfs || echo none) /dev/loop-control"
+        needs='mmdebstrap, xfsprogs and loop devices'
+        files="$(command -v mmdebstrap || echo none) $(command -v mkfs.xfs || echo none) /dev/loop-control"
     else
         needs=locales files=/usr/share/i18n/locales/de_DE
     fi
@@ -187,7 +189,7 @@ fi
 home=$ELSEWHERE_HOME system=${ELSEWHERE_HOME%/home/elsewhere}
 cd "$home/$folder"
 ip link set lo up
-step "$setting"
+if [ "$setting" = unstable ]; then step "$setting"; else step "$setting, with $(login nproc) processors"; fi
 # shellcheck disable=SC2016
 [ $# -gt 0 ] || set -- sh -exc 'skips() { sed -n "/Skipped tests, by/,\$p" target/test.log; }
     ./scripts/demo.sh; ./scripts/test.sh; skips; ./scripts/test.sh --long; skips

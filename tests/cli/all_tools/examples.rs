@@ -79,7 +79,7 @@ fn examples_are_not_wrapped_at_80_columns() {
 }
 
 fn can_isolate() -> bool {
-    if !has(&["unshare", "bash", "ip", "ss", "pgrep", "jq"]) || !can_show_proc() {
+    if !has(&["unshare", "bash", "mount", "ip", "ss", "pgrep", "jq"]) || !can_show_proc() {
         return false;
     }
     let mut probe = with_proc(Command::new("unshare"));

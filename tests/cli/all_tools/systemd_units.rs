@@ -77,6 +77,8 @@ fn steps_of_guide_create_files_that_unit_reads() {
 #[test]
 fn systemd_accepts_every_line_of_units() {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("systemd");
+    // A container may lack this directory. The manager of a user needs none, and reads the same settings, except for one.
+    let as_user = !Path::new("/run/systemd").exists();
     for source in [source.join("user"), source] {
         let dir = tempfile::tempdir().unwrap();
         // systemd would split the checkout's path at a space.
@@ -85,6 +87,7 @@ fn systemd_accepts_every_line_of_units() {
         let mut units: Vec<PathBuf> = Vec::new();
         for entry in fs::read_dir(source).unwrap().map(Result::unwrap).filter(|entry| entry.path().is_file()) {
             let text = fs::read_to_string(entry.path()).unwrap();
+            let text = if as_user { text.replace("\nDynamicUser=yes", "") } else { text };
             let unit = dir.path().join(entry.file_name());
             fs::write(&unit, text.replace("ExecStart=/usr/local/bin", &format!("ExecStart={}", bin.display())))
                 .unwrap();
@@ -94,8 +97,7 @@ fn systemd_accepts_every_line_of_units() {
             return;
         }
         let mut analyze = crate::common::system::with_proc(Command::new("systemd-analyze"));
-        // A container may lack this directory. The manager of a user needs none, and reads the same settings.
-        if !Path::new("/run/systemd").exists() {
+        if as_user {
             analyze.arg("--user").env("XDG_RUNTIME_DIR", dir.path());
         }
         let output = analyze.args(["verify", "--man=no"]).args(&units).output().unwrap();
