@@ -51,6 +51,7 @@ if [ -n "$runner" ]; then
     host=$(rustc -vV | sed -n 's/^host: //p' | tr 'a-z-' 'A-Z_')
     export "CARGO_TARGET_${host}_RUNNER=$runner"
 fi
+export RUSTDOC="${RUSTDOC:-$root/scripts/rustdoc-wrapper.sh}"
 # Unblock all signals. The programs under test would inherit a blocked SIGTERM, and could then not be stopped.
 clean=''
 ! env --default-signal true 2>/dev/null || clean='env --default-signal' # optional
