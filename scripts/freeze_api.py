@@ -474,6 +474,7 @@ class Workspace:
         [metadata] = cargo("metadata", "--format-version=1", "--filter-platform=host-tuple")
         built = [it for it in cargo("build", "--bins", "--message-format=json") if it["reason"] == "compiler-artifact"]
         self.libraries = {it["package_id"]: it for it in built if it["target"]["kind"] in (["lib"], ["proc-macro"])}
+        self.search_path = sorted({f"-Ldependency={Path(file).parent}" for it in built for file in it["filenames"]})
         self.dependencies = {it["id"]: it["deps"] for it in metadata["resolve"]["nodes"]}
         self.members = [it for it in metadata["workspace_members"] if it in self.libraries]
         self.root = metadata["resolve"]["root"]
@@ -484,8 +485,7 @@ class Workspace:
         built = [it for it in self.dependencies[package] if it["pkg"] in self.libraries]
         externs = [f"--extern={it['name']}={self.libraries[it['pkg']]['filenames'][0]}" for it in built]
         edition = self.libraries[package]["target"]["edition"]
-        directories = sorted({f"-Ldependency={Path(file).parent}" for it in self.libraries.values() for file in it["filenames"]})
-        return [f"--edition={edition}", "--cap-lints=allow", f"--out-dir={self.output}", *directories, *externs]
+        return [f"--edition={edition}", "--cap-lints=allow", f"--out-dir={self.output}", *self.search_path, *externs]
 
     def document(self, package: str) -> tuple[str, Crate]:
         library = self.libraries[package]["target"]
