@@ -48,7 +48,7 @@ instrument() {
 # finding LOG: prints a short description of the failure in LOG.
 finding() {
     panic=$(awk '/panicked at/ { found = 1; next } found && NF { print; exit }' "$1")
-    seed=$(sed -n -e 's/.*(netsim [a-z]* --seed \([0-9]*\) .*/\1/p' -e 's/.*(wipes, seed \([0-9]*\))$/\1/p' "$1" | head -n 1)
+    seed=$(sed -n -e 's/.*(netsim [a-z]* --seed \([0-9]*\) .*/\1/p' -e 's/.*([a-z]*, seed \([0-9]*\))$/\1/p' "$1" | head -n 1)
     broken=$(sed -n 's/.*Unexpected "\([^"]*\)".*/\1/p' "$1" | head -n 1)
     missing=$(sed -n 's/.*Discovery for "\([^"]*\)" not found.*/\1/p' "$1" | head -n 1)
     failed=$(sed -n -e '/chosen_seeds_\|every_seed_\|everything_that_can_happen\|a_term_never_has_two/d' -e 's/^test \(.*\) \.\.\. FAILED$/\1/p' "$1")
@@ -86,6 +86,7 @@ row() {
         replica_*) unit=netbelt_protocols tests=replica:: storms=protocols seeds=simulation::replica:: ;;
         timeouts_ignore_* | only_whole_* | slow_chunk_* | pace_*) unit=netbelt_protocols tests='pace:: patience:: raft' storms=protocols seeds=simulation::links:: ;;
         wiped_*) unit=netbelt_protocols tests='founding:: raft replicated::' storms=protocols seeds=simulation::wipes:: ;;
+        restored_*) unit=netbelt_protocols tests=raft:: storms=protocols seeds=simulation::restores:: ;;
         retry_* | failed_* | forgotten_* | snapshot_forgets_sessions)
             unit=netbelt_protocols tests='kv:: replicated::' storms=protocols seeds=simulation::
             ;;

@@ -47,6 +47,13 @@ pub fn election_safety<'a>(nodes: impl IntoIterator<Item = &'a Raft>) -> Result<
     }
 }
 
+/// Checks that no node has stopped because of a contradiction, which needs a disk that loses records.
+#[doc(hidden)]
+pub fn none_contradicted<'a>(nodes: impl IntoIterator<Item = &'a Raft>) -> Result<(), String> {
+    let stopped = nodes.into_iter().find_map(|raft| Some((raft.config.id, raft.contradiction?)));
+    stopped.map_or(Ok(()), |(id, why)| Err(format!("leader completeness: {id} has stopped because of {why:?}")))
+}
+
 /// Checks log matching: if two logs have an entry with the same index and term, the logs are equal up to that entry (Raft §5.3).
 pub fn log_matching(a: &Raft, b: &Raft) -> Result<(), String> {
     let both = kept_by_both(a, b, a.log.last().index.min(b.log.last().index));

@@ -26,6 +26,7 @@
 //! - timeouts that follow the network ([`contact`](self)) and the disk ([`timeouts`](self))
 //! - the log is kept for an absent member ([`absence`](self))
 //! - a leader without progress gives way ([`resignation`](self))
+//! - a follower stops if its leader contradicts its committed entries ([`contradiction`](self))
 //!
 //! Client sessions (thesis §6.3) are implemented by the application, in [`kv`](crate::kv).
 //!
@@ -44,6 +45,7 @@ mod commit;
 mod config;
 pub mod configuration;
 mod contact;
+mod contradiction;
 mod election;
 mod install;
 pub mod invariants;
@@ -70,6 +72,8 @@ pub mod wire;
 
 pub use config::{Config, ConfigError};
 pub use configuration::{Change, Configuration, Member, Refusal};
+#[doc(hidden)]
+pub use contradiction::Contradiction;
 pub(crate) use log::ENTRY_MEMORY;
 pub use message::{
     Append, AppendOutcome, Ballot, Body, Command, Event, InstallSnapshot, Message, RoleName, Round, Ticket, Timer,
@@ -172,6 +176,9 @@ impl Protocol for Raft {
     type Event = Event;
 
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Effects<Self>) {
+        if self.contradiction.is_some() {
+            return;
+        }
         let before = (self.role(), self.term(), self.leader());
         let members = self.log.configuration_position();
         match input {

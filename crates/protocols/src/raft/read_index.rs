@@ -106,7 +106,7 @@ impl Raft {
         let reads = &mut follower.reads;
         let Some(place) = reads.in_flight.iter().position(|request| request.request_id == request_id) else { return };
         let request = reads.in_flight.remove(place).expect("it was found there");
-        self.pending_reads.push((index, request.tickets));
+        self.pending_reads.push((self.safe_read_index(index), request.tickets));
         self.serve_reads(out);
     }
 

@@ -327,6 +327,9 @@ impl Raft {
         if !self.is_well_formed(&append) || !self.follow(now, from, out) {
             return self.count_bad_message();
         }
+        if self.stop_if_contradicted(from, &append, out) {
+            return;
+        }
         self.pace.on_append();
         let Append { mut prev, mut entries, commit, round } = append;
         let matched = Index(prev.index.0.saturating_add(entries.len() as u64));

@@ -5,6 +5,7 @@ use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
 use super::config::{Config, ConfigError};
+use super::contradiction::Contradiction;
 use super::log::Log;
 use super::message::{Body, Message, RoleName, Ticket, Timer};
 use super::progress::Progress;
@@ -48,6 +49,7 @@ pub struct Raft {
     pub(super) presence: BTreeMap<NodeId, Presence>,
     pub(crate) log_memory: LogMemory,
     pub(super) counters: Counters,
+    pub(super) contradiction: Option<Contradiction>,
 }
 
 /// What a node knows of another member from its round trips.
@@ -154,6 +156,7 @@ impl Raft {
                 spare_bytes: 0,
             },
             counters,
+            contradiction: None,
         })
     }
 

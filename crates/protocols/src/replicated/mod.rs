@@ -63,6 +63,9 @@ impl<A: Application> Protocol for Replicated<A> {
     type Event = Event<A::Reply>;
 
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Effects<Self>) {
+        if self.raft.contradiction().is_some() {
+            return;
+        }
         match input {
             Input::Started => {
                 out.emit(Event::Changed { through: self.state.version() }); // Announce the version that was recovered from the snapshot.

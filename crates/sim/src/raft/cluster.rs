@@ -291,6 +291,7 @@ impl<L: Load> Replicas<L> {
                     // The node may have stepped down since it emitted this event, so its current state may belong to a later term.
                     self.checker.on_leader(node, term, world.machine(node).map(L::raft))?;
                 }
+                invariants::none_contradicted(world.machines().map(L::raft))?;
                 invariants::election_safety(world.machines().map(L::raft))
             }
         }

@@ -4,6 +4,7 @@
 //! - `load`, [`service`]: the same scenario for a user's state machine;
 //! - `checker` and `kv_model`: check Raft's safety properties and linearizability;
 //! - [`wipes`]: checks that nodes cannot start a second cluster after losing their disks;
+//! - `restores`: checks that no node answers wrongly after the disks were restored from different moments;
 //! - `progress`: checks that a cluster makes progress on slow and far links;
 //! - [`script`]: the Raft-specific part of scripts;
 //! - [`observe`]: describes machines and messages for traces.
@@ -18,6 +19,8 @@ pub mod observe;
 mod operator;
 #[doc(hidden)]
 pub mod progress;
+#[doc(hidden)]
+pub mod restores;
 pub mod script;
 mod seats;
 #[warn(missing_docs)]

@@ -198,6 +198,7 @@ impl Scenario for Cluster {
                     }
                     self.check_exclusion(world.now())?;
                 }
+                Fact::Stopped(why) => return Err(why),
                 Fact::SnapshotRefused(why) => return Err(format!("snapshot: {node} rejects the leader's: {why}")),
             },
             Occurrence::Crashed { node } => {

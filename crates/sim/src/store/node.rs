@@ -7,7 +7,7 @@ use netbelt_protocols::kv::request::Reply;
 use netbelt_protocols::kv::{KeyValue, StoreNode};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::{self, Audience, Effect, Effects, Input, Observation, Protocol, Time};
-use netbelt_protocols::raft::{Entry, Position, Record, RoleName};
+use netbelt_protocols::raft::{Entry, Position, Record, RoleName, invariants};
 use netbelt_protocols::replicated::{self, Message, Timer};
 
 use super::journal::{Seen, Sight};
@@ -56,6 +56,7 @@ pub(super) enum Fact {
     Applied(Position),
     Answered(u64, Sight),
     SnapshotRefused(String),
+    Stopped(String),
 }
 
 impl Node {
@@ -98,7 +99,12 @@ impl Node {
                 return Some(Report(Fact::SnapshotRefused(why.to_string())));
             }
             replicated::Event::Changed { through } => self.published = through,
-            replicated::Event::MembersChanged(_) | replicated::Event::RoleChanged { .. } => {}
+            replicated::Event::RoleChanged { .. } => {
+                return invariants::none_contradicted([self.machine.raft()])
+                    .err()
+                    .map(|why| Report(Fact::Stopped(why)));
+            }
+            replicated::Event::MembersChanged(_) => {}
         }
         None
     }

@@ -286,6 +286,16 @@ impl<P: Observable> World<P> {
         self.trace.hash_in(self.now, format_args!("{node:?} is wiped"));
     }
 
+    pub(crate) fn disk(&self, node: P::Peer) -> &[P::Record] {
+        &self.nodes[&node].disk
+    }
+
+    /// Like [`Self::wipe`], and then puts `records` on the disk.
+    pub(crate) fn restore(&mut self, node: P::Peer, records: Vec<P::Record>) {
+        self.wipe(node);
+        self.nodes.get_mut(&node).expect("a node").disk = records;
+    }
+
     /// Adds a node with an empty disk and starts it.
     pub fn add(&mut self, node: P::Peer) {
         self.peers.push(node);

@@ -79,12 +79,12 @@ fn read_is_dropped_if_leader_changes() {
 /// read (simulation seed 11924).
 #[test]
 fn follower_ignores_late_response_to_earlier_read() {
-    let mut node = TestNode::with_log(2, &[1]);
-    node.append(3, 2, (1, 1), &[], 1);
+    let mut node = TestNode::with_log(2, &[2]);
+    node.append(3, 2, (2, 1), &[], 1);
     read(&mut node, 1);
     node.fire(Timer::Flush);
     node.fire(Timer::Election); // The node starts a pre-vote, then follows the same leader again.
-    node.append(3, 2, (1, 1), &[], 1);
+    node.append(3, 2, (2, 1), &[], 1);
     read(&mut node, 2);
     node.fire(Timer::Flush);
     assert!(ready_tickets(&node.receive(3, 2, Body::ReadIndexIs { question: 0, index: Index(1) })).is_empty());
@@ -93,14 +93,14 @@ fn follower_ignores_late_response_to_earlier_read() {
 
 #[test]
 fn follower_resends_unanswered_read_index_request() {
-    let mut node = TestNode::with_log(2, &[1]);
-    node.append(3, 2, (1, 1), &[], 0);
+    let mut node = TestNode::with_log(2, &[2]);
+    node.append(3, 2, (2, 1), &[], 1);
     read(&mut node, 1);
     node.fire(Timer::Flush);
     node.advance_time(Duration::from_millis(200));
     let again = (n(3), Message { term: Term(2), body: Body::ReadIndex { question: 0 } });
-    assert_eq!(node.append(3, 2, (1, 1), &[], 0).sent.last(), Some(&again));
-    let slow_answer = Body::ReadIndexIs { question: 0, index: Index(0) };
+    assert_eq!(node.append(3, 2, (2, 1), &[], 1).sent.last(), Some(&again));
+    let slow_answer = Body::ReadIndexIs { question: 0, index: Index(1) };
     assert_eq!(ready_tickets(&node.receive(3, 2, slow_answer)), [1]);
 }
 
@@ -112,4 +112,16 @@ fn follower_resends_read_index_request_on_new_connection_to_leader() {
     node.fire(Timer::Flush);
     let again = (n(3), Message { term: Term(2), body: Body::ReadIndex { question: 0 } });
     assert_eq!([2, 3].map(|peer| node.observe(Observation::Connected(n(peer))).sent), [vec![], vec![again]]);
+}
+
+/// The leader was elected on restored disks, and has fewer entries than this node has committed.
+#[test]
+fn follower_serves_no_read_before_its_log_has_matched() {
+    let mut node = TestNode::with_log(1, &[1, 1, 1]);
+    node.append(2, 1, (1, 3), &[], 3);
+    node.receive(3, 2, Body::Heartbeat { round: Round(0) });
+    read(&mut node, 1);
+    node.fire(Timer::Flush);
+    assert!(ready_tickets(&node.receive(3, 2, Body::ReadIndexIs { question: 0, index: Index(2) })).is_empty());
+    assert!(ready_tickets(&node.append(3, 2, (2, 2), &[], 2)).is_empty());
 }

@@ -140,21 +140,45 @@ fn invalid_messages_are_dropped_and_counted() {
     let mut node = TestNode::with_log(3, &[1, 1, 1]);
     node.append(2, 3, (1, 1), &[1, 1], 3);
     assert_eq!(node.machine.commit_index(), Index(3));
-    let overwrite = node.append(2, 3, (1, 1), &[3], 3);
     let future = node.append(2, 3, (1, 3), &[4], 3);
     let backwards = node.append(2, 3, (1, 3), &[3, 2], 3);
-    let second_leader = node.append(3, 3, (1, 3), &[3], 3);
-    for effects in [overwrite, future, backwards, second_leader] {
+    let second_leader = node.append(3, 3, (1, 1), &[3], 3);
+    assert_eq!(node.machine.contradiction(), None);
+    for effects in [future, backwards, second_leader] {
         assert!(effects.sent.is_empty() && effects.persisted.is_empty(), "{effects:?}");
     }
     assert_eq!(
         (node.machine.counters().bad_messages, node.log_terms(), node.machine.term()),
-        (4, vec![1, 1, 1], Term(3))
+        (3, vec![1, 1, 1], Term(3))
     );
     let mut leader = TestNode::leader(4, &[1]);
     leader.matched(2, 4, 99);
     leader.append(3, 4, (1, 1), &[4], 0);
     assert_eq!((leader.machine.counters().bad_messages, leader.machine.role()), (2, RoleName::Leader));
+}
+
+#[test]
+fn follower_stops_only_if_its_leader_contradicts_a_committed_entry() {
+    for (compacted, prev, terms, own) in [
+        (0, (1, 1), &[3][..], Some(at(1, 2))),
+        (0, (3, 3), &[], Some(at(2, 3))),
+        (0, (1, 3), &[], Some(at(2, 3))),
+        (3, (1, 1), &[3], Some(at(2, 3))),
+        (3, (0, 0), &[1, 1, 2, 3], None),
+        (0, (2, 3), &[3], None),
+        (0, (3, 4), &[], None),
+    ] {
+        let mut node = TestNode::with_log(2, &[1, 1, 2, 2]);
+        node.append(2, 2, (2, 4), &[], 3);
+        node.machine.log.compact(Index(compacted));
+        let effects = node.append(3, 3, prev, terms, 0);
+        assert_eq!(node.machine.contradiction().map(|found| found.own), own, "{prev:?} {terms:?}");
+        assert_eq!(effects.sent.is_empty(), own.is_some());
+        if own.is_some() {
+            assert!(node.request_vote(2, 4, Ballot::Vote, (9, 9)).sent.is_empty() && node.machine.leader().is_none());
+            assert_eq!(node.machine.log().last(), at(2, 4));
+        }
+    }
 }
 
 /// Thesis §3.8: recovery rebuilds the log by replaying the records in order.

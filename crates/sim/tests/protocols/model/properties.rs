@@ -13,6 +13,7 @@ pub(crate) fn for_scope(scope: &Scope) -> Vec<Property<Scope>> {
         Property::always("election safety", |_, state| invariants::election_safety(rafts(state)).is_ok()),
         Property::always("log matching", |_, state| pairs(state, invariants::log_matching)),
         Property::always("leader completeness", |_, state| pairs(state, invariants::leader_completeness)),
+        Property::always("no node stops", |_, state| invariants::none_contradicted(rafts(state)).is_ok()),
         Property::always("state-machine safety", |_, state| pairs(state, invariants::committed_agree)),
         Property::always("applications agree with the committed entries", |_, state| applications_agree(state)),
         Property::always("committed entries are durable on a majority", |_, state| {
