@@ -2,18 +2,22 @@
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Read};
-use std::os::unix::fs::FileTypeExt;
+use std::os::unix::fs::{FileExt, FileTypeExt};
 use std::path::Path;
 
 use crate::command::{Failure, Kind, OrFail, stdio};
 use netbelt_base::threads;
 use netbelt_node::admin::backup::Backup;
-use netbelt_node::admin::etcd_file::is_database;
+use netbelt_node::admin::etcd_file::is_from_etcd;
+
+/// The start of a compressed file, and the command that prints its content.
+const COMPRESSIONS: [(&[u8], &str); 4] =
+    [(b"\x1f\x8b", "zcat"), (b"\x28\xb5\x2f\xfd", "zstdcat"), (b"\xfd7zX", "xzcat"), (b"BZh", "bzcat")];
 
 /// Like [`open_file`], for a command that cannot use etcd's snapshots.
 pub(super) async fn open(path: &Path) -> Result<Backup, Failure> {
     let (name, file) = open_file(path).await?;
-    if is_database(&file) {
+    if is_from_etcd(&file) {
         let why = format!(
             "{name} is a snapshot of etcd. Check it with netbelt etcdutl snapshot status, or create a cluster from it with raft-node \
              restore"
@@ -26,6 +30,19 @@ pub(super) async fn open(path: &Path) -> Result<Backup, Failure> {
 /// Opens a file, or stdin for `-`. Stdin and pipes are first copied to a temporary file, because they can be read only once.
 /// Also returns the name for messages.
 pub(super) async fn open_file(path: &Path) -> Result<(String, File), Failure> {
+    let (name, file) = open_seekable(path).await?;
+    let mut start = [0; 4];
+    let _ = file.read_exact_at(&mut start, 0); // the reader reports a short or unreadable file
+    match COMPRESSIONS.iter().find(|(magic, _)| start.starts_with(magic)) {
+        Some((_, command)) => {
+            let why = format!("{name} is compressed. Pass its content on stdin, as in {command} FILE | ... restore -");
+            Err(Failure::new(Kind::No, why))
+        }
+        None => Ok((name, file)),
+    }
+}
+
+async fn open_seekable(path: &Path) -> Result<(String, File), Failure> {
     if path.as_os_str() == "-" {
         if io::stdin().is_terminal() {
             return Err(Failure::usage("cannot read a backup from a terminal. Name a file, or use a pipe"));

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use bytes::Bytes;
 use netbelt_base::helpers::unix_time;
-use netbelt_node::admin::backup::{Backup, Contents};
-use netbelt_node::admin::etcd_file::{Keys, Snapshot, SnapshotError, is_database};
+use netbelt_node::admin::backup::{Backup, Contents, warn_if_stale};
+use netbelt_node::admin::etcd_file::{Keys, Snapshot, SnapshotError, is_database, is_from_etcd};
 use netbelt_node::admin::progress::Progress;
 use netbelt_node::node::raft::restored;
 use netbelt_protocols::kv::EncodedRequest;
@@ -83,19 +83,20 @@ impl Source {
     }
 
     pub(super) fn is_from_etcd(&self) -> bool {
-        is_database(&self.file)
+        is_from_etcd(&self.file)
     }
 
     /// Returns the hash, the revision, the number of keys and the size.
     pub(super) fn status(self, hash: HashCheck, progress: Progress<'_>) -> Result<[u64; 4], Failure> {
         let size = self.file.metadata().map_err(|error| refusal(&self.name, error.into()))?.len();
-        if self.is_from_etcd() {
+        if is_database(&self.file) {
             let snapshot = Snapshot::read(&self.name, self.file, hash.skip_hash_check, progress);
-            let Snapshot { seed, hash, has_authentication, .. } =
+            let Snapshot { seed, hash, has_authentication, own, .. } =
                 snapshot.map_err(|error| refusal(&self.name, error))?;
             if has_authentication {
                 tracing::warn!("{} has authentication enabled, so a restore needs --drop-users", self.name);
             }
+            warn_if_stale(&self.name, own.is_some_and(|own| own.may_be_stale));
             return Ok([hash.into(), seed.version + 1, seed.keys, size]);
         }
         let mut backup = Backup::new(self.name, self.file);

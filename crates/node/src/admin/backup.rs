@@ -6,6 +6,7 @@ use std::io::{self, Read, Seek};
 
 use hyper::body::{Buf, Bytes};
 
+use super::etcd_file::{Keys, Snapshot, SnapshotError, is_database};
 use super::progress::Progress;
 use super::upload::{Census, ENTRY_BYTES};
 use netbelt_client::{BackupError, BackupInfo, Download, Error};
@@ -86,6 +87,13 @@ fn warn_of_missing_leases(name: &str, content: &snapshot::Reader) {
     }
 }
 
+#[doc(hidden)]
+pub fn warn_if_stale(name: &str, may_be_stale: bool) {
+    if may_be_stale {
+        tracing::warn!("{name} was taken without a leader's confirmation, and may lack acknowledged writes");
+    }
+}
+
 /// What a backup contains.
 #[derive(Debug)]
 pub struct Contents {
@@ -129,12 +137,21 @@ pub struct Backup {
     header: Option<Header>,
     content: snapshot::Reader,
     ready: VecDeque<Item>,
+    /// Replaces `frames` and `content` once a file in etcd's format is verified.
+    indexed: Option<Indexed>,
+}
+
+#[derive(Debug)]
+struct Indexed {
+    keys: Keys,
+    /// The key that was read last. No key is empty.
+    last: Bytes,
 }
 
 impl Backup {
     pub fn new(name: String, file: File) -> Self {
         let (frames, content) = (backup::Reader::default(), snapshot::Reader::default());
-        Self { name, file, frames, header: None, content, ready: VecDeque::new() }
+        Self { name, file, frames, header: None, content, ready: VecDeque::new(), indexed: None }
     }
 
     #[doc(hidden)]
@@ -148,6 +165,7 @@ impl Backup {
     }
 
     pub fn verify_with(&mut self, progress: Progress<'_>) -> Result<Contents, RestoreError> {
+        let own = self.index(progress)?;
         self.rewind()?;
         let (mut census, mut done, total) = (Census::default(), 0, self.file_bytes()?);
         let mut used_leases = BTreeSet::new();
@@ -166,7 +184,8 @@ impl Backup {
                 part_bytes = bytes;
             }
         }
-        let leases: Vec<_> = self.content.leases().collect();
+        let (may_be_stale, leases) =
+            own.unwrap_or_else(|| (self.content.may_be_stale(), self.content.leases().collect()));
         if !used_leases.iter().all(|id| leases.binary_search_by_key(id, |lease| lease.id).is_ok()) {
             return Err(self.invalid(snapshot::SnapshotError::Bad("lease of a key")));
         }
@@ -174,12 +193,27 @@ impl Backup {
         warn_of_missing_leases(&self.name, &self.content);
         Ok(Contents {
             header,
-            may_be_stale: self.content.may_be_stale(),
+            may_be_stale,
             may_lack_leases: self.content.may_lack_leases(),
             leases,
             census,
             part_lengths,
         })
+    }
+
+    /// Finds the keys, if the backup has etcd's format. Then returns whether it may be stale, and its leases.
+    fn index(&mut self, progress: Progress<'_>) -> Result<Option<(bool, Vec<SavedLease>)>, RestoreError> {
+        if !is_database(&self.file) {
+            return Ok(None);
+        }
+        let file = self.file.try_clone().map_err(|error| self.failure(error.into()))?;
+        let Snapshot { seed, keys, own, .. } =
+            Snapshot::read(&self.name, file, false, progress).map_err(|error| self.failure(error))?;
+        let mut own = own.ok_or_else(|| self.invalid("it is a snapshot of etcd"))?;
+        own.leases.sort_unstable_by_key(|lease| lease.id);
+        self.header = Some(Header { cluster: own.cluster, version: seed.version });
+        self.indexed = Some(Indexed { keys, last: Bytes::new() });
+        Ok(Some((own.may_be_stale, own.leases)))
     }
 
     /// Passes the chunks of the first snapshot of a new cluster to `take`. Returns its seed and a fingerprint of the chunks, or `None` once
@@ -242,20 +276,24 @@ impl Backup {
     }
 
     pub(super) fn warn_if(&self, may_be_stale: bool) {
-        if may_be_stale {
-            tracing::warn!("{} was taken without a leader's confirmation, and may lack acknowledged writes", self.name);
-        }
+        warn_if_stale(&self.name, may_be_stale);
     }
 
     pub(super) fn rewind(&mut self) -> Result<(), RestoreError> {
         self.frames = backup::Reader::default();
         self.content = snapshot::Reader::default();
         self.ready.clear();
+        self.indexed.iter_mut().for_each(|indexed| indexed.last.clear());
         self.file.rewind().map_err(|error| RestoreError::Read(self.name.clone(), error))
     }
 
     /// Returns the next key, or `None` at the end.
     pub(super) fn next_item(&mut self) -> Result<Option<Item>, RestoreError> {
+        if let Some(Indexed { keys, last }) = &mut self.indexed {
+            let item = keys.item_after(last);
+            item.iter().flatten().for_each(|item| last.clone_from(&item.key));
+            return item.map_err(|error| self.failure(error));
+        }
         while self.ready.is_empty() {
             let Some(chunk) = self.next_chunk()? else {
                 return self.content.finish().map(|_| None).map_err(|error| self.invalid(error));
@@ -283,6 +321,13 @@ impl Backup {
                     }
                 }
             }
+        }
+    }
+
+    fn failure(&self, error: SnapshotError) -> RestoreError {
+        match error {
+            SnapshotError::Read(error) => RestoreError::Read(self.name.clone(), error),
+            error => self.invalid(error),
         }
     }
 

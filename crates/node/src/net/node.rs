@@ -21,7 +21,7 @@ use netbelt_protocols::protocol::Protocol;
 /// # Errors
 /// If the disk fails for another reason, or stalls during shutdown.
 pub async fn run<P, T, J, F>(
-    mut driver: Driver<P, T, J, F>,
+    driver: Driver<P, T, J, F>,
     server: JoinHandle<()>,
     stop: CancellationToken,
     on_stop: impl Future<Output = ()> + Send + 'static,
@@ -33,8 +33,26 @@ where
     J: Journal<P::Record>,
     F: FnMut(P::Event),
 {
+    run_with(driver, server, stop, CancellationToken::new(), on_stop, halt).await
+}
+
+/// Like [`run`]. Cancelling `freeze` also drops all further input, but does not call `halt`.
+pub(crate) async fn run_with<P, T, J, F>(
+    mut driver: Driver<P, T, J, F>,
+    server: JoinHandle<()>,
+    stop: CancellationToken,
+    freeze: CancellationToken,
+    on_stop: impl Future<Output = ()> + Send + 'static,
+    halt: impl FnOnce(&disk::Error),
+) -> Result<(), disk::Error>
+where
+    P: Protocol,
+    T: Transport<P>,
+    J: Journal<P::Record>,
+    F: FnMut(P::Event),
+{
     let drained = CancellationToken::new();
-    let drain = drained.clone();
+    let (drain, end) = (drained.clone(), freeze.clone());
     tokio::spawn(async move {
         stop.cancelled().await;
         on_stop.await;
@@ -42,13 +60,14 @@ where
             tracing::warn!("some requests did not finish within {DRAIN:?}");
         }
         drain.cancel();
+        end.cancel();
     });
-    match driver.run(drained.clone()).await {
+    match driver.run(freeze).await {
         Err(error) if matches!(error, disk::Error::NoSpace { .. }) || error.is_loss() => {
             halt(&error);
-            driver.only_inspect(drained).await;
-            Ok(())
         }
-        result => result,
+        result => result?,
     }
+    driver.only_inspect(drained).await;
+    Ok(())
 }

@@ -54,7 +54,7 @@ pub enum Error {
     /// A peer has refused this node, for the reason that it gave.
     #[error("{reason}")]
     Refused { reason: String },
-    /// The disk is full, or the data directory was deleted, moved or replaced.
+    /// The disk is full, or the data directory was deleted, moved or replaced, or the leader contradicts the log.
     #[error("{reason}")]
     Halted { reason: String },
 }

@@ -68,6 +68,8 @@ pub struct Site {
 pub(super) struct Tasks {
     stop: CancellationToken,
     ended: CancellationToken,
+    /// Makes the driver drop all further input.
+    pub(super) freeze: CancellationToken,
     error: Arc<Mutex<Option<Error>>>,
 }
 
@@ -90,7 +92,12 @@ impl Tasks {
 
 impl Site {
     pub(super) fn tasks(&self) -> Tasks {
-        Tasks { stop: self.stop.clone(), ended: CancellationToken::new(), error: Arc::default() }
+        Tasks {
+            stop: self.stop.clone(),
+            ended: CancellationToken::new(),
+            freeze: CancellationToken::new(),
+            error: Arc::default(),
+        }
     }
 
     pub(super) fn credentials(&self) -> Credentials {
@@ -155,7 +162,7 @@ impl Site {
         let held = (tasks.ended.clone().drop_guard(), self.stop.clone().drop_guard());
         async move {
             let _held = held;
-            node::run(driver, server, self.stop, on_stop, halt).await?;
+            node::run_with(driver, server, self.stop, tasks.freeze, on_stop, halt).await?;
             tasks.error.lock().unwrap_or_else(PoisonError::into_inner).take().map_or(Ok(()), Err)
         }
     }

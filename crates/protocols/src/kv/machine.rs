@@ -6,12 +6,14 @@ use super::changes::Changes;
 use super::command::{DecodeError, EncodedRequest, Outcome, SessionId, SessionRequest};
 use super::entry::Entry;
 use super::lease_clock::LeaseClock;
+use super::record::Item;
 use super::request::{Read, Rejection, Reply, Request};
 use super::restore::Restorer;
 use super::retention::Retention;
 use super::state::State;
 use super::store::{SLICE, Store};
 use super::upgrade::{self, Upgrade};
+use super::view::Outline;
 use crate::memory::{Growth, Limits, MAX_HISTORY_BYTES};
 use crate::mutant;
 use crate::node_id::NodeId;
@@ -41,6 +43,18 @@ impl Default for KeyValue {
 impl KeyValue {
     pub const fn state(&self) -> &State {
         &self.state
+    }
+
+    #[doc(hidden)]
+    pub fn outline(&self, view: ViewId) -> Option<Outline> {
+        self.state.outline(view)
+    }
+
+    /// Reads the next keys of a backup's view, in place of its chunks. They share their bytes with the store. The result is empty at the
+    /// end, and if the view is closed.
+    #[doc(hidden)]
+    pub fn next_items(&mut self, view: ViewId, limit: usize) -> Vec<Item> {
+        self.state.next_items(view, limit)
     }
 }
 

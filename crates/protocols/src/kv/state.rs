@@ -9,11 +9,12 @@ use super::changes::Change;
 use super::command::{Operation, Outcome, SessionRequest, Versioned};
 use super::extension::{EXTENSION_BYTES, EXTRA_ITEM_BYTES, LEASE_BYTES};
 use super::job::Job;
+use super::record::Item;
 use super::sessions::{Known, Sessions};
 use super::snapshot::{CLIENT_BYTES, HEADER_BYTES, ITEM_BYTES};
 use super::store::Store;
 use super::versions::GAP;
-use super::view::{Purpose, View, ViewId};
+use super::view::{Outline, Purpose, View, ViewId};
 use crate::defaults::MAX_KEY_BYTES;
 use crate::mutant;
 
@@ -173,6 +174,21 @@ impl State {
     /// has been read to the end or is closed.
     pub fn next_chunk(&mut self, id: ViewId) -> Option<Bytes> {
         self.views.get_mut(&id)?.next_chunk(&self.store)
+    }
+
+    pub(super) fn outline(&self, id: ViewId) -> Option<Outline> {
+        self.views.get(&id).map(View::outline)
+    }
+
+    pub(super) fn next_items(&mut self, id: ViewId, limit: usize) -> Vec<Item> {
+        let mut items = Vec::new();
+        if let Some(view) = self.views.get_mut(&id) {
+            view.next_keys(&self.store, |key, record| {
+                items.push(Item { key: key.clone(), record: record.clone() });
+                items.len() < limit
+            });
+        }
+        items
     }
 
     /// Records changes, within `limit` bytes. After the switch, the log sets the limit instead.

@@ -4,7 +4,6 @@
 //! write. Before a key changes, each view saves the old value, unless its reader has already passed that key. A view therefore never holds
 //! more than the data that the state had when the view was opened, and the names of the keys that it has gained since.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -28,10 +27,22 @@ pub(super) struct View {
     is_extended: bool,
     /// In format 4, the version from which on the steps have the records.
     first_step: Option<u64>,
+    keys: usize,
+    leases: usize,
     cursor: Cursor,
     /// Original values of the keys that changed after the view was opened, but before its reader reached them. `None` means that the key
     /// did not exist.
     old_values: BTreeMap<Bytes, Option<Record>>,
+}
+
+/// What an unread view has beside its keys.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Outline {
+    /// The chunks that precede the keys of a backup.
+    pub head: Vec<Bytes>,
+    pub keys: usize,
+    pub leases: usize,
 }
 
 /// The read position of a view among the keys.
@@ -97,6 +108,8 @@ impl View {
             steps,
             is_extended: extension.is_some(),
             first_step,
+            keys: store.len(),
+            leases: store.leases.count(),
             cursor: Cursor::Start,
             old_values: BTreeMap::new(),
         }
@@ -133,44 +146,52 @@ impl View {
                 self.steps = None;
             }
         }
+        if chunk.len() >= CHUNK_BYTES {
+            return Some(chunk.freeze());
+        }
         let (is_extended, first_step) = (self.is_extended, self.first_step);
-        let put = |chunk: &mut BytesMut, key: &Bytes, record: &Record| {
+        self.next_keys(store, |key, record| {
             if is_extended {
-                extension::put_item(chunk, key, record, first_step);
+                extension::put_item(&mut chunk, key, record, first_step);
             } else {
-                put_item(chunk, key, &record.current);
+                put_item(&mut chunk, key, &record.current);
             }
-        };
+            chunk.len() < CHUNK_BYTES
+        });
+        Some(chunk.freeze()).filter(|chunk| !chunk.is_empty())
+    }
+
+    pub(super) fn outline(&self) -> Outline {
+        Outline { head: self.head.iter().cloned().collect(), keys: self.keys, leases: self.leases }
+    }
+
+    /// Passes the next keys to `take`, until it returns false.
+    pub(super) fn next_keys(&mut self, store: &Store, mut take: impl FnMut(&Bytes, &Record) -> bool) {
         let after = match &self.cursor {
             Cursor::Start => None,
             Cursor::After(last) => Some(last.clone()),
-            Cursor::End => return None,
+            Cursor::End => return,
         };
         let mut live = store.after(after.as_deref()).peekable();
-        let mut last = Cow::default();
-        while chunk.len() < CHUNK_BYTES {
+        let last = loop {
             let changed_first = match (self.old_values.first_key_value(), live.peek()) {
                 (Some((changed, _)), Some((key, _))) => changed <= key,
                 (Some(_), None) => true,
                 (None, Some(_)) => false,
-                (None, None) => {
-                    self.cursor = Cursor::End;
-                    return if chunk.is_empty() { None } else { Some(chunk.freeze()) };
-                }
+                (None, None) => break None,
             };
             if !changed_first {
                 let (key, record) = live.next().expect("it has been peeked at");
-                put(&mut chunk, key, record);
-                last = Cow::Borrowed(&key[..]);
+                if !take(key, record) {
+                    break Some(Bytes::copy_from_slice(key));
+                }
             } else if let Some((key, old)) = self.old_values.pop_first() {
                 live.next_if(|(live, _)| **live == key);
-                if let Some(record) = old {
-                    put(&mut chunk, &key, &record);
+                if old.is_some_and(|record| !take(&key, &record)) {
+                    break Some(key);
                 }
-                last = Cow::Owned(key.to_vec());
             }
-        }
-        self.cursor = Cursor::After(Bytes::copy_from_slice(&last));
-        Some(chunk.freeze())
+        };
+        self.cursor = last.map_or(Cursor::End, Cursor::After);
     }
 }

@@ -1,33 +1,45 @@
-//! Writes a bbolt database from pairs in any order. The values wait in a temporary file, so only the keys take memory.
+//! Writes a bbolt database from sorted buckets.
 //!
 //! All pages are planned from the sizes first. The file can then be written from start to end, also to a pipe.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, BufWriter, Write};
+use std::io;
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 
 use bytes::BufMut;
 
-use super::page::{BRANCH, BUCKET_BYTES, ELEMENT_BYTES, HEADER_BYTES, Header, IS_BUCKET, LEAF, META, Meta};
+use super::page::{BRANCH, ELEMENT_BYTES, HEADER_BYTES, Header, IS_BUCKET, LAST_OWN_TRANSACTION, LEAF, META, Meta};
 
 const PAGE_BYTES: usize = 4096;
 /// The most children of a branch. That many keys of etcd, which have up to 18 bytes, fit one page.
 const FAN_OUT: usize = 100;
 
-pub(super) struct Builder {
-    spool: BufWriter<File>,
-    spooled: u64,
-    buckets: BTreeMap<&'static [u8], Vec<Pair>>,
+/// Pairs in the order of their keys, which must be distinct.
+pub(super) trait Bucket: Send + Sync {
+    fn len(&self) -> usize;
+    /// Returns the key of a pair, and the length of its value.
+    fn entry(&self, index: usize) -> (Vec<u8>, usize);
+    fn read_value(&self, index: usize, into: &mut [u8]) -> io::Result<()>;
 }
 
-struct Pair {
-    key: Box<[u8]>,
-    /// The position of the value in the spool.
-    offset: u64,
-    len: usize,
+pub(super) type Pairs = Vec<(Vec<u8>, Vec<u8>)>;
+
+impl Bucket for Pairs {
+    fn len(&self) -> usize {
+        Self::len(self)
+    }
+
+    fn entry(&self, index: usize) -> (Vec<u8>, usize) {
+        (self[index].0.clone(), self[index].1.len())
+    }
+
+    fn read_value(&self, index: usize, into: &mut [u8]) -> io::Result<()> {
+        into.copy_from_slice(&self[index].1);
+        Ok(())
+    }
 }
+
+pub(super) type Buckets = BTreeMap<&'static [u8], Box<dyn Bucket>>;
 
 /// A leaf or a branch, with the pages that it occupies.
 struct Node {
@@ -41,53 +53,33 @@ struct Node {
 }
 
 /// A database whose pages have their places.
-pub(super) struct Layout {
-    spool: File,
+pub(crate) struct Layout {
     /// The last one is the root bucket, whose values are the others.
-    buckets: Vec<Vec<Pair>>,
+    buckets: Vec<Box<dyn Bucket>>,
     nodes: Vec<Node>,
     pages: u64,
 }
 
-impl Builder {
-    /// `spool` must be empty.
-    pub(super) fn new(spool: File, buckets: &[&'static [u8]]) -> Self {
-        let buckets = buckets.iter().map(|name| (*name, Vec::new())).collect();
-        Self { spool: BufWriter::with_capacity(256 << 10, spool), spooled: 0, buckets }
-    }
-
-    /// The keys of a bucket must be distinct.
-    pub(super) fn put(&mut self, bucket: &'static [u8], key: &[u8], value: &[u8]) -> io::Result<()> {
-        self.buckets.entry(bucket).or_default().push(Pair { key: key.into(), offset: self.spooled, len: value.len() });
-        self.spooled += value.len() as u64;
-        self.spool.write_all(value)
-    }
-
-    pub(super) fn finish(self) -> io::Result<Layout> {
-        let spool = self.spool.into_inner().map_err(io::IntoInnerError::into_error)?;
-        let mut layout = Layout { spool, buckets: Vec::new(), nodes: Vec::new(), pages: 2 };
-        let mut roots = Vec::new();
-        for ((name, mut pairs), offset) in self.buckets.into_iter().zip((self.spooled..).step_by(BUCKET_BYTES)) {
-            pairs.sort_unstable_by(|one, other| one.key.cmp(&other.key));
-            let root = layout.add_tree(pairs);
-            layout.spool.write_all_at(&[root.to_le_bytes(), [0; 8]].concat(), offset)?;
-            roots.push(Pair { key: name.into(), offset, len: BUCKET_BYTES });
-        }
-        layout.add_tree(roots);
-        Ok(layout)
-    }
-}
-
 impl Layout {
+    pub(super) fn of(buckets: Buckets) -> Self {
+        let mut layout = Self { buckets: Vec::new(), nodes: Vec::new(), pages: 2 };
+        let root =
+            |(name, bucket): (&[u8], _)| (name.to_vec(), [layout.add_tree(bucket).to_le_bytes(), [0; 8]].concat());
+        let roots: Pairs = buckets.into_iter().map(root).collect();
+        layout.add_tree(Box::new(roots));
+        layout
+    }
+
     pub(super) const fn bytes(&self) -> u64 {
         self.pages * PAGE_BYTES as u64
     }
 
     /// Returns the id of the root, which is the last node.
-    fn add_tree(&mut self, pairs: Vec<Pair>) -> u64 {
+    fn add_tree(&mut self, pairs: Box<dyn Bucket>) -> u64 {
         let (mut level, mut first, mut bytes) = (self.nodes.len(), 0, HEADER_BYTES);
-        for (index, pair) in pairs.iter().enumerate() {
-            let size = ELEMENT_BYTES + pair.key.len() + pair.len;
+        for index in 0..pairs.len() {
+            let (key, len) = pairs.entry(index);
+            let size = ELEMENT_BYTES + key.len() + len;
             // A leaf grows until little of it is padding, because the whole file counts against etcd's quota.
             let padding = bytes.next_multiple_of(PAGE_BYTES) - bytes;
             if size > padding && padding <= bytes / 8 {
@@ -119,9 +111,9 @@ impl Layout {
     }
 
     /// Returns the bytes of the file, in pieces.
-    pub(super) fn pieces(&self) -> impl Iterator<Item = io::Result<Vec<u8>>> {
+    pub(crate) fn pieces(&self) -> impl Iterator<Item = io::Result<Vec<u8>>> {
         let root = self.nodes.last().expect("the root bucket has a node").header.id;
-        let metas = [0, 1].map(|id| {
+        let metas = [0, LAST_OWN_TRANSACTION].map(|id| {
             let mut page = Vec::with_capacity(PAGE_BYTES);
             Header { id, kind: META, elements: 0, overflow: 0 }.put(&mut page);
             page.extend(Meta { page_size: PAGE_BYTES as u32, root, pages: self.pages, transaction: id }.encode());
@@ -139,17 +131,17 @@ impl Layout {
         let mut used = HEADER_BYTES + node.elements.len() * ELEMENT_BYTES;
         for index in node.elements.clone() {
             let child = (node.header.kind == BRANCH).then(|| &self.nodes[index]);
-            let Pair { key, offset, len } = &pairs[child.map_or(index, |child| child.first)];
+            let (key, len) = pairs.entry(child.map_or(index, |child| child.first));
             let distance = used - table.len();
-            page[used..][..key.len()].copy_from_slice(key);
+            page[used..][..key.len()].copy_from_slice(&key);
             used += key.len();
             if let Some(child) = child {
                 [distance, key.len()].into_iter().for_each(|field| table.put_u32_le(field as u32));
                 table.put_u64_le(child.header.id);
             } else {
                 table.put_u32_le(flags);
-                [distance, key.len(), *len].into_iter().for_each(|field| table.put_u32_le(field as u32));
-                self.spool.read_exact_at(&mut page[used..][..*len], *offset)?;
+                [distance, key.len(), len].into_iter().for_each(|field| table.put_u32_le(field as u32));
+                pairs.read_value(index, &mut page[used..][..len])?;
                 used += len;
             }
         }

@@ -58,6 +58,10 @@ impl<'a> Database<'a> {
         Ok(Self { file, meta, is_visited: vec![false; meta.pages as usize] })
     }
 
+    pub(super) const fn transaction(&self) -> u64 {
+        self.meta.transaction
+    }
+
     /// Returns the buckets in the order of their names, which are the keys.
     pub(super) fn buckets(&mut self) -> Result<Vec<Pair>, SnapshotError> {
         let mut buckets: Vec<Pair> = Vec::new();

@@ -1,19 +1,19 @@
 //! Converts a backup to a snapshot of etcd, which is compacted at its latest revision.
 
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::{self, BufWriter, Write};
+use std::os::unix::fs::FileExt;
+use std::sync::Arc;
 
-use bytes::BytesMut;
-use netbelt_protocols::kv::leases::{LeaseId, SavedLease};
-use netbelt_protocols::kv::record::{Item, Record};
+use netbelt_protocols::kv::leases::SavedLease;
+use netbelt_protocols::kv::record::Item;
 use ring::digest::{Context, SHA256};
 
-use super::builder::{Builder, Layout};
-use super::schema::{self, HASH_BYTES, Revision};
+use super::builder::Layout;
+use super::content::{Put, buckets, encode, key_value};
+use super::schema::HASH_BYTES;
 use crate::admin::backup::{Backup, Contents, RestoreError};
 use crate::admin::progress::Progress;
-use crate::http::etcd::messages::{KeyValue, StoredLease};
-use crate::http::etcd::wire::Message;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ExportError {
@@ -23,6 +23,28 @@ pub enum ExportError {
     Spool(io::Error),
     #[error(transparent)]
     Write(io::Error),
+}
+
+/// A `KeyValue` that waits in a temporary file.
+struct Spooled {
+    spool: Arc<File>,
+    version: u64,
+    offset: u64,
+    len: usize,
+}
+
+impl Put for Spooled {
+    fn version(&self) -> u64 {
+        self.version
+    }
+
+    fn encoded_len(&self) -> usize {
+        self.len
+    }
+
+    fn read(&self, into: &mut [u8]) -> io::Result<()> {
+        self.spool.read_exact_at(into, self.offset)
+    }
 }
 
 /// Writes the snapshot to `out`, and returns its length. `spool` is an empty file, which grows to about the size of the backup.
@@ -47,39 +69,18 @@ pub(super) fn lay_out(
     items: impl Iterator<Item = Result<Item, RestoreError>>,
     spool: File,
 ) -> Result<Layout, ExportError> {
-    let mut builder = Builder::new(spool, &schema::BUCKETS);
-    let mut put = |bucket, key: &[u8], value: &[u8]| builder.put(bucket, key, value).map_err(ExportError::Spool);
-    let mut has_latest = false;
-    for (item, sub) in items.zip(0..) {
-        let Item { key, record: Record { current, created, writes, lease } } = item?;
-        has_latest |= current.version == version;
-        let revision = Revision { main: current.version + 1, sub, is_deletion: false };
-        let message = KeyValue {
-            key,
-            create_revision: (created + 1).cast_signed(),
-            mod_revision: revision.main.cast_signed(),
-            version: writes.cast_signed(),
-            value: current.value,
-            lease: lease.map_or(0, LeaseId::get),
-        };
-        put(schema::KEY, &revision.encode(), &encode(&message))?;
+    let (spool, mut puts, mut offset) = (Arc::new(spool), Vec::new(), 0);
+    let mut writer = BufWriter::with_capacity(256 << 10, &*spool);
+    for item in items {
+        let item = item?;
+        let (version, bytes) = (item.version(), encode(&key_value(item)));
+        writer.write_all(&bytes).map_err(ExportError::Spool)?;
+        puts.push(Spooled { spool: Arc::clone(&spool), version, offset, len: bytes.len() });
+        offset += bytes.len() as u64;
     }
-    if version > 0 {
-        let latest = Revision { main: version + 1, sub: 0, is_deletion: false };
-        for mark in schema::COMPACTIONS {
-            put(schema::META, mark, &latest.encode())?;
-        }
-        // etcd's `snapshot status` and `--bump-revision` ignore the marks, and take the revision from the last change.
-        if !has_latest {
-            put(schema::KEY, &Revision { is_deletion: true, ..latest }.encode(), &[])?;
-        }
-    }
-    for SavedLease { id, ttl, .. } in leases {
-        // With a remaining time, an etcd without lease checkpoints would renew the lease only by that time.
-        let lease = StoredLease { id: id.get(), ttl: ttl.as_millis().div_ceil(1000) as i64, remaining: 0 };
-        put(schema::LEASE, &id.get().to_be_bytes(), &encode(&lease))?;
-    }
-    builder.finish().map_err(ExportError::Spool)
+    writer.flush().map_err(ExportError::Spool)?;
+    puts.sort_unstable_by_key(|put| (put.version, put.offset));
+    Ok(Layout::of(buckets(version, leases, puts)))
 }
 
 pub(super) fn write(layout: &Layout, out: &mut dyn Write, progress: Progress<'_>) -> Result<u64, ExportError> {
@@ -93,10 +94,4 @@ pub(super) fn write(layout: &Layout, out: &mut dyn Write, progress: Progress<'_>
     }
     out.write_all(hasher.finish().as_ref()).and_then(|()| out.flush()).map_err(ExportError::Write)?;
     Ok(done + HASH_BYTES)
-}
-
-fn encode(message: &impl Message) -> BytesMut {
-    let mut bytes = BytesMut::with_capacity(message.encoded_len());
-    message.encode(&mut bytes);
-    bytes
 }

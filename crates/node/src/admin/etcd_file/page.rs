@@ -24,6 +24,9 @@ pub(super) const META: u16 = 4;
 /// The flag of an element whose value is a bucket.
 pub(super) const IS_BUCKET: u32 = 1;
 
+/// The transaction in the newer meta page of a file that netbelt has written. Each program that writes to the file raises it.
+pub(super) const LAST_OWN_TRANSACTION: u64 = 1;
+
 const MAGIC: u32 = 0xed0c_daed;
 const FORMAT: u32 = 2;
 /// In place of the page of the free list. bbolt then finds the free pages itself.

@@ -20,8 +20,8 @@ pub(super) const BUCKETS: [&[u8]; 10] =
     [KEY, LEASE, META, ALARM, AUTH, USERS, ROLES, b"cluster", b"members", b"members_removed"];
 
 pub(super) const COMPACTIONS: [&[u8]; 2] = [b"finishedCompactRev", b"scheduledCompactRev"];
-/// In the bucket `meta` from etcd 3.6 on.
-pub(super) const STORAGE_VERSION: &[u8] = b"storageVersion";
+/// etcd 3.6.0 to 3.6.4 require this key in the bucket `meta` (etcd-io/etcd#20495). A restore replaces the members.
+pub(super) const VOTERS: &[u8] = b"confState";
 pub(super) const AUTH_ENABLED: &[u8] = b"authEnabled";
 
 /// The length of the SHA-256 after the database. etcd recognises it by the rest that the file's length leaves of [`SECTOR_BYTES`].

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
+use std::ops::Bound;
 use std::os::unix::fs::FileExt;
 use std::time::{Duration, SystemTime};
 
@@ -20,6 +21,7 @@ use ring::digest::{Context, SHA256};
 use super::database::{Database, Pair};
 use super::error::Excess;
 use super::error::SnapshotError::{self, Changed, Damaged};
+use super::own::{self, Own, is_own};
 use super::schema::{self, HASH_BYTES, Revision, SECTOR_BYTES};
 use crate::admin::progress::Progress;
 use crate::http::etcd::messages::{KeyValue, StoredLease};
@@ -41,6 +43,8 @@ pub struct Snapshot {
     pub hash: u32,
     pub has_authentication: bool,
     pub has_users: bool,
+    /// Set if the file is a backup of netbelt.
+    pub own: Option<Own>,
 }
 
 /// The current keys of a snapshot.
@@ -73,7 +77,7 @@ struct Scan {
     has_authentication: bool,
     has_users: bool,
     has_alarms: bool,
-    storage_version: Option<String>,
+    own: Option<Own>,
 }
 
 impl Snapshot {
@@ -93,10 +97,8 @@ impl Snapshot {
         if scan.has_alarms {
             tracing::warn!("{name} has an alarm of etcd, which is not restored");
         }
-        if let Some(version) = scan.storage_version.filter(|version| !version.starts_with("3.5.")) {
-            tracing::warn!("{name} is from etcd {version}, and netbelt is tested only with files of 3.4 and 3.5");
-        }
-        let Scan { places, leases, revision, latest, latest_bytes, hash, has_authentication, has_users, .. } = scan;
+        let Scan { places, leases, revision, latest, latest_bytes, hash, has_authentication, has_users, own, .. } =
+            scan;
         let of_keys =
             places.iter().map(|(key, place)| memory_of_key(key.len(), place.value_len as usize, place.lease.is_some()));
         let memory = of_keys.sum::<u64>() + memory_of_leases(leases.len());
@@ -107,7 +109,7 @@ impl Snapshot {
             leases: leases.into_values().collect(),
             latest_changes: (latest_bytes <= MAX_LATEST_BYTES).then(|| keys.changes(latest)).transpose()?,
         };
-        Ok(Self { seed, keys, memory, hash, has_authentication, has_users })
+        Ok(Self { seed, keys, memory, hash, has_authentication, has_users, own })
     }
 }
 
@@ -134,7 +136,7 @@ impl Scan {
         if ![schema::KEY, schema::META].iter().all(|name| buckets.iter().any(|bucket| bucket.key == name)) {
             return Err(SnapshotError::Foreign);
         }
-        let (mut scan, mut done) = (Self::default(), 0);
+        let (mut scan, mut done) = (Self { own: is_own(database, &buckets).then(Own::default), ..Self::default() }, 0);
         for bucket in &buckets {
             scan.hash = crc32c::crc32c_append(scan.hash, &bucket.key);
             database.walk(bucket, &mut |pair| {
@@ -158,7 +160,9 @@ impl Scan {
             (schema::META, key) if schema::COMPACTIONS.contains(&key) => {
                 self.reach(Revision::decode(&pair.value).ok_or(Damaged("the revision of a compaction"))?.main);
             }
-            (schema::META, schema::STORAGE_VERSION) => self.storage_version = Some(escaped_bytes(&pair.value)),
+            (own::BUCKET, key) if let Some(own) = &mut self.own => {
+                own.add(key, pair.value).ok_or(Damaged("the bucket netbelt"))?;
+            }
             (schema::AUTH, schema::AUTH_ENABLED) => self.has_authentication = *pair.value != [0],
             (schema::USERS | schema::ROLES, _) => self.has_users = true,
             (schema::ALARM, _) => self.has_alarms = true,
@@ -241,12 +245,20 @@ fn to_record(put: &KeyValue) -> Option<Record> {
 impl Keys {
     /// Returns the keys in ascending order. An error follows if the file has changed since it was verified.
     pub fn items(&self) -> impl Iterator<Item = Result<Item, SnapshotError>> {
-        let check = || {
-            let is_same = self.file.metadata()?.modified()? == self.modified;
-            if is_same { Ok(()) } else { Err(Changed) }
-        };
         let items = self.places.iter().map(|(key, place)| self.item(key, *place));
-        items.chain(std::iter::once_with(check).filter_map(|checked| checked.err().map(Err)))
+        items.chain(std::iter::once_with(|| self.check_unchanged()).filter_map(|checked| checked.err().map(Err)))
+    }
+
+    /// Like [`Self::items`], for the first key after `key`.
+    pub(crate) fn item_after(&self, key: &[u8]) -> Result<Option<Item>, SnapshotError> {
+        match self.places.range::<[u8], _>((Bound::Excluded(key), Bound::Unbounded)).next() {
+            Some((key, place)) => self.item(key, *place).map(Some),
+            None => self.check_unchanged().map(|()| None),
+        }
+    }
+
+    fn check_unchanged(&self) -> Result<(), SnapshotError> {
+        if self.file.metadata()?.modified()? == self.modified { Ok(()) } else { Err(Changed) }
     }
 
     fn item(&self, key: &[u8], Place { offset, len, value_len, lease }: Place) -> Result<Item, SnapshotError> {

@@ -94,6 +94,12 @@ pub(in crate::http) fn answer(etcd: &Arc<Etcd>, request: Request<Incoming>, shar
     let index = find(request.method(), request.uri().path());
     let mut call = Call::new(request, share, &etcd.node.memory);
     call.meter = index.as_ref().ok().map(|index| calls()[*index].start(call.deadline()));
+    let is_for_operator = |index: &usize| {
+        [".Maintenance/", ".Cluster/", ".Auth/", ".Health/"].iter().any(|service| METHODS[*index].0.contains(service))
+    };
+    if let Some(refusal) = etcd.node.contradiction().filter(|_| !index.as_ref().is_ok_and(is_for_operator)) {
+        return ready(call.fail(refusal.into()));
+    }
     let handler = index.map(|index| METHODS[index].2);
     // A client gives up a stream that fails for want of a leader, and reopens its streams just when the leader's death causes an election.
     let may_wait = matches!(handler, Ok(Handler::Streaming(_))) && !etcd.node.outages.is_reported();

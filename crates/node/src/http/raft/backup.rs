@@ -13,6 +13,7 @@ use hyper::body::Incoming;
 use hyper::header::{CONTENT_DISPOSITION, HeaderValue, USER_AGENT};
 use tokio::sync::{mpsc, oneshot};
 
+use super::etcd_backup::Plan;
 use super::node::is_stale;
 use super::store::{StoreApi, no_data_error};
 use crate::http::exchange::request::Parameters;
@@ -36,9 +37,9 @@ pub(super) async fn start(node: &Arc<StoreApi>, request: &Request<Incoming>) -> 
     }
     let open_timeout = parameters.timeout()?;
     let has_leased_keys = || node.machine.inspect(|machine| machine.store().leases().has_keys());
-    let downgrade = (is_from_older_raft_ctl(request) && !has_leased_keys().await?).then(Downgrade::default);
+    let format = if is_from_older_raft_ctl(request) && !has_leased_keys().await? { Format::Older } else { Format::Own };
     let Opened { header, through, last, parts, slot } =
-        open(node, is_stale(&parameters)?, open_timeout, downgrade).await?;
+        open(node, is_stale(&parameters)?, open_timeout, format).await?;
     let mut reply = node.backups.start(slot, parts)?;
     let name = format!("attachment; filename=\"netbelt-{}.backup\"", header.version);
     reply.headers_mut().insert(THROUGH, HeaderValue::from(through.0));
@@ -54,6 +55,15 @@ fn is_from_older_raft_ctl(request: &Request<Incoming>) -> bool {
     has_timeout && !request.headers().contains_key(USER_AGENT)
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::http) enum Format {
+    Own,
+    /// For the raft-ctl of 0.1.0.
+    Older,
+    /// Without the final hash. Falls back to `Own`.
+    Etcd,
+}
+
 /// A backup that has begun. It keeps its view until `parts` is read or dropped.
 pub(in crate::http) struct Opened {
     pub(in crate::http) header: Header,
@@ -67,7 +77,7 @@ pub(in crate::http) async fn open(
     node: &Arc<StoreApi>,
     stale: bool,
     open_timeout: Duration,
-    downgrade: Option<Downgrade>,
+    format: Format,
 ) -> Result<Opened, Refusal> {
     let ask = if stale { Ask::OpenStaleView } else { Ask::OpenView };
     let slot = node.backups.slot().await.ok_or_else(|| Refusal::unavailable("too many backups").retry_after(5))?;
@@ -87,7 +97,14 @@ pub(in crate::http) async fn open(
             Ok(Answer::View(OpenedView { id, version, cluster, through, last })) => {
                 let header = Header { cluster, version };
                 drop(opened.send(Ok((header, through, last))));
-                let sent = send(&node, id, header, was_halted, downgrade, &parts).await;
+                let sent = if format == Format::Etcd
+                    && let Some(plan) = Plan::of(&node, id).await
+                {
+                    plan.send(&node, id, header, &parts).await
+                } else {
+                    let downgrade = (format == Format::Older).then(Downgrade::default);
+                    send(&node, id, header, was_halted, downgrade, &parts).await
+                };
                 drop(request(&node, Ask::CloseView(id), REQUEST_TIMEOUT).await);
                 if sent.is_none() {
                     drop(parts.send(Err(BrokenOff)).await);

@@ -55,6 +55,10 @@ pub struct Members {
     pub(crate) certificates: Vec<Arc<Certificates>>,
     /// True if clients have ports of their own, where they need no token.
     pub(crate) has_client_ports: bool,
+    /// True under the name `etcd`.
+    pub(crate) is_etcd: bool,
+    /// Set before the node halts because its leader contradicts its log.
+    pub(crate) is_contradicted: AtomicBool,
     /// `None` for a user's service.
     pub(crate) quota: Option<Arc<Quota>>,
     pub(crate) restored_from: Beginning,
@@ -150,6 +154,8 @@ impl Members {
             keyring,
             certificates: Vec::new(),
             has_client_ports: false,
+            is_etcd: false,
+            is_contradicted: AtomicBool::new(false),
             quota: None,
             restored_from: Beginning(None),
             is_undecided: AtomicBool::new(false),

@@ -36,6 +36,7 @@ mod compat;
 mod copies;
 mod cost;
 mod dialler;
+mod etcd_backup;
 mod events;
 mod figures;
 mod history;

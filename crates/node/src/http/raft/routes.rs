@@ -85,6 +85,11 @@ impl AsyncHandler for Api {
         if let Err(refusal) = node.check_origin(&request, on_loopback) {
             return refusal.into_reply();
         }
+        if let Some(refusal) = node.contradiction()
+            && matches!(request.uri().path().split('/').nth(1), Some("kv" | "txn" | "leases" | "locks" | "watch"))
+        {
+            return refusal.into_reply();
+        }
         if node.outages.is_reported()
             && let Some(refusal) =
                 Box::pin(outage::screen(node, &node.outages, request.method(), request.uri(), request.headers())).await

@@ -2,6 +2,7 @@
 
 use std::ops::Deref;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::{Either, FutureExt};
@@ -98,6 +99,12 @@ impl StoreApi {
         read: impl Fn(&StoreNode) -> T + Send + 'static,
     ) -> Result<T, Refusal> {
         Ok(self.machine.handle.until(move |machine| (!machine.application().is_busy()).then(|| read(machine))).await?)
+    }
+
+    /// Returns the refusal of a node whose data the cluster never has. Unlike after a disk's fault, not even a stale read is right.
+    pub(in crate::http) fn contradiction(&self) -> Option<Refusal> {
+        let why = self.machine.halted.get().filter(|_| self.info.members.is_contradicted.load(Ordering::Relaxed))?;
+        Some(Refusal::unavailable(why).retry_after(5))
     }
 
     /// Returns the current outage if its kind is at least `least`.

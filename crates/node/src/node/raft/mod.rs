@@ -1,6 +1,7 @@
 //! Starts a Raft node: of the key-value store, or of a user's state machine.
 
 mod config;
+mod contradiction;
 mod membership;
 mod recovery;
 mod request_ids;
@@ -134,6 +135,7 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     members.certificates.extend(site.certificates.clone());
     members.certificates.extend(site.ports.iter().find_map(|port| port.certificates.clone()));
     members.has_client_ports = site.ports.iter().any(|port| port.purpose == Purpose::Clients);
+    members.is_etcd = site.is_etcd;
     members.token = config.token.as_ref().map(|token| blake3::hash(token.as_bytes()).to_string());
     members.restored_from = beginning;
     members.claims = is_lone_founder.then(|| Claims::new(listens_until.is_some()));
@@ -196,6 +198,7 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
         ended.await;
         connected.disconnect_peers();
     });
+    let (watched, members) = (handle.clone(), Arc::clone(&dialler.members));
     if let Some(at) = config.join {
         let joiner = membership::Joiner { at, dialler, program: site.program };
         tasks.spawn(async move { joiner.join(handle).await.inspect(|joined| notify(*joined)) });
@@ -211,13 +214,20 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
         }
     };
     let failing = tasks.clone();
-    let halt = move |error: &disk::Error| {
-        tracing::error!("{error}. Rejecting all requests until the node has stopped"); // the other nodes continue without this node
-        drop(halted.set(error.to_string()));
+    let halt = move |reason: String| {
+        tracing::error!("{reason}. Rejecting all requests until the node has stopped"); // the other nodes continue without this node
+        drop(halted.set(reason.clone()));
         listeners.give_up();
         if service.is_some() {
-            failing.fail(Error::Halted { reason: error.to_string() });
+            failing.fail(Error::Halted { reason });
         }
     };
+    let (on_contradiction, freeze) = (halt.clone(), tasks.freeze.clone());
+    tasks.spawn(contradiction::wait(watched, service.is_none(), move |reason| {
+        members.is_contradicted.store(true, Ordering::Relaxed);
+        on_contradiction(reason);
+        freeze.cancel();
+    }));
+    let halt = move |error: &disk::Error| halt(error.to_string());
     Ok((Box::pin(site.launch(tasks, routes.clone(), driver, on_stop, halt)), routes, listens_until))
 }

@@ -1,0 +1,17 @@
+//! Halts a node whose committed entries contradict its leader's.
+
+use crate::net::driver::Handle;
+use netbelt_protocols::raft::Contradiction;
+use netbelt_protocols::replicated::{Application, Replicated};
+
+/// Calls `halt` with the reason, once the machine has stopped. Only a store has a command that saves its data.
+pub(super) async fn wait<A: Application>(machine: Handle<Replicated<A>>, is_store: bool, halt: impl FnOnce(String)) {
+    let found = machine.until(|machine| Some((machine.raft().config().id, machine.raft().contradiction()?))).await;
+    let Ok((id, Contradiction { leader, of_leader, own })) = found else { return };
+    let save =
+        if is_store { "save it with raft-ctl snapshot --stale --out FILE at this node" } else { "keep its directory" };
+    halt(format!(
+        "{id} has committed {own}, but its leader {leader} has {of_leader}, as after a restore of volumes from different moments. \
+         {id} may have the only copy of acknowledged writes: {save}, and then replace {id}; see docs/operation.md, 'Volume snapshots'"
+    ));
+}
