@@ -18,6 +18,8 @@ pub(crate) const IDENTITY: &str = "netbelt.json";
 /// A directory with only these entries counts as empty.
 const HARMLESS: [&str; 4] = ["lost+found", ".gitkeep", ".gitignore", ".DS_Store"];
 /// File with the node's boot history.
+/// A file where etcd needs a folder.
+pub(super) const SNAP: &str = "snap";
 pub(super) const STARTS: &str = "starts.json";
 /// File with the names of the peers, keyed by address.
 pub(super) const NAMES: &str = "names.json";
@@ -99,7 +101,8 @@ pub(super) fn is_harmless(entry: &fs::DirEntry, is_etcd: bool) -> bool {
         entry.file_type().is_ok_and(|kind| kind.is_dir()) && fs::read_dir(entry.path()).is_ok_and(is_empty)
     };
     let name = entry.file_name();
-    HARMLESS.iter().any(|harmless| name == *harmless) || is_etcd && (name == ".keep" || is_empty_folder())
+    let stops_etcd = name == SNAP && entry.path().is_file();
+    HARMLESS.iter().any(|harmless| name == *harmless) || stops_etcd || is_etcd && (name == ".keep" || is_empty_folder())
 }
 
 /// Reads a JSON file, or returns `None` if it is missing. Fails if the file's format is newer than `known`.

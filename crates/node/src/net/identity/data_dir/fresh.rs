@@ -93,6 +93,8 @@ impl Fresh {
             unstarted: true,
         };
         identity.write(&self.path)?;
-        fs::remove_file(self.path.join(UNFINISHED)).map_err(io_error("write to", &self.path))
+        fs::remove_file(self.path.join(UNFINISHED)).map_err(io_error("write to", &self.path))?;
+        layout::block_etcd(&self.path);
+        Ok(())
     }
 }

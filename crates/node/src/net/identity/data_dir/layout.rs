@@ -3,7 +3,7 @@
 //! The files are in the directory itself, or in its folder `member`, which etcd's runbooks delete, move and copy.
 
 use std::fs::{self, DirEntry};
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
 use thiserror::Error;
@@ -12,9 +12,10 @@ use super::identity::lock;
 use super::owner_mark;
 use super::replacement::{LOG, STAGING};
 use crate::net::identity::files::{
-    DataDirError, IDENTITY, LIMITS, PEERS, STARTS, create_durably, io_error, is_harmless,
+    DataDirError, IDENTITY, LIMITS, PEERS, SNAP, STARTS, create_durably, io_error, is_harmless,
 };
 use crate::net::identity::known_peers;
+use crate::net::private;
 
 const MEMBER: &str = "member";
 /// A file that exists from before a restore writes the log until after the identity file.
@@ -72,6 +73,25 @@ pub fn locate(dir: &Path, is_etcd: bool) -> Result<PathBuf, LayoutError> {
 pub(super) fn create(home: &Path) -> Result<(), DataDirError> {
     let dir = home.parent().filter(|dir| home.ends_with(MEMBER) && !dir.as_os_str().is_empty() && !dir.exists());
     dir.into_iter().chain([home]).try_for_each(create_durably)
+}
+
+/// Keeps etcd from starting on `home`, where it would serve an empty store: etcd needs a folder in the place of this file.
+///
+/// Call this only once `home` has its identity, because 0.6.0 refuses other files in a directory without one. It also refuses a `member`
+/// beside the data, so other layouts get no such file.
+pub(super) fn block_etcd(home: &Path) {
+    const NOTICE: &str = "This directory has the data of netbelt, which etcd cannot read. This file keeps etcd from serving an empty store.\n\n\
+        To move back to etcd:\n\
+        1. Start netbelt etcd again, and run: etcdctl snapshot save snapshot.db\n\
+        2. Stop it, and move this directory away.\n\
+        3. Restore snapshot.db with etcd's own etcdutl.\n";
+    let file = home.join(SNAP);
+    if home.ends_with(MEMBER) && !file.metadata().is_ok_and(|found| found.is_file() && found.len() > 0) {
+        let _ = fs::remove_dir(&file); // only an empty folder goes
+        if let Err(error) = private::file().open(&file).and_then(|mut new| new.write_all(NOTICE.as_bytes())) {
+            tracing::info!("cannot write {}, so etcd could start on this directory: {error}", file.display());
+        }
+    }
 }
 
 fn check_member(dir: &Path, member: &Path, outer: Vec<&'static str>) -> Result<(), LayoutError> {
@@ -205,6 +225,7 @@ mod tests {
             ("member", "flat"),
             ("member/lost+found/x", MEMBER),
             ("member/LOCK", MEMBER),
+            ("member/netbelt.json member/snap", MEMBER),
             ("member/netbelt.json member/snap/ member.bak/netbelt.json LOCK limits log/etcd.log backup.db", MEMBER),
             ("member/wal/0.wal", "Etcd"),
             ("snap/db wal/0.wal", "Etcd"),

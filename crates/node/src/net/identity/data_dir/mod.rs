@@ -9,6 +9,7 @@
 //! DIR/cluster.json   the cluster id of a replica node, see `cluster`
 //! DIR/LOCK           locked by the process that uses the directory
 //! DIR/log/           the log, see `disk` and `owner_mark`
+//! DIR/snap           in `member`, a file that keeps etcd from starting, see `layout`
 //! DIR/before-9f../   the content from before `raft-node --force-new-cluster`, see `remains`
 //! ```
 //!
@@ -156,6 +157,9 @@ impl DataDir {
                 Err(error) if error.is_full() => tracing::warn!("{error}; {} keeps format {before}", path.display()),
                 Err(error) => return Err(error),
             }
+        }
+        if identity.tool == "raft-node" {
+            layout::block_etcd(path);
         }
         Ok(Self { path: path.to_owned(), identity, is_new, _lock: lock })
     }
