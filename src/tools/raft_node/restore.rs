@@ -161,8 +161,11 @@ pub(super) async fn restore(plan: Plan, output: &Output) -> Result<(), Failure> 
     let dir = dir.display().to_string();
     let summary = json!({
         "event": "summary", "id": id.as_str(), "dataDir": dir, "cluster": cluster, "keys": keys, "leases": leases, "version": version,
+        "dataBytes": memory,
     });
-    output.result(&summary, || format!("{dir}: {keys} keys and {leases} leases restored\n{advice}"))
+    let option = if is_etcd { "--quota-backend-bytes" } else { "--max-data" };
+    let size = format!("The data counts as {memory} bytes. If you set {option}, choose more than that");
+    output.result(&summary, || format!("{dir}: {keys} keys and {leases} leases restored\n{size}\n{advice}"))
 }
 
 fn check_memory(file: &Path, memory: u64) -> Result<(), Failure> {

@@ -49,6 +49,7 @@ fn raft_follower_rejects_growth_beyond_the_limit_of_another_member() {
     cluster.restart_with(small, &["--max-data", "100KiB"]);
     cluster.addrs().into_iter().for_each(|addr| wait_for_limit(addr, LIMIT));
     check_full_store(Store::Raft, cluster.addr(follower), &Cluster::id(small));
+    cluster.node(leader).process.err.line_with("the store is nearly full: the data takes");
 
     let mut set = raft_ctl();
     set.args(["--nodes", &cluster.addr(leader).to_string(), "set", "large", &"x".repeat(2 * VALUE)]);
