@@ -33,7 +33,11 @@ fn failure(error: LayoutError) -> Failure {
             format!(". Move {} away, or to use that data, put it in the place of {}", inner.display(), member.display())
         }
         LayoutError::Overlaid(ref dir) => {
-            format!(". Move everything in {} away, and then copy or restore again", dir.display())
+            format!(
+                ". Move everything in {0} away, and then copy or restore again, or replace a member of a cluster. If this is the only \
+                 copy, and was started once before its last update, deleting {0}/log/*.owner opens it",
+                dir.display()
+            )
         }
     };
     Failure::of(Kind::Local, error).remedy(remedy)

@@ -217,7 +217,9 @@ impl Recovery {
             }
             // A segment has its full size before its first frame, so no crash has this result.
             Rest::Torn if file_len < segment.size => {
-                return Err(corrupt(end as u64, "the file ends inside a frame, as after an interrupted copy"));
+                let why = "the file ends inside a frame, as after an interrupted copy. If no other copy or member has the data, \
+                           truncate -s 16M on the file accepts the loss";
+                return Err(corrupt(end as u64, why));
             }
             Rest::Zeros if !is_last && file_len != segment.size => {
                 return Err(corrupt(file_len.min(segment.size), "the file does not have the size in its header"));

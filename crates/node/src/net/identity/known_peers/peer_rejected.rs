@@ -73,8 +73,15 @@ impl PeerRejected {
             ),
             Self::OtherIncarnation { me, peer } => format!(
                 "{me} knows {peer} by another data directory, and a node that lost its data must not vote. Start {peer} with its old \
-                 directory; if that is lost, {}",
-                names.lost_directory()
+                 directory; if that is lost, {}{}",
+                names.lost_directory(),
+                if membership == Membership::Changing {
+                    format!(
+                        ". If {peer} was replaced while {me} was down, run raft-ctl transfer, so that another member leads"
+                    )
+                } else {
+                    String::new()
+                }
             ),
             Self::Emptied { me, peer, cluster } => format!(
                 "{peer} has a new, empty data directory, and {me} has data{}. Keep the data directory of {me}, and {}",
