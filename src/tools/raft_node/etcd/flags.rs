@@ -209,6 +209,7 @@ pub(super) const TABLE: &[Row] = &[
          cors metrics grpc-keepalive-* backend-* socket-reuse-* raft-* max-snapshots max-wals max-txn-ops max-request-bytes \
          max-concurrent-streams max-learners pre-vote strict-reconfig-check initial-election-tick-advance unsafe-no-fsync \
          watch-progress-notify-interval snapshot-catchup-entries compaction-* corrupt-check-time warning-* unsupported-arch \
+         compact-hash-check-time downgrade-check-time bootstrap-defrag-threshold-megabytes memory-mlock \
          skip-hash-check bump-revision mark-compacted",
         NO_SETTING,
     ),
@@ -225,6 +226,15 @@ pub(super) fn overridden_by(name: &str) -> Option<&'static str> {
     match name {
         "auto-tls" => Some("cert-file"),
         "peer-auto-tls" => Some("peer-cert-file"),
+        _ => None,
+    }
+}
+
+/// Returns the flag that has replaced `name` in etcd. Files often set both to the same value.
+pub(super) fn successor(name: &str) -> Option<&'static str> {
+    match name {
+        "ca-file" => Some("trusted-ca-file"),
+        "peer-ca-file" => Some("peer-trusted-ca-file"),
         _ => None,
     }
 }

@@ -192,7 +192,9 @@ impl Settings {
         let mut ignored = Vec::new();
         for (name, Given { source, value, .. }) in self.given.iter().filter(|(_, given)| !given.value.is_empty()) {
             match flags::find(name).map(|row| row.effect) {
-                _ if flags::overridden_by(name).is_some_and(|flag| self.given(flag).is_some()) => {
+                _ if flags::overridden_by(name).is_some_and(|flag| self.given(flag).is_some())
+                    || flags::successor(name).is_some_and(|flag| self.given(flag) == Some(value)) =>
+                {
                     ignored.push(source.as_str());
                 }
                 Some(Effect::Refused { harmless, why }) => {
