@@ -35,6 +35,17 @@ impl Mount {
         Self::image(path, 320 << 20, &["mkfs.xfs"], "xfs")
     }
 
+    pub(crate) fn ext4(path: &Path) -> Option<Self> {
+        Self::image(path, 256 << 20, &["mkfs.ext4", "-j"], "ext4")
+    }
+
+    /// Unmounts the image, and mounts it again, which replays its journal.
+    pub(crate) fn mount_again(&self) {
+        let mut command = Command::new("sh");
+        command.args(["-c", r#"umount "$0" && mount -o loop "$0.img" "$0""#]).arg(&self.0);
+        super::run(command).expect(0);
+    }
+
     /// Mounts an ext4 file system whose inodes have no room for a birth time. With a journal, it reuses their numbers at once.
     pub(crate) fn without_birth_times(path: &Path) -> Option<Self> {
         Self::image(path, 32 << 20, &["mkfs.ext4", "-j", "-I", "128"], "ext4")
