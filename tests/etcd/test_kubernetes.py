@@ -12,7 +12,7 @@ from api import Grpc
 from apiserver import EVENT_SECONDS, ApiServer
 from processes import TIMEOUT
 from servers import KubeadmCluster, run, until
-from test_snapshots import ALL, OURS, Store
+from test_snapshots import ALL, OURS, THEIRS, Store
 
 DEFAULT = "/api/v1/namespaces/default"
 
@@ -96,6 +96,7 @@ def test_kubernetes_keeps_objects_watches_and_leases_from_etcd_to_netbelt_and_ba
             saved = hand_over(api, etcd, "first", etcd.save)
         with Store(True, saved.file, size=3) as ours:
             take_over(api, ours, "second", saved)
-            exported = hand_over(api, ours, "second", ours.export)
-        with Store(False, exported.file) as etcd:
-            take_over(api, etcd, "third", exported)
+            nightly = hand_over(api, ours, "second", ours.save)
+        assert json.loads(run(*THEIRS, "snapshot", "status", nightly.file, "--write-out=json"))["revision"] == nightly.revision
+        with Store(False, nightly.file) as etcd:
+            take_over(api, etcd, "third", nightly)

@@ -191,8 +191,12 @@ def test_store_is_equal_after_both_conversions(case):
             assert ours.content() == expected
 
     # etcd's status also checks the structure of the database.
-    assert max(1, json.loads(run(*THEIRS, "snapshot", "status", "-w", "json", exported))["revision"]) == expected["revision"]
+    for file in (exported, backup):
+        status, judged = (json.loads(run(*tool, "snapshot", "status", "-w", "json", file)) for tool in (OURS, THEIRS))
+        assert (judged["hash"], max(1, judged["revision"])) == (status["hash"], expected["revision"])
     with Store(False, exported) as target:
+        assert target.content() == expected
+    with Store(False, backup) as target:
         assert target.content() == expected
         assert all("key" in event["kv"] for event in target.watch(expected["revision"])["events"])
         assert target.revision() == expected["revision"] + 1
@@ -203,6 +207,24 @@ def test_store_is_equal_after_both_conversions(case):
         run(*THEIRS, "snapshot", "status", target.save())
         target.ctl("defrag")
         assert list(target.client.items()) == [b"last"]
+
+
+def test_revisions_jump_after_our_backup_but_not_once_etcd_has_saved_it_again():
+    with Store(True) as ours:
+        last_write_deletes(ours)
+        file = ours.save()
+    with Store(True, file) as jumped, Store(False, file) as etcd, Store(True, etcd.save()) as kept:
+        assert jumped.revision() > 1 << 40 and kept.content() == etcd.content()
+
+
+def test_etcd_does_not_start_on_our_directory():
+    with Store(True) as ours:
+        ours.client.put(b"a")
+        ours.processes["n1"].end()
+        assert "snap" in run("etcd", *ours.command("n1")[2:], status=1)
+        ours.start("n1")
+        ours.wait()
+        assert list(ours.client.items()) == [b"a"]
 
 
 def test_history_is_that_of_an_etcd_compacted_at_the_last_revision():

@@ -68,6 +68,26 @@ fn flags_and_variables_start_a_node_that_keeps_its_data() {
 }
 
 #[test]
+fn tuning_of_etcd_3_6_is_ignored_and_a_full_store_is_logged_at_its_start() {
+    let dir = data_dir();
+    let line = format!(
+        "--listen-client-urls {ANY} --listen-peer-urls {ANY} --compact-hash-check-time 1m --downgrade-check-time=5s \
+         --bootstrap-defrag-threshold-megabytes 100 --memory-mlock"
+    );
+    let mut node = TestNode::start(etcd(dir.path(), &line));
+    node.process.err.line_with(
+        "--bootstrap-defrag-threshold-megabytes, --compact-hash-check-time, --downgrade-check-time, --memory-mlock",
+    );
+    node.set("a", &"x".repeat(2000));
+    assert!(node.stop().success() && !node.process.err.text().contains("the store is"));
+
+    let node = TestNode::start(etcd(dir.path(), &format!("{line} --quota-backend-bytes 2000")));
+    let warning = node.process.err.line_with("the store is full");
+    assert!(warning.contains("WARN") && warning.contains("--quota-backend-bytes"), "{warning}");
+    node.wait_healthy();
+}
+
+#[test]
 fn wrong_or_refused_setting_ends_before_a_port_is_bound() {
     let (dir, taken) = (data_dir(), TcpListener::bind("127.0.0.1:0").unwrap());
     let ports = format!("--listen-peer-urls=http://{} --listen-client-urls={ANY}", taken.local_addr().unwrap());
@@ -85,6 +105,7 @@ fn wrong_or_refused_setting_ends_before_a_port_is_bound() {
         ("--listen-metrics-urls=https://127.0.0.1:0 --trusted-ca-file=f", "no client port"),
         ("--listen-client-urls=https://127.0.0.1:0 --client-cert-auth", "needs the CAs"),
         ("--peer-cert-file=f --peer-key-file=f", "Set --peer-trusted-ca-file"),
+        ("--ca-file=f --trusted-ca-file=g --cert-file=f --key-file=f", "--ca-file"),
         ("--peer-client-cert-auth", "Set --peer-cert-file"),
         ("--peer-cert-allowed-cn=a", "Set --peer-cert-file"),
         ("--peer-cert-allowed-cn=,", "a name is empty"),

@@ -125,6 +125,32 @@ fn older_copy_over_a_directory_is_refused_and_newer_copy_is_not() {
 }
 
 #[test]
+fn standby_copy_that_was_started_once_opens_without_its_marks() {
+    let home = Home::with_backup(Home::etcd);
+    home.sh("cp -R data standby");
+    started(home.etcd()).set("k", "newest");
+    home.sh("mv data original; mv standby data");
+    drop(started(home.etcd()));
+    home.sh("cp -R original/* data");
+    home.assert_refused(&["only copy", "deleting data/member/log/*.owner"]);
+    home.sh("rm data/member/log/*.owner");
+    home.assert_serves("newest");
+}
+
+#[test]
+fn file_that_stops_etcd_is_only_in_a_member_folder() {
+    let home = Home::with_backup(Home::etcd);
+    home.restore();
+    home.sh("grep -q etcdutl data/member/snap; cmp data/member/snap restored/member/snap; test ! -e flat/snap -a ! -e flat/member");
+    home.sh("rm data/member/snap; mkdir data/member/snap");
+    assert_eq!(started(home.raft_node()).value("k").as_deref(), Some("later"));
+    home.sh("cmp data/member/snap restored/member/snap; ln -sf missing/file data/member/snap");
+    home.assert_serves("later");
+    home.sh("rm data/member/snap; mkdir data/member/snap; touch data/member/snap/db");
+    home.assert_refused(&["etcd's"]);
+}
+
+#[test]
 #[ignore = "slow"]
 fn copy_from_the_same_start_over_a_compacted_log_is_refused() {
     let home = Home::with_backup(Home::etcd);

@@ -128,6 +128,8 @@ fn unusable_snapshot_is_refused_with_its_cause() {
         utl(dir, "restore bad --data-dir data --skip-hash-check=false").expect(1).expect_stderr(&[cause]);
         utl(dir, "status bad --skip-hash-check").expect(with_skip);
     }
+    fs::copy(format!("{SAMPLE}/data.tar.gz"), dir.join("packed")).unwrap();
+    utl(dir, "restore packed --data-dir data").expect(1).expect_stderr(&["zcat FILE | ... restore -"]);
     restore(dir, "n1", "plain.db --renumber").expect(2).expect_stderr(&["--renumber"]);
     utl(dir, "status users.db").expect(0).expect_stderr(&["--drop-users"]);
     restore(dir, "n1", "users.db").expect(1).expect_stderr(&["authentication", "--drop-users"]);

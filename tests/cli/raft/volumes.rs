@@ -1,0 +1,120 @@
+//! Clusters whose volumes are restored from snapshots of different moments, and members that return after a replacement.
+
+use std::fs;
+use std::process::Command;
+
+use super::etcd_command::tool;
+use crate::common::cluster::{Cluster, wait_for_health};
+use crate::common::{ProcessResult, TestNode, eventually, http, node_in, run};
+
+fn ctl(cluster: &Cluster, number: usize, line: &str) -> ProcessResult {
+    run(tool("raft-ctl", cluster.dir(), &format!("--nodes {} --timeout=60s {line}", cluster.addr(number))))
+}
+
+/// Returns a stopped cluster, in which the copy of each node has the key `colour` with its own name. n3 has the newest.
+fn restored_cluster() -> Cluster {
+    // A pause must cause no election, because terms could then hide the conflict.
+    let mut cluster = Cluster::of_three_not_started().with_timeout("2s..3s").started();
+    let copy_of = |cluster: &Cluster, number| cluster.dir().join(format!("copy{number}"));
+    for number in 0..3 {
+        let (node, id) = (cluster.node(number), Cluster::id(number));
+        (0..8).for_each(|filler| node.set(&format!("{id}/{filler}"), ""));
+        node.set("colour", &id);
+        node.set("next", ""); // stores the commit index with it
+        node.process.signal("STOP");
+        let mut copy = Command::new("cp");
+        copy.arg("-R").arg(cluster.dir().join(&id)).arg(copy_of(&cluster, number));
+        run(copy).expect(0);
+        node.process.signal("CONT");
+    }
+    for number in 0..3 {
+        cluster.kill(number);
+        let dir = cluster.dir().join(Cluster::id(number));
+        fs::remove_dir_all(&dir).unwrap();
+        fs::rename(copy_of(&cluster, number), dir).unwrap();
+    }
+    cluster.with_timeout("300ms..600ms")
+}
+
+fn rejoin(cluster: &mut Cluster, number: usize, through: usize) -> TestNode {
+    cluster.kill(number);
+    fs::remove_dir_all(cluster.dir().join(Cluster::id(number))).unwrap();
+    let mut join = cluster.joining(number);
+    join.args(["--join", &cluster.addr(through).to_string()]);
+    TestNode::start(join)
+}
+
+#[test]
+fn newest_copy_that_starts_last_serves_nothing_and_can_be_saved_and_replaced() {
+    let mut cluster = restored_cluster();
+    (0..2).for_each(|number| cluster.restart_with(number, &["--moved"]));
+    cluster.node(0).set("colour", "new");
+    for _restart_by_a_probe in 0..2 {
+        cluster.kill(2);
+        cluster.restart_with(2, &["--moved"]);
+        let newest = cluster.node(2);
+        newest.get("/kv/colour?timeout=60s").expect(503);
+        wait_for_health(&cluster, 2, &["n3 has committed", "snapshot --stale", "replace n3"]);
+        newest.process.err.line_with("Volume snapshots");
+        for path in [
+            "/kv/colour?consistency=stale",
+            "/kv?consistency=stale",
+            "/watch?after=0",
+            "/readyz",
+            "/health?serializable=true",
+        ] {
+            newest.get(path).expect(503);
+        }
+        newest.request("POST", "/v3/kv/range", r#"{"key":"Y29sb3Vy","serializable":true}"#).expect(503);
+        newest.request("POST", "/v3/maintenance/status", "{}").expect(200);
+        assert_eq!(newest.get("/status").json()["role"], "halted");
+    }
+    assert!(cluster.stop(2).success());
+    cluster.restart(2);
+    wait_for_health(&cluster, 2, &["n3 has committed"]);
+    let saved = ctl(&cluster, 2, "snapshot --stale --out saved").expect(0).json();
+    assert!(saved["keys"].as_u64() >= Some(25), "{saved}");
+    ctl(&cluster, 0, "members remove n3").expect(0);
+    assert_eq!(rejoin(&mut cluster, 2, 0).value("colour").as_deref(), Some("new"));
+}
+
+#[test]
+fn runbook_for_volume_snapshots_keeps_the_newest_writes() {
+    let mut cluster = restored_cluster();
+    let version = |number: &usize| {
+        let line = format!("dump --data-dir {0} --out {0}.backup", Cluster::id(*number));
+        run(tool("raft-node", cluster.dir(), &line)).expect(0).json()["version"].as_u64()
+    };
+    assert_eq!((0..3).max_by_key(version), Some(2));
+    [0, 2].into_iter().for_each(|number| cluster.restart_with(number, &["--moved"]));
+    ctl(&cluster, 2, "skip-versions").expect(0);
+    cluster.restart_with(1, &["--moved"]);
+    assert_eq!(cluster.converged()["colour"].0, "n3");
+}
+
+#[test]
+fn member_that_has_missed_the_replacement_of_its_leader_returns_after_a_transfer() {
+    let mut cluster = Cluster::of_three();
+    cluster.kill(0);
+    // With a fourth member, the others keep a majority.
+    let mut join = node_in(cluster.dir(), "n4");
+    join.args(["--join", &cluster.addr(1).to_string()]);
+    let _fourth = TestNode::start(join);
+    let second = cluster.addr(1);
+    let wait_for_four_voters = || {
+        eventually("four voters", || {
+            let members = http::get(second, "/members").unwrap().text();
+            if members.matches(r#""voter":true"#).count() == 4 { Ok(()) } else { Err(members) }
+        });
+    };
+    wait_for_four_voters();
+    ctl(&cluster, 1, "transfer n2").expect(0);
+    ctl(&cluster, 1, "members remove n3").expect(0);
+    let _third = rejoin(&mut cluster, 2, 1);
+    wait_for_four_voters();
+    ctl(&cluster, 1, "transfer n3").expect(0);
+    cluster.restart(0);
+    cluster.node(0).process.err.line_with("If n3 was replaced while n1 was down, run raft-ctl transfer");
+    ctl(&cluster, 1, "transfer n2").expect(0);
+    cluster.node(0).set("back", "1");
+}
