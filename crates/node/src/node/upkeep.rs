@@ -26,17 +26,16 @@ pub(super) async fn run<P: Protocol + 'static>(
     if Budget::of_process().is_small() {
         netbelt_heap::map_large_allocations();
     }
-    let (mut data, mut heap, mut fullness) = (Shrinkage::default(), Heap::default(), Fullness::default());
+    let (mut data, mut heap) = (Shrinkage::default(), Heap::default());
     loop {
         let (changed, quota, set_limits) = (quota.changed(), Arc::clone(&quota), set_limits.clone());
         let update = handle.configure(move |machine| {
             let usage = usage(machine, &quota);
             set_limits(machine, quota.limits(usage.max_data_bytes));
-            usage
+            quota.fullness.log(&usage, false);
+            usage.data_bytes
         });
-        let usage = update.await?;
-        fullness.update(&usage).into_iter().for_each(|state| tracing::warn!("the store is {state}: {usage}"));
-        let bytes = usage.data_bytes;
+        let bytes = update.await?;
         let has_settled = bytes == data.latest;
         if data.has_halved(bytes) {
             compact().await?; // if this returns early, a long snapshot continues, or one arrives from the leader
@@ -45,27 +44,6 @@ pub(super) async fn run<P: Protocol + 'static>(
             heap.trim();
         }
         drop(tokio::time::timeout(INTERVAL, changed).await);
-    }
-}
-
-/// The highest state that was logged since the store last had room.
-#[derive(Default)]
-struct Fullness {
-    logged_percent: u128,
-}
-
-impl Fullness {
-    /// Returns the state to log, if it is new. Writes fail below the limit, so a store never reaches it exactly.
-    fn update(&mut self, usage: &Usage) -> Option<&'static str> {
-        let percent = u128::from(usage.data_bytes) * 100 / u128::from(usage.max_data_bytes.max(1));
-        if percent < 75 {
-            self.logged_percent = 0;
-        }
-        let states = [(99, "full, and rejects writes that grow it"), (80, "nearly full")];
-        let (least, state) =
-            states.into_iter().find(|(least, _)| (self.logged_percent + 1..=percent).contains(least))?;
-        self.logged_percent = least;
-        Some(state)
     }
 }
 
@@ -99,21 +77,5 @@ impl Heap {
             netbelt_heap::trim();
             self.trimmed_at = resident();
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use netbelt_protocols::node_id::NodeId;
-
-    use super::*;
-
-    #[test]
-    fn each_state_is_logged_once_until_the_store_has_room() {
-        let dir = tempfile::tempdir().unwrap();
-        let (quota, mut fullness) = (Quota::open(NodeId::numbered(1), Some(100), dir.path()), Fullness::default());
-        let logged = [79, 80, 79, 85, 99, 120, 90, 99, 74, 200, 80]
-            .map(|bytes| fullness.update(&quota.usage(bytes, |_| true)).map_or("", |state| &state[..4]));
-        assert_eq!(logged, ["", "near", "", "", "full", "", "", "", "", "full", ""]);
     }
 }

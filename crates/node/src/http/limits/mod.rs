@@ -1,6 +1,7 @@
-//! Limits memory: that of bodies (`memory`), of HTTP/2 streams (`share`), of the cluster's data (`quota`), and of a growing
+//! Limits memory: that of bodies (`memory`), of HTTP/2 streams (`share`), of the cluster's data (`quota`, `fullness`), and of a growing
 //! history (`offers`).
 
+mod fullness;
 pub(super) mod memory;
 pub(crate) mod offers;
 pub(crate) mod quota;

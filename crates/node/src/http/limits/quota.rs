@@ -19,6 +19,7 @@ use netbelt_protocols::memory::Limits;
 use netbelt_protocols::node_id::NodeId;
 use tokio::sync::watch;
 
+use super::fullness::Fullness;
 use super::offers::{Offer, Offers};
 use crate::http::monitoring::metrics::{Metric, gauge};
 use crate::http::reply::Refusal;
@@ -76,6 +77,7 @@ pub(crate) struct Quota {
     offers: Option<Offers>,
     /// The name of the option that sets the limit.
     option: &'static str,
+    pub(crate) fullness: Fullness,
 }
 
 impl Quota {
@@ -100,6 +102,7 @@ impl Quota {
             max_history: None,
             offers: None,
             option: SettingNames::OPTIONS.max_data,
+            fullness: Fullness::default(),
         }
     }
 
@@ -168,6 +171,14 @@ impl Quota {
     pub(crate) fn changed(&self) -> impl Future<Output = ()> + use<> {
         let mut peers = self.peers.subscribe();
         async move { drop(peers.changed().await) }
+    }
+
+    /// Returns the response to a write that does not fit.
+    pub(crate) fn reject(&self, usage: &Usage) -> Refusal {
+        if !usage.has_alarm {
+            self.fullness.log(usage, true);
+        }
+        usage.refusal()
     }
 
     /// Returns the cluster's limit for a store of `data_bytes`. Only the limits of members count.

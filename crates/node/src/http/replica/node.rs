@@ -48,6 +48,7 @@ impl ReplicaApi {
         let if_full = self.machine.inspect(move |machine| {
             info.usage(machine).filter(|usage| machine.state().would_exceed(&write, usage.max_data_bytes))
         });
-        if_full.await.ok().flatten().map_or_else(Refusal::overloaded, |usage| usage.refusal())
+        let full = if_full.await.ok().flatten().zip(self.info.roster.quota.as_ref());
+        full.map_or_else(Refusal::overloaded, |(usage, quota)| quota.reject(&usage))
     }
 }
