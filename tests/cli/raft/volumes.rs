@@ -2,7 +2,9 @@
 
 use std::fs;
 use std::process::Command;
+use std::time::{Duration, Instant};
 
+use super::etcd_backups::snapshot_response;
 use super::etcd_command::tool;
 use crate::common::cluster::{Cluster, wait_for_health};
 use crate::common::{ProcessResult, TestNode, eventually, http, node_in, run};
@@ -66,6 +68,7 @@ fn newest_copy_that_starts_last_serves_nothing_and_can_be_saved_and_replaced() {
             newest.get(path).expect(503);
         }
         newest.request("POST", "/v3/kv/range", r#"{"key":"Y29sb3Vy","serializable":true}"#).expect(503);
+        assert!(snapshot_response(newest).contains("n3 has committed"));
         newest.request("POST", "/v3/maintenance/status", "{}").expect(200);
         assert_eq!(newest.get("/status").json()["role"], "halted");
     }
@@ -76,6 +79,18 @@ fn newest_copy_that_starts_last_serves_nothing_and_can_be_saved_and_replaced() {
     assert!(saved["keys"].as_u64() >= Some(25), "{saved}");
     ctl(&cluster, 0, "members remove n3").expect(0);
     assert_eq!(rejoin(&mut cluster, 2, 0).value("colour").as_deref(), Some("new"));
+}
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "the wait is what the test is about")]
+fn restarted_member_holds_stale_reads_for_the_first_contact() {
+    let mut cluster = Cluster::of_three();
+    ["first", "next"].into_iter().for_each(|key| cluster.node(0).set(key, "1"));
+    (0..3).for_each(|number| cluster.kill(number));
+    let started = Instant::now();
+    cluster.restart(0);
+    assert_eq!(cluster.node(0).get("/kv/first?consistency=stale").status, 200);
+    assert!(started.elapsed() >= Duration::from_secs(1));
 }
 
 #[test]

@@ -5,19 +5,10 @@
 
 use super::message::Append;
 use super::state::Raft;
-use super::types::{Index, Position};
+use super::types::{Contradiction, Index};
 use crate::mutant;
 use crate::node_id::NodeId;
 use crate::protocol::Effects;
-
-/// Two entries that cannot be in one log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Contradiction {
-    pub leader: NodeId,
-    pub of_leader: Position,
-    /// An entry that this node has committed.
-    pub own: Position,
-}
 
 impl Raft {
     /// Returns the reason why this node takes no further input, if it has one. It is not stored: after a restart, the leader's appends
@@ -46,12 +37,21 @@ impl Raft {
         self.contradiction.is_some()
     }
 
+    /// Returns true if this node has committed an entry of its term, so that its leader has all its committed entries.
+    #[doc(hidden)]
+    pub fn has_matched(&self) -> bool {
+        self.log.position(self.commit_index).is_some_and(|last| last.term == self.term())
+    }
+
     /// Returns the index that a read must wait for, given the leader's read `index`.
     ///
     /// That is an entry of the leader's term. A follower that has committed none must commit a further entry, whatever its index, because
     /// only then is its log known to match the leader's.
     pub(super) fn safe_read_index(&self, index: Index) -> Index {
-        let has_matched = self.log.position(self.commit_index).is_some_and(|last| last.term == self.term());
-        if has_matched || mutant!("restored_reads_before_match") { index } else { index.max(self.commit_index.next()) }
+        if self.has_matched() || mutant!("restored_reads_before_match") {
+            index
+        } else {
+            index.max(self.commit_index.next())
+        }
     }
 }

@@ -72,8 +72,6 @@ pub mod wire;
 
 pub use config::{Config, ConfigError};
 pub use configuration::{Change, Configuration, Member, Refusal};
-#[doc(hidden)]
-pub use contradiction::Contradiction;
 pub(crate) use log::ENTRY_MEMORY;
 pub use message::{
     Append, AppendOutcome, Ballot, Body, Command, Event, InstallSnapshot, Message, RoleName, Round, Ticket, Timer,
@@ -83,6 +81,8 @@ pub use record::{Checkpoint, HardState, Record, Recovered, Recovery};
 #[doc(hidden)]
 pub use seat::Seat;
 pub use state::{Counters, Raft};
+#[doc(hidden)]
+pub use types::Contradiction;
 pub use types::{Entry, Index, Payload, Position, Term};
 
 use role::Role;

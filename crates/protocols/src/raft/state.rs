@@ -5,7 +5,6 @@ use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
 use super::config::{Config, ConfigError};
-use super::contradiction::Contradiction;
 use super::log::Log;
 use super::message::{Body, Message, RoleName, Ticket, Timer};
 use super::progress::Progress;
@@ -13,7 +12,7 @@ use super::reason::Reason;
 use super::record::{HardState, Record, Recovery, Stored};
 use super::role::{Follower, Role};
 use super::timeouts::{AdaptiveTimeouts, disk_stall_timeout};
-use super::types::{Index, Position, Term};
+use super::types::{Contradiction, Index, Position, Term};
 use crate::node_id::NodeId;
 use crate::pace::Pace;
 use crate::patience::Patience;

@@ -116,3 +116,13 @@ impl fmt::Debug for Payload {
         }
     }
 }
+
+/// Two entries that cannot be in one log.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Contradiction {
+    pub leader: NodeId,
+    pub of_leader: Position,
+    /// An entry that this node has committed.
+    pub own: Position,
+}

@@ -148,6 +148,8 @@ pub(super) async fn snapshot(
     responses: Sender<SnapshotResponse>,
 ) -> Result<(), Status> {
     let node = &context.etcd.node;
+    // A nightly job must not upload data that the cluster never has.
+    node.check_local_data(REQUEST_TIMEOUT).await?;
     // etcd's clients cannot ask for a stale backup, and an operator needs one most when the majority is lost.
     let is_stale = !has_majority(&context).await?;
     if is_stale {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use hyper::HeaderMap;
 use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 
 use super::address_book::{AddressBook, Move, logged};
 use super::beginning::{self, Beginning, Side};
@@ -59,6 +60,8 @@ pub struct Members {
     pub(crate) is_etcd: bool,
     /// Set before the node halts because its leader contradicts its log.
     pub(crate) is_contradicted: AtomicBool,
+    /// Stale reads and watches wait until this is cancelled.
+    pub(crate) first_contact: Option<CancellationToken>,
     /// `None` for a user's service.
     pub(crate) quota: Option<Arc<Quota>>,
     pub(crate) restored_from: Beginning,
@@ -156,6 +159,7 @@ impl Members {
             has_client_ports: false,
             is_etcd: false,
             is_contradicted: AtomicBool::new(false),
+            first_contact: None,
             quota: None,
             restored_from: Beginning(None),
             is_undecided: AtomicBool::new(false),

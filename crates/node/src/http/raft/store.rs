@@ -90,7 +90,9 @@ impl StoreApi {
             drop(self.request(Ask::Version, CATCH_UP_TIMEOUT).await);
             usage = if_full().await;
         }
-        usage.map_or_else(Refusal::overloaded, |usage| usage.refusal())
+        usage
+            .zip(self.info.members.quota.as_ref())
+            .map_or_else(Refusal::overloaded, |(usage, quota)| quota.reject(&usage))
     }
 
     /// Runs `read` on the state, once no large entry is applied only in part.
@@ -105,6 +107,14 @@ impl StoreApi {
     pub(in crate::http) fn contradiction(&self) -> Option<Refusal> {
         let why = self.machine.halted.get().filter(|_| self.info.members.is_contradicted.load(Ordering::Relaxed))?;
         Some(Refusal::unavailable(why).retry_after(5))
+    }
+
+    /// Waits after a start, at most for `timeout`, for the leader that can contradict this node.
+    pub(in crate::http) async fn check_local_data(&self, timeout: Duration) -> Result<(), Refusal> {
+        if let Some(contact) = self.info.members.first_contact.as_ref().filter(|contact| !contact.is_cancelled()) {
+            drop(tokio::time::timeout(timeout, contact.cancelled()).await);
+        }
+        self.contradiction().map_or(Ok(()), Err)
     }
 
     /// Returns the current outage if its kind is at least `least`.
@@ -146,6 +156,9 @@ impl StoreApi {
                         return Ok(Reply::Rejected { version: self.watchers.published_version(), oldest: 0, why });
                     }
                 };
+                if stale {
+                    self.check_local_data(timeout).await?;
+                }
                 if !scans.is_empty() {
                     self.check_scans(scans).await?;
                 }

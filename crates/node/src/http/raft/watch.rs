@@ -57,6 +57,7 @@ pub(super) async fn start(node: &StoreApi, request: &Request<Incoming>) -> Resul
     if let Some(outage) = node.outage(Kind::Starting).await {
         return Err(Refusal::unavailable(&outage.why).retry_after(1));
     }
+    node.check_local_data(parameters.timeout()?).await?;
     let hold = node.hold_history().await?;
     let after = match after {
         Some(version) => version,

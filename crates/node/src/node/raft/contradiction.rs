@@ -1,8 +1,23 @@
 //! Halts a node whose committed entries contradict its leader's.
 
+use std::time::Duration;
+
 use crate::net::driver::Handle;
-use netbelt_protocols::raft::Contradiction;
+use netbelt_protocols::raft::{Contradiction, Index};
 use netbelt_protocols::replicated::{Application, Replicated};
+
+/// A leader normally reaches a restarted node within this time.
+const FIRST_CONTACT: Duration = Duration::from_secs(1);
+
+/// Waits until a leader has confirmed the committed entries of a node that has just started, or for [`FIRST_CONTACT`]. Meanwhile the node
+/// holds its stale reads and watches, because a probe may have restarted it after a halt.
+pub(super) async fn wait_for_match<A: Application>(machine: Handle<Replicated<A>>) {
+    let matched = machine.until(|machine| {
+        let raft = machine.raft();
+        (raft.commit_index() == Index(0) || (raft.leader().is_some() && raft.has_matched())).then_some(())
+    });
+    drop(tokio::time::timeout(FIRST_CONTACT, matched).await);
+}
 
 /// Calls `halt` with the reason, once the machine has stopped. Only a store has a command that saves its data.
 pub(super) async fn wait<A: Application>(machine: Handle<Replicated<A>>, is_store: bool, halt: impl FnOnce(String)) {

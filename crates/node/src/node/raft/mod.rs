@@ -17,7 +17,7 @@ use netbelt_protocols::raft::Record;
 use netbelt_protocols::replicated::{Event, PROTOCOL, Replicated};
 pub use recovery::{LogContents, member_addrs, read, write_log, write_snapshot};
 use tokio::time::{Instant, sleep_until};
-use tokio_util::sync::DropGuard;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::error::{Error, entropy};
 use super::reach::{guess_advertised_addr, warn_if_unreachable};
@@ -136,6 +136,7 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
     members.certificates.extend(site.ports.iter().find_map(|port| port.certificates.clone()));
     members.has_client_ports = site.ports.iter().any(|port| port.purpose == Purpose::Clients);
     members.is_etcd = site.is_etcd;
+    members.first_contact = Some(CancellationToken::new());
     members.token = config.token.as_ref().map(|token| blake3::hash(token.as_bytes()).to_string());
     members.restored_from = beginning;
     members.claims = is_lone_founder.then(|| Claims::new(listens_until.is_some()));
@@ -223,9 +224,15 @@ pub(crate) fn start<A: Served, H: AsyncHandler>(
         }
     };
     let (on_contradiction, freeze) = (halt.clone(), tasks.freeze.clone());
+    let (unmatched, held) = (watched.clone(), members.first_contact.clone().map(CancellationToken::drop_guard));
+    tasks.spawn(async move {
+        contradiction::wait_for_match(unmatched).await;
+        drop(held);
+    });
     tasks.spawn(contradiction::wait(watched, service.is_none(), move |reason| {
         members.is_contradicted.store(true, Ordering::Relaxed);
         on_contradiction(reason);
+        members.first_contact.iter().for_each(CancellationToken::cancel);
         freeze.cancel();
     }));
     let halt = move |error: &disk::Error| halt(error.to_string());

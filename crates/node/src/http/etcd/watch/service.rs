@@ -87,6 +87,7 @@ impl Session {
     async fn submit(&self, requests: &[WatchRequest], bell: &Notify) -> Result<(), Status> {
         let node = &self.etcd.node;
         let creates = requests.iter().any(|request| request.create_request.is_some());
+        node.check_local_data(READ_TIMEOUT).await?;
         let mut hold = if creates { node.hold_history().await.ok() } else { None };
         // With a linearizable read, a watch "from now" never has an event that is older than the request, even on a node that is behind.
         // Without a leader the watch starts at the local version, as in etcd.
