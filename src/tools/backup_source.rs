@@ -8,7 +8,7 @@ use std::path::Path;
 use crate::command::{Failure, Kind, OrFail, stdio};
 use netbelt_base::threads;
 use netbelt_node::admin::backup::Backup;
-use netbelt_node::admin::etcd_file::is_from_etcd;
+use netbelt_node::admin::etcd_file::is_from_netbelt;
 
 /// The start of a compressed file, and the command that prints its content.
 const COMPRESSIONS: [(&[u8], &str); 4] =
@@ -17,7 +17,7 @@ const COMPRESSIONS: [(&[u8], &str); 4] =
 /// Like [`open_file`], for a command that cannot use etcd's snapshots.
 pub(super) async fn open(path: &Path) -> Result<Backup, Failure> {
     let (name, file) = open_file(path).await?;
-    if is_from_etcd(&file) {
+    if is_from_netbelt(&file) == Some(false) {
         let why = format!(
             "{name} is a snapshot of etcd. Check it with netbelt etcdutl snapshot status, or create a cluster from it with raft-node \
              restore"
@@ -35,7 +35,9 @@ pub(super) async fn open_file(path: &Path) -> Result<(String, File), Failure> {
     let _ = file.read_exact_at(&mut start, 0); // the reader reports a short or unreadable file
     match COMPRESSIONS.iter().find(|(magic, _)| start.starts_with(magic)) {
         Some((_, command)) => {
-            let why = format!("{name} is compressed. Pass its content on stdin, as in {command} FILE | ... restore -");
+            let why = format!(
+                "{name} is compressed. Pipe its content into this command, with - as the file: {command} FILE | ... restore -"
+            );
             Err(Failure::new(Kind::No, why))
         }
         None => Ok((name, file)),

@@ -6,7 +6,7 @@ use std::path::Path;
 use bytes::Bytes;
 use netbelt_base::helpers::unix_time;
 use netbelt_node::admin::backup::{Backup, Contents, warn_if_stale};
-use netbelt_node::admin::etcd_file::{Keys, Snapshot, SnapshotError, is_database, is_from_etcd};
+use netbelt_node::admin::etcd_file::{Keys, Snapshot, SnapshotError, is_database, is_from_netbelt};
 use netbelt_node::admin::progress::Progress;
 use netbelt_node::node::raft::restored;
 use netbelt_protocols::kv::EncodedRequest;
@@ -83,7 +83,7 @@ impl Source {
     }
 
     pub(super) fn is_from_etcd(&self) -> bool {
-        is_from_etcd(&self.file)
+        is_database(&self.file) && is_from_netbelt(&self.file) != Some(true)
     }
 
     /// Returns the hash, the revision, the number of keys and the size.
@@ -111,7 +111,8 @@ impl Source {
         if self.is_from_etcd() {
             return self.verify_snapshot(choices, progress);
         }
-        let mut backup = Box::new(Backup::new(self.name.clone(), self.file));
+        let mut backup =
+            Box::new(Backup::new(self.name.clone(), self.file).skip_hash_check(choices.hash.skip_hash_check));
         let contents = backup.verify_with(progress).map_err(of_restore)?;
         let (keys, leases, memory) = (contents.keys(), contents.leases(), contents.memory());
         let content = if choices.keep_revisions {

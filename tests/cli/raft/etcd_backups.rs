@@ -16,11 +16,15 @@ fn member(dir: &Path, flags: &str) -> std::process::Command {
     etcd(dir, &format!("--name a --data-dir data --listen-client-urls {ANY} --listen-peer-urls {ANY} {flags}"))
 }
 
-/// Does what `etcdctl snapshot save` does, through the gateway.
-fn save(node: &TestNode, file: &Path) -> Vec<u8> {
+pub(super) fn snapshot_response(node: &TestNode) -> String {
     let mut stream = Http::connect(node.addr).unwrap();
     stream.send("POST /v3/maintenance/snapshot HTTP/1.0\r\nContent-Length: 2\r\n\r\n{}").unwrap();
-    let text = String::from_utf8(stream.until_closed().unwrap()).unwrap();
+    String::from_utf8(stream.until_closed().unwrap()).unwrap()
+}
+
+/// Does what `etcdctl snapshot save` does, through the gateway.
+fn save(node: &TestNode, file: &Path) -> Vec<u8> {
+    let text = snapshot_response(node);
     let blob = |line: &str| {
         let message: Value = serde_json::from_str(line).unwrap();
         BASE64.decode(message["result"]["blob"].as_str().expect(line)).unwrap()
@@ -60,6 +64,11 @@ fn each_command_reads_the_file_like_a_backup_of_raft_ctl() {
         "{verified} {own}"
     );
     assert_eq!(utl(dir, "status saved").expect(0).json()["revision"], 6);
+    fs::write(dir.join("cut"), &file[..9000]).unwrap();
+    ctl(dir, &node, "verify cut").expect(1).expect_stderr(&["cut off"]);
+    fs::write(dir.join("unhashed"), &file[..file.len() - 32]).unwrap();
+    utl(dir, "restore unhashed --data-dir refused").expect(1).expect_stderr(&["hash"]);
+    assert_eq!(utl(dir, "restore unhashed --data-dir accepted --skip-hash-check").expect(0).json()["keys"], 3);
     let exports = ["saved", "own"].map(|name| {
         utl(dir, &format!("export {name} --out {name}.db")).expect(0);
         fs::read(dir.join(format!("{name}.db"))).unwrap()
@@ -85,6 +94,18 @@ fn each_command_reads_the_file_like_a_backup_of_raft_ctl() {
 }
 
 #[test]
+fn file_is_readable_after_a_skip_to_the_highest_version() {
+    let home = data_dir();
+    let dir = home.path();
+    let node = TestNode::start(member(dir, ""));
+    node.wait_healthy();
+    node.request("POST", "/version", r#"{"min":8000000000000000}"#).expect(200);
+    node.set("k", "v");
+    save(&node, &dir.join("saved"));
+    assert_eq!(ctl(dir, &node, "verify saved").expect(0).json()["keys"], 1);
+}
+
+#[test]
 fn lease_keeps_its_remaining_time() {
     let home = data_dir();
     let dir = home.path();
@@ -96,10 +117,10 @@ fn lease_keeps_its_remaining_time() {
         assert_eq!(lease["grantedTTL"], "1000");
         lease["TTL"].as_str().unwrap().parse::<u64>().unwrap()
     };
-    eventually("an older lease", || Some(left(&node)).filter(|left| *left < 998).ok_or("it is young"));
+    eventually("an older lease", || Some(left(&node)).filter(|left| *left < 997).ok_or("it is young"));
     save(&node, &dir.join("saved"));
     run(tool("raft-node", dir, "restore saved --id n1 --data-dir n1")).expect(0);
-    assert!((500..999).contains(&left(&TestNode::alone(dir))));
+    assert!((500..998).contains(&left(&TestNode::alone(dir))));
 }
 
 #[test]

@@ -139,6 +139,7 @@ pub struct Backup {
     ready: VecDeque<Item>,
     /// Replaces `frames` and `content` once a file in etcd's format is verified.
     indexed: Option<Indexed>,
+    skips_hash_check: bool,
 }
 
 #[derive(Debug)]
@@ -151,7 +152,23 @@ struct Indexed {
 impl Backup {
     pub fn new(name: String, file: File) -> Self {
         let (frames, content) = (backup::Reader::default(), snapshot::Reader::default());
-        Self { name, file, frames, header: None, content, ready: VecDeque::new(), indexed: None }
+        Self {
+            name,
+            file,
+            frames,
+            header: None,
+            content,
+            ready: VecDeque::new(),
+            indexed: None,
+            skips_hash_check: false,
+        }
+    }
+
+    /// Applies to a file in etcd's format.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn skip_hash_check(self, skips_hash_check: bool) -> Self {
+        Self { skips_hash_check, ..self }
     }
 
     #[doc(hidden)]
@@ -208,7 +225,7 @@ impl Backup {
         }
         let file = self.file.try_clone().map_err(|error| self.failure(error.into()))?;
         let Snapshot { seed, keys, own, .. } =
-            Snapshot::read(&self.name, file, false, progress).map_err(|error| self.failure(error))?;
+            Snapshot::read(&self.name, file, self.skips_hash_check, progress).map_err(|error| self.failure(error))?;
         let mut own = own.ok_or_else(|| self.invalid("it is a snapshot of etcd"))?;
         own.leases.sort_unstable_by_key(|lease| lease.id);
         self.header = Some(Header { cluster: own.cluster, version: seed.version });

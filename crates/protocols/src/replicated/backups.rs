@@ -49,6 +49,12 @@ impl<A: Application> Replicated<A> {
         out.emit(Event::Answered { id, answer });
     }
 
+    /// Postpones the expiry of a `view` that is read without [`Ask::NextChunk`](super::Ask::NextChunk).
+    #[doc(hidden)]
+    pub fn prolong_backup(&mut self, view: ViewId, by: Duration) {
+        self.snapshots.backups.entry(view).and_modify(|deadline| *deadline = *deadline + by);
+    }
+
     pub(super) fn close_backup(&mut self, id: RequestId, view: ViewId, out: &mut Effects<Self>) {
         self.forget_backup(view);
         out.emit(Event::Answered { id, answer: Ok(Answer::Done) });

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use netbelt_base::atomic_file::{AtomicFile, dir_of};
 use netbelt_base::threads;
 use netbelt_node::admin::backup::Backup;
-use netbelt_node::admin::etcd_file::{ExportError, export, is_from_etcd};
+use netbelt_node::admin::etcd_file::{ExportError, export, is_from_netbelt};
 use serde_json::json;
 
 use crate::command::{Failure, Kind, OrFail, Output, stdio};
@@ -39,7 +39,7 @@ pub(super) struct Options {
 
 pub(super) async fn run(Options { file, out, force }: Options, output: &Output) -> Result<(), Failure> {
     let (name, source) = backup_source::open_file(&file).await?;
-    if is_from_etcd(&source) {
+    if is_from_netbelt(&source) == Some(false) {
         return Err(Failure::new(
             Kind::No,
             format!("{name} is already a snapshot of etcd. Restore it with etcd's etcdutl"),

@@ -151,7 +151,7 @@ pub(super) const TABLE: &[Row] = &[
     refused(
         "ca-file trusted-ca* client-cert-auth*",
         "",
-        "raft-node reads the CAs of its clients only from --trusted-ca-file. Set that instead",
+        "raft-node reads the CAs of its clients only from --trusted-ca-file. Set only that flag",
         "instead of this flag of etcd, use --trusted-ca-file",
     ),
     refused(

@@ -146,9 +146,9 @@ impl Restore {
         };
         let own = listed.into_iter().chain(self.initial_advertise_peer_urls).find(|url| !url.is_wildcard());
         let advice = if others.is_empty() {
-            "Next: start etcd on this directory"
+            "Next: start netbelt etcd on this directory"
         } else {
-            "Next: restore the same file on the other members, and start etcd on all of them"
+            "Next: restore the same file on the other members, and start netbelt etcd on all of them"
         };
         // Scripts wait for etcd's words.
         let added: Vec<_> = [&id].into_iter().chain(others.keys()).map(|name| format!("added member {name}")).collect();

@@ -17,7 +17,7 @@ mod snapshot;
 pub use error::{Excess, SnapshotError};
 pub use export::{ExportError, export};
 pub use fuzzing::check_etcd_snapshot;
-pub use own::is_from_etcd;
+pub use own::is_from_netbelt;
 pub(crate) use own::lay_out;
 pub use page::is_database;
 pub use snapshot::{Keys, Snapshot};

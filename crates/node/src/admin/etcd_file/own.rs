@@ -65,12 +65,11 @@ pub(super) fn is_own(database: &Database<'_>, buckets: &[Pair]) -> bool {
     database.transaction() <= LAST_OWN_TRANSACTION && buckets.iter().any(|bucket| bucket.key == BUCKET)
 }
 
-/// Returns true if `file` has etcd's format, and is no backup of netbelt. A file whose buckets cannot be listed counts as etcd's.
-pub fn is_from_etcd(file: &File) -> bool {
-    let is_ours = || {
-        let mut database = Database::open(file, file.metadata().ok()?.len()).ok()?;
-        let buckets = database.buckets().ok()?;
-        Some(is_own(&database, &buckets))
-    };
-    is_database(file) && is_ours() != Some(true)
+/// Returns true for a backup of netbelt in etcd's format, and false for a snapshot of etcd. Returns `None` if `file` has another format, or
+/// if its buckets cannot be listed.
+pub fn is_from_netbelt(file: &File) -> Option<bool> {
+    let size = file.metadata().ok().filter(|_| is_database(file))?.len();
+    let mut database = Database::open(file, size).ok()?;
+    let buckets = database.buckets().ok()?;
+    Some(is_own(&database, &buckets))
 }

@@ -205,7 +205,8 @@ impl Scan {
     }
 
     fn check_limits(&self) -> Result<(), SnapshotError> {
-        if self.revision > MAX_SKIP {
+        // A store of netbelt counts on after a skip to the limit.
+        if self.revision > if self.own.is_some() { 2 * MAX_SKIP } else { MAX_SKIP } {
             return Err(SnapshotError::Revision(self.revision));
         }
         let sizes = self.places.iter().map(|(key, place)| (key, place.value_len as usize));

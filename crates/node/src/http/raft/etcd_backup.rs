@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::store::StoreApi;
 use crate::admin::etcd_file::lay_out;
@@ -22,6 +22,8 @@ use netbelt_protocols::kv::view::{Outline, ViewId};
 
 /// The number of keys that are listed between two batches of the node.
 const SLICE: usize = 1024;
+/// The memory of a key in the list, with the headers that sharing its name and its value allocates.
+const KEY_MEMORY: usize = size_of::<Item>() + 64;
 /// The memory of a lease in the list, and in its two buckets.
 const LEASE_MEMORY: usize = 288;
 /// The list is freed if the client reads nothing for this time, which is about that after which a view is closed.
@@ -37,8 +39,8 @@ impl Plan {
     /// Returns `None` if the list does not fit, which needs more data than this node's memory allows by default.
     pub(super) async fn of(node: &StoreApi, view: ViewId) -> Option<Self> {
         let outline = node.machine.handle.inspect(move |machine| machine.application().outline(view)).await.ok()??;
-        let (memory, mut items) = (outline.keys * size_of::<Item>() + outline.leases * LEASE_MEMORY, Vec::new());
-        if memory as u64 > Budget::of_process().data() / 4 * 3 || items.try_reserve_exact(outline.keys).is_err() {
+        let (memory, mut items) = (outline.keys * KEY_MEMORY + outline.leases * LEASE_MEMORY, Vec::new());
+        if memory as u64 > Budget::of_process().data() || items.try_reserve_exact(outline.keys).is_err() {
             tracing::warn!(
                 "sending a backup in netbelt's format, because etcd's needs {memory} bytes of memory. Give the node more, or convert \
                  the file with netbelt etcdutl snapshot export"
@@ -57,8 +59,13 @@ impl Plan {
         parts: &mpsc::Sender<Part>,
     ) -> Option<()> {
         let Self { outline, mut items } = self;
+        let mut prolonged = Instant::now();
         while items.len() < outline.keys {
-            let slice = node.machine.handle.configure(move |machine| machine.application_mut().next_items(view, SLICE));
+            let elapsed = std::mem::replace(&mut prolonged, Instant::now()).elapsed();
+            let slice = node.machine.handle.configure(move |machine| {
+                machine.prolong_backup(view, elapsed);
+                machine.application_mut().next_items(view, SLICE)
+            });
             items.extend(slice.await.ok().filter(|slice| !slice.is_empty())?);
         }
         let plan = move || {

@@ -17,9 +17,9 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 pub(crate) const IDENTITY: &str = "netbelt.json";
 /// A directory with only these entries counts as empty.
 const HARMLESS: [&str; 4] = ["lost+found", ".gitkeep", ".gitignore", ".DS_Store"];
-/// File with the node's boot history.
 /// A file where etcd needs a folder.
 pub(super) const SNAP: &str = "snap";
+/// File with the node's boot history.
 pub(super) const STARTS: &str = "starts.json";
 /// File with the names of the peers, keyed by address.
 pub(super) const NAMES: &str = "names.json";
