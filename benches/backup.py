@@ -4,9 +4,10 @@
     BIN=target/release benches/backup.py
     BIN=target/release benches/backup.py data --megabytes 10 --rounds 1
 
-Needs etcd, etcdctl, GNU time and curl with HTTP/2. `data` runs on one node, and `deletes` on three with their default time-outs. `convert`
-restores a snapshot of etcd into each store, and exports raft-node's data for etcd. Memory is the peak of the resident size, which for etcd
-includes its mapped file. Only one of the two stores runs at a time. TMPDIR is the place of the data, and needs five times the largest size.
+Needs etcd, etcdctl, GNU time and curl with HTTP/2. `data` runs on one node, and `deletes` on three with their default time-outs. `save`
+also runs `netbelt etcd`, which sends etcd's format. `convert` restores a snapshot of etcd into each store, and exports raft-node's data for
+etcd. Memory is the peak of the resident size, which for etcd includes its mapped file. Only one store runs at a time. TMPDIR is the place
+of the data, and needs five times the largest size.
 """
 
 import argparse
@@ -36,12 +37,13 @@ Figures = dict[str, float]
 
 
 class Etcd(Node):
-    def __init__(self, number: int, ports: list[int], peer_ports: list[int], home: str) -> None:
+    def __init__(self, number: int, ports: list[int], peer_ports: list[int], home: str, is_ours: bool) -> None:
         self.port, self.data = ports[number], Path(home, str(number))
         url, peer_urls = f"http://127.0.0.1:{self.port}", [f"http://127.0.0.1:{port}" for port in peer_ports]
         self.member = [f"--name=n{number}", f"--data-dir={self.data}", f"--initial-advertise-peer-urls={peer_urls[number]}"]
         self.member.append("--initial-cluster=" + ",".join(f"n{other}={peer}" for other, peer in enumerate(peer_urls)))
-        self.command = ["etcd", *self.member, f"--listen-peer-urls={peer_urls[number]}", f"--listen-client-urls={url}"]
+        program = [f"{os.environ['BIN']}/netbelt", "etcd"] if is_ours else ["etcd"]
+        self.command = [*program, *self.member, f"--listen-peer-urls={peer_urls[number]}", f"--listen-client-urls={url}"]
         self.command += [f"--advertise-client-urls={url}", f"--quota-backend-bytes={8 << 30}", "--log-level=fatal"]
         self.start()
 
@@ -52,8 +54,8 @@ def started(store: str, size: int) -> Iterator[list[Node]]:
         ports = free_ports(2 * size)
         nodes: list[Node] = []
         for number in range(size):
-            if store == "etcd":
-                nodes.append(Etcd(number, ports[:size], ports[size:], home))
+            if store.endswith("etcd"):
+                nodes.append(Etcd(number, ports[:size], ports[size:], home, store != "etcd"))
             else:
                 nodes.append(Node(store, ["--max-data=8GiB"], number, ports[:size], home, None))
             stack.callback(nodes[-1].kill)
@@ -199,6 +201,32 @@ def data(store: str, keys: int, value_bytes: int) -> Figures:
     return figures
 
 
+def save(store: str, keys: int, value_bytes: int) -> Figures:
+    figures: Figures = {}
+    with started(store, 1) as [node], tempfile.TemporaryDirectory() as home:
+        fill(node, keys, value_bytes)
+        # A new process has no free heap from the writes, which would hide what the backup takes.
+        node.kill()
+        node.start()
+        wait_for(lambda: "kvs" in read(node, keys - 1))
+        time.sleep(5)
+        os.sync()
+        Path(f"/proc/{node.process.pid}/clear_refs").write_text("5")  # resets the peak
+        before, writer, waits = node.mebibytes("VmHWM"), Client(node), []
+
+        def write() -> None:
+            began = time.monotonic()
+            writer.call("kv/put", json.dumps({"key": encoded(b"small")}))
+            waits.append(time.monotonic() - began)
+
+        with meanwhile(write), timed(figures, "etcdctl snapshot save"):
+            run("etcdctl", "--endpoints", f"127.0.0.1:{node.port}", "snapshot", "save", Path(home, "backup"))
+        figures["further memory of the node, MiB"] = node.mebibytes("VmHWM") - before
+        figures["p99 of another client's writes, µs"] = sorted(waits)[len(waits) * 99 // 100] * 1e6
+        figures["file, MiB"] = Path(home, "backup").stat().st_size / (1 << 20)
+    return figures
+
+
 def run_measured(figures: Figures, name: str, *command: str | Path) -> None:
     with tempfile.NamedTemporaryFile("r") as report:
         with timed(figures, name):
@@ -281,9 +309,10 @@ def delete(store: str, keys: int, has_lease: bool) -> Figures:
 
 def compare(title: str, rounds: int, measure: Callable[..., Figures], *arguments: int) -> None:
     """Prints the median and the range of each figure."""
+    stores = ("netbelt etcd", *STORES) if measure is save else STORES
     rows: dict[str, dict[str, list[float]]] = collections.defaultdict(lambda: collections.defaultdict(list))
     for number in range(rounds):
-        for store in STORES[:: -1 if number % 2 else 1]:
+        for store in stores[:: -1 if number % 2 else 1]:
             for name, figure in measure(store, *arguments).items():
                 rows[name][store].append(figure)
 
@@ -291,22 +320,22 @@ def compare(title: str, rounds: int, measure: Callable[..., Figures], *arguments
         digits = 2 if name.endswith(", s") else 0
         return f"{statistics.median(figures):.{digits}f} ({min(figures):.{digits}f}–{max(figures):.{digits}f})" if figures else ""
 
-    print(f"\n| {title} | {' | '.join(STORES)} |\n|---|---|---|")
+    print(f"\n| {title} | {' | '.join(stores)} |\n|---|{'---|' * len(stores)}")
     for name, row in rows.items():
-        print(f"| {name} | {' | '.join(cell(name, row[store]) for store in STORES)} |", flush=True)
+        print(f"| {name} | {' | '.join(cell(name, row[store]) for store in stores)} |", flush=True)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("part", nargs="?", choices=["data", "convert", "deletes"], help="default: all")
+    parser.add_argument("part", nargs="?", choices=["data", "save", "convert", "deletes"], help="default: all")
     parser.add_argument("--megabytes", type=int, nargs="+", default=[100, 1000], help="sizes of the values together (100 1000)")
-    parser.add_argument("--value-bytes", type=int, default=10_000, help="size of a value in `data` and `convert` (10000)")
+    parser.add_argument("--value-bytes", type=int, default=10_000, help="size of a value in all but `deletes` (10000)")
     parser.add_argument("--deleted-keys", type=int, default=1_000_000, help="keys of the delete (1000000)")
     parser.add_argument("--leased-keys", type=int, default=100_000, help="keys of the revoke (100000)")
     parser.add_argument("--rounds", type=int, default=3, help="rounds for each figure (3)")
     options = parser.parse_args()
     print(run("etcd", "--version").decode().splitlines()[0])
-    for part in (data, convert):
+    for part in (data, save, convert):
         for megabytes in options.megabytes if options.part in (None, part.__name__) else []:
             keys = megabytes * 1_000_000 // options.value_bytes
             compare(f"{megabytes} MB in {keys:,} keys", options.rounds, part, keys, options.value_bytes)
